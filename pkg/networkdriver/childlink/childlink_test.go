@@ -137,7 +137,7 @@ func FuzzRestoreDevice(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if !strings.HasPrefix(dev.IfName(), "macvlan-") || dev.Link().Index <= 0 || dev.HostState().MTU <= 0 || dev.(*link).on != nil {
+		if !strings.HasPrefix(dev.IfName(), "macvlan-") || dev.Link().Index <= 0 || dev.(*link).mtu <= 0 || dev.(*link).on != nil {
 			t.Errorf("%q restores %+v", data, dev)
 		}
 		raw, err := json.Marshal(dev)

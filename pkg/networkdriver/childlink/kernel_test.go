@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/keylock"
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -288,4 +289,18 @@ func TestVLAN(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, one.Free(t.Context(), cfg))
 	require.Contains(t, h.names(), "storage")
+}
+
+// A link comes home although it cannot have the MTU any more that its parent was offered with.
+func TestSmallerMTU(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	dev, err := h.share("bridge", "one", "1").Setup(t.Context(), types.DeviceConfig{})
+	require.NoError(t, err)
+	pod, mover := testenv.NetNS(t), podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs})
+	_, err = mover.Attach(t.Context(), pod, dev, 0, types.DeviceConfig{PodIfName: "net1"})
+	require.NoError(t, err)
+	nic, err := h.LinkByName("nic0")
+	require.NoError(t, err)
+	require.NoError(t, h.LinkSetMTU(nic, 1400))
+	require.NoError(t, mover.Detach(t.Context(), pod, dev))
 }

@@ -80,12 +80,13 @@ func (l *link) Link() nic.Identity {
 	return nic.Identity{Kind: l.manager.String(), Alias: aliasOf(l.name), Index: l.index}
 }
 
-// HostState implements [types.Device].
+// HostState implements [types.Device]. It has no MTU: what the link is on may have less than the parent had, and a link that cannot be
+// restored is never freed.
 func (l *link) HostState() nic.State {
 	if l.index == 0 {
 		return nic.State{}
 	}
-	return nic.State{Name: hostName(l.name), MTU: l.mtu, MAC: l.mac}
+	return nic.State{Name: hostName(l.name), MAC: l.mac}
 }
 
 // Validate implements [types.Device].
