@@ -133,10 +133,15 @@ func (r *Room) suspects(ctx context.Context) []kubetypes.UID {
 	return pods
 }
 
-// strayed says whether the device's link is not where the row says. Virtual links are not looked for: a pod that deletes
-// one has no use for it.
+// strayed says whether the device's link is not where the row says. A virtual link that only its pod can delete is not looked for: the
+// pod has no use for it then. A share also ends with the NIC that it is on, as when a bond is made anew; one that its pod has moved on
+// could be found only by a search of all namespaces.
 func (r *Room) strayed(ctx context.Context, row *tables.DRAAllocation) bool {
-	if link := row.PreparedDevice.Link(); row.Attachment == nil || link.IsZero() || !link.Physical() {
+	link := row.PreparedDevice.Link()
+	if row.Attachment == nil || link.IsZero() {
+		return false
+	}
+	if !link.Physical() && (row.Inventoried() == row.DeviceName || row.Attachment.Moved) {
 		return false
 	}
 	place := podnet.InPod

@@ -401,3 +401,26 @@ func TestCheckOutside(t *testing.T) {
 	require.Equal(t, []error{nil}, o.Check(t.Context(), []*tables.DRAAllocation{row(types.DeviceManagerTypeDummy, "b")}))
 	require.Equal(t, 1, checker.asked)
 }
+
+// The kernel deletes the links on a NIC with the NIC. The row says so while that is away, and the pod gets a new link afterwards.
+func TestShareThatEndedWithItsParent(t *testing.T) {
+	f := newFixture(t)
+	row, dev := f.newRow("pod", "nic-0", 1)
+	dev.Of = "nic"
+	f.insert(row.With(func(r *tables.DRAAllocation) { r.PreparedDevice = dev }))
+	pod := newSandbox("pod", "s1")
+	require.NoError(t, f.Attach(t.Context(), pod))
+	pod.Populated = true
+	sandboxes := func(kubetypes.UID) []Sandbox { return []Sandbox{pod} }
+
+	f.world.end(dev.ID)
+	f.world.fail["setup nic-0"] = errors.New("there is no such interface")
+	f.Ensure(t.Context(), sandboxes)
+	require.Contains(t, f.row("nic-0").Error, "there is no such interface")
+	require.Empty(t, f.gate("pod"))
+
+	delete(f.world.fail, "setup nic-0")
+	f.Ensure(t.Context(), sandboxes)
+	f.at(f.row("nic-0").PreparedDevice.(fakeDevice), pod.NetNS, "s1")
+	require.NotEmpty(t, f.gate("pod"))
+}

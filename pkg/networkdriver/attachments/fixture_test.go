@@ -4,6 +4,7 @@
 package attachments
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,7 +32,11 @@ import (
 type fakeDevice struct {
 	Name string
 	ID   nic.Identity
+	// Of is the device that it is a share of, if any.
+	Of string
 }
+
+func (d fakeDevice) SharedName() string { return cmp.Or(d.Of, d.Name) }
 
 func (d fakeDevice) MarshalJSON() ([]byte, error) { return json.Marshal(d.Name) }
 func (d fakeDevice) IfName() string               { return d.Name }
