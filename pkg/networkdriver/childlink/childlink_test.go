@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -146,4 +147,12 @@ func FuzzRestoreDevice(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, dev, again)
 	})
+}
+
+// A provider's tag (802.1ad) with a claim's number is not the claim's VLAN.
+func TestVLANProtocol(t *testing.T) {
+	l := &netlink.Vlan{LinkAttrs: netlink.LinkAttrs{ParentIndex: 2, NetNsID: -1}, VlanId: 7, VlanProtocol: netlink.VLAN_PROTOCOL_8021Q}
+	require.True(t, isVLAN(l, 2, 7))
+	l.VlanProtocol = netlink.VLAN_PROTOCOL_8021AD
+	require.False(t, isVLAN(l, 2, 7))
 }

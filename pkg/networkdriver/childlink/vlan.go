@@ -48,11 +48,17 @@ func vlanOf(h *rtlink.Conn, parent, vlan int) (netlink.Link, error) {
 		return nil, err
 	}
 	for _, l := range links {
-		if v, ok := l.(*netlink.Vlan); ok && v.ParentIndex == parent && v.NetNsID < 0 && v.VlanId == vlan {
+		if isVLAN(l, parent, vlan) {
 			return l, nil
 		}
 	}
 	return nil, nil
+}
+
+// isVLAN says whether the link is the parent's in the VLAN. One of 802.1ad with the same number is in another network.
+func isVLAN(l netlink.Link, parent, vlan int) bool {
+	v, ok := l.(*netlink.Vlan)
+	return ok && v.ParentIndex == parent && v.NetNsID < 0 && v.VlanId == vlan && v.VlanProtocol != netlink.VLAN_PROTOCOL_8021AD
 }
 
 // joinVLAN returns the parent's link in the VLAN, with a mark for the device if it is ours. It makes one if there is none. The host is not
