@@ -67,12 +67,13 @@ func TestValidate(t *testing.T) {
 	l := macvlanParent().Share("macvlan-bond0-7-0", "")
 	vlan, trust := 7, true
 	for want, cfg := range map[string]types.DeviceConfig{
-		"driver":   {Driver: types.DriverVFIO},
-		"rdma":     {RDMA: true},
-		"settings": {Network: "n", Joined: &types.Network{VF: types.VFRights{Trust: &trust}}},
-		"priority": {Network: "n", Joined: &types.Network{VLAN: 7, VLANPriority: 3}},
-		"protocol": {Network: "n", Joined: &types.Network{VLAN: 7, VLANProtocol: v2alpha1.VlanProtocol8021ad}},
-		"mtu":      {Network: "n", Joined: &types.Network{MTU: 1501}},
+		"driver":        {Driver: types.DriverVFIO},
+		"keepAddresses": {KeepAddresses: true},
+		"rdma":          {RDMA: true},
+		"settings":      {Network: "n", Joined: &types.Network{VF: types.VFRights{Trust: &trust}}},
+		"priority":      {Network: "n", Joined: &types.Network{VLAN: 7, VLANPriority: 3}},
+		"protocol":      {Network: "n", Joined: &types.Network{VLAN: 7, VLANProtocol: v2alpha1.VlanProtocol8021ad}},
+		"mtu":           {Network: "n", Joined: &types.Network{MTU: 1501}},
 	} {
 		require.ErrorContains(t, l.Validate(cfg), want)
 		_, err := l.Setup(t.Context(), cfg)

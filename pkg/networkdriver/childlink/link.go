@@ -97,6 +97,8 @@ func (l *link) Validate(cfg types.DeviceConfig) error {
 		return fmt.Errorf("driver: a %s link is no device that a program could drive; leave driver and vhost out", l.manager)
 	case cfg.RDMA:
 		return fmt.Errorf("rdma: a %s link has no RDMA device; leave the parameter out", l.manager)
+	case cfg.KeepAddresses:
+		return fmt.Errorf("keepAddresses: a %s link has no addresses of its own to keep; leave the parameter out", l.manager)
 	case !cfg.Rights().IsZero():
 		return fmt.Errorf("network: %s has settings for VFs (spec.vf), which a %s link is not", cfg.Network, l.manager)
 	case tag.Priority != 0 || tag.Protocol != "" && tag.Protocol != v2alpha1.VlanProtocol8021Q:
