@@ -25,9 +25,10 @@ func macvlanParent() *parent {
 }
 
 func TestNames(t *testing.T) {
-	for ifName, want := range map[string]string{"eth0": "macvlan-eth0", "Bond_0.7": "macvlan-bond-0-7", "_x-": "macvlan-x"} {
+	for ifName, want := range map[string]string{"eth0": "macvlan-eth0", "Bond_0.7": "macvlan-bond-0-v7", "_x-": "macvlan-x"} {
 		require.Equal(t, want, nameOf(types.DeviceManagerTypeMacvlan, ifName))
 	}
+	require.NotEqual(t, types.NumberedShareName(DevicesOn("bond0")[0], 7), DevicesOn("bond0.7")[0])
 	require.Equal(t, "eth0.4094", vlanName("eth0", 4094))
 	require.Len(t, vlanName("enp129s0f0np0", 100), 15, "an interface name has 15 characters at most")
 	require.Len(t, hostName("macvlan-eth0-0"), 14)
@@ -36,7 +37,7 @@ func TestNames(t *testing.T) {
 // A link's address is the same whenever the same is allotted, and no card's.
 func TestAddress(t *testing.T) {
 	p := macvlanParent()
-	one, again, other := p.Share("macvlan-bond0-7-0", "uid/net/0").(*link), p.Share("macvlan-bond0-7-1", "uid/net/0").(*link), p.Share("macvlan-bond0-7-1", "uid/net/1").(*link)
+	one, again, other := p.Share("macvlan-bond0-v7-0", "uid/net/0").(*link), p.Share("macvlan-bond0-v7-1", "uid/net/0").(*link), p.Share("macvlan-bond0-v7-1", "uid/net/1").(*link)
 	require.Equal(t, one.mac, again.mac)
 	require.NotEqual(t, one.mac, other.mac)
 	one.index = 7
@@ -64,7 +65,7 @@ func TestMatch(t *testing.T) {
 }
 
 func TestValidate(t *testing.T) {
-	l := macvlanParent().Share("macvlan-bond0-7-0", "")
+	l := macvlanParent().Share("macvlan-bond0-v7-0", "")
 	vlan, trust := 7, true
 	for want, cfg := range map[string]types.DeviceConfig{
 		"driver":        {Driver: types.DriverVFIO},
@@ -88,7 +89,7 @@ func TestValidate(t *testing.T) {
 // What a claim's status says may be anybody's: it does not say what a link is made on. The journal does.
 func TestRestore(t *testing.T) {
 	m := newManager(types.DeviceManagerTypeMacvlan)
-	l := macvlanParent().Share("macvlan-bond0-7-0", "uid/net/0").(*link)
+	l := macvlanParent().Share("macvlan-bond0-v7-0", "uid/net/0").(*link)
 	l.index = 7
 	note, err := l.MarshalNote()
 	require.NoError(t, err)
@@ -99,7 +100,7 @@ func TestRestore(t *testing.T) {
 	for _, data := range [][]byte{record, note} {
 		restored, err := m.RestoreDevice(data)
 		require.NoError(t, err)
-		require.Equal(t, "macvlan-bond0-7", restored.(types.Share).SharedName())
+		require.Equal(t, "macvlan-bond0-v7", restored.(types.Share).SharedName())
 		require.Nil(t, restored.(*link).on)
 		_, err = restored.Setup(t.Context(), types.DeviceConfig{})
 		require.ErrorContains(t, err, "not known any more which NIC")
@@ -112,10 +113,10 @@ func TestRestore(t *testing.T) {
 
 	for _, bad := range []string{
 		"", "null", "[]", "{}", string(record) + "{}",
-		strings.Replace(string(record), "macvlan-bond0-7-0", "eth0", 1),
-		strings.Replace(string(record), "macvlan-bond0-7-0", "macvlan-bond0-7", 1),
+		strings.Replace(string(record), "macvlan-bond0-v7-0", "eth0", 1),
+		strings.Replace(string(record), "macvlan-bond0-v7-0", "macvlan-bond0-v7", 1),
 		strings.ReplaceAll(string(record), "macvlan-", "ipvlan-"),
-		strings.Replace(string(record), "macvlan-bond0-7-0", "macvlan-bond0-7-/../x", 1),
+		strings.Replace(string(record), "macvlan-bond0-v7-0", "macvlan-bond0-v7-/../x", 1),
 		strings.Replace(string(record), ":7,", ":0,", 1),
 		strings.Replace(string(record), ":7,", ":4294967297,", 1),
 		strings.Replace(string(record), ":1500", ":0", 1),
@@ -125,9 +126,9 @@ func TestRestore(t *testing.T) {
 		_, err := m.RestoreDevice([]byte(bad))
 		require.Error(t, err, bad)
 	}
-	unfinished, err := m.RestoreUnfinished([]byte(`{"name":"macvlan-bond0-7-0","of":"macvlan-bond0-7","ifIndex":0,"mtu":1500,"mac":""}`))
+	unfinished, err := m.RestoreUnfinished([]byte(`{"name":"macvlan-bond0-v7-0","of":"macvlan-bond0-v7","ifIndex":0,"mtu":1500,"mac":""}`))
 	require.NoError(t, err)
-	require.Equal(t, aliasOf("macvlan-bond0-7-0"), unfinished.Link().Alias)
+	require.Equal(t, aliasOf("macvlan-bond0-v7-0"), unfinished.Link().Alias)
 }
 
 func FuzzRestoreDevice(f *testing.F) {

@@ -89,8 +89,9 @@ func (m *Manager) scan() (types.Snapshot, error) {
 }
 
 // nameOf is the name of the device that the NIC is as a parent. Names of interfaces may have what names of devices may not.
+// None ends in a dash and a number, as those of shares do ([types.NumberedShareName]): bond0.7 is not link 7 of bond0.
 func nameOf(kind types.DeviceManagerType, ifName string) string {
-	return kind.String() + "-" + strings.Trim(strings.Map(func(r rune) rune {
+	name := kind.String() + "-" + strings.Trim(strings.Map(func(r rune) rune {
 		switch {
 		case r >= 'a' && r <= 'z' || r >= '0' && r <= '9':
 			return r
@@ -100,6 +101,10 @@ func nameOf(kind types.DeviceManagerType, ifName string) string {
 			return '-'
 		}
 	}, ifName), "-")
+	if stem := strings.TrimRight(name, "0123456789"); strings.HasSuffix(stem, "-") {
+		return stem + "v" + name[len(stem):]
+	}
+	return name
 }
 
 // DevicesOn returns the names that a NIC has as a parent of links.
