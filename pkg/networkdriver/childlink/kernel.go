@@ -59,6 +59,8 @@ type kernel struct {
 	kind  string
 	// sysfs and sysctls are mounts of /sys and /proc/sys/net that show the namespace, the latter writable.
 	sysfs, sysctls string
+	// node, which may be nil, has the addresses that the cluster knows the node by. It is a pointer since devices are compared.
+	node *types.Node
 	// vlans puts in order who makes and removes VLAN links.
 	vlans *keylock.Locks[string]
 }
@@ -96,8 +98,8 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 	for _, l := range links {
 		attrs := l.Attrs()
 		unfit := k.unfit(l, names)
-		if unfit == "" && slices.Contains(nodes, attrs.Index) {
-			unfit = nodesOwnReason
+		if unfit == "" {
+			unfit = nodes[attrs.Index]
 		}
 		nics[attrs.Name] = nicInfo{up: attrs.RawFlags&unix.IFF_UP != 0, mtu: attrs.MTU, unfit: unfit}
 	}
@@ -124,11 +126,9 @@ func (k kernel) unfit(l netlink.Link, names map[int]string) string {
 	return ""
 }
 
-const nodesOwnReason = "carries a default route of the node, whose frames pods could take"
-
-// nodesOwn returns the indexes of the links that no link of the kind may be on. A NIC with ipvlan links gives each frame to the link that
+// nodesOwn says by their indexes why links may have none of the kind on them. A NIC with ipvlan links gives each frame to the link that
 // has its IP address, and only then to the node: on the NIC of the node's own network a pod could take the frames of others behind the node.
-func (k kernel) nodesOwn(h *rtlink.Conn) ([]int, error) {
+func (k kernel) nodesOwn(h *rtlink.Conn) (map[int]string, error) {
 	if k.kind != types.DeviceManagerTypeIPvlan.String() {
 		return nil, nil
 	}
@@ -136,11 +136,24 @@ func (k kernel) nodesOwn(h *rtlink.Conn) ([]int, error) {
 	if err != nil {
 		return nil, err
 	}
-	indexes := make([]int, len(routes))
-	for i, r := range routes {
-		indexes[i] = r.Index
+	reasons := map[int]string{}
+	for _, r := range routes {
+		reasons[r.Index] = "carries a default route of the node, whose frames pods could take"
 	}
-	return indexes, nil
+	if k.node == nil || k.node.Addresses == nil {
+		return reasons, nil
+	}
+	addrs, err := hostnet.Kernel{Conn: h}.Addresses()
+	if err != nil {
+		return nil, err
+	}
+	nodeIPs, _ := k.node.Addresses()
+	for _, a := range addrs {
+		if reasons[a.Index] == "" && slices.ContainsFunc(nodeIPs, func(ip netip.Addr) bool { return ip.Unmap() == a.Addr }) {
+			reasons[a.Index] = "has the address of the node, whose frames pods could take"
+		}
+	}
+	return reasons, nil
 }
 
 // checkNode refuses a link that would take frames from the node, for the same reason.
@@ -152,8 +165,8 @@ func (k kernel) checkNode(h *rtlink.Conn, lower netlink.Link, cfg types.DeviceCo
 	if err != nil {
 		return err
 	}
-	if slices.Contains(nodes, lower.Attrs().Index) {
-		return fmt.Errorf("%s %s", lower.Attrs().Name, nodesOwnReason)
+	if reason := nodes[lower.Attrs().Index]; reason != "" {
+		return fmt.Errorf("%s %s", lower.Attrs().Name, reason)
 	}
 	pod := cfg.InPod()
 	if pod == nil {

@@ -225,6 +225,13 @@ func TestNodesAddresses(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, s.Devices, 1)
 
+	// The cluster's network need not be where the default route goes.
+	m.kernel.node = &types.Node{Addresses: func() ([]netip.Addr, <-chan struct{}) { return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil }}
+	s, err = m.scan()
+	require.NoError(t, err)
+	require.Empty(t, s.Devices)
+	require.Contains(t, s.Problems[0].Message, "nic0 has the address of the node")
+
 	require.NoError(t, h.RouteAdd(&netlink.Route{LinkIndex: nic.Attrs().Index, Gw: net.IPv4(192, 0, 2, 2)}))
 	_, err = dev.Setup(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, "nic0 carries a default route")

@@ -56,7 +56,7 @@ func IPvlan() types.Kind {
 
 func kind(manager types.DeviceManagerType, parentsOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent) types.Kind {
 	return types.NewKind(manager, parentsOf, func(node types.Node) func(*[]Parent) types.DeviceManager {
-		k := kernel{log: node.Logger, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls, vlans: &keylock.Locks[string]{}}
+		k := kernel{log: node.Logger, node: &node, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls, vlans: &keylock.Locks[string]{}}
 		return func(parents *[]Parent) types.DeviceManager {
 			m := &Manager{log: node.Logger, kernel: k, kind: manager}
 			if parents != nil {
