@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -157,4 +158,18 @@ func TestVLANProtocol(t *testing.T) {
 	require.True(t, isVLAN(l, 2, 7))
 	l.VlanProtocol = netlink.VLAN_PROTOCOL_8021AD
 	require.False(t, isVLAN(l, 2, 7))
+}
+
+// Links on a bond or bridge are on one wire with the VFs of its ports.
+func TestWire(t *testing.T) {
+	ports := portsOf([]netlink.Link{
+		&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 2, Name: "pf0", MasterIndex: 5}},
+		&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 3, Name: "pf1", MasterIndex: 5}},
+		&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "pf2"}},
+		&netlink.Bond{LinkAttrs: netlink.LinkAttrs{Index: 5, Name: "bond0", MasterIndex: 6}},
+		&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Index: 6, Name: "br0"}},
+		&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Index: 7, Name: "pod", MasterIndex: 6}},
+	})
+	bridge := &parent{Parent: Parent{IfName: "br0"}, ports: ports[6]}
+	require.Equal(t, map[string][]string{"shared": {"br0", "pf0", "pf1"}}, pools.Assignment{"shared": {{Dev: bridge}}}.PFs())
 }

@@ -71,6 +71,8 @@ func (k kernel) open() (*rtlink.Conn, error) { return rtlink.DialPath(k.log, k.n
 type nicInfo struct {
 	up  bool
 	mtu int
+	// ports are the NICs of hardware below a bond or bridge.
+	ports []string
 	// unfit says why it cannot be one, as what it is or does; empty if it can.
 	unfit string
 }
@@ -94,6 +96,7 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 	if err != nil {
 		return nil, err
 	}
+	ports := portsOf(links)
 	nics := make(map[string]nicInfo, len(links))
 	for _, l := range links {
 		attrs := l.Attrs()
@@ -101,9 +104,29 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 		if unfit == "" {
 			unfit = nodes[attrs.Index]
 		}
-		nics[attrs.Name] = nicInfo{up: attrs.RawFlags&unix.IFF_UP != 0, mtu: attrs.MTU, unfit: unfit}
+		nics[attrs.Name] = nicInfo{up: attrs.RawFlags&unix.IFF_UP != 0, mtu: attrs.MTU, ports: ports[attrs.Index], unfit: unfit}
 	}
 	return nics, nil
+}
+
+// portsOf returns by the indexes of bonds and bridges the names of the NICs of hardware that are their ports, or ports of those.
+func portsOf(links []netlink.Link) map[int][]string {
+	masters := map[int]int{}
+	for _, l := range links {
+		masters[l.Attrs().Index] = l.Attrs().MasterIndex
+	}
+	ports := map[int][]string{}
+	for _, l := range links {
+		if l.Type() != "device" {
+			continue
+		}
+		name := l.Attrs().Name
+		// A list that was read while links changed may have a circle.
+		for upper := l.Attrs().MasterIndex; upper != 0 && !slices.Contains(ports[upper], name); upper = masters[upper] {
+			ports[upper] = append(ports[upper], name)
+		}
+	}
+	return ports
 }
 
 func (k kernel) unfit(l netlink.Link, names map[int]string) string {

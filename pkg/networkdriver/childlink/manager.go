@@ -82,7 +82,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Cause: types.CausePFDown, Of: types.OfPF,
 				Reason: fmt.Sprintf("its parent %s is down: ip link set %s up", p.IfName, p.IfName)})
 		default:
-			s.Devices = append(s.Devices, &parent{kernel: m.kernel, Parent: p, manager: m.kind, mtu: found.mtu})
+			s.Devices = append(s.Devices, &parent{kernel: m.kernel, Parent: p, manager: m.kind, mtu: found.mtu, ports: found.ports})
 		}
 	}
 	return s, nil

@@ -24,6 +24,7 @@ type parent struct {
 	kernel  kernel
 	manager types.DeviceManagerType
 	mtu     int
+	ports   []string
 }
 
 var _ types.Shared = (*parent)(nil)
@@ -53,8 +54,8 @@ func (p *parent) IfName() string { return nameOf(p.manager, p.Parent.IfName) }
 // KernelIfName implements [types.Device].
 func (p *parent) KernelIfName() string { return p.Parent.IfName }
 
-// PF is the NIC, for what is to be on one wire with it. It is no VF.
-func (p *parent) PF() (name string, vf int) { return p.Parent.IfName, -1 }
+// Ports are the interfaces that its links are on one wire with: the NIC, and the ports of a bond or bridge, which may have VFs.
+func (p *parent) Ports() []string { return append([]string{p.Parent.IfName}, p.ports...) }
 
 // Attrs implements [types.Device].
 func (p *parent) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {

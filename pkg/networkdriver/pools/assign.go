@@ -25,17 +25,27 @@ func (a Assignment) PFs() map[string][]string {
 	pfs := map[string][]string{}
 	for pool, devices := range a {
 		for _, d := range devices {
-			virtual, ok := d.Dev.(interface{ PF() (name string, vf int) })
-			if !ok {
-				continue
-			}
-			if name, _ := virtual.PF(); name != "" && !slices.Contains(pfs[pool], name) {
-				pfs[pool] = append(pfs[pool], name)
+			for _, name := range portsOf(d) {
+				if name != "" && !slices.Contains(pfs[pool], name) {
+					pfs[pool] = append(pfs[pool], name)
+				}
 			}
 		}
 		slices.Sort(pfs[pool])
 	}
 	return pfs
+}
+
+// portsOf returns the interfaces of the node that a device's frames go by, and those of other devices too.
+func portsOf(d *tables.DRADevice) []string {
+	switch dev := d.Dev.(type) {
+	case interface{ Ports() []string }:
+		return dev.Ports()
+	case interface{ PF() (name string, vf int) }:
+		name, _ := dev.PF()
+		return []string{name}
+	}
+	return nil
 }
 
 // Conflict is a device that more than one pool lays claim to.
