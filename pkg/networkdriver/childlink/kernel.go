@@ -69,8 +69,8 @@ func (k kernel) open() (*rtlink.Conn, error) { return rtlink.DialPath(k.log, k.n
 
 // nicInfo is what matters of a NIC that is to be a parent.
 type nicInfo struct {
-	up  bool
-	mtu int
+	up, carrier bool
+	mtu         int
 	// ports are the NICs of hardware below a bond or bridge.
 	ports []string
 	// unfit says why it cannot be one, as what it is or does; empty if it can.
@@ -104,7 +104,10 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 		if unfit == "" {
 			unfit = nodes[attrs.Index]
 		}
-		nics[attrs.Name] = nicInfo{up: attrs.RawFlags&unix.IFF_UP != 0, mtu: attrs.MTU, ports: ports[attrs.Index], unfit: unfit}
+		nics[attrs.Name] = nicInfo{
+			up: attrs.RawFlags&unix.IFF_UP != 0, carrier: attrs.RawFlags&unix.IFF_LOWER_UP != 0,
+			mtu: attrs.MTU, ports: ports[attrs.Index], unfit: unfit,
+		}
 	}
 	return nics, nil
 }

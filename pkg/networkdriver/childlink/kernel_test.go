@@ -41,6 +41,7 @@ func newHost(t *testing.T, kind types.DeviceManagerType) *host {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.Flags = "nic0", net.FlagUp
 	require.NoError(t, h.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "switch"}))
+	require.NoError(t, h.LinkSetUp(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "switch"}}))
 	return &host{h, t, kernel{
 		log: slog.New(slog.DiscardHandler), netns: path, kind: kind.String(), sysfs: t.TempDir(), sysctls: t.TempDir(), vlans: &keylock.Locks[string]{},
 	}}
@@ -168,7 +169,7 @@ func TestUnfinishedLink(t *testing.T) {
 func TestScan(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
 	m := newManager(types.DeviceManagerTypeMacvlan, Parent{"nic0", "bridge", 2}, Parent{"lo", "bridge", 2}, Parent{"none", "bridge", 2}, Parent{"port", "bridge", 2},
-		Parent{"mv", "bridge", 2}, Parent{"switch", "bridge", 2}, Parent{"dummy0", "bridge", 2})
+		Parent{"mv", "bridge", 2}, Parent{"portpeer", "bridge", 2}, Parent{"dummy0", "bridge", 2})
 	m.kernel = h.k
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = "br0"
@@ -203,8 +204,14 @@ func TestScan(t *testing.T) {
 		"macvlan.parents[6].ifName": "dummy0 was made by the driver, which gives it to a pod or removes it, so that it cannot have macvlan links",
 	}, problems)
 	require.Len(t, s.Skipped, 6)
-	require.Equal(t, types.Skipped{Device: "macvlan-switch", Reason: "its parent switch is down: ip link set switch up", Cause: types.CausePFDown, Of: types.OfPF},
+	require.Equal(t, types.Skipped{Device: "macvlan-portpeer", Reason: "its parent portpeer is down: ip link set portpeer up", Cause: types.CausePFDown, Of: types.OfPF},
 		s.Skipped[4])
+
+	require.NoError(t, h.LinkSetDown(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "switch"}}))
+	s, err = m.scan()
+	require.NoError(t, err)
+	require.Equal(t, types.Skipped{Device: "macvlan-nic0", Reason: "its parent nic0 has no carrier: look at the cable and the switch",
+		Cause: types.CauseNoCarrier, Of: types.OfPF}, s.Skipped[0])
 }
 
 // A NIC gives frames to the ipvlan link that has their address, before the node sees them.

@@ -55,7 +55,7 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 	})
 }
 
-// scan finds the parents. One that is away or down is left out with a cause: what was seen of it last stays then.
+// scan finds the parents. One that is away, down or without a carrier is left out with a cause: what was seen of it last stays then.
 func (m *Manager) scan() (types.Snapshot, error) {
 	var s types.Snapshot
 	nics, err := m.kernel.nics()
@@ -81,6 +81,9 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		case !found.up:
 			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Cause: types.CausePFDown, Of: types.OfPF,
 				Reason: fmt.Sprintf("its parent %s is down: ip link set %s up", p.IfName, p.IfName)})
+		case !found.carrier:
+			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Cause: types.CauseNoCarrier, Of: types.OfPF,
+				Reason: fmt.Sprintf("its parent %s has no carrier: look at the cable and the switch", p.IfName)})
 		default:
 			s.Devices = append(s.Devices, &parent{kernel: m.kernel, Parent: p, manager: m.kind, mtu: found.mtu, ports: found.ports})
 		}
