@@ -200,6 +200,11 @@ func TestPolicyRouted(t *testing.T) {
 	require.Empty(t, skipped)
 	require.True(t, devices["0000-03-00-0"].Match(filter))
 	require.False(t, devices["0000-03-00-0"].Match(&v2alpha1.CiliumNetworkDriverDeviceFilter{}))
+
+	// Back from a pod and not freed yet, it must not be taken for one without such a route.
+	h.routes, h.prepared["0000-03-00-0"] = nil, true
+	devices, _ = h.scan(m)
+	require.Empty(t, devices["0000-03-00-0"].KernelIfName(), "by which the inventory keeps what it has until the next scan")
 }
 
 func TestMatch(t *testing.T) {

@@ -47,18 +47,23 @@ func (m *Manager) examine(c card, dev *Device, links []netlink.Link, view *hostn
 			found = append(found, l)
 		}
 	}
+	prepared := m.node.Prepared != nil && m.node.Prepared(dev.IfName())
 	switch {
 	case len(found) > 1:
 		return fmt.Sprintf("it has several interfaces, %s and %s, and is offered as a whole or not at all", found[0].Attrs().Name, found[1].Attrs().Name)
-	case len(found) == 0 && m.node.Prepared != nil && m.node.Prepared(dev.IfName()):
+	case len(found) == 0 && prepared:
 		return "" // it is in a pod
 	case len(found) == 0:
 		return "its interface is not in the host's network namespace"
 	}
-	m.describe(dev, found[0])
 	if reason := m.refuse(c, found[0].Attrs(), view); reason != "" {
 		return reason
 	}
+	if prepared {
+		// Back from its pod it lacks its routes until it is freed, which makes no link event. It stays as it was allotted, as in the pod.
+		return ""
+	}
+	m.describe(dev, found[0])
 	if view.Reason(found[0].Attrs().Index) == "" {
 		return ""
 	}
