@@ -88,6 +88,31 @@ func routeOf(r netlink.Route, family int) Route {
 // AddOwnRoutes adds the routes to a link that is up and has its addresses. One that it has already is no error, one that another link has
 // is. It goes on after a failure.
 func (p *Place) AddOwnRoutes(index int, routes []Route) error {
+	return p.addRoutes(index, routes, p.AddRoute)
+}
+
+// RestoreRoutes is [Place.AddOwnRoutes] for a link that had the routes here. An IPv4 route comes behind those that other links have to its
+// destination, as the NICs of one fabric have. Of IPv6 the kernel would make one route over all of them.
+func (p *Place) RestoreRoutes(index int, routes []Route) error {
+	have, err := p.OwnRoutes(index)
+	if err != nil {
+		return err
+	}
+	// What the node's tools have set again may differ in what is not kept, and would be there twice.
+	routes = slices.DeleteFunc(slices.Clone(routes), func(r Route) bool {
+		return slices.ContainsFunc(have, func(o Route) bool {
+			return o.To == r.To && o.Table == r.Table && o.Via == r.Via && o.Metric == r.Metric
+		})
+	})
+	return p.addRoutes(index, routes, func(r *netlink.Route) error {
+		if r.Dst.IP.To4() != nil {
+			return p.AppendRoute(r)
+		}
+		return p.AddRoute(r)
+	})
+}
+
+func (p *Place) addRoutes(index int, routes []Route, add func(*netlink.Route) error) error {
 	var errs []error
 	var there []Route
 	// A next hop has to be reached by a route that is there already.
@@ -96,7 +121,7 @@ func (p *Place) AddOwnRoutes(index int, routes []Route) error {
 			if r.Via.IsValid() == onLink {
 				continue
 			}
-			switch err := p.AddRoute(r.toKernel(index)); {
+			switch err := add(r.toKernel(index)); {
 			case errors.Is(err, unix.EEXIST):
 				there = append(there, r)
 			case err != nil:
@@ -157,6 +182,18 @@ type Addressing struct {
 
 // Age is how many seconds ago it was read.
 func (a Addressing) Age() uint32 { return Elapsed(a.Read, SinceBoot()) }
+
+// ForRestore returns the addresses so that the routes can follow at once. The kernel takes no IPv6 address for a route's source before it has
+// looked for a duplicate, which takes a carrier and a second.
+func (a Addressing) ForRestore() []Address {
+	addrs := slices.Clone(a.Addresses)
+	for i, addr := range addrs {
+		if addr.Local.Is6() && slices.ContainsFunc(a.Routes, func(r Route) bool { return r.Src == addr.Local }) {
+			addrs[i].Flags |= unix.IFA_F_NODAD
+		}
+	}
+	return addrs
+}
 
 // Validate refuses what the kernel could not have reported of addresses.
 func (a Addressing) Validate() error {

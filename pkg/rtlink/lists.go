@@ -76,6 +76,15 @@ func (c *Conn) AddRoute(route *netlink.Route) error {
 	return h.RouteAdd(route)
 }
 
+// AppendRoute adds an IPv4 route behind those to its destination of its metric in its table. The error wraps EEXIST when it is there itself.
+func (c *Conn) AppendRoute(route *netlink.Route) error {
+	h, err := c.library()
+	if err != nil {
+		return err
+	}
+	return h.RouteAppend(route)
+}
+
 // AddRule adds a rule that chooses a routing table. The error wraps EEXIST when it is there.
 func (c *Conn) AddRule(rule *netlink.Rule) error {
 	h, err := c.library()

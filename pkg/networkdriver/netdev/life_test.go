@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
@@ -207,4 +208,39 @@ func FuzzRestoreDevice(f *testing.F) {
 			require.NoError(t, noted.(*Device).Addressing().Validate())
 		}
 	})
+}
+
+// The host gets back routes that the kernel does not take as they come.
+func TestRoutesComeBack(t *testing.T) {
+	for name, add := range map[string]func(*testing.T, *node){
+		"beside that of another NIC": func(t *testing.T, n *node) {
+			require.NoError(t, n.LinkSetUp(n.link(t, "lo")))
+			require.NoError(t, n.RouteAppend(&netlink.Route{
+				LinkIndex: n.link(t, "lo").Attrs().Index, Dst: netipx.PrefixIPNet(netip.MustParsePrefix("192.0.2.0/24")),
+			}))
+		},
+		"from an IPv6 address": func(t *testing.T, n *node) {
+			addr, err := netlink.ParseAddr("2001:db8::5/64")
+			require.NoError(t, err)
+			rail := n.link(t, "rail0")
+			require.NoError(t, n.AddrAdd(rail, addr))
+			route := &netlink.Route{LinkIndex: rail.Attrs().Index, Dst: netipx.PrefixIPNet(netip.MustParsePrefix("2001:db8:1::/48")), Src: addr.IP}
+			require.Eventually(t, func() bool { return n.RouteAdd(route) == nil }, time.Minute, 50*time.Millisecond, "the address stays tentative")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, cfg := newNode(t), types.DeviceConfig{}
+			add(t, n)
+			before := n.addressing(t)
+			n.nic.PolicyRouted = true
+			prepared, err := n.nic.Setup(t.Context(), cfg)
+			require.NoError(t, err)
+			pod, mover := testenv.NetNS(t), podnet.New(n.log, podnet.Config{HostNetNS: n.path, Sysfs: t.TempDir()})
+			_, err = mover.Attach(t.Context(), pod, prepared, 0, cfg)
+			require.NoError(t, err)
+			require.NoError(t, mover.Detach(t.Context(), pod, prepared))
+			require.NoError(t, prepared.Free(t.Context(), cfg))
+			require.Equal(t, before, n.addressing(t))
+		})
+	}
 }

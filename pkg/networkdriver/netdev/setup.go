@@ -187,10 +187,10 @@ func (d *Device) putBack() error {
 		return nil
 	}
 	index := link.Attrs().Index
-	if err := host.RestoreAddresses(index, own.Addresses, own.Age()); err != nil {
+	if err := host.RestoreAddresses(index, own.ForRestore(), own.Age()); err != nil {
 		return err
 	}
-	if err := host.AddOwnRoutes(index, own.Routes); err != nil {
+	if err := host.RestoreRoutes(index, own.Routes); err != nil {
 		// Another interface may have got them, or the NIC lost its link: that must not keep it from everyone.
 		log.Warn("Routes of a NIC that is back from a pod could not be set again", "error", err)
 	}
