@@ -244,3 +244,27 @@ func TestRoutesComeBack(t *testing.T) {
 		})
 	}
 }
+
+// A NIC without a carrier has a fault, unless it is down or a claim had it just now.
+func TestExamine(t *testing.T) {
+	n := newNode(t)
+	examine := func(dev types.Device) []types.Fault {
+		faults, err := n.Examine(t.Context(), []types.Prepared{{Device: dev}}, true)
+		require.NoError(t, err)
+		return faults[0]
+	}
+	require.Empty(t, examine(n.nic))
+	require.NoError(t, n.LinkSetDown(n.link(t, "leaf")))
+	fault := []types.Fault{{Cause: types.CauseNoCarrier, Of: types.OfPF, Message: "its interface rail0 has no carrier: look at the cable and the switch"}}
+	require.Equal(t, fault, examine(n.nic))
+
+	prepared := *n.nic
+	prepared.Original = &Original{}
+	require.Empty(t, examine(&prepared))
+	require.Empty(t, examine(n.nic), "its link is being trained")
+	n.rests.busy[n.nic.Addr] = time.Now().Add(-training)
+	require.Equal(t, fault, examine(n.nic))
+
+	require.NoError(t, n.LinkSetDown(n.link(t, "rail0")))
+	require.Empty(t, examine(n.nic))
+}

@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"reflect"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
@@ -84,6 +85,7 @@ type Manager struct {
 	rdma   rdma.Sysfs
 	speeds *nic.Speeds
 	owners ownership.NICs
+	rests  *rests
 	// open opens the host's network namespace.
 	open func() (*nic.Place, error)
 	// look reads the host's links, and which of them the node needs itself.
@@ -98,7 +100,8 @@ var (
 func newManager(node types.Node, c *config, speeds *nic.Speeds, owners ownership.NICs) *Manager {
 	m := &Manager{
 		log: node.Logger, node: node, sysfs: sysfs(node.SysfsPath), rdma: rdma.Sysfs(node.SysfsPath), speeds: speeds, owners: owners,
-		open: func() (*nic.Place, error) { return nic.OpenOwn(node.Logger, node.SysfsPath) },
+		rests: &rests{busy: map[string]time.Time{}},
+		open:  func() (*nic.Place, error) { return nic.OpenOwn(node.Logger, node.SysfsPath) },
 	}
 	m.look = m.lookAtHost
 	if c != nil {
