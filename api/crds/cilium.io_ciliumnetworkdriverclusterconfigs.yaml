@@ -202,7 +202,7 @@ spec:
                                 ifName:
                                   description: |-
                                     ifName is the kernel's interface name of the NIC: a physical one, which may
-                                    have VFs, a bond, a bridge or a VLAN link. It may not carry a default route
+                                    have VFs, a bond or a bridge, in no VLAN. It may not carry a default route
                                     of the node, nor be a port of a bond or bridge, or a VF.
                                   maxLength: 15
                                   type: string
@@ -256,7 +256,7 @@ spec:
                                 ifName:
                                   description: |-
                                     ifName is the kernel's interface name of the NIC: a physical one, which may
-                                    have VFs, a bond, a bridge or a VLAN link. It may have the node's own
+                                    have VFs, a bond or a bridge, in no VLAN. It may have the node's own
                                     addresses, and may not be a port of a bond or bridge, or a VF.
                                   maxLength: 15
                                   type: string
@@ -563,8 +563,8 @@ spec:
                               x-kubernetes-list-type: set
                             pfNames:
                               description: |-
-                                pfNames matches the interface name of a VF's physical function. Whole NICs
-                                do not match. Dummy, macvlan and ipvlan links are not asked: to keep them
+                                pfNames matches the interface name of a VF's physical function. Whole NICs,
+                                macvlan and ipvlan links do not match. Dummy links are not asked: to keep them
                                 out, say deviceManagers too.
                               items:
                                 maxLength: 15

@@ -226,7 +226,7 @@ type MacvlanDeviceManagerConfig struct {
 // MacvlanParent is a NIC of the node that pods have macvlan links on.
 type MacvlanParent struct {
 	// ifName is the kernel's interface name of the NIC: a physical one, which may
-	// have VFs, a bond, a bridge or a VLAN link. It may have the node's own
+	// have VFs, a bond or a bridge, in no VLAN. It may have the node's own
 	// addresses, and may not be a port of a bond or bridge, or a VF.
 	//
 	// +required
@@ -272,7 +272,7 @@ type IPvlanDeviceManagerConfig struct {
 // IPvlanParent is a NIC of the node that pods have ipvlan links on.
 type IPvlanParent struct {
 	// ifName is the kernel's interface name of the NIC: a physical one, which may
-	// have VFs, a bond, a bridge or a VLAN link. It may not carry a default route
+	// have VFs, a bond or a bridge, in no VLAN. It may not carry a default route
 	// of the node, nor be a port of a bond or bridge, or a VF.
 	//
 	// +required
@@ -418,8 +418,8 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	IfNames []string `json:"ifNames,omitempty"`
 
-	// pfNames matches the interface name of a VF's physical function. Whole NICs
-	// do not match. Dummy, macvlan and ipvlan links are not asked: to keep them
+	// pfNames matches the interface name of a VF's physical function. Whole NICs,
+	// macvlan and ipvlan links do not match. Dummy links are not asked: to keep them
 	// out, say deviceManagers too.
 	//
 	// +optional

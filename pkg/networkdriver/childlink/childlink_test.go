@@ -56,7 +56,7 @@ func TestMatch(t *testing.T) {
 		{&filter{DeviceManagers: []string{"dummy", "macvlan"}, ParentIfNames: []string{"eth0", "bond0.7"}}, true},
 		{&filter{DeviceManagers: []string{"ipvlan"}}, false},
 		{&filter{ParentIfNames: []string{"bond0"}}, false},
-		{&filter{PfNames: []string{"eth0"}}, true},
+		{&filter{PfNames: []string{"eth0"}}, false},
 		{&filter{IfNames: []string{"bond0.7"}}, false},
 		{&filter{PciAddrs: []string{"0000:03:00.1"}}, false},
 		{&filter{Drivers: []string{"igb"}}, false},
@@ -127,9 +127,9 @@ func TestRestore(t *testing.T) {
 		_, err := m.RestoreDevice([]byte(bad))
 		require.Error(t, err, bad)
 	}
-	unfinished, err := m.RestoreUnfinished([]byte(`{"name":"macvlan-bond0-v7-0","of":"macvlan-bond0-v7","ifIndex":0,"mtu":1500,"mac":""}`))
+	unfinished, err := m.RestoreUnfinished([]byte(`{"name":"macvlan-bond0-v7-0","of":"macvlan-bond0-v7","owner":"` + l.owner + `","ifIndex":0,"mtu":1500,"mac":""}`))
 	require.NoError(t, err)
-	require.Equal(t, aliasOf("macvlan-bond0-v7-0"), unfinished.Link().Alias)
+	require.Equal(t, l.Link().Alias, unfinished.Link().Alias)
 }
 
 func FuzzRestoreDevice(f *testing.F) {
@@ -169,7 +169,16 @@ func TestWire(t *testing.T) {
 		&netlink.Bond{LinkAttrs: netlink.LinkAttrs{Index: 5, Name: "bond0", MasterIndex: 6}},
 		&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Index: 6, Name: "br0"}},
 		&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Index: 7, Name: "pod", MasterIndex: 6}},
-	})
+	}, "device")
 	bridge := &parent{Parent: Parent{IfName: "br0"}, ports: ports[6]}
 	require.Equal(t, map[string][]string{"shared": {"br0", "pf0", "pf1"}}, pools.Assignment{"shared": {{Dev: bridge}}}.PFs())
+}
+
+// Names of links that are offered by number are known to all tenants, and a pod may set the alias of its own link.
+func TestAliasIsTheClaims(t *testing.T) {
+	p := macvlanParent()
+	earlier, present := p.Share("macvlan-bond0-v7-0", "one/net/0").Link(), p.Share("macvlan-bond0-v7-0", "other/net/0").Link()
+	left := &netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Alias: earlier.Alias}}
+	require.True(t, earlier.Matches(left))
+	require.False(t, present.Matches(left))
 }

@@ -96,11 +96,15 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	ports := portsOf(links)
+	ports, tagged := portsOf(links, "device"), portsOf(links, "vlan")
 	nics := make(map[string]nicInfo, len(links))
 	for _, l := range links {
 		attrs := l.Attrs()
 		unfit := k.unfit(l, names)
+		if unfit == "" && (l.Type() == "vlan" || len(tagged[attrs.Index]) > 0) {
+			// Its untagged network would be a VLAN of the NIC below, and nothing would tell that two networks' addresses meet there.
+			unfit = "is in a VLAN already (share the NIC below it, and say the VLAN in a network)"
+		}
 		if unfit == "" {
 			unfit = nodes[attrs.Index]
 		}
@@ -112,15 +116,15 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 	return nics, nil
 }
 
-// portsOf returns by the indexes of bonds and bridges the names of the NICs of hardware that are their ports, or ports of those.
-func portsOf(links []netlink.Link) map[int][]string {
+// portsOf returns by the indexes of bonds and bridges the names of the links of a type that are their ports, or ports of those.
+func portsOf(links []netlink.Link, linkType string) map[int][]string {
 	masters := map[int]int{}
 	for _, l := range links {
 		masters[l.Attrs().Index] = l.Attrs().MasterIndex
 	}
 	ports := map[int][]string{}
 	for _, l := range links {
-		if l.Type() != "device" {
+		if l.Type() != linkType {
 			continue
 		}
 		name := l.Attrs().Name
@@ -218,10 +222,10 @@ func (k kernel) watch(ctx context.Context, notify func(), matters func(name stri
 	})
 }
 
-// isOurs says whether a link was made here, under the name, for what has the alias.
+// isOurs says whether a link was made here, under the name, for what has the alias, whichever claim's it was.
 func isOurs(l netlink.Link, name, alias string) bool {
 	attrs := l.Attrs()
-	return attrs.Alias == alias || attrs.Group == unfinishedGroup && attrs.Alias == "" && attrs.Name == name
+	return strings.HasPrefix(attrs.Alias, alias+"/") || attrs.Group == unfinishedGroup && attrs.Alias == "" && attrs.Name == name
 }
 
 // find returns the link that was made for the device, nil if it is not in the namespace.
@@ -316,7 +320,7 @@ func (k kernel) make(h *rtlink.Conn, l *link, lower netlink.Link, cfg types.Devi
 		return 0, errors.Join(err, errors.New("the link is gone although it was made just now"))
 	}
 	index = made.Attrs().Index
-	if err := h.Change(index, rtlink.Change{Alias: new(aliasOf(l.name)), Group: new(uint32(0))}); err != nil {
+	if err := h.Change(index, rtlink.Change{Alias: new(l.Link().Alias), Group: new(uint32(0))}); err != nil {
 		return 0, errors.Join(fmt.Errorf("mark the link: %w", err), h.Delete(index))
 	}
 	return index, nil

@@ -25,11 +25,11 @@ import (
 // host is a network namespace with the NIC nic0, which has a partner.
 type host struct {
 	*netlink.Handle
-	t *testing.T
+	t testing.TB
 	k kernel
 }
 
-func newHost(t *testing.T, kind types.DeviceManagerType) *host {
+func newHost(t testing.TB, kind types.DeviceManagerType) *host {
 	t.Helper()
 	path := testenv.NetNS(t)
 	ns, err := netns.GetFromPath(path)
@@ -317,4 +317,21 @@ func TestSmallerMTU(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, h.LinkSetMTU(nic, 1400))
 	require.NoError(t, mover.Detach(t.Context(), pod, dev))
+}
+
+// What is in a VLAN already is no parent, be it by a bridge's port.
+func TestParentInVLAN(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	h.needs("vlan")
+	lower, err := h.LinkByName("nic0")
+	require.NoError(t, err)
+	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+	require.NoError(t, h.LinkAdd(bridge))
+	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Name: "nic0.5", ParentIndex: lower.Attrs().Index}, VlanId: 5}))
+	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Name: "nic0.6", ParentIndex: lower.Attrs().Index, MasterIndex: bridge.Index}, VlanId: 6}))
+	nics, err := h.k.nics()
+	require.NoError(t, err)
+	require.Empty(t, nics["nic0"].unfit)
+	require.Contains(t, nics["nic0.5"].unfit, "is in a VLAN already")
+	require.Contains(t, nics["br0"].unfit, "is in a VLAN already")
 }

@@ -30,6 +30,8 @@ type link struct {
 	manager types.DeviceManagerType
 	name    string
 	of      string // the parent's device
+	// owner is a hash of whose it is. It is in the alias, so that another pod cannot pass its own link off as this one.
+	owner string
 	// on is nil where it is not known for sure.
 	on *on
 	// index is 0 before the link is made, and mtu the parent's.
@@ -48,6 +50,7 @@ type on struct {
 type record struct {
 	Name    string `json:"name"`
 	Of      string `json:"of"`
+	Owner   string `json:"owner"`
 	IfIndex int    `json:"ifIndex"`
 	MTU     int    `json:"mtu"`
 	MAC     string `json:"mac,omitempty"`
@@ -77,7 +80,7 @@ func (l *link) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool { return fa
 
 // Link implements [types.Device].
 func (l *link) Link() nic.Identity {
-	return nic.Identity{Kind: l.manager.String(), Alias: aliasOf(l.name), Index: l.index}
+	return nic.Identity{Kind: l.manager.String(), Alias: aliasOf(l.name) + "/" + l.owner, Index: l.index}
 }
 
 // HostState implements [types.Device]. It has no MTU: what the link is on may have less than the parent had, and a link that cannot be
@@ -141,7 +144,7 @@ func (l *link) Free(ctx context.Context, cfg types.DeviceConfig) error {
 func (l *link) Merge(types.Device) types.Device { return l }
 
 func (l *link) record() record {
-	return record{Name: l.name, Of: l.of, IfIndex: l.index, MTU: l.mtu, MAC: l.mac}
+	return record{Name: l.name, Of: l.of, Owner: l.owner, IfIndex: l.index, MTU: l.mtu, MAC: l.mac}
 }
 
 // MarshalJSON implements [json.Marshaler].
@@ -191,7 +194,7 @@ func (m *Manager) decode(data []byte) (*link, error) {
 	if len(validation.IsDNS1123Label(r.Name)) > 0 || !strings.HasPrefix(r.Of, m.kind.String()+"-") || !strings.HasPrefix(r.Name, r.Of+"-") {
 		return nil, fmt.Errorf("%s link: name %.64q is none of a link of %.64q", m.kind, r.Name, r.Of)
 	}
-	return &link{kernel: m.kernel, manager: m.kind, name: r.Name, of: r.Of, index: r.IfIndex, mtu: r.MTU, mac: r.MAC}, nil
+	return &link{kernel: m.kernel, manager: m.kind, name: r.Name, of: r.Of, owner: r.Owner, index: r.IfIndex, mtu: r.MTU, mac: r.MAC}, nil
 }
 
 // checkMade refuses what no link that was made can have.

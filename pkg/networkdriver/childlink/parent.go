@@ -34,7 +34,7 @@ func (p *parent) Shares() int { return p.Links }
 
 // Share implements [types.Shared].
 func (p *parent) Share(name, owner string) types.Device {
-	l := &link{kernel: p.kernel, manager: p.manager, name: name, of: p.IfName(), on: &on{p.Parent.IfName, p.Mode}, mtu: p.mtu}
+	l := &link{kernel: p.kernel, manager: p.manager, name: name, of: p.IfName(), owner: hash("alias of " + owner), on: &on{p.Parent.IfName, p.Mode}, mtu: p.mtu}
 	if p.manager == types.DeviceManagerTypeMacvlan {
 		l.mac = macOf(owner)
 	}
@@ -66,12 +66,13 @@ func (p *parent) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribu
 	}
 }
 
-// Match implements [types.Device]. PF names say nothing about it; the links have no names before they are made, and no hardware.
+// Match implements [types.Device]. The links have no names before they are made, and no hardware. A pool of a PF's VFs does not
+// get them, which keep tenants apart less than those do.
 func (p *parent) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
 	if f == nil {
 		return false
 	}
-	return len(f.IfNames)+len(f.PciAddrs)+len(f.VendorIDs)+len(f.DeviceIDs)+len(f.Drivers) == 0 &&
+	return len(f.IfNames)+len(f.PfNames)+len(f.PciAddrs)+len(f.VendorIDs)+len(f.DeviceIDs)+len(f.Drivers) == 0 &&
 		(len(f.DeviceManagers) == 0 || slices.Contains(f.DeviceManagers, p.manager.String())) &&
 		(len(f.ParentIfNames) == 0 || slices.Contains(f.ParentIfNames, p.Parent.IfName))
 }
