@@ -87,7 +87,7 @@ func (c *carriers) look(now time.Time, pods Pods, rows []*tables.DRAAllocation) 
 		c.lost[at] = since
 		if now.Sub(since) >= settled {
 			c.faults[row.DeviceName] = types.Fault{Cause: types.CauseNoCarrier, Of: types.OfVF, Message: fmt.Sprintf(
-				"its interface %s has no carrier in the pod, although its physical function has one: the kernel's log on the node may say why",
+				"its interface %s has no carrier in the pod: look at the cable, the switch, and the kernel's log on the node",
 				row.Attachment.IfName)}
 		}
 	}

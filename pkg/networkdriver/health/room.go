@@ -323,7 +323,7 @@ func (r *Room) see(ctx context.Context, fresh bool) *sight {
 	}
 	for name, row := range prepared {
 		s.add(name)
-		left, isSkipped := skipped[name]
+		left, isSkipped := skipped[row.Inventoried()]
 		switch {
 		case inventoried[row.Inventoried()]:
 		case left.Cause != "":

@@ -343,3 +343,23 @@ func TestStartWithFault(t *testing.T) {
 		})
 	}
 }
+
+// share is a claim's link on the NIC "parent".
+type share struct{ *inventorytest.Device }
+
+func (share) SharedName() string { return "parent" }
+
+// A parent that has had its fault since before the agent's start was never in the inventory. The links on it have the fault all the same.
+func TestShareOfSkippedParent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.publish(nil, types.Skipped{Device: "parent", Cause: types.CauseNoCarrier, Of: types.OfPF})
+		txn := w.db.WriteTxn(w.allocations)
+		_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{DeviceName: "parent-0", PreparedDevice: share{}})
+		require.NoError(t, err)
+		txn.Commit()
+		w.run()
+		time.Sleep(2 * flap)
+		require.Equal(t, map[string][]string{"parent-0": {"NoCarrier"}}, w.causes())
+	})
+}
