@@ -43,10 +43,35 @@ var keptProtocols = []netlink.RouteProtocol{unix.RTPROT_UNSPEC, unix.RTPROT_BOOT
 // OwnRoutes returns the unicast routes of all tables that leave by a link and that nobody would set again. One over several links,
 // with a tunnel's header or with a next hop of the other family is none of them.
 func (p *Place) OwnRoutes(index int) ([]Route, error) {
+	found, err := p.keptRoutes()
 	var routes []Route
+	for _, r := range found {
+		if r.LinkIndex == index && len(r.MultiPath) == 0 && r.Via == nil && r.Encap == nil {
+			routes = append(routes, routeOf(r))
+		}
+	}
+	return routes, err
+}
+
+// SharedRoutes returns, by the links' indexes, the destination of a route with several next hops that goes by them and that nobody would set
+// again. The kernel deletes such an IPv4 route as a whole when one of its links leaves.
+func (p *Place) SharedRoutes() (map[int]netip.Prefix, error) {
+	found, err := p.keptRoutes()
+	shared := map[int]netip.Prefix{}
+	for _, r := range found {
+		for _, hop := range r.MultiPath {
+			shared[hop.LinkIndex] = routeOf(r).To
+		}
+	}
+	return shared, err
+}
+
+// keptRoutes returns the unicast routes of all tables that are of keptProtocols.
+func (p *Place) keptRoutes() ([]netlink.Route, error) {
+	var routes []netlink.Route
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		// The table 0 is every table.
-		found, err := p.Routes(family, &netlink.Route{LinkIndex: index}, netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE)
+		found, err := p.Routes(family, &netlink.Route{}, netlink.RT_FILTER_TABLE)
 		if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 			continue // a kernel without the family
 		}
@@ -54,21 +79,20 @@ func (p *Place) OwnRoutes(index int) ([]Route, error) {
 			return nil, err
 		}
 		for _, r := range found {
-			plain := r.Type == unix.RTN_UNICAST && len(r.MultiPath) == 0 && r.Via == nil && r.Encap == nil
-			if plain && slices.Contains(keptProtocols, r.Protocol) {
-				routes = append(routes, routeOf(r, family))
+			if r.Type == unix.RTN_UNICAST && slices.Contains(keptProtocols, r.Protocol) {
+				routes = append(routes, r)
 			}
 		}
 	}
 	return routes, nil
 }
 
-func routeOf(r netlink.Route, family int) Route {
+func routeOf(r netlink.Route) Route {
 	out := Route{
 		OnLink: r.Flags&int(netlink.FLAG_ONLINK) != 0, Table: r.Table, Metric: r.Priority, Protocol: int(r.Protocol), Scope: int(r.Scope), MTU: r.MTU,
 	}
 	out.To = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
-	if family == netlink.FAMILY_V6 {
+	if r.Family == netlink.FAMILY_V6 {
 		out.To = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
 	}
 	if r.Dst != nil {

@@ -5,6 +5,7 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,14 @@ func railSpec() v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 			PoolName: "rails", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{"netdev"}, IfNames: []string{lab.Uplink}, PolicyRouted: true},
 		}},
 	}
+}
+
+// railTemplate makes the template "rail", for such a port with its addresses and the routes that are derived from them.
+func (e *T) railTemplate() {
+	e.Helper()
+	e.class("rail", "rails")
+	e.network("rails", `{namespaceSelector: {}, policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 16}}}`)
+	e.networkTemplate("rail", "rail", "rails", `{"network": %q, "keepAddresses": true, "podIfName": "rail0"}`)
 }
 
 // TestWholeNIC has a port of a card go into a pod as a whole, with one end of a /31 and a route that is derived from it, by which the pod
@@ -49,11 +58,16 @@ func TestWholeNIC(t *testing.T) {
 	e.onNode(two, "ip address add 10.1.2.4/31"+rail+"; ip address add 10.1.77.1/32 dev lo")
 	e.onNode(one, "ip address add 10.1.2.5/31"+rail+
 		"; ip route add 192.0.2.0/24 via 10.1.2.4 metric 7"+rail+"; ip route add default via 10.1.2.4 table 101"+rail)
+	const sysctls = " net.ipv4.conf." + lab.Uplink + " net.ipv6.conf." + lab.Uplink
+	const set = "sysctl net.ipv4.conf." + lab.Uplink + ".arp_announce=%d net.ipv6.conf." + lab.Uplink + ".accept_ra=%d"
+	e.onNode(one, fmt.Sprintf(set, 2, 0))
+	e.atEnd(func() { e.onNode(one, fmt.Sprintf(set, 0, 1)) })
 	e.guard()
 	state := func() string {
-		return e.onNode(one, "ip -4 -br address show"+rail+"; ip -4 route show table all"+rail+" | sort; ethtool -k "+lab.Uplink+" 2>/dev/null | sort")
+		return e.onNode(one, "sysctl"+sysctls+"; ip -4 -br address show"+rail+"; ip -4 route show table all"+rail+" | sort; ethtool -k "+lab.Uplink+" 2>/dev/null | sort")
 	}
 	before := state()
+	require.Contains(e, before, "accept_ra = 0")
 	require.Contains(e, before, "10.1.2.5/31")
 	require.Contains(e, before, "default via 10.1.2.4 table 101")
 
@@ -62,9 +76,7 @@ func TestWholeNIC(t *testing.T) {
 	skipped := e.configStatus(one.Name()).SkippedDevices
 	require.Len(e, skipped, 1, "the NIC by which the node is in the cluster")
 	require.Contains(e, skipped[0].Reason, "is part of the node's own network")
-	e.class("rail", "rails")
-	e.network("rails", `{namespaceSelector: {}, policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 16}}}`)
-	e.networkTemplate("rail", "rail", "rails", `{"network": %q, "keepAddresses": true, "podIfName": "rail0"}`)
+	e.railTemplate()
 
 	for _, away := range []bool{false, true} {
 		e.pod("worker", one.Name(), "rail")

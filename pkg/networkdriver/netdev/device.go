@@ -65,6 +65,7 @@ type Original struct {
 type Own struct {
 	nic.Addressing
 	Settings nic.Settings `json:"settings,omitzero"`
+	Sysctls  Sysctls      `json:"sysctls"`
 }
 
 var (
@@ -250,7 +251,7 @@ func (d *Device) RestoreNote(data []byte) (types.Device, error) {
 	if d.Original == nil || n.Own == nil {
 		return d, nil
 	}
-	if err := errors.Join(n.Own.Addressing.Validate(), n.Own.Settings.Validate()); err != nil {
+	if err := errors.Join(n.Own.Addressing.Validate(), n.Own.Settings.Validate(), n.Own.Sysctls.validate()); err != nil {
 		return nil, fmt.Errorf("decode NIC: own: %w", err)
 	}
 	noted, original := *d, *d.Original

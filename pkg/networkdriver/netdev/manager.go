@@ -158,6 +158,13 @@ func (m *Manager) lookAtHost(nodeIPs []netip.Addr) ([]netlink.Link, *hostnet.Vie
 	if err := addConnections(view, kernel, "/proc/thread-self"); err != nil {
 		return nil, nil, err
 	}
+	shared, err := host.SharedRoutes()
+	if err != nil {
+		return nil, nil, err
+	}
+	for index, to := range shared {
+		view.Add(index, fmt.Sprintf("is one of several ways of the route to %s", to))
+	}
 	return links, view, addCilium(view, host.Conn, links)
 }
 

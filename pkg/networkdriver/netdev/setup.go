@@ -7,9 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -60,7 +62,7 @@ func (d *Device) remember(ctx context.Context, cfg types.DeviceConfig) (*Device,
 		return nil, errors.New("its interface is not in the host's network namespace")
 	}
 	if link != nil {
-		err = d.refuse(link)
+		err = d.refuse(link, d.manager.view)
 	}
 	if err != nil || known {
 		return d, err
@@ -81,6 +83,9 @@ func (d *Device) remember(ctx context.Context, cfg types.DeviceConfig) (*Device,
 	if own.Settings, err = host.Settings(link); err != nil {
 		return nil, err
 	}
+	if own.Sysctls, err = readSysctls(d.manager.node.NetSysctls, link.Attrs().Name); err != nil {
+		return nil, err
+	}
 	original.Own = own
 	prepared.Original = &original
 	if cfg.RDMA {
@@ -95,15 +100,16 @@ func (d *Device) remember(ctx context.Context, cfg types.DeviceConfig) (*Device,
 // needed there.
 func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	errs := make([]error, len(devices))
+	view := sync.OnceValues(m.view) // a pod may have eight rails, and the runtime waits
 	for i, p := range devices {
 		if d, ok := p.Device.(*Device); ok {
-			errs[i] = d.checkFree(ctx)
+			errs[i] = d.checkFree(ctx, view)
 		}
 	}
 	return errs
 }
 
-func (d *Device) checkFree(ctx context.Context) error {
+func (d *Device) checkFree(ctx context.Context, view func() (*hostnet.View, error)) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -115,7 +121,7 @@ func (d *Device) checkFree(ctx context.Context) error {
 	if link == nil {
 		return nil
 	}
-	return d.refuse(link)
+	return d.refuse(link, view)
 }
 
 // onHost returns the NIC's link on the host, nil if it is not there. The caller closes the host.
@@ -132,13 +138,18 @@ func (d *Device) onHost() (*nic.Place, netlink.Link, error) {
 	return host, link, nil
 }
 
+func (m *Manager) view() (*hostnet.View, error) {
+	_, view, err := m.look(m.nodeIPs())
+	return view, err
+}
+
 // refuse checks again what discovery checked, since the node may need the NIC by now.
-func (d *Device) refuse(link netlink.Link) error {
+func (d *Device) refuse(link netlink.Link, look func() (*hostnet.View, error)) error {
 	c, err := d.manager.sysfs.card(d.Addr)
 	if err != nil {
 		return err
 	}
-	_, view, err := d.manager.look(d.manager.nodeIPs())
+	view, err := look()
 	if err != nil {
 		return fmt.Errorf("read the node's own network: %w", err)
 	}
@@ -185,6 +196,10 @@ func (d *Device) putBack() error {
 	if own == nil {
 		log.Warn("It is not known which addresses, routes and settings a NIC had before its claim; if it lacks them, have the node configure it anew")
 		return nil
+	}
+	if err := own.Sysctls.write(d.manager.node.NetSysctls, link.Attrs().Name); err != nil {
+		// Some are the kernel's to set, or depend on others.
+		log.Warn("Settings of a NIC that is back from a pod could not be set again", "error", err)
 	}
 	index := link.Attrs().Index
 	if err := host.RestoreAddresses(index, own.ForRestore(), own.Age()); err != nil {

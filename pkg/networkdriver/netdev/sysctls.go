@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Sysctls are those of an interface's settings below /proc/sys/net that are not the defaults, by family and name: ipv6/accept_ra. The kernel
+// gives an interface the defaults whenever it comes into a namespace, and by those a host believes any router on a tenant's wire.
+type Sysctls map[string]string
+
+var sysctlKey = regexp.MustCompile(`^ipv[46]/\w+$`)
+
+func sysctlPath(root, ifName, key string) string {
+	family, name := path.Split(key)
+	return filepath.Join(root, family, "conf", ifName, name)
+}
+
+// readSysctls reads those of an interface below root, a mount of /proc/sys/net.
+func readSysctls(root, ifName string) (Sysctls, error) {
+	s := Sysctls{}
+	for _, family := range []string{"ipv4/", "ipv6/"} {
+		files, err := os.ReadDir(sysctlPath(root, ifName, family))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
+			return nil, fmt.Errorf("read the settings of %s: %w", ifName, err)
+		}
+		for _, f := range files {
+			key := family + f.Name()
+			if key == "ipv6/stable_secret" { // the journal is in bug reports
+				continue
+			}
+			value, err := os.ReadFile(sysctlPath(root, ifName, key))
+			usual, usualErr := os.ReadFile(sysctlPath(root, "default", key))
+			if err := errors.Join(err, usualErr); err != nil {
+				return nil, fmt.Errorf("read the settings of %s: %w", ifName, err)
+			}
+			if string(value) != string(usual) {
+				s[key] = strings.TrimSpace(string(value))
+			}
+		}
+	}
+	return s, nil
+}
+
+// write gives them to an interface. It goes on after a failure.
+func (s Sysctls) write(root, ifName string) error {
+	var errs []error
+	for _, key := range slices.Sorted(maps.Keys(s)) {
+		errs = append(errs, os.WriteFile(sysctlPath(root, ifName, key), []byte(s[key]), 0))
+	}
+	return errors.Join(errs...)
+}
+
+// validate refuses what would lead to another file.
+func (s Sysctls) validate() error {
+	for key := range s {
+		if !sysctlKey.MatchString(key) {
+			return fmt.Errorf("sysctls: %.64q is no setting of an interface", key)
+		}
+	}
+	return nil
+}
