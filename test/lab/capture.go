@@ -46,11 +46,11 @@ const captureLimit = 100_000
 func (l *Lab) CaptureUplinks() (*Capture, error) {
 	c := &Capture{more: make(chan struct{})}
 	for _, n := range l.Nodes() {
-		for _, pf := range n.pfs() {
-			fd, err := l.network.packetSocket(pf.tap)
+		for _, u := range n.uplinks() {
+			fd, err := l.network.packetSocket(u.tap)
 			if err != nil {
 				c.Close()
-				return nil, fmt.Errorf("capture on %s: %w", pf.tap, err)
+				return nil, fmt.Errorf("capture on %s: %w", u.tap, err)
 			}
 			c.wg.Go(func() { c.read(fd, n.Name()) })
 		}

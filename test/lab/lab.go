@@ -249,7 +249,7 @@ func (l *Lab) fits(opts Options) error {
 		return err
 	}
 	describe := func(kubernetes, containerd string, o NodeOptions) string {
-		return fmt.Sprintf("Kubernetes %s, containerd %s, CDI %q, PFs %d, CPUs %d", kubernetes, containerd, o.CDI, o.PFs, o.CPUs)
+		return fmt.Sprintf("Kubernetes %s, containerd %s, CDI %q, PFs %d, CPUs %d, virtio %t", kubernetes, containerd, o.CDI, o.PFs, o.CPUs, o.Virtio)
 	}
 	want := describe(b.opts.Kubernetes, b.opts.Containerd, nodeOptions)
 	if have := describe(l.arts.Kubernetes, l.arts.Node.Containerd, l.nodeOptions); have != want {

@@ -75,11 +75,11 @@ func (n *Node) startMachine(ctx context.Context) error {
 	if n.front {
 		args = append(args, "-device", "pcie-root-port,id=front,chassis=100,slot=100", "-device", "igb,id=infront,bus=front")
 	}
-	for _, pf := range n.pfs() {
+	for _, u := range n.uplinks() {
 		args = append(args,
-			"-device", fmt.Sprintf("pcie-root-port,id=%s,chassis=%d,slot=%[2]d", pf.port(), pf.number),
-			"-netdev", "tap,id="+pf.netdev()+",ifname="+pf.tap+",script=no,downscript=no",
-			"-device", pf.nic().String(),
+			"-device", fmt.Sprintf("pcie-root-port,id=%s,chassis=%d,slot=%[2]d,disable-acs=%t", u.port(), u.number, n.noACS),
+			"-netdev", "tap,id="+u.netdev()+",ifname="+u.tap+",script=no,downscript=no",
+			"-device", u.nic().String(),
 		)
 	}
 	command, env := arts.qemu(args...)

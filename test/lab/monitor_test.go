@@ -84,13 +84,13 @@ func TestMonitorEndsWithContext(t *testing.T) {
 func TestPFs(t *testing.T) {
 	l := &Lab{nodeOptions: NodeOptions{PFs: 2}}
 	n := l.newNode(3)
-	require.Len(t, n.pfs(), 2)
-	second, err := n.pf(Uplink2)
+	require.Len(t, n.uplinks(), 2)
+	second, err := n.uplink(Uplink2)
 	require.NoError(t, err)
 	require.Equal(t, "igb,id=pf2,bus=port2,netdev=uplink2,mac=52:54:00:00:02:03", second.nic().String())
 	require.Equal(t, map[string]string{"52:54:00:00:01:03": Uplink, "52:54:00:00:02:03": Uplink2}, n.config().Uplinks)
 
 	l.nodeOptions.PFs = 1
-	require.Len(t, n.pfs(), 1)
+	require.Len(t, n.uplinks(), 1)
 	require.EqualError(t, n.SetCarrier(t.Context(), Uplink2, false), "node node3 has no PF ens2f0")
 }

@@ -30,10 +30,11 @@ const (
 )
 
 // Uplink is the name of the SR-IOV PF on a node, and Uplink2 that of the second
-// one, if there is one.
+// one, if there is one. Virtio is that of the NIC of [NodeOptions.Virtio].
 const (
 	Uplink  = "ens1f0"
 	Uplink2 = "ens2f0"
+	Virtio  = "ens3"
 )
 
 // AdminKubeconfig is the path of the administrator's kubeconfig on a node.
@@ -58,6 +59,7 @@ type Node struct {
 	index int
 	agent *agentClient
 	front bool // see InFront
+	noACS bool // see WithoutACS
 }
 
 func (l *Lab) newNode(index int) *Node {
@@ -299,6 +301,11 @@ func (n *Node) PowerOn(ctx context.Context) error {
 // would have. A lab that is opened anew does not know of it.
 func (n *Node) InFront(is bool) { n.front = is }
 
+// WithoutACS says whether, from the next PowerOn on, the root ports of the node's
+// uplinks lack Access Control Services: a PF and its VFs are in one IOMMU group
+// then. A lab that is opened anew does not know of it.
+func (n *Node) WithoutACS(is bool) { n.noACS = is }
+
 // Destroy cuts the node's power and removes it with its disk. Its Node object
 // stays in the API, as that of a machine that burned down. Its logs stay too.
 func (n *Node) Destroy(ctx context.Context) error {
@@ -325,8 +332,8 @@ func (n *Node) prepare(ctx context.Context) error {
 		return err
 	}
 	bridges := map[string]string{n.managementTap(): managementBridge}
-	for _, pf := range n.pfs() {
-		bridges[pf.tap] = uplinkBridge
+	for _, u := range n.uplinks() {
+		bridges[u.tap] = uplinkBridge
 	}
 	for tap, bridge := range bridges {
 		if err := n.lab.network.addTap(tap, bridge); err != nil {
@@ -378,8 +385,8 @@ func (n *Node) files() (map[string][]byte, error) {
 
 func (n *Node) config() guest.Config {
 	uplinks := map[string]string{}
-	for _, pf := range n.pfs() {
-		uplinks[pf.mac] = pf.name
+	for _, u := range n.uplinks() {
+		uplinks[u.mac] = u.name
 	}
 	return guest.Config{
 		Name:          n.Name(),

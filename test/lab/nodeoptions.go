@@ -15,9 +15,10 @@ import (
 
 // Environment variables with the options of nodes.
 const (
-	CDIEnv  = "NETWORKDRIVER_LAB_CDI"
-	PFsEnv  = "NETWORKDRIVER_LAB_PFS"
-	CPUsEnv = "NETWORKDRIVER_LAB_CPUS"
+	CDIEnv    = "NETWORKDRIVER_LAB_CDI"
+	PFsEnv    = "NETWORKDRIVER_LAB_PFS"
+	CPUsEnv   = "NETWORKDRIVER_LAB_CPUS"
+	VirtioEnv = "NETWORKDRIVER_LAB_VIRTIO"
 )
 
 // Limits of what a node can have. More PFs were never tried.
@@ -37,6 +38,10 @@ type NodeOptions struct {
 	// PFs is how many SR-IOV NICs a node has, 1 or 2. By default 1.
 	PFs int
 
+	// Virtio gives a node a virtio NIC in the PFs' switch too. In the environment
+	// any value means yes.
+	Virtio bool
+
 	// CPUs is how many processors a node has, up to 8. By default it is 1 in
 	// emulation, where QEMU with more now and then loses a timer or aborts when a
 	// PCI device's memory is mapped while another processor runs, and 2 with KVM.
@@ -47,6 +52,7 @@ type NodeOptions struct {
 // they are zero. A node's PFs are set then; no CPUs mean the default.
 func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 	o.CDI = cmp.Or(o.CDI, os.Getenv(CDIEnv))
+	o.Virtio = o.Virtio || os.Getenv(VirtioEnv) != ""
 	var err error
 	if o.PFs, err = numberOf(o.PFs, PFsEnv, 1); err != nil {
 		return o, err

@@ -86,6 +86,7 @@ func upCommand(opts *lab.Options) *cobra.Command {
 	flags := cmd.Flags()
 	flags.IntVar(&opts.Nodes, "nodes", 1, "how many nodes")
 	flags.IntVar(&opts.PFs, "pfs", 0, "SR-IOV NICs of a node, 1 or 2 (default $"+lab.PFsEnv+", or 1)")
+	flags.BoolVar(&opts.Virtio, "virtio", false, "give nodes a virtio NIC beside these (also if $"+lab.VirtioEnv+" is set)")
 	flags.IntVar(&opts.CPUs, "cpus", 0, "processors of a node (default $"+lab.CPUsEnv+", or 1 in emulation and 2 with KVM)")
 	flags.StringVar(&opts.CDI, "cdi", "", "CDI on or off in containerd's configuration (default $"+lab.CDIEnv+", or as containerd has it)")
 	return cmd

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package lab
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/test/lab/internal/netns"
+)
+
+// AdvertiseRouter has the uplinks' switch say once that it is an IPv6 router for
+// so long (RFC 4861, section 4.2). No time at all takes that back.
+func (l *Lab) AdvertiseRouter(lifetime time.Duration) error {
+	const routerAdvertisement = 134
+	message := [16]byte{routerAdvertisement} // the kernel fills in the checksum
+	binary.BigEndian.PutUint16(message[6:], uint16(lifetime.Seconds()))
+	err := netns.Do(l.network.path(), func() error {
+		// Else it says that it is no router when a host asks for its address, which drops the route then.
+		if err := os.WriteFile("/proc/sys/net/ipv6/conf/"+uplinkBridge+"/forwarding", []byte("1"), 0); err != nil {
+			return err
+		}
+		bridge, err := net.InterfaceByName(uplinkBridge)
+		if err != nil {
+			return err
+		}
+		fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMPV6)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fd)
+		// Hosts believe only what no router has passed on.
+		if err := unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_MULTICAST_HOPS, 255); err != nil {
+			return err
+		}
+		return unix.Sendto(fd, message[:], 0, &unix.SockaddrInet6{Addr: [16]byte(net.IPv6linklocalallnodes), ZoneId: uint32(bridge.Index)})
+	})
+	if err != nil {
+		return fmt.Errorf("advertising a router on %s: %w", uplinkBridge, err)
+	}
+	return nil
+}
