@@ -12,6 +12,7 @@ import (
 	"github.com/cilium/hive/job"
 	"github.com/cilium/hive/shell"
 	"github.com/cilium/statedb"
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/debugapi"
@@ -29,6 +30,8 @@ func main() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
+	// Where the kernel gives huge pages unasked, a heap this small holds megabytes that it never uses. Without this the agent is larger, no more.
+	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0)
 	cmd := program.Command("cilium-agent", "The network driver's agent, one on each node",
 		infrastructure,
 		networkdriver.Cell,
