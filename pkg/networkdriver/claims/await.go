@@ -20,8 +20,9 @@ import (
 // defaultHolderPatience is well below the 45 seconds that kubelet gives a Prepare.
 const defaultHolderPatience = 10 * time.Second
 
-// AwaitDevices waits until the devices that the claim was allotted are in their pools and no other claim holds one, or some seconds at
-// most. After a boot VFs are made, and get their names, while kubelet starts pods already. A pod that is deleted by force gives its claim back to the scheduler at
+// AwaitDevices waits until the devices that the claim was allotted are in their pools and no other claim holds one, or all shares
+// of one, or some seconds at most.
+// After a boot VFs are made, and get their names, while kubelet starts pods already. A pod that is deleted by force gives its claim back to the scheduler at
 // once, before kubelet has ended the pod and unprepared the claim. Refused, kubelet would try again only after a minute or more.
 func (p *Preparer) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
 	ctx, cancel := context.WithTimeout(ctx, p.HolderPatience)
@@ -36,16 +37,26 @@ func (p *Preparer) AwaitDevices(ctx context.Context, claim *resourceapi.Resource
 			rows, released := p.Allocations.ListWatch(txn, tables.AllocationsByDevice(nameOf(result)))
 			prepared, holder := holdersOf(rows, claim.UID)
 			device, changed, found := tables.DeviceOffered(txn, p.Devices, result.Device)
-			if holder == nil && (prepared || found && p.poolOf(txn, device) == pool) {
+			var shareFreed <-chan struct{}
+			full := false
+			if found {
+				full, shareFreed = p.sharesTaken(txn, device, claim.UID)
+			}
+			if holder == nil && (prepared || found && !full && p.poolOf(txn, device) == pool) {
 				break
 			}
-			if log := p.Logger.With("device", result.Device, "claim", RefOf(claim)); !waited && holder != nil {
+			switch log := p.Logger.With("device", result.Device, "claim", RefOf(claim)); {
+			case waited:
+			case holder != nil:
 				log.Info("Waiting for a device that another claim still holds", "holder", holder.Claim(), "holderPod", holder.Pod())
-			} else if !waited {
+			case full:
+				log.Info("Waiting for a share of a device of which other claims still hold all")
+			default:
 				log.Info("Waiting for a device that is not in its pool yet")
 			}
 			select {
 			case <-released:
+			case <-shareFreed:
 			case <-changed:
 			case <-ctx.Done():
 				return

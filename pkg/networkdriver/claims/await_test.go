@@ -119,3 +119,30 @@ func TestAwaitDevicesThatAreMade(t *testing.T) {
 	txn.Commit()
 	f.AwaitDevices(t.Context(), claim)
 }
+
+// The same where all shares of a device are taken: the one that the scheduler has given anew has another ID than the one before.
+func TestAwaitShare(t *testing.T) {
+	f := newFixture(t)
+	f.addShared("nic", 2)
+	f.HolderPatience = time.Hour
+	log := &testenv.LogBuffer{}
+	f.Logger = slog.New(slog.NewTextHandler(log, nil))
+	old, next := newClaim("old", withShare("net", "nic", share1)), newClaim("next", withShare("net", "nic", share3))
+	for _, claim := range []*resourceapi.ResourceClaim{old, newClaim("other", withShare("net", "nic", share2)), old} {
+		f.AwaitDevices(t.Context(), claim)
+		_, err := f.Prepare(t.Context(), claim)
+		require.NoError(t, err)
+	}
+
+	prepared := make(chan error, 1)
+	go func() {
+		f.AwaitDevices(t.Context(), next)
+		_, err := f.Prepare(t.Context(), next)
+		prepared <- err
+	}()
+	require.Eventually(t, func() bool {
+		return len(prepared) > 0 || log.Count("Waiting for a share of a device", "device=nic", "claim=default/next") == 1
+	}, waitFor, tick)
+	require.NoError(t, f.Unprepare(t.Context(), "uid-old"))
+	require.NoError(t, <-prepared)
+}

@@ -402,20 +402,27 @@ func (p *Preparer) check(claim Ref, pod resourceapi.ResourceClaimConsumerReferen
 // checkShares refuses a share of a device of which all are taken. The scheduler counts them too, but does not know those that were
 // allotted before the API server knew of shares.
 func (p *Preparer) checkShares(txn statedb.ReadTxn, claim Ref, w *wanted) error {
-	shared, ok := w.entry.Dev.(types.Shared)
-	if !ok {
-		return nil
+	if full, _ := p.sharesTaken(txn, w.entry, claim.UID); full {
+		return fmt.Errorf("request %q: device %s has %d shares, and other claims have them all",
+			w.request, w.entry.Name, w.entry.Dev.(types.Shared).Shares())
 	}
+	return nil
+}
+
+// sharesTaken says whether the device is shared and other claims have all of its shares. The channel is closed when that may have changed.
+func (p *Preparer) sharesTaken(txn statedb.ReadTxn, device *tables.DRADevice, claim kubetypes.UID) (bool, <-chan struct{}) {
+	shared, ok := device.Dev.(types.Shared)
+	if !ok {
+		return false, nil
+	}
+	rows, changed := p.Allocations.ListWatch(txn, tables.AllocationsOf(device.Name))
 	taken := 0
-	for row := range p.Allocations.List(txn, tables.AllocationsOf(w.entry.Name)) {
-		if row.ClaimUID != claim.UID {
+	for row := range rows {
+		if row.ClaimUID != claim {
 			taken++
 		}
 	}
-	if taken >= shared.Shares() {
-		return fmt.Errorf("request %q: device %s has %d shares, and other claims have them all", w.request, w.entry.Name, shared.Shares())
-	}
-	return nil
+	return taken >= shared.Shares(), changed
 }
 
 // poolOf is the pool that the device is offered in. One that is prepared is in the pool that it was allotted from; the filters of others
