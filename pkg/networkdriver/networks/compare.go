@@ -135,7 +135,7 @@ func (k *Keeper) compare(ctx context.Context) error {
 		}
 		for _, a := range row.Config.Joined.Addresses {
 			if object := k.object(row, a.Addr()); !names[object.Name] {
-				errs = append(errs, k.makeAgain(ctx, object))
+				errs = append(errs, k.makeAgain(ctx, row, object))
 			}
 		}
 	}
@@ -148,10 +148,15 @@ func (k *Keeper) compare(ctx context.Context) error {
 }
 
 // makeAgain makes the object of an address that a device has. If another one has got the address meanwhile, both may use it.
-func (k *Keeper) makeAgain(ctx context.Context, object *v2alpha1.CiliumNetworkDriverAddress) error {
+//
+// It may be the device itself that has given it back just now, and will not do so twice: so what is made here counts as unreturned.
+func (k *Keeper) makeAgain(ctx context.Context, row *tables.DRAAllocation, object *v2alpha1.CiliumNetworkDriverAddress) error {
 	log := k.log.With("network", object.Spec.Network, "address", object.Spec.Address, "claim", object.Spec.Namespace+"/"+object.Spec.Claim.Name,
 		"pod", object.Spec.Namespace+"/"+object.Spec.Pod.Name)
 	err := k.objects.Create(ctx, object)
+	if !apierrors.IsAlreadyExists(err) {
+		k.setUnreturned(row, true)
+	}
 	if err == nil {
 		log.Warn("Address of a device was given back by somebody else, and is taken again")
 		return nil
@@ -162,6 +167,7 @@ func (k *Keeper) makeAgain(ctx context.Context, object *v2alpha1.CiliumNetworkDr
 	present, err := k.objects.Get(ctx, object.Name)
 	if err == nil && present.Spec.Holder() == object.Spec && present.Spec.State == v2alpha1.AddressReleased {
 		object.UID, object.ResourceVersion = present.UID, present.ResourceVersion
+		k.setUnreturned(row, true)
 		if err := k.objects.Update(ctx, object); err != nil {
 			return fmt.Errorf("take address %s of network %s again: %w", object.Spec.Address, object.Spec.Network, err)
 		}

@@ -705,6 +705,24 @@ func TestTakenFromOthers(t *testing.T) {
 	require.Error(t, n.Holds(t.Context(), taken))
 }
 
+// TestTakenAgainInVain gives back soon what was taken again for a device that was being freed, which the journal did not say.
+func TestTakenAgainInVain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		objects := newObjects()
+		n := newNode(objects, "node1")
+		a, err := n.Take(t.Context(), rowFor("a", subnet(t, "192.0.2.7/32", "")), n.note)
+		require.NoError(t, err)
+		n.Return(t.Context(), a)
+		_, end := n.begin(t)
+		defer end()
+		time.Sleep(10 * time.Second)
+		require.Len(t, objects.names(), 1, "the journal has it")
+		n.forget(a)
+		time.Sleep(2 * time.Minute)
+		require.Empty(t, objects.names())
+	})
+}
+
 // TestNotTakenAgain leaves an address alone that is being given back: its object is gone before the journal's entry, which an agent
 // that ends in between finds. By then the address may be another device's, which is no reason to have a pod deleted.
 func TestNotTakenAgain(t *testing.T) {
