@@ -199,6 +199,9 @@ func (h *HandOver) serve(ctx context.Context, ref Ref, rows []*tables.DRAAllocat
 	claim, err := h.claims.GetClaim(ctx, ref.Namespace, ref.Name)
 	switch {
 	case apierrors.IsNotFound(err) || err == nil && claim.UID != ref.UID:
+		if _, _, held := h.preparer.Allocations.Get(h.preparer.DB.ReadTxn(), tables.AllocationsByClaim(ref.UID)); held {
+			return nil // what its pods have read cannot be removed yet, and nobody would come back for that
+		}
 		h.preparer.Room.Settle(ref.UID)
 		h.preparer.Room.Undescribe(ref)
 		return nil

@@ -361,3 +361,22 @@ func TestOwedClaimIsGone(t *testing.T) {
 	after, _ := h.api.counts()
 	require.Equal(t, reads, after)
 }
+
+// What pods have read stays for as long as the claim has rows. So one that is gone while its devices are being freed is looked at again.
+func TestOwedClaimIsGoneBeforeItsDevices(t *testing.T) {
+	h := newHandedOver(t, "a")
+	claim := newClaim("c", with("net", "a"), forPod("first"))
+	_, err := h.Prepare(t.Context(), claim)
+	require.NoError(t, err)
+	h.Room.Owe(RefOf(claim))
+	h.wait(30)
+
+	held, err := h.Room.Lock(t.Context(), claim.UID)
+	require.NoError(t, err)
+	require.NoError(t, held.Release(t.Context()))
+	held.Unlock()
+	h.host.takeCalls()
+	h.wait(30)
+	require.Contains(t, h.host.takeCalls(), "undescribe c")
+	require.Empty(t, h.Room.OwedClaims())
+}
