@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -172,8 +173,8 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 			outdated = append(outdated, RefOf(c.object))
 		}
 	}
-	for _, row := range journaled {
-		rows = append(rows, row)
+	for _, device := range slices.Sorted(maps.Keys(journaled)) {
+		rows = append(rows, journaled[device])
 	}
 	crashpoint.Here(crashpoint.RestoreBefore)
 	if err := r.insert(ctx, rows); err != nil {
