@@ -35,6 +35,16 @@ var theNetwork = v2alpha1.CiliumNetworkDriverNetwork{
 	},
 }
 
+// network is theNetwork, with an address more of each family for each share that the node has: at rest all of its pods are to run.
+func (s *sim) network() v2alpha1.CiliumNetworkDriverNetwork {
+	n := theNetwork.DeepCopy()
+	if s.hasKinds() {
+		n.Spec.Subnets[0].Ranges[0].To = fmt.Sprint("192.0.3.", 1+shareCount)
+		n.Spec.Subnets[2].Ranges[0].To = fmt.Sprintf("2001:db8::%x", 0x102+shareCount)
+	}
+	return *n
+}
+
 // chooseUse has the claim be for a program that drives the VF itself, or for its interface, which joins the network or not.
 func (s *sim) chooseUse(c *claim, program bool) {
 	switch {
@@ -180,7 +190,7 @@ func (s *sim) uses() []use {
 		}
 	}
 	for _, v := range s.kernel.vfs {
-		if ns := s.kernel.namespaces[v.netns]; v.hasLink() && ns != nil {
+		if ns := s.kernel.namespaces[v.netns]; v.hasLink() && ns != nil && v.kind != wholeNIC {
 			var claims []kubetypes.UID
 			for _, c := range ns.pod.claims {
 				claims = append(claims, c.uid)

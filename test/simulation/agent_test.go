@@ -240,9 +240,11 @@ func (a *agent) discover() {
 				}
 				return false
 			}, func(device string) bool { return a.away[device] }))
-			a.inventory.Publish(types.DeviceManagerTypeDummy, types.Snapshot{Devices: []types.Device{
-				&device{Name: "dummy0", Kernel: "dummy0", VF: vfCount, Virtual: true},
-			}})
+			virtual := []types.Device{&device{Name: "dummy0", Kernel: "dummy0", VF: vfCount, Virtual: true}}
+			if s.hasKinds() {
+				virtual = append(virtual, parent{&device{Name: sharedNIC}})
+			}
+			a.inventory.Publish(types.DeviceManagerTypeDummy, types.Snapshot{Devices: virtual})
 		}})
 		s.do(&call{process: a.process, key: "publish", poll: true, takes: span{50 * time.Millisecond, time.Second}, effect: func() {
 			if s.api.away {
@@ -346,7 +348,11 @@ func (a *agent) prepareClaims(ctx context.Context, batch []*claim, results map[k
 		result, err := a.preparer.Prepare(ctx, object)
 		for _, d := range result.Devices {
 			i := slices.Index(objects, object)
-			prepared[i] = append(prepared[i], kubeletplugin.Device{Requests: []string{d.Request}, PoolName: d.Pool, DeviceName: d.Device})
+			device := kubeletplugin.Device{Requests: []string{d.Request}, PoolName: d.Pool, DeviceName: d.Device}
+			if d.ShareID != "" {
+				device.ShareID = &d.ShareID
+			}
+			prepared[i] = append(prepared[i], device)
 		}
 		return err
 	})

@@ -21,10 +21,12 @@ import (
 	kruntime "k8s.io/apimachinery/pkg/runtime"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	resourceapply "k8s.io/client-go/applyconfigurations/resource/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
 	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 const (
@@ -71,6 +73,8 @@ type claim struct {
 	name   string
 	uid    kubetypes.UID
 	object *resourceapi.ResourceClaim // nil once it is gone
+	// kind is that of the devices that it asks for.
+	kind string
 	// network is the one that it joins, empty for one that names a VLAN.
 	network string
 	vlan    int
@@ -86,7 +90,7 @@ type claim struct {
 
 func newAPIServer(s *sim) *apiServer {
 	return &apiServer{sim: s, pods: map[kubetypes.UID]*pod{}, claims: map[string]*claim{}, cutOff: map[string]bool{},
-		addresses: map[string]*v2alpha1.CiliumNetworkDriverAddress{}, networks: []v2alpha1.CiliumNetworkDriverNetwork{theNetwork}}
+		addresses: map[string]*v2alpha1.CiliumNetworkDriverAddress{}, networks: []v2alpha1.CiliumNetworkDriverNetwork{s.network()}}
 }
 
 // newClaim makes a claim with so many requests, each with parameters.
@@ -124,6 +128,7 @@ func (a *apiServer) newPod(name string, named []*claim, own ...int) *pod {
 		p.claims = append(p.claims, c)
 		template := "template"
 		ref := fmt.Sprint("own", i)
+		c.object.Annotations = map[string]string{resourceapi.PodResourceClaimAnnotation: ref}
 		p.object.Spec.ResourceClaims = append(p.object.Spec.ResourceClaims, corev1.PodResourceClaim{Name: ref, ResourceClaimTemplateName: &template})
 		p.object.Status.ResourceClaimStatuses = append(p.object.Status.ResourceClaimStatuses,
 			corev1.PodResourceClaimStatus{Name: ref, ResourceClaimName: &c.name})
@@ -181,9 +186,7 @@ func (a *apiServer) control() {
 
 // allot allots devices to all claims of the pod, or to none.
 func (a *apiServer) allot(p *pod) bool {
-	free := slices.DeleteFunc(slices.Clone(a.published), func(device string) bool {
-		return slices.ContainsFunc(a.sortedClaims(), func(c *claim) bool { return slices.Contains(c.devices(), device) })
-	})
+	free := a.free()
 	a.sim.rng.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
 	var wanting []*claim
 	needed := needs{}
@@ -201,18 +204,23 @@ func (a *apiServer) allot(p *pod) bool {
 		for n, request := range c.requests {
 			needed.add(c, -1)
 			i := slices.IndexFunc(free, func(device string) bool {
-				others := slices.DeleteFunc(slices.Clone(free), func(o string) bool { return o == device })
-				return c.suits(a.sim.kernel.vf(device)) && needed.met(a.sim.kernel, others)
+				return c.suits(a.sim.kernel, device) && needed.met(a.sim.kernel, withoutOne(free, device))
 			})
 			device := free[i]
 			free = slices.Delete(free, i, i+1)
 			a.allotments++
-			c.had[device] = append(c.had[device], a.allotments)
-			allocation.Devices.Results = append(allocation.Devices.Results, resourceapi.DeviceRequestAllocationResult{
-				Request: request, Driver: driverName, Pool: pools.Name(nodeName, poolName), Device: device,
-			})
+			result := resourceapi.DeviceRequestAllocationResult{
+				Request: request, Driver: driverName, Pool: pools.Name(nodeName, poolOf(device)), Device: device,
+			}
+			a.share(&result)
+			c.had[nameOf(result)] = append(c.had[nameOf(result)], a.allotments)
+			allocation.Devices.Results = append(allocation.Devices.Results, result)
 			params := fmt.Sprintf(`{"podIfName":"%s","vlan":%d}`, c.ifName(n), c.vlan)
 			switch {
+			case c.kind == takenNIC:
+				continue // it takes no parameters
+			case c.kind == wholeNIC:
+				params = fmt.Sprintf(`{"podIfName":"%s","keepAddresses":true}`, c.ifName(n))
 			case c.driver != "":
 				params = fmt.Sprintf(`{"driver":"%s","vlan":%d}`, c.driver, c.vlan)
 			case c.network != "":
@@ -245,7 +253,7 @@ func (c *claim) devices() []string {
 	var names []string
 	if c.object != nil && c.object.Status.Allocation != nil {
 		for _, result := range c.object.Status.Allocation.Devices.Results {
-			names = append(names, result.Device)
+			names = append(names, nameOf(result))
 		}
 	}
 	return names
@@ -343,7 +351,7 @@ func (c client) ApplyClaimStatus(ctx context.Context, config *resourceapply.Reso
 		}
 		// The server takes entries of allotted devices only.
 		for _, entry := range status.Devices {
-			if !slices.Contains(present.devices(), entry.Device) {
+			if !slices.Contains(present.devices(), types.ShareName(entry.Device, kubetypes.UID(ptr.Deref(entry.ShareID, "")))) {
 				return apierrors.NewInvalid(resourceapi.SchemeGroupVersion.WithKind("ResourceClaim").GroupKind(), *config.Name, nil)
 			}
 		}

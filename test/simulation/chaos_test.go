@@ -39,6 +39,13 @@ func (s *sim) workload() {
 		shared = append(shared, s.api.newClaim(fmt.Sprint("shared", i), 1+i%2, nil))
 		s.chooseUse(shared[i], i == 2)
 	}
+	if s.hasKinds() {
+		for _, kind := range []string{sharedNIC, wholeNIC} {
+			c := s.api.newClaim("shared-"+kind, 1, nil)
+			s.askFor(c, kind)
+			shared = append(shared, c)
+		}
+	}
 	for {
 		s.do(&call{process: s.world, key: "workload", poll: true, takes: span{300 * time.Millisecond, 8 * time.Second}, effect: func() {
 			if s.faults.quiet {
@@ -80,10 +87,10 @@ func (s *sim) makePod(shared []*claim) {
 	}
 	var names []string
 	for _, c := range p.claims {
-		if c.ofPod != nil {
+		if c.ofPod != nil && !s.chooseKind(c) {
 			s.chooseUse(c, s.chance(0.45))
 		}
-		names = append(names, fmt.Sprintf("%s (VLAN %d %s)", c.name, c.vlan, c.driver))
+		names = append(names, fmt.Sprintf("%s (VLAN %d %s)", c.name, c.vlan, c.driver+c.kind))
 	}
 	s.note("  pod %s with claims %v", p.name, names)
 }
@@ -112,7 +119,7 @@ func (s *sim) goWrong() {
 	var attached, opened []*vf
 	for _, v := range s.kernel.vfs {
 		switch {
-		case v.virtual:
+		case v.virtual || v.kind == takenNIC:
 		case v.hasLink() && s.kernel.namespaces[v.netns] != nil:
 			attached = append(attached, v)
 		case len(s.users(v)) > 0:
@@ -165,6 +172,9 @@ func (s *sim) goWrong() {
 	case n < 72 && len(attached)+len(opened) > 0:
 		some := append(attached, opened...)
 		v := some[s.rng.IntN(len(some))]
+		if !v.isVF() {
+			return
+		}
 		v.vlan, v.upset, v.retagged = 900+s.rng.IntN(10), time.Now(), time.Now()
 		s.note("  an administrator changes %s", v)
 	case n < 78 && len(attached) > 0:
@@ -192,7 +202,7 @@ func (s *sim) goWrong() {
 			s.runtime.exit(c)
 		}
 	case n < 98:
-		v := s.kernel.vfs[s.rng.IntN(len(s.kernel.vfs))]
+		v := s.kernel.vfs[s.rng.IntN(vfCount+1)] // of no other kind
 		switch {
 		case v.present && !v.virtual && s.chance(0.25):
 			s.note("  somebody wants the driver %s for %s", othersDriver, v)
@@ -300,7 +310,7 @@ func (s *sim) restartRuntime() {
 // remakeVFs is what a change of the number of VFs does, which takes so long.
 func (s *sim) remakeVFs(takes span) {
 	s.note("  VFs are made anew")
-	vfs := slices.DeleteFunc(slices.Clone(s.kernel.vfs), func(v *vf) bool { return v.virtual })
+	vfs := slices.DeleteFunc(slices.Clone(s.kernel.vfs), func(v *vf) bool { return !v.isVF() })
 	for _, v := range vfs {
 		s.lose(v)
 		v.present, v.upset, v.netns = false, time.Now(), ""

@@ -141,7 +141,7 @@ func (k *kernel) areNodesOf(nodes, env []string) bool {
 	for _, variable := range env {
 		name, addresses, _ := strings.Cut(variable, "=")
 		for _, v := range k.vfs {
-			if strings.HasPrefix(name, "PCIDEVICE_") && slices.Contains(strings.Split(addresses, ","), v.name) {
+			if v.present && strings.HasPrefix(name, "PCIDEVICE_") && slices.Contains(strings.Split(addresses, ","), v.name) {
 				own = append(own, v.node())
 			}
 		}
@@ -373,12 +373,19 @@ func (s *sim) has(ctr *container, c *claim, v *vf) bool {
 type needs struct {
 	// links need an interface, programs need vfio-pci.
 	links, programs int
+	// kinds has the kind of each device that is of another.
+	kinds []string
 }
 
 func (n *needs) add(c *claim, more int) {
-	if c.driver == "" {
+	switch {
+	case c.kind != "" && more < 0:
+		n.kinds = withoutOne(n.kinds, c.kind)
+	case c.kind != "":
+		n.kinds = append(n.kinds, slices.Repeat([]string{c.kind}, more)...)
+	case c.driver == "":
 		n.links += more
-	} else {
+	default:
 		n.programs += more
 	}
 }
@@ -388,6 +395,8 @@ func (n needs) met(k *kernel, free []string) bool {
 	virtual, userspace, both := 0, 0, 0
 	for _, name := range free {
 		switch v := k.vf(name); {
+		case name == sharedNIC || v.kind != "":
+			n.kinds = withoutOne(n.kinds, name)
 		case v.virtual:
 			virtual++
 		case v.ofNode != ownDriver:
@@ -396,11 +405,15 @@ func (n needs) met(k *kernel, free []string) bool {
 			both++
 		}
 	}
-	return max(0, n.links-virtual)+max(0, n.programs-userspace) <= both
+	return len(n.kinds) == 0 && max(0, n.links-virtual)+max(0, n.programs-userspace) <= both
 }
 
-// suits says whether the VF is one that the claim selects.
-func (c *claim) suits(v *vf) bool {
+// suits says whether the device is one that the claim selects.
+func (c *claim) suits(k *kernel, device string) bool {
+	v := k.vf(device)
+	if c.kind != "" || device == sharedNIC || v.kind != "" {
+		return c.kind == device
+	}
 	if c.driver == "" {
 		return v.ofNode == ownDriver
 	}

@@ -52,7 +52,8 @@ func (s *sim) check() {
 			s.fail("%s is in pod %s, which has no claim that it was allotted to", v, ns.pod.name)
 			return
 		}
-		if !v.virtual && v.vlan != c.vlan && s.unrepaired(v) {
+		s.checkKept(v)
+		if v.hasVLAN() && v.vlan != c.vlan && s.unrepaired(v) {
 			s.fail("%s is in pod %s in another VLAN than %d of claim %s, and is not repaired", v, ns.pod.name, c.vlan, c.name)
 		}
 	}
@@ -91,7 +92,7 @@ func (s *sim) checkEntered(v *vf, ns *namespace, actor string) {
 	switch {
 	case c == nil:
 		s.fail("%s came into pod %s, which has no claim that it was allotted to", v, ns.pod.name)
-	case !v.virtual && v.vlan != c.vlan && (!v.retagged.After(v.checked[actor]) || time.Since(v.checked[actor]) > attachTime):
+	case v.hasVLAN() && v.vlan != c.vlan && (!v.retagged.After(v.checked[actor]) || time.Since(v.checked[actor]) > attachTime):
 		s.fail("%s came into pod %s in another VLAN than %d of claim %s", v, ns.pod.name, c.vlan, c.name)
 	}
 }
@@ -105,7 +106,7 @@ func (s *sim) checkPrepared(c *claim, p *pod) {
 		switch {
 		case ns != nil && !slices.Contains(ns.pod.claims, c):
 			s.fail("claim %s of pod %s is prepared with %s, which is in pod %s", c.name, p.name, v, ns.pod.name)
-		case !v.present || v.virtual || time.Since(v.upset) <= repairTime || !c.reservedFor(p) || len(c.object.Status.ReservedFor) > 1:
+		case !v.present || !v.hasVLAN() || time.Since(v.upset) <= repairTime || !c.reservedFor(p) || len(c.object.Status.ReservedFor) > 1:
 		case v.vlan != c.vlan:
 			s.fail("claim %s of pod %s is prepared with %s, which is not in VLAN %d", c.name, p.name, v, c.vlan)
 		case c.driver != "" && v.driver != c.driver:
@@ -176,7 +177,7 @@ func (s *sim) owed() []string {
 					if c.driver != "" && !slices.ContainsFunc(s.users(v), func(ctr *container) bool { return ctr.sandbox.pod == p }) {
 						say("pod %s has claim %s, but not the node of %s", p.name, c.name, v)
 					}
-					if c.driver == "" && (!v.hasLink() || s.kernel.podOf(v.netns) != p.uid) || !v.virtual && v.vlan != c.vlan {
+					if c.driver == "" && (!v.hasLink() || s.kernel.podOf(v.netns) != p.uid) || v.hasVLAN() && v.vlan != c.vlan {
 						say("pod %s has claim %s in VLAN %d, but not %s", p.name, c.name, c.vlan, v)
 					}
 				}
@@ -193,7 +194,7 @@ func (s *sim) owed() []string {
 		if allotted[v.name] == nil && !v.atHome() {
 			say("%s is nobody's and not as it was", v)
 		}
-		if !slices.Contains(s.api.published, v.name) {
+		if !slices.Contains(s.api.published, v.offered()) {
 			say("%s is not offered", v)
 		}
 	}
@@ -238,16 +239,13 @@ func (s *sim) unprepared(c *claim) bool {
 
 // waitsForDevices says whether the scheduler has too few devices for the pod.
 func (s *sim) waitsForDevices(p *pod) bool {
-	needed, free := needs{}, slices.Clone(s.api.published)
+	needed := needs{}
 	for _, c := range p.claims {
 		if len(c.devices()) == 0 {
 			needed.add(c, len(c.requests))
 		}
 	}
-	for _, c := range s.api.sortedClaims() {
-		free = slices.DeleteFunc(free, func(device string) bool { return slices.Contains(c.devices(), device) })
-	}
-	return !needed.met(s.kernel, free)
+	return !needed.met(s.kernel, s.api.free())
 }
 
 // othersTurn says whether a claim of the pod is another pod's for now, which is among those that it is reserved for.

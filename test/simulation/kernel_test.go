@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -33,11 +34,16 @@ type kernel struct {
 }
 
 // vf is a VF with its link, and the PF's record of it; or a virtual link, which is there when somebody makes it, has no VLAN, and
-// ends with the namespace that it is in.
+// ends with the namespace that it is in; or a device of another kind.
 type vf struct {
 	name    string
 	id      int
 	virtual bool
+	kind    string
+	// marked is true while the VLAN link on the parent is kept for a share, also after its own link has ended.
+	marked bool
+	// own are the addresses that a whole NIC has on the host.
+	own []netip.Prefix
 	// present is false while the PF has no VFs.
 	present     bool
 	incarnation int
@@ -85,6 +91,10 @@ func newKernel(s *sim, vfs int) *kernel {
 	for _, v := range k.vfs[:vfs] {
 		k.group(v)
 	}
+	if s.hasKinds() {
+		k.add(wholeNIC, wholeNIC)
+		k.add(takenNIC, takenNIC)
+	}
 	return k
 }
 
@@ -102,7 +112,10 @@ func (v *vf) make() {
 	v.present = true
 	v.vlan, v.netns, v.ifName = 0, "", v.hostName()
 	v.drivers.make()
-	v.mac = v.permanentMAC()
+	v.mac, v.marked = v.permanentMAC(), false
+	if v.kind == wholeNIC {
+		v.own = ownAddresses
+	}
 }
 
 func (v *vf) permanentMAC() string { return fmt.Sprintf("02:00:00:00:%02x:%02x", v.incarnation, v.id) }
@@ -112,7 +125,10 @@ func (v *vf) hasLink() bool { return v.present && v.driver == ownDriver }
 // atHome says whether the VF is as it was before any claim had it.
 func (v *vf) atHome() bool {
 	if v.virtual {
-		return !v.present
+		return !v.present && !v.marked
+	}
+	if v.kind == wholeNIC && !slices.Equal(v.own, ownAddresses) {
+		return false
 	}
 	return v.present && v.drivers.home() && v.netns == "" && v.ifName == v.hostName() && v.vlan == 0 && v.mac == v.permanentMAC()
 }
@@ -189,6 +205,8 @@ type device struct {
 	// Made is which of the virtual links of the name it is, 0 for one that is not prepared.
 	Virtual bool `json:"virtual,omitempty"`
 	Made    int  `json:"made,omitempty"`
+	Share   bool `json:"share,omitempty"`
+	note    note
 
 	Name string `json:"name"`
 	VF   int    `json:"vf"`
@@ -245,13 +263,13 @@ func (d *device) Free(context.Context, types.DeviceConfig) error {
 
 func (d *device) Merge(prepared types.Device) types.Device {
 	merged := *prepared.(*device)
-	merged.Original, merged.Made = nil, 0
+	merged.Original, merged.Made, merged.note = nil, 0, note{}
 	return &merged
 }
 
 func (d *device) MarshalJSON() ([]byte, error) {
-	type plain device
-	return json.Marshal((*plain)(d))
+	type fields device
+	return json.Marshal((*fields)(d))
 }
 
 // manager restores VFs; what it discovers is published by the agent.
@@ -264,7 +282,7 @@ func (virtualManager) Type() types.DeviceManagerType { return types.DeviceManage
 
 func (m virtualManager) RestoreDevice(data []byte) (types.Device, error) {
 	d, err := m.RestoreUnfinished(data)
-	if err == nil && d.(*device).Made == 0 {
+	if err == nil && plain(d).Made == 0 {
 		err = errors.New("made: is missing, the device was not prepared")
 	}
 	return d, err
@@ -272,7 +290,8 @@ func (m virtualManager) RestoreDevice(data []byte) (types.Device, error) {
 
 func (virtualManager) RestoreUnfinished(data []byte) (types.Device, error) {
 	d := &device{}
-	return d, json.Unmarshal(data, d)
+	err := json.Unmarshal(data, d)
+	return d.known(), err
 }
 
 func (manager) Type() types.DeviceManagerType { return types.DeviceManagerTypeSRIOV }
@@ -330,7 +349,11 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 	if config.Joined != nil {
 		v.addresses = config.Joined.Addresses
 	}
+	if config.KeepAddresses {
+		v.addresses = plain(dev).note.Own
+	}
 	if entered {
+		v.own = nil
 		v.entered = time.Now()
 		k.sim.checkEntered(v, ns, actor)
 	}
@@ -338,9 +361,12 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 }
 
 func (k *kernel) detach(dev types.Device) error {
-	v, d := k.vf(dev.IfName()), dev.(*device)
+	v, d := k.vf(dev.IfName()), plain(dev)
 	if !v.hasLink() {
 		return nil
+	}
+	if v.kind == takenNIC && k.namespaces[v.netns] != nil {
+		k.sim.fail("%s is taken from its CNI plugin", v)
 	}
 	if d.Virtual {
 		v.netns, v.ifName = "", v.hostName()
@@ -379,7 +405,7 @@ func (k *kernel) checkNetNS(netns string) error {
 }
 
 func (k *kernel) remember(dev types.Device, cfg types.DeviceConfig) (*device, error) {
-	d := dev.(*device)
+	d := plain(dev)
 	if d.Original != nil || d.Virtual {
 		return d, nil
 	}
@@ -396,7 +422,7 @@ func (k *kernel) remember(dev types.Device, cfg types.DeviceConfig) (*device, er
 		}
 	}
 	found := *d
-	found.Driver, found.Group = v.driver, v.iommuGroup
+	found.Driver, found.Group, found.note.Own = v.driver, v.iommuGroup, v.own
 	found.Original = &original{MAC: v.mac, VLAN: v.vlan, Incarnation: v.incarnation, Rebound: cfg.Driver != "" && cfg.Driver != v.driver}
 	if v.hasLink() {
 		found.Kernel, found.MAC, found.Original.Name = v.ifName, v.mac, v.ifName
@@ -410,6 +436,12 @@ func (k *kernel) setup(actor string, dev types.Device, cfg types.DeviceConfig) (
 		return nil, err
 	}
 	v := k.vf(d.Name)
+	if d.Share {
+		return k.setUpShare(v, d, cfg)
+	}
+	if cfg.AllocateOnly {
+		return d, k.checkGivenBack(d)
+	}
 	if d.Virtual {
 		if v.present && v.incarnation == d.Made {
 			return d, nil
@@ -439,10 +471,15 @@ func (k *kernel) setup(actor string, dev types.Device, cfg types.DeviceConfig) (
 }
 
 func (k *kernel) free(dev types.Device) error {
-	d := dev.(*device)
+	d := plain(dev)
 	v := k.vf(d.Name)
-	if d.Virtual {
+	switch {
+	case d.Share:
+		k.freeShare(v)
+	case d.Virtual:
 		v.present = false
+	case d.note.Own != nil && v.netns == "":
+		v.own = d.note.Own
 	}
 	if d.Original != nil && v.present {
 		v.vlan = d.Original.VLAN
@@ -451,11 +488,11 @@ func (k *kernel) free(dev types.Device) error {
 }
 
 func (k *kernel) check(actor string, row *tables.DRAAllocation) error {
-	d := row.PreparedDevice.(*device)
+	d := plain(row.PreparedDevice)
 	v := k.vf(d.Name)
 	v.checked[actor] = time.Now()
 	switch {
-	case d.Virtual:
+	case !v.isVF():
 		return nil // nobody checks them
 	case !v.present:
 		return errors.New("the device is gone")

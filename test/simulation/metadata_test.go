@@ -19,6 +19,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/api/metadata/v1beta1"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
+	"k8s.io/utils/ptr"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/metadata"
@@ -132,7 +133,11 @@ func readAll(mounts []*specs.Mount) (devices []v1beta1.Device, err error) {
 func (s *sim) checkRead(ctr *container, c *claim, read []v1beta1.Device) {
 	for i, device := range c.devices() {
 		v := s.kernel.vf(device)
-		at := slices.IndexFunc(read, func(d v1beta1.Device) bool { return d.Name == device && d.Pool == pools.Name(nodeName, poolName) })
+		at := slices.IndexFunc(read, func(d v1beta1.Device) bool {
+			// Shares have one name, and are told apart by their interfaces.
+			return d.Name == v.offered() && d.Pool == pools.Name(nodeName, poolOf(device)) &&
+				(v.kind != sharedNIC || d.NetworkData != nil && d.NetworkData.InterfaceName == c.ifName(i))
+		})
 		if at < 0 {
 			s.fail("container %s of pod %s was started and reads nothing of %s of claim %s", ctr.name, ctr.sandbox.pod.name, v, c.name)
 			return
@@ -152,8 +157,8 @@ func (s *sim) checkRead(ctr *container, c *claim, read []v1beta1.Device) {
 		if n := said.NetworkData; n != nil {
 			got = fmt.Sprint(n.InterfaceName, n.HardwareAddress, n.IPs)
 		}
-		vlan := said.Attributes[metadata.AttributeVLAN].IntValue
-		if got != want || c.driver == "" && (vlan == nil || int(*vlan) != c.vlan) {
+		vlan := ptr.Deref(said.Attributes[metadata.AttributeVLAN].IntValue, 0)
+		if got != want || c.driver == "" && int(vlan) != c.vlan {
 			s.fail("container %s of pod %s was started and reads of %s of claim %s, which is %s: %s, %v",
 				ctr.name, ctr.sandbox.pod.name, v, c.name, want, got, vlan)
 		}

@@ -42,6 +42,23 @@ type mutant struct {
 	// takeTaken: an address that another one has is taken all the same. returnFirst: one is given back before the link is home.
 	// noteLate: the journal knows of one after the API server does. keepAll: what is left is not looked for.
 	takeTaken, returnFirst, noteLate, keepAll bool
+	// forgetOwn, forgetShareID: the journal lacks the addresses of a whole NIC, the ID of a share. endedIsFree: nothing is freed of a
+	// link that has ended. trustPlugin: a NIC stays as its CNI plugin has left it.
+	forgetOwn, forgetShareID, endedIsFree, trustPlugin bool
+}
+
+// noted returns what the journal is told of the row.
+func (m mutant) noted(row *tables.DRAAllocation) *tables.DRAAllocation {
+	return row.With(func(r *tables.DRAAllocation) {
+		if m.forgetShareID {
+			r.ShareID = ""
+		}
+		if m.forgetOwn {
+			d := *plain(r.PreparedDevice)
+			d.note.Own = nil
+			r.PreparedDevice = d.known()
+		}
+	})
 }
 
 // sandboxesOf returns what of the runtime's sandboxes the room is told of as it gives back.

@@ -130,16 +130,20 @@ func (r *containerRuntime) hook(what string, work func(context.Context, *agent) 
 func (r *containerRuntime) run(pod *pod) error {
 	s, p := r.sim, r.process
 	var sb *sandbox
+	var err error
 	end := r.begin("run sandbox of "+pod.name, func() {
 		id := s.name("sandbox")
 		sb = &sandbox{id: id, pod: pod, netns: "/run/netns/" + id}
 		r.sandboxes = append(r.sandboxes, sb)
 		s.kernel.namespaces[sb.netns] = &namespace{path: sb.netns, pod: pod}
 		s.note("  it is %s", id)
+		err = s.kernel.cniAdd(sb)
 	})
-	err := r.hook("RunPodSandbox "+sb.id, func(ctx context.Context, a *agent) error {
-		return a.hooks.RunPodSandbox(ctx, sb.event(true))
-	})
+	if err == nil {
+		err = r.hook("RunPodSandbox "+sb.id, func(ctx context.Context, a *agent) error {
+			return a.hooks.RunPodSandbox(ctx, sb.event(true))
+		})
+	}
 	if err == nil {
 		s.do(&call{process: p, key: "sandbox of " + pod.name + " runs", takes: span{time.Millisecond, 30 * time.Millisecond}, effect: func() {
 			sb.listed, sb.ready = true, true
@@ -147,7 +151,7 @@ func (r *containerRuntime) run(pod *pod) error {
 		}})
 		return nil
 	}
-	s.do(&call{process: p, key: "sandbox of " + pod.name + " is taken down", effect: func() { s.kernel.end(sb.netns) }})
+	s.do(&call{process: p, key: "sandbox of " + pod.name + " is taken down", effect: func() { s.kernel.cniDel(sb); s.kernel.end(sb.netns) }})
 	_ = r.hook("RemovePodSandbox "+sb.id, func(ctx context.Context, a *agent) error {
 		return a.hooks.RemovePodSandbox(ctx, sb.event(true))
 	})
@@ -262,6 +266,7 @@ func (r *containerRuntime) stop(sb *sandbox) error {
 		return a.hooks.StopPodSandbox(ctx, sb.event(withNetNS))
 	})
 	s.do(&call{process: p, key: sb.id + " is stopped", takes: span{time.Millisecond, 100 * time.Millisecond}, effect: func() {
+		s.kernel.cniDel(sb)
 		s.kernel.end(sb.netns)
 		end()
 	}})

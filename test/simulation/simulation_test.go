@@ -133,6 +133,10 @@ func TestMutants(t *testing.T) {
 		"a group that is the former one":            {oldGroup: true},
 		"gates that stay open":                      {openGates: true},
 		"a group that is another one's":             {noGroups: true},
+		"a NIC whose addresses are forgotten":       {forgetOwn: true},
+		"a share whose ID is forgotten":             {forgetShareID: true},
+		"a VLAN link that outlives its links":       {endedIsFree: true},
+		"a NIC as its CNI plugin leaves it":         {trustPlugin: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			steps := 0

@@ -74,6 +74,9 @@ func (w *world) HostIndex(ctx context.Context, dev types.Device) (index int, err
 }
 
 func (w *world) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (found *types.Attachment, err error) {
+	if config.AllocateOnly {
+		return w.awaitTaken(ctx, netns, dev)
+	}
 	err = w.ask(ctx, "attach "+dev.IfName()+" to "+netns, nil, func() (err error) {
 		if w.sim.mutant.anyLink {
 			link = w.sim.kernel.hostIndex(dev)
@@ -98,11 +101,13 @@ func (w *world) Detach(ctx context.Context, netns string, dev types.Device) erro
 }
 
 // Of networks the VLAN and the addresses are simulated.
-func (w *world) Tidy(string, types.Device, types.DeviceConfig) error          { return nil }
-func (w *world) Announce(*types.Attachment, types.DeviceConfig)               {}
-func (w *world) Of(*tables.DRADevice, iter.Seq[*tables.DRAAllocation]) string { return poolName }
-func (w *world) ClaimParameters(string) (string, bool)                        { return v2alpha1.ClaimsAny, true }
-func (w *world) AllocateOnly(string) bool                                     { return false }
+func (w *world) Tidy(string, types.Device, types.DeviceConfig) error { return nil }
+func (w *world) Announce(*types.Attachment, types.DeviceConfig)      {}
+func (w *world) Of(d *tables.DRADevice, _ iter.Seq[*tables.DRAAllocation]) string {
+	return poolOf(d.Name)
+}
+func (w *world) ClaimParameters(string) (string, bool) { return v2alpha1.ClaimsAny, true }
+func (w *world) AllocateOnly(pool string) bool         { return pool == takenNIC }
 
 func (w *world) Take(ctx context.Context, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error) (*tables.DRAAllocation, error) {
 	return w.sim.mutant.take(ctx, w.keeper, row, note)
@@ -135,7 +140,7 @@ func (w *world) Remember(ctx context.Context, dev types.Device, config types.Dev
 	err = w.ask(ctx, "remember "+dev.IfName(), nil, func() error {
 		d, err := w.sim.kernel.remember(dev, config)
 		if err == nil {
-			found = d
+			found = d.known()
 		}
 		return err
 	})
@@ -156,10 +161,13 @@ func (w *world) Setup(ctx context.Context, dev types.Device, config types.Device
 	return prepared, nil
 }
 
-func (w *world) Free(ctx context.Context, dev types.Device, _ types.DeviceConfig) error {
+func (w *world) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+	if config.AllocateOnly {
+		return w.takeOver(ctx, dev)
+	}
 	home, err := dev, error(nil)
-	if !w.sim.mutant.keepDriver {
-		home, err = w.bindBack(ctx, dev.(*device))
+	if d, ok := dev.(*device); ok && !w.sim.mutant.keepDriver {
+		home, err = w.bindBack(ctx, d)
 	}
 	if err == nil && home != dev {
 		err = w.Detach(ctx, "", home)
@@ -190,8 +198,9 @@ func (w *world) Check(ctx context.Context, rows []*tables.DRAAllocation) []error
 		}
 		return nil
 	})
-	for i := range errs {
-		if err != nil {
+	for i, row := range rows {
+		// The kernel is not asked about shares, whose manager is no [types.Checker], or about what a CNI plugin takes.
+		if err != nil && !plain(row.PreparedDevice).Share && !row.Config.AllocateOnly {
 			errs[i] = err
 		}
 		if w.sim.mutant.blind {
@@ -271,7 +280,7 @@ func (w *world) Note(row *tables.DRAAllocation, settled bool) error {
 		if w.sim.mutant.forgetful {
 			return nil
 		}
-		return w.journal.Note(row, settled)
+		return w.journal.Note(w.sim.mutant.noted(row), settled)
 	})
 }
 

@@ -1,0 +1,267 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	resourceapi "k8s.io/api/resource/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// The node of every second seed has one device of each of these kinds too, which is offered under the kind's name. Claims ask for
+// them by it. VFs and the virtual link are of the kind "".
+const (
+	// sharedNIC is the parent of links, a share of it each, which are made at Setup and end with the namespace that they are in.
+	sharedNIC = "parent"
+	// wholeNIC has addresses of its own, which it loses whenever it moves, and is to have in its pod and afterwards.
+	wholeNIC = "whole"
+	// takenNIC is in a pool of its name, in mode AllocateOnly: a CNI plugin moves it.
+	takenNIC = "taken"
+
+	shareCount = 3
+)
+
+var ownAddresses = []netip.Prefix{netip.MustParsePrefix("10.1.2.5/31"), netip.MustParsePrefix("2001:db8:12::5/64")}
+
+// hasKinds says whether the node has them. A mutant is looked for on those nodes only where it is found soonest.
+func (s *sim) hasKinds() bool {
+	if m := s.mutant; m != (mutant{}) {
+		return m.forgetOwn || m.forgetShareID || m.endedIsFree || m.trustPlugin
+	}
+	return s.seed%2 == 0
+}
+
+// add adds a device of the kind. The link of a share is not made yet.
+func (k *kernel) add(kind, name string) {
+	v := &vf{name: name, kind: kind, id: len(k.vfs), virtual: kind == sharedNIC, checked: map[string]time.Time{}}
+	v.ofNode = ownDriver
+	if !v.virtual {
+		v.make()
+	}
+	k.vfs = append(k.vfs, v)
+}
+
+// isVF says whether it is a VF indeed.
+func (v *vf) isVF() bool { return !v.virtual && v.kind == "" }
+
+// hasVLAN says whether it is in the VLAN of its claim, if all is well.
+func (v *vf) hasVLAN() bool { return !v.virtual || v.kind == sharedNIC }
+
+// offered is its name in the slices.
+func (v *vf) offered() string {
+	if v.kind != "" {
+		return v.kind
+	}
+	return v.name
+}
+
+func poolOf(device string) string {
+	if device == takenNIC {
+		return takenNIC
+	}
+	return poolName
+}
+
+// chooseKind has some claims be for a device of these kinds, and says whether this one is. A pod has one such claim at most, or it could
+// ask for more than there is.
+func (s *sim) chooseKind(c *claim) bool {
+	if !s.hasKinds() || c != c.ofPod.claims[0] || s.chance(0.2) {
+		return false
+	}
+	kind := sharedNIC
+	if len(c.requests) == 1 {
+		kind = []string{sharedNIC, wholeNIC, takenNIC}[s.rng.IntN(3)]
+	}
+	s.askFor(c, kind)
+	return true
+}
+
+func (s *sim) askFor(c *claim, kind string) {
+	if c.kind = kind; kind == sharedNIC {
+		s.chooseUse(c, false)
+	} else {
+		c.vlan = 0
+	}
+}
+
+// free are the devices that the scheduler can allot, the parent once for each share that is left.
+func (a *apiServer) free() []string {
+	free := slices.Clone(a.published)
+	if slices.Contains(free, sharedNIC) {
+		free = append(free, slices.Repeat([]string{sharedNIC}, shareCount-1)...)
+	}
+	for _, c := range a.sortedClaims() {
+		for _, device := range c.devices() {
+			free = withoutOne(free, a.sim.kernel.vf(device).offered())
+		}
+	}
+	return free
+}
+
+func withoutOne(devices []string, device string) []string {
+	if i := slices.Index(devices, device); i >= 0 {
+		return slices.Concat(devices[:i], devices[i+1:])
+	}
+	return devices
+}
+
+// share gives what is allotted of the parent an ID, another one each time.
+func (a *apiServer) share(result *resourceapi.DeviceRequestAllocationResult) {
+	if result.Device == sharedNIC {
+		result.ShareID = new(kubetypes.UID(a.sim.name("share")))
+		a.sim.kernel.add(sharedNIC, nameOf(*result))
+	}
+}
+
+func nameOf(result resourceapi.DeviceRequestAllocationResult) string {
+	return types.ShareName(result.Device, ptr.Deref(result.ShareID, ""))
+}
+
+// parent is the shared NIC as the driver knows it.
+type parent struct{ *device }
+
+var (
+	_ types.Shared = parent{}
+	_ types.Share  = share{}
+	_ types.Noted  = &device{}
+)
+
+func (parent) Shares() int                       { return shareCount }
+func (p parent) Merge(types.Device) types.Device { return p }
+
+func (parent) Share(name, _ string) types.Device {
+	return share{&device{Name: name, Kernel: name, Virtual: true, Share: true, note: note{On: sharedNIC}}}
+}
+
+// share is a link on it.
+type share struct{ *device }
+
+func (share) SharedName() string { return sharedNIC }
+
+// known is the device with the type that the driver is to see, and plain is it without.
+func (d *device) known() types.Device {
+	if d.Share {
+		return share{d}
+	}
+	return d
+}
+
+func plain(dev types.Device) *device {
+	if s, ok := dev.(share); ok {
+		return s.device
+	}
+	return dev.(*device)
+}
+
+// note is what the journal has of a device and no record has: what a link is made on, and the addresses of a whole NIC.
+type note struct {
+	On  string         `json:"on,omitempty"`
+	Own []netip.Prefix `json:"own,omitempty"`
+}
+
+func (d *device) MarshalNote() ([]byte, error) {
+	type fields device
+	return json.Marshal(struct {
+		*fields
+		note
+	}{(*fields)(d), d.note})
+}
+
+func (d *device) RestoreNote(data []byte) (types.Device, error) {
+	noted := *d
+	err := json.Unmarshal(data, &noted.note)
+	return noted.known(), err
+}
+
+// setUpShare is what package childlink does, which sees the host's namespace only.
+func (k *kernel) setUpShare(v *vf, d *device, cfg types.DeviceConfig) (types.Device, error) {
+	switch {
+	case d.note.On == "":
+		return nil, errors.New("it is not known any more which NIC its link was on")
+	case v.present && v.netns != "":
+		k.sim.fail("a second link is made for %s", v)
+	case v.present && v.incarnation == d.Made:
+		return d.known(), nil
+	}
+	v.make()
+	v.vlan, v.marked = cfg.VLAN(), true
+	made := *d
+	made.Made = v.incarnation
+	return made.known(), nil
+}
+
+func (k *kernel) freeShare(v *vf) {
+	if v.present && v.netns != "" {
+		k.sim.fail("%s is freed and stays in its pod", v)
+	}
+	if v.present || !k.sim.mutant.endedIsFree {
+		v.present, v.marked = false, false
+	}
+}
+
+// checkKept: a whole NIC has its own addresses in a pod.
+func (s *sim) checkKept(v *vf) {
+	if v.kind == wholeNIC && !slices.Equal(v.addresses, ownAddresses) {
+		s.fail("%s is in a pod with the addresses %v instead of its own", v, v.addresses)
+	}
+}
+
+// cniAdd is the CNI plugin's part of a new sandbox, before the driver hears of that.
+func (k *kernel) cniAdd(sb *sandbox) error {
+	c := k.sim.claimIn(sb.pod, takenNIC)
+	if c == nil {
+		return nil
+	}
+	v := k.vf(takenNIC)
+	if v.netns != "" || !c.reservedFor(sb.pod) {
+		return errors.New("the CNI plugin does not find the device")
+	}
+	v.netns, v.ifName, v.entered = sb.netns, c.ifName(0), time.Now()
+	return nil
+}
+
+// cniDel is its part of a sandbox's end. At times it leaves the NIC to the kernel, as one does that has lost its record.
+func (k *kernel) cniDel(sb *sandbox) {
+	if v := k.vf(takenNIC); v != nil && v.netns == sb.netns && k.sim.chance(0.7) {
+		v.netns, v.ifName = "", v.hostName()
+	}
+}
+
+// What follows is what [attachments.Outside] does about a device that a CNI plugin takes.
+
+func (w *world) awaitTaken(ctx context.Context, netns string, dev types.Device) (*types.Attachment, error) {
+	seen, err := w.Where(ctx, netns, dev)
+	if err == nil && seen.Place != podnet.InPod {
+		err = errors.New("no CNI plugin has brought the device into the pod")
+	}
+	return seen.Attachment, err
+}
+
+func (k *kernel) checkGivenBack(dev types.Device) error {
+	if v := k.vf(dev.IfName()); v.netns != "" {
+		return fmt.Errorf("it is not given back yet from %s", v.netns)
+	}
+	return nil
+}
+
+// takeOver is one step, since the driver owns the NIC meanwhile.
+func (w *world) takeOver(ctx context.Context, dev types.Device) error {
+	return w.ask(ctx, "take over "+dev.IfName(), nil, func() error {
+		if err := w.sim.kernel.checkGivenBack(dev); err != nil || w.sim.mutant.trustPlugin {
+			return err
+		}
+		return w.sim.kernel.detach(dev)
+	})
+}
