@@ -138,7 +138,7 @@ func (w *addressWatch) note(h holder, addrs []netip.Addr, from, to time.Time) {
 func (w *addressWatch) compare(seen map[holder][]netip.Addr, before, after map[netip.Addr]string) {
 	for h, addrs := range seen {
 		for _, addr := range addrs {
-			if before[addr] != h.node && after[addr] != h.node {
+			if before[addr] != h.node && after[addr] != h.node && !slices.Contains(ownAddresses, addr) {
 				w.wrong[fmt.Sprintf("address %s was in a pod on %s WITHOUT BEING GIVEN to the node: before it was of %q, after of %q",
 					addr, h.node, before[addr], after[addr])] = true
 			}

@@ -38,7 +38,7 @@ const (
 
 var nodeConfigs = schema.GroupVersionResource{Group: v2alpha1.GroupName, Version: "v2alpha1", Resource: v2alpha1.NodeConfigResource}
 
-// bench is a node with what faults are tried on. Two pods stay on it all the time, whose devices nothing may change.
+// bench is a node with what faults are tried on. Some pods stay on it all the time, whose devices nothing may change.
 type bench struct {
 	*deploy.Cluster
 	node *lab.Node
@@ -48,6 +48,9 @@ type bench struct {
 	// agentInPod says that the agent is a pod.
 	agentInPod bool
 	reader     *nodestate.Reader
+	// kinds says that the node offers a whole NIC and shared ones too, and onNICs is what it has on them.
+	kinds  bool
+	onNICs string
 	// beside is another node's, for jobs that take two; nil if there is none.
 	beside *bench
 	// idle is the node without any pod, before is the node as every round has to leave it, and witnesses what the pods that
@@ -169,6 +172,12 @@ func (b *bench) prepare(ctx context.Context) error {
 	for _, vlan := range vlans {
 		manifest += strings.ReplaceAll(vfTemplate, "VLAN", fmt.Sprint(vlan))
 	}
+	if b.kinds {
+		manifest = withKinds(manifest)
+	}
+	if err := b.booted(ctx); err != nil {
+		return err
+	}
 	if err := b.Apply(ctx, []byte(fill.Replace(manifest))); err != nil {
 		return err
 	}
@@ -177,7 +186,7 @@ func (b *bench) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err := b.node.Run(ctx, "mkdir -p "+seenDir+" "+crashDir+" && rm -f "+seenDir+"/* "+crashDir+"/*"); err != nil {
+	if _, err := b.node.Run(ctx, "rm -f "+seenDir+"/* "+crashDir+"/*"); err != nil {
 		return err
 	}
 	if err := b.eventually(ctx, "node config", b.configured); err != nil {
@@ -195,6 +204,9 @@ func (b *bench) prepare(ctx context.Context) error {
 		return unsettled
 	})
 	if err != nil {
+		return err
+	}
+	if b.onNICs, err = b.nics(ctx); err != nil {
 		return err
 	}
 	return b.begin(ctx)
@@ -227,12 +239,12 @@ func owed(file string) bool { return strings.HasSuffix(file, ".claim") }
 
 // begin starts the pods that stay, and remembers the node with them.
 func (b *bench) begin(ctx context.Context) error {
-	for _, k := range []kind{{template: "vf", vlan: staysVLAN}, {template: "dummy"}} {
+	for _, k := range b.staying() {
 		if err := b.create(ctx, "stays-"+k.template, k); err != nil {
 			return err
 		}
 	}
-	if err := b.running(ctx, stays...); err != nil {
+	if err := b.running(ctx, b.stays()...); err != nil {
 		return err
 	}
 	return b.eventually(ctx, "node", func(ctx context.Context) string {
@@ -365,6 +377,13 @@ func (b *bench) restored(ctx context.Context) error {
 		if diff := nodestate.Difference(b.before, now); diff != "" {
 			return diff
 		}
+		onNICs, err := b.nics(ctx)
+		if err != nil {
+			return err.Error()
+		}
+		if onNICs != b.onNICs {
+			return fmt.Sprintf("its NICs have\n%s\nand had\n%s", onNICs, b.onNICs)
+		}
 		looked, err := b.look(ctx)
 		if err != nil {
 			return err.Error()
@@ -386,8 +405,8 @@ func (b *bench) restored(ctx context.Context) error {
 // repair makes the node fit for the next round, which the driver should have done.
 func (b *bench) repair(ctx context.Context) error {
 	names := b.podNames(ctx)
-	stay := !slices.ContainsFunc(stays, func(name string) bool { return !slices.Contains(names, name) })
-	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(stays, name) })
+	stay := !slices.ContainsFunc(b.stays(), func(name string) bool { return !slices.Contains(names, name) })
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(b.stays(), name) })
 	err := b.disarm(ctx)
 	if err == nil {
 		err = b.delete(ctx, 0, names...)

@@ -19,13 +19,26 @@ import (
 
 const numVFs = "/sys/class/net/" + lab.Uplink + "/device/sriov_numvfs"
 
-// stays are the pods that stay.
-var stays = []string{"stays-vf", "stays-dummy"}
+// staying are the pods that stay.
+func (b *bench) staying() []kind {
+	if b.kinds {
+		return []kind{{template: "vf", vlan: staysVLAN, calm: true}, {template: "macvlan"}, {template: "ipvlan"}}
+	}
+	return []kind{{template: "vf", vlan: staysVLAN}, {template: "dummy"}}
+}
+
+// stays are their names.
+func (b *bench) stays() (names []string) {
+	for _, k := range b.staying() {
+		names = append(names, "stays-"+k.template)
+	}
+	return names
+}
 
 // anew ends all pods, those that stay too, wants the node as it was without any, and begins anew: for faults that change
 // what the pods that stay have. Addresses do not count.
 func (b *bench) anew(ctx context.Context, names []string) error {
-	if err := b.delete(ctx, 1, append(names, stays...)...); err != nil {
+	if err := b.delete(ctx, 1, append(names, b.stays()...)...); err != nil {
 		return err
 	}
 	err := b.eventually(ctx, "node without pods", func(ctx context.Context) string {
@@ -55,7 +68,7 @@ func remaking(do func(ctx context.Context, b *bench, names []string) error) func
 		if err := do(ctx, b, names); err != nil {
 			return err
 		}
-		if err := b.running(ctx, append(names, stays...)...); err != nil {
+		if err := b.running(ctx, append(names, b.stays()...)...); err != nil {
 			return err
 		}
 		b.recovered()
@@ -294,9 +307,9 @@ func runFull(ctx context.Context, b *bench, _ int) error {
 }
 
 // rebooted boots the node under pods: they come up again with their devices.
-func rebooted(boot func(*lab.Node, context.Context) error) func(context.Context, *bench, int) error {
+func rebooted(boot func(*lab.Node, context.Context) error, pods []kind) func(context.Context, *bench, int) error {
 	return func(ctx context.Context, b *bench, _ int) error {
-		names, err := b.started(ctx, kind{template: "vf", vlan: firstVLAN, shape: "plain"}, kind{template: "vf", vlan: firstVLAN + 1, shape: "sidecar"})
+		names, err := b.started(ctx, pods...)
 		if err != nil {
 			return err
 		}
@@ -304,25 +317,14 @@ func rebooted(boot func(*lab.Node, context.Context) error) func(context.Context,
 		if err := boot(b.node, ctx); err != nil {
 			return err
 		}
-		if _, err := b.node.Run(ctx, "mkdir -p "+seenDir+" "+crashDir); err != nil {
+		if err := b.booted(ctx); err != nil {
 			return err
 		}
 		if err := b.StartAgent(ctx, b.node); err != nil {
 			return err
 		}
-		all := slices.Concat(names, stays)
-		if err := b.eventually(ctx, "containers after the boot", func(ctx context.Context) string {
-			for _, name := range all {
-				pod, err := b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{})
-				if err != nil {
-					return err.Error()
-				}
-				if s := pod.Status.ContainerStatuses; len(s) == 0 || s[0].RestartCount == 0 {
-					return name + " has not been started again: " + strings.Join(b.events(ctx, *pod), " | ")
-				}
-			}
-			return ""
-		}); err != nil {
+		all := slices.Concat(names, b.stays())
+		if err := b.restarted(ctx, all...); err != nil {
 			return err
 		}
 		if err := b.running(ctx, all...); err != nil {
@@ -344,7 +346,7 @@ func pciShifted(ctx context.Context, b *bench, _ int) error {
 	if err != nil {
 		return err
 	}
-	lost := append([]string{stays[0]}, names...) // the dummy is as before
+	lost := append([]string{b.stays()[0]}, names...) // the dummy is as before
 	boot := func(front bool) error {
 		if err := b.node.PowerOff(); err != nil {
 			return err
@@ -353,8 +355,7 @@ func pciShifted(ctx context.Context, b *bench, _ int) error {
 		if err := b.node.PowerOn(ctx); err != nil {
 			return err
 		}
-		_, err := b.node.Run(ctx, "mkdir -p "+seenDir+" "+crashDir)
-		return err
+		return b.booted(ctx)
 	}
 	b.fault()
 	if err := boot(true); err != nil {
@@ -395,7 +396,7 @@ func pciShifted(ctx context.Context, b *bench, _ int) error {
 	if strings.Count(table, "vf ") != 7 || strings.Contains(table, "vlan") {
 		return fmt.Errorf("a NIC that is not the driver's was changed: %s", table)
 	}
-	if err := b.delete(ctx, 1, slices.Concat(names, more, stays)...); err != nil {
+	if err := b.delete(ctx, 1, slices.Concat(names, more, b.stays())...); err != nil {
 		return err
 	}
 	if err := boot(false); err != nil {

@@ -218,24 +218,29 @@ func addressChurn(vfs, dummies int) func(context.Context, *bench, int) error {
 		for _, b := range c.benches {
 			c.lanes = append(c.lanes, &lane{b, netVF, vfCount - 1}, &lane{b, netDummy, dummyCount - 1})
 		}
-		watch := newAddressWatch(c.benches...)
-		watching, stop := context.WithCancel(ctx)
-		var watchErr error
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			for watchErr == nil && watching.Err() == nil {
-				watchErr = watch.look(watching)
-			}
-		})
-		err := b.churn(ctx, c)
-		stop()
-		wg.Wait()
-		if errors.Is(watchErr, context.Canceled) {
-			watchErr = nil
-		}
-		b.notes = append(b.notes, fmt.Sprintf("%d looks at the addresses in pods, up to %d at one time, %d different ones", watch.looks, watch.most, len(watch.spans)))
-		return errors.Join(err, watchErr, watch.verdict())
+		return b.watchedChurn(ctx, c)
 	}
+}
+
+// watchedChurn is a churn during which the addresses in pods are looked at.
+func (b *bench) watchedChurn(ctx context.Context, c *churning) error {
+	watch := newAddressWatch(c.benches...)
+	watching, stop := context.WithCancel(ctx)
+	var watchErr error
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for watchErr == nil && watching.Err() == nil {
+			watchErr = watch.look(watching)
+		}
+	})
+	err := b.churn(ctx, c)
+	stop()
+	wg.Wait()
+	if errors.Is(watchErr, context.Canceled) {
+		watchErr = nil
+	}
+	b.notes = append(b.notes, fmt.Sprintf("%d looks at the addresses in pods, up to %d at one time, %d different ones", watch.looks, watch.most, len(watch.spans)))
+	return errors.Join(err, watchErr, watch.verdict())
 }
 
 // churn has the pods come and go, and reports what it saw.

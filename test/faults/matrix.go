@@ -31,7 +31,9 @@ type job struct {
 	rounds, short int
 	// two says that it takes the bench beside this one as well.
 	two bool
-	run func(ctx context.Context, b *bench, number int) error
+	// kinds says that it takes a node with a whole NIC and shared ones.
+	kinds bool
+	run   func(ctx context.Context, b *bench, number int) error
 }
 
 // as is how the agent runs.

@@ -43,7 +43,7 @@ var vlans = []int{firstVLAN, firstVLAN + 1, firstVLAN + 2, staysVLAN}
 
 // kind is a kind of pod.
 type kind struct {
-	template string // vf, vfio, dummy, netVF or netDummy
+	template string // vf, vfio, dummy, netVF, netDummy, or one of withKinds
 	vlan     int
 	shape    string
 	// claim is the name of the claim that the pod shares with others, instead of one of its own.
@@ -69,8 +69,15 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 	}
 	template := k.template
 	work := "exec sleep 1000000"
-	if template == "vf" {
+	switch template {
+	case "vf":
 		template = fmt.Sprintf("vf-%d", k.vlan)
+	case netMacvlan:
+		k.vlan, k.calm = macvlanVLAN, true
+	default:
+		k.vlan = 0
+	}
+	if k.vlan != 0 {
 		frames := "-c 1 -w 1"
 		if k.calm {
 			frames = "-w 30"
@@ -159,6 +166,9 @@ func (b *bench) running(ctx context.Context, names ...string) error {
 			if !strings.Contains(out, ifName) {
 				return fmt.Sprintf("pod %s has no interface %s that is up: %s", name, ifName, out)
 			}
+			if lacks := b.lacks(ctx, name); lacks != "" {
+				return lacks
+			}
 		}
 		return ""
 	})
@@ -187,6 +197,22 @@ func (b *bench) ready(ctx context.Context, names ...string) error {
 			return ""
 		}
 		return fmt.Sprintf("%d of %d do not run; %s", waiting, len(names), first)
+	})
+}
+
+// restarted waits until the pods' containers have been started again.
+func (b *bench) restarted(ctx context.Context, names ...string) error {
+	return b.eventually(ctx, "containers", func(ctx context.Context) string {
+		for _, name := range names {
+			pod, err := b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{})
+			if err != nil {
+				return err.Error()
+			}
+			if s := pod.Status.ContainerStatuses; len(s) == 0 || s[0].RestartCount == 0 {
+				return name + " has not been started again: " + strings.Join(b.events(ctx, *pod), " | ")
+			}
+		}
+		return ""
 	})
 }
 
@@ -221,7 +247,7 @@ func (b *bench) inPod(ctx context.Context, name, script string) (string, error) 
 // look returns what the pods that stay have: their device, with its index, and how often their containers were started.
 func (b *bench) look(ctx context.Context) (string, error) {
 	var all []string
-	for _, name := range stays {
+	for _, name := range b.stays() {
 		pod, err := b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return "", err

@@ -20,13 +20,31 @@ import (
 // upTimeout bounds the start of the cluster when everything is built.
 const upTimeout = 10 * time.Minute
 
-// tryAll boots a cluster and tries the jobs in it, those first that the agent need not be a pod for.
-func tryAll(ctx context.Context, o options, jobs []job, r *report) (err error) {
+// tryAll tries the jobs. Those for whole NICs and shared ones have a cluster of their own, whose node has a second NIC.
+func tryAll(ctx context.Context, o options, jobs []job, r *report) error {
+	for _, kinds := range []bool{false, true} {
+		mine := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return j.kinds != kinds || r.missing(j) == 0 })
+		if len(mine) == 0 || r.over() {
+			continue
+		}
+		if err := tryInCluster(ctx, o, kinds, mine, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tryInCluster boots a cluster and tries the jobs in it, those first that the agent need not be a pod for.
+func tryInCluster(ctx context.Context, o options, kinds bool, jobs []job, r *report) (err error) {
 	upCtx, cancel := context.WithTimeout(ctx, upTimeout)
 	defer cancel()
-	l, err := lab.Ensure(upCtx, lab.Options{
+	cluster := lab.Options{
 		BuildOptions: lab.BuildOptions{Progress: os.Stdout, Kubernetes: o.kubernetes}, Nodes: o.nodes, State: filepath.Join(o.out, "state"), Detach: o.keep,
-	})
+	}
+	if kinds {
+		cluster.Nodes, cluster.PFs, cluster.State = 1, 2, filepath.Join(o.out, "state-kinds")
+	}
+	l, err := lab.Ensure(upCtx, cluster)
 	if err != nil {
 		return fmt.Errorf("start the lab: %w", err)
 	}
@@ -39,7 +57,9 @@ func tryAll(ctx context.Context, o options, jobs []job, r *report) (err error) {
 	}
 	var benches []*bench
 	for _, n := range l.Nodes() {
-		benches = append(benches, newBench(c, n, o))
+		b := newBench(c, n, o)
+		b.kinds = kinds
+		benches = append(benches, b)
 	}
 	if len(benches) > 1 {
 		benches[0].beside = benches[1]

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,6 +37,8 @@ var groups = []group{
 	{"nic", "The NIC", "A VF that is made anew has another address, which is no deviation.", true},
 	{"node", "The node", "A VF has another address after a boot, which is no deviation.", true},
 	{"load", "Many at once", "", true},
+	{"kinds", "Whole NICs and shared ones", "A NIC that keeps its addresses, macvlan links in a VLAN on the PF, and ipvlan links on a bond. The addresses and routes of the NIC are\n" +
+		"compared too, in the pod and back on the node, and those of the parents; on each of these the link of another pod stays.", true},
 	{versions, "Another kubelet", "", true},
 }
 
@@ -43,7 +46,7 @@ var groups = []group{
 const versions = "versions"
 
 // allJobs returns everything that can be tried.
-func allJobs() []job { return append(matrix(), scenarios()...) }
+func allJobs() []job { return slices.Concat(matrix(), scenarios(), kindJobs()) }
 
 // scenarios are the faults around the agent.
 func scenarios() []job {
@@ -65,8 +68,8 @@ func scenarios() []job {
 		{group: "runtime", fault: "registration folder emptied for 5 min", says: "under pods", rounds: 1, run: registrationEmptied(5 * time.Minute)},
 		{group: "runtime", fault: "registration folder emptied for 20 s", says: "under pods", rounds: 2, run: registrationEmptied(20 * time.Second)},
 		{group: "runtime", fault: "registration folder full", says: "at the agent's start", rounds: 2, run: registrationFull},
-		{group: "runtime", fault: "pause killed", says: "agent up", rounds: 3, run: sandboxAnew(false)},
-		{group: "runtime", fault: "pause killed", says: "agent away", rounds: 3, run: sandboxAnew(true)},
+		{group: "runtime", fault: "pause killed", says: "agent up", rounds: 3, run: sandboxAnew(false, twoPods)},
+		{group: "runtime", fault: "pause killed", says: "agent away", rounds: 3, run: sandboxAnew(true, twoPods)},
 		{group: "runtime", fault: "pods' namespaces gone first", says: "agent up", rounds: 3, run: namespaceGone},
 		{group: "runtime", fault: "CDI folder wiped", says: "under pods", rounds: 3, run: cdiWiped},
 		{group: "runtime", fault: "CDI folder full", says: "while pods start", rounds: 3, run: cdiFull},
@@ -75,9 +78,9 @@ func scenarios() []job {
 		{group: "api", fault: "API server and etcd away for 60 s", says: "at the agent's start", as: alone, rounds: 1, run: apiAway(60*time.Second, true)},
 		{group: "api", fault: "API server away for 10 s", says: "while pods end", as: alone, rounds: 2, run: apiAwayWhilePodsEnd},
 
-		{group: "objects", fault: "pods deleted by force", says: "agent up", rounds: 5, short: 1, run: forcedDeletion(false, 0)},
-		{group: "objects", fault: "pods deleted by force", says: "agent away", rounds: 5, run: forcedDeletion(true, 0)},
-		{group: "objects", fault: "pods deleted", says: "agent away", rounds: 3, run: forcedDeletion(true, 1)},
+		{group: "objects", fault: "pods deleted by force", says: "agent up", rounds: 5, short: 1, run: forcedDeletion(false, 0, threePods)},
+		{group: "objects", fault: "pods deleted by force", says: "agent away", rounds: 5, run: forcedDeletion(true, 0, threePods)},
+		{group: "objects", fault: "pods deleted", says: "agent away", rounds: 3, run: forcedDeletion(true, 1, threePods)},
 		{group: "objects", fault: "claims deleted by force", says: "agent up", rounds: 3, run: claimsDeleted(false)},
 		{group: "objects", fault: "claims deleted by force", says: "agent away", rounds: 3, run: claimsDeleted(true)},
 		{group: "objects", fault: "claim allotted another device under the same UID", says: "kubelet away", rounds: 3, run: reallocated},
@@ -99,9 +102,9 @@ func scenarios() []job {
 		{group: "nic", fault: "NIC unplugged and back", says: "under pods", rounds: 2, run: unplugged},
 
 		{group: "node", fault: "the driver's folder below /run full", says: "while pods start and end", rounds: 3, run: runFull},
-		{group: "node", fault: "power cut", says: "under pods", as: alone, rounds: 2, run: rebooted((*lab.Node).Reset)},
+		{group: "node", fault: "power cut", says: "under pods", as: alone, rounds: 2, run: rebooted((*lab.Node).Reset, twoVLANs)},
 		{group: "node", fault: "another NIC in front of the PF's slot, over a power cut, and away again", says: "under pods", as: alone, rounds: 1, run: pciShifted},
-		{group: "node", fault: "reboot", says: "under pods", as: alone, rounds: 1, run: rebooted((*lab.Node).Reboot)},
+		{group: "node", fault: "reboot", says: "under pods", as: alone, rounds: 1, run: rebooted((*lab.Node).Reboot, twoVLANs)},
 
 		{group: "load", fault: "100 claims at once", rounds: 1, run: manyClaims(25, 4)},
 		{group: "load", fault: "50 idle connections on every port", rounds: 1, run: idleConnections(50)},
@@ -141,6 +144,12 @@ var notTried = []struct{ fault, why string }{
 
 // twoPods are the pods that a scenario uses.
 var twoPods = []kind{{template: "vf", vlan: firstVLAN, shape: "plain"}, {template: netVF, shape: "sidecar"}}
+
+// threePods have a dummy too, and twoVLANs no addresses.
+var (
+	threePods = append(slices.Clone(twoPods), kind{template: "dummy", shape: "plain"})
+	twoVLANs  = []kind{{template: "vf", vlan: firstVLAN, shape: "plain"}, {template: "vf", vlan: firstVLAN + 1, shape: "sidecar"}}
+)
 
 // fault notes that the fault happens now.
 func (b *bench) fault() { b.faultAt = time.Now() }
@@ -399,9 +408,9 @@ func registrationFull(ctx context.Context, b *bench, _ int) error {
 }
 
 // sandboxAnew kills the pods' sandboxes, so that kubelet makes them others.
-func sandboxAnew(away bool) func(context.Context, *bench, int) error {
+func sandboxAnew(away bool, pods []kind) func(context.Context, *bench, int) error {
 	return func(ctx context.Context, b *bench, _ int) error {
-		names, err := b.started(ctx, twoPods...)
+		names, err := b.started(ctx, pods...)
 		if err != nil {
 			return err
 		}
@@ -435,6 +444,10 @@ func sandboxAnew(away bool) func(context.Context, *bench, int) error {
 			if err := b.startAgent(ctx); err != nil {
 				return err
 			}
+		}
+		// Until kubelet has noticed, the pods are Ready and have their devices in the former sandboxes.
+		if err := b.restarted(ctx, names...); err != nil {
+			return err
 		}
 		if err := b.running(ctx, names...); err != nil {
 			return err
@@ -603,9 +616,9 @@ func apiAwayWhilePodsEnd(ctx context.Context, b *bench, number int) error {
 }
 
 // forcedDeletion deletes pods; without any grace the API forgets pod and claim at once.
-func forcedDeletion(away bool, grace int64) func(context.Context, *bench, int) error {
+func forcedDeletion(away bool, grace int64, pods []kind) func(context.Context, *bench, int) error {
 	return func(ctx context.Context, b *bench, _ int) error {
-		names, err := b.started(ctx, append(twoPods, kind{template: "dummy", shape: "plain"})...)
+		names, err := b.started(ctx, pods...)
 		if err != nil {
 			return err
 		}
@@ -847,7 +860,7 @@ func laterVersion(ctx context.Context, b *bench, _ int) error {
 	if err != nil {
 		return err
 	}
-	if err := b.running(ctx, append(names, stays...)...); err != nil {
+	if err := b.running(ctx, append(names, b.stays()...)...); err != nil {
 		return err
 	}
 	if err := b.killAgent(ctx); err != nil {
