@@ -112,9 +112,11 @@ type NetworkState struct {
 	VLAN  int32    `json:"vlan,omitempty"`
 	Pools []string `json:"pools,omitempty"`
 	// Used and Free count its addresses.
-	Used       int64              `json:"used,omitempty"`
-	Free       int64              `json:"free,omitempty"`
-	Conditions []metav1.Condition `json:"conditions,omitempty"`
+	Used int64 `json:"used,omitempty"`
+	Free int64 `json:"free,omitempty"`
+	// FreeByFamily is the same for people, as kubectl get ndnet has it: an IPv6 subnet has more than Free can count.
+	FreeByFamily string             `json:"-"`
+	Conditions   []metav1.Condition `json:"conditions,omitempty"`
 	// Addresses are those that the pod's claims have, Released ones are kept for the pod's name.
 	Addresses []HeldAddress `json:"addresses,omitempty"`
 }
@@ -446,6 +448,7 @@ func (t *teller) readNetworks(ctx context.Context) {
 		if n := t.networks[name]; n != nil {
 			state.Found, state.VLAN, state.Pools = true, n.Spec.Vlan, n.Spec.Pools
 			state.Used, state.Free, state.Conditions = n.Status.UsedAddresses, n.Status.FreeAddresses, n.Status.Conditions
+			state.FreeByFamily = n.Status.Free
 		}
 		t.Networks = append(t.Networks, state)
 	}

@@ -123,8 +123,8 @@ func (p page) network(n *NetworkState) {
 		p.line("\nNetwork %s: not found", n.Name)
 		return
 	}
-	p.line("\nNetwork %s: VLAN %d, pools %s, %d addresses used, %d free", n.Name, n.VLAN, cmp.Or(strings.Join(n.Pools, ", "), "all"),
-		n.Used, n.Free)
+	p.line("\nNetwork %s: VLAN %d, pools %s, %d addresses used, %s free", n.Name, n.VLAN, cmp.Or(strings.Join(n.Pools, ", "), "all"),
+		n.Used, cmp.Or(n.FreeByFamily, fmt.Sprint(n.Free)))
 	p.conditions(n.Conditions)
 	for _, a := range n.Addresses {
 		p.line("  address  %s, %s on %s", a.Address, a.State, a.Node)

@@ -118,6 +118,7 @@ status:
   - {type: Ready, status: "True", reason: Valid, message: claims can join, lastTransitionTime: "2026-12-01T00:00:00Z"}
   usedAddresses: 1
   freeAddresses: 5
+  free: 5 IPv4
 ---
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
