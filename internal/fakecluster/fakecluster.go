@@ -106,7 +106,7 @@ func (c *Cluster) Taint(node, pool, device, cause string) {
 	slice.Spec.Devices[i].Taints = nil
 	if cause != "" {
 		slice.Spec.Devices[i].Taints = []resourceapi.DeviceTaint{{
-			Key: "networkdriver.cilium.io/unhealthy", Value: cause, Effect: resourceapi.DeviceTaintEffectNoSchedule, TimeAdded: &metav1.Time{Time: time.Now()},
+			Key: "networkdriver.cilium.io/" + cause, Value: "pf", Effect: resourceapi.DeviceTaintEffectNoSchedule, TimeAdded: &metav1.Time{Time: time.Now()},
 		}}
 	}
 	c.slices[slice.Name] = slice

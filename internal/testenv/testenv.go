@@ -19,6 +19,7 @@ const (
 	requireEnv = "NETWORKDRIVER_REQUIRE"
 	kubeBinEnv = "NETWORKDRIVER_KUBE_BIN"
 	labPFEnv   = "NETWORKDRIVER_LAB_PF"
+	labUpEnv   = "NETWORKDRIVER_LAB_UP"
 )
 
 func missing(tb testing.TB, need, reason string) {
@@ -73,4 +74,14 @@ func LabPF(tb testing.TB) string {
 		missing(tb, "lab", labPFEnv+" does not name an SR-IOV physical function")
 	}
 	return pf
+}
+
+// LabUp is for tests that an end-to-end test runs in its lab. It returns that one's state directory.
+func LabUp(tb testing.TB) string {
+	tb.Helper()
+	state := os.Getenv(labUpEnv)
+	if state == "" {
+		missing(tb, "lab", labUpEnv+" does not name the state directory of a lab that is up")
+	}
+	return state
 }

@@ -31,17 +31,7 @@ kubectl -n kube-system rollout status deployment/cilium-network-driver-operator 
 // TestChart is the driver as users have it: images and chart, helm and kubectl, all values at their defaults. The pages
 // that are followed run all examples.
 func TestChart(t *testing.T) {
-	e := startEverywhere(t)
-	e.ns = metav1.NamespaceDefault
-	for _, n := range e.nodes {
-		e.removeVFs(n)
-	}
-	e.guardChart()
-	require.NoError(e, e.ImportImages(e.ctx, filepath.Join(repository, "_out", "images")))
-
-	out := e.user(install)
-	require.Contains(e, out, "kubectl get ndcc,ndnc", "the notes tell what to do next")
-	e.user("kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml")
+	e := startChart(t)
 	for _, step := range []struct {
 		name string
 		run  func(*T)
@@ -60,6 +50,23 @@ func TestChart(t *testing.T) {
 			return
 		}
 	}
+}
+
+// startChart begins a test with the driver installed by its chart, and the examples' classes and templates.
+func startChart(t *testing.T) *T {
+	t.Helper()
+	e := startEverywhere(t)
+	e.ns = metav1.NamespaceDefault
+	for _, n := range e.nodes {
+		e.removeVFs(n)
+	}
+	e.guardChart()
+	require.NoError(e, e.ImportImages(e.ctx, filepath.Join(repository, "_out", "images")))
+
+	out := e.user(install)
+	require.Contains(e, out, "kubectl get ndcc,ndnc", "the notes tell what to do next")
+	e.user("kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml")
+	return e
 }
 
 // guardChart takes the daemons' place for the test's time, and checks at its end that the nodes are as they were.

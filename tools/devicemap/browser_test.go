@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"image/png"
 	"log/slog"
@@ -32,20 +31,26 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
-var screenshot = flag.String("screenshot", "", "write the picture of the map for Documentation to this file")
-
 // patience is for what a browser does on a machine that has much else to do.
 const patience = 2 * time.Minute
 
-// TestBrowser looks at the map with a browser that keeps to itself, with a tab for each test.
-func TestBrowser(t *testing.T) {
+// startBrowser starts one that keeps to itself.
+func startBrowser(t *testing.T) context.Context {
+	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.Chromium(t)), chromedp.DisableGPU, chromedp.StartTimeout(patience),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("no-sandbox", os.Geteuid() == 0))
-	ctx, stop := chromedp.NewExecAllocator(t.Context(), options...)
+	// The test's context ends before its pages are asked for their faults.
+	ctx, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), options...)
 	t.Cleanup(stop)
 	browser, stopBrowser := chromedp.NewContext(ctx)
 	t.Cleanup(stopBrowser)
 	require.NoError(t, chromedp.Do(browser))
+	return browser
+}
+
+// TestBrowser looks at the map of clusters that are made up, with a tab for each test.
+func TestBrowser(t *testing.T) {
+	browser := startBrowser(t)
 	for name, test := range map[string]func(*testing.T, context.Context){
 		"Live": testLive, "Keyboard": testKeyboard, "HostileNames": testHostileNames, "Large": testLarge,
 	} {
@@ -80,14 +85,19 @@ addEventListener('securitypolicyviolation', (e) => faults.push(e.violatedDirecti
 
 func open(t *testing.T, browser context.Context, c *fakecluster.Cluster, scheme string) *page {
 	t.Helper()
-	ctx, closeTab := chromedp.NewContext(browser)
-	t.Cleanup(closeTab)
-	require.NoError(t, chromedp.Do(ctx, chromedp.EmulateViewport(1360, 705)))
 	m := devicemap.New(slog.New(slog.DiscardHandler), devicemap.Sources{
 		Slices: c.SlicesOf, Claims: c.Claims, NodeConfigs: c.NodeConfigs, Networks: c.Networks, Nodes: c.Nodes,
 	}, teller{}, fakecluster.GroupLabel)
 	server := httptest.NewServer(m)
 	t.Cleanup(func() { server.CloseClientConnections(); server.Close(); m.Close() })
+	return visit(t, browser, server.URL, scheme)
+}
+
+func visit(t *testing.T, browser context.Context, url, scheme string) *page {
+	t.Helper()
+	ctx, closeTab := chromedp.NewContext(browser)
+	t.Cleanup(closeTab)
+	require.NoError(t, chromedp.Do(ctx, chromedp.EmulateViewport(1360, 705)))
 	p := &page{t, ctx}
 	p.scheme(scheme)
 	_, err := chromedp.Run(ctx, func(ctx context.Context, t *chromedp.Target) (cdp.Empty, error) {
@@ -98,7 +108,7 @@ func open(t *testing.T, browser context.Context, c *fakecluster.Cluster, scheme 
 		return cdp.Call(ctx, t, cdppage.AddScriptToEvaluateOnNewDocument, cdppage.AddScriptToEvaluateOnNewDocumentParams{Source: collectFaults})
 	})
 	require.NoError(t, err)
-	require.NoError(t, chromedp.Do(ctx, chromedp.Navigate(server.URL)))
+	require.NoError(t, chromedp.Do(ctx, chromedp.Navigate(url)))
 	t.Cleanup(func() { require.Empty(t, eval[[]string](p, `faults`)) })
 	p.until(`document.getElementById('link').className === 'live' && document.querySelector('.group') !== null`)
 	return p
@@ -166,6 +176,18 @@ func (p *page) search(words string) {
 	}
 }
 
+// tabTo presses the tab key until what has the focus begins with the words.
+func (p *page) tabTo(words string) {
+	p.Helper()
+	for range 40 {
+		p.press(kb.Tab)
+		if strings.HasPrefix(eval[string](p, focused), words) {
+			return
+		}
+	}
+	p.Fatalf("the tab key does not get to %q", words)
+}
+
 // shoot takes a picture, which has to be more than a plain surface.
 func (p *page) shoot() []byte {
 	p.Helper()
@@ -225,17 +247,11 @@ func testLive(t *testing.T, browser context.Context) {
 	p.until(tile + `.textContent === 'new-podstorage'`)
 	p.until(`document.getElementById('said').textContent === '` + vf + ` on node1: Attached, team-b/new-pod'`)
 
-	c.Taint("node1", "fast-pool", vf, "NoCarrier")
+	c.Taint("node1", "fast-pool", vf, "no-carrier")
 	p.until(tile + `.classList.contains('bad')`)
-	require.Equal(t, "new-podNoCarrier", eval[string](p, tile+`.textContent`))
+	require.Equal(t, "new-podno-carrier", eval[string](p, tile+`.textContent`))
 	require.Equal(t, "problem", eval[string](p, tile+`.querySelector('.alarm use').getAttribute('href').slice(1)`), "told by a shape too")
-	p.until(`document.getElementById('said').textContent.includes('has a problem: networkdriver.cilium.io/unhealthy=NoCarrier:NoSchedule')`)
-	if *screenshot != "" {
-		_ = eval[bool](p, `Boolean(`+tile+`.click()) || true`)
-		p.until(`!document.getElementById('detail').hidden`)
-		_ = eval[bool](p, `Boolean(document.activeElement.blur()) || true`)
-		require.NoError(t, os.WriteFile(*screenshot, p.shoot(), 0o644))
-	}
+	p.until(`document.getElementById('said').textContent.includes('has a problem: networkdriver.cilium.io/no-carrier=pf:NoSchedule')`)
 
 	c.Networks.ListError = errors.New("forbidden")
 	c.StopAgent("node2")
@@ -252,13 +268,7 @@ func testKeyboard(t *testing.T, browser context.Context) {
 	p.search("ceph node2")
 	p.until(`document.querySelectorAll('.tile').length === 3`)
 	p.until(`document.getElementById('said').textContent === '3 devices on 1 node, 3 in use'`)
-	// The last button of the filter is followed by the legend, then by the groups.
-	for range 40 {
-		p.press(kb.Tab)
-		if strings.HasPrefix(eval[string](p, focused), "0000-") {
-			break
-		}
-	}
+	p.tabTo("0000-")
 	first := eval[string](p, focused)
 	require.Contains(t, first, " on node2, PF ens1f0, Attached, pod infra/ceph-", "the tab key gets to the devices")
 	p.press(kb.ArrowRight)

@@ -139,9 +139,9 @@ func TestLive(t *testing.T) {
 	require.Equal(t, "storage", v.device("node1", vf).Use.Network)
 	require.Equal(t, "Free", v.device("node2", vf).State, "the device of the same name of the other node")
 
-	c.Taint("node1", "blue", vf, "NoCarrier")
+	c.Taint("node1", "blue", vf, "no-carrier")
 	v.until(func() bool {
-		return v.device("node1", vf).Health == "networkdriver.cilium.io/unhealthy=NoCarrier:NoSchedule"
+		return v.device("node1", vf).Health == "networkdriver.cilium.io/no-carrier=pf:NoSchedule"
 	})
 	c.Taint("node1", "blue", vf, "")
 	v.until(func() bool { return v.device("node1", vf).Health == "ok" })

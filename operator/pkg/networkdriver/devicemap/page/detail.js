@@ -59,7 +59,7 @@ function device(id, d) {
   const network = general.networks.find((n) => n.name === use?.network);
   const pod = podOf(d);
   panel.replaceChildren(head(d.device, `${d.node}${d.pool ? ` · pool ${d.pool}` : ''}`),
-    facts([['State', [shape(d.state), d.state]], ['Says', use?.message], ['Health', d.problems ? '' : d.health]]),
+    facts([['State', [shape(d.state), d.state]], ['Says', use?.message || d.reason], ['Health', d.problems ? '' : d.health]]),
     d.problems ? el('h3', {}, 'What is wrong') : '',
     d.problems ? el('ul', {}, ...d.problems.map((p) => el('li', {}, el('p', {}, [p.name, p.value, p.effect].filter(Boolean).join(' · ')),
       el('p', {}, [p.message, p.since && `since ${new Date(p.since).toLocaleString()}`].filter(Boolean).join(', '))))) : '',

@@ -146,7 +146,7 @@ $('map').addEventListener('keydown', (event) => {
 });
 document.addEventListener('keydown', (event) => {
   if (event.key === 'Escape' && !$('detail').hidden) close();
-  if (event.key === '/' && !event.target.closest('input, select')) {
+  if (event.key === '/' && !event.target.closest('input')) {
     event.preventDefault();
     $('text').focus();
   }

@@ -147,11 +147,17 @@ function nodeRow(node, devices) {
       el('span', { class: 'pf', title: pf, 'aria-hidden': 'true' }, pf), el('div', { class: 'tiles', role: 'none' }, ...of.map(tileOf))))));
 }
 
+// causes says in few words what is wrong. A taint has the cause in its key, and the claim's condition Healthy says the same once more.
+function causes(problems) {
+  const isTainted = problems.some((p) => p.kind === 'taint');
+  return problems.filter((p) => !(isTainted && p.name === 'Healthy')).map((p) => (p.kind === 'taint' ? p.name.split('/').pop() : p.value || p.name)).join(', ');
+}
+
 function tileOf(d) {
   const pod = podOf(d);
   const name = d.hostInterface || d.device;
   const where = d.use && d.network !== NONE ? d.network : name;
-  const what = d.problems ? d.problems.map((p) => p.value || p.name).join(', ') : d.reason ? d.reason : d.state === 'Attached' || d.state === 'Free' ? where : `${d.state} · ${where}`;
+  const what = d.problems ? causes(d.problems) : d.reason ? d.reason : d.state === 'Attached' || d.state === 'Free' ? where : `${d.state} · ${where}`;
   const button = el('button', {
     type: 'button', role: 'gridcell', tabindex: -1, 'data-id': d.id, title: `${pod || d.state}\n${d.device}`,
     class: `tile ${d.use ? `used ${colour(d.network)}` : ''} ${d.problems ? 'bad' : ''} ${d.news ? 'news' : ''}`,
