@@ -22,30 +22,45 @@ import (
 func TestPackagesOnNode(t *testing.T) {
 	e := take(t)
 	n := e.node
-	const module = "github.com/cilium/networkdriver/pkg/"
 	e.removeVFs(n)
 	// The module makes links of its own when the tests' first link of the kind loads it.
 	e.onNode(n, "ip link add e2e-ifb type ifb && ip link del e2e-ifb")
 	e.guard()
 	for _, pkg := range []string{"nic", "networkdriver/childlink", "networkdriver/dummy", "networkdriver/hostnet", "networkdriver/netdev", "networkdriver/podnet", "networkdriver/sriov"} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
-			name := path.Base(pkg) + ".test"
-			program := filepath.Join(e.ShareDir(), name)
-			build := exec.CommandContext(t.Context(), "go", "test", "-c", "-ldflags=-s -w", "-o", program, module+pkg)
-			build.Env = append(os.Environ(), "CGO_ENABLED=0")
-			out, err := build.CombinedOutput()
-			require.NoError(t, err, "%s", out)
-			defer os.Remove(program)
-			var output bytes.Buffer
 			// TestWatchLinks floods a link subscription, which a slow node rightly gives up: it needs no lab.
-			status, err := n.Stream(t.Context(), fmt.Sprintf(
-				"cd /tmp && NETWORKDRIVER_LAB_PF=%s NETWORKDRIVER_REQUIRE=privileged,lab %s -test.v -test.count=1 -test.timeout=10m -test.skip=TestWatchLinks",
-				lab.Uplink, path.Join(lab.ShareDir, name)), nil, &output, &output)
-			require.NoError(t, err)
-			require.Zero(t, status, "%s", output.String())
-			require.Contains(t, output.String(), "--- PASS")
-			require.NotContains(t, output.String(), "--- SKIP")
+			output := runOnNode(t, n, pkg, "-test.v -test.skip=TestWatchLinks")
+			require.Contains(t, output, "--- PASS")
+			require.NotContains(t, output, "--- SKIP")
 		})
 	}
 	e.removeVFs(n)
+}
+
+// BenchmarkOnNode runs the packages' benchmarks that need such a node.
+func BenchmarkOnNode(b *testing.B) {
+	for _, pkg := range []string{"networkdriver/childlink", "networkdriver/netdev", "networkdriver/sriov"} {
+		n := cluster.Nodes()[0]
+		_, err := n.Run(b.Context(), "echo 0 > "+numVFs)
+		require.NoError(b, err)
+		b.Log(runOnNode(b, n, pkg, "-test.run=NONE -test.bench=BenchmarkLab -test.benchtime=30x"))
+	}
+}
+
+// runOnNode runs the tests' program of a package below pkg on the node, and returns what it has printed.
+func runOnNode(tb testing.TB, n *lab.Node, pkg, flags string) string {
+	tb.Helper()
+	name := path.Base(pkg) + ".test"
+	program := filepath.Join(cluster.ShareDir(), name)
+	build := exec.CommandContext(tb.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program, "github.com/cilium/networkdriver/pkg/"+pkg)
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	out, err := build.CombinedOutput()
+	require.NoError(tb, err, "%s", out)
+	defer os.Remove(program)
+	var output bytes.Buffer
+	status, err := n.Stream(tb.Context(), fmt.Sprintf("cd /tmp && NETWORKDRIVER_LAB_PF=%s NETWORKDRIVER_REQUIRE=privileged,lab %s -test.count=1 -test.timeout=10m %s",
+		lab.Uplink, path.Join(lab.ShareDir, name), flags), nil, &output, &output)
+	require.NoError(tb, err)
+	require.Zero(tb, status, "%s", output.String())
+	return output.String()
 }

@@ -31,6 +31,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nicowner"
+	"github.com/cilium/networkdriver/pkg/pause"
 )
 
 const labVFs = 4
@@ -49,13 +50,12 @@ type lab struct {
 	published chan struct{}
 }
 
-// TestLab covers on a real SR-IOV NIC what the other tests can only assume of the kernel. Its parts build on each
-// other: it starts with a PF without VFs, or with the four of an earlier run.
-func TestLab(t *testing.T) {
+// startLab runs a manager on a PF without VFs, or with the four of an earlier run, until the test's end.
+func startLab(t testing.TB, log slog.Handler) *lab {
 	pf := testenv.LabPF(t)
 	l := &lab{pfName: pf, published: make(chan struct{})}
 	l.Manager = New(Params{
-		Logger:    slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Logger:    slog.New(log),
 		SysfsPath: "/sys",
 		Owners:    ownership.NICs{Dir: nicowner.Dir(t.TempDir())},
 		Config: &v2alpha1.SRIOVDeviceManagerConfig{Enabled: true, Ifaces: []v2alpha1.SRIOVDeviceConfig{
@@ -71,14 +71,51 @@ func TestLab(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- l.Run(ctx, l.publish) }()
-	defer func() {
+	t.Cleanup(func() {
 		cancel()
 		require.NoError(t, <-ended)
-	}()
+	})
 
 	l.waitFor(t, "the VFs and their interfaces", func(devices map[string]*Device, _ map[string]string) bool {
 		return len(devices) == labVFs && !slices.ContainsFunc(slices.Collect(maps.Values(devices)), func(d *Device) bool { return d.KernelIfaceName == "" })
 	})
+	return l
+}
+
+// BenchmarkLabBinding is what Prepare does to a VF that a program is to drive, beside the three writes to sysfs that change its driver.
+func BenchmarkLabBinding(b *testing.B) {
+	l := startLab(b, slog.DiscardHandler)
+	d, cfg := l.device(b, 0), types.DeviceConfig{Driver: types.DriverVFIO}
+	rebind := func(override, driver string) {
+		require.NoError(b, os.WriteFile(l.sysfs.path(d.Addr, "driver_override"), []byte(override+"\n"), 0))
+		require.NoError(b, os.WriteFile(l.sysfs.path(d.Addr, "driver/unbind"), []byte(d.Addr), 0))
+		require.NoError(b, os.WriteFile(filepath.Join(l.sysfs.driverDir(driver), "bind"), []byte(d.Addr), 0))
+	}
+	// The naming of the new interface, and the scans that follow, are not for the next one to pay.
+	rest := func() {
+		pause.For(b.Context(), 3*rescan.QuietPeriod)
+		d = l.device(b, 0)
+	}
+	testenv.Ratio(b, func() func() {
+		found, err := d.Remember(b.Context(), cfg)
+		require.NoError(b, err)
+		prepared, err := found.Setup(b.Context(), cfg)
+		require.NoError(b, err)
+		return func() {
+			home, err := prepared.(*Device).BindBack(b.Context())
+			require.NoError(b, err)
+			require.NoError(b, home.Free(b.Context(), cfg))
+			rest()
+		}
+	}, func() func() {
+		rebind(types.DriverVFIO, types.DriverVFIO)
+		return func() { rebind("", d.Driver); rest() }
+	})
+}
+
+// TestLab covers on a real SR-IOV NIC what the other tests can only assume of the kernel. Its parts build on each other.
+func TestLab(t *testing.T) {
+	l := startLab(t, slog.NewTextHandler(t.Output(), nil))
 	t.Run("Provisioned", l.testProvisioned)
 	t.Run("VLAN", l.testVLAN)
 	t.Run("Address", l.testAddress)
@@ -99,7 +136,7 @@ func (l *lab) publish(s types.Snapshot) {
 }
 
 // waitFor waits until the last publication fulfils the condition, longer than the manager polls.
-func (l *lab) waitFor(t *testing.T, what string, ok func(devices map[string]*Device, skipped map[string]string) bool) map[string]*Device {
+func (l *lab) waitFor(t testing.TB, what string, ok func(devices map[string]*Device, skipped map[string]string) bool) map[string]*Device {
 	t.Helper()
 	timeout := time.After(6 * rescan.PollInterval)
 	for {
@@ -127,7 +164,7 @@ func (l *lab) waitFor(t *testing.T, what string, ok func(devices map[string]*Dev
 }
 
 // device waits for the VF with this index to be offered with an interface.
-func (l *lab) device(t *testing.T, vf int) *Device {
+func (l *lab) device(t testing.TB, vf int) *Device {
 	t.Helper()
 	find := func(devices map[string]*Device) *Device {
 		for _, d := range devices {
