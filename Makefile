@@ -19,6 +19,7 @@ NODES ?= 1
 FUZZTIME ?= 1m
 CRASH ?= 50x20
 STEPS ?= 1000000
+E2E_FLAGS ?= -skip ^TestLong
 CHART := install/helm/cilium-network-driver
 CILIUMNODE := install/kubernetes/ciliumnode-crd.yaml
 # Where make generate writes.
@@ -162,8 +163,8 @@ test-unit: ## Unit, cell and privileged tests, with the race detector but for th
 	cd tools && $(GOTEST) -count=1 ./...
 
 .PHONY: map-screenshot
-map-screenshot: setup-browser ## Take the picture of the map for README and Documentation, with the browser of its tests.
-	cd tools && NETWORKDRIVER_REQUIRE=browser $(GOTEST) -count=1 -run "^TestBrowser$$/^Live$$" ./devicemap -args -screenshot=$(CURDIR)/Documentation/images/map.png
+map-screenshot: ## Take the picture of the map for README and Documentation, in the lab.
+	NETWORKDRIVER_MAP_SCREENSHOT=$(CURDIR)/Documentation/images/map.png $(MAKE) test-e2e E2E_FLAGS='-run TestChart/Map'
 
 .PHONY: test-fuzz
 test-fuzz: ## Fuzz what reads claims, records and configurations, FUZZTIME (1m) each.
@@ -185,10 +186,14 @@ test-integration: $(LAB) ## Tests against a real kube-apiserver and etcd.
 
 .PHONY: test-e2e
 test-e2e: IMAGE_ARCHS = amd64
-test-e2e: images $(HELM) $(LAB) ## Tests on emulated nodes with real Kubernetes, containerd, NRI and SR-IOV. Needs root.
+test-e2e: setup-browser images $(HELM) $(LAB) ## Tests on emulated nodes with real Kubernetes, containerd, NRI and SR-IOV. Needs root.
 	cp $(IMAGES)/linux-amd64/* bin/
 	$(LAB) build
-	NETWORKDRIVER_REQUIRE=lab $(GOTEST) -count=1 -v -timeout 60m -parallel 2 ./test/e2e
+	NETWORKDRIVER_REQUIRE=lab $(GOTEST) -count=1 -v -timeout 60m -parallel 2 $(E2E_FLAGS) ./test/e2e
+
+.PHONY: test-long
+test-long: ## The end-to-end tests that take long, on nodes with two more NICs. Half an hour; not part of make test.
+	NETWORKDRIVER_LAB_PFS=2 NETWORKDRIVER_LAB_VIRTIO=1 $(MAKE) test-e2e E2E_FLAGS='-run ^TestLong'
 
 .PHONY: faults-programs
 faults-programs: bin/images $(HELM) $(LAB) ## The programs with crash points, in which the fault matrix has them end.
@@ -233,6 +238,10 @@ bench-api: $(LAB) ## On a real API server: the operator over 5,000 nodes and 50 
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPI$$' -benchtime 1x -timeout 30m ./operator/pkg/networkdriver/config
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPIAddresses$$' -benchtime 1x -timeout 60m ./pkg/networkdriver/claims
+
+.PHONY: bench-node
+bench-node: ## On an emulated node: binding vfio-pci, and the way of a whole NIC and a macvlan link into a pod, beside the kernel's part alone.
+	$(MAKE) test-e2e E2E_FLAGS='-run NONE -bench OnNode -benchtime 1x'
 
 .PHONY: bench-lab
 bench-lab: build $(LAB) ## What the driver costs a pod, on an emulated node, as a table; BENCH_FLAGS="--compare DIR" for another build's agent beside it. Half an hour.

@@ -2,7 +2,7 @@
 # Copyright Authors of Cilium
 
 # A GPU and a VF below the same PCIe root. gpu.example.com stands for the class of the GPU's DRA driver; any driver that publishes
-# resource.kubernetes.io/pcieRoot will do, also this one under another driverName.
+# resource.kubernetes.io/pcieRoot will do.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:

@@ -4,7 +4,11 @@
 package e2e
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
@@ -14,20 +18,40 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// sharedSpec offers links on the nodes' NIC in the pool shared.
+// sharedSpec offers links on the nodes' NIC, or their bond, in the pool shared.
 func sharedSpec(managers v2alpha1.CiliumNetworkDriverDeviceManagerConfig) v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	return v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 		DeviceManagerConfigs: &managers,
 		Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{
-			PoolName: "shared", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{ParentIfNames: []string{lab.Uplink}},
+			PoolName: "shared", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{ParentIfNames: []string{lab.Uplink, "bond0"}},
 		}},
 	}
+}
+
+// startWithPlainPFs is startEverywhere on nodes without VFs. With them a PF is not offered as a whole, and QEMU's gets no tagged frames itself.
+func startWithPlainPFs(t *testing.T) *T {
+	t.Helper()
+	e := startEverywhere(t)
+	for _, n := range e.nodes {
+		e.removeVFs(n)
+	}
+	return e
+}
+
+// waitShared waits until the node offers a NIC with so many links: one device, or one for each link where Kubernetes has no consumable
+// capacity.
+func (e *T) waitShared(n *lab.Node, links int) {
+	e.Helper()
+	if e.hasKubernetes("1.36.0") {
+		links = 1
+	}
+	e.waitDevices(n.Name(), "shared", links)
 }
 
 // TestSharedNIC has pods of two nodes share one NIC of each by macvlan links, in a VLAN and in none, and then by ipvlan links. They reach
 // each other across the nodes, a pod too many waits until another is deleted by force, and afterwards the NICs are as they were.
 func TestSharedNIC(t *testing.T) {
-	e := startEverywhere(t)
+	e := startWithPlainPFs(t)
 	e.guard()
 	e.class("shared", "shared")
 	e.template("plain", []resourceapi.DeviceRequest{e.request("net", "shared")}, config(`{"podIfName": "net0"}`))
@@ -37,7 +61,7 @@ func TestSharedNIC(t *testing.T) {
 		e.configure(n.Name(), sharedSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
 			Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: lab.Uplink, Mode: "bridge", Links: 2}},
 		}}))
-		e.waitDevices(n.Name(), "shared", 1)
+		e.waitShared(n, 2)
 	}
 	e.pod("a1", "node1", "plain")
 	e.pod("a2", "node2", "plain")
@@ -71,7 +95,7 @@ func TestSharedNIC(t *testing.T) {
 		e.eventually("ipvlan of "+n.Name(), func() string {
 			for _, s := range e.slices(n.Name()) {
 				for _, d := range s.Spec.Devices {
-					if d.Name == "ipvlan-"+lab.Uplink {
+					if strings.HasPrefix(d.Name, "ipvlan-"+lab.Uplink) {
 						return ""
 					}
 				}
@@ -86,4 +110,73 @@ func TestSharedNIC(t *testing.T) {
 	e.mustInPod("d1", "ip addr add 10.79.0.5/24 dev net0")
 	e.mustInPod("d2", "ip addr add 10.79.0.6/24 dev net0")
 	e.reaches("d1", "10.79.0.6")
+}
+
+// TestLongFullNICs has 20 pods share a bond of one node by macvlan links, and 20 a PF of the other by ipvlan links, all in one network. Each
+// reaches one of the other node, and there is no room for one more. The agents are killed while the pods start, and are away while they are
+// deleted by force; nothing is left on bond and PF.
+func TestLongFullNICs(t *testing.T) {
+	const links = 20
+	e := startWithPlainPFs(t)
+	one, two := e.nodes[0], e.nodes[1]
+	e.atEnd(func() { e.onNode(one, removeBond) })
+	e.onNode(one, "set -e; "+makeBond)
+	e.guard()
+	// Links leave addresses in the filter of the NIC that they were on, if anything.
+	filters := func() string {
+		return e.onNode(one, "bridge fdb show dev bond0 | grep -v ^33:33 | sort") + e.onNode(two, "bridge fdb show dev "+lab.Uplink+" | grep -v ^33:33 | sort")
+	}
+	before := filters()
+	e.configure(one.Name(), sharedSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
+		Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: "bond0", Mode: "bridge", Links: links}},
+	}}))
+	e.configure(two.Name(), sharedSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{IPvlan: &v2alpha1.IPvlanDeviceManagerConfig{
+		Enabled: true, Parents: []v2alpha1.IPvlanParent{{IfName: lab.Uplink, Mode: "L2", Links: links}},
+	}}))
+	e.class("shared", "shared")
+	e.network("lan", `{namespaceSelector: {}, vlan: 1001, subnets: [{cidr: 10.79.1.0/24}]}`)
+	e.networkTemplate("lan", "shared", "lan", `{"network": %q, "podIfName": "net0"}`)
+
+	began := time.Now()
+	var pods []string
+	for i := range links {
+		for _, n := range e.nodes {
+			pods = append(pods, e.pod(fmt.Sprint(n.Name(), "-", i), n.Name(), "lan").Name)
+		}
+		if i == links/2 {
+			for _, n := range e.nodes {
+				e.killAgent(n)
+				e.startAgent(n)
+			}
+		}
+		e.running(pods[max(0, len(pods)-8)]) // more at once are too many for an emulated node
+	}
+	e.running(pods...)
+	e.Logf("%d pods run after %s", len(pods), time.Since(began).Round(time.Second))
+	addresses := e.addressesOf("lan")
+	require.Len(e, addresses, len(pods))
+	for pair := range slices.Chunk(pods, 2) {
+		e.reaches(pair[0], addresses[pair[1]][0])
+	}
+	e.pod("too-many", "", "lan")
+	e.eventSays("too-many", "FailedScheduling", "2 cannot allocate all claims")
+	e.deletePods("too-many")
+
+	for _, n := range e.nodes {
+		e.killAgent(n)
+	}
+	e.deletePods(pods...)
+	for _, n := range e.nodes {
+		e.startAgent(n)
+	}
+	for _, n := range e.nodes {
+		e.noAllocations(n)
+	}
+	e.eventually("addresses", func() string {
+		if left := e.addressesOf("lan"); len(left) > 0 {
+			return fmt.Sprint(left)
+		}
+		return ""
+	})
+	require.Equal(e, before, filters())
 }

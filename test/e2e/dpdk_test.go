@@ -28,14 +28,25 @@ func (e *T) vfioTemplate(name, class string, vlan int) {
 	e.template(name, []resourceapi.DeviceRequest{e.request("vf", class)}, config(fmt.Sprintf(`{"driver": "vfio-pci", "vlan": %d}`, vlan)))
 }
 
-// dpdkPod makes a pod for DPDK's programs.
+// dpdkPod makes a pod for DPDK's programs, with hugepages.
 func (e *T) dpdkPod(name, node, template, script string) {
 	e.Helper()
-	e.userPod(name, node, template, lab.DPDKImage, script)
+	e.userPod(name, node, template, lab.DPDKImage, script, func(pod *corev1.Pod) {
+		pod.Spec.Containers[0].Resources.Limits["hugepages-2Mi"] = resource.MustParse("64Mi")
+	})
+}
+
+// reserveHugepages gives the node those of two such pods until the test's end.
+func (e *T) reserveHugepages(n *lab.Node) {
+	e.Helper()
+	const pages = "/proc/sys/vm/nr_hugepages"
+	e.atEnd(func() { e.onNode(n, "echo 0 > "+pages) })
+	require.Equal(e, "64", e.onNode(n, "echo 64 > "+pages+"; cat "+pages))
+	require.NoError(e, n.Restart(e.ctx, lab.Kubelet), "which counts them when it starts")
 }
 
 // userPod makes a pod without privileges, whose user is not root, that runs a script of an image and calls its claim nic.
-func (e *T) userPod(name, node, template, image, script string) {
+func (e *T) userPod(name, node, template, image, script string, changes ...func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, node)
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "nic", ResourceClaimTemplateName: &template}}
@@ -48,13 +59,16 @@ func (e *T) userPod(name, node, template, image, script string) {
 		RunAsUser: ptr.To[int64](1000), RunAsGroup: ptr.To[int64](1000), RunAsNonRoot: ptr.To(true),
 		AllowPrivilegeEscalation: ptr.To(false), Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 	}
+	for _, change := range changes {
+		change(pod)
+	}
 	_, err := e.Client.CoreV1().Pods(e.ns).Create(e.ctx, pod, metav1.CreateOptions{})
 	require.NoError(e, err)
 }
 
 // testpmd is a script that has DPDK's program receive or send: to all, so that whoever is not in the VLAN would get it too.
 func testpmd(mode string) string {
-	return "exec dpdk-testpmd -a $PCIDEVICE_NIC_VF --lcores '(0,1)@0' --no-huge -m 256 --no-telemetry -- --total-num-mbufs=4096 --burst=4 " +
+	return "exec dpdk-testpmd -a $PCIDEVICE_NIC_VF --lcores '(0,1)@0' --in-memory --no-telemetry -- --total-num-mbufs=4096 --burst=4 " +
 		"--eth-peer=0,ff:ff:ff:ff:ff:ff --stats-period 1 --forward-mode=" + mode
 }
 
@@ -106,6 +120,9 @@ func TestDPDK(t *testing.T) {
 	e.guard()
 	before := map[string]hostState{}
 	groups := map[string]string{}
+	for _, n := range e.Nodes() {
+		e.reserveHugepages(n)
+	}
 	for _, n := range e.Nodes() {
 		e.configure(n.Name(), sriovSpec())
 		for _, d := range devices(e.waitDevices(n.Name(), "sriov-pool", vfCount)) {
@@ -163,6 +180,7 @@ func TestDPDK(t *testing.T) {
 		require.Equal(e, fmt.Sprintf("1000 1000 /dev/vfio/%s\n1000 1000 /dev/vfio/vfio", group),
 			e.mustInPod(pod, "stat -c '%u %g %n' /dev/vfio/*"), "its own devices, and no others")
 		require.Contains(e, e.mustInPod(pod, "cat /proc/1/environ | tr '\\0' '\\n'"), "PCIDEVICE_NIC_VF="+pciAddr(rows[0].DeviceName))
+		require.Regexp(e, `HugetlbPages:\s+[1-9]`, e.mustInPod(pod, "cat /proc/1/status"))
 		require.Regexp(e, `Max locked memory +unlimited +unlimited`, e.mustInPod(pod, "cat /proc/1/limits"))
 		require.Equal(e, "vfio-pci", e.driverOf(n, pciAddr(rows[0].DeviceName)))
 		for vf := range vfCount {
@@ -203,7 +221,12 @@ func (e *T) notOn(n *lab.Node, driver string) string {
 
 // TestDriverRounds: one VF is a pod's interface, then a program's, then an interface again, over and over, and is each time as it
 // was. A claim of both has both. What somebody else has set of the VF is not overridden.
-func TestDriverRounds(t *testing.T) {
+func TestDriverRounds(t *testing.T) { driverRounds(t, 2) }
+
+// TestLongDriverRounds is the same with enough rounds for what goes wrong now and then.
+func TestLongDriverRounds(t *testing.T) { driverRounds(t, 50) }
+
+func driverRounds(t *testing.T, rounds int) {
 	e := startSRIOV(t)
 	n := e.node
 	e.configure(n.Name(), sriovPools(vfPool("one", 0), vfPool("two", 1)))
@@ -222,7 +245,7 @@ func TestDriverRounds(t *testing.T) {
 		e.noAllocations(n)
 		e.eventually("VF", func() string { return cmp.Or(gocmp.Diff(before, e.hostState(n)), e.notOn(n, "igbvf")) })
 	}
-	for range 2 {
+	for range rounds {
 		e.pod("interface", n.Name(), "interface")
 		e.running("interface")
 		require.Empty(e, e.hasInterface("interface", "sriov0"))

@@ -109,12 +109,18 @@ func (e *T) guard() {
 	})
 }
 
-// needsKubernetes skips a test of what an older Kubernetes does not have.
-func (e *T) needsKubernetes(least, has string) {
+// hasKubernetes says whether the cluster's is that one, or newer.
+func (e *T) hasKubernetes(least string) bool {
 	e.Helper()
 	info, err := e.Client.Discovery().ServerVersion()
 	require.NoError(e, err)
-	if v := version.MustParseGeneric(info.GitVersion); v.LessThan(version.MustParseGeneric(least)) {
+	return version.MustParseGeneric(info.GitVersion).AtLeast(version.MustParseGeneric(least))
+}
+
+// needsKubernetes skips a test of what an older Kubernetes does not have.
+func (e *T) needsKubernetes(least, has string) {
+	e.Helper()
+	if !e.hasKubernetes(least) {
 		e.Skipf("Kubernetes before %s %s", least, has)
 	}
 }

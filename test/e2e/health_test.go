@@ -18,6 +18,9 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
+// healthSince is the Kubernetes from which on devices have taints, and pods the health of their devices, by default.
+const healthSince = "1.36.0"
+
 // taints waits until all VFs of the node have the taint, or none at all for an empty key.
 func (e *T) taints(key, value string) {
 	e.Helper()
@@ -51,6 +54,9 @@ func (e *T) healthy(pod, cause string) {
 		if c == nil || c.Status != want || c.Reason != cause {
 			return fmt.Sprintf("the claim says %+v", claim.Status.Devices[0].Conditions)
 		}
+		if !e.hasKubernetes(healthSince) {
+			return ""
+		}
 		p, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
 		require.NoError(e, err)
 		for _, s := range p.Status.ContainerStatuses {
@@ -69,7 +75,7 @@ func (e *T) healthy(pod, cause string) {
 // needsTaints skips a test where the API server drops taints of devices.
 func (e *T) needsTaints() {
 	e.Helper()
-	e.needsKubernetes("1.36.0", "has the feature gate DRADeviceTaints off by default")
+	e.needsKubernetes(healthSince, "has the feature gate DRADeviceTaints off by default")
 }
 
 // TestHealth: a PF that an administrator has set down, and one whose cable was pulled, taint the VFs, the pod that has one hears of it, and

@@ -185,8 +185,9 @@ func TestHostDeviceVF(t *testing.T) {
 // TestHostDevicePF: the same with a PF, whose /31 ends at the other node's.
 func TestHostDevicePF(t *testing.T) {
 	e := startEverywhere(t)
-	e.guard()
 	n, leaf := e.Node("node2"), e.Node("node1")
+	e.removeVFs(n)
+	e.guard()
 	e.installHostDevice(n)
 	e.onNode(leaf, fmt.Sprintf("ip address add 10.1.2.4/31 dev %s && ip address add 10.1.200.1/32 dev %[1]s", lab.Uplink))
 	e.onNode(n, fmt.Sprintf("ip address add 10.1.2.5/31 dev %s", lab.Uplink))
@@ -195,6 +196,16 @@ func TestHostDevicePF(t *testing.T) {
 			e.onNode(n, "ip -4 address flush dev "+lab.Uplink)
 		}
 	})
+	e.configure(n.Name(), railSpec())
+	e.railTemplate()
+	e.pod("derived", n.Name(), "rail")
+	e.running("derived")
+	e.statusHas("derived", "10.1.2.5/31")
+	derived := e.routesFrom("derived", "rail0", "10.1.2.5")
+	e.deletePods("derived")
+	e.noAllocations(n)
+
 	e.fabric(n, e.pciAddrOf(n, lab.Uplink), 0, 16)
-	e.onFabric(n, lab.Uplink, "10.1.2.5/31", "from 10.1.2.5 lookup 100", "10.1.0.0/16 via 10.1.2.4", "10.1.200.1")
+	routes := e.onFabric(n, lab.Uplink, "10.1.2.5/31", "from 10.1.2.5 lookup 100", "10.1.0.0/16 via 10.1.2.4", "10.1.200.1")
+	require.Equal(e, routes, derived, "by amd-host-device and sbr, and by the driver")
 }

@@ -4,6 +4,8 @@
 // Package e2e tests the network driver as users have it: real Kubernetes, kubelet, containerd with NRI, and an
 // emulated SR-IOV NIC on each of two nodes. Nothing is mocked. All tests share one cluster; each has a node for itself, or
 // all of them, and leaves it as it found it, which is checked.
+//
+// Tests whose names begin with TestLong take minutes each, or nodes with more NICs: make test-long runs them, make test-e2e the others.
 package e2e
 
 import (
@@ -42,6 +44,10 @@ var freeNodes chan *lab.Node
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
+	if node := os.Getenv(gpuDriverEnv); node != "" {
+		fmt.Fprintln(os.Stderr, gpuDriver().Run(context.Background(), node))
+		return 1
+	}
 	if !strings.Contains(os.Getenv("NETWORKDRIVER_REQUIRE"), "lab") {
 		fmt.Println("end-to-end tests are skipped: they boot virtual machines; NETWORKDRIVER_REQUIRE=lab runs them (make test-e2e)")
 		return 0

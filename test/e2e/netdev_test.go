@@ -73,9 +73,13 @@ func TestWholeNIC(t *testing.T) {
 
 	e.configure(one.Name(), railSpec())
 	e.waitDevices(one.Name(), "rails", 1)
-	skipped := e.configStatus(one.Name()).SkippedDevices
-	require.Len(e, skipped, 1, "the NIC by which the node is in the cluster")
-	require.Contains(e, skipped[0].Reason, "is part of the node's own network")
+	e.eventually("the NIC by which the node is in the cluster", func() string {
+		skipped := e.configStatus(one.Name()).SkippedDevices
+		if len(skipped) != 1 || !strings.Contains(skipped[0].Reason, "is part of the node's own network") {
+			return fmt.Sprintf("not offered are %+v", skipped)
+		}
+		return ""
+	})
 	e.railTemplate()
 
 	for _, away := range []bool{false, true} {

@@ -14,14 +14,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	kubetypes "k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/tools/clientcmd"
-	"k8s.io/dynamic-resource-allocation/kubeletplugin"
-	"k8s.io/dynamic-resource-allocation/resourceslice"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/test/lab"
+	"github.com/cilium/networkdriver/test/otherdriver"
 )
 
 const (
@@ -31,77 +27,9 @@ const (
 	otherReady  = "/run/faults-other-ready"
 )
 
-// failing answers kubelet.
-type failing struct{}
-
-var _ kubeletplugin.DRAPlugin = failing{}
-
-// PrepareResourceClaims implements [kubeletplugin.DRAPlugin].
-func (failing) PrepareResourceClaims(_ context.Context, claims []*resourceapi.ResourceClaim) (map[kubetypes.UID]kubeletplugin.PrepareResult, error) {
-	results := map[kubetypes.UID]kubeletplugin.PrepareResult{}
-	for _, claim := range claims {
-		if _, err := os.Stat(otherReady); err != nil {
-			results[claim.UID] = kubeletplugin.PrepareResult{Err: errors.New("the other driver fails")}
-			continue
-		}
-		var devices []kubeletplugin.Device
-		for _, r := range claim.Status.Allocation.Devices.Results {
-			if r.Driver == otherDriver {
-				devices = append(devices, kubeletplugin.Device{Requests: []string{r.Request}, PoolName: r.Pool, DeviceName: r.Device})
-			}
-		}
-		results[claim.UID] = kubeletplugin.PrepareResult{Devices: devices}
-	}
-	return results, nil
-}
-
-// UnprepareResourceClaims implements [kubeletplugin.DRAPlugin].
-func (failing) UnprepareResourceClaims(_ context.Context, claims []kubeletplugin.NamespacedObject) (map[kubetypes.UID]error, error) {
-	results := map[kubetypes.UID]error{}
-	for _, claim := range claims {
-		results[claim.UID] = nil
-	}
-	return results, nil
-}
-
-// HandleError implements [kubeletplugin.DRAPlugin].
-func (failing) HandleError(_ context.Context, err error, msg string) {
-	fmt.Fprintln(os.Stderr, msg, err)
-}
-
-// WatchHealthStatus implements [kubeletplugin.DRAPlugin].
-func (failing) WatchHealthStatus(context.Context, chan<- kubeletplugin.DeviceHealthReport) error {
-	return kubeletplugin.ErrHealthNotSupported
-}
-
 // beOtherDriver is the other driver on a node, until the context ends.
 func beOtherDriver(ctx context.Context, node string) error {
-	config, err := clientcmd.BuildConfigFromFlags("", lab.AdminKubeconfig)
-	if err != nil {
-		return err
-	}
-	client, err := kubernetes.NewForConfig(config)
-	if err != nil {
-		return err
-	}
-	dir := filepath.Join("/var/lib/kubelet/plugins", otherDriver)
-	if err := os.MkdirAll(dir, 0o750); err != nil {
-		return err
-	}
-	helper, err := kubeletplugin.Start(ctx, failing{}, kubeletplugin.DriverName(otherDriver), kubeletplugin.NodeName(node),
-		kubeletplugin.KubeClient(client), kubeletplugin.PluginDataDirectoryPath(dir))
-	if err != nil {
-		return err
-	}
-	defer helper.Stop()
-	err = helper.PublishResources(ctx, resourceslice.DriverResources{Pools: map[string]resourceslice.Pool{
-		node: {Slices: []resourceslice.Slice{{Devices: []resourceapi.Device{{Name: "device"}}}}},
-	}})
-	if err != nil {
-		return err
-	}
-	<-ctx.Done()
-	return nil
+	return otherdriver.Driver{Name: otherDriver, Devices: []resourceapi.Device{{Name: "device"}}, Ready: otherReady}.Run(ctx, node)
 }
 
 const otherObjects = `

@@ -43,11 +43,13 @@ var areas = []area{
 	{"userspace", []string{"TestDriverRounds"}},
 	{"metadata", []string{"TestMetadata"}},
 	{"health", []string{"TestHealth"}},
+	{"causes", []string{"TestLongCauses"}},
+	{"kinds", []string{"TestWholeNIC", "TestSharedNIC"}},
 	{"chart", []string{"TestChart"}},
 }
 
-// leftOut is a part of a test that takes long and says nothing about versions.
-const leftOut = "^TestChart$/^Pages$"
+// leftOut are parts of a test that take long and say nothing about versions.
+const leftOut = "^TestChart$/^(Map|Pages)$"
 
 // combination is what the tests are run on.
 type combination struct {

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"os"
+	"path"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/dynamic-resource-allocation/deviceattribute"
+
+	"github.com/cilium/networkdriver/test/lab"
+	"github.com/cilium/networkdriver/test/otherdriver"
+)
+
+// gpuDriverEnv names the node on which the tests' program is to be gpuDriver.
+const gpuDriverEnv = "NETWORKDRIVER_E2E_GPU_DRIVER"
+
+// gpuDriver has a device at the root complex of the lab's NICs, after one that is elsewhere.
+func gpuDriver() otherdriver.Driver {
+	at := func(name, root string) resourceapi.Device {
+		return resourceapi.Device{Name: name, Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
+			deviceattribute.StandardDeviceAttributePCIeRoot: {StringValue: &root},
+		}}
+	}
+	return otherdriver.Driver{Name: "gpu.example.com", Devices: []resourceapi.Device{at("far", "pci0000:80"), at("near", "pci0000:00")}}
+}
+
+// TestLongAligned runs examples/aligned.yaml: of another driver's devices a pod gets the one that is next to its VF, and the next pod waits
+// although both drivers have devices left.
+func TestLongAligned(t *testing.T) {
+	e := startSRIOV(t)
+	n, gpu := e.node, gpuDriver().Name
+	program, err := os.Executable()
+	require.NoError(e, err)
+	require.NoError(e, e.ShareProgram(program, gpu))
+	require.NoError(e, n.StartDaemon(e.ctx, lab.Daemon{Name: gpu, Args: []string{path.Join(lab.ShareDir, gpu)}, Env: []string{gpuDriverEnv + "=" + n.Name()}}))
+	e.atEnd(func() {
+		e.deletePods("second", "first")
+		e.noAllocations(n)
+		_, err := n.Kill(e.ctx, gpu)
+		require.NoError(e, err)
+		e.onNode(n, "rm -rf /var/lib/kubelet/plugins*/"+gpu+"*")
+		e.user("kubectl delete -f examples/deviceclasses.yaml; kubectl delete deviceclass " + gpu + "; kubectl delete resourceslices --field-selector spec.driver=" + gpu)
+	})
+	require.NoError(e, e.Apply(e.ctx, []byte(`apiVersion: resource.k8s.io/v1
+kind: DeviceClass
+metadata: {name: `+gpu+`}
+spec: {selectors: [{cel: {expression: 'device.driver == "`+gpu+`"'}}]}`)))
+	e.user("kubectl apply -n " + e.ns + " -f examples/deviceclasses.yaml -f examples/aligned.yaml")
+	e.configure(n.Name(), sriovSpec())
+	offered := devices(e.waitDevices(n.Name(), "sriov-pool", vfCount))
+
+	e.pod("first", n.Name(), "gpu-and-nic")
+	e.running("first")
+	require.Equal(e, "near", e.claimOf("first").Status.Allocation.Devices.Results[0].Device)
+	require.Empty(e, e.hasInterface("first", "rail0"))
+	require.Equal(e, 1001, e.vlanOf(n, e.vfOf("first", offered)))
+	e.pod("second", n.Name(), "gpu-and-nic")
+	e.eventSays("second", "cannot allocate all claims")
+}

@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+// cause is a line of the table of faults in Documentation/reference.md, and how to bring it about for VF 0, which the pod "user" has.
+type cause struct {
+	name string
+	// taint is key and value, without the domain; empty for none.
+	taint string
+	// stays says that the device is offered all the same where the API server keeps no taints.
+	stays bool
+	begin func(e *T) (end func())
+}
+
+// byScripts is a fault that one script on the node begins and another one ends.
+func byScripts(begin, end string) func(*T) func() {
+	return func(e *T) func() {
+		e.onNode(e.node, begin)
+		return func() { e.onNode(e.node, end) }
+	}
+}
+
+var causes = []cause{
+	{"NoCarrier", "no-carrier=pf", true, func(e *T) func() {
+		require.NoError(e, e.node.SetCarrier(e.ctx, lab.Uplink, false))
+		return func() { require.NoError(e, e.node.SetCarrier(e.ctx, lab.Uplink, true)) }
+	}},
+	{"PFDown", "pf-down=pf", true, byScripts("ip link set down dev "+lab.Uplink, "ip link set up dev "+lab.Uplink)},
+	{"LinkMissing", "link-missing=pf", false, byScripts(
+		"ip netns add away && ip link set netns away dev "+lab.Uplink,
+		"ip -n away link set netns 1 up dev "+lab.Uplink+" && ip netns del away")},
+	// QEMU's igb has 1000 Mbit/s whatever it is told: here alone it is not the kernel that speaks.
+	{"SlowLink", "slow-link=pf", true, byScripts(
+		"echo 100 > /run/speed && mount --bind /run/speed /sys/class/net/"+lab.Uplink+"/speed",
+		"umount -l /sys/class/net/"+lab.Uplink+"/speed && rm /run/speed")},
+	{"DuplicateMAC", "duplicate-mac=vf", false, func(e *T) func() {
+		vfs := e.hostState(e.node).VFs
+		e.setMAC(e.node, 1, vfs[0].MAC)
+		return func() { e.setMAC(e.node, 1, vfs[1].MAC) }
+	}},
+	{"DriverGone", "driver-gone=vf", false, func(e *T) func() {
+		addr := pciAddr(e.allocationsOf("user")[0].DeviceName)
+		e.bindVF(e.node, addr, "")
+		return func() { e.bindVF(e.node, addr, "igbvf") }
+	}},
+	// The interface is taken out of the pod, where something else takes its name.
+	{"Failing", "failing=attach", false, func(e *T) func() {
+		e.onNode(e.node, "nsenter --net="+e.allocationsOf("user")[0].Attachment.NetNS+
+			" sh -ec 'ip link set sriov0 down; ip link set sriov0 name taken; ip link add sriov0 type dummy; ip link set taken netns 1'")
+		return func() { e.mustInPod("user", "ip link del sriov0") }
+	}},
+	{"Quarantined", "", false, func(e *T) func() {
+		entry := "/run/cilium/networkdriver/" + e.allocationsOf("user")[0].DeviceName + ".json"
+		e.stopAgent(e.node)
+		e.onNode(e.node, fmt.Sprintf("cp %s /run/entry && echo garbage > %[1]s", entry))
+		e.startAgent(e.node)
+		return func() { e.onNode(e.node, "mv /run/entry "+entry) }
+	}},
+}
+
+// TestLongCauses: of each cause of a fault the claim's condition, the pod's status and event, the taint, the metric and kubectl ndev say the
+// same, and all of them that it is over when it is.
+func TestLongCauses(t *testing.T) {
+	t.Parallel()
+	for _, c := range causes {
+		t.Run(c.name, func(t *testing.T) {
+			e := startSRIOV(t)
+			e.configure(e.node.Name(), sriovPools(vfPool("first", 0)))
+			device := e.waitDevices(e.node.Name(), "first", 1)[0].Spec.Devices[0].Name
+			e.class("first", "first")
+			e.vlanTemplate("first", "first", 1007)
+			e.pod("user", e.node.Name(), "first")
+			e.running("user")
+			e.healthy("user", "")
+
+			func() {
+				defer c.begin(e)()
+				began := time.Now()
+				e.healthy("user", c.name)
+				message := meta.FindStatusCondition(e.claimOf("user").Status.Devices[0].Conditions, "Healthy").Message
+				e.Logf("after %s: %s", time.Since(began).Round(time.Second), message)
+				e.eventSays("user", "DeviceUnhealthy", message)
+				e.eventually("slice", func() string { return c.missingInSlice(e, device) })
+				require.NotEqual(e, "0", e.unhealthy(c.name))
+				require.Contains(e, e.user("kubectl ndev --node "+e.node.Name()), "Healthy=False("+c.name+")")
+				require.Contains(e, e.user("kubectl ndev pod "+e.ns+"/user"), message)
+			}()
+
+			e.healthy("user", "")
+			e.eventSays("user", "DeviceHealthy")
+			e.offered(e.node.Name(), device, func(d resourceapi.Device) bool { return len(d.Taints) == 0 })
+			e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthy(c.name), "0") })
+			require.Empty(e, e.hasInterface("user", "sriov0"))
+			require.Equal(e, 1007, e.vlanOf(e.node, 0))
+		})
+	}
+}
+
+// missingInSlice says how the device is not published as it should be.
+func (c cause) missingInSlice(e *T, device string) string {
+	d, offered := devices(e.slices(e.node.Name()))[device]
+	right := offered == c.stays
+	if c.taint != "" && e.hasKubernetes(healthSince) {
+		right = slices.ContainsFunc(d.Taints, func(t resourceapi.DeviceTaint) bool { return t.Key+"="+t.Value == "networkdriver.cilium.io/"+c.taint })
+	}
+	if !right {
+		return fmt.Sprintf("offered: %t, with the taints %v", offered, d.Taints)
+	}
+	return ""
+}
+
+// unhealthy returns the agent's number of devices with the cause.
+func (e *T) unhealthy(cause string) string {
+	e.Helper()
+	metrics, err := e.Metrics(e.ctx, e.node)
+	require.NoError(e, err)
+	found := regexp.MustCompile(`cilium_networkdriver_unhealthy_devices\{cause="` + cause + `"\} (\S+)`).FindStringSubmatch(metrics)
+	require.NotNil(e, found)
+	return found[1]
+}
+
+// TestLongAgentGone: of a node that has lost its power, and whose agent has said nothing, the operator says that nothing is known.
+func TestLongAgentGone(t *testing.T) {
+	e := startChart(t)
+	e.offerOnBoth()
+	n := e.nodes[0]
+	if strings.Contains(e.user("kubectl -n kube-system get pods -l app.kubernetes.io/component=operator -o wide"), n.Name()) {
+		n = e.nodes[1]
+	}
+	ready := func(status string) {
+		e.user("kubectl wait --timeout=4m --for=condition=Ready=" + status + " ndnc/" + n.Name())
+	}
+	ready("True")
+	e.onNode(n, "sync")
+	func() {
+		require.NoError(e, n.PowerOff())
+		defer func() { require.NoError(e, n.PowerOn(e.ctx)) }()
+		began := time.Now()
+		ready("Unknown")
+		e.Logf("unknown after %s", time.Since(began).Round(time.Second))
+		require.Contains(e, e.user("kubectl ndev --node "+n.Name()), "agent=Unknown(AgentGone)")
+	}()
+	ready("True")
+}
