@@ -111,11 +111,12 @@ func (p *publisher) run(ctx context.Context) error {
 	watch := statedb.NewWatchSet()
 	var last *resourceslice.DriverResources
 	for {
-		if err := p.askSharing(ctx); err != nil {
+		txn := p.db.ReadTxn()
+		if err := p.askSharing(ctx, txn); err != nil {
 			return err
 		}
 		watch.Clear()
-		resources, publication, offered := p.build(watch)
+		resources, publication, offered := p.build(txn, watch)
 		p.note(publication)
 		if err := p.offer(offered); err != nil {
 			return err
@@ -138,11 +139,11 @@ func (p *publisher) run(ctx context.Context) error {
 }
 
 // askSharing finds out how shared devices are to be described, once there is one.
-func (p *publisher) askSharing(ctx context.Context) (err error) {
+func (p *publisher) askSharing(ctx context.Context, txn statedb.ReadTxn) (err error) {
 	if p.asked {
 		return nil
 	}
-	for row := range p.devices.All(p.db.ReadTxn()) {
+	for row := range p.devices.All(txn) {
 		if _, shared := row.Dev.(types.Shared); shared {
 			p.describer.Shares, err = p.sharing(ctx)
 			p.asked = err == nil
@@ -182,8 +183,7 @@ func (p *publisher) waitForInput(ctx context.Context) error {
 }
 
 // build describes the present situation, and adds to the watch set what tells of another.
-func (p *publisher) build(watch *statedb.WatchSet) (resourceslice.DriverResources, *Publication, []*tables.Pool) {
-	txn := p.db.ReadTxn()
+func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet) (resourceslice.DriverResources, *Publication, []*tables.Pool) {
 	devices, devicesChanged := p.devices.AllWatch(txn)
 	allocations, allocationsChanged := p.allocations.AllWatch(txn)
 	configs, _, configsChanged := p.pools()
