@@ -28,10 +28,17 @@ const (
 // makes. Without it that is .cache/lab in the repository.
 const CacheEnv = "NETWORKDRIVER_LAB_CACHE"
 
-// Environment variables with the versions of Kubernetes and containerd.
+// Environment variables with the versions of Kubernetes, containerd and the kernel.
 const (
 	KubernetesEnv = "NETWORKDRIVER_LAB_KUBERNETES"
 	ContainerdEnv = "NETWORKDRIVER_LAB_CONTAINERD"
+	KernelEnv     = "NETWORKDRIVER_LAB_KERNEL"
+)
+
+// The kernels that nodes can have, by the suites of this machine's Debian.
+const (
+	KernelNewest  = "newest"  // of backports where the lab needs them: 6.12 on Debian 12
+	KernelRelease = "release" // 6.1 on Debian 12
 )
 
 // ErrNotBuilt says that Build has not made what is asked for. Tests skip then.
@@ -46,6 +53,10 @@ type BuildOptions struct {
 	// Containerd is the version without the v, such as 1.7.35. Empty means
 	// $NETWORKDRIVER_LAB_CONTAINERD, or else DefaultContainerd.
 	Containerd string
+
+	// Kernel is KernelNewest or KernelRelease. Empty means
+	// $NETWORKDRIVER_LAB_KERNEL, or else the former.
+	Kernel string
 
 	// Cache is the directory for the results. Empty means
 	// $NETWORKDRIVER_LAB_CACHE, or else .cache/lab in the repository.
@@ -83,6 +94,9 @@ func newBuilder(opts BuildOptions) (*builder, error) {
 	}
 	if opts.Containerd, err = pinned(root, containerdPins, cmp.Or(opts.Containerd, os.Getenv(ContainerdEnv), DefaultContainerd)); err != nil {
 		return nil, err
+	}
+	if opts.Kernel = cmp.Or(opts.Kernel, os.Getenv(KernelEnv), KernelNewest); opts.Kernel != KernelNewest && opts.Kernel != KernelRelease {
+		return nil, fmt.Errorf("kernel %q: want %s or %s", opts.Kernel, KernelNewest, KernelRelease)
 	}
 	if opts.Cache, err = filepath.Abs(cmp.Or(opts.Cache, os.Getenv(CacheEnv), filepath.Join(root, ".cache", "lab"))); err != nil {
 		return nil, err

@@ -28,7 +28,8 @@ type NodeArtifacts struct {
 	QEMU   string // root directory of QEMU and its libraries
 	Cache  string // directory of the cache
 
-	Containerd string // version
+	Containerd   string // version
+	KernelChoice string // as [BuildOptions.Kernel]
 }
 
 // nodePackages are the Debian packages in a node's root file system: what
@@ -96,7 +97,7 @@ func (b *builder) nodeArtifacts(ctx context.Context) (*NodeArtifacts, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &NodeArtifacts{Kernel: vmlinuz[0], Initrd: initrd, Disk: disk, QEMU: qemu, Cache: b.cache.Dir, Containerd: b.opts.Containerd}, nil
+	return &NodeArtifacts{Kernel: vmlinuz[0], Initrd: initrd, Disk: disk, QEMU: qemu, Cache: b.cache.Dir, Containerd: b.opts.Containerd, KernelChoice: b.opts.Kernel}, nil
 }
 
 // packages fetches packages of one archive.
@@ -116,8 +117,12 @@ func (p *packages) tree(ctx context.Context, name, suite string, names ...string
 // kernel unpacks the kernel package, without what it would want installed.
 func (p *packages) kernel(ctx context.Context) (string, error) {
 	const meta = "linux-image-amd64"
-	return p.fetch(ctx, "kernel", []string{p.archive.Newer, meta}, func() ([]string, error) {
-		name, err := p.archive.Dependency(ctx, p.archive.Newer, meta)
+	suite := p.archive.Newer
+	if p.opts.Kernel == KernelRelease {
+		suite = p.archive.Release
+	}
+	return p.fetch(ctx, "kernel", []string{suite, meta}, func() ([]string, error) {
+		name, err := p.archive.Dependency(ctx, suite, meta)
 		return []string{name}, err
 	})
 }

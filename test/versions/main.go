@@ -54,7 +54,7 @@ const leftOut = "^TestChart$/^(Map|Pages)$"
 // combination is what the tests are run on.
 type combination struct {
 	Kubernetes, Containerd string
-	CDI                    string // as the lab's option
+	CDI, Kernel            string // as the lab's options
 }
 
 func (c combination) String() string {
@@ -62,11 +62,14 @@ func (c combination) String() string {
 	if c.CDI != "" {
 		name += "-cdi-" + c.CDI
 	}
+	if c.Kernel != "" {
+		name += "-kernel-" + c.Kernel
+	}
 	return name
 }
 
 // combinations has each Kubernetes with the default containerd, each containerd with the default Kubernetes, and the oldest one,
-// which has CDI off unless it is told otherwise, with CDI as well.
+// which has CDI off unless it is told otherwise, with CDI as well, on the older kernel that its nodes tend to have.
 func combinations(kubernetes, containerd []string) []combination {
 	var all []combination
 	for _, k := range kubernetes {
@@ -77,7 +80,7 @@ func combinations(kubernetes, containerd []string) []combination {
 			all = append(all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: c})
 		}
 	}
-	return append(all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: containerd[0], CDI: "on"})
+	return append(all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: containerd[0], CDI: "on", Kernel: lab.KernelRelease})
 }
 
 // options are the command line's.
@@ -166,7 +169,7 @@ func (c combination) test(ctx context.Context, dir string, tests []string, r *re
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if _, err := lab.Build(ctx, lab.BuildOptions{Kubernetes: c.Kubernetes, Containerd: c.Containerd, Progress: os.Stderr}); err != nil {
+	if _, err := lab.Build(ctx, lab.BuildOptions{Kubernetes: c.Kubernetes, Containerd: c.Containerd, Kernel: c.Kernel, Progress: os.Stderr}); err != nil {
 		return err
 	}
 	log, err := os.Create(filepath.Join(dir, "test.log"))
@@ -180,7 +183,7 @@ func (c combination) test(ctx context.Context, dir string, tests []string, r *re
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }
 	cmd.Env = append(os.Environ(), "NETWORKDRIVER_REQUIRE=lab", "NETWORKDRIVER_E2E_STATE="+filepath.Join(dir, "state"),
-		lab.KubernetesEnv+"="+c.Kubernetes, lab.ContainerdEnv+"="+c.Containerd, lab.CDIEnv+"="+c.CDI)
+		lab.KubernetesEnv+"="+c.Kubernetes, lab.ContainerdEnv+"="+c.Containerd, lab.CDIEnv+"="+c.CDI, lab.KernelEnv+"="+c.Kernel)
 	cmd.Stderr = log
 	events, err := cmd.StdoutPipe()
 	if err != nil {

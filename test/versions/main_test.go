@@ -21,7 +21,7 @@ func TestCombinations(t *testing.T) {
 	require.NoError(t, err)
 	all := combinations(kubernetes, containerd)
 	require.Len(t, all, len(kubernetes)+len(containerd)) // the defaults together are one, and one is there with and without CDI
-	require.Equal(t, "kubernetes-1.37.2-containerd-1.7.35-cdi-on", all[len(all)-1].String())
+	require.Equal(t, "kubernetes-1.37.2-containerd-1.7.35-cdi-on-kernel-release", all[len(all)-1].String())
 	names := map[string]bool{}
 	for _, c := range all {
 		require.False(t, names[c.String()], "twice: %s", c)
@@ -95,15 +95,15 @@ func TestWriteTable(t *testing.T) {
 	const lacks = "Kubernetes 1.34.4 has no taints"
 	var s strings.Builder
 	writeTable(&s, tried, []result{
-		{combination{"1.34.4", "2.4.2", ""}, map[string]outcome{"A": {}, "B": {}, "C": {Lacks: lacks}, "D": {}}, 90 * time.Second},
-		{combination{"1.34.4", "1.7.35", "on"}, map[string]outcome{"A": {}, "B": {Lacks: "more"}, "C": {Lacks: lacks}}, time.Minute},
-		{combination{"1.37.2", "2.1.9", ""}, map[string]outcome{"A": {}, "B": {Failed: "Not equal"}, "C": {}, "D": {}}, time.Minute},
+		{combination{"1.34.4", "2.4.2", "", ""}, map[string]outcome{"A": {}, "B": {}, "C": {Lacks: lacks}, "D": {}}, 90 * time.Second},
+		{combination{"1.34.4", "1.7.35", "on", "release"}, map[string]outcome{"A": {}, "B": {Lacks: "more"}, "C": {Lacks: lacks}}, time.Minute},
+		{combination{"1.37.2", "2.1.9", "", ""}, map[string]outcome{"A": {}, "B": {Failed: "Not equal"}, "C": {}, "D": {}}, time.Minute},
 	})
-	require.Equal(t, `| Kubernetes | containerd | CDI | attach | health | chart | time |
-|---|---|---|---|---|---|---|
-| 1.34.4 | 2.4.2 | default | yes | lacks (1) | yes | 1m30s |
-| 1.34.4 | 1.7.35 | on | partly (2) | lacks (1) | not tried | 1m0s |
-| 1.37.2 | 2.1.9 | default | FAILED (3) | yes | yes | 1m0s |
+	require.Equal(t, `| Kubernetes | containerd | CDI | kernel | attach | health | chart | time |
+|---|---|---|---|---|---|---|---|
+| 1.34.4 | 2.4.2 | default | newest | yes | lacks (1) | yes | 1m30s |
+| 1.34.4 | 1.7.35 | on | release | partly (2) | lacks (1) | not tried | 1m0s |
+| 1.37.2 | 2.1.9 | default | newest | FAILED (3) | yes | yes | 1m0s |
 
 1. C: Kubernetes 1.34.4 has no taints
 2. B: more

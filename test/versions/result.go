@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/cilium/networkdriver/test/lab"
 )
 
 // outcome is what became of a test: it passed, or one of these says why not.
@@ -118,14 +120,14 @@ func why(output []string) string {
 
 // writeTable writes a line for each result with a column for each area, and below it why something is not there or does not work.
 func writeTable(w io.Writer, areas []area, results []result) {
-	fmt.Fprint(w, "| Kubernetes | containerd | CDI |")
+	fmt.Fprint(w, "| Kubernetes | containerd | CDI | kernel |")
 	for _, a := range areas {
 		fmt.Fprintf(w, " %s |", a.name)
 	}
-	fmt.Fprintf(w, " time |\n%s|\n", strings.Repeat("|---", len(areas)+4))
+	fmt.Fprintf(w, " time |\n%s|\n", strings.Repeat("|---", len(areas)+5))
 	var notes []string
 	for _, r := range results {
-		fmt.Fprintf(w, "| %s | %s | %s |", r.Kubernetes, r.Containerd, cmp.Or(r.CDI, "default"))
+		fmt.Fprintf(w, "| %s | %s | %s | %s |", r.Kubernetes, r.Containerd, cmp.Or(r.CDI, "default"), cmp.Or(r.Kernel, lab.KernelNewest))
 		for _, a := range areas {
 			fmt.Fprintf(w, " %s |", r.cell(a, &notes))
 		}
