@@ -34,6 +34,18 @@ func NetNS(tb testing.TB) string {
 	return path
 }
 
+// HeldNetNS returns a descriptor of a new network namespace, by which a search of the node finds it, until the test ends.
+func HeldNetNS(tb testing.TB) int {
+	tb.Helper()
+	path := NetNS(tb)
+	ns, err := netns.GetFromPath(path)
+	if err := errors.Join(err, unix.Unmount(path, unix.MNT_DETACH)); err != nil {
+		tb.Fatalf("hold a network namespace: %v", err)
+	}
+	tb.Cleanup(func() { _ = ns.Close() })
+	return int(ns)
+}
+
 // mountNewNetNS makes a network namespace that the path keeps alive, and leaves the thread where it was.
 func mountNewNetNS(path string) error {
 	runtime.LockOSThread()

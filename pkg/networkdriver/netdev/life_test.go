@@ -289,3 +289,21 @@ func TestSysctlsOfOtherFiles(t *testing.T) {
 	require.NoError(t, Sysctls{"ipv6/accept_ra": "0"}.validate())
 	require.Error(t, Sysctls{"ipv4/../all/forwarding": "0"}.validate())
 }
+
+// Who had the NIC would read the frames of the pod that a CNI plugin has given a link on it.
+func TestLinkOfAnotherPod(t *testing.T) {
+	n, other := newNode(t), newNode(t)
+	n.nic.PolicyRouted = true
+	pod := testenv.HeldNetNS(t)
+	stack := func(on *node, name string) {
+		require.NoError(t, on.LinkAdd(&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{
+			Name: name, ParentIndex: on.link(t, "rail0").Attrs().Index, Namespace: netlink.NsFd(pod),
+		}}))
+	}
+	stack(other, "net1")
+	_, err := n.nic.Remember(t.Context(), types.DeviceConfig{})
+	require.NoError(t, err, "that is a link with the same index elsewhere")
+	stack(n, "net2")
+	_, err = n.nic.Remember(t.Context(), types.DeviceConfig{})
+	require.ErrorContains(t, err, `its interface rail0 carries the macvlan link "net2" of the network namespace`)
+}

@@ -67,6 +67,9 @@ func (d *Device) remember(ctx context.Context, cfg types.DeviceConfig) (*Device,
 	if err != nil || known {
 		return d, err
 	}
+	if err := host.CheckUnshared(ctx, link); err != nil {
+		return nil, err
+	}
 	prepared, original := *d, Original{Link: nic.Read(link), PermMAC: host.Identify(link).PermMAC}
 	if d.Original != nil {
 		original = *d.Original // of an earlier boot: the NIC has been on the host since
@@ -100,7 +103,7 @@ func (d *Device) remember(ctx context.Context, cfg types.DeviceConfig) (*Device,
 // needed there.
 func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	errs := make([]error, len(devices))
-	view := sync.OnceValues(m.view) // a pod may have eight rails, and the runtime waits
+	view := sync.OnceValues(m.glance) // a pod may have eight rails, and the runtime waits
 	for i, p := range devices {
 		if d, ok := p.Device.(*Device); ok {
 			errs[i] = d.checkFree(ctx, view)
@@ -141,6 +144,17 @@ func (d *Device) onHost() (*nic.Place, netlink.Link, error) {
 func (m *Manager) view() (*hostnet.View, error) {
 	_, view, err := m.look(m.nodeIPs())
 	return view, err
+}
+
+// glance is a view by default routes, the node's addresses and upper devices alone. A busy node takes longer to list its connections than
+// the runtime waits, and Prepare has just done that.
+func (m *Manager) glance() (*hostnet.View, error) {
+	host, err := m.open()
+	if err != nil {
+		return nil, err
+	}
+	defer host.Close()
+	return hostnet.Scan(hostnet.Kernel{Conn: host.Conn}, m.nodeIPs())
 }
 
 // refuse checks again what discovery checked, since the node may need the NIC by now.

@@ -399,6 +399,8 @@ func (k *fakeKernel) HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error) {
 	return hostnet.Scan(k, nodeIPs)
 }
 
+func (*fakeKernel) CheckUnshared(context.Context, int) error { return nil }
+
 // WatchLinks takes a nil from events for a link event, and an error for the end of the subscription.
 func (k *fakeKernel) WatchLinks(ctx context.Context, notify func()) error {
 	notify()

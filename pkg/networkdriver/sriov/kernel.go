@@ -69,6 +69,8 @@ type link struct {
 type kernel interface {
 	// HostNetwork reads the node's own network.
 	HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error)
+	// CheckUnshared is [nic.Place.CheckUnshared].
+	CheckUnshared(ctx context.Context, index int) error
 	// Link reads one interface.
 	Link(index int) (link, error)
 	// Settings reads what ethtool(8) sets of an interface, and PutBack sets what differs from that.
@@ -126,6 +128,10 @@ func (k rtnetlink) HostNetwork(nodeIPs []netip.Addr) (view *hostnet.View, err er
 		return err
 	})
 	return view, err
+}
+
+func (k rtnetlink) CheckUnshared(ctx context.Context, index int) error {
+	return k.withLink(index, func(host *nic.Place, found netlink.Link) error { return host.CheckUnshared(ctx, found) })
 }
 
 func (k rtnetlink) Link(index int) (l link, err error) {

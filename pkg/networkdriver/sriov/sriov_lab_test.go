@@ -121,6 +121,7 @@ func TestLab(t *testing.T) {
 	t.Run("Address", l.testAddress)
 	t.Run("ConcurrentVLANs", l.testConcurrentVLANs)
 	t.Run("NodesOwnNetwork", l.testNodesOwnNetwork)
+	t.Run("LinkOfAnotherPod", l.testLinkOfAnotherPod)
 	t.Run("Unbound", l.testUnbound)
 	t.Run("VFIO", l.testVFIO)
 	t.Run("Restore", l.testRestore)
@@ -333,6 +334,21 @@ func (l *lab) testNodesOwnNetwork(t *testing.T) {
 	l.waitFor(t, "the VF to be withdrawn", func(_ map[string]*Device, skipped map[string]string) bool { return skipped[d.IfName()] != "" })
 	remove()
 	l.device(t, 2)
+}
+
+func (l *lab) testLinkOfAnotherPod(t *testing.T) {
+	d := l.device(t, 2)
+	link, err := netlink.LinkByName(d.KernelIfaceName)
+	require.NoError(t, err)
+	require.NoError(t, netlink.LinkSetUp(link))
+	defer func() { require.NoError(t, netlink.LinkSetDown(link)) }()
+	pod := testenv.HeldNetNS(t)
+	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{
+		Name: "net1", ParentIndex: link.Attrs().Index, Namespace: netlink.NsFd(pod),
+	}}))
+	_, err = d.Setup(t.Context(), withVLAN(5))
+	require.ErrorContains(t, err, `carries the macvlan link "net1"`)
+	require.Zero(t, l.settings(t, 2).Vlan)
 }
 
 // bindVF gives the VF to another driver, none if empty.
