@@ -73,6 +73,9 @@ func (m *Manager) check(d *Device, cfg types.DeviceConfig, records map[string]*r
 		return err
 	case d.isFormer(now):
 		return errors.New("it was made anew")
+	case cfg.RDMA && !d.rdma.Soft: // its module is one of its own, and goes without the interface
+		_, err := d.Exposure(cfg)
+		return err
 	case cfg.Driver == "":
 		return nil
 	}

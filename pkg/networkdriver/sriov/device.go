@@ -4,6 +4,7 @@
 package sriov
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -75,6 +76,10 @@ type Original struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// Rebound is true for a VF that has another driver for as long as it is the claim's.
 	Rebound bool `json:"rebound,omitempty"`
+	// Minors are the minor numbers that the node of its IOMMU group has had for the claim. The journal alone has them.
+	Minors []int `json:"-"`
+	// LentMAC is the address for a program to find, of a VF that has none.
+	LentMAC string `json:"lentMAC,omitempty"`
 	// VF is what the PF had on record for the VF.
 	VF VFSettings `json:"vf"`
 	// Settings are what ethtool(8) sets of the interface; nil if that is not known. The journal has them and records do not.
@@ -306,6 +311,8 @@ func (d *Device) settingsFor(cfg types.DeviceConfig) VFSettings {
 	s := settingsFor(cfg)
 	if d.Original.Rebound {
 		s.MAC = d.Original.Link.MAC
+	} else if cfg.Driver != "" {
+		s.MAC = cmp.Or(d.Original.VF.MAC, d.Original.LentMAC)
 	}
 	return s
 }
@@ -316,7 +323,13 @@ func (d *Device) Free(ctx context.Context, cfg types.DeviceConfig) error {
 	if d.Original == nil {
 		return nil
 	}
-	err := errors.Join(d.manager.putBack(ctx, d), d.manager.free(ctx, d, cfg))
+	var err error
+	if cfg.Driver != "" && cfg.Driver == d.Driver {
+		err = d.manager.revoke(ctx, d)
+	}
+	if err == nil {
+		err = errors.Join(d.manager.putBack(ctx, d), d.manager.free(ctx, d, cfg))
+	}
 	if err == nil {
 		err = d.manager.owners.GiveUp(d.NIC())
 	}
@@ -353,6 +366,7 @@ type note struct {
 	Settings nic.Settings   `json:"settings,omitzero"`
 	Rights   types.VFRights `json:"rights,omitzero"`
 	SoftRDMA string         `json:"softRDMA,omitempty"`
+	Minors   []int          `json:"minors,omitempty"`
 }
 
 // MarshalNote implements [types.Noted].
@@ -363,7 +377,7 @@ func (d *Device) MarshalNote() ([]byte, error) {
 		note
 	}{fields: (*fields)(d)}
 	if d.Original != nil {
-		n.Settings, n.Rights = d.Original.Settings, d.Original.Rights
+		n.Settings, n.Rights, n.Minors = d.Original.Settings, d.Original.Rights, d.Original.Minors
 		if d.rdma.Soft {
 			n.SoftRDMA = d.rdma.Name
 		}
@@ -387,12 +401,13 @@ func (d *Device) RestoreNote(data []byte) (types.Device, error) {
 		return d, nil
 	}
 	noted, original := *d, *d.Original
-	original.Settings, original.Rights, noted.Original = n.Settings, n.Rights, &original
+	original.Settings, original.Rights, original.Minors, noted.Original = n.Settings, n.Rights, n.Minors, &original
 	if n.SoftRDMA != "" {
 		noted.rdma = rdma.Device{Name: n.SoftRDMA, Soft: true}
 		if err := noted.rdma.Check(); err != nil {
 			return nil, fmt.Errorf("decode VF: softRDMA: %w", err)
 		}
 	}
+	d.manager.drivers.addMinors(d.Addr, n.Minors)
 	return &noted, nil
 }

@@ -46,6 +46,8 @@ type Drivers struct {
 	// found are VFs that have another driver than they were found with, as they were found. Discovery goes by these: what it
 	// would see instead is offered to nobody.
 	found map[string]*Device
+	// minors are [Original.Minors] of VFs, by their PCI addresses.
+	minors map[string][]int
 }
 
 // away notes that the device will have another driver than it was found with, and back that it has its own again.
@@ -303,6 +305,7 @@ var _ types.Rebindable = (*Device)(nil)
 // BindBack implements [types.Rebindable]. The address that the PF has for the VF goes back while the VF has no driver, which
 // would not hear of it.
 func (d *Device) BindBack(ctx context.Context) (types.Device, error) {
+	d.manager.drivers.dropMinors(d.Addr) // its containers have ended
 	if d.Original == nil || !d.Original.Rebound {
 		return d, nil
 	}
@@ -315,15 +318,19 @@ func (d *Device) BindBack(ctx context.Context) (types.Device, error) {
 }
 
 func (m *Manager) bindBack(ctx context.Context, d *Device) error {
-	vf, err := m.sysfs.virtFn(d.Addr, map[string]*physFn{})
+	var vf *virtFn
+	var override string
+	// While the kernel waits for a process to close the device, so does whoever reads its driver_override.
+	err := m.drivers.change(ctx, d.Addr, func() (err error) {
+		if vf, err = m.sysfs.virtFn(d.Addr, map[string]*physFn{}); err == nil {
+			override, err = m.sysfs.driverOverride(d.Addr)
+		}
+		return err
+	})
 	switch {
 	case errors.Is(err, errGone), errors.Is(err, errNotVF):
 		return m.sysfs.unseen(d.Addr)
 	case err != nil:
-		return err
-	}
-	override, err := m.sysfs.driverOverride(d.Addr)
-	if err != nil {
 		return err
 	}
 	lent, err := m.lentMAC(ctx, vf, d)

@@ -54,6 +54,16 @@ func (m *Manager) setup(ctx context.Context, d *Device, cfg types.DeviceConfig) 
 		return nil, err
 	}
 	defer release()
+	if cfg.Driver != "" {
+		unlock, err := m.drivers.changes.Lock(ctx, minorsKey)
+		if err != nil {
+			return nil, fmt.Errorf("wait for another VF to get its driver: %w", err)
+		}
+		defer unlock()
+		if err := m.checkMinor(vf.addr); err != nil {
+			return nil, err
+		}
+	}
 	found, onRecord := settings[vf.id]
 	if anew {
 		prepared.Original.VF.MAC = found.MAC
@@ -73,11 +83,14 @@ func (m *Manager) setup(ctx context.Context, d *Device, cfg types.DeviceConfig) 
 		err = nil // a driver without VLANs for VFs has none to clear
 	}
 	if err == nil && cfg.Driver != "" {
-		err = m.bindAway(ctx, vf, prepared, cfg.Driver)
+		if err = m.bindAway(ctx, vf, prepared, cfg.Driver); err == nil {
+			prepared, err = m.noteMinor(prepared)
+		}
 	}
 	if err != nil {
 		return nil, err
 	}
+	m.drivers.addMinors(vf.addr, prepared.Original.Minors)
 	return m.withRates(vf, prepared, want, func(now VFSettings) error { return m.changeAll(ctx, vf, now, found) })
 }
 
@@ -169,6 +182,9 @@ func (m *Manager) remember(ctx context.Context, d *Device, cfg types.DeviceConfi
 	defer release()
 	found := settings[vf.id]
 	prepared.Original.VF = found
+	if cfg.Driver == vf.driver && found.MAC == "" {
+		prepared.Original.LentMAC = randomMAC()
+	}
 	if prepared.Original.VF.Rights, err = touched(found.Rights, cfg.Rights()); err != nil {
 		return nil, err
 	}

@@ -382,6 +382,8 @@ func (l *lab) testVFIO(t *testing.T) {
 		t.Skip("needs the driver vfio-pci: modprobe vfio-pci")
 	}
 	d := l.device(t, 3)
+	foreseen, err := l.sysfs.vfioMinor(d.Addr)
+	require.NoError(t, err)
 	l.bindVF(t, d.Addr, "vfio-pci")
 	defer func() {
 		l.bindVF(t, d.Addr, d.Driver)
@@ -398,6 +400,26 @@ func (l *lab) testVFIO(t *testing.T) {
 	require.Equal(t, 5, l.settings(t, 3).Vlan)
 	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
 	require.Zero(t, l.settings(t, 3).Vlan)
+
+	// A process that keeps the group open has nothing of it after the claim.
+	dev, err = vf.Setup(t.Context(), vfio(6))
+	require.NoError(t, err)
+	node := fmt.Sprint("/dev/vfio/", *vf.IOMMUGroup)
+	kept, err := os.Open(node)
+	require.NoError(t, err)
+	defer kept.Close()
+	var stat unix.Stat_t
+	require.NoError(t, unix.Stat(node, &stat))
+	require.EqualValues(t, foreseen, unix.Minor(stat.Rdev))
+	next, err := l.sysfs.vfioMinor(l.device(t, 2).Addr)
+	require.NoError(t, err)
+	require.Equal(t, foreseen+1, next)
+	_, err = os.Open(node)
+	require.ErrorIs(t, err, unix.EBUSY)
+	require.NoError(t, dev.Free(t.Context(), vfio(6)))
+	again, err := os.Open(node)
+	require.NoError(t, err)
+	require.NoError(t, again.Close())
 }
 
 // A restored device is as good as the one whose record it comes from.
