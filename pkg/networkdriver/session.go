@@ -264,7 +264,7 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 	d.outside.Addresses = s.keeper
 	preparer := claims.NewPreparer(claims.Params{
 		Logger: s.log, DB: d.DB, Devices: d.Devices, Allocations: d.Allocations, Room: d.room,
-		DriverName: spec.DriverName, NodeName: d.Config.NodeName, Metrics: d.claimMetrics, Sandboxes: d.hooks,
+		DriverName: spec.DriverName, NodeName: d.Config.NodeName, Metrics: d.claimMetrics, Sandboxes: d.hooks, SandboxesOf: s.sandboxesOf(),
 		Networks: resolver, Pools: &s.pools, Classes: classes, Events: d.events, Unhooked: d.Config.GateHookPath == "",
 	})
 	s.handOver = claims.NewHandOver(s.log, preparer, prompt, d.events)
@@ -477,14 +477,19 @@ func (s *session) giveBack(ctx context.Context, _ cell.Health) error {
 	if !wait(ctx, s.compared) {
 		return nil
 	}
+	return s.room.Run(ctx, s.sandboxesOf())
+}
+
+// sandboxesOf returns what tells a pod's sandboxes, or that the runtime has not told them yet.
+func (s *session) sandboxesOf() func(kubetypes.UID) ([]attachments.Sandbox, error) {
 	start := time.Now()
-	return s.room.Run(ctx, func(pod kubetypes.UID) ([]attachments.Sandbox, error) {
+	return func(pod kubetypes.UID) ([]attachments.Sandbox, error) {
 		// A runtime that does not say must not keep devices from everyone for good.
 		if status, _ := s.nri.Status(); !status.Connected && time.Since(start) < runtimeTimeout {
 			return nil, fmt.Errorf("it is not known yet whether the pod's sandbox runs: %s", status.Reason)
 		}
 		return s.hooks.SandboxesOf(pod), nil
-	})
+	}
 }
 
 // releaseUnclaimed gives back what kubelet does not ask for any more, once the runtime has said which sandboxes there are.

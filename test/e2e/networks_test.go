@@ -196,6 +196,7 @@ func TestNetworkPermissions(t *testing.T) {
 	one := func(class string) []resourceapi.DeviceRequest {
 		return []resourceapi.DeviceRequest{e.request("net", class)}
 	}
+	e.template("bare", one("network-only"))
 	e.template("raw", one("network-only"), config(`{"vlan": 1006}`))
 	e.template("override", one("fixed"), config(`{"podIfName": "other0"}`))
 	e.template("fixed", one("fixed"))
@@ -205,6 +206,7 @@ func TestNetworkPermissions(t *testing.T) {
 		words    []string
 	}{
 		{"others", []string{"network " + e.networkName("others"), "claims of namespace " + e.ns + " may not join it", "tenant=nobody"}},
+		{"bare", []string{"network: is needed for devices of pool network-only"}},
 		{"raw", []string{`request "net"`, "vlan: claims may not choose the VLAN of devices of pool network-only", "NetworkOnly"}},
 		{"override", []string{`request "net"`, "claims may not have parameters for devices of pool none"}},
 		{"wide", []string{"mtu: 9000 is more than its PF " + lab.Uplink + " has, 1500"}},

@@ -122,7 +122,7 @@ func (s *sim) startAgent() {
 	a.hooks = nri.NewHooks(s.mutant.pods(a.room), log)
 	a.preparer = claims.NewPreparer(claims.Params{
 		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, Room: a.room,
-		DriverName: driverName, NodeName: nodeName, Sandboxes: a.hooks, Pools: &world{agent: a}, Networks: resolver,
+		DriverName: driverName, NodeName: nodeName, Sandboxes: a.hooks, SandboxesOf: a.sandboxesOf(s.mutant), Pools: &world{agent: a}, Networks: resolver,
 	})
 	a.handOver = claims.NewHandOver(log, a.preparer, a.client, &world{agent: a})
 	patient := a.client
@@ -190,18 +190,7 @@ func (a *agent) session() {
 	}
 	go func() { _ = a.gate.Run(ctx("container-gate")) }()
 	go func() { _ = a.metadata.Run(ctx("device-metadata")) }()
-	go func() {
-		start := time.Now()
-		_ = a.room.Run(ctx("give-back"), func(pod kubetypes.UID) ([]attachments.Sandbox, error) {
-			a.mu.Lock()
-			connected := a.connected
-			a.mu.Unlock()
-			if !connected && time.Since(start) < time.Minute {
-				return nil, errors.New("not connected")
-			}
-			return s.mutant.sandboxesOf(a.hooks, pod), nil
-		})
-	}()
+	go func() { _ = a.room.Run(ctx("give-back"), a.sandboxesOf(s.mutant)) }()
 	if !s.mutant.keepAll {
 		go func() { _ = a.keeper.Run(ctx("addresses")) }()
 	}
@@ -413,5 +402,19 @@ func (a *agent) takeSlot(ctx context.Context, claim string) error {
 		return nil
 	case <-ctx.Done():
 		return errors.New("waiting for other claims")
+	}
+}
+
+// sandboxesOf is the session's.
+func (a *agent) sandboxesOf(m mutant) func(kubetypes.UID) ([]attachments.Sandbox, error) {
+	start := time.Now()
+	return func(pod kubetypes.UID) ([]attachments.Sandbox, error) {
+		a.mu.Lock()
+		connected := a.connected
+		a.mu.Unlock()
+		if !connected && time.Since(start) < time.Minute {
+			return nil, errors.New("not connected")
+		}
+		return m.sandboxesOf(a.hooks, pod), nil
 	}
 }

@@ -225,6 +225,17 @@ func (r *Room) giveBackClaim(ctx context.Context, uid kubetypes.UID, sandboxesOf
 	return errors.Join(errs...)
 }
 
+// MayLeave returns why a device of the claim has to stay where it is, whatever its row says: after a restart rows do not know their sandboxes.
+// sandboxesOf is as for [Room.Run].
+func (c *Claim) MayLeave(ctx context.Context, sandboxesOf func(kubetypes.UID) ([]Sandbox, error)) error {
+	for _, row := range c.Rows() {
+		if err := c.room.mayLeave(ctx, row, sandboxesOf); err != nil {
+			return fmt.Errorf("device %s of pod %s: %w", row.DeviceName, row.Pod(), err)
+		}
+	}
+	return nil
+}
+
 // mayLeave returns why the row's device has to stay where it is: in a sandbox that runs. Of a device without a link nothing tells which
 // sandbox had it before the agent was started again, so that it stays for as long as its pod has one.
 func (r *Room) mayLeave(ctx context.Context, row *tables.DRAAllocation, sandboxesOf func(kubetypes.UID) ([]Sandbox, error)) error {

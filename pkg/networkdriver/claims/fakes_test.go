@@ -156,6 +156,10 @@ func (h *host) Sandboxes(namespace string) []attachments.Sandbox {
 	return slices.DeleteFunc(slices.Clone(h.sandboxes), func(s attachments.Sandbox) bool { return s.PodNamespace != namespace })
 }
 
+func (h *host) sandboxesOf(pod kubetypes.UID) ([]attachments.Sandbox, error) {
+	return slices.DeleteFunc(h.Sandboxes("default"), func(s attachments.Sandbox) bool { return s.PodUID != pod }), nil
+}
+
 // run adds a sandbox of the pod.
 func (h *host) run(pod, id string) attachments.Sandbox {
 	h.mu.Lock()
@@ -497,7 +501,7 @@ func newFixture(t testing.TB, names ...string) *fixture {
 	f.Preparer = NewPreparer(Params{
 		Logger: log, DB: db, Devices: devices, Allocations: allocations,
 		Room: attachments.New(log, db, allocations, f.world, metrics), DriverName: testDriver, NodeName: testNode, Metrics: NewMetrics(),
-		Sandboxes: f.host, Networks: f.networks, Pools: f.networks, Classes: f.networks, Events: f.host,
+		Sandboxes: f.host, SandboxesOf: f.host.sandboxesOf, Networks: f.networks, Pools: f.networks, Classes: f.networks, Events: f.host,
 	})
 	for _, name := range names {
 		f.addDevice(&fakeDevice{Name: name})

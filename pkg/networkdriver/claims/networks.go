@@ -65,6 +65,22 @@ func mayAsk(pools Pools, pool string, byClaim types.DeviceConfig) error {
 	}
 }
 
+// checkWire says why a device of a pool for networks must not be given without one: on the bare wire a pod tags its frames as it likes, and
+// so joins any network. A class may say that it shall be so.
+func checkWire(pools Pools, w *wanted) error {
+	switch rule, _ := pools.ClaimParameters(w.pool); {
+	case rule != v2alpha1.ClaimsNetworkOnly || w.manager == types.DeviceManagerTypeDummy:
+		return nil
+	case w.config.AllocateOnly:
+		return fmt.Errorf("request %q: pool %s cannot hold claims to networks (its claims field is %s), since in the mode AllocateOnly a CNI plugin "+
+			"chooses the VLAN: take one of the two out of the pool", w.request, w.pool, rule)
+	case w.config.Network == "" && w.config.Vlan == nil && !w.config.KeepAddresses:
+		return fmt.Errorf("request %q: parameters: network: is needed for devices of pool %s (its claims field is %s), which would reach every VLAN without one: "+
+			"name a network, or a device class that has network, vlan or keepAddresses", w.request, w.pool, rule)
+	}
+	return nil
+}
+
 // permission judges what claims ask for. It reads each device class once.
 type permission struct {
 	pools   Pools

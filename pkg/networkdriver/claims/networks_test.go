@@ -30,7 +30,7 @@ func TestMayAsk(t *testing.T) {
 	storage := &types.Network{Offer: &types.Offer{Subnets: []types.Subnet{{Prefix: netip.MustParsePrefix("192.0.2.0/24"), Addresses: given}}}}
 	for _, tt := range []struct{ rule, claim, err string }{
 		{v2alpha1.ClaimsAny, `{"vlan":5,"podIfName":"net1"}`, ""},
-		{v2alpha1.ClaimsNetworkOnly, `{"podIfName":"net1"}`, ""},
+		{v2alpha1.ClaimsNetworkOnly, `{"network":"storage","podIfName":"net1"}`, ""},
 		{v2alpha1.ClaimsNetworkOnly, `{"network":"storage"}`, ""},
 		{v2alpha1.ClaimsNetworkOnly, `{"vlan":0}`, `request "net": parameters: vlan: claims may not choose the VLAN of devices of pool pool (its claims field is NetworkOnly): ` +
 			`name a network, allowed are network, addresses of it and podIfName`},
@@ -58,11 +58,24 @@ func TestMayAsk(t *testing.T) {
 			}
 			require.EqualError(t, err, "prepare claim default/c: "+tt.err)
 			require.Empty(t, f.host.takeCalls(), "nothing is touched")
-			f.networks.classes["class"] = []string{tt.claim}
-			_, err = f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(tt.claim)))
+			f.networks.classes["class"] = []string{`{"vlan":0}`, tt.claim}
+			_, err = f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(`{"vlan":0}`), fromClass(tt.claim)))
 			require.NoError(t, err, "a class may ask for it")
 		})
 	}
+}
+
+// To name no network must not get a claim what it may not ask for by vlan: 0.
+func TestBareWire(t *testing.T) {
+	f := newFixture(t, "a")
+	f.networks.rules["pool"] = v2alpha1.ClaimsNetworkOnly
+	for _, claim := range []*resourceapi.ResourceClaim{newClaim("c", with("net", "a")), newClaim("c", with("net", "a"), fromClaim(`{"podIfName":"net1"}`))} {
+		_, err := f.Prepare(t.Context(), claim)
+		require.ErrorContains(t, err, `request "net": parameters: network: is needed for devices of pool pool`)
+		require.Empty(t, f.host.takeCalls(), "nothing is touched")
+	}
+	require.NoError(t, checkWire(f.networks, &wanted{pool: "pool", manager: types.DeviceManagerTypeDummy}), "it has no wire")
+	require.ErrorContains(t, checkWire(f.networks, &wanted{pool: "pool", config: types.DeviceConfig{AllocateOnly: true}}), "a CNI plugin chooses the VLAN")
 }
 
 // TestForgedClass gives nobody what only the claim's allocation says that the device class has: whoever may write the claim's status may

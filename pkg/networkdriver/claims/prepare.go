@@ -42,6 +42,8 @@ type Params struct {
 	Metrics *Metrics
 	// Sandboxes are those that run on the node.
 	Sandboxes Sandboxes
+	// SandboxesOf returns those of a pod, or an error as long as the runtime has not told them.
+	SandboxesOf func(pod kubetypes.UID) ([]attachments.Sandbox, error)
 	// Networks, Pools and Classes say what claims may ask for, and what it means.
 	Networks Networks
 	Pools    Pools
@@ -335,6 +337,9 @@ func (p *Preparer) check(claim Ref, pod resourceapi.ResourceClaimConsumerReferen
 			}
 			return fmt.Errorf("request %q: device %s is not in pool %s any more, which it was allotted from, %s: "+
 				"have the pool's filter take it again, or delete the pod to get another device", w.request, w.name, w.pool, now)
+		}
+		if err := checkWire(p.Pools, w); err != nil {
+			return err
 		}
 		if err := p.checkShares(txn, claim, w); err != nil {
 			return err

@@ -37,6 +37,9 @@ func (p *Preparer) Unprepare(ctx context.Context, claim kubetypes.UID) (err erro
 	rows := held.Rows()
 	if len(rows) > 0 {
 		use, err := held.Use(ctx, p.Sandboxes.Sandboxes(rows[0].ClaimNamespace))
+		if err == nil && use == attachments.Unused {
+			err = held.MayLeave(ctx, p.SandboxesOf)
+		}
 		switch {
 		case err != nil:
 			return fmt.Errorf("unprepare claim %s (uid %s): %w", rows[0].Claim(), claim, stage.In("claim", err))

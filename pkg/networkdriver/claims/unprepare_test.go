@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -161,4 +162,21 @@ func TestUnprepareUnderARunningPod(t *testing.T) {
 	h.host.held = nil
 	require.NoError(t, h.Unprepare(t.Context(), "uid-c"))
 	require.Empty(t, h.rows())
+}
+
+// After the agent's restart no row says that its device is in a sandbox.
+func TestUnprepareOfRowWithoutSandbox(t *testing.T) {
+	f := newFixture(t, "a")
+	_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), forPod("first")))
+	require.NoError(t, err)
+	f.host.takeCalls()
+	f.SandboxesOf = func(kubetypes.UID) ([]attachments.Sandbox, error) { return nil, errors.New("not known yet") }
+	require.ErrorContains(t, f.Unprepare(t.Context(), "uid-c"), "device a of pod default/first: not known yet")
+	f.SandboxesOf = f.host.sandboxesOf
+	f.host.run("first", "s1")
+	require.ErrorContains(t, f.Unprepare(t.Context(), "uid-c"), "the pod's sandbox, which still runs")
+	require.Empty(t, f.host.takeCalls())
+	f.host.stop("s1")
+	require.NoError(t, f.Unprepare(t.Context(), "uid-c"))
+	require.Empty(t, f.rows())
 }
