@@ -188,15 +188,15 @@ func (k kernel) nodesOwn(h *rtlink.Conn) (map[int]string, error) {
 
 // checkNode refuses a link that would take frames from the node, for the same reason.
 func (k kernel) checkNode(h *rtlink.Conn, lower netlink.Link, cfg types.DeviceConfig) error {
-	if k.kind != types.DeviceManagerTypeIPvlan.String() {
-		return nil
-	}
-	nodes, err := k.nodesOwn(h)
-	if err != nil {
-		return err
-	}
-	if reason := nodes[lower.Attrs().Index]; reason != "" {
-		return fmt.Errorf("%s %s", lower.Attrs().Name, reason)
+	ipvlan := k.kind == types.DeviceManagerTypeIPvlan.String()
+	if ipvlan {
+		nodes, err := k.nodesOwn(h)
+		if err != nil {
+			return err
+		}
+		if reason := nodes[lower.Attrs().Index]; reason != "" {
+			return fmt.Errorf("%s %s", lower.Attrs().Name, reason)
+		}
 	}
 	pod := cfg.InPod()
 	if pod == nil {
@@ -207,7 +207,8 @@ func (k kernel) checkNode(h *rtlink.Conn, lower netlink.Link, cfg types.DeviceCo
 		return err
 	}
 	for _, a := range taken {
-		if slices.ContainsFunc(pod.Addresses, func(p netip.Prefix) bool { return p.Addr() == a.Addr.Unmap() }) {
+		// A macvlan link takes them by telling its wire that it has the address.
+		if (ipvlan || a.Index == lower.Attrs().Index) && slices.ContainsFunc(pod.Addresses, func(p netip.Prefix) bool { return p.Addr() == a.Addr.Unmap() }) {
 			return fmt.Errorf("address %s is the node's own, whose frames the pod would take", a.Addr)
 		}
 	}

@@ -335,3 +335,17 @@ func TestParentInVLAN(t *testing.T) {
 	require.Contains(t, nics["nic0.5"].unfit, "is in a VLAN already")
 	require.Contains(t, nics["br0"].unfit, "is in a VLAN already")
 }
+
+// The agent itself would tell the node's neighbours that the pod has the address.
+func TestNodesAddressOnMacvlan(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	nic, err := h.LinkByName("nic0")
+	require.NoError(t, err)
+	own, err := netlink.ParseAddr("192.0.2.1/24")
+	require.NoError(t, err)
+	require.NoError(t, h.AddrAdd(nic, own))
+	cfg, err := types.ParseDeviceConfig([]byte(`{"addresses": ["192.0.2.1/24"]}`))
+	require.NoError(t, err)
+	_, err = h.share("bridge", "one", "1").Setup(t.Context(), cfg)
+	require.ErrorContains(t, err, "address 192.0.2.1 is the node's own")
+}
