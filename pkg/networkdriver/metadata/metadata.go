@@ -256,6 +256,9 @@ func (f *Files) of(row *tables.DRAAllocation) *kubeletplugin.DeviceMetadata {
 	if a == nil {
 		return m
 	}
+	if vlan := row.Config.VLAN(); vlan != 0 {
+		m.Attributes[AttributeVLAN] = resourceapi.DeviceAttribute{IntValue: new(int64(vlan))}
+	}
 	if m.NetworkData = a.NetworkData(); m.NetworkData == nil {
 		return m
 	}
@@ -263,10 +266,8 @@ func (f *Files) of(row *tables.DRAAllocation) *kubeletplugin.DeviceMetadata {
 	if mtu == 0 && !row.Config.AllocateOnly { // of which a CNI plugin may have made something else
 		mtu = row.PreparedDevice.HostState().MTU
 	}
-	for name, value := range map[string]int{AttributePodMTU: mtu, AttributeVLAN: row.Config.VLAN()} {
-		if value != 0 {
-			m.Attributes[name] = resourceapi.DeviceAttribute{IntValue: new(int64(value))}
-		}
+	if mtu != 0 {
+		m.Attributes[AttributePodMTU] = resourceapi.DeviceAttribute{IntValue: new(int64(mtu))}
 	}
 	return m
 }
