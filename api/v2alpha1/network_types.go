@@ -193,6 +193,15 @@ type NetworkAddressReuse struct {
 	// +kubebuilder:validation:Pattern=`^([0-9]+([.][0-9]+)?(h|m|s|ms))+$`
 	// +kubebuilder:validation:XValidation:rule="!self.matches('^([0-9]{1,6}([.][0-9]{1,6})?(h|m|s|ms))+$') || duration(self) >= duration('1s') && duration(self) <= duration('8760h')",message="must be 1s to 8760h"
 	Retain string `json:"retain,omitempty"`
+
+	// maxPerNamespace is how many released addresses are kept for one
+	// namespace, of both families together; those released first go first. No
+	// quota counts them, so that a network that tenants share needs it. 0 is any
+	// number.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	MaxPerNamespace int32 `json:"maxPerNamespace,omitempty"`
 }
 
 // NetworkInterface are settings of an interface in the pod, named as the

@@ -178,6 +178,9 @@ func (s *CiliumNetworkDriverNetworkSpec) validateAddressing(path *field.Path) fi
 		if retain, err := time.ParseDuration(r.Retain); r.Retain != "" && (err != nil || retain < minRetain || retain > maxRetain) {
 			errs = append(errs, field.Invalid(reuse.Child("retain"), r.Retain, "must be 1s to 8760h"))
 		}
+		if r.MaxPerNamespace < 0 {
+			errs = append(errs, field.Invalid(reuse.Child("maxPerNamespace"), r.MaxPerNamespace, "must not be negative"))
+		}
 	}
 	routes := path.Child("routes")
 	errs = append(errs, validateLength(routes, len(s.Routes), maxRoutes)...)

@@ -92,6 +92,11 @@ func (t *taking) takeKept(ctx context.Context, kept []v2alpha1.CiliumNetworkDriv
 // takeOver takes an address that is released, after the journal knows of it. The object as it was read decides: of two that try it
 // one succeeds, and the other one waits for that.
 func (t *taking) takeOver(ctx context.Context, subnet types.Subnet, addr netip.Addr, released *v2alpha1.CiliumNetworkDriverAddress) error {
+	if t.network.Offer.Unjudged {
+		if err := t.usedElsewhere(ctx, addr); err != nil {
+			return err
+		}
+	}
 	row := t.with(t.and(subnet, addr))
 	if err := t.note(row); err != nil {
 		return err

@@ -401,3 +401,19 @@ func TestReuseAtRandom(t *testing.T) {
 		}
 	}
 }
+
+// The network has come onto the wire of one that is gone, whose pod has the address that was kept.
+func TestReuseOfUnjudgedNetwork(t *testing.T) {
+	n, s := newNode(newObjects(), "node1"), subnet(t, "192.0.2.6/32", "")
+	first, err := n.Take(t.Context(), podRow("db-0", "first", s), n.note)
+	require.NoError(t, err)
+	n.release(t, first)
+	other := rowFor("other", s)
+	other.Config.Network, other.Config.Joined.VLAN = "gone", 20
+	_, err = n.Take(t.Context(), other, n.note)
+	require.NoError(t, err)
+	second := podRow("db-0", "second", s)
+	second.Config.Joined.VLAN, second.Config.Joined.Offer.Unjudged = 20, true
+	_, err = n.Take(AtOnce(t.Context()), second, n.note)
+	require.ErrorIs(t, err, errUsed)
+}

@@ -4,10 +4,13 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"log/slog"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -34,29 +37,19 @@ func (r *keptReconciler) Reconcile(ctx context.Context, request reconcile.Reques
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
-	keep, why := time.Duration(0), "the network is gone"
+	keep, limit, why := time.Duration(0), 0, "the network is gone"
 	switch err := r.client.Get(ctx, request.NamespacedName, network); {
 	case err == nil:
 		keep = network.Spec.KeepFor()
 		why = fmt.Sprintf("the network keeps it for %s", keep)
+		if reuse := network.Spec.AddressReuse; reuse != nil && reuse.MaxPerNamespace > 0 {
+			limit = int(reuse.MaxPerNamespace)
+			why += fmt.Sprintf(", and %d for a namespace", limit)
+		}
 	case !apierrors.IsNotFound(err):
 		return reconcile.Result{}, err
 	}
-	now := time.Now()
-	var over []*address
-	next := time.Duration(0)
-	for a := range r.ledger.ofNetwork(request.Name) {
-		if a.inUse() {
-			continue
-		}
-		left := a.released.Add(keep).Sub(now)
-		switch {
-		case left > 0 && (next == 0 || left < next):
-			next = left
-		case left <= 0:
-			over = append(over, a)
-		}
-	}
+	over, next := overdue(r.ledger.ofNetwork(request.Name), time.Now().Add(-keep), limit)
 	if len(over) > maxDeletes {
 		over, next = over[:maxDeletes], time.Millisecond
 	}
@@ -71,6 +64,28 @@ func (r *keptReconciler) Reconcile(ctx context.Context, request reconcile.Reques
 		}
 	}
 	return reconcile.Result{RequeueAfter: next}, nil
+}
+
+// overdue returns the addresses that were released until a time or are beyond the limit of their namespace, 0 for none, and how long after
+// that time the next one was released, 0 if none was.
+func overdue(all iter.Seq[*address], until time.Time, limit int) (over []*address, next time.Duration) {
+	var released []*address
+	for a := range all {
+		if !a.inUse() {
+			released = append(released, a)
+		}
+	}
+	slices.SortFunc(released, func(a, b *address) int { return cmp.Or(b.released.Compare(a.released), a.addr.Compare(b.addr)) })
+	kept := map[string]int{}
+	for _, a := range released {
+		if left := a.released.Sub(until); left > 0 && (limit == 0 || kept[a.namespace] < limit) {
+			kept[a.namespace]++
+			next = left
+		} else {
+			over = append(over, a)
+		}
+	}
+	return over, next
 }
 
 // object names the address's object.

@@ -97,6 +97,15 @@ spec:
                   addressReuse says what becomes of an address when its device is free.
                   Left out, others can have it.
                 properties:
+                  maxPerNamespace:
+                    description: |-
+                      maxPerNamespace is how many released addresses are kept for one
+                      namespace, of both families together; those released first go first. No
+                      quota counts them, so that a network that tenants share needs it. 0 is any
+                      number.
+                    format: int32
+                    minimum: 0
+                    type: integer
                   mode:
                     description: |-
                       mode is None, where others can have the address, or PodName: it is kept
