@@ -257,6 +257,11 @@ func testLive(t *testing.T, browser context.Context) {
 	c.StopAgent("node2")
 	p.until(`document.querySelectorAll('.node .name .bad').length === 1`)
 	require.Contains(t, eval[string](p, `document.querySelector('.node .name .bad').textContent`), "agent: AgentGone")
+
+	require.True(t, eval[bool](p, `document.getElementById('silent').hidden`))
+	c.AddNode("bare", "r12")
+	c.StopAgent("bare")
+	p.until(`document.querySelector('#silent:not([hidden])')?.textContent === 'No devices and no agent at work on 1 node: bare (AgentGone)'`)
 }
 
 // testKeyboard: everything can be done without a mouse, and the focus is never lost.

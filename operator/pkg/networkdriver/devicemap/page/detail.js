@@ -98,5 +98,8 @@ async function pod(name, devices, isNew) {
       el('ol', {}, ...answer.missing.map((m) => el('li', {}, el('p', {}, m.what), el('p', {}, `→ ${m.do}`)))),
       ...list, el('h3', {}, 'kubectl ndev pod'), text);
   }
+  // What a pod without devices waits for changes nothing that the server tells of by itself.
+  const again = () => pod(name, devices, false).then(() => panel.querySelector('.again')?.focus());
+  all.append(el('button', { type: 'button', class: 'pod again', click: again }, `As of ${new Date().toLocaleTimeString()}: ask again`));
   if (!panel.contains(all)) panel.replaceChildren(head(name, 'pod'), all);
 }

@@ -48,6 +48,14 @@ function legend(all) {
   if (focus) $('legend').querySelector(`[data-chip="${CSS.escape(focus)}"]`)?.focus();
 }
 
+// silent names the nodes that no tile tells of: kubelet withdraws the devices of an agent that is away.
+function silent() {
+  const names = [...nodes.values()].filter((n) => n.agent && n.devices.length === 0).map((n) => `${n.name} (${n.agent.value || n.agent.effect})`).sort(natural);
+  const text = safe(`No devices and no agent at work on ${count(names.length, 'node')}: ${names.slice(0, 10).join(', ')}${names.length > 10 ? ' … (kubectl get ndnc)' : ''}`);
+  $('silent').hidden = names.length === 0;
+  if ($('silent').textContent !== text) $('silent').textContent = text;
+}
+
 function redraw() {
   if (!isRead) return;
   const started = performance.now();
@@ -71,6 +79,7 @@ function redraw() {
   $('nothing').textContent = isFiltered ? 'No device is like that.' : 'No node offers a device. What the nodes are to offer is said by NodeConfigs: kubectl get ndnc';
   $('unread').hidden = general.unread.length === 0;
   $('unread').textContent = safe(`Cannot be read, so that what is shown may be old or not all: ${general.unread.join('; ')}`);
+  silent();
   document.documentElement.style.setProperty('--top', `${document.querySelector('header').offsetHeight}px`);
   performance.measure('draw', { start: started });
 }
