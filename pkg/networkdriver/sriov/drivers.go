@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -106,10 +107,24 @@ func (s sysfs) iommuGroup(addr string) (*int64, error) {
 	return &number, nil
 }
 
+// groupCandidates returns the PCI devices that may be in the device's IOMMU group. The kernel's own list is not among what the agent has
+// mounted of the node's sysfs, but is the same in its container's; without it they are all.
+func (s sysfs) groupCandidates(addr string, group int64) ([]string, error) {
+	members, err := os.ReadDir(fmt.Sprintf("/sys/kernel/iommu_groups/%d/devices", group))
+	var addrs []string
+	for _, member := range members {
+		addrs = append(addrs, member.Name())
+	}
+	if err != nil || !slices.Contains(addrs, addr) {
+		return s.pciAddrs()
+	}
+	return addrs, nil
+}
+
 // groupOthers returns what else is in the IOMMU group and may be in use, for people: everything but bridges and what is held for
 // nobody.
 func (s sysfs) groupOthers(addr string, group int64) ([]string, error) {
-	addrs, err := s.pciAddrs()
+	addrs, err := s.groupCandidates(addr, group)
 	if err != nil {
 		return nil, err
 	}
