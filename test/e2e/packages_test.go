@@ -40,10 +40,12 @@ func TestPackagesOnNode(t *testing.T) {
 // BenchmarkOnNode runs the packages' benchmarks that need such a node.
 func BenchmarkOnNode(b *testing.B) {
 	for _, pkg := range []string{"networkdriver/childlink", "networkdriver/netdev", "networkdriver/sriov"} {
-		n := cluster.Nodes()[0]
-		_, err := n.Run(b.Context(), "echo 0 > "+numVFs)
-		require.NoError(b, err)
-		b.Log(runOnNode(b, n, pkg, "-test.run=NONE -test.bench=BenchmarkLab -test.benchtime=30x"))
+		b.Run(path.Base(pkg), func(b *testing.B) {
+			n := cluster.Nodes()[0]
+			_, err := n.Run(b.Context(), "echo 0 > "+numVFs)
+			require.NoError(b, err)
+			b.Log(runOnNode(b, n, pkg, "-test.run=NONE -test.bench=BenchmarkLab -test.benchtime=30x"))
+		})
 	}
 }
 

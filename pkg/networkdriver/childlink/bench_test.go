@@ -16,7 +16,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// BenchmarkLabAttach is a macvlan link's way into a pod, beside the one request that moves it.
+// BenchmarkLabAttach is a macvlan link's way into a pod, beside the one request that moves it, and beside the sequence that also opens
+// sockets, finds the link and reads it in the pod.
 func BenchmarkLabAttach(b *testing.B) {
 	h, ctx := newHost(b, types.DeviceManagerTypeMacvlan), b.Context()
 	h.needs("macvlan")
@@ -32,12 +33,32 @@ func BenchmarkLabAttach(b *testing.B) {
 	mover := podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns})
 	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, dev)) }
 
-	testenv.Ratio(b, func() func() {
+	attach := func() func() {
 		_, err := mover.Attach(ctx, pod.Path, dev, 0, cfg)
 		require.NoError(b, err)
 		return home
-	}, func() func() {
-		require.NoError(b, conn.Change(dev.Link().Index, rtlink.Change{To: pod, Name: "net1", Flags: unix.IFF_UP, Mask: unix.IFF_UP}))
-		return home
+	}
+	move := rtlink.Change{To: pod, Name: "net1", Flags: unix.IFF_UP, Mask: unix.IFF_UP}
+	b.Run("request", func(b *testing.B) {
+		testenv.Ratio(b, attach, func() func() {
+			require.NoError(b, conn.Change(dev.Link().Index, move))
+			return home
+		})
+	})
+	b.Run("sequence", func(b *testing.B) {
+		testenv.Ratio(b, attach, func() func() {
+			host, err := h.k.open()
+			require.NoError(b, err)
+			defer host.Close()
+			link, err := host.ByIndex(dev.Link().Index)
+			require.NoError(b, err)
+			require.NoError(b, host.Change(link.Attrs().Index, move))
+			there, err := rtlink.DialPath(h.k.log, pod.Path)
+			require.NoError(b, err)
+			defer there.Close()
+			_, err = there.ByName(move.Name)
+			require.NoError(b, err)
+			return home
+		})
 	})
 }

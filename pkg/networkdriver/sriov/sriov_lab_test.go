@@ -82,7 +82,8 @@ func startLab(t testing.TB, log slog.Handler) *lab {
 	return l
 }
 
-// BenchmarkLabBinding is what Prepare does to a VF that a program is to drive, beside the three writes to sysfs that change its driver.
+// BenchmarkLabBinding is what Prepare does to a VF that a program is to drive, beside the three writes to sysfs that change its driver, and
+// beside those together with what Prepare does to any VF.
 func BenchmarkLabBinding(b *testing.B) {
 	l := startLab(b, slog.DiscardHandler)
 	d, cfg := l.device(b, 0), types.DeviceConfig{Driver: types.DriverVFIO}
@@ -96,7 +97,7 @@ func BenchmarkLabBinding(b *testing.B) {
 		pause.For(b.Context(), 3*rescan.QuietPeriod)
 		d = l.device(b, 0)
 	}
-	testenv.Ratio(b, func() func() {
+	prepare := func(cfg types.DeviceConfig) (free func()) {
 		found, err := d.Remember(b.Context(), cfg)
 		require.NoError(b, err)
 		prepared, err := found.Setup(b.Context(), cfg)
@@ -107,9 +108,20 @@ func BenchmarkLabBinding(b *testing.B) {
 			require.NoError(b, home.Free(b.Context(), cfg))
 			rest()
 		}
-	}, func() func() {
-		rebind(types.DriverVFIO, types.DriverVFIO)
-		return func() { rebind("", d.Driver); rest() }
+	}
+	ours := func() func() { return prepare(cfg) }
+	b.Run("writes", func(b *testing.B) {
+		testenv.Ratio(b, ours, func() func() {
+			rebind(types.DriverVFIO, types.DriverVFIO)
+			return func() { rebind("", d.Driver); rest() }
+		})
+	})
+	b.Run("plain-and-writes", func(b *testing.B) {
+		testenv.Ratio(b, ours, func() func() {
+			free := prepare(types.DeviceConfig{})
+			rebind(types.DriverVFIO, types.DriverVFIO)
+			return func() { rebind("", d.Driver); rest(); free() }
+		})
 	})
 }
 
