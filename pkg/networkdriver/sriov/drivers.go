@@ -65,6 +65,7 @@ func (d *Drivers) back(addr string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.found, addr)
+	delete(d.minors, addr) // its journal entry may have been read again meanwhile
 }
 
 // foundAs returns the VF as it was found, nil for one that has its own driver.
