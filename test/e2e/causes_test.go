@@ -21,7 +21,7 @@ import (
 // cause is a line of the table of faults in Documentation/reference.md, and how to bring it about for VF 0, which the pod "user" has.
 type cause struct {
 	name string
-	// taint is key and value, without the domain; empty for none.
+	// taint is key and value, without the domain.
 	taint string
 	// stays says that the device is offered all the same where the API server keeps no taints.
 	stays bool
@@ -65,13 +65,6 @@ var causes = []cause{
 			" sh -ec 'ip link set sriov0 down; ip link set sriov0 name taken; ip link add sriov0 type dummy; ip link set taken netns 1'")
 		return func() { e.mustInPod("user", "ip link del sriov0") }
 	}},
-	{"Quarantined", "", false, func(e *T) func() {
-		entry := "/run/cilium/networkdriver/" + e.allocationsOf("user")[0].DeviceName + ".json"
-		e.stopAgent(e.node)
-		e.onNode(e.node, fmt.Sprintf("cp %s /run/entry && echo garbage > %[1]s", entry))
-		e.startAgent(e.node)
-		return func() { e.onNode(e.node, "mv /run/entry "+entry) }
-	}},
 }
 
 // TestLongCauses: of each cause of a fault the claim's condition, the pod's status and event, the taint, the metric and kubectl ndev say the
@@ -110,13 +103,44 @@ func TestLongCauses(t *testing.T) {
 			require.Equal(e, 1007, e.vlanOf(e.node, 0))
 		})
 	}
+	t.Run("Quarantined", testQuarantined)
+}
+
+// testQuarantined has a free VF, since the journal's entry of a pod's is made again of its claim's record.
+func testQuarantined(t *testing.T) {
+	e := startSRIOV(t)
+	node := e.node.Name()
+	e.configure(node, sriovPools(vfPool("first", 0, 1)))
+	device := e.waitDevices(node, "first", 2)[0].Spec.Devices[0].Name
+	entry := "/run/cilium/networkdriver/" + device + ".json"
+	func() {
+		e.stopAgent(e.node)
+		defer byScripts("echo garbage > "+entry, "rm "+entry)(e)()
+		e.startAgent(e.node)
+		require.NotContains(e, devices(e.waitDevices(node, "first", 1)), device)
+		for _, command := range []string{
+			`kubectl get ndnc ` + node + ` -o jsonpath='{.status.conditions[?(@.reason=="Quarantined")].message}'`,
+			"kubectl get events -A --field-selector reason=DeviceQuarantined",
+			"kubectl ndev -o json --node " + node,
+		} {
+			e.eventually(command, func() string {
+				if out := e.user(command); !strings.Contains(out, entry+" cannot be read") {
+					return "says " + out
+				}
+				return ""
+			})
+		}
+		e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthy("Quarantined"), "1") })
+	}()
+	e.waitDevices(node, "first", 2)
+	e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthy("Quarantined"), "0") })
 }
 
 // missingInSlice says how the device is not published as it should be.
 func (c cause) missingInSlice(e *T, device string) string {
 	d, offered := devices(e.slices(e.node.Name()))[device]
 	right := offered == c.stays
-	if c.taint != "" && e.hasKubernetes(healthSince) {
+	if e.hasKubernetes(healthSince) {
 		right = slices.ContainsFunc(d.Taints, func(t resourceapi.DeviceTaint) bool { return t.Key+"="+t.Value == "networkdriver.cilium.io/"+c.taint })
 	}
 	if !right {
