@@ -90,6 +90,10 @@ func (m *Manager) checkMinor(addr string) error {
 	if err != nil {
 		return err
 	}
+	return m.refuseMinor(addr, minor)
+}
+
+func (m *Manager) refuseMinor(addr string, minor int) error {
 	for _, other := range m.drivers.withMinor(minor) {
 		if other != addr {
 			return fmt.Errorf("driver: its device node would be one that containers still have of VF %s, which has lost it: if that lasts, delete their pod", other)
@@ -103,6 +107,9 @@ func (m *Manager) noteMinor(d *Device) (*Device, error) {
 	minor, err := m.sysfs.vfioMinor(d.Addr)
 	if err != nil || slices.Contains(d.Original.Minors, minor) {
 		return d, err
+	}
+	if err := m.refuseMinor(d.Addr, minor); err != nil { // somebody else may have got the one that was foreseen
+		return nil, err
 	}
 	noted, original := *d, *d.Original
 	original.Minors, noted.Original = append(slices.Clone(original.Minors), minor), &original
