@@ -263,7 +263,8 @@ func (b *bench) churn(ctx context.Context, c *churning) error {
 	slices.Sort(c.starts)
 	at := func(p int) float64 { return c.starts[min(len(c.starts)-1, len(c.starts)*p/100)].Seconds() }
 	b.notes = append(b.notes, fmt.Sprintf("%d pods, %d deleted by force, %d kills of agents, one of containerd", c.all, c.forced, c.kills),
-		fmt.Sprintf("%d pods ran before they were deleted; pod start p50 %.1f s, p99 %.1f s", len(c.starts), at(50), at(99)))
+		fmt.Sprintf("%d pods ran before they were deleted, %d with restartPolicy Never failed by a kill; pod start p50 %.1f s, p99 %.1f s",
+			len(c.starts), c.failed, at(50), at(99)))
 	var errs []error
 	for i, churned := range c.benches {
 		end, err := churned.figures(ctx)
@@ -290,9 +291,10 @@ type churning struct {
 	starts        []time.Duration
 	halfway       []figures // of each bench
 	ended         time.Time // when the last pod did
+	disturbed     time.Time // when an agent or the runtime was last killed
 	runtimeKilled bool
 
-	all, done, forced, kills int
+	all, done, forced, failed, kills int
 }
 
 const maxKills = 5
@@ -363,7 +365,15 @@ func (c *churning) step(ctx context.Context, b *bench) error {
 			l.ran = time.Now()
 			c.starts = append(c.starts, time.Since(l.made))
 		}
-		if !l.deleted && l.over() {
+		// Kubelet does not try such a pod again whose container could not start while the runtime or the agent was away.
+		failed := p.Status.Phase == corev1.PodFailed && p.Spec.RestartPolicy == corev1.RestartPolicyNever
+		if !l.deleted && failed {
+			if time.Since(c.disturbed) > patience {
+				return fmt.Errorf("pod %s has failed, and nothing was killed for %v", name, patience)
+			}
+			c.failed++
+		}
+		if !l.deleted && (failed || l.over()) {
 			l.deleted = true
 			grace := b.rand.Int64N(2)
 			if grace == 0 {
@@ -383,13 +393,14 @@ func (c *churning) disturb(ctx context.Context) error {
 	case c.kills < maxKills && c.done >= (c.kills+1)*c.all/(2*(maxKills+1)):
 		b := c.benches[c.kills%len(c.benches)]
 		c.kills++
+		c.disturbed = time.Now()
 		if err := b.killAgent(ctx); err != nil {
 			return err
 		}
 		time.Sleep(time.Duration(b.rand.IntN(3000)) * time.Millisecond)
 		return b.StartAgent(ctx, b.node)
 	case !c.runtimeKilled && c.done >= c.all/4:
-		c.runtimeKilled = true
+		c.runtimeKilled, c.disturbed = true, time.Now()
 		return c.benches[0].killContainerd(ctx)
 	case c.halfway[0].memory == 0 && c.done >= c.all*6/10:
 		for i, b := range c.benches {
