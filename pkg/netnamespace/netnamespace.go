@@ -70,7 +70,12 @@ func (ns *Namespace) Close() { _ = unix.Close(ns.FD) }
 // Reachable opens all network namespaces in use on the node except the one to skip: named ones, then those of processes,
 // then those that a process merely has open. Each is yielded once and closed afterwards. The latter two kinds need the
 // host's PID namespace.
-func Reachable(ctx context.Context, skip ID) iter.Seq[*Namespace] {
+func Reachable(ctx context.Context, skip ID) iter.Seq[*Namespace] { return find(ctx, skip, true) }
+
+// Named is the first kind of [Reachable] alone, which the sandboxes of pods are of. It costs far less.
+func Named(ctx context.Context, skip ID) iter.Seq[*Namespace] { return find(ctx, skip, false) }
+
+func find(ctx context.Context, skip ID, unnamed bool) iter.Seq[*Namespace] {
 	return func(yield func(*Namespace) bool) {
 		seen := map[ID]bool{skip: true}
 		seenLinks := map[string]bool{}
@@ -93,17 +98,21 @@ func Reachable(ctx context.Context, skip ID) iter.Seq[*Namespace] {
 			seen[ns.ID] = true
 			return yield(ns)
 		}
-		for _, place := range []struct{ pattern, below string }{
-			{"/run/netns/*", ""}, {"/var/run/netns/*", ""},
-			// A process's directory of namespaces may be searched by other users but not listed.
-			{"/proc/[0-9]*", "ns/net"},
-		} {
-			paths, _ := filepath.Glob(place.pattern)
+		visitAll := func(pattern, below string) bool {
+			paths, _ := filepath.Glob(pattern)
 			for _, path := range paths {
-				if ctx.Err() != nil || !visit(filepath.Join(path, place.below)) {
-					return
+				if ctx.Err() != nil || !visit(filepath.Join(path, below)) {
+					return false
 				}
 			}
+			return true
+		}
+		if !visitAll("/run/netns/*", "") || !visitAll("/var/run/netns/*", "") || !unnamed {
+			return
+		}
+		// A process's directory of namespaces may be searched by other users but not listed.
+		if !visitAll("/proc/[0-9]*", "ns/net") {
+			return
 		}
 		processes, _ := filepath.Glob("/proc/[0-9]*/fd")
 		for _, dir := range processes {

@@ -6,6 +6,7 @@ package nic
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -41,7 +42,12 @@ func (p *Place) removeStacked(index int) error {
 // Who gets the NIC would read that link's frames, and could cut it off. The kernel shows such a link only where it is, so that all
 // namespaces are looked into: this is not for the runtime's hooks.
 func (p *Place) CheckUnshared(ctx context.Context, lower netlink.Link) error {
-	for ns := range netnamespace.Reachable(ctx, p.NS.ID) {
+	namespaces := netnamespace.Reachable
+	if lower.Attrs().Flags&net.FlagUp == 0 {
+		// As free VFs mostly are, whose claims cannot each pay for a search of all processes. A plugin's link on it is dead, and would come to life.
+		namespaces = netnamespace.Named
+	}
+	for ns := range namespaces(ctx, p.NS.ID) {
 		switch link, err := p.stackedIn(ns, lower.Attrs().Index); {
 		case err != nil: // a pod that changes its links all the time must not keep all NICs from the others
 			p.log.Warn("Cannot tell whether a network namespace has links on a NIC", "interface", lower.Attrs().Name, "error", err)

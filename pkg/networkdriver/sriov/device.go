@@ -78,6 +78,8 @@ type Original struct {
 	Rebound bool `json:"rebound,omitempty"`
 	// Minors are the minor numbers that the node of its IOMMU group has had for the claim. The journal alone has them.
 	Minors []int `json:"-"`
+	// NoOverride is true for a VF that was found on vfio-pci without a driver_override, as dpdk-devbind.py leaves them. The journal alone has it.
+	NoOverride bool `json:"-"`
 	// LentMAC is the address for a program to find, of a VF that has none.
 	LentMAC string `json:"lentMAC,omitempty"`
 	// VF is what the PF had on record for the VF.
@@ -363,10 +365,11 @@ var _ types.Noted = (*Device)(nil)
 
 // note is what a note has beyond a record.
 type note struct {
-	Settings nic.Settings   `json:"settings,omitzero"`
-	Rights   types.VFRights `json:"rights,omitzero"`
-	SoftRDMA string         `json:"softRDMA,omitempty"`
-	Minors   []int          `json:"minors,omitempty"`
+	Settings   nic.Settings   `json:"settings,omitzero"`
+	Rights     types.VFRights `json:"rights,omitzero"`
+	SoftRDMA   string         `json:"softRDMA,omitempty"`
+	Minors     []int          `json:"minors,omitempty"`
+	NoOverride bool           `json:"noOverride,omitempty"`
 }
 
 // MarshalNote implements [types.Noted].
@@ -378,6 +381,7 @@ func (d *Device) MarshalNote() ([]byte, error) {
 	}{fields: (*fields)(d)}
 	if d.Original != nil {
 		n.Settings, n.Rights, n.Minors = d.Original.Settings, d.Original.Rights, d.Original.Minors
+		n.NoOverride = d.Original.NoOverride
 		if d.rdma.Soft {
 			n.SoftRDMA = d.rdma.Name
 		}
@@ -402,6 +406,7 @@ func (d *Device) RestoreNote(data []byte) (types.Device, error) {
 	}
 	noted, original := *d, *d.Original
 	original.Settings, original.Rights, original.Minors, noted.Original = n.Settings, n.Rights, n.Minors, &original
+	original.NoOverride = n.NoOverride
 	if n.SoftRDMA != "" {
 		noted.rdma = rdma.Device{Name: n.SoftRDMA, Soft: true}
 		if err := noted.rdma.Check(); err != nil {

@@ -224,7 +224,7 @@ func (p *provisioner) makeVFs(dir string, index, count int) error {
 }
 
 func writeAttribute(path, value string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	f, err := openAttribute(path, unix.O_WRONLY)
 	if err != nil {
 		return err
 	}

@@ -172,6 +172,13 @@ func (m *Manager) remember(ctx context.Context, d *Device, cfg types.DeviceConfi
 		}
 	}
 	prepared.Original.Rebound = cfg.Driver != "" && cfg.Driver != vf.driver
+	if cfg.Driver == vf.driver {
+		override, err := m.sysfs.driverOverride(vf.addr)
+		if err != nil {
+			return nil, err
+		}
+		prepared.Original.NoOverride = override == ""
+	}
 	if err := m.checkMTU(vf, cfg.MTU()); err != nil {
 		return nil, err
 	}
@@ -182,8 +189,11 @@ func (m *Manager) remember(ctx context.Context, d *Device, cfg types.DeviceConfi
 	defer release()
 	found := settings[vf.id]
 	prepared.Original.VF = found
-	if cfg.Driver == vf.driver && found.MAC == "" {
-		prepared.Original.LentMAC = randomMAC()
+	if cfg.Driver == vf.driver {
+		if prepared.MAC = found.MAC; found.MAC == "" {
+			prepared.MAC = randomMAC()
+			prepared.Original.LentMAC = prepared.MAC
+		}
 	}
 	if prepared.Original.VF.Rights, err = touched(found.Rights, cfg.Rights()); err != nil {
 		return nil, err
@@ -292,10 +302,8 @@ func (m *Manager) rememberLink(ctx context.Context, vf *virtFn, knownName string
 	if err := l.Validate(); err != nil {
 		return nil, fmt.Errorf("its interface %.64q cannot be given back as it is: %w", l.Name, err)
 	}
-	if l.Up { // nobody's links work on one that is down, as free VFs mostly are
-		if err := m.kernel.CheckUnshared(ctx, l.index); err != nil {
-			return nil, err
-		}
+	if err := m.kernel.CheckUnshared(ctx, l.index); err != nil {
+		return nil, err
 	}
 	settings, err := m.kernel.Settings(l.index)
 	if err != nil {

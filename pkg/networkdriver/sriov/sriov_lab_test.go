@@ -352,14 +352,18 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	d := l.device(t, 2)
 	link, err := netlink.LinkByName(d.KernelIfaceName)
 	require.NoError(t, err)
-	require.NoError(t, netlink.LinkSetUp(link))
-	defer func() { require.NoError(t, netlink.LinkSetDown(link)) }()
-	pod := testenv.HeldNetNS(t)
+	require.NoError(t, netlink.LinkSetDown(link))
+	const name = "/run/netns/another-pod"
+	require.NoError(t, os.Symlink(testenv.NetNS(t), name))
+	defer os.Remove(name)
+	pod, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	require.NoError(t, err)
+	defer unix.Close(pod)
 	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{
 		Name: "net1", ParentIndex: link.Attrs().Index, Namespace: netlink.NsFd(pod),
 	}}))
 	_, err = d.Setup(t.Context(), withVLAN(5))
-	require.ErrorContains(t, err, `carries the macvlan link "net1"`)
+	require.ErrorContains(t, err, `carries the macvlan link "net1"`, "it would come up in the claim's VLAN")
 	require.Zero(t, l.settings(t, 2).Vlan)
 }
 

@@ -6,6 +6,7 @@ package sriov
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -314,8 +315,26 @@ func (s sysfs) linkBase(addr, name string) (string, error) {
 }
 
 func readTrimmed(path string) (string, error) {
-	data, err := os.ReadFile(path)
-	return strings.TrimSpace(string(data)), err
+	f, err := openAttribute(path, unix.O_RDONLY)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	var page [4096]byte // sysfs gives all of an attribute to one read
+	n, err := f.Read(page[:])
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return strings.TrimSpace(string(page[:n])), err
+}
+
+// openAttribute keeps the file from Go's poller, which would take it, at the cost of as many system calls again.
+func openAttribute(path string, mode int) (*os.File, error) {
+	fd, err := unix.Open(path, mode|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	return os.NewFile(uintptr(fd), path), nil
 }
 
 func readInt(path string) (int, error) {

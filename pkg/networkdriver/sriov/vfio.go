@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/cilium/networkdriver/internal/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -128,11 +129,19 @@ func (m *Manager) revoke(ctx context.Context, d *Device) error {
 		if err := errors.Join(err, driverErr); err != nil || driver != "" && driver != types.DriverVFIO {
 			return err
 		}
-		// Tools such as dpdk-devbind.py clear driver_override when they are done, without which vfio-pci takes no device.
+		if d.Original.NoOverride && override == types.DriverVFIO {
+			override = "" // an agent was ended in what follows
+		}
+		// Without driver_override vfio-pci takes no device.
 		if err := m.sysfs.setDriverOverride(d.Addr, types.DriverVFIO); err != nil {
 			return err
 		}
-		return errors.Join(m.sysfs.unbind(d.Addr), m.sysfs.bind(d.Addr, types.DriverVFIO), m.sysfs.setDriverOverride(d.Addr, override))
+		crashpoint.Here(crashpoint.DriverCleared)
+		err = m.sysfs.unbind(d.Addr)
+		crashpoint.Here(crashpoint.DriverReleased)
+		err = errors.Join(err, m.sysfs.bind(d.Addr, types.DriverVFIO))
+		crashpoint.Here(crashpoint.DriverBack)
+		return errors.Join(err, m.sysfs.setDriverOverride(d.Addr, override))
 	})
 }
 

@@ -5,6 +5,7 @@ package sriov
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -23,6 +24,7 @@ func TestRevoke(t *testing.T) {
 		dev, err := d.Setup(t.Context(), vfio(7))
 		require.NoError(t, err)
 		require.NotEmpty(t, node.kernel.vfs[pf][0].MAC, "the program does not choose its address")
+		require.Equal(t, node.kernel.vfs[pf][0].MAC, *d.Merge(dev).Attrs()["mac"].StringValue, "and can read it in its metadata")
 		closed := make(chan struct{})
 		m.sysfs.write = func(path, value string) error {
 			if strings.HasSuffix(path, "/unbind") {
@@ -71,4 +73,35 @@ func TestLostMinor(t *testing.T) {
 	require.Error(t, m.checkMinor(other.Addr))
 	require.NoError(t, node.giveBack(t.Context(), dev, vfio(7)))
 	require.NoError(t, m.checkMinor(other.Addr))
+}
+
+// The next agent finishes what one has begun that ended after any of its writes.
+func TestRevokeCutOff(t *testing.T) {
+	for writes := range 4 {
+		node := newVFIONode(t)
+		node.hideNetdev(vfAddr, "ens1f0v0")
+		node.bind(vfAddr, "vfio-pci")
+		m, d, pf := rebindable(t, node)
+		dev, err := d.Setup(t.Context(), vfio(7))
+		require.NoError(t, err)
+		note, err := dev.(*Device).MarshalNote()
+		require.NoError(t, err)
+		m.sysfs.write = func(path, value string) error {
+			if writes--; writes < 0 {
+				return errors.New("ended")
+			}
+			return node.writeSysfs(path, value)
+		}
+		require.ErrorContains(t, dev.Free(t.Context(), vfio(7)), "ended")
+
+		m.sysfs.write, m.drivers = node.writeSysfs, &Drivers{}
+		dev, err = m.RestoreDevice(note)
+		require.NoError(t, err)
+		dev, err = dev.(*Device).RestoreNote(note)
+		require.NoError(t, err)
+		require.NoError(t, dev.Free(t.Context(), vfio(7)))
+		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
+		require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
+		require.Equal(t, noOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
+	}
 }
