@@ -19,7 +19,6 @@ import (
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
 	corev1 "k8s.io/api/core/v1"
-	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
@@ -39,6 +38,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nicowner"
 	"github.com/cilium/networkdriver/pkg/pause"
+	"github.com/cilium/networkdriver/pkg/rdma"
 	"github.com/cilium/networkdriver/pkg/wires"
 )
 
@@ -53,9 +53,6 @@ type room struct {
 
 // ensureInterval is how long a change that somebody makes to a prepared device goes unnoticed.
 const ensureInterval = 10 * time.Second
-
-// runtimeTimeout is how long what is left over in a pod waits for the runtime to say which sandboxes there are.
-const runtimeTimeout = time.Minute
 
 // placesDir is the folder in the journal's directory with what the gate hook reads.
 const placesDir = "gates"
@@ -264,8 +261,9 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 	d.outside.Addresses = s.keeper
 	preparer := claims.NewPreparer(claims.Params{
 		Logger: s.log, DB: d.DB, Devices: d.Devices, Allocations: d.Allocations, Room: d.room,
-		DriverName: spec.DriverName, NodeName: d.Config.NodeName, Metrics: d.claimMetrics, Sandboxes: d.hooks, SandboxesOf: s.sandboxesOf(),
+		DriverName: spec.DriverName, NodeName: d.Config.NodeName, Metrics: d.claimMetrics, Sandboxes: d.hooks, SandboxesOf: d.hooks.KnownSandboxesOf,
 		Networks: resolver, Pools: &s.pools, Classes: classes, Events: d.events, Unhooked: d.Config.GateHookPath == "",
+		RDMAMode: rdma.Sysfs(d.Config.SysfsPath).Mode,
 	})
 	s.handOver = claims.NewHandOver(s.log, preparer, prompt, d.events)
 	// What is prepared is restored, checked and examined by managers that find nothing.
@@ -477,19 +475,7 @@ func (s *session) giveBack(ctx context.Context, _ cell.Health) error {
 	if !wait(ctx, s.compared) {
 		return nil
 	}
-	return s.room.Run(ctx, s.sandboxesOf())
-}
-
-// sandboxesOf returns what tells a pod's sandboxes, or that the runtime has not told them yet.
-func (s *session) sandboxesOf() func(kubetypes.UID) ([]attachments.Sandbox, error) {
-	start := time.Now()
-	return func(pod kubetypes.UID) ([]attachments.Sandbox, error) {
-		// A runtime that does not say must not keep devices from everyone for good.
-		if status, _ := s.nri.Status(); !status.Connected && time.Since(start) < runtimeTimeout {
-			return nil, fmt.Errorf("it is not known yet whether the pod's sandbox runs: %s", status.Reason)
-		}
-		return s.hooks.SandboxesOf(pod), nil
-	}
+	return s.room.Run(ctx, s.hooks.KnownSandboxesOf)
 }
 
 // releaseUnclaimed gives back what kubelet does not ask for any more, once the runtime has said which sandboxes there are.

@@ -407,13 +407,9 @@ func (a *agent) takeSlot(ctx context.Context, claim string) error {
 
 // sandboxesOf is the session's.
 func (a *agent) sandboxesOf(m mutant) func(kubetypes.UID) ([]attachments.Sandbox, error) {
-	start := time.Now()
 	return func(pod kubetypes.UID) ([]attachments.Sandbox, error) {
-		a.mu.Lock()
-		connected := a.connected
-		a.mu.Unlock()
-		if !connected && time.Since(start) < time.Minute {
-			return nil, errors.New("not connected")
+		if _, err := a.hooks.KnownSandboxesOf(pod); err != nil {
+			return nil, err
 		}
 		return m.sandboxesOf(a.hooks, pod), nil
 	}

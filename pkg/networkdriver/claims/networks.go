@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
 // Networks looks up the networks that claims name.
@@ -77,6 +78,23 @@ func checkWire(pools Pools, w *wanted) error {
 	case w.config.Network == "" && w.config.Vlan == nil && !w.config.KeepAddresses:
 		return fmt.Errorf("request %q: parameters: network: is needed for devices of pool %s (its claims field is %s), which would reach every VLAN without one: "+
 			"name a network, or a device class that has network, vlan or keepAddresses", w.request, w.pool, rule)
+	}
+	return nil
+}
+
+// checkRDMA says why a NIC's RDMA device must not be given of a pool that keeps tenants apart. A container keeps the numbers of its device
+// nodes, which are other devices' when modules or VFs are made anew, and only in exclusive mode the kernel refuses it these.
+func (p *Preparer) checkRDMA(w *wanted, device rdma.Device) error {
+	rule, _ := p.Pools.ClaimParameters(w.pool)
+	if !w.config.RDMA || device.Name == "" || device.Soft || rule == v2alpha1.ClaimsAny {
+		return nil
+	}
+	switch mode, err := p.RDMAMode(); {
+	case err != nil:
+		return fmt.Errorf("request %q: rdma: read the node's mode: %w", w.request, err)
+	case mode != rdma.ModeExclusive:
+		return fmt.Errorf("request %q: rdma: pool %s keeps tenants apart (its claims field is %s), and the node shares RDMA devices among all pods: "+
+			"boot it with the option netns_mode=0 of ib_core, or say claims: Any if the pods trust each other", w.request, w.pool, rule)
 	}
 	return nil
 }

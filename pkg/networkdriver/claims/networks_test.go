@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
 // TestMayAsk is what claims may ask of pools' devices, whatever their class asks.
@@ -466,4 +467,23 @@ func TestPrepareEqualRoutes(t *testing.T) {
 		_, err = f.Prepare(t.Context(), newClaim("d", forPod("q"), with("two", "b"), fromClaim(storage)))
 		require.NoError(t, err, "another pod has another table")
 	})
+}
+
+func TestRDMAAmongTenants(t *testing.T) {
+	for _, c := range []struct {
+		rule, mode    string
+		soft, refused bool
+	}{
+		{rule: v2alpha1.ClaimsNetworkOnly, mode: rdma.ModeShared, refused: true},
+		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeShared, refused: true},
+		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeShared, soft: true},
+		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeExclusive},
+		{rule: v2alpha1.ClaimsAny, mode: rdma.ModeShared},
+	} {
+		f := newFixture(t)
+		f.networks.rules["pool"] = c.rule
+		f.RDMAMode = func() (string, error) { return c.mode, nil }
+		err := f.checkRDMA(&wanted{pool: "pool", config: types.DeviceConfig{RDMA: true}}, rdma.Device{Name: "mlx5_3", Soft: c.soft})
+		require.Equal(t, c.refused, err != nil, "%+v: %v", c, err)
+	}
 }

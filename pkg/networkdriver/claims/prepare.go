@@ -53,6 +53,8 @@ type Params struct {
 	// Unhooked says that no hook is to look at containers before they start: nothing sees then that the node of an IOMMU group, which a
 	// container is given by the group's number, is another device's by now.
 	Unhooked bool
+	// RDMAMode says whether the node's network namespaces share RDMA devices. It is asked for claims of a NIC's RDMA device alone.
+	RDMAMode func() (string, error)
 	// HolderPatience bounds [Preparer.AwaitDevices]; 0 means 10 seconds.
 	HolderPatience time.Duration
 }
@@ -339,6 +341,9 @@ func (p *Preparer) check(claim Ref, pod resourceapi.ResourceClaimConsumerReferen
 				"have the pool's filter take it again, or delete the pod to get another device", w.request, w.name, w.pool, now)
 		}
 		if err := checkWire(p.Pools, w); err != nil {
+			return err
+		}
+		if err := p.checkRDMA(w, types.RDMADeviceOf(w.entry.Dev)); err != nil {
 			return err
 		}
 		if err := p.checkShares(txn, claim, w); err != nil {

@@ -60,6 +60,7 @@ type Hooks struct {
 
 	running   operations
 	sandboxes sandboxes
+	told      atomic.Bool // the runtime has listed its sandboxes
 }
 
 // NewHooks returns the hooks for the pods' devices.
@@ -111,6 +112,15 @@ func (h *Hooks) Sandboxes(namespace string) []attachments.Sandbox { return h.san
 
 // SandboxesOf returns those of the pod.
 func (h *Hooks) SandboxesOf(pod kubetypes.UID) []attachments.Sandbox { return h.sandboxes.of(pod) }
+
+// KnownSandboxesOf is [Hooks.SandboxesOf], and an error until the runtime has listed its sandboxes once, however long that takes: no device
+// can be prepared meanwhile, so that nobody would gain by a guess.
+func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]attachments.Sandbox, error) {
+	if !h.told.Load() {
+		return nil, errors.New("it is not known whether the pod's sandbox runs: the agent has not reached the runtime by NRI since it was started")
+	}
+	return h.SandboxesOf(pod), nil
+}
 
 // CreateContainer refuses a container whose pod misses a device, after one more attempt to attach it, and one that uses
 // the claim of another pod. Programs that drive a device may lock their memory. It is what keeps a pod from running bare when its sandbox started while the driver was away.
@@ -191,6 +201,7 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 		all[i].Populated = populated[pod.GetId()]
 	}
 	h.sandboxes.replace(all)
+	h.told.Store(true)
 
 	done := make(chan struct{})
 	background := context.WithoutCancel(ctx)
