@@ -137,22 +137,23 @@ func TestFaultsCostLittle(t *testing.T) {
 
 // looker looks for faults, in vain if there is an error.
 type looker struct {
-	mu    sync.Mutex // guards the fields below
-	looks int
-	err   error
+	mu      sync.Mutex // guards the fields below
+	looks   int
+	unknown map[string]error
+	err     error
 }
 
-func (l *looker) Look(context.Context) error {
+func (l *looker) Look(context.Context) (map[string]error, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.looks++
-	return l.err
+	return l.unknown, l.err
 }
 
-func (l *looker) fail(err error) {
+func (l *looker) fail(unknown map[string]error, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.err = err
+	l.unknown, l.err = unknown, err
 }
 
 func (l *looker) count() int {
@@ -205,7 +206,12 @@ func TestHealthReports(t *testing.T) {
 		require.Equal(t, []kubeletplugin.DeviceHealth{a, b}, report.Devices)
 		require.LessOrEqual(t, after, settleTime)
 
-		health.fail(errors.New("boom"))
+		health.fail(map[string]error{"b": errors.New("its PF does not answer")}, nil)
+		b.Health, b.Message = kubeletplugin.HealthStatusUnknown, "its PF does not answer"
+		report, _ = next()
+		require.Equal(t, []kubeletplugin.DeviceHealth{a, b}, report.Devices)
+
+		health.fail(nil, errors.New("boom"))
 		select {
 		case <-reports:
 			t.Error("reported what was not looked at")

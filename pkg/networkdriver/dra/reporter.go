@@ -26,8 +26,9 @@ const (
 
 // Health looks for faults of devices.
 type Health interface {
-	// Look asks the kernel now, and returns when the table of faults has what there is to say. An error is why it may lack something.
-	Look(ctx context.Context) error
+	// Look asks the kernel now, and returns when the table of faults has what there is to say. unknown is why it may lack something
+	// of single devices, by their names, and the error why it may of any.
+	Look(ctx context.Context) (unknown map[string]error, _ error)
 }
 
 // reporter reports to kubelet how the devices are that pods have: kubelet has it in the pods' status.
@@ -52,8 +53,8 @@ func newReporter(p Params) *reporter {
 func (r *reporter) run(ctx context.Context, reports chan<- kubeletplugin.DeviceHealthReport) {
 	for ctx.Err() == nil {
 		again, cancel := context.WithTimeout(ctx, reportInterval)
-		err := r.health.Look(again)
-		report, watch := r.report()
+		unknown, err := r.health.Look(again)
+		report, watch := r.report(unknown)
 		if err == nil {
 			select {
 			case reports <- report:
@@ -68,7 +69,7 @@ func (r *reporter) run(ctx context.Context, reports chan<- kubeletplugin.DeviceH
 }
 
 // report returns how the prepared devices are, and what tells of a change.
-func (r *reporter) report() (kubeletplugin.DeviceHealthReport, *statedb.WatchSet) {
+func (r *reporter) report(unknown map[string]error) (kubeletplugin.DeviceHealthReport, *statedb.WatchSet) {
 	txn := r.db.ReadTxn()
 	watch := statedb.NewWatchSet()
 	allocations, allocationsChanged := r.allocations.AllWatch(txn)
@@ -93,6 +94,8 @@ func (r *reporter) report() (kubeletplugin.DeviceHealthReport, *statedb.WatchSet
 		}
 		if h != nil {
 			device.Health, device.Message = kubeletplugin.HealthStatusUnhealthy, h.Message()
+		} else if err := unknown[row.Inventoried()]; err != nil {
+			device.Health, device.Message = kubeletplugin.HealthStatusUnknown, err.Error()
 		}
 		report.Devices = append(report.Devices, device)
 	}

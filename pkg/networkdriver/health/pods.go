@@ -104,11 +104,11 @@ func (r *Room) examinePods(s *sight, prepared map[string]*tables.DRAAllocation, 
 				rows = append(rows, row)
 			}
 		}
-		s.err = errors.Join(s.err, r.carriers.look(time.Now(), r.Pods, rows))
+		s.err = r.carriers.look(time.Now(), r.Pods, rows)
 	}
 	explained := []types.Cause{types.CauseLinkMissing, types.CauseDriverGone, types.CausePFDown, types.CauseNoCarrier}
 	for name, fault := range r.carriers.faults {
-		if prepared[name] != nil && !s.unknown[name] &&
+		if prepared[name] != nil && s.unknown[name] == nil &&
 			!slices.ContainsFunc(s.faults[name], func(f types.Fault) bool { return slices.Contains(explained, f.Cause) }) {
 			s.add(name, fault)
 		}

@@ -5,10 +5,10 @@ package health
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -61,7 +61,7 @@ type Room struct {
 	// initialized completes the table's initializer.
 	initialized func(statedb.WriteTxn)
 	// asked has those who wait for a fresh look.
-	asked chan chan<- error
+	asked chan chan<- *sight
 
 	// What follows is used by Run only.
 
@@ -74,26 +74,27 @@ type Room struct {
 
 // New returns a room that does nothing before [Room.Run].
 func New(p Params) *Room {
-	r := &Room{Params: p, asked: make(chan chan<- error), devices: map[string]device{}}
+	r := &Room{Params: p, asked: make(chan chan<- *sight), devices: map[string]device{}}
 	txn := p.DB.WriteTxn(p.Table)
 	r.initialized = p.Table.RegisterInitializer(txn, "health")
 	txn.Commit()
 	return r
 }
 
-// Look asks about all devices now, and returns when the table has what there is to say. An error is why it may lack something.
-func (r *Room) Look(ctx context.Context) error {
-	answer := make(chan error, 1)
+// Look asks about all devices now, and returns when the table has what there is to say. unknown is why it may lack something of single
+// devices, by their names, and the error why it may of any.
+func (r *Room) Look(ctx context.Context) (unknown map[string]error, _ error) {
+	answer := make(chan *sight, 1)
 	select {
 	case r.asked <- answer:
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
 	select {
-	case err := <-answer:
-		return err
+	case seen := <-answer:
+		return seen.unknown, seen.err
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
 }
 
@@ -121,7 +122,7 @@ func (r *Room) Run(ctx context.Context) error {
 
 	full := time.NewTicker(examineInterval)
 	defer full.Stop()
-	var answers []chan<- error
+	var answers []chan<- *sight
 	for fresh := true; ctx.Err() == nil; {
 		seen := r.see(ctx, fresh)
 		if ctx.Err() != nil {
@@ -129,7 +130,7 @@ func (r *Room) Run(ctx context.Context) error {
 		}
 		until := r.judge(seen)
 		for _, answer := range answers {
-			answer <- seen.err
+			answer <- seen
 		}
 		answers, fresh = nil, false
 		select {
@@ -161,10 +162,10 @@ func timerTo(t time.Time) <-chan time.Time {
 // judge writes what has come of what is seen, and returns when something may change by the time alone. Of devices about which nothing is
 // known, what was known stays.
 func (r *Room) judge(seen *sight) (until time.Time) {
-	if seen.err == nil {
+	if why := seen.whyUnknown(); why == "" {
 		r.unseen.Solved()
 	} else {
-		r.Logger.Log(context.Background(), r.unseen.Level(seen.err.Error(), slog.LevelWarn), "Health of devices cannot be told, trying again", "error", seen.err)
+		r.Logger.Log(context.Background(), r.unseen.Level(why, slog.LevelWarn), "Health of devices cannot be told, trying again", "error", why)
 	}
 	now := time.Now()
 	txn := r.DB.WriteTxn(r.Table)
@@ -185,7 +186,7 @@ func (r *Room) judge(seen *sight) (until time.Time) {
 		}
 	}
 	for name := range r.devices {
-		if _, there := seen.faults[name]; !there && !seen.unknown[name] {
+		if _, there := seen.faults[name]; !there && seen.unknown[name] == nil {
 			delete(r.devices, name)
 			tell = append(tell, r.write(txn, name, nil))
 		}
@@ -256,11 +257,24 @@ func (r *Room) tell(name string, before, after *tables.DeviceHealth) {
 type sight struct {
 	// faults are those of each device, none for one that is well, by the devices' names. Of a cause it has one.
 	faults map[string][]types.Fault
-	// unknown are the devices of which it cannot be told, and err is why.
-	unknown map[string]bool
+	// unknown is why it cannot be told of single devices, and err why something may be missing of any.
+	unknown map[string]error
 	err     error
 	// changes are closed when something else is to be seen.
 	changes [4]<-chan struct{}
+}
+
+// whyUnknown has each reason once, and is empty where all could be told.
+func (s *sight) whyUnknown() string {
+	var reasons []string
+	for _, err := range s.unknown {
+		reasons = append(reasons, err.Error())
+	}
+	if s.err != nil {
+		reasons = append(reasons, s.err.Error())
+	}
+	slices.Sort(reasons)
+	return strings.Join(slices.Compact(reasons), "; ")
 }
 
 func (s *sight) add(device string, faults ...types.Fault) {
@@ -282,7 +296,7 @@ type examined struct {
 
 // see looks at all devices.
 func (r *Room) see(ctx context.Context, fresh bool) *sight {
-	s := &sight{faults: map[string][]types.Fault{}, unknown: map[string]bool{}}
+	s := &sight{faults: map[string][]types.Fault{}, unknown: map[string]error{}}
 	txn := r.DB.ReadTxn()
 	devices, devicesChanged := r.Devices.AllWatch(txn)
 	allocations, allocationsChanged := r.Allocations.AllWatch(txn)
@@ -341,7 +355,7 @@ func (r *Room) see(ctx context.Context, fresh bool) *sight {
 
 	for manager, examiner := range r.Examiners {
 		if e := byManager[manager]; e != nil {
-			s.examine(ctx, manager, examiner, e, fresh)
+			s.examine(ctx, examiner, e, fresh)
 		}
 	}
 	r.examinePods(s, prepared, fresh)
@@ -357,14 +371,11 @@ func failing(row *tables.DRAAllocation) types.Fault {
 }
 
 // examine adds what the manager says of its devices.
-func (s *sight) examine(ctx context.Context, manager types.DeviceManagerType, examiner types.Examiner, e *examined, fresh bool) {
-	faults, err := examiner.Examine(ctx, e.devices, fresh)
-	if err != nil {
-		s.err = errors.Join(s.err, fmt.Errorf("examine the devices of manager %s: %w", manager, err))
-	}
+func (s *sight) examine(ctx context.Context, examiner types.Examiner, e *examined, fresh bool) {
+	faults, errs := examiner.Examine(ctx, e.devices, fresh)
 	for i, name := range e.names {
-		if err != nil {
-			s.unknown[name] = true
+		if errs[i] != nil {
+			s.unknown[name] = errs[i]
 			delete(s.faults, name)
 		} else {
 			s.add(name, faults[i]...)

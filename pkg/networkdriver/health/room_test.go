@@ -50,7 +50,7 @@ type world struct {
 	told        []string
 }
 
-func (w *world) Examine(_ context.Context, devices []types.Prepared, fresh bool) ([][]types.Fault, error) {
+func (w *world) Examine(_ context.Context, devices []types.Prepared, fresh bool) ([][]types.Fault, []error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.looks[fresh]++
@@ -58,7 +58,7 @@ func (w *world) Examine(_ context.Context, devices []types.Prepared, fresh bool)
 	for i, d := range devices {
 		faults[i] = w.seen[d.Device.IfName()]
 	}
-	return faults, w.err
+	return faults, slices.Repeat([]error{w.err}, len(devices))
 }
 
 func (w *world) WithoutCarrier(rows []*tables.DRAAllocation) (without []*tables.DRAAllocation, _ error) {
@@ -85,6 +85,13 @@ func (w *world) Unhealthy(row *tables.DRAAllocation, message string) {
 }
 
 func (w *world) Healthy(row *tables.DRAAllocation, message string) { w.Unhealthy(row, message) }
+
+// look returns of which devices nothing can be told.
+func (w *world) look() map[string]error {
+	unknown, err := w.room.Look(w.t.Context())
+	require.NoError(w.t, err)
+	return unknown
+}
 
 // with changes the world, or looks at it, while a room runs on it.
 func (w *world) with(change func()) {
@@ -230,7 +237,7 @@ func TestLooks(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.causes()
 		require.Equal(t, map[bool]int{true: 6}, looks())
-		require.NoError(t, w.room.Look(t.Context()))
+		require.Empty(t, w.look())
 		require.Equal(t, map[bool]int{true: 7}, looks())
 
 		// What cannot be told leaves what was known, and is said once.
@@ -239,7 +246,7 @@ func TestLooks(t *testing.T) {
 		require.Equal(t, map[string][]string{"a": {"PFDown"}}, w.causes())
 		w.with(func() { w.err = errors.New("boom") })
 		w.see("a")
-		require.ErrorContains(t, w.room.Look(t.Context()), "boom")
+		require.ErrorContains(t, w.look()["a"], "boom")
 		time.Sleep(time.Minute)
 		require.Equal(t, map[string][]string{"a": {"PFDown"}}, w.causes())
 		require.Equal(t, 1, bytes.Count(w.log.Bytes(), []byte("Health of devices cannot be told")))
@@ -256,7 +263,7 @@ func TestCarrierInPod(t *testing.T) {
 		w.with(func() { w.dark = []string{"a"} })
 		w.run()
 		for range 3 { // looks that are asked for do not make it last
-			require.NoError(t, w.room.Look(t.Context()))
+			require.Empty(t, w.look())
 		}
 		require.Empty(t, w.causes())
 		w.with(func() { w.dark = nil })

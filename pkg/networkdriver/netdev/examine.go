@@ -6,6 +6,7 @@ package netdev
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,13 +24,13 @@ var _ types.Examiner = (*Manager)(nil)
 
 // Examine implements [types.Examiner] for NICs that are on the host and no claim's. Of one that is down nothing can be told, which is how
 // nodes keep NICs that they do not use.
-func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, error) {
+func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, []error) {
+	faults, errs := make([][]types.Fault, len(devices)), make([]error, len(devices))
 	host, err := m.open()
 	if err != nil {
-		return nil, err
+		return faults, slices.Repeat([]error{err}, len(devices))
 	}
 	defer host.Close()
-	faults := make([][]types.Fault, len(devices))
 	for i, p := range devices {
 		d, ok := p.Device.(*Device)
 		if !ok {
@@ -38,7 +39,8 @@ func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) (
 		var link netlink.Link
 		if d.Original == nil {
 			if link, err = host.Find(d.Link(), nil); err != nil {
-				return nil, fmt.Errorf("look at NIC %s: %w", d.Addr, err)
+				errs[i] = fmt.Errorf("look at NIC %s: %w", d.Addr, err)
+				continue
 			}
 		}
 		idle := link != nil && link.Attrs().RawFlags&unix.IFF_UP != 0
@@ -47,7 +49,7 @@ func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) (
 				Message: fmt.Sprintf("its interface %s has no carrier: look at the cable and the switch", link.Attrs().Name)}}
 		}
 	}
-	return faults, nil
+	return faults, errs
 }
 
 // WatchLinks implements [types.Examiner].

@@ -249,8 +249,8 @@ func TestRoutesComeBack(t *testing.T) {
 func TestExamine(t *testing.T) {
 	n := newNode(t)
 	examine := func(dev types.Device) []types.Fault {
-		faults, err := n.Examine(t.Context(), []types.Prepared{{Device: dev}}, true)
-		require.NoError(t, err)
+		faults, errs := n.Examine(t.Context(), []types.Prepared{{Device: dev}}, true)
+		require.NoError(t, errs[0])
 		return faults[0]
 	}
 	require.Empty(t, examine(n.nic))

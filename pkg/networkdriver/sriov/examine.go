@@ -4,6 +4,7 @@
 package sriov
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,17 +38,17 @@ type port struct {
 
 // Examine implements [types.Examiner]: it asks for each PF once. The PF's table of VFs, which a card's firmware may have to be asked
 // for, is read again when it has to be fresh.
-func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh bool) ([][]types.Fault, error) {
-	faults := make([][]types.Fault, len(devices))
-	ports := map[string]*port{} // by the name that the devices have of it
+func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh bool) ([][]types.Fault, []error) {
+	faults, errs := make([][]types.Fault, len(devices)), make([]error, len(devices))
+	ports, unseen := map[string]*port{}, map[string]error{} // by the name that the devices have of it
 	bound := bindings{sysfs: m.sysfs, byDriver: map[string]map[string]bool{}}
 	for i, p := range devices {
 		d, ok := p.Device.(*Device)
 		if !ok {
 			continue
 		}
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
+		if errs[i] = cmp.Or(ctx.Err(), unseen[d.PFName]); errs[i] != nil {
+			continue
 		}
 		pf := ports[d.PFName]
 		if pf == nil {
@@ -56,7 +57,8 @@ func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh b
 				// The next scan will tell of it, and another of the VFs may still be there.
 				continue
 			} else if err != nil {
-				return nil, err
+				errs[i], unseen[d.PFName] = err, err
+				continue
 			}
 			ports[d.PFName] = pf
 		}
@@ -64,15 +66,12 @@ func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh b
 			faults[i] = append(faults[i], *pf.fault)
 		}
 		faults[i] = append(faults[i], recordFaults(d, p.Config, pf)...)
-		driver, err := bound.fault(d, p.Config)
-		if err != nil {
-			return nil, err
-		}
-		if driver != nil {
+		var driver *types.Fault
+		if driver, errs[i] = bound.fault(d, p.Config); driver != nil {
 			faults[i] = append(faults[i], *driver)
 		}
 	}
-	return faults, nil
+	return faults, errs
 }
 
 // examinePort looks at the PF of a VF.

@@ -27,8 +27,8 @@ func TestExamine(t *testing.T) {
 	examine := func(fresh bool) [][]types.Fault {
 		t.Helper()
 		node.kernel.with(func() { node.kernel.reads, node.kernel.scans = 0, 0 })
-		faults, err := m.Examine(t.Context(), all, fresh)
-		require.NoError(t, err)
+		faults, errs := m.Examine(t.Context(), all, fresh)
+		require.Equal(t, []error{nil, nil}, errs)
 		require.LessOrEqual(t, node.kernel.reads, 1, "looks at the PF's record")
 		if !fresh {
 			require.Zero(t, node.kernel.reads)
@@ -120,8 +120,22 @@ func BenchmarkExamine(b *testing.B) {
 		all = append(all, types.Prepared{Device: &found})
 	}
 	for b.Loop() {
-		if _, err := m.Examine(b.Context(), all, true); err != nil {
-			b.Fatal(err)
+		if _, errs := m.Examine(b.Context(), all, true); errs[0] != nil {
+			b.Fatal(errs[0])
 		}
 	}
+}
+
+func TestExamineBesideABrokenPF(t *testing.T) {
+	node := newNode(t)
+	node.pf("0000:7e:00.0", "ens7f0", 8)
+	node.kernelVF("0000:7e:00.0", 0, "0000:7e:10.0", "ens7f0v0")
+	m, d, pf := discovered(t, node, Params{})
+	devices, _ := node.scan(m)
+	node.write(filepath.Join(bus, "0000:7e:00.0/net/ens7f0/ifindex"), "garbage")
+	node.kernel.with(func() { node.kernel.ports = map[int]PortState{pf: {}} })
+	faults, errs := m.Examine(t.Context(), []types.Prepared{{Device: devices["0000-7e-10-0"]}, {Device: d}}, true)
+	require.ErrorContains(t, errs[0], "0000:7e:00.0")
+	require.NoError(t, errs[1])
+	require.Equal(t, types.CausePFDown, faults[1][0].Cause)
 }

@@ -54,9 +54,9 @@ type Fault struct {
 // Examiner is a device manager that can say what is wrong with its devices' links.
 type Examiner interface {
 	// Examine returns the faults of each of the devices, by what the kernel says now. It asks about what devices share, such
-	// as a PF, and not about each of them. Without fresh it may go by what it heard before where asking is costly. An error is why
-	// nothing can be said.
-	Examine(ctx context.Context, devices []Prepared, fresh bool) ([][]Fault, error)
+	// as a PF, and not about each of them. Without fresh it may go by what it heard before where asking is costly. A device's error is why
+	// nothing can be said of it.
+	Examine(ctx context.Context, devices []Prepared, fresh bool) ([][]Fault, []error)
 	// WatchLinks calls notify once it receives link events and for each change that Examine may tell of, and returns when the
 	// context ends or events were lost.
 	WatchLinks(ctx context.Context, notify func()) error
