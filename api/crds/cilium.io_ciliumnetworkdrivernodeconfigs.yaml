@@ -643,6 +643,18 @@ spec:
                 description: driverName is the DRA driver name in use.
                 maxLength: 63
                 type: string
+              features:
+                description: |-
+                  features are those that not every version has and the node was found to
+                  have: ConsumableCapacity and DeviceTaints of the API server, as of the
+                  agent's start; NRI of the container runtime, and CDI once it has created a
+                  container that lists a claim.
+                items:
+                  maxLength: 64
+                  type: string
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: set
               managers:
                 description: managers counts the devices of each device manager that
                   is on.

@@ -94,6 +94,17 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +kubebuilder:validation:Enum=shared;exclusive
 	RDMAMode string `json:"rdmaMode,omitempty"`
 
+	// features are those that not every version has and the node was found to
+	// have: ConsumableCapacity and DeviceTaints of the API server, as of the
+	// agent's start; NRI of the container runtime, and CDI once it has created a
+	// container that lists a claim.
+	//
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=32
+	// +kubebuilder:validation:items:MaxLength=64
+	Features []string `json:"features,omitempty"`
+
 	// poolUse says how many devices of each pool are free and advertised, for
 	// people, such as "sriov-pool 4/7". Of many pools it has the first.
 	//
@@ -207,3 +218,11 @@ type SkippedDevice struct {
 	// +kubebuilder:validation:MaxLength=1024
 	Reason string `json:"reason"`
 }
+
+// The features in a node config's status.
+const (
+	FeatureCDI                = "CDI"
+	FeatureConsumableCapacity = "ConsumableCapacity"
+	FeatureDeviceTaints       = "DeviceTaints"
+	FeatureNRI                = "NRI"
+)

@@ -614,6 +614,11 @@ func (in *CiliumNetworkDriverNodeConfigStatus) DeepCopyInto(out *CiliumNetworkDr
 			(*in)[i].DeepCopyInto(&(*out)[i])
 		}
 	}
+	if in.Features != nil {
+		in, out := &in.Features, &out.Features
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.WithoutCounters != nil {
 		in, out := &in.WithoutCounters, &out.WithoutCounters
 		*out = make([]string, len(*in))

@@ -41,6 +41,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/fakecluster"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -152,6 +153,7 @@ func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...run
 	server := httptest.NewServer(configs)
 	t.Cleanup(server.Close)
 	clientset := fake.NewClientset(objects...)
+	clientset.PrependReactor("create", "resourceslices", fakecluster.DryRun)
 	clientset.Discovery().(*fakediscovery.FakeDiscovery).FakedServerVersion = &version.Info{GitVersion: "v1.34.0"}
 	if o, ok := configs.(*outage); ok {
 		o.refuse(clientset)

@@ -70,6 +70,8 @@ type view struct {
 	gate cdi.State
 	// rdmaMode is what [rdma.Sysfs.Mode] says.
 	rdmaMode string
+	// features says of each whether the node has it.
+	features map[string]bool
 	// degraded are the parts that do not work while the rest does.
 	degraded []problem
 
@@ -153,6 +155,10 @@ func (d *driver) view(watch *statedb.WatchSet) view {
 		noMetadata:  d.session.metadata.Off(),
 		allocations: statedb.Collect(allocations),
 		reports:     statedb.Collect(reports),
+		features: map[string]bool{
+			v2alpha1.FeatureNRI: runtime.Connected, v2alpha1.FeatureCDI: gate.Resolved,
+			v2alpha1.FeatureConsumableCapacity: kubelet.Features.Sharing, v2alpha1.FeatureDeviceTaints: kubelet.Features.Taints,
+		},
 	}
 	var err error
 	if v.rdmaMode, err = rdma.Sysfs(d.Config.SysfsPath).Mode(); err != nil {
@@ -263,6 +269,7 @@ func (v view) status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 		RDMAMode:           v.rdmaMode,
 		AllocatedDevices:   int32(len(v.allocations)),
 	}
+	s.Features = slices.DeleteFunc(slices.Sorted(maps.Keys(v.features)), func(name string) bool { return !v.features[name] })
 	degraded := slices.Clone(v.degraded)
 	for _, r := range v.reports {
 		s.Managers = append(s.Managers, v2alpha1.DeviceManagerStatus{

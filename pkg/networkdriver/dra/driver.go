@@ -102,7 +102,7 @@ func New(p Params) *Driver {
 		publisher: &publisher{
 			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults, taintless: taintless, table: p.Pools,
 			node: p.Config.NodeName, describer: pools.NewDescriber(p.Config.NodeName),
-			state: state, metrics: p.Metrics, begin: writer.begin, sharing: writer.sharing, write: writer.write,
+			state: state, metrics: p.Metrics, begin: writer.begin, features: writer.features, write: writer.write,
 			changed: make(chan struct{}),
 		},
 	}

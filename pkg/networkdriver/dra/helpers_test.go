@@ -28,6 +28,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
+	"github.com/cilium/networkdriver/internal/fakecluster"
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
@@ -58,6 +59,7 @@ func newClient() *fake.Clientset {
 	}
 	client.PrependReactor("create", "resourceslices", stamp)
 	client.PrependReactor("update", "resourceslices", stamp)
+	client.PrependReactor("create", "resourceslices", fakecluster.DryRun)
 	return client
 }
 

@@ -26,6 +26,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/fakecluster"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -57,8 +58,14 @@ func healthy(s State) bool { return s.PublicationProblem == nil }
 func (f *fixture) refuse(verb string, err error) *atomic.Bool {
 	var on atomic.Bool
 	on.Store(true)
-	refuse := func(clienttesting.Action) (bool, runtime.Object, error) { return on.Load(), nil, err }
-	f.client.PrependReactor(verb, "resourceslices", refuse)
+	refuse := func(action clienttesting.Action) (bool, runtime.Object, error) {
+		what := action.GetVerb()
+		if dry, _, _ := fakecluster.DryRun(action); dry {
+			what = "try"
+		}
+		return on.Load() && what == verb, nil, err
+	}
+	f.client.PrependReactor("*", "resourceslices", refuse)
 	if verb == "watch" {
 		f.client.PrependWatchReactor("resourceslices", func(clienttesting.Action) (bool, watch.Interface, error) {
 			return on.Load(), nil, err
@@ -78,6 +85,7 @@ func TestPublicationProblems(t *testing.T) {
 	}{
 		{"list", ReasonForbidden, forbidden("list")},
 		{"watch", ReasonForbidden, forbidden("watch")},
+		{"try", ReasonForbidden, forbidden("create")},
 		{"create", ReasonForbidden, forbidden("create")},
 		{"create", ReasonInvalid, apierrors.NewInvalid(schema.GroupKind{Kind: "ResourceSlice"}, "x", nil)},
 		{"create", ReasonFailed, errors.New("connection refused")},

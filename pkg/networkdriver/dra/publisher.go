@@ -56,9 +56,8 @@ type publisher struct {
 	metrics   *Metrics
 	// begin waits until something can be published, and returns the taints that are.
 	begin func(context.Context) (taintTimes, error)
-	// sharing asks the API server whether it knows of devices that several claims share. It is asked once, when there is one.
-	sharing func(context.Context) (bool, error)
-	asked   bool
+	// features asks the API server what it stores.
+	features func(context.Context) (Features, error)
 	// write publishes resources, which the publisher does not change afterwards.
 	write func(context.Context, *resourceslice.DriverResources) error
 
@@ -107,14 +106,16 @@ func (p *publisher) run(ctx context.Context) error {
 	if p.added, err = p.begin(ctx); err != nil {
 		return err
 	}
+	features, err := p.features(ctx)
+	if err != nil {
+		return err
+	}
+	p.describer.Shares = features.Sharing
 	limiter := rate.NewLimiter(rate.Every(publishInterval), publishBurst)
 	watch := statedb.NewWatchSet()
 	var last *resourceslice.DriverResources
 	for {
 		txn := p.db.ReadTxn()
-		if err := p.askSharing(ctx, txn); err != nil {
-			return err
-		}
 		watch.Clear()
 		resources, publication, offered := p.build(txn, watch)
 		p.note(publication)
@@ -136,21 +137,6 @@ func (p *publisher) run(ctx context.Context) error {
 			return err
 		}
 	}
-}
-
-// askSharing finds out how shared devices are to be described, once there is one.
-func (p *publisher) askSharing(ctx context.Context, txn statedb.ReadTxn) (err error) {
-	if p.asked {
-		return nil
-	}
-	for row := range p.devices.All(txn) {
-		if _, shared := row.Dev.(types.Shared); shared {
-			p.describer.Shares, err = p.sharing(ctx)
-			p.asked = err == nil
-			return err
-		}
-	}
-	return nil
 }
 
 func (p *publisher) waitForInput(ctx context.Context) error {

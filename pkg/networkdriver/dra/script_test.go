@@ -26,6 +26,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/fakecluster"
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory/inventorytest"
@@ -212,6 +213,9 @@ func (c *publicationCell) slices([]string) (string, error) {
 func (c *publicationCell) writes([]string) (string, error) {
 	writes := 0
 	for _, action := range c.client.Actions() {
+		if dry, _, _ := fakecluster.DryRun(action); dry {
+			continue
+		}
 		if action.GetResource().Resource == "resourceslices" && slices.Contains([]string{"create", "update", "delete"}, action.GetVerb()) {
 			writes++
 		}

@@ -101,31 +101,36 @@ func (w *sliceWriter) begin(ctx context.Context) (taintTimes, error) {
 	}
 }
 
-// sharing says whether the apiserver stores that several claims can share a device (feature gate DRAConsumableCapacity, on by default
-// since Kubernetes 1.36). It is asked by a slice that it does not keep: one that is stored without that would offer the device to a
-// single claim for a moment. The error is the context's.
-func (w *sliceWriter) sharing(ctx context.Context) (bool, error) {
+// features says what the apiserver stores of devices. It is asked by a slice that it does not keep: one that is stored without sharing would
+// offer a shared device to a single claim for a moment. The error is the context's.
+func (w *sliceWriter) features(ctx context.Context) (Features, error) {
 	probe := &resourceapi.ResourceSlice{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: w.node + "-"},
 		Spec: resourceapi.ResourceSliceSpec{
 			Driver: w.driver, NodeName: &w.node, Pool: resourceapi.ResourcePool{Name: w.node + "/probe", Generation: 1, ResourceSliceCount: 1},
-			Devices: []resourceapi.Device{{Name: "probe", AllowMultipleAllocations: ptr.To(true)}},
+			Devices: []resourceapi.Device{{
+				Name: "probe", AllowMultipleAllocations: ptr.To(true),
+				Taints: []resourceapi.DeviceTaint{{Key: "probe", Effect: resourceapi.DeviceTaintEffectNoSchedule}},
+			}},
 		},
 	}
 	for backoff := minWriteBackoff; ; backoff = min(2*backoff, maxWriteBackoff) {
 		stored, err := w.client.ResourceV1().ResourceSlices().Create(ctx, probe, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		if err == nil {
-			known := len(stored.Spec.Devices) == 1 && stored.Spec.Devices[0].AllowMultipleAllocations != nil
-			if !known {
-				w.log.Info("The API server does not know that devices can be shared (feature gate DRAConsumableCapacity): each link on a NIC is offered as a device")
+			var has Features
+			for _, d := range stored.Spec.Devices {
+				has = Features{Sharing: d.AllowMultipleAllocations != nil, Taints: len(d.Taints) > 0}
 			}
-			return known, nil
+			w.report(nil)
+			w.state.update(func(s *State) { s.Features = has })
+			return has, nil
 		}
 		if ctx.Err() == nil {
-			w.report(fmt.Errorf("ask whether devices can be shared: %w", err))
+			w.report(fmt.Errorf("create a ResourceSlice in a dry run, to see what the API server stores: %w", err))
+			w.metrics.synced(problemOf(err))
 		}
 		if !pause.For(ctx, backoff) {
-			return false, ctx.Err()
+			return Features{}, ctx.Err()
 		}
 	}
 }

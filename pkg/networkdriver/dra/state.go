@@ -24,10 +24,18 @@ type State struct {
 	// GaveUp is true from when the configured number of attempts was used up until the driver is registered.
 	GaveUp bool
 
+	// Features are none until the apiserver was asked.
+	Features Features
 	// Publication is what the ResourceSlices are meant to say; nil before the first publication.
 	Publication *Publication
 	// PublicationProblem is why they do not say it; nil when they do.
 	PublicationProblem *PublicationProblem
+}
+
+// Features are what not every apiserver stores of devices.
+type Features struct {
+	// Sharing is of the feature gate DRAConsumableCapacity, Taints of DRADeviceTaints.
+	Sharing, Taints bool
 }
 
 // Publication describes a set of ResourceSlices.
