@@ -19,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/pkg/pause"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -230,7 +231,9 @@ func (b *bench) watchedChurn(ctx context.Context, c *churning) error {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for watchErr == nil && watching.Err() == nil {
+			began := time.Now()
 			watchErr = watch.look(watching)
+			pause.For(watching, 2*time.Since(began)) // the pods need the node's processor too
 		}
 	})
 	err := b.churn(ctx, c)
