@@ -19,7 +19,7 @@ import (
 
 // ImportImages imports the images that make images has put into a directory on each node, for its architecture.
 func (c *Cluster) ImportImages(ctx context.Context, dir string) error {
-	images, err := filepath.Glob(filepath.Join(dir, "*-linux-amd64.tar"))
+	images, err := filepath.Glob(filepath.Join(dir, "*-linux-"+c.Arch()+".tar"))
 	if err != nil {
 		return err
 	}

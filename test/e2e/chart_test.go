@@ -37,6 +37,7 @@ func TestChart(t *testing.T) {
 		run  func(*T)
 	}{
 		{"Upgrade", (*T).changeUnderPods},
+		{"Policies", (*T).underPolicies},
 		{"Map", (*T).lookAtMap},
 		{"Privileges", (*T).dropPrivileges},
 		{"Pages", (*T).followPages},
@@ -137,12 +138,17 @@ func (e *T) changeUnderPods() {
 
 	e.upgradeUnderPods()
 
-	// The new agents free what the old ones have attached, and serve a new pod.
+	// The new agents free what the old ones have attached.
 	e.deleteUsers(slices.Collect(maps.Keys(exampleInterfaces))...)
 	for _, n := range e.nodes {
 		e.requireRestored(n, before[n.Name()])
 		require.Empty(e, e.rows(n))
 	}
+}
+
+// underPolicies has the agents serve a new pod with what the admission policies leave to them, and these refuse a bad claim.
+func (e *T) underPolicies() {
+	e.offerOnBoth()
 	e.user("kubectl apply -f examples/class-parameters.yaml")
 	e.running("class-parameters")
 	e.deleteUsers("class-parameters")

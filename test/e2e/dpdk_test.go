@@ -228,6 +228,7 @@ func TestLongDriverRounds(t *testing.T) { driverRounds(t, 50) }
 
 func driverRounds(t *testing.T, rounds int) {
 	e := startSRIOV(t)
+	e.needsCDI()
 	n := e.node
 	e.configure(n.Name(), sriovPools(vfPool("one", 0), vfPool("two", 1)))
 	e.waitDevices(n.Name(), "one", 1)

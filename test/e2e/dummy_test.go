@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,7 +45,25 @@ func TestDummy(t *testing.T) {
 	require.Equal(e, "dummy", rows[0].Manager)
 	require.Equal(e, "fast-net", rows[0].Pool)
 	require.Equal(e, map[string]any{"podIfName": "fast0"}, rows[0].Config)
+	e.featuresListed()
 
 	e.deletePods("a")
 	e.noAllocations(e.node)
+}
+
+// featuresListed waits until the status of a node that has started a container with a claim lists what its versions are known to have.
+func (e *T) featuresListed() {
+	want := "NRI"
+	if e.hasKubernetes("1.36.0") {
+		want = "ConsumableCapacity DeviceTaints " + want
+	}
+	if e.HasCDI() {
+		want = "CDI " + want
+	}
+	e.eventually("features", func() string {
+		if have := strings.Join(e.configStatus(e.node.Name()).Features, " "); have != want {
+			return "are " + have + ", want " + want
+		}
+		return ""
+	})
 }

@@ -92,6 +92,7 @@ func beside(edit func(*corev1.Container)) func(*corev1.Pod) {
 // agent is back and the first pod has gone, the next one gets it.
 func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	e := start(t)
+	e.needsCDI()
 	n := e.node
 	e.sharedClaim()
 	e.seesBare()

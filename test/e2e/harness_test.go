@@ -117,6 +117,14 @@ func (e *T) hasKubernetes(least string) bool {
 	return version.MustParseGeneric(info.GitVersion).AtLeast(version.MustParseGeneric(least))
 }
 
+// needsCDI skips a test of what reaches containers by CDI, where that is off.
+func (e *T) needsCDI() {
+	e.Helper()
+	if !e.HasCDI() {
+		e.Skip("the runtime has CDI off")
+	}
+}
+
 // needsKubernetes skips a test of what an older Kubernetes does not have.
 func (e *T) needsKubernetes(least, has string) {
 	e.Helper()

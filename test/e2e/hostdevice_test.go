@@ -29,7 +29,7 @@ const (
 // installHostDevice puts the plugin beside the others of a node.
 func (e *T) installHostDevice(n *lab.Node) {
 	e.Helper()
-	data, err := os.ReadFile(filepath.Join("..", "..", "bin", hostDevice))
+	data, err := os.ReadFile(filepath.Join(nodePrograms(), hostDevice))
 	require.NoError(e, err, "make build makes it")
 	// Tests on the two nodes may do this at the same time.
 	name := hostDevice + "-" + n.Name()

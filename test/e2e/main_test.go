@@ -89,10 +89,15 @@ func run(m *testing.M) int {
 // repository is the repository's directory.
 var repository = filepath.FromSlash("../..")
 
+// nodePrograms is the directory of the programs that are built for the nodes.
+func nodePrograms() string {
+	return filepath.Join(repository, "_out", "images", "linux-"+cluster.Arch())
+}
+
 // installDaemons installs the driver as most tests have it: with an agent on each node that is no pod, and that a test
 // can stop, kill and start at will.
 func installDaemons(ctx context.Context) error {
-	if err := cluster.Install(ctx, filepath.Join(repository, "bin")); err != nil {
+	if err := cluster.Install(ctx, nodePrograms()); err != nil {
 		return err
 	}
 	for _, n := range cluster.Nodes() {

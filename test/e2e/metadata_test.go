@@ -73,6 +73,7 @@ func (e *T) noMetadata(n *lab.Node) {
 // prepares the claim again. When the pod is gone, so is the file.
 func TestMetadata(t *testing.T) {
 	e := startSRIOV(t)
+	e.needsCDI()
 	n := e.node
 	e.configure(n.Name(), sriovPools(vfPool("first", 0)))
 	offered := devices(e.waitDevices(n.Name(), "first", 1))

@@ -55,7 +55,7 @@ func runOnNode(tb testing.TB, n *lab.Node, pkg, flags string) string {
 	name := path.Base(pkg) + ".test"
 	program := filepath.Join(cluster.ShareDir(), name)
 	build := exec.CommandContext(tb.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program, "github.com/cilium/networkdriver/pkg/"+pkg)
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+cluster.Arch())
 	out, err := build.CombinedOutput()
 	require.NoError(tb, err, "%s", out)
 	defer os.Remove(program)

@@ -28,11 +28,12 @@ const (
 // makes. Without it that is .cache/lab in the repository.
 const CacheEnv = "NETWORKDRIVER_LAB_CACHE"
 
-// Environment variables with the versions of Kubernetes, containerd and the kernel.
+// Environment variables with the versions of Kubernetes, containerd and the kernel, and the nodes' processor.
 const (
 	KubernetesEnv = "NETWORKDRIVER_LAB_KUBERNETES"
 	ContainerdEnv = "NETWORKDRIVER_LAB_CONTAINERD"
 	KernelEnv     = "NETWORKDRIVER_LAB_KERNEL"
+	ArchEnv       = "NETWORKDRIVER_LAB_ARCH"
 )
 
 // The kernels that nodes can have, by the suites of this machine's Debian.
@@ -57,6 +58,10 @@ type BuildOptions struct {
 	// Kernel is KernelNewest or KernelRelease. Empty means
 	// $NETWORKDRIVER_LAB_KERNEL, or else the former.
 	Kernel string
+
+	// Arch is AMD64 or ARM64. Empty means $NETWORKDRIVER_LAB_ARCH, or else the
+	// former.
+	Arch string
 
 	// Cache is the directory for the results. Empty means
 	// $NETWORKDRIVER_LAB_CACHE, or else .cache/lab in the repository.
@@ -97,6 +102,9 @@ func newBuilder(opts BuildOptions) (*builder, error) {
 	}
 	if opts.Kernel = cmp.Or(opts.Kernel, os.Getenv(KernelEnv), KernelNewest); opts.Kernel != KernelNewest && opts.Kernel != KernelRelease {
 		return nil, fmt.Errorf("kernel %q: want %s or %s", opts.Kernel, KernelNewest, KernelRelease)
+	}
+	if opts.Arch = cmp.Or(opts.Arch, os.Getenv(ArchEnv), AMD64); opts.Arch != AMD64 && opts.Arch != ARM64 {
+		return nil, fmt.Errorf("architecture %q: want %s or %s", opts.Arch, AMD64, ARM64)
 	}
 	if opts.Cache, err = filepath.Abs(cmp.Or(opts.Cache, os.Getenv(CacheEnv), filepath.Join(root, ".cache", "lab"))); err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/cilium/networkdriver/test/lab/internal/cache"
@@ -24,6 +25,7 @@ type component struct {
 	gcflags  string            // for packages that no other component shares
 	links    map[string]string // further names of a program
 	version  string            // pinned by VERSION.mod and VERSION.sum; empty means by go.mod and go.sum
+	env      []string          // for the compiler
 }
 
 var (
@@ -89,6 +91,18 @@ func (b *builder) containerd() component {
 	return c
 }
 
+// nodeComponents are those that run on nodes. With this machine's processor kubelet is built together with the control plane.
+func (b *builder) nodeComponents() []component {
+	all := []component{b.kube(), b.containerd(), cniComponent}
+	if b.opts.Arch != AMD64 {
+		all[0].packages, all[0].links = []string{kubeletPackage}, nil
+		for i := range all {
+			all[i].env = []string{"GOARCH=" + b.opts.Arch}
+		}
+	}
+	return all
+}
+
 func containerdPackages(version string) []string {
 	module := containerdModule(version)
 	return []string{module + "/cmd/containerd", module + "/cmd/containerd-shim-runc-v2", module + "/cmd/ctr"}
@@ -122,7 +136,7 @@ func (b *builder) artifact(c component) (cache.Artifact, error) {
 		return cache.Artifact{}, err
 	}
 	inputs = append(inputs, runtime.Version(), c.version, c.tags, c.ldflags, c.gcflags, fmt.Sprint(c.packages, c.links))
-	return cache.Artifact{Name: c.name, Inputs: inputs}, nil
+	return cache.Artifact{Name: c.name, Inputs: append(inputs, c.env...)}, nil
 }
 
 func (b *builder) source(c component) string {
@@ -139,7 +153,7 @@ func (b *builder) build(ctx context.Context, c component) (string, error) {
 		b.progress.step("compiling %s %s", c.name, c.version)
 		args := []string{"build", "-modfile", c.modfile(), "-trimpath", "-ldflags", strings.TrimSpace("-s -w " + c.ldflags), "-gcflags", c.gcflags, "-o", out + "/"}
 		args = append(args, "-tags", strings.TrimSuffix(buildTag+","+c.tags, ","))
-		if err := run(ctx, b.source(c), goEnv, "go", append(args, c.packages...)...); err != nil {
+		if err := run(ctx, b.source(c), slices.Concat(goEnv, c.env), "go", append(args, c.packages...)...); err != nil {
 			return err
 		}
 		for link, program := range c.links {

@@ -36,17 +36,19 @@ var busyboxApplets = []string{
 }
 
 // addImages writes the container images that nodes import.
-func addImages(root, busybox string) error {
+func addImages(root, busybox, arch string) error {
 	libs, err := image.Libraries(root, testPrograms...)
 	if err != nil {
 		return err
 	}
+	loader, target := image.Loader(arch)
 	test := image.Image{
 		Name:  TestImage,
+		Arch:  arch,
 		Files: map[string]string{"bin/busybox": busybox},
 		Links: map[string]string{
-			"bin/sh":     "/usr/bin/dash", // busybox's shell would prefer its own ip
-			image.Loader: "/" + image.LoaderTarget,
+			"bin/sh": "/usr/bin/dash", // busybox's shell would prefer its own ip
+			loader:   target,
 		},
 		// Ends at once when asked to, which a bare sleep as process 1 does not.
 		Cmd: []string{"/bin/sh", "-c", "trap 'exit 0' TERM; sleep 1000000000 & wait"},
@@ -59,6 +61,7 @@ func addImages(root, busybox string) error {
 	}
 	pause := image.Image{
 		Name:  pauseImage,
+		Arch:  arch,
 		Files: map[string]string{"bin/busybox": busybox},
 		Links: map[string]string{"bin/sleep": "busybox"},
 		Cmd:   []string{"/bin/sleep", "1000000000"},

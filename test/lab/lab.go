@@ -248,11 +248,11 @@ func (l *Lab) fits(opts Options) error {
 	if err != nil {
 		return err
 	}
-	describe := func(kubernetes, containerd, kernel string, o NodeOptions) string {
-		return fmt.Sprintf("Kubernetes %s, containerd %s, kernel %s, CDI %q, PFs %d, CPUs %d, virtio %t", kubernetes, containerd, kernel, o.CDI, o.PFs, o.CPUs, o.Virtio)
+	describe := func(kubernetes, containerd, kernel, arch string, o NodeOptions) string {
+		return fmt.Sprintf("Kubernetes %s, containerd %s, kernel %s, %s, CDI %q, PFs %d, CPUs %d, virtio %t", kubernetes, containerd, kernel, arch, o.CDI, o.PFs, o.CPUs, o.Virtio)
 	}
-	want := describe(b.opts.Kubernetes, b.opts.Containerd, b.opts.Kernel, nodeOptions)
-	if have := describe(l.arts.Kubernetes, l.arts.Node.Containerd, l.arts.Node.KernelChoice, l.nodeOptions); have != want {
+	want := describe(b.opts.Kubernetes, b.opts.Containerd, b.opts.Kernel, b.opts.Arch, nodeOptions)
+	if have := describe(l.arts.Kubernetes, l.arts.Node.Containerd, l.arts.Node.KernelChoice, l.Arch(), l.nodeOptions); have != want {
 		return fmt.Errorf("the lab that is up in %s has %s; wanted is %s: stop it first", l.state, have, want)
 	}
 	return nil

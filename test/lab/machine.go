@@ -30,18 +30,22 @@ const nodeMemory = 2560
 // works that is less than a second or two.
 const kvmProbeTimeout = 20 * time.Second
 
-// qemu returns the command line of QEMU from its unpacked packages, with its
+const hostLibraries = "usr/lib/x86_64-linux-gnu"
+
+// loaderOf begins the command line of a program of unpacked packages, with their
 // own libraries: those of this machine do not matter.
+func loaderOf(tree string) []string {
+	lib := filepath.Join(tree, hostLibraries)
+	return []string{filepath.Join(lib, "ld-linux-x86-64.so.2"), "--library-path", lib}
+}
+
+// qemu returns the command line of QEMU.
 func (a *NodeArtifacts) qemu(args ...string) (command []string, env []string) {
-	lib := filepath.Join(a.QEMU, "usr/lib/x86_64-linux-gnu")
-	command = []string{
-		filepath.Join(lib, "ld-linux-x86-64.so.2"), "--library-path", lib,
-		filepath.Join(a.QEMU, "usr/bin/qemu-system-x86_64"),
-	}
+	command = append(loaderOf(a.QEMU), filepath.Join(a.QEMU, "usr/bin", boards[a.Arch].program))
 	for _, d := range []string{"usr/share/qemu", "usr/share/seabios", "usr/lib/ipxe/qemu"} {
 		command = append(command, "-L", filepath.Join(a.QEMU, d))
 	}
-	return append(command, args...), []string{"QEMU_MODULE_DIR=" + filepath.Join(lib, "qemu")}
+	return append(command, args...), []string{"QEMU_MODULE_DIR=" + filepath.Join(a.QEMU, hostLibraries, "qemu")}
 }
 
 func (n *Node) startMachine(ctx context.Context) error {
@@ -49,21 +53,20 @@ func (n *Node) startMachine(ctx context.Context) error {
 		return fmt.Errorf("node %s is on", n.Name())
 	}
 	arts := n.lab.arts.Node
-	// Emulation takes a third less time without what a processor has to protect the kernel and without the larger
-	// registers, which are saved in every change of processes. Its string instructions are no faster than loops.
-	args := []string{"-accel", "tcg", "-cpu", "max,la57=off,smap=off,smep=off,umip=off,pku=off,xsave=off,avx=off,erms=off,fsrm=off"}
+	board := boards[arts.Arch]
+	args := []string{"-accel", "tcg", "-cpu", board.cpu}
 	cpus := cmp.Or(n.lab.nodeOptions.CPUs, 1)
-	if arts.kvmWorks(ctx) {
+	if arts.Arch == AMD64 && arts.kvmWorks(ctx) {
 		args, cpus = []string{"-accel", "kvm", "-cpu", "host"}, cmp.Or(n.lab.nodeOptions.CPUs, 2)
 	}
+	args = append(args, board.machine...)
 	args = append(args, "-smp", fmt.Sprint(cpus),
-		"-name", n.Name(), "-M", "q35,kernel-irqchip=split", "-m", fmt.Sprint(nodeMemory),
+		"-name", n.Name(), "-m", fmt.Sprint(nodeMemory),
 		"-nodefaults", "-display", "none", "-serial", "file:"+n.ConsoleLog(),
 		"-kernel", arts.Kernel, "-initrd", arts.Initrd,
 		// A timer that is set anew for each wait costs the emulator more than a steady tick. Memory is not zeroed when it is
 		// allocated for the kernel itself.
-		"-append", "console=ttyS0 quiet panic=-1 intel_iommu=on mitigations=off net.ifnames=0 highres=off nohz=off init_on_alloc=0",
-		"-device", "intel-iommu,intremap=on",
+		"-append", board.boot+" quiet panic=-1 mitigations=off net.ifnames=0 highres=off nohz=off init_on_alloc=0",
 		"-netdev", "tap,id=mgmt,ifname="+n.managementTap()+",script=no,downscript=no",
 		"-device", "virtio-net-pci,romfile=,netdev=mgmt,mac="+n.managementMAC(),
 		"-virtfs", "local,path="+n.guestDir()+",mount_tag="+guest.ConfigTag+",security_model=none,multidevs=remap",

@@ -30,6 +30,7 @@ type NodeArtifacts struct {
 
 	Containerd   string // version
 	KernelChoice string // as [BuildOptions.Kernel]
+	Arch         string // as [BuildOptions.Arch]
 }
 
 // nodePackages are the Debian packages in a node's root file system: what
@@ -67,37 +68,62 @@ func (b *builder) nodeArtifacts(ctx context.Context) (*NodeArtifacts, error) {
 	if os.Geteuid() != 0 {
 		return nil, errors.New("emulated nodes need root: for network namespaces, and to unpack packages")
 	}
-	archive, err := debian.Open(filepath.Join(b.cache.Dir, "apt"))
+	t, err := b.trees(ctx)
 	if err != nil {
 		return nil, err
 	}
-	packages := &packages{builder: b, archive: archive}
-	qemu, err := packages.tree(ctx, "qemu", archive.Newer, "qemu-system-x86", "busybox-static")
-	if err != nil {
-		return nil, err
-	}
-	kernel, err := packages.kernel(ctx)
-	if err != nil {
-		return nil, err
-	}
-	base, err := packages.tree(ctx, "base", archive.Release, nodePackages...)
-	if err != nil {
-		return nil, err
-	}
-	busybox := filepath.Join(qemu, "usr", "bin", "busybox")
-	vmlinuz, err := filepath.Glob(filepath.Join(kernel, "boot", "vmlinuz-*"))
+	vmlinuz, err := filepath.Glob(filepath.Join(t.kernel, "boot", "vmlinuz-*"))
 	if err != nil || len(vmlinuz) != 1 {
 		return nil, fmt.Errorf("the kernel package has no kernel: %v %v", vmlinuz, err)
 	}
-	initrd, err := b.initrd(ctx, kernel, busybox)
+	initrd, err := b.initrd(ctx, t.kernel, filepath.Join(t.qemu, busyboxPath))
 	if err != nil {
 		return nil, err
 	}
-	disk, err := b.disk(ctx, base, kernel, busybox)
+	disk, err := b.disk(ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	return &NodeArtifacts{Kernel: vmlinuz[0], Initrd: initrd, Disk: disk, QEMU: qemu, Cache: b.cache.Dir, Containerd: b.opts.Containerd, KernelChoice: b.opts.Kernel}, nil
+	return &NodeArtifacts{
+		Kernel: vmlinuz[0], Initrd: initrd, Disk: disk, QEMU: t.qemu, Cache: b.cache.Dir,
+		Containerd: b.opts.Containerd, KernelChoice: b.opts.Kernel, Arch: b.opts.Arch,
+	}, nil
+}
+
+const busyboxPath = "usr/bin/busybox"
+
+// trees are directories of unpacked packages.
+type trees struct {
+	qemu                  string // with all else that runs on this machine
+	kernel, base, busybox string // for nodes
+}
+
+func (b *builder) trees(ctx context.Context) (t trees, _ error) {
+	p, err := b.packages(AMD64)
+	if err != nil {
+		return t, err
+	}
+	if t.qemu, err = p.tree(ctx, "qemu", p.archive.Newer, boards[b.opts.Arch].pkg, "busybox-static", "kmod"); err != nil {
+		return t, err
+	}
+	if b.opts.Arch != AMD64 {
+		if p, err = b.packages(b.opts.Arch); err != nil {
+			return t, err
+		}
+	}
+	if t.kernel, err = p.kernel(ctx); err != nil {
+		return t, err
+	}
+	if t.busybox, err = p.tree(ctx, "busybox", p.archive.Newer, "busybox-static"); err != nil {
+		return t, err
+	}
+	t.base, err = p.tree(ctx, "base", p.archive.Release, nodePackages...)
+	return t, err
+}
+
+func (b *builder) packages(arch string) (*packages, error) {
+	archive, err := debian.Open(filepath.Join(b.cache.Dir, "apt"), arch)
+	return &packages{builder: b, archive: archive}, err
 }
 
 // packages fetches packages of one archive.
@@ -116,7 +142,7 @@ func (p *packages) tree(ctx context.Context, name, suite string, names ...string
 
 // kernel unpacks the kernel package, without what it would want installed.
 func (p *packages) kernel(ctx context.Context) (string, error) {
-	const meta = "linux-image-amd64"
+	meta := "linux-image-" + p.archive.Arch
 	suite := p.archive.Newer
 	if p.opts.Kernel == KernelRelease {
 		suite = p.archive.Release
@@ -130,7 +156,7 @@ func (p *packages) kernel(ctx context.Context) (string, error) {
 // fetch unpacks the packages that resolve names. Their versions are those of
 // the mirror at the first build, and are kept in the file "packages".
 func (p *packages) fetch(ctx context.Context, name string, inputs []string, resolve func() ([]string, error)) (string, error) {
-	a := cache.Artifact{Name: name, Inputs: append([]string{packagesLayout, p.archive.Release}, inputs...)}
+	a := cache.Artifact{Name: name, Inputs: append([]string{packagesLayout, p.archive.Release, p.archive.Arch}, inputs...)}
 	return p.cache.Ensure(ctx, a, func(ctx context.Context, dir string) error {
 		// Lists of an earlier build may name versions that the mirror has no longer.
 		if !p.updated {
@@ -168,8 +194,8 @@ func modulesDir(kernel string) (string, error) {
 func (b *builder) initrd(ctx context.Context, kernel, busybox string) (string, error) {
 	// Go's own cache knows whether the program changed; the artifact's key is
 	// its content.
-	program := filepath.Join(b.cache.Dir, "lab-node")
-	if err := run(ctx, b.root, goEnv, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program, "./test/lab/cmd/lab-node"); err != nil {
+	program := filepath.Join(b.cache.Dir, "lab-node-"+b.opts.Arch)
+	if err := run(ctx, b.root, append([]string{"GOARCH=" + b.opts.Arch}, goEnv...), "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program, "./test/lab/cmd/lab-node"); err != nil {
 		return "", err
 	}
 	init, err := os.ReadFile(program)
@@ -215,9 +241,9 @@ func (b *builder) initrd(ctx context.Context, kernel, busybox string) (string, e
 
 // disk makes the image of a new node's disk: its root file system with
 // everything that runs on it.
-func (b *builder) disk(ctx context.Context, base, kernel, busybox string) (string, error) {
+func (b *builder) disk(ctx context.Context, t trees) (string, error) {
 	programs := map[string]string{}
-	for _, c := range []component{b.kube(), b.containerd(), cniComponent} {
+	for _, c := range b.nodeComponents() {
 		dir, err := b.build(ctx, c)
 		if err != nil {
 			return "", err
@@ -225,21 +251,21 @@ func (b *builder) disk(ctx context.Context, base, kernel, busybox string) (strin
 		programs[c.name] = dir
 	}
 	a := cache.Artifact{Name: "disk", Inputs: []string{
-		diskLayout, base, kernel, programs["kube"], programs["containerd"], programs["cni"],
+		diskLayout, t.base, t.kernel, t.busybox, programs["kube"], programs["containerd"], programs["cni"],
 		strings.Join(nodeModules, " "), strings.Join(extraModules, " "),
 	}}
 	dir, err := b.cache.Ensure(ctx, a, func(ctx context.Context, dir string) error {
 		b.progress.step("making the nodes' disk image")
 		root := filepath.Join(dir, "root")
 		defer os.RemoveAll(root)
-		if err := run(ctx, dir, nil, "cp", "--archive", base, root); err != nil {
+		if err := run(ctx, dir, nil, "cp", "--archive", t.base, root); err != nil {
 			return err
 		}
 		for _, part := range []func() error{
 			func() error { return trim(root) },
 			func() error { return addPrograms(ctx, root, programs) },
-			func() error { return addModules(ctx, root, kernel, busybox) },
-			func() error { return addImages(root, busybox) },
+			func() error { return addModules(ctx, root, t) },
+			func() error { return addImages(root, filepath.Join(t.busybox, busyboxPath), b.opts.Arch) },
 			func() error { return addSettings(root) },
 		} {
 			if err := part(); err != nil {
@@ -281,14 +307,13 @@ func addPrograms(ctx context.Context, root string, programs map[string]string) e
 	return nil
 }
 
-// addModules copies modules, decompressed, and indexes them by the node's own
-// depmod.
-func addModules(ctx context.Context, root, kernel, busybox string) error {
-	from, err := modulesDir(kernel)
+// addModules copies modules, decompressed, and indexes them.
+func addModules(ctx context.Context, root string, t trees) error {
+	from, err := modulesDir(t.kernel)
 	if err != nil {
 		return err
 	}
-	tree, err := kmod.Open(from, busybox)
+	tree, err := kmod.Open(from, filepath.Join(t.qemu, busyboxPath))
 	if err != nil {
 		return err
 	}
@@ -323,7 +348,8 @@ func addModules(ctx context.Context, root, kernel, busybox string) error {
 			return err
 		}
 	}
-	return run(ctx, root, nil, "chroot", root, "/sbin/depmod", version)
+	depmod := append(loaderOf(t.qemu), "--argv0", "depmod", filepath.Join(t.qemu, "usr/bin/kmod"), "--basedir", root, version)
+	return run(ctx, root, nil, depmod[0], depmod[1:]...)
 }
 
 // addSettings writes the files that the packages' install scripts would have

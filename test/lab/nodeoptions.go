@@ -87,6 +87,11 @@ func numberOf(value int, env string, defaultValue int) (int, error) {
 	return n, nil
 }
 
+// HasCDI reports whether the nodes' containerd resolves CDI devices, as it does unasked since 2.0.
+func (l *Lab) HasCDI() bool {
+	return l.nodeOptions.CDI == "on" || l.nodeOptions.CDI == "" && semver.Major("v"+l.arts.Node.Containerd) != "v1"
+}
+
 // cdiHasSwitch reports whether this containerd's configuration can turn CDI
 // off: that of 2.1 can, that of 2.4 cannot, and none between is pinned.
 func cdiHasSwitch(containerd string) bool { return semver.Compare("v"+containerd, "v2.2.0-0") < 0 }

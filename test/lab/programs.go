@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 
 	"github.com/cilium/networkdriver/test/lab/internal/cache"
-	"github.com/cilium/networkdriver/test/lab/internal/debian"
 	"github.com/cilium/networkdriver/test/lab/internal/image"
 )
 
@@ -42,12 +41,15 @@ func (l *Lab) writePrograms(ctx context.Context, p programs, file string) error 
 	if _, err := os.Stat(file); err == nil {
 		return nil
 	}
-	archive, err := debian.Open(filepath.Join(l.arts.Node.Cache, "apt"))
+	if l.Arch() != AMD64 {
+		return fmt.Errorf("it is not made for %s", l.Arch())
+	}
+	b := &builder{cache: cache.Cache{Dir: l.arts.Node.Cache}, progress: newProgress(nil)}
+	packages, err := b.packages(AMD64)
 	if err != nil {
 		return err
 	}
-	b := &builder{cache: cache.Cache{Dir: l.arts.Node.Cache}, progress: newProgress(nil)}
-	root, err := (&packages{builder: b, archive: archive}).tree(ctx, p.short, archive.Release, p.packages...)
+	root, err := packages.tree(ctx, p.short, packages.archive.Release, p.packages...)
 	if err != nil {
 		return err
 	}
@@ -57,10 +59,12 @@ func (l *Lab) writePrograms(ctx context.Context, p programs, file string) error 
 	}
 	i := image.Image{
 		Name:  p.image,
+		Arch:  AMD64,
 		Files: map[string]string{"bin/busybox": filepath.Join(l.arts.Node.QEMU, "usr/bin/busybox")},
 		Links: links,
 	}
-	i.Links["bin/sh"], i.Links[image.Loader] = "busybox", "/"+image.LoaderTarget
+	loader, target := image.Loader(AMD64)
+	i.Links["bin/sh"], i.Links[loader] = "busybox", target
 	for _, f := range files {
 		i.Files[f] = filepath.Join(root, f)
 	}

@@ -165,18 +165,19 @@ func TestContainerdConfig(t *testing.T) {
 
 // A lab that is up with other versions or nodes is not taken for the one that is wanted.
 func TestFits(t *testing.T) {
-	for _, env := range []string{KubernetesEnv, ContainerdEnv, KernelEnv, CDIEnv, PFsEnv, CPUsEnv} {
+	for _, env := range []string{KubernetesEnv, ContainerdEnv, KernelEnv, ArchEnv, CDIEnv, PFsEnv, CPUsEnv} {
 		t.Setenv(env, "")
 	}
 	l := &Lab{
 		state: "there", nodeOptions: NodeOptions{PFs: 1},
-		arts: &Artifacts{Kubernetes: DefaultKubernetes, Node: &NodeArtifacts{Containerd: DefaultContainerd, KernelChoice: KernelNewest}},
+		arts: &Artifacts{Kubernetes: DefaultKubernetes, Node: &NodeArtifacts{Containerd: DefaultContainerd, KernelChoice: KernelNewest, Arch: AMD64}},
 	}
 	require.NoError(t, l.fits(Options{}))
 	for _, opts := range []Options{
 		{BuildOptions: BuildOptions{Kubernetes: "1.34.4"}},
 		{BuildOptions: BuildOptions{Containerd: "2.1.9"}},
 		{BuildOptions: BuildOptions{Kernel: KernelRelease}},
+		{BuildOptions: BuildOptions{Arch: ARM64}},
 		{NodeOptions: NodeOptions{PFs: 2}},
 		{NodeOptions: NodeOptions{CPUs: 2}},
 		{NodeOptions: NodeOptions{CDI: "on"}},

@@ -10,11 +10,13 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -31,6 +33,9 @@ type area struct {
 	tests []string
 }
 
+// privileged are the packages' own tests of the kernel.
+const privileged = "privileged"
+
 var areas = []area{
 	{"attach", []string{"TestDummy", "TestSRIOV", "TestHostNetwork", "TestSandboxAgain", "TestAltNames"}},
 	{"detach", []string{"TestPodChangesInterface", "TestNamespaceGone", "TestNameTaken"}},
@@ -43,18 +48,18 @@ var areas = []area{
 	{"userspace", []string{"TestDriverRounds"}},
 	{"metadata", []string{"TestMetadata"}},
 	{"health", []string{"TestHealth"}},
-	{"causes", []string{"TestLongCauses"}},
 	{"kinds", []string{"TestWholeNIC", "TestSharedNIC"}},
 	{"chart", []string{"TestChart"}},
+	{privileged, []string{"TestPackagesOnNode"}},
 }
 
 // leftOut are parts of a test that take long and say nothing about versions.
-const leftOut = "^TestChart$/^(Map|Pages)$"
+const leftOut = "^TestChart$/^(Upgrade|Map|Privileges|Pages)$"
 
 // combination is what the tests are run on.
 type combination struct {
 	Kubernetes, Containerd string
-	CDI, Kernel            string // as the lab's options
+	CDI, Kernel, Arch      string // as the lab's options
 }
 
 func (c combination) String() string {
@@ -65,11 +70,22 @@ func (c combination) String() string {
 	if c.Kernel != "" {
 		name += "-kernel-" + c.Kernel
 	}
+	if c.Arch != "" {
+		name += "-" + c.Arch
+	}
 	return name
 }
 
+// concerns says whether the area can go otherwise with the combination than with the defaults, which have all.
+func (c combination) concerns(a area) bool {
+	if a.name == privileged {
+		return c.Kernel != "" || c.Kubernetes == lab.DefaultKubernetes && c.Containerd == lab.DefaultContainerd
+	}
+	return c.Arch == "" || a.name == "attach" || a.name == "detach"
+}
+
 // combinations has each Kubernetes with the default containerd, each containerd with the default Kubernetes, and the oldest one,
-// which has CDI off unless it is told otherwise, with CDI as well, on the older kernel that its nodes tend to have.
+// which has CDI off unless it is told otherwise, with CDI as well, on the older kernel that its nodes tend to have; and arm64.
 func combinations(kubernetes, containerd []string) []combination {
 	var all []combination
 	for _, k := range kubernetes {
@@ -80,18 +96,29 @@ func combinations(kubernetes, containerd []string) []combination {
 			all = append(all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: c})
 		}
 	}
-	return append(all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: containerd[0], CDI: "on", Kernel: lab.KernelRelease})
+	return append(all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: containerd[0], CDI: "on", Kernel: lab.KernelRelease},
+		combination{Kubernetes: lab.DefaultKubernetes, Containerd: lab.DefaultContainerd, Arch: lab.ARM64})
+}
+
+// turnOf returns the combination whose turn it is with a commit. The defaults are tested anyway, and for arm64 all has to be compiled once more.
+func turnOf(commit string, all []combination) combination {
+	others := slices.DeleteFunc(slices.Clone(all), func(c combination) bool {
+		return c.Kubernetes == lab.DefaultKubernetes && c.Containerd == lab.DefaultContainerd
+	})
+	return others[crc32.ChecksumIEEE([]byte(commit))%uint32(len(others))]
 }
 
 // options are the command line's.
 type options struct {
-	only, areas, dir string
+	only             regexp.Regexp
+	areas, turn, dir string
 	add              bool
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.only, "only", "", "run combinations alone whose name contains this, such as containerd-1.7")
+	flag.TextVar(&o.only, "only", regexp.MustCompile(""), "run combinations alone whose name matches this, such as containerd-1.7")
+	flag.StringVar(&o.turn, "turn", "", "run the one combination whose turn it is with this commit")
 	flag.StringVar(&o.areas, "areas", "", "try these alone, such as attach,health")
 	flag.StringVar(&o.dir, "dir", filepath.Join("_out", "versions"), "directory of results, logs and the clusters' data")
 	flag.BoolVar(&o.add, "add", false, "have the results in the table too that earlier runs have left in the directory")
@@ -114,26 +141,25 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	all := combinations(kubernetes, containerd)
-	if !slices.ContainsFunc(all, o.chosen) {
-		return fmt.Errorf("no combination's name contains %q", o.only)
+	if o.turn != "" {
+		all = []combination{turnOf(o.turn, all)}
 	}
-	tests, err := o.tests()
-	if err != nil {
-		return err
+	if !slices.ContainsFunc(all, o.chosen) {
+		return fmt.Errorf("no combination matches %q and has one of the areas %q", &o.only, o.areas)
 	}
 	var results []result
 	var broken []error // a combination that cannot be run keeps none of the others back
 	for _, c := range all {
 		here := filepath.Join(dir, c.String())
 		r := result{combination: c}
-		switch {
-		case o.chosen(c) && ctx.Err() == nil:
-			fmt.Fprintln(os.Stderr, c)
-			err = c.test(ctx, here, tests, &r)
-			err = errors.Join(err, r.save(here))
-		case o.add:
+		if o.add {
 			err = r.load(here)
-		default:
+		}
+		if o.chosen(c) && ctx.Err() == nil {
+			fmt.Fprintln(os.Stderr, c)
+			err = c.test(ctx, here, o.tests(c), &r)
+			err = errors.Join(err, r.save(here))
+		} else if !o.add {
 			continue
 		}
 		if err != nil {
@@ -148,20 +174,18 @@ func run(ctx context.Context, o options) error {
 	return errors.Join(append(broken, ctx.Err())...)
 }
 
-func (o options) chosen(c combination) bool { return strings.Contains(c.String(), o.only) }
+func (o options) chosen(c combination) bool {
+	return o.only.MatchString(c.String()) && len(o.tests(c)) > 0
+}
 
 // tests returns those of the areas that are chosen.
-func (o options) tests() ([]string, error) {
-	var tests []string
+func (o options) tests(c combination) (tests []string) {
 	for _, a := range areas {
-		if o.areas == "" || slices.Contains(strings.Split(o.areas, ","), a.name) {
+		if c.concerns(a) && (o.areas == "" || slices.Contains(strings.Split(o.areas, ","), a.name)) {
 			tests = append(tests, a.tests...)
 		}
 	}
-	if len(tests) == 0 {
-		return nil, fmt.Errorf("%q has no area", o.areas)
-	}
-	return tests, nil
+	return tests
 }
 
 // test builds the versions and runs the tests on them.
@@ -169,7 +193,7 @@ func (c combination) test(ctx context.Context, dir string, tests []string, r *re
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if _, err := lab.Build(ctx, lab.BuildOptions{Kubernetes: c.Kubernetes, Containerd: c.Containerd, Kernel: c.Kernel, Progress: os.Stderr}); err != nil {
+	if _, err := lab.Build(ctx, lab.BuildOptions{Kubernetes: c.Kubernetes, Containerd: c.Containerd, Kernel: c.Kernel, Arch: c.Arch, Progress: os.Stderr}); err != nil {
 		return err
 	}
 	log, err := os.Create(filepath.Join(dir, "test.log"))
@@ -183,7 +207,7 @@ func (c combination) test(ctx context.Context, dir string, tests []string, r *re
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }
 	cmd.Env = append(os.Environ(), "NETWORKDRIVER_REQUIRE=lab", "NETWORKDRIVER_E2E_STATE="+filepath.Join(dir, "state"),
-		lab.KubernetesEnv+"="+c.Kubernetes, lab.ContainerdEnv+"="+c.Containerd, lab.CDIEnv+"="+c.CDI, lab.KernelEnv+"="+c.Kernel)
+		lab.KubernetesEnv+"="+c.Kubernetes, lab.ContainerdEnv+"="+c.Containerd, lab.CDIEnv+"="+c.CDI, lab.KernelEnv+"="+c.Kernel, lab.ArchEnv+"="+c.Arch)
 	cmd.Stderr = log
 	events, err := cmd.StdoutPipe()
 	if err != nil {
@@ -195,7 +219,7 @@ func (c combination) test(ctx context.Context, dir string, tests []string, r *re
 	}
 	r.read(events, io.MultiWriter(log, os.Stderr), tests)
 	err = cmd.Wait()
-	r.Took = time.Since(start).Round(time.Second)
+	r.Took += time.Since(start).Round(time.Second)
 	if err != nil && !r.failed() {
 		return fmt.Errorf("%w; %s", err, log.Name())
 	}

@@ -20,13 +20,17 @@ func TestCombinations(t *testing.T) {
 	kubernetes, containerd, err := lab.Versions()
 	require.NoError(t, err)
 	all := combinations(kubernetes, containerd)
-	require.Len(t, all, len(kubernetes)+len(containerd)) // the defaults together are one, and one is there with and without CDI
-	require.Equal(t, "kubernetes-1.37.2-containerd-1.7.35-cdi-on-kernel-release", all[len(all)-1].String())
+	require.Len(t, all, len(kubernetes)+len(containerd)+1) // the defaults are there for both processors, and one with and without CDI
+	require.Equal(t, "kubernetes-1.37.2-containerd-1.7.35-cdi-on-kernel-release", all[len(all)-2].String())
 	names := map[string]bool{}
 	for _, c := range all {
 		require.False(t, names[c.String()], "twice: %s", c)
 		names[c.String()] = true
 	}
+	for i := range 100 {
+		delete(names, turnOf(strings.Repeat("f", i), all).String())
+	}
+	require.Equal(t, map[string]bool{"kubernetes-1.37.2-containerd-2.4.2": true, "kubernetes-1.37.2-containerd-2.4.2-arm64": true}, names, "all others get their turn")
 }
 
 // A test that was renamed would not be run, and nothing would fail.
@@ -39,8 +43,7 @@ func TestTestsExist(t *testing.T) {
 		require.NoError(t, err)
 		source.Write(data)
 	}
-	tests, err := options{}.tests()
-	require.NoError(t, err)
+	tests := options{}.tests(combination{Kubernetes: lab.DefaultKubernetes, Containerd: lab.DefaultContainerd})
 	for _, test := range tests {
 		require.Contains(t, source.String(), "func "+test+"(t *testing.T)")
 	}
@@ -95,9 +98,9 @@ func TestWriteTable(t *testing.T) {
 	const lacks = "Kubernetes 1.34.4 has no taints"
 	var s strings.Builder
 	writeTable(&s, tried, []result{
-		{combination{"1.34.4", "2.4.2", "", ""}, map[string]outcome{"A": {}, "B": {}, "C": {Lacks: lacks}, "D": {}}, 90 * time.Second},
-		{combination{"1.34.4", "1.7.35", "on", "release"}, map[string]outcome{"A": {}, "B": {Lacks: "more"}, "C": {Lacks: lacks}}, time.Minute},
-		{combination{"1.37.2", "2.1.9", "", ""}, map[string]outcome{"A": {}, "B": {Failed: "Not equal"}, "C": {}, "D": {}}, time.Minute},
+		{combination{"1.34.4", "2.4.2", "", "", ""}, map[string]outcome{"A": {}, "B": {}, "C": {Lacks: lacks}, "D": {}}, 90 * time.Second},
+		{combination{"1.34.4", "1.7.35", "on", "release", ""}, map[string]outcome{"A": {}, "B": {Lacks: "more"}, "C": {Lacks: lacks}}, time.Minute},
+		{combination{"1.37.2", "2.1.9", "", "", ""}, map[string]outcome{"A": {}, "B": {Failed: "Not equal"}, "C": {}, "D": {}}, time.Minute},
 	})
 	require.Equal(t, `| Kubernetes | containerd | CDI | kernel | attach | health | chart | time |
 |---|---|---|---|---|---|---|---|

@@ -65,7 +65,12 @@ func (r *result) load(dir string) error {
 
 // read reads what go test -json says of the tests, and passes their own words on. A test that does not report is a failure.
 func (r *result) read(events io.Reader, words io.Writer, tests []string) {
-	r.Tests = map[string]outcome{}
+	if r.Tests == nil {
+		r.Tests = map[string]outcome{}
+	}
+	for _, test := range tests {
+		delete(r.Tests, test)
+	}
 	output := map[string][]string{}
 	lines := bufio.NewScanner(events)
 	lines.Buffer(nil, 16<<20)
@@ -127,7 +132,7 @@ func writeTable(w io.Writer, areas []area, results []result) {
 	fmt.Fprintf(w, " time |\n%s|\n", strings.Repeat("|---", len(areas)+5))
 	var notes []string
 	for _, r := range results {
-		fmt.Fprintf(w, "| %s | %s | %s | %s |", r.Kubernetes, r.Containerd, cmp.Or(r.CDI, "default"), cmp.Or(r.Kernel, lab.KernelNewest))
+		fmt.Fprintf(w, "| %s | %s | %s | %s |", r.Kubernetes, r.Containerd, cmp.Or(r.CDI, "default"), strings.TrimSpace(cmp.Or(r.Kernel, lab.KernelNewest)+" "+r.Arch))
 		for _, a := range areas {
 			fmt.Fprintf(w, " %s |", r.cell(a, &notes))
 		}
@@ -169,6 +174,8 @@ func (r result) cell(a area, notes *[]string) string {
 	}
 	word := "yes"
 	switch {
+	case !r.concerns(a):
+		return "-"
 	case tried == 0:
 		return "not tried"
 	case failed > 0:

@@ -48,6 +48,7 @@ func newCommand() *cobra.Command {
 	flags.StringVar(&opts.Cache, "cache", "", "directory of what is built (default $"+lab.CacheEnv+", or .cache/lab in the repository)")
 	flags.StringVar(&opts.Kubernetes, "kubernetes", "", "Kubernetes version, such as 1.34.4 (default $"+lab.KubernetesEnv+", or "+lab.DefaultKubernetes+")")
 	flags.StringVar(&opts.Containerd, "containerd", "", "containerd version, such as 1.7.35 (default $"+lab.ContainerdEnv+", or "+lab.DefaultContainerd+")")
+	flags.StringVar(&opts.Arch, "arch", "", "the nodes' processor, "+lab.AMD64+" or "+lab.ARM64+" (default $"+lab.ArchEnv+", or the former)")
 	flags.StringVar(&opts.Kernel, "kernel", "", "Debian's "+lab.KernelNewest+" kernel or that of its "+lab.KernelRelease+" (default $"+lab.KernelEnv+", or the former)")
 	root.AddCommand(
 		buildCommand(&opts), binDirCommand(&opts), upCommand(&opts), downCommand(&opts), execCommand(&opts),

@@ -27,11 +27,15 @@ type Archive struct {
 	// release itself, or its backports.
 	Newer string
 
+	// Arch is the packages' architecture, such as amd64.
+	Arch string
+
 	dir string // of apt's files
 }
 
-// Open prepares apt for the release of this machine. Its files are in dir.
-func Open(dir string) (*Archive, error) {
+// Open prepares apt for the release of this machine. Its files are below dir.
+func Open(dir, arch string) (*Archive, error) {
+	dir = filepath.Join(dir, arch)
 	release, err := os.ReadFile("/etc/os-release")
 	if err != nil {
 		return nil, err
@@ -48,7 +52,7 @@ func Open(dir string) (*Archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &Archive{Release: codename, Newer: codename, dir: dir}
+	a := &Archive{Release: codename, Newer: codename, Arch: arch, dir: dir}
 	suites := []string{codename, codename + "-updates"}
 	if codename == "bookworm" { // its QEMU 7.2 has no igb
 		a.Newer = codename + "-backports"
@@ -135,8 +139,8 @@ func (a *Archive) apt(ctx context.Context, dir, program string, args ...string) 
 		"Dir::State::Lists=" + filepath.Join(a.dir, "lists"),
 		"Dir::State::Status=" + filepath.Join(a.dir, "status"),
 		"Dir::Cache=" + filepath.Join(a.dir, "cache"),
-		"APT::Architecture=amd64",
-		"APT::Architectures=amd64",
+		"APT::Architecture=" + a.Arch,
+		"APT::Architectures=" + a.Arch,
 		"APT::Sandbox::User=root", // apt's own user may not enter the cache
 		"APT::Update::Error-Mode=any",
 		"Acquire::Languages=none",

@@ -14,6 +14,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -24,6 +25,7 @@ import (
 // Image is an image's content.
 type Image struct {
 	Name  string            // with tag
+	Arch  string            // such as amd64
 	Files map[string]string // path in the image to file on this machine
 	Links map[string]string // path in the image to a link's target
 	Cmd   []string
@@ -37,7 +39,7 @@ func (i Image) Write(w io.Writer) error {
 	}
 	layerSum := sum(layer)
 	config, err := json.Marshal(map[string]any{
-		"architecture": "amd64",
+		"architecture": i.Arch,
 		"os":           "linux",
 		"config":       map[string]any{"Cmd": i.Cmd, "Env": []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}},
 		"rootfs":       map[string]any{"type": "layers", "diff_ids": []string{"sha256:" + layerSum}},
@@ -166,17 +168,19 @@ func Libraries(root string, programs ...string) ([]string, error) {
 	return out, nil
 }
 
-// Loader is the path that programs have for the loader of shared libraries,
-// and where it is.
-const (
-	Loader       = "lib64/ld-linux-x86-64.so.2"
-	LoaderTarget = "usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2"
-)
+// Loader returns the path that programs of the architecture have for the loader
+// of shared libraries, and where it is.
+func Loader(arch string) (link, target string) {
+	if arch == "arm64" {
+		return "lib/ld-linux-aarch64.so.1", "/usr/lib/aarch64-linux-gnu/ld-linux-aarch64.so.1"
+	}
+	return "lib64/ld-linux-x86-64.so.2", "/usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2"
+}
 
 func findLibrary(root, name string) (string, error) {
-	where := path.Join("usr/lib/x86_64-linux-gnu", name)
-	if _, err := os.Stat(filepath.Join(root, where)); err != nil {
-		return "", fmt.Errorf("library %s: %w", name, err)
+	found, err := fs.Glob(os.DirFS(root), path.Join("usr/lib/*-linux-gnu", name))
+	if err != nil || len(found) != 1 {
+		return "", fmt.Errorf("library %s: want one, found %v", name, found)
 	}
-	return where, nil
+	return found[0], nil
 }

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package lab
+
+// The processors that nodes can have, as Go and Debian call them. The lab's own machine has the first.
+const (
+	AMD64 = "amd64"
+	ARM64 = "arm64"
+)
+
+// board is what QEMU is told for nodes with one of them.
+type board struct {
+	// pkg is the Debian package that has the program.
+	pkg, program string
+	// cpu is the emulated processor, and machine all else up to the IOMMU.
+	cpu     string
+	machine []string
+	// boot is for the kernel's command line.
+	boot string
+}
+
+var boards = map[string]board{
+	AMD64: {
+		pkg: "qemu-system-x86", program: "qemu-system-x86_64",
+		// Emulation takes a third less time without what a processor has to protect the kernel and without the larger
+		// registers, which are saved in every change of processes. Its string instructions are no faster than loops.
+		cpu:     "max,la57=off,smap=off,smep=off,umip=off,pku=off,xsave=off,avx=off,erms=off,fsrm=off",
+		machine: []string{"-M", "q35,kernel-irqchip=split", "-device", "intel-iommu,intremap=on"},
+		boot:    "console=ttyS0 intel_iommu=on",
+	},
+	ARM64: {
+		pkg: "qemu-system-arm", program: "qemu-system-aarch64",
+		cpu:     "cortex-a72", // ARMv8.0, which releases are built for
+		machine: []string{"-M", "virt,gic-version=3,iommu=smmuv3"},
+		boot:    "console=ttyAMA0",
+	},
+}
+
+// Arch is the nodes' processor, which programs for them have to be built for.
+func (l *Lab) Arch() string { return l.arts.Node.Arch }
