@@ -5,12 +5,16 @@ SHELL := /bin/bash
 GO ?= go
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo unknown)
 
-# One set of flags for everything but the race detector, the lab's Kubernetes included, so that each package is compiled
+# One set of flags for everything but the race detector and the agent, the lab's Kubernetes included, so that each package is compiled
 # once.
 export CGO_ENABLED := 0
 # grpcnotrace leaves out the debug pages of grpc, and with them what keeps the linker from removing unused code.
 export GOFLAGS := $(GOFLAGS) -trimpath -tags=grpcnotrace
-GOBUILD := $(GO) build -ldflags "-s -w -X github.com/cilium/networkdriver/pkg/version.Version=$(VERSION)"
+GOBUILD := $(GO) build -ldflags "-s -w -funcalign 16 -X github.com/cilium/networkdriver/pkg/version.Version=$(VERSION)"
+# The agent is on every node, waits for others nearly always, and most of its memory is its own code: that is a tenth less if only what computes is inlined.
+SMALL := -gcflags=all=-l $(patsubst %,-gcflags=%=,runtime/... internal/... crypto/... sync/... math/... encoding/binary)
+# $(call programs,FLAGS) builds them all.
+programs = $(GOBUILD) $(1) $(SMALL) ./cmd/cilium-agent && $(GOBUILD) $(1) $(filter-out %/cilium-agent,$(wildcard ./cmd/*))
 # What go vet says of all packages is asked for once, by lint.
 GOTEST := $(GO) test -vet=off
 LAB := bin/lab
@@ -50,13 +54,13 @@ all: build
 
 .PHONY: build
 build: ## Build the programs into bin/.
-	$(GOBUILD) -o bin/ ./cmd/...
+	$(call programs,-o bin/)
 
 # Without what Go itself finds out about the repository, which it does not in every kind of checkout: the version says it.
 .PHONY: programs
 programs: ## Build the programs for each architecture, into _out/images.
 	@for arch in $(IMAGE_ARCHS); do \
-		rm -rf $(IMAGES)/linux-$$arch && GOOS=linux GOARCH=$$arch $(GOBUILD) -buildvcs=false -o $(IMAGES)/linux-$$arch/ ./cmd/... || exit 1; \
+		rm -rf $(IMAGES)/linux-$$arch && export GOOS=linux GOARCH=$$arch && $(call programs,-buildvcs=false -o $(IMAGES)/linux-$$arch/) || exit 1; \
 	done
 
 .PHONY: images
@@ -120,7 +124,7 @@ setup-browser: ## The same, and the browser for the tests of the map, 64 MB.
 .PHONY: test
 test: setup-browser lint check-generate test-fuzz-brief test-integration ## Run every test, as CI does.
 	.ci/meanwhile '$(MAKE) compile-race' $(MAKE) test-e2e test-faults-short
-	$(MAKE) test-unit
+	$(MAKE) test-unit test-matrix-turn
 
 .PHONY: lint
 lint: bin/lint ## gofmt, what go vet and staticcheck find, licence headers.
@@ -196,8 +200,9 @@ test-long: ## The end-to-end tests that take long, on nodes with two more NICs. 
 	NETWORKDRIVER_LAB_PFS=2 NETWORKDRIVER_LAB_VIRTIO=1 $(MAKE) test-e2e E2E_FLAGS='-run ^TestLong'
 
 .PHONY: faults-programs
+faults-programs: TAGS := -tags=grpcnotrace,crashpoints
 faults-programs: bin/images $(HELM) $(LAB) ## The programs with crash points, in which the fault matrix has them end.
-	GOOS=linux GOARCH=amd64 $(GOBUILD) -tags=grpcnotrace,crashpoints -buildvcs=false -o $(FAULTS)/linux-amd64/ ./cmd/...
+	export GOOS=linux GOARCH=amd64 && $(call programs,$(TAGS) -buildvcs=false -o $(FAULTS)/linux-amd64/)
 	@bin/images --dir $(FAULTS) --tag $(IMAGE_TAG) --arch amd64
 	$(LAB) build
 
@@ -219,10 +224,13 @@ test-upgrade: images $(HELM) $(LAB) bin/release ## From the last release to what
 	NETWORKDRIVER_REQUIRE=lab NETWORKDRIVER_RELEASED=$(CURDIR)/$(LAST_RELEASE) $(GOTEST) -count=1 -v -timeout 40m -run '^TestUpgrade$$' ./test/e2e
 
 .PHONY: test-matrix
-test-matrix: IMAGE_ARCHS = amd64
-test-matrix: images $(HELM) $(LAB) ## The end-to-end tests that matter on each Kubernetes and containerd that the lab has, as a table; MATRIX_FLAGS="--only containerd-1.7" for some. Hours; not part of make test.
+test-matrix: images $(HELM) $(LAB) ## The end-to-end tests that matter on each Kubernetes, containerd, kernel and processor that the lab has, as a table; MATRIX_FLAGS="--only containerd-1.7" for some. Hours.
 	cp $(IMAGES)/linux-amd64/* bin/
 	@$(GO) run ./test/versions $(MATRIX_FLAGS)
+
+.PHONY: test-matrix-turn
+test-matrix-turn: ## Attach and detach on the one of them whose turn it is with this commit, as a part of make test.
+	$(MAKE) test-matrix IMAGE_ARCHS=amd64 MATRIX_FLAGS="--turn $$(git rev-parse HEAD) --areas attach,detach"
 
 .PHONY: test-lab
 test-lab: $(LAB) ## Tests of the lab itself: reboots, power cuts, frames on the wire. Not part of make test.

@@ -6,6 +6,7 @@ package main
 
 import (
 	"os"
+	"runtime"
 	"runtime/debug"
 
 	"github.com/cilium/hive/cell"
@@ -30,6 +31,8 @@ func main() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
+	// Libraries link the profiler in, whose samples nobody can ask for here.
+	runtime.MemProfileRate = 0
 	// Where the kernel gives huge pages unasked, a heap this small holds megabytes that it never uses. Without this the agent is larger, no more.
 	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0)
 	cmd := program.Command("cilium-agent", "The network driver's agent, one on each node",
