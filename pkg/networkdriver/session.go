@@ -263,7 +263,7 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 		Logger: s.log, DB: d.DB, Devices: d.Devices, Allocations: d.Allocations, Room: d.room,
 		DriverName: spec.DriverName, NodeName: d.Config.NodeName, Metrics: d.claimMetrics, Sandboxes: d.hooks, SandboxesOf: d.hooks.KnownSandboxesOf,
 		Networks: resolver, Pools: &s.pools, Classes: classes, Events: d.events, Unhooked: d.Config.GateHookPath == "",
-		RDMAMode: rdma.Sysfs(d.Config.SysfsPath).Mode,
+		RDMAMode: rdma.Mode,
 	})
 	s.handOver = claims.NewHandOver(s.log, preparer, prompt, d.events)
 	// What is prepared is restored, checked and examined by managers that find nothing.

@@ -68,7 +68,7 @@ type view struct {
 	noMetadata error
 	// gate is whether containers are held back and let go as their devices are.
 	gate cdi.State
-	// rdmaMode is what [rdma.Sysfs.Mode] says.
+	// rdmaMode is what [rdma.Mode] says.
 	rdmaMode string
 	// features says of each whether the node has it.
 	features map[string]bool
@@ -161,7 +161,7 @@ func (d *driver) view(watch *statedb.WatchSet) view {
 		},
 	}
 	var err error
-	if v.rdmaMode, err = rdma.Sysfs(d.Config.SysfsPath).Mode(); err != nil {
+	if v.rdmaMode, err = rdma.Mode(); err != nil {
 		v.degraded = append(v.degraded, problem{reasonRDMA, err.Error()})
 	}
 	otherAgent, otherAgentChanged := d.session.otherAgent.get()

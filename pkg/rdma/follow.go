@@ -105,8 +105,9 @@ func (f *Follower) in(ns *netnamespace.Namespace, do func(socket) error) error {
 
 // Mode says whether the network namespaces of the node share RDMA devices (shared) or not (exclusive). It is empty where the kernel
 // has none.
-func (s Sysfs) Mode() (string, error) {
-	if _, err := os.Stat(s.path("class/infiniband")); err != nil {
+func Mode() (string, error) {
+	// To ask would load the module. Every sysfs has its class, a container's too.
+	if _, err := os.Stat("/sys/class/infiniband"); err != nil {
 		return "", nil
 	}
 	own, err := netnamespace.Open("/proc/thread-self/ns/net")

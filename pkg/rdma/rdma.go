@@ -29,7 +29,7 @@ type Device struct {
 	Soft bool `json:"soft,omitempty"`
 }
 
-// What [Sysfs.Mode] returns.
+// What [Mode] returns.
 const (
 	ModeShared    = "shared"
 	ModeExclusive = "exclusive"
@@ -52,7 +52,7 @@ const (
 	virtual         = "devices/virtual"
 )
 
-// Sysfs is where the node's sysfs is mounted.
+// Sysfs is where the node's sysfs is mounted: devices and bus/pci of it are enough.
 type Sysfs string
 
 func (s Sysfs) path(elem ...string) string {
@@ -119,7 +119,7 @@ func (s Sysfs) Nodes(d Device, pciAddr string) ([]string, error) {
 	case len(nodes) == 0:
 		return nil, fmt.Errorf("RDMA device %s has no device node for verbs: load the module ib_uverbs (modprobe ib_uverbs), and at every boot", d.Name)
 	}
-	if _, err := os.Stat(s.path("class/misc/rdma_cm")); err != nil {
+	if _, err := os.Stat(s.path(virtual, "misc/rdma_cm")); err != nil {
 		return nil, fmt.Errorf("the node has no connection manager for RDMA: load the module rdma_ucm (modprobe rdma_ucm), and at every boot: %w", err)
 	}
 	management, err := s.nodesIn(d, pciAddr, managementClass)

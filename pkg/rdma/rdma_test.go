@@ -40,7 +40,7 @@ func TestHardware(t *testing.T) {
 	write(t, root, pci+"infiniband_verbs/uverbs7/ibdev", "mlx5_3")
 	_, err = root.Nodes(d, addr)
 	require.ErrorContains(t, err, "load the module rdma_ucm")
-	write(t, root, "class/misc/rdma_cm/dev", "10:62")
+	write(t, root, "devices/virtual/misc/rdma_cm/dev", "10:62")
 	nodes, err := root.Nodes(d, addr)
 	require.NoError(t, err)
 	require.Equal(t, []string{"/dev/infiniband/uverbs7", "/dev/infiniband/rdma_cm"}, nodes)
@@ -69,7 +69,7 @@ func TestSoft(t *testing.T) {
 	write(t, root, virtual+"/infiniband_verbs/uverbs0/ibdev", "rxe0")
 	write(t, root, virtual+"/infiniband_verbs/uverbs1/ibdev", "rxe1")
 	write(t, root, virtual+"/infiniband_mad/umad0/ibdev", "rxe0")
-	write(t, root, "class/misc/rdma_cm/dev", "10:62")
+	write(t, root, "devices/virtual/misc/rdma_cm/dev", "10:62")
 	d, err := root.Of(addr, "ens1f0v0")
 	require.NoError(t, err)
 	require.Equal(t, Device{Name: "rxe1", Soft: true}, d)
@@ -95,7 +95,8 @@ func TestCheck(t *testing.T) {
 
 // A kernel without RDMA has no mode, and is not asked for one, which would load the module.
 func TestModeOfNone(t *testing.T) {
-	mode, err := Sysfs(t.TempDir()).Mode()
+	_, unloaded := os.Stat("/sys/module/ib_core")
+	mode, err := Mode()
 	require.NoError(t, err)
-	require.Empty(t, mode)
+	require.Equal(t, unloaded != nil, mode == "", "asking loads no module")
 }

@@ -23,6 +23,9 @@ func TestRDMA(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	require.NoError(e, e.ImportRDMA(e.ctx))
+	// The agent has what the chart mounts of sysfs, until it is killed below.
+	e.onNode(n, "mkdir -p /tmp/sys/bus /tmp/sys/class; for part in devices bus/pci class/net; do ln -sfn /sys/$part /tmp/sys/$part; done")
+	require.NoError(e, e.RestartAgent(e.ctx, n, "--sysfs-path=/tmp/sys"))
 	e.configure(n.Name(), sriovPools(vfPool("first", 0), vfPool("second", 1)))
 	e.waitDevices(n.Name(), "first", 1)
 	e.waitDevices(n.Name(), "second", 1)

@@ -22,7 +22,7 @@ func (t *tree) verbs(addr, name, number string) {
 		t.mkdir(filepath.Dir(filepath.Join(dir, path)))
 		t.write(filepath.Join(dir, path), content)
 	}
-	t.mkdir("class/misc/rdma_cm")
+	t.mkdir("devices/virtual/misc/rdma_cm")
 }
 
 // A VF with an RDMA device says so, and gives it to claims that ask for it. Its nodes are those of the moment: a move between
@@ -73,7 +73,7 @@ func TestRDMAWithoutModules(t *testing.T) {
 	node := newVFIONode(t)
 	node.verbs(vfAddr, "mlx5_3", "7")
 	_, d, pf := rebindable(t, node)
-	node.remove("class/misc/rdma_cm")
+	node.remove("devices/virtual/misc/rdma_cm")
 	for range 2 {
 		_, err := d.Remember(t.Context(), types.DeviceConfig{RDMA: true})
 		require.ErrorContains(t, err, "rdma: the node has no connection manager for RDMA: load the module rdma_ucm")
@@ -91,7 +91,7 @@ func TestSoftRDMA(t *testing.T) {
 		node.mkdir(filepath.Dir("devices/virtual/" + path))
 		node.write("devices/virtual/"+path, content)
 	}
-	node.mkdir("class/misc/rdma_cm")
+	node.mkdir("devices/virtual/misc/rdma_cm")
 	m, d, _ := rebindable(t, node)
 	cfg := types.DeviceConfig{RDMA: true}
 	dev, err := d.Setup(t.Context(), cfg)
