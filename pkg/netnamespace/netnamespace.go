@@ -67,6 +67,9 @@ func Open(path string) (*Namespace, error) {
 // Close releases the namespace.
 func (ns *Namespace) Close() { _ = unix.Close(ns.FD) }
 
+// Search is [Reachable] or [Named].
+type Search func(ctx context.Context, skip ID) iter.Seq[*Namespace]
+
 // Reachable opens all network namespaces in use on the node except the one to skip: named ones, then those of processes,
 // then those that a process merely has open. Each is yielded once and closed afterwards. The latter two kinds need the
 // host's PID namespace.

@@ -6,7 +6,6 @@ package nic
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -39,14 +38,9 @@ func (p *Place) removeStacked(index int) error {
 }
 
 // CheckUnshared returns an error that names a link of another namespace which is stacked on this one, as CNI plugins make them in pods.
-// Who gets the NIC would read that link's frames, and could cut it off. The kernel shows such a link only where it is, so that all
+// Who gets the NIC would read that link's frames, and could cut it off. The kernel shows such a link only where it is, so that the
 // namespaces are looked into: this is not for the runtime's hooks.
-func (p *Place) CheckUnshared(ctx context.Context, lower netlink.Link) error {
-	namespaces := netnamespace.Reachable
-	if lower.Attrs().Flags&net.FlagUp == 0 {
-		// As free VFs mostly are, whose claims cannot each pay for a search of all processes. A plugin's link on it is dead, and would come to life.
-		namespaces = netnamespace.Named
-	}
+func (p *Place) CheckUnshared(ctx context.Context, lower netlink.Link, namespaces netnamespace.Search) error {
 	for ns := range namespaces(ctx, p.NS.ID) {
 		switch link, err := p.stackedIn(ns, lower.Attrs().Index); {
 		case err != nil: // a pod that changes its links all the time must not keep all NICs from the others

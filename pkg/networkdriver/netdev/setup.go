@@ -11,6 +11,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -67,7 +68,7 @@ func (d *Device) remember(ctx context.Context, cfg types.DeviceConfig) (*Device,
 	if err != nil || known {
 		return d, err
 	}
-	if err := host.CheckUnshared(ctx, link); err != nil {
+	if err := host.CheckUnshared(ctx, link, netnamespace.Reachable); err != nil {
 		return nil, err
 	}
 	prepared, original := *d, Original{Link: nic.Read(link), PermMAC: host.Identify(link).PermMAC}

@@ -19,6 +19,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -131,7 +132,13 @@ func (k rtnetlink) HostNetwork(nodeIPs []netip.Addr) (view *hostnet.View, err er
 }
 
 func (k rtnetlink) CheckUnshared(ctx context.Context, index int) error {
-	return k.withLink(index, func(host *nic.Place, found netlink.Link) error { return host.CheckUnshared(ctx, found) })
+	return k.withLink(index, func(host *nic.Place, found netlink.Link) error {
+		if found.Attrs().Flags&net.FlagUp == 0 {
+			// As free VFs mostly are, whose claims cannot each pay for a search of all processes. A plugin's link on it is dead, and would come to life.
+			return host.CheckUnshared(ctx, found, netnamespace.Named)
+		}
+		return host.CheckUnshared(ctx, found, netnamespace.Reachable)
+	})
 }
 
 func (k rtnetlink) Link(index int) (l link, err error) {

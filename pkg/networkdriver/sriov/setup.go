@@ -4,6 +4,7 @@
 package sriov
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,7 +69,7 @@ func (m *Manager) setup(ctx context.Context, d *Device, cfg types.DeviceConfig) 
 	if anew {
 		prepared.Original.VF.MAC = found.MAC
 		if prepared.MAC == "" {
-			prepared.MAC, prepared.Original.Link.MAC = found.MAC, found.MAC
+			prepared.MAC, prepared.Original.Link.MAC = cmp.Or(found.MAC, prepared.Original.LentMAC), found.MAC
 		}
 		m.log.Warn("A VF was made anew while it was a claim's, and goes back with its new address", "device", nameOf(vf.addr),
 			"pf", vf.pf.ifName, "vf", vf.id, "mac", prepared.MAC, "before", d.MAC)
