@@ -11,8 +11,9 @@ export CGO_ENABLED := 0
 # grpcnotrace leaves out the debug pages of grpc, and with them what keeps the linker from removing unused code.
 export GOFLAGS := $(GOFLAGS) -trimpath -tags=grpcnotrace
 GOBUILD := $(GO) build -ldflags "-s -w -funcalign 16 -X github.com/cilium/networkdriver/pkg/version.Version=$(VERSION)"
-# The agent is on every node, waits for others nearly always, and most of its memory is its own code: that is a tenth less if only what computes is inlined.
-SMALL := -gcflags=all=-l $(patsubst %,-gcflags=%=,runtime/... internal/... crypto/... sync/... math/... encoding/binary)
+# The agent is on every node, waits for others nearly always, and most of its memory is its own code: that is a tenth less without inlining in
+# libraries, but for those that compute. Our own packages need it: their crash points vanish by it.
+SMALL := -gcflags=all=-l $(patsubst %,-gcflags=%=,runtime/... internal/... crypto/... sync/... math/... encoding/binary github.com/cilium/networkdriver/...)
 # $(call programs,FLAGS) builds them all.
 programs = $(GOBUILD) $(1) $(SMALL) ./cmd/cilium-agent && $(GOBUILD) $(1) $(filter-out %/cilium-agent,$(wildcard ./cmd/*))
 # What go vet says of all packages is asked for once, by lint.
