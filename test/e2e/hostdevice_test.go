@@ -30,7 +30,7 @@ const (
 func (e *T) installHostDevice(n *lab.Node) {
 	e.Helper()
 	data, err := os.ReadFile(filepath.Join(nodePrograms(), hostDevice))
-	require.NoError(e, err, "make build makes it")
+	require.NoError(e, err, "make images makes it")
 	// Tests on the two nodes may do this at the same time.
 	name := hostDevice + "-" + n.Name()
 	require.NoError(e, os.WriteFile(filepath.Join(e.ShareDir(), name), data, 0o755))

@@ -75,6 +75,7 @@ func TestForcedDeletion(t *testing.T) {
 // container, and when it has gone the next one gets it. Kubelet asks the driver for the first pod only.
 func TestSharedClaim(t *testing.T) {
 	e := start(t)
+	e.needsCDI()
 	n := e.node
 	e.sharedClaim()
 	e.podShared("one")

@@ -113,8 +113,8 @@ func (h *Hooks) Sandboxes(namespace string) []attachments.Sandbox { return h.san
 // SandboxesOf returns those of the pod.
 func (h *Hooks) SandboxesOf(pod kubetypes.UID) []attachments.Sandbox { return h.sandboxes.of(pod) }
 
-// KnownSandboxesOf is [Hooks.SandboxesOf], and an error until the runtime has listed its sandboxes once, however long that takes: no device
-// can be prepared meanwhile, so that nobody would gain by a guess.
+// KnownSandboxesOf is [Hooks.SandboxesOf], and an error until the runtime has listed its sandboxes once, however long that takes: a pod
+// that is slow to go is better than one that runs without its device, which no other pod could get meanwhile.
 func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]attachments.Sandbox, error) {
 	if !h.told.Load() {
 		return nil, errors.New("it is not known whether the pod's sandbox runs: the agent has not reached the runtime by NRI since it was started")

@@ -68,7 +68,9 @@ func TestEverythingAPodChangesIsRestored(t *testing.T) {
 		require.NoError(t, f.pod.LinkDelAltName(link, "alt1"))
 		require.NoError(t, f.pod.LinkAddAltName(link, "v0"))
 		require.NoError(t, f.pod.LinkAddAltName(link, "pods-own"))
+		require.NoError(t, f.pod.LinkSetDown(link)) // kernels before 6.2 rename no other
 		require.NoError(t, f.pod.LinkSetName(link, "foo"))
+		require.NoError(t, f.pod.LinkSetUp(link))
 		// Whoever has the name now must not be taken for the device.
 		decoy := f.pod.addLink("net1")
 

@@ -81,7 +81,9 @@ func TestLabVFInAndOut(t *testing.T) {
 			link := f.pod.link("net1")
 			require.True(t, dev.id.Matches(link))
 			require.NoError(t, f.pod.LinkSetMTU(link, 1400))
+			require.NoError(t, f.pod.LinkSetDown(link)) // kernels before 6.2 rename no other
 			require.NoError(t, f.pod.LinkSetName(link, "foo"))
+			require.NoError(t, f.pod.LinkSetUp(link))
 			require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 			f.host.requireHome(dev)
 		}
