@@ -53,11 +53,17 @@ func prepareNode() (*guest.Config, error) {
 		{"bpf", "/sys/fs/bpf", "bpf", 0, ""},
 		{"tmp", "/tmp", "tmpfs", 0, "mode=1777"},
 		{guest.ConfigTag, guest.ConfigDir, "9p", 0, p9},
-		// The cache is checked against the file's version when it is opened, so a
-		// program that the host replaced is never run from stale pages.
-		{guest.ShareTag, guest.ShareDir, "9p", unix.MS_RDONLY, p9 + ",cache=readahead"},
 	} {
 		if err := m.do(); err != nil {
+			return nil, err
+		}
+	}
+	// The cache is checked against the file's version when it is opened, so a
+	// program that the host replaced is never run from stale pages.
+	share := mount{guest.ShareTag, guest.ShareDir, "9p", unix.MS_RDONLY, p9 + ",cache=readahead"}
+	if share.do() != nil {
+		share.data = p9 + ",cache=mmap" // the nearest that kernels before 6.4 have
+		if err := share.do(); err != nil {
 			return nil, err
 		}
 	}
