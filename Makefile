@@ -167,6 +167,12 @@ test-unit: ## Unit, cell and privileged tests, with the race detector but for th
 	$(GOTEST) ./test/simulation ./test/docs
 	cd tools && $(GOTEST) -count=1 ./...
 
+# The emulator has only a part of netlink. In a user namespace nobody is root: privileged tests are for an arm64 node, in test-matrix.
+.PHONY: test-arm64
+test-arm64: ## The product's unit and cell tests for arm64, under QEMU's user emulation. Minutes; not part of make test.
+	@./test/setup.sh arm64
+	GOARCH=arm64 $(GOTEST) -exec 'env -u GOARCH unshare --user qemu-aarch64' $(filter-out ./test/%,$(UNIT))
+
 .PHONY: map-screenshot
 map-screenshot: ## Take the picture of the map for README and Documentation, in the lab.
 	NETWORKDRIVER_MAP_SCREENSHOT=$(CURDIR)/Documentation/images/map.png $(MAKE) test-e2e E2E_FLAGS='-run TestChart/Map'

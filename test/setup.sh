@@ -3,7 +3,8 @@
 # Copyright Authors of Cilium
 #
 # Install the few Debian packages that building and testing need and that are missing here. The race detector needs a
-# C compiler; the lab fetches what it needs itself. With the argument "browser" also the one that looks at the map.
+# C compiler; the lab fetches what it needs itself. With the argument "browser" also the one that looks at the map,
+# with "arm64" the emulator for programs of that processor.
 set -euo pipefail
 
 missing=()
@@ -15,6 +16,7 @@ need cpio cpio
 [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
 # Chromium without windows, 64 MB. A whole one serves as well.
 if [ "${1:-}" = browser ] && ! command -v chromium >/dev/null; then need chromium-headless-shell chromium-headless-shell; fi
+if [ "${1:-}" = arm64 ]; then need qemu-aarch64 qemu-user; fi
 [ ${#missing[@]} -eq 0 ] && exit 0
 
 if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then

@@ -94,7 +94,7 @@ func TestCheck(t *testing.T) {
 }
 
 // A kernel without RDMA has no mode, and is not asked for one, which would load the module.
-func TestModeOfNone(t *testing.T) {
+func TestMode(t *testing.T) {
 	_, unloaded := os.Stat("/sys/module/ib_core")
 	mode, err := Mode()
 	require.NoError(t, err)
