@@ -178,7 +178,7 @@ func (p *announcement) hasCarrier(log *slog.Logger, ns *netnamespace.Namespace) 
 		return err
 	case link == nil:
 		return unix.ENODEV
-	case link.Attrs().RawFlags&unix.IFF_RUNNING == 0:
+	case link.Attrs().RawFlags&(unix.IFF_RUNNING|unix.IFF_LOWER_UP) != unix.IFF_RUNNING|unix.IFF_LOWER_UP: // in kernel 6.1 the first lags behind
 		return errNoCarrier
 	}
 	return nil
