@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
@@ -129,6 +130,7 @@ func TestHealth(t *testing.T) {
 		e.deletePods(waiting)
 	}
 	e.eventSays("user", "DeviceHealthy", "is healthy again")
+	e.Logf("the agent's memory: %s", e.onNode(n, "echo $(grep -E '^(VmRSS|RssAnon|RssFile)' /proc/$(pgrep -x "+deploy.Agent+")/status)"))
 }
 
 // TestFaultElsewhere: where the pool has it so, a cable that is pulled ends the pod that has a VF of the PF, and the next one gets a VF of

@@ -131,5 +131,11 @@ func parseLinks(data []byte) (Network, error) {
 			network.VFs = append(network.VFs, row)
 		}
 	}
+	// With kernel 6.1 igb's record is empty until the VF is first set up, by whomever, and tells its address: that is no change of the VF.
+	for i, vf := range network.VFs {
+		if link, ok := network.Links[fmt.Sprintf("%sv%d", vf.PF, vf.VF)]; ok && vf.MAC == "00:00:00:00:00:00" {
+			network.VFs[i].MAC = link.MAC
+		}
+	}
 	return network, nil
 }
