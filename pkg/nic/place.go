@@ -153,6 +153,12 @@ func (p *Place) deviceDir(id Identity) string {
 	if p.sysfs == "" || !IsDeviceName(id.Bus) || !IsDeviceName(id.Device) {
 		return ""
 	}
+	if id.Bus == "virtio" {
+		// Not every node has that bus, so that it cannot be mounted for an agent. Its container's own sysfs has it.
+		if _, err := os.Stat(filepath.Join(p.sysfs, "bus", id.Bus)); err != nil {
+			return sysfs.DeviceDir("/sys", id.Bus, id.Device)
+		}
+	}
 	return sysfs.DeviceDir(p.sysfs, id.Bus, id.Device)
 }
 

@@ -29,7 +29,7 @@ kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=
 kubectl -n kube-system rollout status deployment/cilium-network-driver-operator --timeout=5m`
 
 // TestChart is the driver as users have it: images and chart, helm and kubectl, all values at their defaults. The pages
-// that are followed run all examples.
+// that are followed run the examples with VFs and dummy links; [TestLongChartKinds] has the others.
 func TestChart(t *testing.T) {
 	e := startChart(t)
 	for _, step := range []struct {

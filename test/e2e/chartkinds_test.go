@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+// TestLongChartKinds has each kind of device in a pod by an agent with no more than the chart's mounts, capabilities and rights. The
+// kinds' own tests have one that is root on its node.
+func TestLongChartKinds(t *testing.T) {
+	e := startChart(t)
+	n := e.node
+
+	e.user("kubectl apply -f examples/nodeconfig-shared.yaml -f examples/pods-shared.yaml")
+	e.running("shared1", "shared2")
+	e.reaches("shared1", "10.77.9.2")
+	e.deleteUsers("shared1", "shared2")
+
+	const virtio = "ens3"
+	e.onNode(n, "ip address add 10.1.2.5/31 dev "+virtio)
+	e.user("sed 's/rail0, rail1/" + virtio + "/' examples/whole-nics.yaml | kubectl apply -f -")
+	e.running("worker")
+	require.Contains(e, e.mustInPod("worker", "ip -4 address show dev rail0"), "10.1.2.5/31")
+	e.deleteUsers("worker")
+	require.Contains(e, e.onNode(n, "ip -4 address show dev "+virtio), "10.1.2.5/31")
+
+	// One that is gone under its pod is freed all the same.
+	device := e.onNode(n, "basename $(readlink /sys/class/net/"+virtio+"/device)")
+	e.pod("bereft", n.Name(), "rail")
+	e.running("bereft")
+	e.onNode(n, "echo "+device+" > /sys/bus/virtio/drivers/virtio_net/unbind")
+	e.deleteUsers("bereft")
+	e.onNode(n, "echo "+device+" > /sys/bus/virtio/drivers/virtio_net/bind")
+	e.eventually("its name", func() string {
+		return e.onNode(n, "ip link set dev $(ls /sys/bus/virtio/devices/"+device+"/net) name "+virtio+" up 2>&1 || true")
+	})
+
+	e.configure(n.Name(), sriovPools(vfPool("one", 0), vfPool("two", 1)))
+	e.waitDevices(n.Name(), "two", 1)
+	e.onNode(n, "modprobe -a vhost_net rdma_rxe rdma_ucm; rdma link add rxe0 type rxe netdev "+lab.Uplink+"v1")
+	e.atEnd(func() { e.onNode(n, "rdma link delete rxe0; modprobe -r vhost_net rdma_rxe rdma_ucm || true") })
+	e.eventually("RDMA device", func() string {
+		if attribute(deviceOf(e, n.Name(), 1), "rdmaDevice") != "rxe0" {
+			return "is not offered"
+		}
+		return ""
+	})
+	e.class("one", "one")
+	e.class("two", "two")
+	e.template("programs", []resourceapi.DeviceRequest{e.request("dpdk", "one"), e.request("verbs", "two")},
+		config(`{"driver": "vfio-pci", "vhost": true, "vlan": 1001}`, "dpdk"), config(`{"rdma": true}`, "verbs"))
+	e.pod("programs", n.Name(), "programs")
+	e.running("programs")
+	e.mustInPod("programs", "set -e; for node in /dev/vfio/[0-9]* /dev/vhost-net /dev/net/tun /dev/infiniband/uverbs*; do true < $node; done")
+	require.Equal(e, "shared", e.configStatus(n.Name()).RDMAMode)
+	e.deleteUsers("programs")
+	require.Empty(e, e.notOn(n, "igbvf"))
+}
