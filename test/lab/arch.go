@@ -31,9 +31,11 @@ var boards = map[string]board{
 	},
 	ARM64: {
 		pkg: "qemu-system-arm", program: "qemu-system-aarch64",
-		cpu:     "cortex-a72", // ARMv8.0, which releases are built for
-		machine: []string{"-M", "virt,gic-version=3,iommu=smmuv3"},
-		boot:    "console=ttyAMA0",
+		cpu: "cortex-a72", // ARMv8.0, which releases are built for
+		// With their registers above 4 GiB igb's VFs do not reach their PF.
+		machine: []string{"-M", "virt,gic-version=3,iommu=smmuv3,highmem=off"},
+		// Without ACPI the kernel hears of the IOMMU too late to turn on ACS of the root ports.
+		boot: "console=ttyAMA0 pci=config_acs=111x1@pci:1b36:000c",
 	},
 }
 
