@@ -61,5 +61,5 @@ func TestLongChartKinds(t *testing.T) {
 	e.mustInPod("programs", "set -e; for node in /dev/vfio/[0-9]* /dev/vhost-net /dev/net/tun /dev/infiniband/uverbs*; do true < $node; done")
 	require.Equal(e, "shared", e.configStatus(n.Name()).RDMAMode)
 	e.deleteUsers("programs")
-	require.Empty(e, e.notOn(n, "igbvf"))
+	require.Equal(e, "igbvf", e.driverOf(n, pciAddr(deviceOf(e, n.Name(), 0).Name)))
 }
