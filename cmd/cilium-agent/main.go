@@ -28,19 +28,29 @@ import (
 const gcPercent = 50
 
 func main() {
+	shedHugePages()
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
 	// Libraries link the profiler in, whose samples nobody can ask for here.
 	runtime.MemProfileRate = 0
-	// Where the kernel gives huge pages unasked, a heap this small holds megabytes that it never uses. Without this the agent is larger, no more.
-	_ = unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0)
 	cmd := program.Command("cilium-agent", "The network driver's agent, one on each node",
 		infrastructure,
 		networkdriver.Cell,
 	)
 	if err := cmd.Execute(); err != nil {
 		os.Exit(1)
+	}
+}
+
+// shedHugePages starts the program anew, in the same process, without transparent huge pages. Where the kernel gives them unasked it has done
+// so before main: megabytes of which the agent uses next to nothing. If that fails the agent is larger, no more.
+func shedHugePages() {
+	if off, err := unix.PrctlRetInt(unix.PR_GET_THP_DISABLE, 0, 0, 0, 0); err != nil || off != 0 {
+		return
+	}
+	if self, err := os.Executable(); err == nil && unix.Prctl(unix.PR_SET_THP_DISABLE, 1, 0, 0, 0) == nil {
+		_ = unix.Exec(self, os.Args, os.Environ())
 	}
 }
 
