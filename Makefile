@@ -124,7 +124,7 @@ setup-browser: ## The same, and the browser for the tests of the map, 64 MB.
 
 .PHONY: test
 test: setup-browser lint check-generate test-fuzz-brief test-integration ## Run every test, as CI does.
-	.ci/meanwhile '$(MAKE) compile-race' $(MAKE) test-e2e test-faults-short
+	.ci/meanwhile '$(MAKE) compile-race compile-turn' $(MAKE) test-e2e test-faults-short
 	$(MAKE) test-unit test-matrix-turn
 
 .PHONY: lint

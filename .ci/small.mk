@@ -12,6 +12,10 @@ RACE := $(COMPILE_RACE) -p 3
 compile-race:
 	@CGO_ENABLED=1 $(GO) list $(COMPILE_RACE) -export -deps -test $(UNIT) >/dev/null
 
+.PHONY: compile-turn
+compile-turn:
+	@$(GO) run ./test/versions --turn $$(git rev-parse HEAD) --compile
+
 # By the tests' programs as they are. To be guided by coverage they, and all they import, would be compiled once more.
 .PHONY: test-fuzz-brief
 test-fuzz-brief: ## Fuzz the same with 50,000 inputs each, as a part of make test.

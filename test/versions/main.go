@@ -112,7 +112,7 @@ func turnOf(commit string, all []combination) combination {
 type options struct {
 	only             regexp.Regexp
 	areas, turn, dir string
-	add              bool
+	add, compile     bool
 }
 
 func main() {
@@ -122,6 +122,7 @@ func main() {
 	flag.StringVar(&o.areas, "areas", "", "try these alone, such as attach,health")
 	flag.StringVar(&o.dir, "dir", filepath.Join("_out", "versions"), "directory of results, logs and the clusters' data")
 	flag.BoolVar(&o.add, "add", false, "have the results in the table too that earlier runs have left in the directory")
+	flag.BoolVar(&o.compile, "compile", false, "with --turn: compile its Kubernetes, and run nothing")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	defer stop()
@@ -143,6 +144,10 @@ func run(ctx context.Context, o options) error {
 	all := combinations(kubernetes, containerd)
 	if o.turn != "" {
 		all = []combination{turnOf(o.turn, all)}
+		if o.compile {
+			_, err := lab.Build(ctx, lab.BuildOptions{Kubernetes: all[0].Kubernetes, ControlPlaneOnly: true})
+			return err
+		}
 	}
 	if !slices.ContainsFunc(all, o.chosen) {
 		return fmt.Errorf("no combination matches %q and has one of the areas %q", &o.only, o.areas)
