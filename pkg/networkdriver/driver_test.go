@@ -42,6 +42,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/fakecluster"
+	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -313,6 +314,7 @@ func TestDriverServesHeldDevices(t *testing.T) {
 // An agent that is started while the API server is away serves from what it was configured by last, and from the journal. What the
 // API server says when it is back is a change.
 func TestDriverStartsWithoutAPI(t *testing.T) {
+	testenv.Privileged(t) // what is given back is looked for in the kernel
 	t.Parallel()
 	config := func(generation int64, dummies int32) *v2alpha1.CiliumNetworkDriverNodeConfig {
 		c := nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{DeviceManagerConfigs: &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{

@@ -245,10 +245,11 @@ func (r *Room) mayLeave(ctx context.Context, row *tables.DRAAllocation, sandboxe
 		if linkless {
 			return err
 		}
-		if seen, failure := r.world.Where(ctx, "", row.PreparedDevice); failure == nil && seen.Place != podnet.Elsewhere {
+		seen, failure := r.world.Where(ctx, "", row.PreparedDevice)
+		if failure == nil && seen.Place != podnet.Elsewhere {
 			return nil
 		}
-		return err
+		return errors.Join(err, failure)
 	}
 	for _, s := range sandboxes {
 		if !r.Alive(s) {
