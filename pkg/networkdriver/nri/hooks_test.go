@@ -265,3 +265,15 @@ func TestEnsureKnowsTheSandboxes(t *testing.T) {
 	f.hooks.Ensure(t.Context())
 	require.Empty(t, f.pods.seen)
 }
+
+// That a pod has no sandbox is the runtime's to say.
+func TestKnownSandboxesOf(t *testing.T) {
+	hooks := newFixture(t).hooks
+	_, err := hooks.KnownSandboxesOf("pod")
+	require.ErrorContains(t, err, "has not reached the runtime")
+	_, err = hooks.Synchronize(t.Context(), nil, nil)
+	require.NoError(t, err)
+	sandboxes, err := hooks.KnownSandboxesOf("pod")
+	require.NoError(t, err)
+	require.Empty(t, sandboxes)
+}
