@@ -104,6 +104,10 @@ func (b *bench) registered(ctx context.Context, mark int64) error {
 
 // arm has the agent do something when it comes to the point, once.
 func (b *bench) arm(ctx context.Context, p crashpoint.Point, order string) error {
+	// What says that an earlier round came to the point would pass for this one's.
+	if err := b.disarm(ctx); err != nil {
+		return err
+	}
 	return b.node.WriteFile(ctx, filepath.Join(crashDir, string(p)), []byte(order), 0o600)
 }
 

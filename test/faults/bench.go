@@ -305,7 +305,7 @@ func (b *bench) eventually(ctx context.Context, what string, check func(context.
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	missing := ""
+	missing := "no answer"
 	for {
 		if now := check(ctx); now == "" {
 			return nil
