@@ -54,6 +54,26 @@ type Follower[T runtime.Object] struct {
 
 // Run follows the object until the context ends. It is a job for Hive and tells health what it waits for.
 func (f *Follower[T]) Run(ctx context.Context, health cell.Health) error {
+	r := Reflector{
+		Logger: f.Logger, What: f.What, Resource: f.Resource, ListWatcher: f.ListWatcher, Backoff: f.Backoff,
+		Selector: fields.OneTermEqualSelector(metav1.ObjectNameField, f.Name), Store: (*one[T])(f),
+	}
+	return r.Run(ctx, health)
+}
+
+// Reflector keeps the few objects of a kind in a store that a selector of their fields takes. The rest is as with a [Follower].
+type Reflector struct {
+	Logger   *slog.Logger
+	What     string
+	Resource schema.GroupResource
+	ListWatcher
+	Backoff  wait.Backoff
+	Selector fields.Selector
+	Store    cache.ReflectorStore
+}
+
+// Run keeps the store until the context ends.
+func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 	backoff := f.Backoff
 	if backoff == (wait.Backoff{}) {
 		backoff = followBackoff
@@ -77,12 +97,12 @@ func (f *Follower[T]) Run(ctx context.Context, health cell.Health) error {
 			f.Logger.Log(ctx, failing.Level(apierrors.ReasonForError(err), slog.LevelWarn), message, "error", err)
 		}
 	}
-	selector := fields.OneTermEqualSelector(metav1.ObjectNameField, f.Name).String()
+	selector := f.Selector.String()
 	requests := &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 			options.FieldSelector = selector
 			if options.ResourceVersion == "0" {
-				// One object costs little to read from the source, and a replica's cache may be older than what this
+				// A few objects cost little to read from the source, and a replica's cache may be older than what this
 				// program has seen before it was started again.
 				options.ResourceVersion = ""
 			}
@@ -101,13 +121,13 @@ func (f *Follower[T]) Run(ctx context.Context, health cell.Health) error {
 	}
 	// What the reflector has to say is said by check, to the right log and once.
 	silent := klog.Logger(logr.Discard())
-	cache.NewReflectorWithOptions(cache.ToListWatcherWithWatchListSemantics(requests, listFirst{}), *new(T), (*one[T])(f),
-		cache.ReflectorOptions{Name: f.Name, Logger: &silent, Backoff: &backoff},
+	cache.NewReflectorWithOptions(cache.ToListWatcherWithWatchListSemantics(requests, listFirst{}), nil, f.Store,
+		cache.ReflectorOptions{Name: f.What, Logger: &silent, Backoff: &backoff},
 	).RunWithContext(klog.NewContext(ctx, silent))
 	return nil
 }
 
-// listFirst has the reflector list before it watches, since a list of one object is simpler than its stream.
+// listFirst has the reflector list before it watches, since a short list is simpler than its stream.
 type listFirst struct{}
 
 // IsWatchListSemanticsUnSupported is what client-go asks.

@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
+	"github.com/cilium/networkdriver/pkg/networkdriver/consumers"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
 	"github.com/cilium/networkdriver/pkg/networkdriver/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
@@ -63,6 +64,7 @@ var rooms = slices.Concat([]room{
 	{"inventory", func(s *session, ctx context.Context, _ cell.Health) error { return s.inventory.Run(ctx) }, false},
 	{"claim-status", func(s *session, ctx context.Context, _ cell.Health) error { return s.writer.Run(ctx) }, false},
 	{"restore", (*session).restore, false},
+	{"consumers", func(s *session, ctx context.Context, h cell.Health) error { return s.followPods(ctx, h) }, true},
 	{"last-config", (*session).keepConfig, true},
 	{"container-gate", func(s *session, ctx context.Context, _ cell.Health) error { return s.gate.Run(ctx) }, true},
 	{"device-metadata", func(s *session, ctx context.Context, _ cell.Health) error { return s.metadata.Run(ctx) }, true},
@@ -124,6 +126,8 @@ type session struct {
 	mover     *podnet.Mover
 	listPods  func(context.Context) ([]*corev1.Pod, error)
 	restorer  *claims.Restorer
+	// followPods keeps track of the claims that the node's pods have.
+	followPods func(context.Context, cell.Health) error
 	// warnNode makes an event about the node.
 	warnNode  func(reason, message string)
 	announcer *podnet.Announcer
@@ -266,6 +270,11 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 		RDMAMode: rdma.Mode,
 	})
 	s.handOver = claims.NewHandOver(s.log, preparer, prompt, d.events)
+	guard := &consumers.Guard{Driver: spec.DriverName, DB: d.DB, Allocations: d.Allocations, Owed: d.room.OwedClaims, Events: d.events}
+	d.hooks.AdmitBySpec = guard.Admit
+	s.followPods = func(ctx context.Context, health cell.Health) error {
+		return guard.Follow(ctx, health, s.log, d.Clientset.CoreV1().Pods(corev1.NamespaceAll), d.Config.NodeName)
+	}
 	// What is prepared is restored, checked and examined by managers that find nothing.
 	var managers []types.DeviceManager
 	for _, kind := range kinds {
@@ -371,8 +380,7 @@ func (s *session) expectManagers() {
 	s.inventory.Expect(enabled...)
 }
 
-// restore rebuilds the allocations from the journal and the claims of the node's pods, once. The pods are listed here and
-// nowhere else.
+// restore rebuilds the allocations from the journal and the claims of the node's pods, once.
 func (s *session) restore(ctx context.Context, health cell.Health) error {
 	unlock, err := s.journal.Lock(ctx, s.otherAgent.set)
 	if err != nil {

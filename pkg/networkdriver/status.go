@@ -310,14 +310,14 @@ func (v view) status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	return s
 }
 
-// gateCondition is unknown before a container with a claim was created: not every runtime says what it does not do.
+// gateCondition is unknown before a container with a claim was created.
 func (v view) gateCondition() metav1.Condition {
 	if err := v.gate.Problem; err != nil {
 		return nodeconfig.Condition(v2alpha1.ConditionContainerGate, false, reasonGateFailed, err.Error())
 	}
 	c := nodeconfig.Condition(v2alpha1.ConditionContainerGate, true, reasonGateHolds, "containers that list a claim start while its devices are in their pod")
 	if !v.gate.Resolved {
-		c.Status, c.Reason, c.Message = metav1.ConditionUnknown, reasonGateNotSeen, "the runtime has not created a container that lists a claim, or does not resolve CDI devices"
+		c.Status, c.Reason, c.Message = metav1.ConditionUnknown, reasonGateNotSeen, "the runtime has not created a container that lists a claim since the agent was started"
 	}
 	if v.noMetadata != nil {
 		c.Message += "; " + v.noMetadata.Error()

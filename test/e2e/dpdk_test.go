@@ -228,7 +228,6 @@ func TestLongDriverRounds(t *testing.T) { driverRounds(t, 50) }
 
 func driverRounds(t *testing.T, rounds int) {
 	e := startSRIOV(t)
-	e.needsCDI()
 	n := e.node
 	e.configure(n.Name(), sriovPools(vfPool("one", 0), vfPool("two", 1)))
 	e.waitDevices(n.Name(), "one", 1)
@@ -246,6 +245,14 @@ func driverRounds(t *testing.T, rounds int) {
 		e.noAllocations(n)
 		e.eventually("VF", func() string { return cmp.Or(gocmp.Diff(before, e.hostState(n)), e.notOn(n, "igbvf")) })
 	}
+	if !e.HasCDI() {
+		e.pod("program", n.Name(), "program")
+		e.eventSays("program", "reaches containers by CDI alone")
+		e.neverStarted("program")
+		e.deletePods("program")
+		restored()
+	}
+	e.needsCDI()
 	for range rounds {
 		e.pod("interface", n.Name(), "interface")
 		e.running("interface")

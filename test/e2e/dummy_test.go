@@ -59,6 +59,8 @@ func (e *T) featuresListed() {
 	}
 	if e.HasCDI() {
 		want = "CDI " + want
+	} else {
+		e.degraded(e.node.Name(), "the container runtime does not resolve CDI devices")
 	}
 	e.eventually("features", func() string {
 		if have := strings.Join(e.configStatus(e.node.Name()).Features, " "); have != want {

@@ -75,7 +75,6 @@ func TestForcedDeletion(t *testing.T) {
 // container, and when it has gone the next one gets it. Kubelet asks the driver for the first pod only.
 func TestSharedClaim(t *testing.T) {
 	e := start(t)
-	e.needsCDI()
 	n := e.node
 	e.sharedClaim()
 	e.podShared("one")
@@ -84,6 +83,9 @@ func TestSharedClaim(t *testing.T) {
 
 	e.podShared("two")
 	e.refusedFor("two", "one")
+	e.podShared("unlisted", func(p *corev1.Pod) { p.Spec.Containers[0].Resources.Claims = nil })
+	e.refusedFor("unlisted", "one")
+	e.deletePods("unlisted")
 	require.Empty(e, e.hasInterface("one", "dum0"))
 	m := e.mark(n, deploy.Agent)
 	e.deletePods("one")
@@ -94,7 +96,9 @@ func TestSharedClaim(t *testing.T) {
 	e.podShared("three")
 	e.refusedFor("three", "two")
 	require.NoError(e, n.Restart(e.ctx, lab.Kubelet))
-	require.NoError(e, e.RestartAgent(e.ctx, n))
+	if e.HasCDI() { // else nothing holds it back meanwhile
+		require.NoError(e, e.RestartAgent(e.ctx, n))
+	}
 	require.Empty(e, e.hasInterface("two", "dum0"))
 	e.neverStarted("three")
 	m = e.mark(n, deploy.Agent)
@@ -161,12 +165,15 @@ func (e *T) sharedClaim() {
 }
 
 // podShared makes a pod that uses it.
-func (e *T) podShared(name string) {
+func (e *T) podShared(name string, edits ...func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, e.node.Name())
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "net", ResourceClaimName: new("shared")}}
 	pod.Spec.Containers[0].Resources.Claims = []corev1.ResourceClaim{{Name: "net"}}
+	for _, edit := range edits {
+		edit(pod)
+	}
 	_, err := e.Client.CoreV1().Pods(e.ns).Create(e.ctx, pod, metav1.CreateOptions{})
 	require.NoError(e, err)
 }

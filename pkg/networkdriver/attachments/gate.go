@@ -156,18 +156,25 @@ func (r *Room) Admit(s Sandbox, environment, devices []string) error {
 			return fmt.Errorf("the claim with uid %s is not prepared, or not by this driver any more", marker.Claim)
 		}
 		for _, row := range rows {
-			switch {
-			case attachedTo(row, s.ID) && !row.Releasing:
-			case row.PodUID == s.PodUID:
-				return fmt.Errorf("%s is not in the sandbox yet", describe(row))
-			default:
-				err := InUse(row)
-				r.world.Warn(s, ReasonClaimInUse, err.Error())
+			if err := CheckInPlace(r.world, row, s); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// CheckInPlace says why the row's device is not in the sandbox to stay. That another pod has it is said in an event too.
+func CheckInPlace(events Events, row *tables.DRAAllocation, s Sandbox) error {
+	switch {
+	case attachedTo(row, s.ID) && !row.Releasing:
+		return nil
+	case row.PodUID == s.PodUID:
+		return fmt.Errorf("%s is not in the sandbox yet", describe(row))
+	}
+	err := InUse(row)
+	events.Warn(s, ReasonClaimInUse, err.Error())
+	return err
 }
 
 // LocksMemory says whether a program of a container with this environment opens a device itself. The memory that the device

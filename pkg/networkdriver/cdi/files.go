@@ -227,8 +227,7 @@ func (f *Files) Repair() {
 
 // State is how the gate is doing.
 type State struct {
-	// Resolved says that the runtime was seen to resolve CDI devices. Runtimes with NRI older than 0.10 do not say which
-	// devices a container was to have, so that one which resolves none is not told from one that was not asked to.
+	// Resolved says that the runtime was seen to resolve CDI devices.
 	Resolved bool
 	// Problem is why the gate does not hold or does not open, nil if it does.
 	Problem error

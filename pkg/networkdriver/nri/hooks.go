@@ -4,6 +4,7 @@
 package nri
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,9 @@ const releaseTimeout = 10 * time.Second
 // memlock is the limit of what a process may lock of its memory. What a pod may have at all is limited otherwise.
 const memlock = "RLIMIT_MEMLOCK"
 
+// sourceAnnotation is where kubelet says whence it has a pod. The API server does not know static ones by their UIDs, and they have no claims.
+const sourceAnnotation = "kubernetes.io/config.source"
+
 // Pods are the pods' devices, as far as the runtime's events are about them; [attachments.Room] is the one.
 type Pods interface {
 	// HasDevices says whether the pod has a device.
@@ -54,6 +58,10 @@ type Pods interface {
 
 // Hooks are the driver's side of the runtime's pod events.
 type Hooks struct {
+	// AdmitBySpec says why a container must not start by what the API server has of its pod, and which CDI devices it is to have: runtimes with
+	// NRI before 0.10 do not tell. It may be nil, and is set before the runtime is connected.
+	AdmitBySpec func(s attachments.Sandbox, container string, environment []string) (devices []string, err error)
+
 	pods    Pods
 	log     *slog.Logger
 	timeout atomic.Int64 // of a hook, in nanoseconds
@@ -134,11 +142,7 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 		}, nil)
 	}
 	if err == nil {
-		var devices []string
-		for _, device := range ctr.GetCDIDevices() {
-			devices = append(devices, device.GetName())
-		}
-		err = h.pods.Admit(s, ctr.GetEnv(), devices)
+		err = h.admit(pod, s, ctr)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("container %s is not started without its pod's devices: %w", ctr.GetName(), err)
@@ -149,6 +153,18 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 	adjustment := &api.ContainerAdjustment{}
 	adjustment.AddRlimit(memlock, unix.RLIM_INFINITY, unix.RLIM_INFINITY)
 	return adjustment, nil, nil
+}
+
+// admit judges a container by its pod's spec and by what CDI has given it.
+func (h *Hooks) admit(pod *api.PodSandbox, s attachments.Sandbox, ctr *api.Container) (err error) {
+	var devices []string
+	if h.AdmitBySpec != nil && pod.GetAnnotations()[sourceAnnotation] == "api" {
+		devices, err = h.AdmitBySpec(s, ctr.GetName(), ctr.GetEnv())
+	}
+	for _, device := range ctr.GetCDIDevices() {
+		devices = append(devices, device.GetName())
+	}
+	return cmp.Or(err, h.pods.Admit(s, ctr.GetEnv(), devices)) // which notices a runtime without CDI, also of a refused container
 }
 
 // StopPodSandbox brings home the devices that are in this sandbox, not those that a newer sandbox of the same pod

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package consumers knows by their specs which claims the node's pods have. Nothing else tells that of the second pod of a claim, for which
+// kubelet does not call, if its containers do not list the claim or the runtime has CDI off.
+package consumers
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/cilium/statedb"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
+	"github.com/cilium/networkdriver/pkg/networkdriver/cdi"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Guard holds back containers whose pod lacks devices that its spec asks for. It knows no pod before [Guard.Follow] has listed them.
+type Guard struct {
+	// Driver is the driver's name.
+	Driver      string
+	DB          *statedb.DB
+	Allocations statedb.Table[*tables.DRAAllocation]
+	// Owed returns the claims that kubelet takes for prepared although they may have no rows.
+	Owed   func() []tables.ClaimRef
+	Events attachments.Events
+
+	pods store
+}
+
+// Admit says why the container, which has this environment, must not start in the sandbox of a pod of the API server. It returns the CDI
+// devices that kubelet has asked the runtime for, also with an error. It asks nobody: a pod without claims costs one look into a map.
+func (g *Guard) Admit(s attachments.Sandbox, container string, environment []string) (devices []string, err error) {
+	uses, missing := g.pods.of(s.PodUID)
+	if missing {
+		return nil, g.admitUnknown(s)
+	}
+	for _, u := range uses {
+		rows := g.rowsOf(s, u.claim)
+		if len(rows) == 0 && slices.ContainsFunc(g.Owed(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace && c.Name == u.claim }) {
+			return devices, fmt.Errorf("a device of claim %s/%s is not in the sandbox yet", s.PodNamespace, u.claim)
+		}
+		for _, row := range rows {
+			listed := u.lists(container, row.Request)
+			if listed {
+				devices = append(devices, cdi.ID(g.Driver, row.ClaimUID, row.Request))
+			}
+			if !u.wants(row.Request) {
+				continue
+			}
+			if err := attachments.CheckInPlace(g.Events, row, s); err != nil {
+				return devices, err
+			}
+			if listed && types.IsExposed(row.PreparedDevice, row.Config) && len(cdi.MarkersIn(environment)) == 0 {
+				return devices, fmt.Errorf("device %s reaches containers by CDI alone, which the container runtime has off", row.DeviceName)
+			}
+		}
+	}
+	return devices, nil
+}
+
+// admitUnknown is for a pod that kubelet has heard of and the agent has not, as for a moment after the API server was away.
+func (g *Guard) admitUnknown(s attachments.Sandbox) error {
+	for row := range g.Allocations.All(g.DB.ReadTxn()) {
+		if row.ClaimNamespace == s.PodNamespace && row.PodUID != s.PodUID {
+			return errors.New("the API server has not told the agent of the pod yet, which may have the claim of another one")
+		}
+	}
+	return nil
+}
+
+// rowsOf returns the rows of the claim of this name in the sandbox's namespace. If the pod has some, others are of a former claim.
+func (g *Guard) rowsOf(s attachments.Sandbox, claim string) []*tables.DRAAllocation {
+	among := func(rows iter.Seq2[*tables.DRAAllocation, statedb.Revision]) []*tables.DRAAllocation {
+		return statedb.Collect(statedb.Filter(rows, func(row *tables.DRAAllocation) bool {
+			return row.ClaimNamespace == s.PodNamespace && row.ClaimName == claim
+		}))
+	}
+	txn := g.DB.ReadTxn()
+	if own := among(g.Allocations.List(txn, tables.AllocationsByPod(s.PodUID))); len(own) > 0 {
+		return own
+	}
+	return among(g.Allocations.All(txn))
+}

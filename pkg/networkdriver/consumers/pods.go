@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package consumers
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/cilium/hive/cell"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+
+	"github.com/cilium/networkdriver/pkg/client"
+)
+
+// use is a claim that a pod has.
+type use struct {
+	claim string
+	// listed are the requests that containers list, by the containers' names. An empty request stands for all.
+	listed map[string][]string
+}
+
+// lists says whether the container lists the request, or request/subrequest.
+func (u use) lists(container, request string) bool {
+	return slices.ContainsFunc(u.listed[container], func(r string) bool { return r == "" || r == resourceclaim.BaseRequestRef(request) })
+}
+
+// wants says whether the pod is to have the request's devices. One that lists other requests alone may share those, a GPU's say.
+func (u use) wants(request string) bool {
+	for container := range u.listed {
+		if u.lists(container, request) {
+			return true
+		}
+	}
+	return len(u.listed) == 0
+}
+
+// usesOf returns the pod's claims, that of its extended resources too. All have their names before a pod is bound to a node.
+func usesOf(pod *corev1.Pod) (uses []use) {
+	for _, entry := range pod.Spec.ResourceClaims {
+		name, _, err := resourceclaim.Name(pod, &entry)
+		if err != nil || name == nil {
+			continue
+		}
+		u := use{*name, map[string][]string{}}
+		for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+			for _, listed := range c.Resources.Claims {
+				if listed.Name == entry.Name {
+					u.listed[c.Name] = append(u.listed[c.Name], listed.Request)
+				}
+			}
+		}
+		uses = append(uses, u)
+	}
+	if extended := pod.Status.ExtendedResourceClaimStatus; extended != nil {
+		u := use{extended.ResourceClaimName, map[string][]string{}}
+		for _, m := range extended.RequestMappings {
+			u.listed[m.ContainerName] = append(u.listed[m.ContainerName], m.RequestName)
+		}
+		uses = append(uses, u)
+	}
+	return uses
+}
+
+// Follow keeps track of the node's pods until the context ends. Of each it keeps which claims it has, no more.
+func (g *Guard) Follow(ctx context.Context, health cell.Health, log *slog.Logger, pods corev1client.PodInterface, node string) error {
+	return client.Reflector{
+		Logger: log, What: "the node's pods", Resource: corev1.Resource("pods"),
+		Selector: fields.OneTermEqualSelector("spec.nodeName", node), Store: &g.pods,
+		ListWatcher: client.ListWatcher{
+			List:  func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return pods.List(ctx, o) },
+			Watch: pods.Watch,
+		},
+	}.Run(ctx, health)
+}
+
+// store is a reflector's store of pods.
+type store struct {
+	mu   sync.Mutex              // guards uses
+	uses map[kubetypes.UID][]use // nil until the pods were listed
+}
+
+// of returns the pod's claims. missing says that the pods were listed, and this one is not among them.
+func (s *store) of(pod kubetypes.UID) (uses []use, missing bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	uses, found := s.uses[pod]
+	return uses, !found && s.uses != nil
+}
+
+func (s *store) Add(object any) error { return s.Update(object) }
+func (s *store) Resync() error        { return nil }
+
+func (s *store) Update(object any) error {
+	pod := object.(*corev1.Pod)
+	uses := usesOf(pod)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.uses[pod.UID] = uses
+	return nil
+}
+
+func (s *store) Delete(object any) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.uses, object.(*corev1.Pod).UID)
+	return nil
+}
+
+func (s *store) Replace(objects []any, _ string) error {
+	uses := map[kubetypes.UID][]use{}
+	for _, object := range objects {
+		pod := object.(*corev1.Pod)
+		uses[pod.UID] = usesOf(pod)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.uses = uses
+	return nil
+}
