@@ -163,6 +163,39 @@ func TestFaultElsewhere(t *testing.T) {
 	e.taints("", "")
 }
 
+// TestLongVanishedVF: in such a pool a pod ends whose VF has left the bus, also while the agent was away.
+func TestLongVanishedVF(t *testing.T) {
+	e := start(t)
+	e.needsTaints()
+	n := e.node
+	spec := sriovSpec()
+	spec.Pools[0].FaultEffect = v2alpha1.FaultEffectNoExecute
+	e.configure(n.Name(), spec)
+	e.waitDevices(n.Name(), "sriov-pool", vfCount)
+	spec.DeviceManagerConfigs.SRIOV.Ifaces = nil // or an agent that starts makes the VFs anew
+	e.configure(n.Name(), spec)
+	e.class("vf", "sriov-pool")
+	e.vlanTemplate("vf", "vf", 1007)
+	for _, away := range []bool{false, true} {
+		e.pod("user", n.Name(), "vf")
+		e.running("user")
+		if away {
+			e.killAgent(n)
+		}
+		e.onNode(n, "echo 0 >"+numVFs)
+		lost := time.Now()
+		if away {
+			e.startAgent(n)
+		}
+		e.gone("user")
+		e.Logf("the pod is gone after %s", time.Since(lost))
+		e.noAllocations(n)
+		e.onNode(n, fmt.Sprintf("echo %d >%s", vfCount, numVFs))
+		e.waitDevices(n.Name(), "sriov-pool", vfCount)
+		e.taints("", "")
+	}
+}
+
 // TestFlappingLink: 200 flaps of the link, each of less than a second, taint nothing for long and cost the API server little.
 func TestFlappingLink(t *testing.T) {
 	e := startSRIOV(t)

@@ -82,6 +82,26 @@ func TestFaultsAreTaints(t *testing.T) {
 	f.waitOffered(map[string]string{"dummy0": "", "dummy1": ""})
 }
 
+// A device that the node has lost under a pod is published for its taint, as long as there is a pod to end.
+func TestVanishedDeviceEndsItsPod(t *testing.T) {
+	f := newFixture(t, fakeClaims{}, nil)
+	f.publishing()
+	evicting := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{everything[0]}
+	evicting[0].FaultEffect = v2alpha1.FaultEffectNoExecute
+	f.SetPools(evicting)
+	row := &tables.DRAAllocation{Pool: evicting[0].PoolName, DeviceName: "lost", PreparedDevice: &inventorytest.Device{Name: "lost"}}
+	txn := f.db.WriteTxn(f.allocations)
+	_, _, err := f.allocations.Insert(txn, row)
+	require.NoError(t, err)
+	txn.Commit()
+	faulty(t, f.db, f.faults, "lost", types.CauseLinkMissing)
+	f.waitOffered(map[string]string{"dummy0": "", "dummy1": "", "lost": "networkdriver.cilium.io/link-missing=pf:NoExecute "})
+	txn = f.db.WriteTxn(f.allocations)
+	require.NoError(t, f.allocations.DeleteAll(txn))
+	txn.Commit()
+	f.waitOffered(map[string]string{"dummy0": "", "dummy1": ""})
+}
+
 // Where the API server keeps no taints, a device that cannot serve is withdrawn, and one that may serve stays. That is no problem of the
 // publication.
 func TestNoTaintsKept(t *testing.T) {

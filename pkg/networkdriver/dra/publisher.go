@@ -189,6 +189,7 @@ func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet) (resourc
 	default:
 		watch.Add(p.taintless)
 		effects := pools.FaultEffectsOf(configs)
+		p.addVanished(txn, assignment, faults, effects)
 		now, added := metav1.NewTime(time.Now().Truncate(time.Second)), taintTimes{}
 		taints = func(pool, device string) []resourceapi.DeviceTaint {
 			taints := health.Taints(faults[device], effects[pool])
@@ -219,6 +220,22 @@ func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet) (resourc
 		publication.Pools[name], publication.Free[name] = len(pool.Devices), len(pool.Free)
 	}
 	return resources, publication, offered
+}
+
+// addVanished adds the devices that pods have and the node has not any more, where their taints end pods: those of a device in no slice end none.
+func (p *publisher) addVanished(txn statedb.ReadTxn, assignment pools.Assignment, faults map[string]*tables.DeviceHealth, effects map[string]string) {
+	for _, name := range slices.Sorted(maps.Keys(faults)) {
+		row, _, prepared := p.allocations.Get(txn, tables.AllocationsByDevice(name))
+		_, _, there := p.devices.Get(txn, tables.DeviceByName(name))
+		if !prepared || there || row.Inventoried() != name {
+			continue
+		}
+		if slices.ContainsFunc(health.Taints(faults[name], effects[row.Pool]), func(t resourceapi.DeviceTaint) bool {
+			return t.Effect == resourceapi.DeviceTaintEffectNoExecute
+		}) {
+			assignment[row.Pool] = append(assignment[row.Pool], &tables.DRADevice{Name: name, Manager: row.Manager, Dev: row.PreparedDevice})
+		}
+	}
 }
 
 // hasFree says whether the device, or a share of it, is no claim's.
