@@ -23,9 +23,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/program"
 )
 
-// gcPercent has the heap, most of which is caches that stay, grow by half before it is collected. It is idle time of one node that this costs, and
+// gcPercent has the heap, most of which is caches that stay, grow by a quarter before it is collected. It is idle time of one node that this costs, and
 // memory of every node that it saves. GOGC in the environment says otherwise.
-const gcPercent = 50
+const gcPercent = 25
 
 func main() {
 	shedHugePages()

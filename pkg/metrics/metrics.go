@@ -53,7 +53,8 @@ func serve(c Config, registry *prometheus.Registry, lc cell.Lifecycle, log *slog
 		return
 	}
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
+	// A compressor takes a megabyte, many times what there is to compress.
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry, DisableCompression: true}))
 	httpserver.Server{
 		Name: "metrics", Flag: "prometheus-serve-addr", Handler: mux,
 		Listen: func(ctx context.Context) (net.Listener, error) {
