@@ -267,7 +267,7 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 		Logger: s.log, DB: d.DB, Devices: d.Devices, Allocations: d.Allocations, Room: d.room,
 		DriverName: spec.DriverName, NodeName: d.Config.NodeName, Metrics: d.claimMetrics, Sandboxes: d.hooks, SandboxesOf: d.hooks.KnownSandboxesOf,
 		Networks: resolver, Pools: &s.pools, Classes: classes, Events: d.events, Unhooked: d.Config.GateHookPath == "",
-		RDMAMode: rdma.Mode,
+		RDMAMode: rdma.Mode, SharedRDMA: d.Config.AllowSharedRDMA,
 	})
 	s.handOver = claims.NewHandOver(s.log, preparer, prompt, d.events)
 	guard := &consumers.Guard{Driver: spec.DriverName, DB: d.DB, Allocations: d.Allocations, Owed: d.room.OwedClaims, Events: d.events}

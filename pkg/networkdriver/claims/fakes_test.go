@@ -34,6 +34,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
 const (
@@ -228,7 +229,10 @@ type fakeDevice struct {
 	Owner string `json:"owner,omitempty"`
 	// Noted is in the journal and not in records.
 	Noted string `json:"-"`
+	rdma  rdma.Device
 }
+
+func (d *fakeDevice) RDMADevice() rdma.Device { return d.rdma }
 
 var _ types.Noted = (*fakeDevice)(nil)
 

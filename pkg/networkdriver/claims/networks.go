@@ -82,19 +82,19 @@ func checkWire(pools Pools, w *wanted) error {
 	return nil
 }
 
-// checkRDMA says why a NIC's RDMA device must not be given of a pool that keeps tenants apart. A container keeps the numbers of its device
+// checkRDMA says why a NIC's RDMA device must not be given to pods that may not trust each other. A container keeps the numbers of its device
 // nodes, which are other devices' when modules or VFs are made anew, and only in exclusive mode the kernel refuses it these.
 func (p *Preparer) checkRDMA(w *wanted, device rdma.Device) error {
 	rule, _ := p.Pools.ClaimParameters(w.pool)
-	if !w.config.RDMA || device.Name == "" || device.Soft || rule == v2alpha1.ClaimsAny {
+	if !w.config.RDMA || device.Name == "" || device.Soft || p.SharedRDMA && rule == v2alpha1.ClaimsAny {
 		return nil
 	}
 	switch mode, err := p.RDMAMode(); {
 	case err != nil:
 		return fmt.Errorf("request %q: rdma: read the node's mode: %w", w.request, err)
 	case mode != rdma.ModeExclusive:
-		return fmt.Errorf("request %q: rdma: pool %s keeps tenants apart (its claims field is %s), and the node shares RDMA devices among all pods: "+
-			"boot it with the option netns_mode=0 of ib_core, or say claims: Any if the pods trust each other", w.request, w.pool, rule)
+		return fmt.Errorf("request %q: rdma: the node shares RDMA devices among all pods: boot it with the option netns_mode=0 of ib_core; "+
+			"or, if its pods trust each other, give the agent --allow-shared-rdma and pool %s claims: Any", w.request, w.pool)
 	}
 	return nil
 }

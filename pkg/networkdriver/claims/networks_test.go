@@ -470,20 +470,28 @@ func TestPrepareEqualRoutes(t *testing.T) {
 }
 
 func TestRDMAAmongTenants(t *testing.T) {
+	const parameters = `{"rdma":true,"vlan":7}`
 	for _, c := range []struct {
-		rule, mode    string
-		soft, refused bool
+		rule, mode             string
+		allowed, soft, refused bool
 	}{
-		{rule: v2alpha1.ClaimsNetworkOnly, mode: rdma.ModeShared, refused: true},
-		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeShared, refused: true},
+		{rule: v2alpha1.ClaimsNetworkOnly, mode: rdma.ModeShared, allowed: true, refused: true},
+		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeShared, allowed: true, refused: true},
 		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeShared, soft: true},
 		{rule: v2alpha1.ClaimsNone, mode: rdma.ModeExclusive},
-		{rule: v2alpha1.ClaimsAny, mode: rdma.ModeShared},
+		{rule: v2alpha1.ClaimsAny, mode: rdma.ModeShared, refused: true},
+		{rule: v2alpha1.ClaimsAny, mode: rdma.ModeShared, allowed: true},
 	} {
 		f := newFixture(t)
-		f.networks.rules["pool"] = c.rule
-		f.RDMAMode = func() (string, error) { return c.mode, nil }
-		err := f.checkRDMA(&wanted{pool: "pool", config: types.DeviceConfig{RDMA: true}}, rdma.Device{Name: "mlx5_3", Soft: c.soft})
-		require.Equal(t, c.refused, err != nil, "%+v: %v", c, err)
+		f.addDevice(&fakeDevice{Name: "a", rdma: rdma.Device{Name: "mlx5_3", Soft: c.soft}})
+		f.networks.rules["pool"], f.networks.classes["class"] = c.rule, []string{parameters}
+		f.SharedRDMA, f.RDMAMode = c.allowed, func() (string, error) { return c.mode, nil }
+		_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(parameters)))
+		if c.refused {
+			require.ErrorContains(t, err, "the node shares RDMA devices among all pods", "%+v", c)
+			require.Empty(t, f.host.takeCalls())
+		} else {
+			require.NoError(t, err, "%+v", c)
+		}
 	}
 }

@@ -55,6 +55,8 @@ type Params struct {
 	Unhooked bool
 	// RDMAMode says whether the node's network namespaces share RDMA devices. It is asked for claims of a NIC's RDMA device alone.
 	RDMAMode func() (string, error)
+	// SharedRDMA says that the administrator has them given to pods also where they are shared.
+	SharedRDMA bool
 	// HolderPatience bounds [Preparer.AwaitDevices]; 0 means 10 seconds.
 	HolderPatience time.Duration
 }
