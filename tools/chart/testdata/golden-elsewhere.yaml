@@ -123,10 +123,10 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# The pods of its own node, once at start.
+# The pods of its own node, for the claims that they have.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [list]
+  verbs: [list, watch]
 # What keeps a pod from its devices, said in the pod's events.
 - apiGroups: [""]
   resources: [events]
