@@ -165,8 +165,9 @@ func TestFaultElsewhere(t *testing.T) {
 
 // TestLongVanishedVF: in such a pool a pod ends whose VF has left the bus, also while the agent was away.
 func TestLongVanishedVF(t *testing.T) {
-	e := start(t)
+	e := take(t)
 	e.needsTaints()
+	e.atEnd(e.cleanUp) // not guard: new VFs have other addresses
 	n := e.node
 	spec := sriovSpec()
 	spec.Pools[0].FaultEffect = v2alpha1.FaultEffectNoExecute

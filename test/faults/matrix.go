@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -140,8 +141,43 @@ func matrix() []job {
 			}
 			jobs = append(jobs, j)
 		}
+		if p.vfio && p.when == ending {
+			jobs = append(jobs, job{group: "agent", fault: kill, says: "VF that stays on vfio-pci, " + p.says, rounds: 5,
+				run: func(ctx context.Context, b *bench, number int) error {
+					return b.onVFIO(ctx, func() error { return b.interrupt(ctx, p, kill, number, make([]kind, 1)) })
+				}})
+		}
 	}
 	return jobs
+}
+
+// onVFIO has the free VFs on vfio-pci for the time of a round, after which the node has to be so still.
+func (b *bench) onVFIO(ctx context.Context, round func() error) (err error) {
+	before := b.before
+	var addrs []string
+	for _, name := range b.vfsAtHome() {
+		addrs = append(addrs, before.Network.Links[name].Parent)
+	}
+	bind := func(driver string) error {
+		_, err := b.node.Run(ctx, fmt.Sprintf(`for vf in %s; do cd /sys/bus/pci/devices/$vf; echo %s >driver_override
+[ ! -e driver ] || echo $vf >driver/unbind; echo $vf >/sys/bus/pci/drivers_probe; echo >driver_override; done`, strings.Join(addrs, " "), driver))
+		return err
+	}
+	defer func() { b.before, err = before, errors.Join(err, bind("igbvf")) }()
+	if err := bind("vfio-pci"); err != nil {
+		return err
+	}
+	time.Sleep(15 * time.Second) // a driver without interfaces is noticed by a scan, and a taint outlasts its fault
+	if err := b.eventually(ctx, "node", func(ctx context.Context) (unsettled string) {
+		b.before, unsettled = b.settled(ctx)
+		return unsettled
+	}); err != nil {
+		return err
+	}
+	if err := round(); err != nil {
+		return err
+	}
+	return b.restored(ctx)
 }
 
 // kindsOf are the pods of a round: a VF's, whose containers are of another shape from round to round and from place to place, and
