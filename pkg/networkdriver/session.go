@@ -126,6 +126,7 @@ type session struct {
 	mover     *podnet.Mover
 	listPods  func(context.Context) ([]*corev1.Pod, error)
 	restorer  *claims.Restorer
+	guard     *consumers.Guard
 	// followPods keeps track of the claims that the node's pods have.
 	followPods func(context.Context, cell.Health) error
 	// warnNode makes an event about the node.
@@ -270,10 +271,10 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 		RDMAMode: rdma.Mode, SharedRDMA: d.Config.AllowSharedRDMA,
 	})
 	s.handOver = claims.NewHandOver(s.log, preparer, prompt, d.events)
-	guard := &consumers.Guard{Driver: spec.DriverName, DB: d.DB, Allocations: d.Allocations, Owed: d.room.OwedClaims, Events: d.events}
-	d.hooks.AdmitBySpec = guard.Admit
+	s.guard = &consumers.Guard{Driver: spec.DriverName, DB: d.DB, Allocations: d.Allocations, Owed: d.room.OwedClaims, Events: d.events}
+	d.hooks.AdmitBySpec = s.guard.Admit
 	s.followPods = func(ctx context.Context, health cell.Health) error {
-		return guard.Follow(ctx, health, s.log, d.Clientset.CoreV1().Pods(corev1.NamespaceAll), d.Config.NodeName)
+		return s.guard.Follow(ctx, health, s.log, d.Clientset.CoreV1().Pods(corev1.NamespaceAll), d.Config.NodeName)
 	}
 	// What is prepared is restored, checked and examined by managers that find nothing.
 	var managers []types.DeviceManager
@@ -436,6 +437,7 @@ func (s *session) readClaims(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.guard.Assume(pods)
 	return s.restorer.Restore(ctx, pods)
 }
 

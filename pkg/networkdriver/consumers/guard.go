@@ -35,8 +35,8 @@ type Guard struct {
 // Admit says why the container, which has this environment, must not start in the sandbox of a pod of the API server. It returns the CDI
 // devices that kubelet has asked the runtime for, also with an error. It asks nobody: a pod without claims costs one look into a map.
 func (g *Guard) Admit(s attachments.Sandbox, container string, environment []string) (devices []string, err error) {
-	uses, missing := g.pods.of(s.PodUID)
-	if missing {
+	uses, awaited := g.pods.of(s.PodUID)
+	if awaited {
 		return nil, g.admitUnknown(s)
 	}
 	for _, u := range uses {
@@ -45,17 +45,17 @@ func (g *Guard) Admit(s attachments.Sandbox, container string, environment []str
 			return devices, fmt.Errorf("a device of claim %s/%s is not in the sandbox yet", s.PodNamespace, u.claim)
 		}
 		for _, row := range rows {
-			listed := u.lists(container, row.Request)
-			if listed {
-				devices = append(devices, cdi.ID(g.Driver, row.ClaimUID, row.Request))
-			}
 			if !u.wants(row.Request) {
 				continue
 			}
 			if err := attachments.CheckInPlace(g.Events, row, s); err != nil {
 				return devices, err
 			}
-			if listed && types.IsExposed(row.PreparedDevice, row.Config) && len(cdi.MarkersIn(environment)) == 0 {
+			if !u.lists(container, row.Request) {
+				continue
+			}
+			devices = append(devices, cdi.ID(g.Driver, row.ClaimUID, row.Request))
+			if types.IsExposed(row.PreparedDevice, row.Config) && len(cdi.MarkersIn(environment)) == 0 {
 				return devices, fmt.Errorf("device %s reaches containers by CDI alone, which the container runtime has off", row.DeviceName)
 			}
 		}
@@ -65,10 +65,12 @@ func (g *Guard) Admit(s attachments.Sandbox, container string, environment []str
 
 // admitUnknown is for a pod that kubelet has heard of and the agent has not, as for a moment after the API server was away.
 func (g *Guard) admitUnknown(s attachments.Sandbox) error {
+	near := slices.ContainsFunc(g.Owed(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace })
 	for row := range g.Allocations.All(g.DB.ReadTxn()) {
-		if row.ClaimNamespace == s.PodNamespace && row.PodUID != s.PodUID {
-			return errors.New("the API server has not told the agent of the pod yet, which may have the claim of another one")
-		}
+		near = near || row.ClaimNamespace == s.PodNamespace
+	}
+	if near {
+		return errors.New("the API server has not told the agent of the pod yet, which may have the claim of another one")
 	}
 	return nil
 }

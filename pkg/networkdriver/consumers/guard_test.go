@@ -6,6 +6,8 @@ package consumers
 import (
 	"cmp"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
@@ -69,7 +71,7 @@ func TestAdmit(t *testing.T) {
 	}{
 		"holder":                         {pod: podWith("holder", "shared", ""), devices: asked},
 		"holder that does not list it":   {pod: podWith("holder", "shared")},
-		"second":                         {pod: podWith("second", "shared", "net"), devices: asked, refusal: inUse},
+		"second":                         {pod: podWith("second", "shared", "net"), refusal: inUse},
 		"second that does not list it":   {pod: podWith("second", "shared"), refusal: inUse},
 		"second of another request":      {pod: podWith("second", "shared", "gpu")},
 		"that name in another namespace": {pod: podWith("second", "shared", ""), namespace: "other"},
@@ -102,19 +104,24 @@ func TestDeviceNodesNeedCDI(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestUnknownPod(t *testing.T) {
+func TestUnknownPod(t *testing.T) { synctest.Test(t, testUnknownPod) }
+
+func testUnknownPod(t *testing.T) {
 	g := newGuard(t, inventorytest.VF(0))
 	admit := func(namespace string, pod kubetypes.UID) error {
 		_, err := g.Admit(sandboxOf(namespace, pod), "app", nil)
 		return err
 	}
 	require.NoError(t, admit("ns", "new"), "containers are restarted while the API server is away")
-	require.NoError(t, g.pods.Replace(nil, ""))
+	g.Assume(nil)
 	require.ErrorContains(t, admit("ns", "new"), "has not told the agent")
 	require.NoError(t, admit("other", "new"))
-	require.NoError(t, admit("ns", "holder"))
+	require.Error(t, admit("ns", "early"))
+	time.Sleep(maxLag)
+	require.NoError(t, admit("ns", "early"), "it may be what brings the API server back")
 	pod := podWith("new", "gpu")
 	require.NoError(t, g.pods.Add(pod))
+	g.Assume(nil)
 	require.NoError(t, admit("ns", "new"))
 	require.NoError(t, g.pods.Delete(pod))
 	require.Empty(t, g.pods.uses)

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cilium/hive/cell"
 	corev1 "k8s.io/api/core/v1"
@@ -82,18 +83,46 @@ func (g *Guard) Follow(ctx context.Context, health cell.Health, log *slog.Logger
 	}.Run(ctx, health)
 }
 
-// store is a reflector's store of pods.
-type store struct {
-	mu   sync.Mutex              // guards uses
-	uses map[kubetypes.UID][]use // nil until the pods were listed
-}
-
-// of returns the pod's claims. missing says that the pods were listed, and this one is not among them.
-func (s *store) of(pod kubetypes.UID) (uses []use, missing bool) {
+// Assume takes the pods for the node's until [Guard.Follow] has listed them, which may be backing off.
+func (g *Guard) Assume(pods []*corev1.Pod) {
+	s := &g.pods
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	uses, found := s.uses[pod]
-	return uses, !found && s.uses != nil
+	if s.uses != nil {
+		return
+	}
+	s.uses = map[kubetypes.UID][]use{}
+	for _, pod := range pods {
+		s.uses[pod.UID] = usesOf(pod)
+	}
+}
+
+// maxLag is longer than a watch takes to come back. After that the agent is cut off from the API server, and the pod that waits may be the
+// one to mend that.
+const maxLag = time.Minute
+
+// store is a reflector's store of pods.
+type store struct {
+	mu   sync.Mutex              // guards the fields below
+	uses map[kubetypes.UID][]use // nil until the pods were listed
+	// missed is when unknown pods were first asked for, since the API server was last heard of.
+	missed map[kubetypes.UID]time.Time
+}
+
+// of returns the pod's claims. awaited says that it is not known, and will be soon.
+func (s *store) of(pod kubetypes.UID) (uses []use, awaited bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if uses, found := s.uses[pod]; found || s.uses == nil {
+		return uses, false
+	}
+	if s.missed == nil {
+		s.missed = map[kubetypes.UID]time.Time{}
+	}
+	if s.missed[pod].IsZero() {
+		s.missed[pod] = time.Now()
+	}
+	return nil, time.Since(s.missed[pod]) < maxLag
 }
 
 func (s *store) Add(object any) error { return s.Update(object) }
@@ -104,7 +133,7 @@ func (s *store) Update(object any) error {
 	uses := usesOf(pod)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.uses[pod.UID] = uses
+	s.uses[pod.UID], s.missed = uses, nil
 	return nil
 }
 
@@ -123,6 +152,6 @@ func (s *store) Replace(objects []any, _ string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.uses = uses
+	s.uses, s.missed = uses, nil
 	return nil
 }

@@ -234,6 +234,7 @@ func (p *publisher) addVanished(txn statedb.ReadTxn, assignment pools.Assignment
 			return t.Effect == resourceapi.DeviceTaintEffectNoExecute
 		}) {
 			assignment[row.Pool] = append(assignment[row.Pool], &tables.DRADevice{Name: name, Manager: row.Manager, Dev: row.PreparedDevice})
+			slices.SortFunc(assignment[row.Pool], func(a, b *tables.DRADevice) int { return cmp.Compare(a.Name, b.Name) })
 		}
 	}
 }

@@ -4,6 +4,7 @@
 package nri
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"testing"
@@ -276,4 +277,16 @@ func TestKnownSandboxesOf(t *testing.T) {
 	sandboxes, err := hooks.KnownSandboxesOf("pod")
 	require.NoError(t, err)
 	require.Empty(t, sandboxes)
+}
+
+// Static pods, such as the API server's own, do not wait for what that says.
+func TestSpecsAreOfTheAPIServersPods(t *testing.T) {
+	hooks := newFixture(t).hooks
+	hooks.AdmitBySpec = func(attachments.Sandbox, string, []string) ([]string, error) { return nil, context.Canceled }
+	for source, want := range map[string]error{"api": context.Canceled, "file": nil} {
+		pod := newSandbox("pod", "s")
+		pod.Annotations = map[string]string{sourceAnnotation: source}
+		_, _, err := hooks.CreateContainer(t.Context(), pod, &api.Container{})
+		require.ErrorIs(t, err, want, source)
+	}
 }
