@@ -84,19 +84,15 @@ func (c combination) concerns(a area) bool {
 	return c.Arch == "" || a.name == "attach" || a.name == "detach"
 }
 
-// combinations has each Kubernetes with the default containerd, each containerd with the default Kubernetes, and the oldest one,
-// which has CDI off unless it is told otherwise, with CDI as well, on the older kernel that its nodes tend to have; and arm64.
+// combinations has each Kubernetes with the containerd of its time; both lists begin with the oldest. That row has the older kernel too, and
+// CDI switched on, so that no Kubernetes is tried without it alone. Then come the oldest containerd as it is by default, with CDI off, and arm64.
 func combinations(kubernetes, containerd []string) []combination {
 	var all []combination
-	for _, k := range kubernetes {
-		all = append(all, combination{Kubernetes: k, Containerd: lab.DefaultContainerd})
+	for i := range max(len(kubernetes), len(containerd)) {
+		all = append(all, combination{Kubernetes: kubernetes[min(i, len(kubernetes)-1)], Containerd: containerd[min(i, len(containerd)-1)]})
 	}
-	for _, c := range containerd {
-		if c != lab.DefaultContainerd {
-			all = append(all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: c})
-		}
-	}
-	return append(all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: containerd[0], CDI: "on", Kernel: lab.KernelRelease},
+	all[0].CDI, all[0].Kernel = "on", lab.KernelRelease
+	return append(all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: containerd[0]},
 		combination{Kubernetes: lab.DefaultKubernetes, Containerd: lab.DefaultContainerd, Arch: lab.ARM64})
 }
 

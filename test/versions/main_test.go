@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,8 +21,14 @@ func TestCombinations(t *testing.T) {
 	kubernetes, containerd, err := lab.Versions()
 	require.NoError(t, err)
 	all := combinations(kubernetes, containerd)
-	require.Len(t, all, len(kubernetes)+len(containerd)+1) // the defaults are there for both processors, and one with and without CDI
-	require.Equal(t, "kubernetes-1.37.2-containerd-1.7.35-cdi-on-kernel-release", all[len(all)-2].String())
+	for _, version := range kubernetes {
+		require.True(t, slices.ContainsFunc(all, func(c combination) bool { return c.Kubernetes == version }), version)
+	}
+	for _, version := range containerd {
+		require.True(t, slices.ContainsFunc(all, func(c combination) bool { return c.Containerd == version }), version)
+	}
+	require.Equal(t, "kubernetes-1.34.4-containerd-1.7.35-cdi-on-kernel-release", all[0].String())
+	require.Contains(t, all, combination{Kubernetes: lab.DefaultKubernetes, Containerd: "1.7.35"})
 	names := map[string]bool{}
 	for _, c := range all {
 		require.False(t, names[c.String()], "twice: %s", c)
