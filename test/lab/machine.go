@@ -30,6 +30,11 @@ const nodeMemory = 2560
 // works that is less than a second or two.
 const kvmProbeTimeout = 20 * time.Second
 
+// frugalKernel leaves out what costs the emulator time and no test looks at: hardening, security modules and accounting. A timer that is set
+// anew for each wait costs it more than a steady tick.
+const frugalKernel = "mitigations=off init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off norandmaps lsm=capability audit=0 psi=0 " +
+	"nowatchdog preempt=none highres=off nohz=off"
+
 const hostLibraries = "usr/lib/x86_64-linux-gnu"
 
 // loaderOf begins the command line of a program of unpacked packages, with their
@@ -45,7 +50,10 @@ func (a *NodeArtifacts) qemu(args ...string) (command []string, env []string) {
 	for _, d := range []string{"usr/share/qemu", "usr/share/seabios", "usr/lib/ipxe/qemu"} {
 		command = append(command, "-L", filepath.Join(a.QEMU, d))
 	}
-	return append(command, args...), []string{"QEMU_MODULE_DIR=" + filepath.Join(a.QEMU, hostLibraries, "qemu")}
+	return append(command, args...), []string{
+		"QEMU_MODULE_DIR=" + filepath.Join(a.QEMU, hostLibraries, "qemu"),
+		"GLIBC_TUNABLES=glibc.malloc.hugetlb=1", // for its large table of translated code, which is read at random all the time
+	}
 }
 
 func (n *Node) startMachine(ctx context.Context) error {
@@ -64,9 +72,7 @@ func (n *Node) startMachine(ctx context.Context) error {
 		"-name", n.Name(), "-m", fmt.Sprint(nodeMemory),
 		"-nodefaults", "-display", "none", "-serial", "file:"+n.ConsoleLog(),
 		"-kernel", arts.Kernel, "-initrd", arts.Initrd,
-		// A timer that is set anew for each wait costs the emulator more than a steady tick. Memory is not zeroed when it is
-		// allocated for the kernel itself.
-		"-append", board.boot+" quiet panic=-1 mitigations=off net.ifnames=0 highres=off nohz=off init_on_alloc=0",
+		"-append", board.boot+" quiet panic=-1 net.ifnames=0 "+frugalKernel,
 		"-netdev", "tap,id=mgmt,ifname="+n.managementTap()+",script=no,downscript=no",
 		"-device", "virtio-net-pci,romfile=,netdev=mgmt,mac="+n.managementMAC(),
 		"-virtfs", "local,path="+n.guestDir()+",mount_tag="+guest.ConfigTag+",security_model=none,multidevs=remap",

@@ -5,6 +5,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -89,6 +90,9 @@ func prepareNode() (*guest.Config, error) {
 			return nil, err
 		}
 	}
+	if err := switchSeldom(); err != nil {
+		return nil, fmt.Errorf("scheduler: %w", err)
+	}
 	if err := loadModules(); err != nil {
 		return nil, err
 	}
@@ -99,6 +103,20 @@ func prepareNode() (*guest.Config, error) {
 		return nil, fmt.Errorf("network: %w", err)
 	}
 	return cfg, placeFiles(cfg)
+}
+
+// switchSeldom lets processes run for longer at a time. With each change of them the emulator forgets where pages and their translated code are.
+func switchSeldom() error {
+	const debugfs = "/sys/kernel/debug"
+	if err := (mount{"debugfs", debugfs, "debugfs", 0, ""}).do(); err != nil {
+		return err
+	}
+	const slice = "20000000"
+	err := os.WriteFile(debugfs+"/sched/base_slice_ns", []byte(slice), 0)
+	if err != nil { // before kernel 6.6
+		err = os.WriteFile(debugfs+"/sched/min_granularity_ns", []byte(slice), 0)
+	}
+	return errors.Join(err, os.WriteFile(debugfs+"/sched/features", []byte("NO_WAKEUP_PREEMPTION"), 0), unix.Unmount(debugfs, 0))
 }
 
 func loadModules() error {
