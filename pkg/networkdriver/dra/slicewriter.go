@@ -55,7 +55,8 @@ type sliceWriter struct {
 	controller *resourceslice.Controller
 
 	mu sync.Mutex // guards the fields below
-	// last is the error that the controller reported last. The next call of the queue says of which pool.
+	// last is the error that the controller reported last. The next call of the queue says of which pool. It is nil for a request
+	// that the controller's own end has cut short.
 	last error
 	// failing has the error of each pool whose slices could not be written.
 	failing map[string]error
@@ -193,10 +194,14 @@ func (w *sliceWriter) checkAccess(ctx context.Context) ([]resourceapi.ResourceSl
 }
 
 // handleError takes the errors of the controller, which tries again by itself.
-func (w *sliceWriter) handleError(_ context.Context, err error, msg string) {
+func (w *sliceWriter) handleError(ctx context.Context, err error, msg string) {
 	err = fmt.Errorf("%s: %w", msg, err)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if ctx.Err() != nil {
+		w.last = nil
+		return
+	}
 	var dropped *resourceslice.DroppedFieldsError
 	if errors.As(err, &dropped) {
 		if slices.Equal(dropped.DisabledFeatures(), []string{featureTaints}) {
@@ -214,6 +219,9 @@ func (w *sliceWriter) ended(pool string, failed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if failed {
+		if w.last == nil {
+			return
+		}
 		w.failing[pool] = w.last
 		w.metrics.synced(problemOf(w.last))
 	} else {

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package dra
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestOwnEndIsNoFailureToPublish(t *testing.T) {
+	d := New(Params{Logger: slog.New(slog.DiscardHandler), Config: Config{DriverName: testDriver, NodeName: testNode}})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	problemAfterFailure := func() *PublicationProblem {
+		d.writer.ended("pool", false)
+		d.writer.handleError(ctx, errors.New("no answer"), "update")
+		d.writer.ended("pool", true)
+		state, _ := d.State()
+		return state.PublicationProblem
+	}
+	require.NotNil(t, problemAfterFailure())
+	cancel()
+	require.Nil(t, problemAfterFailure())
+}
