@@ -151,7 +151,8 @@ func matrix() []job {
 	return jobs
 }
 
-// onVFIO has the free VFs on vfio-pci for the time of a round, after which the node has to be so still.
+// onVFIO has the free VFs on vfio-pci for the time of a round, after which the node has to be so still. Then it begins anew:
+// igb gives VFs other addresses when their driver comes back.
 func (b *bench) onVFIO(ctx context.Context, round func() error) (err error) {
 	before := b.before
 	var addrs []string
@@ -163,7 +164,11 @@ func (b *bench) onVFIO(ctx context.Context, round func() error) (err error) {
 [ ! -e driver ] || echo $vf >driver/unbind; echo $vf >/sys/bus/pci/drivers_probe; echo >driver_override; done`, strings.Join(addrs, " "), driver))
 		return err
 	}
-	defer func() { b.before, err = before, errors.Join(err, bind("igbvf")) }()
+	defer func() {
+		if b.before, err = before, errors.Join(err, bind("igbvf")); err == nil {
+			err = b.anew(ctx, nil)
+		}
+	}()
 	if err := bind("vfio-pci"); err != nil {
 		return err
 	}
@@ -177,6 +182,7 @@ func (b *bench) onVFIO(ctx context.Context, round func() error) (err error) {
 	if err := round(); err != nil {
 		return err
 	}
+	defer b.recovered()
 	return b.restored(ctx)
 }
 
