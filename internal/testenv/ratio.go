@@ -15,21 +15,27 @@ type Step func() (undo func())
 // Ratio is the loop of a benchmark that has the driver's way and the bare one take turns, in either order. It reports the median time of each,
 // and their ratio.
 func Ratio(b *testing.B, ours, bare Step) {
-	steps := [2]Step{ours, bare}
-	var took [2][]time.Duration
+	took := Medians(b, ours, bare)
+	b.ReportMetric(took[0], "ours-ms")
+	b.ReportMetric(took[1], "bare-ms")
+	b.ReportMetric(took[0]/took[1], "ratio")
+}
+
+// Medians is the loop of a benchmark in which the steps take turns, and each comes first as often. It returns their median times in milliseconds.
+func Medians(b *testing.B, steps ...Step) (medians []float64) {
+	took := make([][]time.Duration, len(steps))
 	for round := 0; b.Loop(); round++ {
-		for _, i := range []int{round % 2, 1 - round%2} {
+		for turn := range steps {
+			i := (round + turn) % len(steps)
 			start := time.Now()
 			undo := steps[i]()
 			took[i] = append(took[i], time.Since(start))
 			undo()
 		}
 	}
-	median := func(all []time.Duration) float64 {
+	for _, all := range took {
 		slices.Sort(all)
-		return 1000 * all[len(all)/2].Seconds()
+		medians = append(medians, 1000*all[len(all)/2].Seconds())
 	}
-	b.ReportMetric(median(took[0]), "ours-ms")
-	b.ReportMetric(median(took[1]), "bare-ms")
-	b.ReportMetric(median(took[0])/median(took[1]), "ratio")
+	return medians
 }

@@ -5,6 +5,7 @@ package nic
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -38,23 +39,35 @@ func (p *Place) removeStacked(index int) error {
 }
 
 // CheckUnshared returns an error that names a link of another namespace which is stacked on this one, as CNI plugins make them in pods.
-// Who gets the NIC would read that link's frames, and could cut it off. The kernel shows such a link only where it is, so that the
-// namespaces are looked into: this is not for the runtime's hooks.
+// Who gets the NIC would read that link's frames, and could cut it off.
 func (p *Place) CheckUnshared(ctx context.Context, lower netlink.Link, namespaces netnamespace.Search) error {
-	for ns := range namespaces(ctx, p.NS.ID) {
-		switch link, err := p.stackedIn(ns, lower.Attrs().Index); {
-		case err != nil: // a pod that changes its links all the time must not keep all NICs from the others
-			p.log.Warn("Cannot tell whether a network namespace has links on a NIC", "interface", lower.Attrs().Name, "error", err)
-		case link != nil:
-			return fmt.Errorf("its interface %s carries the %s link %q of the network namespace %s: end that pod, or keep the interface out of the pool",
-				lower.Attrs().Name, link.Type(), link.Attrs().Name, ns.Path)
-		}
+	shared, err := p.Shared(ctx, namespaces)
+	if upper, found := shared[lower.Attrs().Index]; found {
+		return fmt.Errorf("its interface %s carries %s: end that pod, or keep the interface out of the pool", lower.Attrs().Name, upper)
+	}
+	if err != nil && ctx.Err() == nil { // a pod that changes its links all the time must not keep all NICs from the others
+		p.log.Warn("Cannot tell whether a network namespace has links on a NIC", "interface", lower.Attrs().Name, "error", err)
 	}
 	return ctx.Err()
 }
 
-// stackedIn returns a link of the namespace that is stacked on the one with the index here, nil if it has none.
-func (p *Place) stackedIn(ns *netnamespace.Namespace, index int) (netlink.Link, error) {
+// Shared returns the indexes of the links here that one of another namespace is stacked on, each with words for that one. With an error there
+// may be more. The kernel shows such a link only where it is, so that the namespaces are looked into: this is not for the runtime's hooks.
+func (p *Place) Shared(ctx context.Context, namespaces netnamespace.Search) (map[int]string, error) {
+	shared := map[int]string{}
+	var errs []error
+	for ns := range namespaces(ctx, p.NS.ID) {
+		links, err := p.stackedIn(ns)
+		errs = append(errs, err)
+		for _, link := range links {
+			shared[link.Attrs().ParentIndex] = fmt.Sprintf("the %s link %q of the network namespace %s", link.Type(), link.Attrs().Name, ns.Path)
+		}
+	}
+	return shared, errors.Join(append(errs, ctx.Err())...)
+}
+
+// stackedIn returns the links of the namespace that are stacked on links here.
+func (p *Place) stackedIn(ns *netnamespace.Namespace) ([]netlink.Link, error) {
 	conn, err := rtlink.Dial(p.log, ns)
 	if err != nil {
 		return nil, err
@@ -64,17 +77,13 @@ func (p *Place) stackedIn(ns *netnamespace.Namespace, index int) (netlink.Link, 
 	if err != nil {
 		return nil, err
 	}
-	for _, link := range links {
-		attrs := link.Attrs()
-		if attrs.ParentIndex != index || attrs.NetNsID < 0 || !slices.Contains(stackedKinds, link.Type()) {
-			continue
-		}
-		switch here, err := conn.NamespaceID(p.NS); {
-		case err != nil:
-			return nil, err
-		case here == attrs.NetNsID:
-			return link, nil
-		}
+	links = slices.DeleteFunc(links, func(l netlink.Link) bool { return l.Attrs().NetNsID < 0 || !slices.Contains(stackedKinds, l.Type()) })
+	if len(links) == 0 {
+		return nil, nil
 	}
-	return nil, nil
+	here, err := conn.NamespaceID(p.NS)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(links, func(l netlink.Link) bool { return l.Attrs().NetNsID != here }), nil
 }

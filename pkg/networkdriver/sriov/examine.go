@@ -180,7 +180,7 @@ func (b *bindings) fault(d *Device, cfg types.DeviceConfig) (*types.Fault, error
 
 // WatchLinks implements [types.Examiner].
 func (m *Manager) WatchLinks(ctx context.Context, notify func()) error {
-	return m.kernel.WatchLinks(ctx, notify)
+	return m.kernel.WatchLinks(ctx, notify, func(int) { notify() })
 }
 
 // vfTables are the PFs' tables of VFs as they were read last, by the PFs' PCI addresses.

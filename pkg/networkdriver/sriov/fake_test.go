@@ -5,6 +5,7 @@ package sriov
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -239,8 +240,11 @@ type fakeKernel struct {
 	refuseRights func(what string) error
 	// round is what the PF makes of a rate.
 	round func(mbits int) int
-	// reads counts the looks at a PF's record, scans those at the node's own network.
-	reads, scans int
+	// reads counts the looks at a PF's record, scans those at the node's own network, searches those into other namespaces.
+	reads, scans, searches int
+	// shared are the links that other namespaces have links on. searchEnds is called once, when the next search has looked.
+	shared     map[int]string
+	searchEnds func() error
 	// changes are the VLANs and addresses that were set.
 	changes []string
 	events  chan error
@@ -399,11 +403,28 @@ func (k *fakeKernel) HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error) {
 	return hostnet.Scan(k, nodeIPs)
 }
 
-func (*fakeKernel) CheckUnshared(context.Context, int) error { return nil }
+func (k *fakeKernel) CheckUnshared(ctx context.Context, index int) error {
+	if shared, _ := k.Shared(ctx, nil); shared[index] != "" {
+		return errors.New(shared[index])
+	}
+	return nil
+}
 
-// WatchLinks takes a nil from events for a link event, and an error for the end of the subscription.
-func (k *fakeKernel) WatchLinks(ctx context.Context, notify func()) error {
-	notify()
+func (k *fakeKernel) Shared(context.Context, []int) (map[int]string, error) {
+	k.mu.Lock()
+	k.searches++
+	shared, ending := maps.Clone(k.shared), k.searchEnds
+	k.searchEnds = nil
+	k.mu.Unlock()
+	if ending != nil {
+		return shared, ending()
+	}
+	return shared, nil
+}
+
+// WatchLinks takes a nil from events for an event of the link with index 3, and an error for the end of the subscription.
+func (k *fakeKernel) WatchLinks(ctx context.Context, ready func(), changed func(int)) error {
+	ready()
 	for {
 		select {
 		case <-ctx.Done():
@@ -412,7 +433,7 @@ func (k *fakeKernel) WatchLinks(ctx context.Context, notify func()) error {
 			if err != nil {
 				return err
 			}
-			notify()
+			changed(3)
 		}
 	}
 }

@@ -72,6 +72,8 @@ type kernel interface {
 	HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error)
 	// CheckUnshared is [nic.Place.CheckUnshared].
 	CheckUnshared(ctx context.Context, index int) error
+	// Shared is [nic.Place.Shared], of the namespaces that CheckUnshared looks into for any of these interfaces.
+	Shared(ctx context.Context, indexes []int) (map[int]string, error)
 	// Link reads one interface.
 	Link(index int) (link, error)
 	// Settings reads what ethtool(8) sets of an interface, and PutBack sets what differs from that.
@@ -91,9 +93,9 @@ type kernel interface {
 	SetVFLinkState(pfIndex, vf int, state string) error
 	// SetVFRates takes Mbit/s, 0 for none.
 	SetVFRates(pfIndex, vf, minTx, maxTx int) error
-	// WatchLinks calls notify once it receives link events and for changes of links that may concern a VF, and returns
-	// when the context ends or events were lost.
-	WatchLinks(ctx context.Context, notify func()) error
+	// WatchLinks calls ready once it receives link events, and changed with the index of each link whose change may concern a VF. It
+	// returns when the context ends or events were lost.
+	WatchLinks(ctx context.Context, ready func(), changed func(index int)) error
 }
 
 // PortState is what the kernel says of a PF's link.
@@ -133,12 +135,30 @@ func (k rtnetlink) HostNetwork(nodeIPs []netip.Addr) (view *hostnet.View, err er
 
 func (k rtnetlink) CheckUnshared(ctx context.Context, index int) error {
 	return k.withLink(index, func(host *nic.Place, found netlink.Link) error {
-		if found.Attrs().Flags&net.FlagUp == 0 {
-			// As free VFs mostly are, whose claims cannot each pay for a search of all processes. A plugin's link on it is dead, and would come to life.
-			return host.CheckUnshared(ctx, found, netnamespace.Named)
-		}
-		return host.CheckUnshared(ctx, found, netnamespace.Reachable)
+		return host.CheckUnshared(ctx, found, searchFor(found))
 	})
+}
+
+func (k rtnetlink) Shared(ctx context.Context, indexes []int) (shared map[int]string, err error) {
+	err = k.with(func(host *nic.Place) error {
+		links, err := host.List()
+		if err != nil {
+			return err
+		}
+		links = slices.DeleteFunc(links, func(l netlink.Link) bool { return !slices.Contains(indexes, l.Attrs().Index) })
+		shared, err = host.Shared(ctx, searchFor(links...))
+		return err
+	})
+	return shared, err
+}
+
+// searchFor says where to look for links on these. Free VFs are mostly down, and cannot each pay for a search of all processes; a plugin's link on
+// such a one is dead, and would come to life.
+func searchFor(links ...netlink.Link) netnamespace.Search {
+	if slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Flags&net.FlagUp != 0 }) {
+		return netnamespace.Reachable
+	}
+	return netnamespace.Named
 }
 
 func (k rtnetlink) Link(index int) (l link, err error) {
@@ -239,10 +259,10 @@ func (k rtnetlink) SetVFRates(pfIndex, vf, minTx, maxTx int) error {
 // linkStates are the API's names of the kernel's link states of VFs, by their numbers (IFLA_VF_LINK_STATE_AUTO and so on).
 var linkStates = []string{v2alpha1.LinkStateAuto, v2alpha1.LinkStateEnable, v2alpha1.LinkStateDisable}
 
-func (k rtnetlink) WatchLinks(ctx context.Context, notify func()) error {
-	return rtlink.Subscribe(ctx, k.netns, notify, func(l netlink.Link) {
+func (k rtnetlink) WatchLinks(ctx context.Context, ready func(), changed func(index int)) error {
+	return rtlink.Subscribe(ctx, k.netns, ready, func(l netlink.Link) {
 		if concernsVF(l) {
-			notify()
+			changed(l.Attrs().Index)
 		}
 	})
 }

@@ -82,6 +82,7 @@ type Manager struct {
 	owners      ownership.NICs
 	speeds      *nic.Speeds
 	tables      vfTables
+	sharing     sharing
 }
 
 var _ types.DeviceManager = (*Manager)(nil)
@@ -133,6 +134,7 @@ func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 	var last *types.Snapshot
 	return rescan.Run(ctx, m.log, m.watch, func() error {
 		last = m.refresh(ctx, last, publish)
+		m.lookAhead(ctx)
 		return nil
 	})
 }
@@ -156,7 +158,10 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 			}
 		}
 	})
-	return m.kernel.WatchLinks(ctx, notify)
+	defer m.sharing.reset(false)
+	return m.kernel.WatchLinks(ctx,
+		func() { m.sharing.reset(true); notify() },
+		func(index int) { m.sharing.forget(index); notify() })
 }
 
 // refresh scans, publishes what differs from the last snapshot, which it returns, and has missing VFs made: they are seen by a

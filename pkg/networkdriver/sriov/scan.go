@@ -18,6 +18,7 @@ import (
 // scan finds all VFs. One VF that cannot be read or cannot serve is left out with the reason; the others stay. An error
 // means that nothing can be said.
 func (m *Manager) scan() (types.Snapshot, error) {
+	m.sharing.begin()
 	nodeIPs, _ := m.nodeIPs()
 	view, err := m.kernel.HostNetwork(nodeIPs)
 	if err != nil {
@@ -60,6 +61,9 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		if reason != "" {
 			s.Skipped = append(s.Skipped, types.Skipped{Device: nameOf(addr), Reason: reason, Cause: fault.Cause, Of: fault.Of})
 			continue
+		}
+		if vf.netdev != nil {
+			m.sharing.offer(vf.netdev.index)
 		}
 		s.Devices = append(s.Devices, d)
 	}

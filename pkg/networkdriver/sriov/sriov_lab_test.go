@@ -82,11 +82,11 @@ func startLab(t testing.TB, log slog.Handler) *lab {
 	return l
 }
 
-// BenchmarkLabBinding is what Prepare does to a VF that a program is to drive, beside the three writes to sysfs that change its driver, and
-// beside those together with what Prepare does to any VF.
+// BenchmarkLabBinding is what Prepare does to a VF that a program is to drive, beside what it does to any VF and beside the three writes
+// to sysfs that change the driver.
 func BenchmarkLabBinding(b *testing.B) {
 	l := startLab(b, slog.DiscardHandler)
-	d, cfg := l.device(b, 0), types.DeviceConfig{Driver: types.DriverVFIO}
+	d := l.device(b, 0)
 	rebind := func(override, driver string) {
 		require.NoError(b, os.WriteFile(l.sysfs.path(d.Addr, "driver_override"), []byte(override+"\n"), 0))
 		require.NoError(b, os.WriteFile(l.sysfs.path(d.Addr, "driver/unbind"), []byte(d.Addr), 0))
@@ -109,20 +109,19 @@ func BenchmarkLabBinding(b *testing.B) {
 			rest()
 		}
 	}
-	ours := func() func() { return prepare(cfg) }
-	b.Run("writes", func(b *testing.B) {
-		testenv.Ratio(b, ours, func() func() {
+	took := testenv.Medians(b,
+		func() func() { return prepare(types.DeviceConfig{Driver: types.DriverVFIO}) },
+		func() func() { return prepare(types.DeviceConfig{}) },
+		func() func() {
 			rebind(types.DriverVFIO, types.DriverVFIO)
 			return func() { rebind("", d.Driver); rest() }
 		})
-	})
-	b.Run("plain-and-writes", func(b *testing.B) {
-		testenv.Ratio(b, ours, func() func() {
-			free := prepare(types.DeviceConfig{})
-			rebind(types.DriverVFIO, types.DriverVFIO)
-			return func() { rebind("", d.Driver); rest(); free() }
-		})
-	})
+	bound, plain, writes := took[0], took[1], took[2]
+	b.ReportMetric(bound, "bound-ms")
+	b.ReportMetric(plain, "plain-ms")
+	b.ReportMetric(writes, "writes-ms")
+	b.ReportMetric(bound/writes, "bound/writes")
+	b.ReportMetric((bound-plain)/writes, "added/writes")
 }
 
 // TestLab covers on a real SR-IOV NIC what the other tests can only assume of the kernel. Its parts build on each other.
@@ -359,12 +358,22 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	pod, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	require.NoError(t, err)
 	defer unix.Close(pod)
-	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{
-		Name: "net1", ParentIndex: link.Attrs().Index, Namespace: netlink.NsFd(pod),
-	}}))
-	_, err = d.Setup(t.Context(), withVLAN(5))
-	require.ErrorContains(t, err, `carries the macvlan link "net1"`, "it would come up in the claim's VLAN")
-	require.Zero(t, l.settings(t, 2).Vlan)
+	inPod, err := netlink.NewHandleAt(netns.NsHandle(pod), unix.NETLINK_ROUTE)
+	require.NoError(t, err)
+	defer inPod.Close()
+	attrs := netlink.LinkAttrs{Name: "net1", ParentIndex: link.Attrs().Index, Namespace: netlink.NsFd(pod), TxQLen: -1}
+	unshared := func() bool { return l.sharing.isUnshared(attrs.ParentIndex) }
+	for _, upper := range []netlink.Link{&netlink.Macvlan{LinkAttrs: attrs}, &netlink.IPVlan{LinkAttrs: attrs}, &netlink.Vlan{LinkAttrs: attrs, VlanId: 7}} {
+		require.Eventually(t, unshared, time.Minute, 10*time.Millisecond, "known ahead")
+		require.NoError(t, netlink.LinkAdd(upper), upper.Type())
+		require.Eventually(t, func() bool { return !unshared() }, time.Minute, time.Millisecond, "the kernel tells of a %s link that was never here", upper.Type())
+		_, err = d.Setup(t.Context(), withVLAN(5))
+		require.ErrorContains(t, err, "carries the "+upper.Type()+` link "net1"`, "it would come up in the claim's VLAN")
+		require.Zero(t, l.settings(t, 2).Vlan)
+		made, err := inPod.LinkByName(attrs.Name)
+		require.NoError(t, err)
+		require.NoError(t, inPod.LinkDel(made))
+	}
 }
 
 // bindVF gives the VF to another driver, none if empty.
