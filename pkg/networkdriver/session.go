@@ -529,6 +529,7 @@ func (s *session) ensure(ctx context.Context, _ cell.Health) error {
 	_, restored := s.allocations.Initialized(s.db.ReadTxn())
 	for ok := wait(ctx, restored); ok; ok = pause.For(ctx, ensureInterval) {
 		s.hooks.Ensure(ctx)
+		s.guard.Review(s.hooks.Running())
 	}
 	return nil
 }

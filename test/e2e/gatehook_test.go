@@ -128,8 +128,14 @@ func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	require.Empty(e, e.hasInterface("one", "dum0"))
 
 	e.deletePods("init", "sidecar", "never")
+	// Nothing holds back a container that does not list the claim. Its pod is told.
+	e.podShared("unlisted", func(p *corev1.Pod) { p.Spec.Containers[0].Resources.Claims = nil })
+	e.running("unlisted")
 	e.startAgent(n)
+	e.eventSays("unlisted", "RunsWithoutDevice: ", "is in use by pod "+e.ns+"/one")
+	e.deletePods("unlisted")
 	e.eventSays("two", "ClaimInUse: claim "+e.ns+"/shared is in use by pod "+e.ns+"/one")
+	require.NotContains(e, strings.Join(e.events("two"), "\n"), "RunsWithoutDevice")
 	e.deletePods("one")
 	e.startedWith("two", "dum0")
 	e.noneBare()

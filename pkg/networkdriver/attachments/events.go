@@ -7,6 +7,8 @@ package attachments
 const (
 	// ReasonClaimInUse is that of a pod whose claim's devices another pod has.
 	ReasonClaimInUse = "ClaimInUse"
+	// ReasonRunsBare is that of such a pod whose containers have started all the same, while the agent was away.
+	ReasonRunsBare = "RunsWithoutDevice"
 	// ReasonFailedAttach is that of a pod whose devices could not be attached.
 	ReasonFailedAttach = "FailedAttach"
 	// ReasonWaitsForAddress is that of a pod whose device waits for an address of its network.

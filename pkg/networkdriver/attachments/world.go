@@ -26,6 +26,8 @@ type Sandbox struct {
 	NetNS string
 	// Populated says that it has containers, which a sandbox left over does not. Only [Room.Synchronize] looks at it.
 	Populated bool
+	// Ran says that a container was running in it when the runtime last listed them all, which may have started without the agent.
+	Ran bool
 }
 
 // Pod is the pod's namespace and name.

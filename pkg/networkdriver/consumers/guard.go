@@ -35,8 +35,8 @@ type Guard struct {
 // Admit says why the container, which has this environment, must not start in the sandbox of a pod of the API server. It returns the CDI
 // devices that kubelet has asked the runtime for, also with an error. It asks nobody: a pod without claims costs one look into a map.
 func (g *Guard) Admit(s attachments.Sandbox, container string, environment []string) (devices []string, err error) {
-	uses, awaited := g.pods.of(s.PodUID)
-	if awaited {
+	uses, known := g.pods.of(s.PodUID)
+	if !known {
 		return nil, g.admitUnknown(s)
 	}
 	for _, u := range uses {
@@ -63,10 +63,31 @@ func (g *Guard) Admit(s attachments.Sandbox, container string, environment []str
 	return devices, nil
 }
 
-// admitUnknown is for a pod that kubelet has heard of and the agent has not, as for a moment after the API server was away.
+// Review tells those of the sandboxes with running containers that lack a device which another pod has. The runtime ends no container for a plugin.
+func (g *Guard) Review(running []attachments.Sandbox) {
+	for _, s := range running {
+		uses, _ := g.pods.of(s.PodUID)
+		for _, u := range uses {
+			for _, row := range g.rowsOf(s, u.claim) {
+				if u.wants(row.Request) && row.PodUID != s.PodUID && row.Attachment != nil {
+					g.Events.Warn(s, attachments.ReasonRunsBare, "containers have started while the agent was away, and run without a device: "+attachments.InUse(row).Error())
+				}
+			}
+		}
+	}
+}
+
+// admitUnknown is for a pod that kubelet has heard of and the agent has not: for a moment, or for as long as it is cut off from the API server. What
+// may mend that is on the host's network, where no device goes. And pods that were at work before go on.
 func (g *Guard) admitUnknown(s attachments.Sandbox) error {
+	if s.NetNS == "" || s.Ran {
+		return nil
+	}
 	near := slices.ContainsFunc(g.Owed(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace })
 	for row := range g.Allocations.All(g.DB.ReadTxn()) {
+		if row.PodUID == s.PodUID {
+			return nil
+		}
 		near = near || row.ClaimNamespace == s.PodNamespace
 	}
 	if near {

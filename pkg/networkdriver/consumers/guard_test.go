@@ -6,8 +6,6 @@ package consumers
 import (
 	"cmp"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
@@ -21,9 +19,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-type silent struct{}
+// events are the reasons of events by their pods.
+type events map[kubetypes.UID]string
 
-func (silent) Warn(attachments.Sandbox, string, string) {}
+func (e events) Warn(s attachments.Sandbox, reason, _ string) { e[s.PodUID] = reason }
 
 // opened is a device that programs open themselves.
 type opened struct{ types.Device }
@@ -43,7 +42,7 @@ func newGuard(t *testing.T, device types.Device) *Guard {
 		PodUID: "holder", PodName: "holder", Attachment: &types.Attachment{SandboxID: "holder"},
 	})
 	require.NoError(t, err)
-	return &Guard{Driver: "example.com", DB: db, Allocations: table, Events: silent{},
+	return &Guard{Driver: "example.com", DB: db, Allocations: table, Events: events{},
 		Owed: func() []tables.ClaimRef { return []tables.ClaimRef{{Namespace: "ns", Name: "owed"}} }}
 }
 
@@ -58,7 +57,7 @@ func podWith(name, claim string, requests ...string) *corev1.Pod {
 }
 
 func sandboxOf(namespace string, pod kubetypes.UID) attachments.Sandbox {
-	return attachments.Sandbox{ID: string(pod), PodUID: pod, PodNamespace: namespace}
+	return attachments.Sandbox{ID: string(pod), PodUID: pod, PodNamespace: namespace, NetNS: "/run/netns/pod"}
 }
 
 func TestAdmit(t *testing.T) {
@@ -104,25 +103,40 @@ func TestDeviceNodesNeedCDI(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestUnknownPod(t *testing.T) { synctest.Test(t, testUnknownPod) }
-
-func testUnknownPod(t *testing.T) {
+func TestUnknownPod(t *testing.T) {
 	g := newGuard(t, inventorytest.VF(0))
-	admit := func(namespace string, pod kubetypes.UID) error {
-		_, err := g.Admit(sandboxOf(namespace, pod), "app", nil)
+	admit := func(s attachments.Sandbox) error {
+		_, err := g.Admit(s, "app", nil)
 		return err
 	}
-	require.NoError(t, admit("ns", "new"), "containers are restarted while the API server is away")
-	g.Assume(nil)
-	require.ErrorContains(t, admit("ns", "new"), "has not told the agent")
-	require.NoError(t, admit("other", "new"))
-	require.Error(t, admit("ns", "early"))
-	time.Sleep(maxLag)
-	require.NoError(t, admit("ns", "early"), "it may be what brings the API server back")
+	fresh := sandboxOf("ns", "new")
+	ran, onHost := fresh, fresh
+	ran.Ran, onHost.NetNS = true, ""
+	for range 2 { // before the pods are listed, and after
+		require.ErrorContains(t, admit(fresh), "has not told the agent")
+		require.NoError(t, admit(ran), "containers are restarted while the API server is away")
+		require.NoError(t, admit(sandboxOf("ns", "holder")), "and sandboxes are made anew")
+		require.NoError(t, admit(onHost), "it may be what brings the API server back")
+		require.NoError(t, admit(sandboxOf("other", "new")))
+		g.Assume(nil)
+	}
 	pod := podWith("new", "gpu")
 	require.NoError(t, g.pods.Add(pod))
 	g.Assume(nil)
-	require.NoError(t, admit("ns", "new"))
+	require.NoError(t, admit(fresh))
 	require.NoError(t, g.pods.Delete(pod))
 	require.Empty(t, g.pods.uses)
+}
+
+func TestReview(t *testing.T) {
+	g := newGuard(t, inventorytest.VF(0))
+	require.NoError(t, g.pods.Replace([]any{
+		podWith("holder", "shared"), podWith("second", "shared"), podWith("another request", "shared", "gpu"), podWith("another claim", "gpu"),
+	}, ""))
+	running := []attachments.Sandbox{sandboxOf("ns", "unknown")}
+	for pod := range g.pods.uses {
+		running = append(running, sandboxOf("ns", pod))
+	}
+	g.Review(running)
+	require.Equal(t, events{"second": attachments.ReasonRunsBare}, g.Events)
 }

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/cilium/hive/cell"
 	corev1 "k8s.io/api/core/v1"
@@ -97,32 +96,18 @@ func (g *Guard) Assume(pods []*corev1.Pod) {
 	}
 }
 
-// maxLag is longer than a watch takes to come back. After that the agent is cut off from the API server, and the pod that waits may be the
-// one to mend that.
-const maxLag = time.Minute
-
 // store is a reflector's store of pods.
 type store struct {
-	mu   sync.Mutex              // guards the fields below
+	mu   sync.Mutex              // guards uses
 	uses map[kubetypes.UID][]use // nil until the pods were listed
-	// missed is when unknown pods were first asked for, since the API server was last heard of.
-	missed map[kubetypes.UID]time.Time
 }
 
-// of returns the pod's claims. awaited says that it is not known, and will be soon.
-func (s *store) of(pod kubetypes.UID) (uses []use, awaited bool) {
+// of returns the pod's claims, if the pod is known.
+func (s *store) of(pod kubetypes.UID) (uses []use, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if uses, found := s.uses[pod]; found || s.uses == nil {
-		return uses, false
-	}
-	if s.missed == nil {
-		s.missed = map[kubetypes.UID]time.Time{}
-	}
-	if s.missed[pod].IsZero() {
-		s.missed[pod] = time.Now()
-	}
-	return nil, time.Since(s.missed[pod]) < maxLag
+	uses, known = s.uses[pod]
+	return uses, known
 }
 
 func (s *store) Add(object any) error { return s.Update(object) }
@@ -133,7 +118,7 @@ func (s *store) Update(object any) error {
 	uses := usesOf(pod)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.uses[pod.UID], s.missed = uses, nil
+	s.uses[pod.UID] = uses
 	return nil
 }
 
@@ -152,6 +137,6 @@ func (s *store) Replace(objects []any, _ string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.uses, s.missed = uses, nil
+	s.uses = uses
 	return nil
 }

@@ -121,6 +121,11 @@ func (h *Hooks) Sandboxes(namespace string) []attachments.Sandbox { return h.san
 // SandboxesOf returns those of the pod.
 func (h *Hooks) SandboxesOf(pod kubetypes.UID) []attachments.Sandbox { return h.sandboxes.of(pod) }
 
+// Running returns those that have not ended and are [attachments.Sandbox.Ran].
+func (h *Hooks) Running() []attachments.Sandbox {
+	return h.sandboxes.list(func(s known) bool { return s.Ran })
+}
+
 // KnownSandboxesOf is [Hooks.SandboxesOf], and an error until the runtime has listed its sandboxes once, however long that takes: a pod
 // that is slow to go is better than one that runs without its device, which no other pod could get meanwhile.
 func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]attachments.Sandbox, error) {
@@ -159,6 +164,7 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 func (h *Hooks) admit(pod *api.PodSandbox, s attachments.Sandbox, ctr *api.Container) (err error) {
 	var devices []string
 	if h.AdmitBySpec != nil && pod.GetAnnotations()[sourceAnnotation] == "api" {
+		s.Ran = h.sandboxes.ran(s.ID)
 		devices, err = h.AdmitBySpec(s, ctr.GetName(), ctr.GetEnv())
 	}
 	for _, device := range ctr.GetCDIDevices() {
@@ -207,14 +213,15 @@ func (h *Hooks) logNotHome(s attachments.Sandbox, err error) {
 // Synchronize makes up for the events that came while the driver was away. It returns within the hook's time, the rest
 // goes on behind it; the containers of those pods wait in CreateContainer.
 func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, containers []*api.Container) ([]*api.ContainerUpdate, error) {
-	populated := map[string]bool{}
+	running := map[string]bool{} // of the sandboxes that have containers
 	for _, c := range containers {
-		populated[c.GetPodSandboxId()] = true
+		id := c.GetPodSandboxId()
+		running[id] = running[id] || c.GetState() == api.ContainerState_CONTAINER_RUNNING
 	}
 	all := make([]attachments.Sandbox, len(pods))
 	for i, pod := range pods {
 		all[i] = sandboxOf(pod)
-		all[i].Populated = populated[pod.GetId()]
+		all[i].Ran, all[i].Populated = running[pod.GetId()]
 	}
 	h.sandboxes.replace(all)
 	h.told.Store(true)

@@ -290,3 +290,29 @@ func TestSpecsAreOfTheAPIServersPods(t *testing.T) {
 		require.ErrorIs(t, err, want, source)
 	}
 }
+
+// A container that is only created may be one that the gate hook is about to refuse.
+func TestRanIsOfRunningContainers(t *testing.T) {
+	hooks := newFixture(t).hooks
+	ran := map[string]bool{}
+	hooks.AdmitBySpec = func(s attachments.Sandbox, _ string, _ []string) ([]string, error) {
+		ran[s.ID] = s.Ran
+		return nil, nil
+	}
+	pods := []*api.PodSandbox{newSandbox("a", "running"), newSandbox("b", "created"), newSandbox("c", "empty")}
+	_, err := hooks.Synchronize(t.Context(), pods, []*api.Container{
+		{PodSandboxId: "running", State: api.ContainerState_CONTAINER_RUNNING},
+		{PodSandboxId: "running", State: api.ContainerState_CONTAINER_CREATED},
+		{PodSandboxId: "created", State: api.ContainerState_CONTAINER_CREATED},
+	})
+	require.NoError(t, err)
+	for _, pod := range pods {
+		pod.Annotations = map[string]string{sourceAnnotation: "api"}
+		_, _, err := hooks.CreateContainer(t.Context(), pod, &api.Container{})
+		require.NoError(t, err)
+	}
+	require.Equal(t, map[string]bool{"running": true, "created": false, "empty": false}, ran)
+	require.Len(t, hooks.Running(), 1)
+	require.NoError(t, hooks.StopPodSandbox(t.Context(), pods[0]))
+	require.Empty(t, hooks.Running())
+}

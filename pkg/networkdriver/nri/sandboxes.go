@@ -75,6 +75,13 @@ func (l *sandboxes) remove(s attachments.Sandbox) attachments.Sandbox {
 	return s
 }
 
+// ran is [attachments.Sandbox.Ran], which the runtime's events do not tell.
+func (l *sandboxes) ran(id string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byID[id].Ran
+}
+
 // of returns the sandboxes of a pod in the order in which they came.
 func (l *sandboxes) of(pod kubetypes.UID) []attachments.Sandbox {
 	return l.list(func(s known) bool { return s.PodUID == pod })
