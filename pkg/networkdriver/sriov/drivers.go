@@ -131,11 +131,14 @@ func (s sysfs) groupOthers(addr string, group int64) ([]string, error) {
 	}
 	var others []string
 	for _, other := range addrs {
+		if other == addr {
+			continue
+		}
 		name, err := s.linkBase(other, "iommu_group")
 		if err != nil {
 			return nil, fmt.Errorf("read the IOMMU group of %s: %w", other, err)
 		}
-		if other == addr || name != strconv.FormatInt(group, 10) {
+		if name != strconv.FormatInt(group, 10) {
 			continue
 		}
 		driver, err := s.linkBase(other, "driver")
@@ -200,12 +203,12 @@ func (s sysfs) unbind(addr string) error {
 
 // bind binds the driver to the PCI device, which has none.
 func (s sysfs) bind(addr, driver string) error {
-	if err := s.isLoaded(driver); err != nil {
-		return err
-	}
 	err := s.write(filepath.Join(s.driverDir(driver), "bind"), addr)
 	if now, lookErr := s.linkBase(addr, "driver"); lookErr == nil && now == driver {
 		return nil
+	}
+	if err := s.isLoaded(driver); err != nil {
+		return err
 	}
 	if err == nil {
 		err = errors.New("it does not take it")

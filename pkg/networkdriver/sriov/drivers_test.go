@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -64,6 +65,9 @@ func (t *tree) writeSysfs(path, value string) error {
 		}
 		t.unbind(addr)
 		return nil
+	}
+	if _, err := os.Stat(filepath.Dir(path)); err != nil {
+		return err
 	}
 	driver := filepath.Base(filepath.Dir(rel))
 	override, err := sysfs{root: t.root}.driverOverride(addr)
