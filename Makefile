@@ -13,7 +13,9 @@ export GOFLAGS := $(GOFLAGS) -trimpath -tags=grpcnotrace
 GOBUILD := $(GO) build -ldflags "-s -w -funcalign 16 -X github.com/cilium/networkdriver/pkg/version.Version=$(VERSION)"
 # The agent is on every node, waits for others nearly always, and most of its memory is its own code: that is a tenth less without inlining in
 # libraries, but for those that compute. Our own packages need it: their crash points vanish by it.
-SMALL := -gcflags=all=-l $(patsubst %,-gcflags=%=,runtime/... internal/... crypto/... sync/... math/... encoding/binary github.com/cilium/networkdriver/...)
+# So do os and netlink: without it each read from a netlink socket has its 64 KiB on the heap, three quarters of all that the agent allocates.
+INLINED := runtime/... internal/... crypto/... sync/... math/... encoding/binary os github.com/vishvananda/netlink/... github.com/cilium/networkdriver/...
+SMALL := -gcflags=all=-l $(patsubst %,-gcflags=%=,$(INLINED))
 # $(call programs,FLAGS) builds them all.
 programs = $(GOBUILD) $(1) $(SMALL) ./cmd/cilium-agent && $(GOBUILD) $(1) $(filter-out %/cilium-agent,$(wildcard ./cmd/*))
 # What go vet says of all packages is asked for once, by lint.
