@@ -261,8 +261,12 @@ var linkStates = []string{v2alpha1.LinkStateAuto, v2alpha1.LinkStateEnable, v2al
 
 func (k rtnetlink) WatchLinks(ctx context.Context, ready func(), changed func(index int)) error {
 	return rtlink.Subscribe(ctx, k.netns, ready, func(l netlink.Link) {
-		if concernsVF(l) {
-			changed(l.Attrs().Index)
+		if !concernsVF(l) {
+			return
+		}
+		changed(l.Attrs().Index)
+		if lower := l.Attrs().ParentIndex; lower != 0 { // which has no event of its own when a link on it comes or goes by a move
+			changed(lower)
 		}
 	})
 }

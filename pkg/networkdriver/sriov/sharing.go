@@ -13,7 +13,7 @@ import (
 // sends one for each link that is stacked on it or taken off, in whichever namespace (NETDEV_CHANGEUPPER in rtnetlink_event).
 type sharing struct {
 	mu sync.Mutex // guards the fields below, which are by the interfaces' indexes
-	// shared is nil while events are not received.
+	// shared is true for what is or may be, and nil while events are not received.
 	shared map[int]bool
 	// steady is true for what the last scan has offered, and false for what had an event since that began. It is nil if one may have been missed.
 	steady map[int]bool
@@ -69,13 +69,14 @@ func (s *sharing) unknown() (indexes []int) {
 	return indexes
 }
 
-// learn takes what a search has found for those of the interfaces that have stayed as they were.
-func (s *sharing) learn(indexes []int, found map[int]string) {
+// learn takes what a search has found for those of the interfaces that have stayed as they were. One that was not whole leaves them to their
+// claims, and is not repeated at every scan.
+func (s *sharing) learn(indexes []int, found map[int]string, whole bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, index := range indexes {
 		if s.steady[index] {
-			_, s.shared[index] = found[index]
+			s.shared[index] = found[index] != "" || !whole
 		}
 	}
 }
@@ -97,7 +98,6 @@ func (m *Manager) lookAhead(ctx context.Context) {
 	found, err := m.kernel.Shared(ctx, indexes)
 	if err != nil {
 		m.log.Debug("Cannot tell ahead whether pods have links on free VFs, their claims will look", "error", err)
-		return
 	}
-	m.sharing.learn(indexes, found)
+	m.sharing.learn(indexes, found, err == nil)
 }

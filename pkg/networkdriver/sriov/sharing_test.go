@@ -55,3 +55,14 @@ func TestSharingIsKnownAhead(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedSearchIsNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := newNode(t)
+		k := node.kernel
+		k.searchEnds = func() error { return errors.New("interrupted") }
+		run(t, node.manager(Params{}))
+		after(3 * rescan.PollInterval)
+		k.with(func() { require.Equal(t, 1, k.searches) })
+	})
+}
