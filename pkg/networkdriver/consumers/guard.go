@@ -78,14 +78,16 @@ func (g *Guard) Review(running []attachments.Sandbox) {
 }
 
 // admitUnknown is for a pod that kubelet has heard of and the agent has not: for a moment, or for as long as it is cut off from the API server. What
-// may mend that is on the host's network, where no device goes. And pods that were at work before go on.
+// may mend that is on the host's network, where no device goes. And pods that were at work before go on: those that ran, and those that an earlier
+// agent has given devices. A pod that gets some now may name a second claim.
 func (g *Guard) admitUnknown(s attachments.Sandbox) error {
 	if s.NetNS == "" || s.Ran {
 		return nil
 	}
 	near := slices.ContainsFunc(g.Owed(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace })
+	listed := g.pods.listed()
 	for row := range g.Allocations.All(g.DB.ReadTxn()) {
-		if row.PodUID == s.PodUID {
+		if row.PodUID == s.PodUID && !listed {
 			return nil
 		}
 		near = near || row.ClaimNamespace == s.PodNamespace

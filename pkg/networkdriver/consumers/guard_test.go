@@ -112,14 +112,15 @@ func TestUnknownPod(t *testing.T) {
 	fresh := sandboxOf("ns", "new")
 	ran, onHost := fresh, fresh
 	ran.Ran, onHost.NetNS = true, ""
+	require.NoError(t, admit(sandboxOf("ns", "holder")), "its sandbox is made anew while the API server is away")
 	for range 2 { // before the pods are listed, and after
 		require.ErrorContains(t, admit(fresh), "has not told the agent")
 		require.NoError(t, admit(ran), "containers are restarted while the API server is away")
-		require.NoError(t, admit(sandboxOf("ns", "holder")), "and sandboxes are made anew")
 		require.NoError(t, admit(onHost), "it may be what brings the API server back")
 		require.NoError(t, admit(sandboxOf("other", "new")))
 		g.Assume(nil)
 	}
+	require.Error(t, admit(sandboxOf("ns", "holder")), "kubelet has prepared one claim, and says nothing of one that it had prepared before")
 	pod := podWith("new", "gpu")
 	require.NoError(t, g.pods.Add(pod))
 	g.Assume(nil)

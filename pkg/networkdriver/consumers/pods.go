@@ -110,6 +110,13 @@ func (s *store) of(pod kubetypes.UID) (uses []use, known bool) {
 	return uses, known
 }
 
+// listed says whether the API server has answered since the agent's start, before which no claim is prepared.
+func (s *store) listed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.uses != nil
+}
+
 func (s *store) Add(object any) error { return s.Update(object) }
 func (s *store) Resync() error        { return nil }
 
