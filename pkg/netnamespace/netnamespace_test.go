@@ -4,6 +4,7 @@
 package netnamespace
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -78,4 +79,26 @@ func TestReachable(t *testing.T) {
 		require.Equal(t, 1, seen[id], what)
 	}
 	require.Zero(t, seen[skip])
+}
+
+func TestNamedSince(t *testing.T) {
+	name := func() ID {
+		path := testenv.NetNS(t)
+		require.NoError(t, os.MkdirAll("/run/netns", 0o755))
+		name := fmt.Sprintf("/run/netns/netnamespace-test-%d", idOf(t, path).Ino)
+		require.NoError(t, os.Symlink(path, name))
+		t.Cleanup(func() { _ = os.Remove(name) })
+		return idOf(t, path)
+	}
+	old := name()
+	before := NamedIDs()
+	require.Contains(t, before, old)
+	added := name()
+
+	var seen []ID
+	for ns := range NamedSince(before)(t.Context(), ID{}) {
+		seen = append(seen, ns.ID)
+	}
+	require.Contains(t, seen, added)
+	require.NotContains(t, seen, old)
 }

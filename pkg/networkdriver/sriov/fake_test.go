@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -243,7 +245,12 @@ type fakeKernel struct {
 	// reads counts the looks at a PF's record, scans those at the node's own network, searches those into other namespaces.
 	reads, scans, searches int
 	// shared are the links that other namespaces have links on. searchEnds is called once, when the next search has looked.
-	shared     map[int]string
+	shared map[int]string
+	// named are the namespaces with a name, and sharer the one with the links, unless it is zero.
+	named  []netnamespace.ID
+	sharer netnamespace.ID
+	// leftOut are the namespaces that the last search did not look into.
+	leftOut    []netnamespace.ID
 	searchEnds func() error
 	// changes are the VLANs and addresses that were set.
 	changes []string
@@ -403,18 +410,26 @@ func (k *fakeKernel) HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error) {
 	return hostnet.Scan(k, nodeIPs)
 }
 
-func (k *fakeKernel) CheckUnshared(ctx context.Context, index int) error {
-	if shared, _ := k.Shared(ctx, nil); shared[index] != "" {
+func (k *fakeKernel) Namespaces() (named []netnamespace.ID) {
+	k.with(func() { named = slices.Clone(k.named) })
+	return named
+}
+
+func (k *fakeKernel) CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error {
+	if shared, _ := k.Shared(ctx, nil, searched); shared[index] != "" {
 		return errors.New(shared[index])
 	}
 	return nil
 }
 
-func (k *fakeKernel) Shared(context.Context, []int) (map[int]string, error) {
+func (k *fakeKernel) Shared(_ context.Context, _ []int, searched []netnamespace.ID) (map[int]string, error) {
 	k.mu.Lock()
 	k.searches++
 	shared, ending := maps.Clone(k.shared), k.searchEnds
-	k.searchEnds = nil
+	if k.sharer != (netnamespace.ID{}) && (!slices.Contains(k.named, k.sharer) || slices.Contains(searched, k.sharer)) {
+		shared = nil
+	}
+	k.searchEnds, k.leftOut = nil, searched
 	k.mu.Unlock()
 	if ending != nil {
 		return shared, ending()

@@ -70,10 +70,12 @@ type link struct {
 type kernel interface {
 	// HostNetwork reads the node's own network.
 	HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error)
-	// CheckUnshared is [nic.Place.CheckUnshared].
-	CheckUnshared(ctx context.Context, index int) error
+	// Namespaces is [netnamespace.NamedIDs].
+	Namespaces() []netnamespace.ID
+	// CheckUnshared is [nic.Place.CheckUnshared]. It leaves out the namespaces that were searched.
+	CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error
 	// Shared is [nic.Place.Shared], of the namespaces that CheckUnshared looks into for any of these interfaces.
-	Shared(ctx context.Context, indexes []int) (map[int]string, error)
+	Shared(ctx context.Context, indexes []int, searched []netnamespace.ID) (map[int]string, error)
 	// Link reads one interface.
 	Link(index int) (link, error)
 	// Settings reads what ethtool(8) sets of an interface, and PutBack sets what differs from that.
@@ -133,20 +135,22 @@ func (k rtnetlink) HostNetwork(nodeIPs []netip.Addr) (view *hostnet.View, err er
 	return view, err
 }
 
-func (k rtnetlink) CheckUnshared(ctx context.Context, index int) error {
+func (rtnetlink) Namespaces() []netnamespace.ID { return netnamespace.NamedIDs() }
+
+func (k rtnetlink) CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error {
 	return k.withLink(index, func(host *nic.Place, found netlink.Link) error {
-		return host.CheckUnshared(ctx, found, searchFor(found))
+		return host.CheckUnshared(ctx, found, searchFor(searched, found))
 	})
 }
 
-func (k rtnetlink) Shared(ctx context.Context, indexes []int) (shared map[int]string, err error) {
+func (k rtnetlink) Shared(ctx context.Context, indexes []int, searched []netnamespace.ID) (shared map[int]string, err error) {
 	err = k.with(func(host *nic.Place) error {
 		links, err := host.List()
 		if err != nil {
 			return err
 		}
 		links = slices.DeleteFunc(links, func(l netlink.Link) bool { return !slices.Contains(indexes, l.Attrs().Index) })
-		shared, err = host.Shared(ctx, searchFor(links...))
+		shared, err = host.Shared(ctx, searchFor(searched, links...))
 		return err
 	})
 	return shared, err
@@ -154,7 +158,10 @@ func (k rtnetlink) Shared(ctx context.Context, indexes []int) (shared map[int]st
 
 // searchFor says where to look for links on these. Free VFs are mostly down, and cannot each pay for a search of all processes; a plugin's link on
 // such a one is dead, and would come to life.
-func searchFor(links ...netlink.Link) netnamespace.Search {
+func searchFor(searched []netnamespace.ID, links ...netlink.Link) netnamespace.Search {
+	if len(searched) > 0 {
+		return netnamespace.NamedSince(searched)
+	}
 	if slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Flags&net.FlagUp != 0 }) {
 		return netnamespace.Reachable
 	}

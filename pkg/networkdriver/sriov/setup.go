@@ -303,10 +303,8 @@ func (m *Manager) rememberLink(ctx context.Context, vf *virtFn, knownName string
 	if err := l.Validate(); err != nil {
 		return nil, fmt.Errorf("its interface %.64q cannot be given back as it is: %w", l.Name, err)
 	}
-	if !m.sharing.isUnshared(l.index) {
-		if err := m.kernel.CheckUnshared(ctx, l.index); err != nil {
-			return nil, err
-		}
+	if err := m.checkUnshared(ctx, l.index); err != nil {
+		return nil, err
 	}
 	settings, err := m.kernel.Settings(l.index)
 	if err != nil {

@@ -5,18 +5,24 @@ package sriov
 
 import (
 	"context"
+	"slices"
 	"sync"
+
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
 // sharing is what is known of links that other namespaces have on the interfaces of free VFs. Finding out takes the longer the more pods there are,
 // so that it is done after a scan, for all at once, and not while a claim waits. What was found holds until the interface's next event: the kernel
-// sends one for each link that is stacked on it or taken off, in whichever namespace (NETDEV_CHANGEUPPER in rtnetlink_event).
+// sends one for each link that is stacked on it or taken off, in whichever namespace (NETDEV_CHANGEUPPER in rtnetlink_event). There is none when
+// a namespace gets a name, by which it is found: such ones are looked into after the next scan, or by a claim that comes before it.
 type sharing struct {
-	mu sync.Mutex // guards the fields below, which are by the interfaces' indexes
+	mu sync.Mutex // guards the fields below; the maps are by the interfaces' indexes
 	// shared is true for what is or may be, and nil while events are not received.
 	shared map[int]bool
 	// steady is true for what the last scan has offered, and false for what had an event since that began. It is nil if one may have been missed.
 	steady map[int]bool
+	// searched are the named namespaces that shared speaks of. It is replaced, never changed.
+	searched []netnamespace.ID
 }
 
 // reset forgets all, as events are received from now on or not any more.
@@ -57,8 +63,8 @@ func (s *sharing) forget(index int) {
 	}
 }
 
-// unknown returns the interfaces of which a search would tell something new.
-func (s *sharing) unknown() (indexes []int) {
+// unknown returns the interfaces of which a search would tell something new. Without any it returns the namespaces that need no other search.
+func (s *sharing) unknown() (indexes []int, searched []netnamespace.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for index, steady := range s.steady {
@@ -66,38 +72,71 @@ func (s *sharing) unknown() (indexes []int) {
 			indexes = append(indexes, index)
 		}
 	}
-	return indexes
+	if len(indexes) > 0 {
+		return indexes, nil
+	}
+	return nil, s.searched
 }
 
-// learn takes what a search has found for those of the interfaces that have stayed as they were. One that was not whole leaves them to their
-// claims, and is not repeated at every scan.
-func (s *sharing) learn(indexes []int, found map[int]string, whole bool) {
+// knowsAny is false where no claim would be spared a search.
+func (s *sharing) knowsAny() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.shared) > 0
+}
+
+// learn takes what a search has found, for the interfaces that were known and for those of indexes that have stayed as they were. One that was not
+// whole leaves them to their claims, and is not repeated at every scan.
+func (s *sharing) learn(indexes []int, searched []netnamespace.ID, found map[int]string, whole bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, index := range indexes {
 		if s.steady[index] {
-			s.shared[index] = found[index] != "" || !whole
+			s.shared[index] = false
 		}
 	}
+	for index, shared := range s.shared {
+		s.shared[index] = shared || found[index] != "" || !whole
+	}
+	s.searched = searched
 }
 
-// isUnshared is false also where it is not known.
-func (s *sharing) isUnshared(index int) bool {
+// unsharedIn returns the namespaces that are known to have no link on the interface, and whether anything is known.
+func (s *sharing) unsharedIn(index int) (searched []netnamespace.ID, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	shared, known := s.shared[index]
-	return known && !shared
+	if shared, known := s.shared[index]; shared || !known {
+		return nil, false
+	}
+	return s.searched, true
 }
 
-// lookAhead searches the other namespaces for links on the interfaces that the last scan has offered, unless that is known of all.
+// lookAhead searches the other namespaces for links on the interfaces that the last scan has offered, as far as that is not known.
 func (m *Manager) lookAhead(ctx context.Context) {
-	indexes := m.sharing.unknown()
-	if len(indexes) == 0 {
+	indexes, searched := m.sharing.unknown()
+	if len(indexes) == 0 && !m.sharing.knowsAny() {
 		return
 	}
-	found, err := m.kernel.Shared(ctx, indexes)
+	named := m.kernel.Namespaces()
+	if len(indexes) == 0 && containsAll(searched, named) {
+		return
+	}
+	found, err := m.kernel.Shared(ctx, indexes, searched)
 	if err != nil {
 		m.log.Debug("Cannot tell ahead whether pods have links on free VFs, their claims will look", "error", err)
 	}
-	m.sharing.learn(indexes, found, err == nil)
+	m.sharing.learn(indexes, named, found, err == nil)
+}
+
+// checkUnshared returns an error that names a link of another namespace on the interface.
+func (m *Manager) checkUnshared(ctx context.Context, index int) error {
+	searched, known := m.sharing.unsharedIn(index)
+	if known && containsAll(searched, m.kernel.Namespaces()) {
+		return nil
+	}
+	return m.kernel.CheckUnshared(ctx, index, searched)
+}
+
+func containsAll(all, some []netnamespace.ID) bool {
+	return !slices.ContainsFunc(some, func(id netnamespace.ID) bool { return !slices.Contains(all, id) })
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -49,6 +50,37 @@ func TestSharingIsKnownAhead(t *testing.T) {
 
 				comes(k)
 				after(rescan.QuietPeriod / 2)
+				_, err = d.Remember(t.Context(), types.DeviceConfig{})
+				require.ErrorContains(t, err, upper)
+			})
+		})
+	}
+}
+
+// No event tells of a namespace that gets its name when it has its link already. It alone is looked into, by a claim or after a scan.
+func TestSharingInNamespaceNamedLater(t *testing.T) {
+	const upper = "a pod's link"
+	old, late, harmless := netnamespace.ID{Ino: 1}, netnamespace.ID{Ino: 2}, netnamespace.ID{Ino: 3}
+	for name, wait := range map[string]time.Duration{"just now": 0, "before the last scan": rescan.PollInterval} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				node := newNode(t)
+				k := node.kernel
+				k.named, k.sharer, k.shared = []netnamespace.ID{old}, late, map[int]string{3: upper}
+				d := run(t, node.manager(Params{})).published()[0].Devices[0].(*Device)
+				after(rescan.PollInterval / 2)
+
+				k.with(func() { k.named = append(k.named, harmless) })
+				after(3 * rescan.PollInterval)
+				_, err := d.Remember(t.Context(), types.DeviceConfig{})
+				require.NoError(t, err)
+				k.with(func() {
+					require.Equal(t, 2, k.searches, "one at the start, one for the new name")
+					require.Equal(t, []netnamespace.ID{old}, k.leftOut)
+				})
+
+				k.with(func() { k.named = append(k.named, late) })
+				after(wait)
 				_, err = d.Remember(t.Context(), types.DeviceConfig{})
 				require.ErrorContains(t, err, upper)
 			})

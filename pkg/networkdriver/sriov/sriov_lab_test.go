@@ -353,7 +353,8 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, netlink.LinkSetDown(link))
 	const name = "/run/netns/another-pod"
-	require.NoError(t, os.Symlink(testenv.NetNS(t), name))
+	namespace := testenv.NetNS(t)
+	require.NoError(t, os.Symlink(namespace, name))
 	defer os.Remove(name)
 	pod, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	require.NoError(t, err)
@@ -362,18 +363,48 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	require.NoError(t, err)
 	defer inPod.Close()
 	attrs := netlink.LinkAttrs{Name: "net1", ParentIndex: link.Attrs().Index, Namespace: netlink.NsFd(pod), TxQLen: -1}
-	unshared := func() bool { return l.sharing.isUnshared(attrs.ParentIndex) }
-	for _, upper := range []netlink.Link{&netlink.Macvlan{LinkAttrs: attrs}, &netlink.IPVlan{LinkAttrs: attrs}, &netlink.Vlan{LinkAttrs: attrs, VlanId: 7}} {
-		require.Eventually(t, unshared, time.Minute, 10*time.Millisecond, "known ahead")
-		require.NoError(t, netlink.LinkAdd(upper), upper.Type())
-		require.Eventually(t, func() bool { return !unshared() }, time.Minute, time.Millisecond, "the kernel tells of a %s link that was never here", upper.Type())
+	unshared := func() bool {
+		_, known := l.sharing.unsharedIn(attrs.ParentIndex)
+		return known
+	}
+	refused := func(kind, why string) {
+		t.Helper()
 		_, err = d.Setup(t.Context(), withVLAN(5))
-		require.ErrorContains(t, err, "carries the "+upper.Type()+` link "net1"`, "it would come up in the claim's VLAN")
+		require.ErrorContains(t, err, "carries the "+kind+` link "net1"`, why)
 		require.Zero(t, l.settings(t, 2).Vlan)
 		made, err := inPod.LinkByName(attrs.Name)
 		require.NoError(t, err)
 		require.NoError(t, inPod.LinkDel(made))
 	}
+	forgotten := func() bool { return !unshared() }
+	for _, upper := range []netlink.Link{&netlink.Macvlan{LinkAttrs: attrs}, &netlink.IPVlan{LinkAttrs: attrs}, &netlink.Vlan{LinkAttrs: attrs, VlanId: 7}} {
+		require.Eventually(t, unshared, time.Minute, 10*time.Millisecond, "known ahead")
+		require.NoError(t, netlink.LinkAdd(upper), upper.Type())
+		require.Eventually(t, forgotten, time.Minute, time.Millisecond, "the kernel tells of a %s link that was never here", upper.Type())
+		refused(upper.Type(), "it would come up in the claim's VLAN")
+	}
+
+	require.Eventually(t, unshared, time.Minute, 10*time.Millisecond)
+	require.NoError(t, os.Remove(name))
+	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
+	require.Eventually(t, forgotten, time.Minute, time.Millisecond)
+	require.Eventually(t, unshared, time.Minute, 10*time.Millisecond, "a namespace without a name is not searched")
+	require.NoError(t, os.Symlink(namespace, name))
+	refused("macvlan", "its namespace has a name now")
+
+	// A link that goes from one namespace to another through the host's makes no event of the VF.
+	require.Eventually(t, unshared, time.Minute, 10*time.Millisecond)
+	require.NoError(t, os.Remove(name))
+	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
+	require.Eventually(t, forgotten, time.Minute, time.Millisecond)
+	require.Eventually(t, unshared, time.Minute, 10*time.Millisecond)
+	made, err := inPod.LinkByName(attrs.Name)
+	require.NoError(t, err)
+	require.NoError(t, inPod.LinkSetNsPid(made, os.Getpid()))
+	require.Eventually(t, forgotten, time.Minute, time.Millisecond, "a link on the VF has come to the host")
+	made, err = netlink.LinkByName(attrs.Name)
+	require.NoError(t, err)
+	require.NoError(t, netlink.LinkDel(made))
 }
 
 // bindVF gives the VF to another driver, none if empty.
