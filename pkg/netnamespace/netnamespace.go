@@ -74,7 +74,9 @@ type Search func(ctx context.Context, skip ID) iter.Seq[*Namespace]
 // Reachable opens all network namespaces in use on the node except the one to skip: named ones, then those of processes,
 // then those that a process merely has open. Each is yielded once and closed afterwards. The latter two kinds need the
 // host's PID namespace.
-func Reachable(ctx context.Context, skip ID) iter.Seq[*Namespace] { return find(ctx, skip, names, true) }
+func Reachable(ctx context.Context, skip ID) iter.Seq[*Namespace] {
+	return find(ctx, skip, names, true)
+}
 
 // Named is the first kind of [Reachable] alone, which the sandboxes of pods are of. It costs far less.
 func Named(ctx context.Context, skip ID) iter.Seq[*Namespace] { return find(ctx, skip, names, false) }

@@ -5,11 +5,17 @@ package sriov
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
+
+// renewal is how long a search of all namespaces is believed. A link that goes from one of them straight to another makes no event here, and a
+// namespace may have been out of reach for a moment.
+const renewal = time.Minute
 
 // sharing is what is known of links that other namespaces have on the interfaces of free VFs. Finding out takes the longer the more pods there are,
 // so that it is done after a scan, for all at once, and not while a claim waits. What was found holds until the interface's next event: the kernel
@@ -23,6 +29,8 @@ type sharing struct {
 	steady map[int]bool
 	// searched are the named namespaces that shared speaks of. It is replaced, never changed.
 	searched []netnamespace.ID
+	// renewed is when all interfaces were last searched for.
+	renewed time.Time
 }
 
 // reset forgets all, as events are received from now on or not any more.
@@ -67,12 +75,16 @@ func (s *sharing) forget(index int) {
 func (s *sharing) unknown() (indexes []int, searched []netnamespace.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	due := time.Since(s.renewed) >= renewal
 	for index, steady := range s.steady {
-		if _, known := s.shared[index]; steady && !known {
+		if _, known := s.shared[index]; steady && (!known || due) {
 			indexes = append(indexes, index)
 		}
 	}
 	if len(indexes) > 0 {
+		if due {
+			s.renewed = time.Now()
+		}
 		return indexes, nil
 	}
 	return nil, s.searched
@@ -82,11 +94,11 @@ func (s *sharing) unknown() (indexes []int, searched []netnamespace.ID) {
 func (s *sharing) knowsAny() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.shared) > 0
+	return slices.Contains(slices.Collect(maps.Values(s.shared)), false)
 }
 
 // learn takes what a search has found, for the interfaces that were known and for those of indexes that have stayed as they were. One that was not
-// whole leaves them to their claims, and is not repeated at every scan.
+// whole leaves them to their claims, until the next renewal.
 func (s *sharing) learn(indexes []int, searched []netnamespace.ID, found map[int]string, whole bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,6 +131,7 @@ func (m *Manager) lookAhead(ctx context.Context) {
 	}
 	named := m.kernel.Namespaces()
 	if len(indexes) == 0 && containsAll(searched, named) {
+		m.sharing.learn(nil, named, nil, true) // the ID of one that is gone will be another's
 		return
 	}
 	found, err := m.kernel.Shared(ctx, indexes, searched)

@@ -31,6 +31,7 @@ func TestSharingIsKnownAhead(t *testing.T) {
 		"before the last scan":   func(k *fakeKernel) { share(k); k.events <- nil; after(rescan.PollInterval) },
 		"while events are lost":  func(k *fakeKernel) { k.events <- errors.New("lost"); share(k) },
 		"while they were lost":   func(k *fakeKernel) { k.events <- errors.New("lost"); share(k); after(rescan.PollInterval) },
+		"without any event":      func(k *fakeKernel) { share(k); after(renewal + rescan.PollInterval) },
 		"where the search fails": func(k *fakeKernel) { inSearch(k, func() error { return errors.New("interrupted") }) },
 		"behind the search":      func(k *fakeKernel) { inSearch(k, func() error { k.events <- nil; <-time.After(1); return nil }) },
 	} {
@@ -88,13 +89,18 @@ func TestSharingInNamespaceNamedLater(t *testing.T) {
 	}
 }
 
-func TestFailedSearchIsNotRepeated(t *testing.T) {
+func TestFailedSearchIsRepeatedSeldom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := newNode(t)
 		k := node.kernel
 		k.searchEnds = func() error { return errors.New("interrupted") }
-		run(t, node.manager(Params{}))
+		d := run(t, node.manager(Params{})).published()[0].Devices[0].(*Device)
 		after(3 * rescan.PollInterval)
 		k.with(func() { require.Equal(t, 1, k.searches) })
+
+		after(renewal)
+		_, err := d.Remember(t.Context(), types.DeviceConfig{})
+		require.NoError(t, err)
+		k.with(func() { require.Equal(t, 2, k.searches, "once more, and not by the claim") })
 	})
 }
