@@ -25,7 +25,8 @@ import (
 const (
 	// examineInterval bounds how long a fault goes unnoticed that makes no link event.
 	examineInterval = 10 * time.Second
-	// gather is how long link events are gathered before the PFs are asked: as long as that, a state of a link may go unseen.
+	// gather is how long link events and other changes are gathered before the PFs are asked: as long as that, a state of a link may go
+	// unseen. They come in bursts, of work that kubelet or the runtime is waiting for.
 	gather = 100 * time.Millisecond
 )
 
@@ -139,13 +140,20 @@ func (r *Room) Run(ctx context.Context) error {
 		case <-seen.changes[2]:
 		case <-seen.changes[3]:
 		case <-links:
-			pause.For(ctx, gather)
 		case <-timerTo(until):
+			continue
 		case <-full.C:
 			fresh = true
+			continue
 		case answer := <-r.asked:
 			answers, fresh = append(answers, answer), true
+			continue
 		case <-ctx.Done():
+		}
+		pause.For(ctx, gather)
+		select {
+		case <-links: // of what the next look will see
+		default:
 		}
 	}
 	return nil
