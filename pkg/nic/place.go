@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 
@@ -137,11 +136,11 @@ func (p *Place) indexesOf(id Identity) (indexes []int) {
 	}
 	names, _ := sysfs.Links(dir)
 	for _, name := range names {
-		raw, err := os.ReadFile(filepath.Join(dir, "net", name, "ifindex"))
+		text, err := sysfs.Attribute(filepath.Join(dir, "net", name, "ifindex"))
 		if err != nil {
 			continue
 		}
-		if index, err := strconv.Atoi(strings.TrimSpace(string(raw))); err == nil && index > 0 {
+		if index, err := strconv.Atoi(text); err == nil && index > 0 {
 			indexes = append(indexes, index)
 		}
 	}

@@ -5,6 +5,7 @@ package rtlink
 
 import (
 	"fmt"
+	"iter"
 	"syscall"
 
 	"github.com/vishvananda/netlink/nl"
@@ -25,4 +26,19 @@ func Attributes(b []byte) ([]syscall.NetlinkRouteAttr, error) {
 		attrs[i].Attr.Type &= attrTypeMask
 	}
 	return attrs, err
+}
+
+// Walk yields types and values of attributes as [Attributes] returns them, without taking memory, for lists that are long and read often. It
+// ends before one that is not whole.
+func Walk(b []byte) iter.Seq2[uint16, []byte] {
+	return func(yield func(uint16, []byte) bool) {
+		order := nl.NativeEndian()
+		for rest := b; len(rest) >= unix.SizeofRtAttr; {
+			length := int(order.Uint16(rest))
+			if length < unix.SizeofRtAttr || length > len(rest) || !yield(order.Uint16(rest[2:])&attrTypeMask, rest[unix.SizeofRtAttr:length]) {
+				return
+			}
+			rest = rest[min(len(rest), (length+unix.RTA_ALIGNTO-1)&^(unix.RTA_ALIGNTO-1)):]
+		}
+	}
 }

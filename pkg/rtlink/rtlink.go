@@ -206,9 +206,14 @@ func (c *Conn) get(req *nl.NetlinkRequest, what string) (netlink.Link, error) {
 
 // List returns all links of the namespace.
 func (c *Conn) List() ([]netlink.Link, error) {
-	links, err := Dump(c, unix.RTM_GETLINK, unix.RTM_NEWLINK, func(msg []byte) ([]netlink.Link, error) {
-		link, err := netlink.LinkDeserialize(nil, msg)
-		return []netlink.Link{link}, err
+	return Links(c, func(msg []byte) (netlink.Link, error) { return netlink.LinkDeserialize(nil, msg) })
+}
+
+// Links returns what decode makes of the message about each link of the namespace.
+func Links[T any](c *Conn, decode func(msg []byte) (T, error)) ([]T, error) {
+	links, err := Dump(c, unix.RTM_GETLINK, unix.RTM_NEWLINK, func(msg []byte) ([]T, error) {
+		link, err := decode(msg)
+		return []T{link}, err
 	}, nl.NewIfInfomsg(unix.AF_UNSPEC), nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(extSkipStats)))
 	if err != nil {
 		return nil, fmt.Errorf("list links of %s: %w", c.netns, err)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
@@ -19,31 +18,42 @@ import (
 type Kernel struct{ *rtlink.Conn }
 
 // Links implements [Source].
-func (k Kernel) Links() ([]Link, error) {
-	found, err := k.List()
-	if err != nil {
-		return nil, err
-	}
-	links := make([]Link, len(found))
-	for i, link := range found {
-		links[i] = linkOf(link)
-	}
-	return links, nil
-}
+func (k Kernel) Links() ([]Link, error) { return rtlink.Links(k.Conn, linkOf) }
 
-func linkOf(link netlink.Link) Link {
-	a := link.Attrs()
-	l := Link{Index: a.Index, Name: a.Name, Master: a.MasterIndex}
-	// IFLA_LINK of a veth or netkit device is its peer, not a lower device; with a namespace id it is an index of
-	// another namespace (-1 is none).
-	switch link.Type() {
-	case "veth", "netkit":
-	default:
-		if a.NetNsID < 0 && a.ParentIndex != a.Index {
-			l.Lower = a.ParentIndex
+// linkOf decodes what matters here alone: a node has a link for each pod, and all are read while a claim waits.
+func linkOf(msg []byte) (Link, error) {
+	if len(msg) < unix.SizeofIfInfomsg {
+		return Link{}, fmt.Errorf("link message of %d bytes", len(msg))
+	}
+	l := Link{Index: int(nl.DeserializeIfInfomsg(msg).Index)}
+	// IFLA_LINK of a veth or netkit device is its peer, not a lower device; with a namespace id it is an index of another namespace.
+	below := true
+	for attr, value := range rtlink.Walk(msg[unix.SizeofIfInfomsg:]) {
+		switch {
+		case attr == unix.IFLA_IFNAME:
+			l.Name = unix.ByteSliceToString(value)
+		case attr == unix.IFLA_MASTER && len(value) >= 4:
+			l.Master = int(nl.NativeEndian().Uint32(value))
+		case attr == unix.IFLA_LINK && len(value) >= 4:
+			l.Lower = int(nl.NativeEndian().Uint32(value))
+		case attr == unix.IFLA_LINK_NETNSID, attr == unix.IFLA_LINKINFO && hasPeer(value):
+			below = false
 		}
 	}
-	return l
+	if !below || l.Lower == l.Index {
+		l.Lower = 0
+	}
+	return l, nil
+}
+
+func hasPeer(linkInfo []byte) bool {
+	for attr, value := range rtlink.Walk(linkInfo) {
+		if attr == unix.IFLA_INFO_KIND {
+			kind := unix.ByteSliceToString(value)
+			return kind == "veth" || kind == "netkit"
+		}
+	}
+	return false
 }
 
 // DefaultRoutes implements [Source].

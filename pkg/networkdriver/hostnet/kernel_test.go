@@ -8,11 +8,14 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -110,17 +113,36 @@ func TestKernel(t *testing.T) {
 
 func TestStacked(t *testing.T) {
 	for name, tc := range map[string]struct {
-		link netlink.Link
-		want int
+		kind        string
+		lower, want int
+		elsewhere   bool
 	}{
-		"vlan":                 {&netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Index: 5, ParentIndex: 2, NetNsID: -1}}, 2},
-		"macvlan":              {&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Index: 5, ParentIndex: 2, NetNsID: -1}}, 2},
-		"of another namespace": {&netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Index: 5, ParentIndex: 2, NetNsID: 0}}, 0},
-		"veth's peer":          {&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Index: 5, ParentIndex: 2, NetNsID: -1}}, 0},
-		"netkit's peer":        {&netlink.Netkit{LinkAttrs: netlink.LinkAttrs{Index: 5, ParentIndex: 2, NetNsID: -1}}, 0},
-		"nothing below":        {&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 5, NetNsID: -1}}, 0},
-		"itself":               {&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 5, ParentIndex: 5, NetNsID: -1}}, 0},
+		"vlan":                 {kind: "vlan", lower: 2, want: 2},
+		"macvlan":              {kind: "macvlan", lower: 2, want: 2},
+		"of another namespace": {kind: "macvlan", lower: 2, elsewhere: true},
+		"veth's peer":          {kind: "veth", lower: 2},
+		"netkit's peer":        {kind: "netkit", lower: 2},
+		"nothing below":        {kind: "dummy"},
+		"itself":               {kind: "dummy", lower: 5},
 	} {
-		require.Equal(t, tc.want, linkOf(tc.link).Lower, name)
+		header := nl.NewIfInfomsg(unix.AF_UNSPEC)
+		header.Index = 5
+		info := nl.NewRtAttr(unix.IFLA_LINKINFO|unix.NLA_F_NESTED, nil)
+		info.AddRtAttr(unix.IFLA_INFO_KIND, nl.ZeroTerminated(tc.kind))
+		msg := slices.Concat(header.Serialize(), nl.NewRtAttr(unix.IFLA_IFNAME, nl.ZeroTerminated("net1")).Serialize(),
+			nl.NewRtAttr(unix.IFLA_MASTER, nl.Uint32Attr(7)).Serialize(), info.Serialize())
+		if tc.elsewhere {
+			msg = append(msg, nl.NewRtAttr(unix.IFLA_LINK_NETNSID, nl.Uint32Attr(0)).Serialize()...)
+		}
+		if tc.lower != 0 {
+			msg = append(msg, nl.NewRtAttr(unix.IFLA_LINK, nl.Uint32Attr(uint32(tc.lower))).Serialize()...)
+		}
+		link, err := linkOf(msg)
+		require.NoError(t, err, name)
+		require.Equal(t, Link{Index: 5, Name: "net1", Master: 7, Lower: tc.want}, link, name)
+		for cut := range msg {
+			_, err := linkOf(msg[:cut])
+			require.Equal(t, cut < unix.SizeofIfInfomsg, err != nil, "%s cut off after %d bytes", name, cut)
+		}
 	}
 }

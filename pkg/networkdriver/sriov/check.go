@@ -103,7 +103,7 @@ func (m *Manager) readRecord(pf string) *record {
 	}
 	var settings map[int]VFSettings
 	if err == nil {
-		settings, err = m.kernel.VFs(dev.index)
+		settings, _, err = m.kernel.VFs(dev.index)
 	}
 	if err != nil {
 		return &record{err: fmt.Errorf("read the VFs of PF %s: %w", pf, err)}

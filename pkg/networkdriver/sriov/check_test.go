@@ -142,7 +142,7 @@ func BenchmarkCheck(b *testing.B) {
 	dev, err := devices[vf0].Setup(b.Context(), withVLAN(0))
 	require.NoError(b, err)
 	node.write(filepath.Join(bus, pfAddr, "net/ens1f0/ifindex"), "1")
-	m.kernel = rtnetlink{log: slog.New(slog.DiscardHandler)}
+	m.kernel = rtnetlink{log: slog.New(slog.DiscardHandler), spare: &spare{}}
 	one := []types.Prepared{{Device: dev}}
 	for b.Loop() {
 		if err := m.Check(b.Context(), one)[0]; err != nil {

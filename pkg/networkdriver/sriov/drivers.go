@@ -341,7 +341,7 @@ func (m *Manager) bindBack(ctx context.Context, d *Device) error {
 	var override string
 	// While the kernel waits for a process to close the device, so does whoever reads its driver_override.
 	err := m.drivers.change(ctx, d.Addr, func() (err error) {
-		if vf, err = m.sysfs.virtFn(d.Addr, map[string]*physFn{}); err == nil {
+		if vf, err = m.sysfs.virtFnOf(d); err == nil {
 			override, err = m.sysfs.driverOverride(d.Addr)
 		}
 		return err

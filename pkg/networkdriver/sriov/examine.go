@@ -111,7 +111,11 @@ func (m *Manager) examinePort(d *Device, fresh bool) (*port, error) {
 		pf.fault = &types.Fault{Cause: types.CauseSlowLink, Of: types.OfPF,
 			Message: fmt.Sprintf("the link of its physical function %s has %d Mbit/s and had %d", dev.name, mbit, fastest)}
 	}
-	if pf.vfs, err = m.tables.of(addr, fresh, func() (map[int]VFSettings, error) { return m.kernel.VFs(dev.index) }); err != nil {
+	pf.vfs, err = m.tables.of(addr, fresh, func() (map[int]VFSettings, error) {
+		vfs, _, err := m.kernel.VFs(dev.index)
+		return vfs, err
+	})
+	if err != nil {
 		return nil, fmt.Errorf("read the VFs of PF %s: %w", dev.name, err)
 	}
 	pf.twice = map[string]bool{}

@@ -328,7 +328,7 @@ func (k *fakeKernel) PortState(index int) (PortState, error) {
 	return PortState{Up: true, Carrier: true}, nil
 }
 
-func (k *fakeKernel) VFs(pfIndex int) (map[int]VFSettings, error) {
+func (k *fakeKernel) VFs(pfIndex int) (map[int]VFSettings, string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.reads++
@@ -336,7 +336,7 @@ func (k *fakeKernel) VFs(pfIndex int) (map[int]VFSettings, error) {
 	for id, s := range k.vfs[pfIndex] {
 		vfs[id] = s
 	}
-	return vfs, nil
+	return vfs, k.links[pfIndex].parent, nil
 }
 
 func (k *fakeKernel) SetVFVLAN(pfIndex, vf int, s VFSettings) error {

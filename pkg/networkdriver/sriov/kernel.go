@@ -84,8 +84,8 @@ type kernel interface {
 	SetUp(index int) error
 	// PortState reads whether an interface is up and has a carrier.
 	PortState(index int) (PortState, error)
-	// VFs reads the settings of all VFs of a PF by their index. It is empty for a PF whose driver keeps none.
-	VFs(pfIndex int) (map[int]VFSettings, error)
+	// VFs reads the settings of all VFs of a PF by their index. They are empty for a PF whose driver keeps none. parent is as in [link].
+	VFs(pfIndex int) (vfs map[int]VFSettings, parent string, _ error)
 	SetVFVLAN(pfIndex, vf int, vlan VFSettings) error
 	// SetVFMAC sets the address on the PF's record, or clears it.
 	SetVFMAC(pfIndex, vf int, mac string) error
@@ -107,11 +107,12 @@ type PortState struct {
 	Carrier bool
 }
 
-// rtnetlink is the real kernel. Each call has a socket of its own, so that a PF whose firmware is slow delays no other.
+// rtnetlink is the real kernel. No two calls have the same socket at a time, so that a PF whose firmware is slow delays no other.
 type rtnetlink struct {
 	log *slog.Logger
 	// netns is the path of the host's network namespace, empty for the calling thread's, and sysfs shows it.
 	netns, sysfs string
+	spare        *spare
 }
 
 func (k rtnetlink) with(do func(*nic.Place) error) error {
@@ -119,12 +120,7 @@ func (k rtnetlink) with(do func(*nic.Place) error) error {
 	if k.netns != "" {
 		open = func(log *slog.Logger, sysfs string) (*nic.Place, error) { return nic.Open(log, k.netns, sysfs) }
 	}
-	host, err := open(k.log, k.sysfs)
-	if err != nil {
-		return err
-	}
-	defer host.Close()
-	return do(host)
+	return k.spare.use(func() (*nic.Place, error) { return open(k.log, k.sysfs) }, do)
 }
 
 func (k rtnetlink) HostNetwork(nodeIPs []netip.Addr) (view *hostnet.View, err error) {
@@ -217,15 +213,23 @@ func (k rtnetlink) PortState(index int) (s PortState, err error) {
 	return s, err
 }
 
-func (k rtnetlink) VFs(pfIndex int) (vfs map[int]VFSettings, err error) {
+func (k rtnetlink) VFs(pfIndex int) (vfs map[int]VFSettings, parent string, err error) {
 	err = k.with(func(host *nic.Place) error {
 		msg, err := host.VFTable(pfIndex)
-		if err == nil {
-			vfs, err = parseVFs(msg)
+		if err != nil {
+			return err
 		}
-		return err
+		if vfs, err = parseVFs(msg); err != nil {
+			return err
+		}
+		for attr, value := range rtlink.Walk(msg[unix.SizeofIfInfomsg:]) {
+			if attr == unix.IFLA_PARENT_DEV_NAME {
+				parent = unix.ByteSliceToString(value)
+			}
+		}
+		return nil
 	})
-	return vfs, err
+	return vfs, parent, err
 }
 
 func (k rtnetlink) SetVFVLAN(pfIndex, vf int, s VFSettings) error {

@@ -114,7 +114,7 @@ func TestRtnetlink(t *testing.T) {
 	require.NoError(t, netlink.LinkAdd(bridge))
 	require.NoError(t, netlink.LinkAddAltName(bridge, "a-long-alternative-name"))
 
-	k := rtnetlink{log: slog.New(slog.DiscardHandler)}
+	k := rtnetlink{log: slog.New(slog.DiscardHandler), spare: &spare{}}
 	l, err := k.Link(bridge.Index)
 	require.NoError(t, err)
 	require.Equal(t, "br0", l.Name)
@@ -135,7 +135,7 @@ func TestRtnetlink(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, l.Up)
 
-	vfs, err := k.VFs(bridge.Index)
+	vfs, _, err := k.VFs(bridge.Index)
 	require.NoError(t, err)
 	require.Empty(t, vfs)
 	require.ErrorIs(t, k.SetVFVLAN(bridge.Index, 0, VFSettings{VLAN: 5}), unix.EOPNOTSUPP)

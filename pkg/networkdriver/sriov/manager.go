@@ -88,7 +88,9 @@ type Manager struct {
 var _ types.DeviceManager = (*Manager)(nil)
 
 // New returns a manager that works on the network namespace it is called from.
-func New(p Params) *Manager { return newManager(p, rtnetlink{log: p.Logger, sysfs: p.SysfsPath}) }
+func New(p Params) *Manager {
+	return newManager(p, rtnetlink{log: p.Logger, sysfs: p.SysfsPath, spare: &spare{}})
+}
 
 func newManager(p Params, k kernel) *Manager {
 	m := &Manager{

@@ -42,7 +42,7 @@ func (m *Manager) RestoreDevice(data []byte) (types.Device, error) {
 	if err := d.check(); err != nil {
 		return nil, fmt.Errorf("decode VF: %w", err)
 	}
-	vf, err := m.sysfs.virtFn(d.Addr, map[string]*physFn{})
+	vf, err := m.sysfs.virtFnOf(d)
 	switch {
 	case errors.Is(err, errNotVF):
 		return nil, fmt.Errorf("%s: %w", d.Addr, errNotVF)

@@ -128,12 +128,31 @@ func (m *Manager) device(v *virtFn) *Device {
 	// These say no when the answer is unknown, which is no reason to hide the device: the attribute is left out.
 	d.IOMMUGroup, _ = m.sysfs.iommuGroup(v.addr)
 	d.rdma, _ = m.rdma.Of(v.addr, d.KernelIfaceName)
-	root := deviceattribute.WithFSFromRoot(m.sysfs.root)
-	if attr, err := deviceattribute.GetPCIeRootAttributeByPCIBusID(v.addr, root); err == nil {
-		d.PCIeRoot = *attr.Value.StringValue
-	}
-	if attr, err := deviceattribute.GetNUMANodeAttributeByPCIBusID(v.addr, deviceattribute.ScalarAttribute, root); err == nil {
-		d.NUMANode = attr.Value.IntValue
-	}
+	seat := m.sysfs.seatOf(v)
+	d.PCIeRoot, d.NUMANode = seat.pcieRoot, seat.numaNode
 	return d
+}
+
+// seat is where in the machine a PCI device is; zero what is not known.
+type seat struct {
+	pcieRoot string
+	numaNode *int64
+}
+
+// seatOf asks the library once for all VFs of a PF that are alike: that takes as long as all else that is read of a VF.
+func (s sysfs) seatOf(v *virtFn) seat {
+	node, _ := readTrimmed(s.path(v.addr, "numa_node"))
+	found := v.pf.seats[node]
+	if found.pcieRoot != "" { // else the VF that was asked may have gone meanwhile
+		return found
+	}
+	root := deviceattribute.WithFSFromRoot(s.root)
+	if attr, err := deviceattribute.GetNUMANodeAttributeByPCIBusID(v.addr, deviceattribute.ScalarAttribute, root); err == nil {
+		found.numaNode = attr.Value.IntValue
+	}
+	if attr, err := deviceattribute.GetPCIeRootAttributeByPCIBusID(v.addr, root); err == nil {
+		found.pcieRoot = *attr.Value.StringValue
+	}
+	v.pf.seats[node] = found
+	return found
 }

@@ -128,7 +128,7 @@ func (m *Manager) withRates(vf *virtFn, prepared *Device, want VFSettings, takeB
 
 // setupable finds the VF if it can be set up now. One that is between two drivers can be.
 func (m *Manager) setupable(d *Device, rebound bool) (*virtFn, error) {
-	vf, err := m.sysfs.virtFn(d.Addr, map[string]*physFn{})
+	vf, err := m.sysfs.virtFnOf(d)
 	if err != nil {
 		return nil, err
 	}
@@ -296,7 +296,10 @@ func (m *Manager) rememberLink(ctx context.Context, vf *virtFn, knownName string
 		}
 		return prepared, nil
 	}
-	l, err := m.settledLink(ctx, vf.addr, knownName)
+	l, err := m.kernel.Link(vf.netdev.index)
+	if err != nil || l.parent != vf.addr || l.Name != knownName {
+		l, err = m.settledLink(ctx, vf.addr, knownName)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -382,16 +385,12 @@ func (m *Manager) lockPF(ctx context.Context, vf *virtFn) (settings map[int]VFSe
 
 // vfSettings reads the PF's record of its VFs.
 func (m *Manager) vfSettings(vf *virtFn) (map[int]VFSettings, error) {
-	l, err := m.kernel.Link(vf.pf.ifIndex)
-	if err != nil {
-		return nil, fmt.Errorf("read its PF %s: %w", vf.pf.ifName, err)
-	}
-	if l.parent != vf.pf.addr {
-		return nil, fmt.Errorf("interface %d (%s) belongs to %q, not to the PF %s", l.index, l.Name, l.parent, vf.pf.addr)
-	}
-	settings, err := m.kernel.VFs(vf.pf.ifIndex)
+	settings, parent, err := m.kernel.VFs(vf.pf.ifIndex)
 	if err != nil {
 		return nil, fmt.Errorf("read the VFs of PF %s: %w", vf.pf.ifName, err)
+	}
+	if parent != vf.pf.addr {
+		return nil, fmt.Errorf("interface %d (%s) belongs to %q, not to the PF %s", vf.pf.ifIndex, vf.pf.ifName, parent, vf.pf.addr)
 	}
 	return settings, nil
 }
@@ -438,7 +437,7 @@ func (m *Manager) putBack(ctx context.Context, d *Device) error {
 // the VF was the claim's; the VF goes back as it was found all the same.
 func (m *Manager) free(ctx context.Context, d *Device, cfg types.DeviceConfig) error {
 	log := m.log.With("device", d.IfName())
-	vf, err := m.sysfs.virtFn(d.Addr, map[string]*physFn{})
+	vf, err := m.sysfs.virtFnOf(d)
 	switch {
 	case errors.Is(err, errGone), errors.Is(err, errNotVF):
 		if err := m.sysfs.unseen(d.Addr); err != nil {

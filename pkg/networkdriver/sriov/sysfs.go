@@ -6,7 +6,6 @@ package sriov
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/nic"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
 // ethernetClass starts the class of a PCI Ethernet controller (pci_ids.h: base class 02, subclass 00).
@@ -57,8 +57,10 @@ type physFn struct {
 	ifIndex int
 	// speed is its link's in Mbit/s, 0 if unknown.
 	speed int
-	// vfIDs has the index of every VF by its PCI address.
+	// vfIDs has the index of every VF by its PCI address. It is nil until that is needed.
 	vfIDs map[string]int
+	// seats are those of its VFs that were asked for, by what their numa_node says.
+	seats map[string]seat
 }
 
 // virtFn is a virtual function.
@@ -101,7 +103,16 @@ func (s sysfs) path(addr string, elem ...string) string {
 // virtFn reads a virtual function. It takes physical functions from pfs and adds to it what it had to read, so that
 // one map serves a scan.
 func (s sysfs) virtFn(addr string, pfs map[string]*physFn) (*virtFn, error) {
-	v, err := s.readVirtFn(addr, pfs)
+	return s.virtFnLikely(addr, 0, pfs)
+}
+
+// virtFnOf reads a device's virtual function anew.
+func (s sysfs) virtFnOf(d *Device) (*virtFn, error) {
+	return s.virtFnLikely(d.Addr, d.VFID, map[string]*physFn{})
+}
+
+func (s sysfs) virtFnLikely(addr string, likelyID int, pfs map[string]*physFn) (*virtFn, error) {
+	v, err := s.readVirtFn(addr, likelyID, pfs)
 	if err != nil {
 		// What looks like a broken device may be one that went away while it was read.
 		if _, statErr := os.Stat(s.path(addr)); errors.Is(statErr, fs.ErrNotExist) {
@@ -126,7 +137,7 @@ func (s sysfs) unseen(addr string) error {
 	return nil
 }
 
-func (s sysfs) readVirtFn(addr string, pfs map[string]*physFn) (*virtFn, error) {
+func (s sysfs) readVirtFn(addr string, likelyID int, pfs map[string]*physFn) (*virtFn, error) {
 	pfAddr, err := s.linkBase(addr, "physfn")
 	if err != nil {
 		return nil, err
@@ -153,17 +164,33 @@ func (s sysfs) readVirtFn(addr string, pfs map[string]*physFn) (*virtFn, error) 
 		}
 		pfs[pfAddr] = pf
 	}
-	id, known := pf.vfIDs[addr]
-	if !known {
-		return nil, fmt.Errorf("physical function %s has no virtfn link to it", pfAddr)
+	v.pf = pf
+	if v.id, err = s.vfID(pf, addr, likelyID); err != nil {
+		return nil, err
 	}
-	v.pf, v.id = pf, id
 	return v, nil
 }
 
-// physFn reads a physical function and the indexes of its VFs.
-func (s sysfs) physFn(addr string) (*physFn, error) {
-	pf := &physFn{addr: addr, vfIDs: map[string]int{}}
+// vfID returns the index of a VF. Where it is the likely one, the links to the PF's other VFs, which may be hundreds, are not read.
+func (s sysfs) vfID(pf *physFn, addr string, likely int) (_ int, err error) {
+	if pf.vfIDs == nil {
+		if vf, _ := s.linkBase(pf.addr, "virtfn"+strconv.Itoa(likely)); vf == addr {
+			return likely, nil
+		}
+		if pf.vfIDs, err = s.vfIDs(pf.addr); err != nil {
+			return 0, fmt.Errorf("read its physical function: %w", err)
+		}
+	}
+	id, known := pf.vfIDs[addr]
+	if !known {
+		return 0, fmt.Errorf("physical function %s has no virtfn link to it", pf.addr)
+	}
+	return id, nil
+}
+
+// vfIDs reads the indexes of all VFs of a physical function.
+func (s sysfs) vfIDs(addr string) (map[string]int, error) {
+	ids := map[string]int{}
 	entries, err := os.ReadDir(s.path(addr))
 	if err != nil {
 		return nil, err
@@ -181,8 +208,14 @@ func (s sysfs) physFn(addr string) (*physFn, error) {
 		if err != nil {
 			return nil, err
 		}
-		pf.vfIDs[vf] = id
+		ids[vf] = id
 	}
+	return ids, nil
+}
+
+// physFn reads a physical function.
+func (s sysfs) physFn(addr string) (*physFn, error) {
+	pf := &physFn{addr: addr, seats: map[string]seat{}}
 	dev, err := s.netdev(addr)
 	if err != nil {
 		return nil, err
@@ -314,19 +347,7 @@ func (s sysfs) linkBase(addr, name string) (string, error) {
 	return filepath.Base(target), nil
 }
 
-func readTrimmed(path string) (string, error) {
-	f, err := openAttribute(path, unix.O_RDONLY)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	var page [4096]byte // sysfs gives all of an attribute to one read
-	n, err := f.Read(page[:])
-	if errors.Is(err, io.EOF) {
-		err = nil
-	}
-	return strings.TrimSpace(string(page[:n])), err
-}
+func readTrimmed(path string) (string, error) { return nicsysfs.Attribute(path) }
 
 // openAttribute keeps the file from Go's poller, which would take it, at the cost of as many system calls again.
 func openAttribute(path string, mode int) (*os.File, error) {

@@ -11,6 +11,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 )
 
 // DeviceDir returns the directory of a device of a bus, such as pci, in the sysfs that is mounted at root.
@@ -48,4 +50,23 @@ func Links(dir string) ([]string, error) {
 	}
 	defer net.Close()
 	return net.Readdirnames(-1)
+}
+
+// Attribute reads an attribute, without the space around it. It keeps the file from package os, which takes as many system calls again.
+func Attribute(path string) (string, error) {
+	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return "", &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	defer syscall.Close(fd)
+	var page [4096]byte // sysfs gives all of an attribute to one read
+	for {
+		n, err := syscall.Read(fd, page[:])
+		if err == nil {
+			return strings.TrimSpace(string(page[:n])), nil
+		}
+		if !errors.Is(err, syscall.EINTR) {
+			return "", &fs.PathError{Op: "read", Path: path, Err: err}
+		}
+	}
 }
