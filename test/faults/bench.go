@@ -30,8 +30,8 @@ import (
 const (
 	driverName = v2alpha1.DefaultDriverName
 	// patience is how long it may take until everything is as it has to be. Kubelet tries again after a minute and a half.
-	patience = 3 * time.Minute
-	poll     = 200 * time.Millisecond
+	patience          = 3 * time.Minute
+	poll, longestPoll = 200 * time.Millisecond, 2 * time.Second
 	// vfCount is how many VFs the PF has, and dummyCount how many dummies there are.
 	vfCount, dummyCount = 7, 4
 )
@@ -307,13 +307,14 @@ func (b *bench) eventually(ctx context.Context, what string, check func(context.
 	defer cancel()
 	missing := "no answer"
 	for {
+		asked := time.Now()
 		if now := check(ctx); now == "" {
 			return nil
 		} else if ctx.Err() == nil {
 			missing = now
 		}
 		select {
-		case <-time.After(poll):
+		case <-time.After(min(max(poll, 2*time.Since(asked)), longestPoll)): // a look takes the node's processor from what is waited for
 		case <-ctx.Done():
 			return fmt.Errorf("%s, after %v: %s", what, time.Since(start).Round(time.Second), missing)
 		}

@@ -4,9 +4,13 @@
 package main
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
@@ -164,8 +168,8 @@ func TestReport(t *testing.T) {
 		{group: "agent", fault: kill, says: good.says, rounds: 3},
 		{group: "agent", fault: kill, says: bad.says, rounds: 1},
 	}
-	require.NoError(t, r.add(jobs[0], round{Seconds: 4}))
-	require.NoError(t, r.add(jobs[0], round{Seconds: 2}))
+	require.NoError(t, r.add(jobs[0], round{Seconds: 4, Containers: containers{"plain app": {2, 0}}}))
+	require.NoError(t, r.add(jobs[0], round{Seconds: 2, Containers: containers{"plain app": {3, 1}}}))
 	require.NoError(t, r.verdict(jobs))
 	require.NoError(t, r.add(jobs[1], round{Seconds: 9, Left: "a VLAN | of a VF\n \tthe same\n-\u00a0\tVLAN: 0\n+ \tVLAN: 7"}))
 	require.ErrorContains(t, r.verdict(jobs), jobs[1].name())
@@ -176,9 +180,50 @@ func TestReport(t *testing.T) {
 	require.Equal(t, 1, r.missing(jobs[0]))
 	require.Zero(t, r.missing(jobs[1]))
 	page := r.markdown()
-	require.Contains(t, page, "2 faults above have fewer rounds than the whole form has. Those without any:\n\n- before the journal's entry: SIGSTOP\n")
+	require.Contains(t, page, "It has 3 of the ")
+	require.Contains(t, page, "| lists the claim | 5 | 1 |")
+	require.Contains(t, page, " rounds of the whole form; 2 faults above have fewer than that. Those without any:\n\n- before the journal's entry: SIGSTOP\n")
 	require.Contains(t, page, "| before the journal's entry: KILL | 2 | 2 | 2 / 4 / 4 | nothing |")
 	require.Contains(t, page, "| after the journal's entry: KILL | 1 | 0 | - | a VLAN / of a VF - VLAN: 0 + VLAN: 7 |")
+}
+
+func TestMissingRounds(t *testing.T) {
+	r, err := openReport(options{out: t.TempDir()})
+	require.NoError(t, err)
+	jobs := []job{{fault: "a", rounds: 3}, {fault: "b", rounds: 2}}
+	require.NoError(t, r.add(jobs[0], round{}))
+	var order []string
+	for _, next := range missingRounds(jobs, r) {
+		order = append(order, fmt.Sprint(next.fault, next.number))
+	}
+	require.Equal(t, []string{"b0", "a1", "b1", "a2"}, order)
+}
+
+// The page of the documentation says what its record does, of faults that there are.
+func TestRecord(t *testing.T) {
+	const dir = "../../Documentation"
+	r, err := openReport(options{record: dir})
+	require.NoError(t, err)
+	page, err := os.ReadFile(filepath.Join(dir, "faults.md"))
+	require.NoError(t, err)
+	require.Equal(t, r.markdown(), string(page), "go run ./test/faults --record Documentation --budget 1ns")
+	for name, l := range r.file.Lines {
+		require.True(t, l.Group == versions || slices.ContainsFunc(allJobs(), func(j job) bool { return j.name() == name }), name)
+	}
+}
+
+func TestQuantiles(t *testing.T) {
+	var metrics string
+	for result, counts := range map[string][3]int{"success": {10, 97, 97}, "error": {0, 0, 3}} {
+		for i, bound := range []string{"0.001", "0.128", "+Inf"} {
+			metrics += fmt.Sprintf("cilium_networkdriver_move_duration_seconds_bucket{operation=\"free\",result=%q,le=%q} %d\n", result, bound, counts[i])
+		}
+	}
+	said, err := quantiles(metrics, "free")
+	require.NoError(t, err)
+	require.Equal(t, "free p50 within 0.128 s, p99 within +Inf s (100)", said)
+	_, err = quantiles(metrics, "attach")
+	require.ErrorContains(t, err, "no durations of attach")
 }
 
 func TestGrown(t *testing.T) {

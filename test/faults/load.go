@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -300,7 +301,11 @@ type churning struct {
 	all, done, forced, failed, kills int
 }
 
-const maxKills = 5
+const (
+	maxKills = 5
+	// shaped is about how many pods of a churn are of any shape. The rest have one container: a second takes the node half as long again.
+	shaped = 150
+)
 
 func (c *churning) run(ctx context.Context) error {
 	for c.ended = time.Now(); c.done < c.all; time.Sleep(poll) {
@@ -328,7 +333,11 @@ func (c *churning) fill(ctx context.Context) error {
 		for c.left[l.template] > 0 && l.free > 0 {
 			c.left[l.template]--
 			l.free--
-			names, err := l.createAll(ctx, kind{template: l.template, vlan: vlans[l.rand.IntN(3)], shape: shapes[l.rand.IntN(3)], calm: true})
+			k := kind{template: l.template, vlan: vlans[l.rand.IntN(3)], shape: "plain", calm: true}
+			if l.rand.IntN(c.all) < shaped {
+				k.shape = shapes[l.rand.IntN(3)]
+			}
+			names, err := l.createAll(ctx, k)
 			if err != nil {
 				return err
 			}
@@ -362,6 +371,9 @@ func (c *churning) step(ctx context.Context, b *bench) error {
 			l.of.free++
 			c.done++
 			c.ended = time.Now()
+			if c.done%100 == 0 {
+				fmt.Printf("%s churn: %d of %d pods have come and gone\n", c.ended.Format(time.TimeOnly), c.done, c.all)
+			}
 			continue
 		}
 		if p.Status.Phase == corev1.PodRunning && l.ran.IsZero() {
@@ -428,40 +440,39 @@ func (f figures) grown(before figures) error {
 
 var bucket = regexp.MustCompile(`(?m)^cilium_networkdriver_(move|claim_operation)_duration_seconds_bucket\{.*(?:move|operation)="(\w+)".*le="([^"]+)"\} (\d+)$`)
 
-// durations are the times that attach, detach and Unprepare took since the agent's start, as the upper bounds of buckets.
+// durations are the times that attach, detach, Free and Unprepare took since the agent's start.
 func (b *bench) durations(ctx context.Context) (string, error) {
 	out, err := b.Metrics(ctx, b.node)
 	if err != nil {
 		return "", err
 	}
-	type point struct {
-		le    string
-		count int
-	}
-	series := map[string][]point{}
-	for _, m := range bucket.FindAllStringSubmatch(out, -1) {
-		n, err := strconv.Atoi(m[4])
-		if err != nil {
-			return "", err
-		}
-		series[m[2]] = append(series[m[2]], point{m[3], n})
-	}
+	return quantiles(out, "attach", "detach", "free", "unprepare")
+}
+
+// quantiles says how long the operations took, whatever came of them, by the upper bounds of buckets.
+func quantiles(metrics string, operations ...string) (string, error) {
 	var texts []string
-	for _, what := range []string{"attach", "detach", "unprepare"} {
-		points := series[what]
-		if len(points) == 0 {
+	for _, what := range operations {
+		within := map[float64]int{}
+		for _, m := range bucket.FindAllStringSubmatch(metrics, -1) {
+			bound, boundErr := strconv.ParseFloat(m[3], 64)
+			count, countErr := strconv.Atoi(m[4])
+			if err := errors.Join(boundErr, countErr); err != nil {
+				return "", err
+			}
+			if m[2] == what {
+				within[bound] += count
+			}
+		}
+		total := within[math.Inf(1)]
+		if total == 0 {
 			return "", fmt.Errorf("the metrics have no durations of %s", what)
 		}
-		total := points[len(points)-1].count
-		at := func(p int) string {
-			for _, point := range points {
-				if point.count*100 >= total*p {
-					return point.le
-				}
-			}
-			return "+Inf"
+		bounds := slices.Sorted(maps.Keys(within))
+		at := func(p int) float64 {
+			return bounds[slices.IndexFunc(bounds, func(bound float64) bool { return within[bound]*100 >= total*p })]
 		}
-		texts = append(texts, fmt.Sprintf("%s p50 within %s s, p99 within %s s (%d)", what, at(50), at(99), total))
+		texts = append(texts, fmt.Sprintf("%s p50 within %g s, p99 within %g s (%d)", what, at(50), at(99), total))
 	}
 	return strings.Join(texts, "; "), nil
 }

@@ -19,7 +19,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -35,7 +34,7 @@ type options struct {
 	programs string
 	out      string
 	resume   bool
-	page     string
+	record   string
 	seed     int64
 	nodes    int
 	// kubernetes is another version than the lab's own.
@@ -53,7 +52,7 @@ func main() {
 	flag.StringVar(&o.programs, "programs", filepath.Join("_out", "faults", "linux-amd64"), "directory of the programs, which are built with crash points")
 	flag.StringVar(&o.out, "out", filepath.Join("_out", "faults"), "directory of the report, of logs of what failed, and of the cluster's data")
 	flag.BoolVar(&o.resume, "resume", false, "add to the report that is there, and leave out rounds that it has")
-	flag.StringVar(&o.page, "page", "", "write the report there too, as a page of the documentation")
+	flag.StringVar(&o.record, "record", "", "keep the report in this directory instead, and add to it as --resume does; the project's is in Documentation")
 	flag.Int64Var(&o.seed, "seed", 1, "seed of what is chosen at random")
 	flag.IntVar(&o.nodes, "nodes", 1, "nodes to try faults on at the same time; some take two")
 	flag.StringVar(&o.kubernetes, "kubernetes", "", "another version of Kubernetes that the lab has; its lines are apart from the others")
@@ -98,11 +97,10 @@ func run(ctx context.Context, o options) error {
 		deadline := time.Now().Add(o.budget)
 		report.over = func() bool { return time.Now().After(deadline) }
 	}
-	if slices.ContainsFunc(jobs, func(j job) bool { return report.missing(j) > 0 }) {
-		if err := tryAll(ctx, o, jobs, report); err != nil {
-			return err
-		}
-	} else if err := report.write(); err != nil { // as it would be written now
+	if err := report.write(); err != nil { // as it would be written now, also if no round follows
+		return err
+	}
+	if err := tryAll(ctx, o, jobs, report); err != nil {
 		return err
 	}
 	return report.verdict(jobs)

@@ -107,6 +107,7 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 		Spec: corev1.PodSpec{
 			NodeSelector:                  map[string]string{corev1.LabelHostname: node.Name()},
 			TerminationGracePeriodSeconds: ptr.To[int64](1),
+			AutomountServiceAccountToken:  ptr.To(false), // which takes two more processes
 			ResourceClaims:                []corev1.PodResourceClaim{{Name: "net"}},
 			Volumes: []corev1.Volume{{Name: "seen", VolumeSource: corev1.VolumeSource{
 				HostPath: &corev1.HostPathVolumeSource{Path: seenDir},

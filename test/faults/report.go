@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,8 +27,8 @@ type round struct {
 	Left string `json:",omitempty"`
 	// Notes are figures and sights that are no deviation.
 	Notes []string `json:",omitempty"`
-	// Containers are those that started.
-	Containers containers `json:",omitempty"`
+	// Containers are those that started. The report keeps their sum.
+	Containers containers `json:"-"`
 }
 
 // line is what became of one fault.
@@ -38,27 +39,29 @@ type line struct {
 
 // reportFile is the report as it is kept.
 type reportFile struct {
-	Started                string
+	// Started and Updated are the days of the first round and of the last.
+	Started, Updated       string
 	Kubernetes, Containerd string
 	Seed                   int64
+	Containers             containers
 	Lines                  map[string]*line
 }
 
 // report is what is written after each round.
 type report struct {
-	dir, page string
-	over      func() bool
+	dir  string
+	over func() bool
 
 	mu   sync.Mutex // guards the fields below and the files
 	file reportFile
 }
 
 func openReport(o options) (*report, error) {
-	r := &report{dir: o.out, page: o.page, over: func() bool { return false }, file: reportFile{
-		Started: time.Now().UTC().Format(time.DateOnly), Kubernetes: lab.DefaultKubernetes, Containerd: lab.DefaultContainerd,
-		Seed: o.seed, Lines: map[string]*line{},
+	r := &report{dir: cmp.Or(o.record, o.out), over: func() bool { return false }, file: reportFile{
+		Started: today(), Updated: today(), Kubernetes: lab.DefaultKubernetes, Containerd: lab.DefaultContainerd,
+		Seed: o.seed, Containers: containers{}, Lines: map[string]*line{},
 	}}
-	if !o.resume {
+	if !o.resume && o.record == "" {
 		return r, nil
 	}
 	data, err := os.ReadFile(r.path())
@@ -68,18 +71,28 @@ func openReport(o options) (*report, error) {
 	if err == nil {
 		err = json.Unmarshal(data, &r.file)
 	}
+	if err == nil && (r.file.Kubernetes != lab.DefaultKubernetes || r.file.Containerd != lab.DefaultContainerd) {
+		err = fmt.Errorf("%s is of Kubernetes %s and containerd %s: remove it to begin anew", r.path(), r.file.Kubernetes, r.file.Containerd)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("report of an earlier run: %w", err)
 	}
 	return r, nil
 }
 
-func (r *report) path() string { return filepath.Join(r.dir, "report.json") }
+func today() string { return time.Now().UTC().Format(time.DateOnly) }
+
+func (r *report) path() string { return filepath.Join(r.dir, "faults.json") }
 
 // missing is how many rounds of the job the report does not have.
 func (r *report) missing(j job) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.missingLocked(j)
+}
+
+// missingLocked is missing with the lock held.
+func (r *report) missingLocked(j job) int {
 	if l := r.file.Lines[j.name()]; l != nil {
 		return max(0, j.rounds-len(l.Rounds))
 	}
@@ -96,7 +109,12 @@ func (r *report) add(j job, done round) error {
 		r.file.Lines[j.name()] = l
 	}
 	l.Group, l.Fault, l.Says = j.group, j.fault, j.says
+	done.Seconds = math.Round(done.Seconds*10) / 10
 	l.Rounds = append(l.Rounds, done)
+	r.file.Updated = today()
+	for kind, s := range done.Containers {
+		r.file.Containers[kind] = starts{r.file.Containers[kind].All + s.All, r.file.Containers[kind].Bare + s.Bare}
+	}
 	state := "ok"
 	if done.Left != "" {
 		state = "LEFT: " + done.Left
@@ -118,17 +136,10 @@ func (r *report) writeLocked() error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(r.path(), data, 0o644); err != nil {
+	if err := os.WriteFile(r.path(), append(data, '\n'), 0o644); err != nil {
 		return err
 	}
-	page := []byte(r.markdown())
-	if err := os.WriteFile(filepath.Join(r.dir, "faults.md"), page, 0o644); err != nil {
-		return err
-	}
-	if r.page == "" {
-		return nil
-	}
-	return os.WriteFile(r.page, page, 0o644)
+	return os.WriteFile(filepath.Join(r.dir, "faults.md"), []byte(r.markdown()), 0o644)
 }
 
 // verdict is an error that names what is not as it has to be.
@@ -171,7 +182,8 @@ how to run a part of it.
 func (r *report) markdown() string {
 	var b strings.Builder
 	b.WriteString(header)
-	fmt.Fprintf(&b, "Machine class: emulated lab (QEMU, mostly without KVM). Begun on %s, with Kubernetes %s and containerd %s.\n", r.file.Started, r.file.Kubernetes, r.file.Containerd)
+	fmt.Fprintf(&b, "Machine class: emulated lab (QEMU, mostly without KVM). With Kubernetes %s and containerd %s, from %s to %s: each round is of\nthe driver as it was on its day.\n",
+		r.file.Kubernetes, r.file.Containerd, r.file.Started, r.file.Updated)
 	for _, g := range groups {
 		var names []string
 		for name, l := range r.file.Lines {
@@ -233,14 +245,7 @@ var promises = []struct{ kind, says, holds string }{
 
 // containersText says what was seen of each kind of container in all rounds.
 func (r *report) containersText() string {
-	all := containers{}
-	for _, l := range r.file.Lines {
-		for _, round := range l.Rounds {
-			for kind, s := range round.Containers {
-				all[kind] = starts{all[kind].All + s.All, all[kind].Bare + s.Bare}
-			}
-		}
-	}
+	all := r.file.Containers
 	var b strings.Builder
 	b.WriteString("\n## What containers saw\n\nThe first instruction of each container writes down which interfaces there are.\n\n" +
 		"| Container | Started | Without the device | What holds |\n|---|---|---|---|\n")
@@ -286,8 +291,9 @@ func (l *line) times() string {
 
 // missingText says what of the whole form this report does not have.
 func (r *report) missingText() string {
-	fewer, none := 0, ""
+	fewer, none, have, whole := 0, "", 0, 0
 	for _, j := range allJobs() {
+		have, whole = have+j.rounds-r.missingLocked(j), whole+j.rounds
 		switch l := r.file.Lines[j.name()]; {
 		case l == nil:
 			none += fmt.Sprintf("- %s\n", (&line{Fault: j.fault, Says: j.says}).title())
@@ -298,7 +304,7 @@ func (r *report) missingText() string {
 	if fewer == 0 && none == "" {
 		return "\nThis is the whole form, with all of its rounds.\n"
 	}
-	text := fmt.Sprintf("\n## Missing in this report\n\n%d faults above have fewer rounds than the whole form has.", fewer)
+	text := fmt.Sprintf("\n## Missing in this report\n\nIt has %d of the %d rounds of the whole form; %d faults above have fewer than that.", have, whole, fewer)
 	if none != "" {
 		text += " Those without any:\n\n" + none
 	}

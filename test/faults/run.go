@@ -87,12 +87,27 @@ func tryInCluster(ctx context.Context, o options, kinds bool, jobs []job, r *rep
 	return ctx.Err()
 }
 
+// task is one round of a job.
+type task struct {
+	job
+	number int
+}
+
+// missingRounds are those that the report lacks. Each fault has its second before any has its third, so that a run that is cut short has tried
+// all alike.
+func missingRounds(jobs []job, r *report) []task {
+	var tasks []task
+	for _, j := range jobs {
+		for n := j.rounds - r.missing(j); n < j.rounds; n++ {
+			tasks = append(tasks, task{j, n})
+		}
+	}
+	slices.SortStableFunc(tasks, func(a, b task) int { return a.number - b.number })
+	return tasks
+}
+
 // work gives the rounds of the jobs to the benches, each of which does one at a time.
 func work(ctx context.Context, benches []*bench, jobs []job, r *report) error {
-	type task struct {
-		job
-		number int
-	}
 	tasks := make(chan task)
 	var wg sync.WaitGroup
 	errs := make([]error, len(benches))
@@ -128,17 +143,14 @@ func work(ctx context.Context, benches []*bench, jobs []job, r *report) error {
 	}
 	func() {
 		defer close(tasks)
-		for _, j := range jobs {
-			missing := r.missing(j)
-			for n := j.rounds - missing; n < j.rounds; n++ {
-				if r.over() {
-					return
-				}
-				select {
-				case tasks <- task{j, n}:
-				case <-ctx.Done():
-					return
-				}
+		for _, t := range missingRounds(jobs, r) {
+			if r.over() {
+				return
+			}
+			select {
+			case tasks <- t:
+			case <-ctx.Done():
+				return
 			}
 		}
 	}()

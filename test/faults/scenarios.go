@@ -133,13 +133,13 @@ var covered = []coveredFault{
 	{"the VF's name taken while it is in a pod", "TestNameTaken"},
 	{"a VF without a driver, or with another one", "TestDriverOfVF"},
 	{"slices deleted by somebody", "TestSlices"},
+	{"from the last release to this agent and back, under pods", "TestUpgrade"},
 	{"parameters and configurations that cannot be met", "TestBadParameters, TestNodeConfigNotMet"},
 }
 
 // notTried are faults that nothing here tries.
 var notTried = []struct{ fault, why string }{
 	{"a disk full under kubelet's folders", "kubelet evicts the pods, the witnesses too; the driver keeps only sockets there"},
-	{"an older agent itself over records of a newer one", "there is no release yet to go back to: the version in journal and records is changed instead"},
 }
 
 // twoPods are the pods that a scenario uses.
