@@ -10,12 +10,16 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/test/lab"
 )
+
+var failureLine = regexp.MustCompile(`(?m)^.*(--- FAIL|Error Trace:|Error: |Messages: |waited too long|panic: ).*$`)
 
 // TestPackagesOnNode runs the tests of the packages that deal with the kernel on a node, where they find dummy links and
 // a PF. They make and break VFs as they like, on a node that offers none.
@@ -25,11 +29,19 @@ func TestPackagesOnNode(t *testing.T) {
 	e.removeVFs(n)
 	// The module makes links of its own when the tests' first link of the kind loads it.
 	e.onNode(n, "ip link add e2e-ifb type ifb && ip link del e2e-ifb")
+	var failures []string
+	t.Cleanup(func() { // after the node's long dump, where the eye is
+		if t.Failed() {
+			t.Logf("--- on the node\n%s", strings.Join(failures, "\n"))
+		}
+	})
 	e.guard()
 	for _, pkg := range []string{"nic", "networkdriver/childlink", "networkdriver/dummy", "networkdriver/hostnet", "networkdriver/netdev", "networkdriver/podnet", "networkdriver/sriov"} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
 			// TestWatchLinks floods a link subscription, which a slow node rightly gives up: it needs no lab.
-			output := runOnNode(t, n, pkg, "-test.v -test.skip=TestWatchLinks")
+			output, status := runOnNode(t, n, pkg, "-test.v -test.skip=TestWatchLinks")
+			failures = append(failures, failureLine.FindAllString(output, -1)...)
+			require.Zero(t, status, "%s", output)
 			require.Contains(t, output, "--- PASS")
 			require.NotContains(t, output, "--- SKIP")
 		})
@@ -44,13 +56,15 @@ func BenchmarkOnNode(b *testing.B) {
 			n := cluster.Nodes()[0]
 			_, err := n.Run(b.Context(), "echo 0 > "+numVFs)
 			require.NoError(b, err)
-			b.Log(runOnNode(b, n, pkg, "-test.run=NONE -test.bench=BenchmarkLab -test.benchtime=30x"))
+			output, status := runOnNode(b, n, pkg, "-test.run=NONE -test.bench=BenchmarkLab -test.benchtime=30x")
+			b.Log(output)
+			require.Zero(b, status)
 		})
 	}
 }
 
-// runOnNode runs the tests' program of a package below pkg on the node, and returns what it has printed.
-func runOnNode(tb testing.TB, n *lab.Node, pkg, flags string) string {
+// runOnNode runs the tests' program of a package below pkg on the node, and returns what it has printed and its exit status.
+func runOnNode(tb testing.TB, n *lab.Node, pkg, flags string) (string, int) {
 	tb.Helper()
 	name := path.Base(pkg) + ".test"
 	program := filepath.Join(cluster.ShareDir(), name)
@@ -63,6 +77,5 @@ func runOnNode(tb testing.TB, n *lab.Node, pkg, flags string) string {
 	status, err := n.Stream(tb.Context(), fmt.Sprintf("cd /tmp && NETWORKDRIVER_LAB_PF=%s NETWORKDRIVER_REQUIRE=privileged,lab %s -test.count=1 -test.timeout=10m %s",
 		lab.Uplink, path.Join(lab.ShareDir, name), flags), nil, &output, &output)
 	require.NoError(tb, err)
-	require.Zero(tb, status, "%s", output.String())
-	return output.String()
+	return output.String(), status
 }
