@@ -5,14 +5,8 @@
 package netnamespace
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"iter"
-	"os"
-	"path/filepath"
-	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -67,114 +61,3 @@ func Open(path string) (*Namespace, error) {
 
 // Close releases the namespace.
 func (ns *Namespace) Close() { _ = unix.Close(ns.FD) }
-
-// Search is [Reachable], [Named] or what [NamedSince] returns.
-type Search func(ctx context.Context, skip ID) iter.Seq[*Namespace]
-
-// Reachable opens all network namespaces in use on the node except the one to skip: named ones, then those of processes,
-// then those that a process merely has open. Each is yielded once and closed afterwards. The latter two kinds need the
-// host's PID namespace.
-func Reachable(ctx context.Context, skip ID) iter.Seq[*Namespace] {
-	return find(ctx, skip, names, true)
-}
-
-// Named is the first kind of [Reachable] alone, which the sandboxes of pods are of. It costs far less.
-func Named(ctx context.Context, skip ID) iter.Seq[*Namespace] { return find(ctx, skip, names, false) }
-
-// NamedIDs tells which namespaces have a name now. It opens none.
-func NamedIDs() []ID {
-	var ids []ID
-	for _, path := range names() {
-		if id, err := statID(path); err == nil {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// NamedSince is [Named] without the namespaces that [NamedIDs] has told of before.
-func NamedSince(before []ID) Search {
-	added := func() []string {
-		return slices.DeleteFunc(names(), func(path string) bool {
-			id, err := statID(path)
-			return err == nil && slices.Contains(before, id)
-		})
-	}
-	return func(ctx context.Context, skip ID) iter.Seq[*Namespace] { return find(ctx, skip, added, false) }
-}
-
-func statID(path string) (ID, error) {
-	var st unix.Stat_t
-	err := unix.Stat(path, &st)
-	return ID{Dev: st.Dev, Ino: st.Ino}, err
-}
-
-// names returns the paths of the named namespaces.
-func names() []string {
-	const dir, older = "/run/netns", "/var/run/netns" // one and the same on most nodes
-	paths, _ := filepath.Glob(dir + "/*")
-	id, _ := statID(dir)
-	if other, _ := statID(older); other == id {
-		return paths
-	}
-	more, _ := filepath.Glob(older + "/*")
-	return append(paths, more...)
-}
-
-func find(ctx context.Context, skip ID, named func() []string, unnamed bool) iter.Seq[*Namespace] {
-	return func(yield func(*Namespace) bool) {
-		seen := map[ID]bool{skip: true}
-		seenLinks := map[string]bool{}
-		visit := func(path string) bool {
-			// The target of the link has the namespace's inode, so the same one need not be opened for each process.
-			if target, err := os.Readlink(path); err == nil && strings.HasPrefix(target, "net:[") {
-				if seenLinks[target] {
-					return true
-				}
-				seenLinks[target] = true
-			}
-			ns, err := Open(path)
-			if err != nil {
-				return true // gone since it was listed, or not a namespace
-			}
-			defer ns.Close()
-			if seen[ns.ID] {
-				return true
-			}
-			seen[ns.ID] = true
-			return yield(ns)
-		}
-		visitAll := func(paths []string, below string) bool {
-			for _, path := range paths {
-				if ctx.Err() != nil || !visit(filepath.Join(path, below)) {
-					return false
-				}
-			}
-			return true
-		}
-		if !visitAll(named(), "") || !unnamed {
-			return
-		}
-		// A process's directory of namespaces may be searched by other users but not listed.
-		processes, _ := filepath.Glob("/proc/[0-9]*")
-		if !visitAll(processes, "ns/net") {
-			return
-		}
-		for _, process := range processes {
-			if ctx.Err() != nil {
-				return
-			}
-			dir := filepath.Join(process, "fd")
-			fds, _ := os.ReadDir(dir)
-			for _, fd := range fds {
-				path := filepath.Join(dir, fd.Name())
-				target, err := os.Readlink(path)
-				// A namespace that was opened by its name and has lost it since shows as "/".
-				held := strings.HasPrefix(target, "net:[") || strings.Contains(target, "/netns/") || target == "/"
-				if err == nil && held && !visit(path) {
-					return
-				}
-			}
-		}
-	}
-}

@@ -34,9 +34,5 @@ func TestNamespaceOfAnotherUsersProcess(t *testing.T) {
 	var st unix.Stat_t
 	path := fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid)
 	require.NoError(t, unix.Stat(path, &st), "look at the namespace of the process")
-	found := false
-	for ns := range Reachable(t.Context(), idOf(t, "/proc/thread-self/ns/net")) {
-		found = found || ns.ID == ID{Dev: st.Dev, Ino: st.Ino}
-	}
-	require.True(t, found)
+	require.Contains(t, all(t, Reachable(t.Context(), idOf(t, "/proc/thread-self/ns/net"))), ID{Dev: st.Dev, Ino: st.Ino})
 }

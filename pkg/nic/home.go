@@ -93,8 +93,10 @@ func (p *Place) Fetch(ctx context.Context, s Search) (netlink.Link, error) {
 			return nil, nil
 		}
 	}
-	for ns := range netnamespace.Reachable(ctx, p.NS.ID) {
-		if link, err := search(ns); link != nil || err != nil {
+	for ns, err := range netnamespace.Reachable(ctx, p.NS.ID) {
+		if err != nil {
+			unsearched = errors.Join(unsearched, err)
+		} else if link, err := search(ns); link != nil || err != nil {
 			return link, err
 		}
 	}

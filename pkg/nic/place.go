@@ -5,6 +5,7 @@ package nic
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -161,19 +162,22 @@ func (p *Place) deviceDir(id Identity) string {
 	return sysfs.DeviceDir(p.sysfs, id.Bus, id.Device)
 }
 
-// Elsewhere says whether a NIC that is not in this namespace has a link in another one, and why it has none if not. The
-// error is the context's.
+// Elsewhere says whether a NIC that is not in this namespace has a link in another one, and why it has none if not. With an
+// error it is not known.
 func (p *Place) Elsewhere(ctx context.Context, id Identity) (found bool, why string, err error) {
 	if id.Physical() {
 		why := p.linkless(id)
 		return why == "", why, nil
 	}
-	for ns := range netnamespace.Reachable(ctx, p.NS.ID) {
-		if has, err := p.has(ns, id); err == nil && has {
+	var unsearched error
+	for ns, err := range netnamespace.Reachable(ctx, p.NS.ID) {
+		if err != nil {
+			unsearched = err
+		} else if has, err := p.has(ns, id); err == nil && has {
 			return true, "", nil
 		}
 	}
-	return false, "it ended with the network namespace that it was in, or was deleted there", ctx.Err()
+	return false, "it ended with the network namespace that it was in, or was deleted there", errors.Join(unsearched, ctx.Err())
 }
 
 // has says whether the NIC's link is in the namespace.

@@ -4,6 +4,8 @@
 package nic
 
 import (
+	"context"
+	"iter"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
 // What a pod stacks on its NIC does not use it any more when the NIC has left. Without that, the kernel leaves it at work
@@ -44,4 +47,23 @@ func TestStackedLinksDoNotOutliveTheStay(t *testing.T) {
 	other, err := pod.ByName("beside")
 	require.NoError(t, err)
 	require.NotNil(t, other, "what is not on the NIC stays")
+}
+
+func TestNICIsRefusedWhileANamespaceIsLeftOut(t *testing.T) {
+	host := open(t, testenv.NetNS(t))
+	id, _ := makeNIC(t, host, "rail0")
+	link, err := host.Find(id, nil)
+	require.NoError(t, err)
+	for name, result := range map[string]struct {
+		ns  *netnamespace.Namespace
+		err error
+	}{
+		"not opened":  {err: unix.EMFILE},
+		"not entered": {ns: &netnamespace.Namespace{FD: -1}},
+	} {
+		search := func(context.Context, netnamespace.ID) iter.Seq2[*netnamespace.Namespace, error] {
+			return func(yield func(*netnamespace.Namespace, error) bool) { yield(result.ns, result.err) }
+		}
+		require.ErrorContains(t, host.CheckUnshared(t.Context(), link, search), "cannot tell whether pods have links on its interface rail0", name)
+	}
 }

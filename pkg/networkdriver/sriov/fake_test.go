@@ -249,6 +249,8 @@ type fakeKernel struct {
 	// named are the namespaces with a name, and sharer the one with the links, unless it is zero.
 	named  []netnamespace.ID
 	sharer netnamespace.ID
+	// namesErr is why the names cannot be listed.
+	namesErr error
 	// leftOut are the namespaces that the last search did not look into.
 	leftOut    []netnamespace.ID
 	searchEnds func() error
@@ -410,19 +412,22 @@ func (k *fakeKernel) HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error) {
 	return hostnet.Scan(k, nodeIPs)
 }
 
-func (k *fakeKernel) Namespaces() (named []netnamespace.ID) {
-	k.with(func() { named = slices.Clone(k.named) })
-	return named
+func (k *fakeKernel) Namespaces() (named []netnamespace.ID, err error) {
+	k.with(func() { named, err = slices.Clone(k.named), k.namesErr })
+	if err != nil {
+		return nil, err
+	}
+	return named, nil
 }
 
 func (k *fakeKernel) CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error {
-	if shared, _ := k.Shared(ctx, nil, searched); shared[index] != "" {
+	if shared, _ := k.Shared(ctx, searched); shared[index] != "" {
 		return errors.New(shared[index])
 	}
 	return nil
 }
 
-func (k *fakeKernel) Shared(_ context.Context, _ []int, searched []netnamespace.ID) (map[int]string, error) {
+func (k *fakeKernel) Shared(_ context.Context, searched []netnamespace.ID) (map[int]string, error) {
 	k.mu.Lock()
 	k.searches++
 	shared, ending := maps.Clone(k.shared), k.searchEnds

@@ -71,11 +71,11 @@ type kernel interface {
 	// HostNetwork reads the node's own network.
 	HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error)
 	// Namespaces is [netnamespace.NamedIDs].
-	Namespaces() []netnamespace.ID
+	Namespaces() ([]netnamespace.ID, error)
 	// CheckUnshared is [nic.Place.CheckUnshared]. It leaves out the namespaces that were searched.
 	CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error
-	// Shared is [nic.Place.Shared], of the namespaces that CheckUnshared looks into for any of these interfaces.
-	Shared(ctx context.Context, indexes []int, searched []netnamespace.ID) (map[int]string, error)
+	// Shared is [nic.Place.Shared], of the namespaces that CheckUnshared looks into.
+	Shared(ctx context.Context, searched []netnamespace.ID) (map[int]string, error)
 	// Link reads one interface.
 	Link(index int) (link, error)
 	// Settings reads what ethtool(8) sets of an interface, and PutBack sets what differs from that.
@@ -131,37 +131,28 @@ func (k rtnetlink) HostNetwork(nodeIPs []netip.Addr) (view *hostnet.View, err er
 	return view, err
 }
 
-func (rtnetlink) Namespaces() []netnamespace.ID { return netnamespace.NamedIDs() }
+func (rtnetlink) Namespaces() ([]netnamespace.ID, error) { return netnamespace.NamedIDs() }
 
 func (k rtnetlink) CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error {
 	return k.withLink(index, func(host *nic.Place, found netlink.Link) error {
-		return host.CheckUnshared(ctx, found, searchFor(searched, found))
+		return host.CheckUnshared(ctx, found, searchAfter(searched))
 	})
 }
 
-func (k rtnetlink) Shared(ctx context.Context, indexes []int, searched []netnamespace.ID) (shared map[int]string, err error) {
+func (k rtnetlink) Shared(ctx context.Context, searched []netnamespace.ID) (shared map[int]string, err error) {
 	err = k.with(func(host *nic.Place) error {
-		links, err := host.List()
-		if err != nil {
-			return err
-		}
-		links = slices.DeleteFunc(links, func(l netlink.Link) bool { return !slices.Contains(indexes, l.Attrs().Index) })
-		shared, err = host.Shared(ctx, searchFor(searched, links...))
+		shared, err = host.Shared(ctx, searchAfter(searched))
 		return err
 	})
 	return shared, err
 }
 
-// searchFor says where to look for links on these. Free VFs are mostly down, and cannot each pay for a search of all processes; a plugin's link on
-// such a one is dead, and would come to life.
-func searchFor(searched []netnamespace.ID, links ...netlink.Link) netnamespace.Search {
+// searchAfter returns what is left to search after a search of all namespaces, at which these had a name: all, if there was none.
+func searchAfter(searched []netnamespace.ID) netnamespace.Search {
 	if len(searched) > 0 {
 		return netnamespace.NamedSince(searched)
 	}
-	if slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Flags&net.FlagUp != 0 }) {
-		return netnamespace.Reachable
-	}
-	return netnamespace.Named
+	return netnamespace.Twice
 }
 
 func (k rtnetlink) Link(index int) (l link, err error) {

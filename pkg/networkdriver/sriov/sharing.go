@@ -13,14 +13,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
-// renewal is how long a search of all namespaces is believed. A link that goes from one of them straight to another makes no event here, and a
-// namespace may have been out of reach for a moment.
+// renewal is how long a search of all namespaces is believed. A link that comes from one that is out of reach, straight into a pod, makes no event here.
 const renewal = time.Minute
 
 // sharing is what is known of links that other namespaces have on the interfaces of free VFs. Finding out takes the longer the more pods there are,
 // so that it is done after a scan, for all at once, and not while a claim waits. What was found holds until the interface's next event: the kernel
 // sends one for each link that is stacked on it or taken off, in whichever namespace (NETDEV_CHANGEUPPER in rtnetlink_event). There is none when
-// a namespace gets a name, by which it is found: such ones are looked into after the next scan, or by a claim that comes before it.
+// a namespace that was out of reach, as all nameless ones are without the host's PIDs, gets a name: new names are looked into after the next scan,
+// or by a claim that comes before it.
 type sharing struct {
 	mu sync.Mutex // guards the fields below; the maps are by the interfaces' indexes
 	// shared is true for what is or may be, and nil while events are not received.
@@ -129,12 +129,15 @@ func (m *Manager) lookAhead(ctx context.Context) {
 	if len(indexes) == 0 && !m.sharing.knowsAny() {
 		return
 	}
-	named := m.kernel.Namespaces()
-	if len(indexes) == 0 && containsAll(searched, named) {
+	named, err := m.kernel.Namespaces()
+	if err == nil && len(indexes) == 0 && containsAll(searched, named) {
 		m.sharing.learn(nil, named, nil, true) // the ID of one that is gone will be another's
 		return
 	}
-	found, err := m.kernel.Shared(ctx, indexes, searched)
+	var found map[int]string
+	if err == nil {
+		found, err = m.kernel.Shared(ctx, searched)
+	}
 	if err != nil {
 		m.log.Debug("Cannot tell ahead whether pods have links on free VFs, their claims will look", "error", err)
 	}
@@ -144,8 +147,10 @@ func (m *Manager) lookAhead(ctx context.Context) {
 // checkUnshared returns an error that names a link of another namespace on the interface.
 func (m *Manager) checkUnshared(ctx context.Context, index int) error {
 	searched, known := m.sharing.unsharedIn(index)
-	if known && containsAll(searched, m.kernel.Namespaces()) {
-		return nil
+	if known {
+		if named, err := m.kernel.Namespaces(); err == nil && containsAll(searched, named) {
+			return nil
+		}
 	}
 	return m.kernel.CheckUnshared(ctx, index, searched)
 }

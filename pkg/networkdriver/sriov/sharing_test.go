@@ -33,6 +33,7 @@ func TestSharingIsKnownAhead(t *testing.T) {
 		"while they were lost":   func(k *fakeKernel) { k.events <- errors.New("lost"); share(k); after(rescan.PollInterval) },
 		"without any event":      func(k *fakeKernel) { share(k); after(renewal + rescan.PollInterval) },
 		"where the search fails": func(k *fakeKernel) { inSearch(k, func() error { return errors.New("interrupted") }) },
+		"while no name is seen":  func(k *fakeKernel) { share(k); k.with(func() { k.namesErr = errors.New("no descriptor") }) },
 		"behind the search":      func(k *fakeKernel) { inSearch(k, func() error { k.events <- nil; <-time.After(1); return nil }) },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -352,6 +352,8 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	link, err := netlink.LinkByName(d.KernelIfaceName)
 	require.NoError(t, err)
 	require.NoError(t, netlink.LinkSetDown(link))
+	index := link.Attrs().Index
+	// No search finds a namespace that is mounted anywhere, until it has a name.
 	const name = "/run/netns/another-pod"
 	namespace := testenv.NetNS(t)
 	require.NoError(t, os.Symlink(namespace, name))
@@ -359,14 +361,26 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	pod, err := unix.Open(name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	require.NoError(t, err)
 	defer unix.Close(pod)
-	inPod, err := netlink.NewHandleAt(netns.NsHandle(pod), unix.NETLINK_ROUTE)
-	require.NoError(t, err)
-	defer inPod.Close()
-	attrs := netlink.LinkAttrs{Name: "net1", ParentIndex: link.Attrs().Index, Namespace: netlink.NsFd(pod), TxQLen: -1}
-	unshared := func() bool {
-		_, known := l.sharing.unsharedIn(attrs.ParentIndex)
-		return known
+	in := func(ns int) *netlink.Handle {
+		h, err := netlink.NewHandleAt(netns.NsHandle(ns), unix.NETLINK_ROUTE)
+		require.NoError(t, err)
+		t.Cleanup(h.Close)
+		return h
 	}
+	inPod := in(pod)
+	attrs := netlink.LinkAttrs{Name: "net1", ParentIndex: index, Namespace: netlink.NsFd(pod), TxQLen: -1}
+	// Each wait is for a state that lasts, since a busy node may sleep through any other.
+	await := func(why string, reached func(shared, known bool) bool) {
+		t.Helper()
+		require.Eventually(t, func() bool {
+			l.sharing.mu.Lock()
+			defer l.sharing.mu.Unlock()
+			shared, known := l.sharing.shared[index]
+			return reached(shared, known)
+		}, 2*renewal, 10*time.Millisecond, why)
+	}
+	unshared := func(shared, known bool) bool { return known && !shared }
+	doubted := func(shared, known bool) bool { return !unshared(shared, known) }
 	refused := func(kind, why string) {
 		t.Helper()
 		_, err = d.Setup(t.Context(), withVLAN(5))
@@ -376,32 +390,44 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, inPod.LinkDel(made))
 	}
-	forgotten := func() bool { return !unshared() }
 	for _, upper := range []netlink.Link{&netlink.Macvlan{LinkAttrs: attrs}, &netlink.IPVlan{LinkAttrs: attrs}, &netlink.Vlan{LinkAttrs: attrs, VlanId: 7}} {
-		require.Eventually(t, unshared, time.Minute, 10*time.Millisecond, "known ahead")
+		await("known ahead", unshared)
 		require.NoError(t, netlink.LinkAdd(upper), upper.Type())
-		require.Eventually(t, forgotten, time.Minute, time.Millisecond, "the kernel tells of a %s link that was never here", upper.Type())
+		await("the kernel tells of a link that was never here: "+upper.Type(), doubted)
 		refused(upper.Type(), "it would come up in the claim's VLAN")
 	}
 
-	require.Eventually(t, unshared, time.Minute, 10*time.Millisecond)
-	require.NoError(t, os.Remove(name))
-	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
-	require.Eventually(t, forgotten, time.Minute, time.Millisecond)
-	require.Eventually(t, unshared, time.Minute, 10*time.Millisecond, "a namespace without a name is not searched")
+	// Plugins make their links in a namespace without a name, and then move them, of which the VF has no event.
+	await("known ahead", unshared)
+	held := testenv.HeldNetNS(t)
+	inHeld, nameless := in(held), attrs
+	nameless.Namespace = netlink.NsFd(held)
+	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: nameless}))
+	await("a namespace without a name is searched", func(shared, _ bool) bool { return shared })
+	_, err = d.Setup(t.Context(), withVLAN(5))
+	require.ErrorContains(t, err, `carries the macvlan link "net1" of the network namespace /proc/`)
+	made, err := inHeld.LinkByName(attrs.Name)
+	require.NoError(t, err)
+	require.NoError(t, inHeld.LinkSetNsFd(made, pod))
+	refused("macvlan", "it was moved into a namespace that had been searched")
+
+	hide := func() {
+		await("known ahead", unshared)
+		require.NoError(t, os.Remove(name))
+		require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
+		l.sharing.forget(index) // the event may still be on its way
+		await("the namespace is out of reach", unshared)
+	}
+	hide()
 	require.NoError(t, os.Symlink(namespace, name))
 	refused("macvlan", "its namespace has a name now")
 
 	// A link that goes from one namespace to another through the host's makes no event of the VF.
-	require.Eventually(t, unshared, time.Minute, 10*time.Millisecond)
-	require.NoError(t, os.Remove(name))
-	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
-	require.Eventually(t, forgotten, time.Minute, time.Millisecond)
-	require.Eventually(t, unshared, time.Minute, 10*time.Millisecond)
-	made, err := inPod.LinkByName(attrs.Name)
+	hide()
+	made, err = inPod.LinkByName(attrs.Name)
 	require.NoError(t, err)
 	require.NoError(t, inPod.LinkSetNsPid(made, os.Getpid()))
-	require.Eventually(t, forgotten, time.Minute, time.Millisecond, "a link on the VF has come to the host")
+	await("a link on the VF has come to the host", doubted)
 	made, err = netlink.LinkByName(attrs.Name)
 	require.NoError(t, err)
 	require.NoError(t, netlink.LinkDel(made))
