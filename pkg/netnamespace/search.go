@@ -20,29 +20,31 @@ import (
 // maxDescriptors is how many descriptors a search looks at, in fair shares the first ones of each process. Any pod can have millions.
 const maxDescriptors = 1 << 18
 
-// Search opens network namespaces, except the one to skip. Each is yielded once and closed afterwards. An error in the place of one says that
+// Search opens network namespaces, except the one to skip. Each is closed after it was yielded. An error in the place of one says that
 // one may be left out for want of descriptors or memory. It is never a pod's doing: what is gone, is not for this process to see, or is kept from
 // it by a lease (fcntl(2)), is passed over.
 type Search func(ctx context.Context, skip ID) iter.Seq2[*Namespace, error]
 
-// Reachable is the [Search] of all that are in use on the node: named ones, then those of processes, then those that a process merely has open.
-// The latter two kinds need the host's PID namespace.
+// Reachable is the [Search] of all that are in use on the node: named ones, then those of processes, then those that a process merely has open,
+// each once. The latter two kinds need the host's PID namespace.
 func Reachable(ctx context.Context, skip ID) iter.Seq2[*Namespace, error] {
 	return func(yield func(*Namespace, error) bool) {
 		w := newWalk(ctx, skip, yield)
 		w.named(nil)
-		w.unnamed(maxDescriptors)
+		w.unnamed()
 	}
 }
 
 // Twice is [Reachable] and then the named ones again: of a link that is moved into a pod meanwhile, one of them tells.
 func Twice(ctx context.Context, skip ID) iter.Seq2[*Namespace, error] {
 	return func(yield func(*Namespace, error) bool) {
-		w := newWalk(ctx, skip, yield)
-		w.named(nil)
-		w.unnamed(maxDescriptors)
-		w.seen = map[string]bool{linkTo(skip): true}
-		w.named(nil)
+		for _, search := range []Search{Reachable, NamedSince(nil)} {
+			for ns, err := range search(ctx, skip) {
+				if !yield(ns, err) {
+					return
+				}
+			}
+		}
 	}
 }
 
@@ -69,8 +71,10 @@ func NamedIDs() ([]ID, error) {
 
 func statID(path string) (ID, error) {
 	var st unix.Stat_t
-	err := unix.Stat(path, &st)
-	return ID{Dev: st.Dev, Ino: st.Ino}, err
+	if err := unix.Stat(path, &st); err != nil {
+		return ID{}, &os.PathError{Op: "stat", Path: path, Err: err}
+	}
+	return ID{Dev: st.Dev, Ino: st.Ino}, nil
 }
 
 // shortage returns the error if it is for want of descriptors or memory, and nil for any other.
@@ -134,13 +138,16 @@ func (w *walk) named(except []ID) {
 	paths, err := names()
 	w.report(err)
 	for _, path := range paths {
-		if id, err := statID(path); err != nil || !slices.Contains(except, id) {
-			w.visit(path)
+		if len(except) > 0 {
+			if id, err := statID(path); err == nil && slices.Contains(except, id) {
+				continue
+			}
 		}
+		w.visit(path)
 	}
 }
 
-func (w *walk) unnamed(descriptors int) {
+func (w *walk) unnamed() {
 	if w.over() {
 		return
 	}
@@ -153,7 +160,7 @@ func (w *walk) unnamed(descriptors int) {
 	for _, process := range processes {
 		w.follow(process + "/ns/net")
 	}
-	w.held(w.held(processes, descriptors))
+	w.held(w.held(processes, maxDescriptors))
 }
 
 // held follows an equal share of so many descriptors in each process. It returns those that may have more, and what the others have left for them.

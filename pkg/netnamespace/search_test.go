@@ -145,7 +145,7 @@ func TestSearchOpensNoFileOfAPod(t *testing.T) {
 // A pod's root can take a lease on its namespace, so that nobody else opens it. That must not fail the search for everybody.
 func TestSearchPassesOverALease(t *testing.T) {
 	held := testenv.HeldNetNS(t)
-	// Newer kernels refuse it, as all do while another search has the namespace open.
+	// Newer kernels refuse it, as all do while another search has the namespace open. That of the lab's nodes, where this runs too, grants it.
 	_, _ = unix.FcntlInt(uintptr(held), unix.F_SETLEASE, unix.F_WRLCK)
 	all(t, Reachable(t.Context(), ID{}))
 }

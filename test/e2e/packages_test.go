@@ -36,7 +36,7 @@ func TestPackagesOnNode(t *testing.T) {
 		}
 	})
 	e.guard()
-	for _, pkg := range []string{"nic", "networkdriver/childlink", "networkdriver/dummy", "networkdriver/hostnet", "networkdriver/netdev", "networkdriver/podnet", "networkdriver/sriov"} {
+	for _, pkg := range []string{"netnamespace", "nic", "networkdriver/childlink", "networkdriver/dummy", "networkdriver/hostnet", "networkdriver/netdev", "networkdriver/podnet", "networkdriver/sriov"} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
 			// TestWatchLinks floods a link subscription, which a slow node rightly gives up: it needs no lab.
 			output, status := runOnNode(t, n, pkg, "-test.v -test.skip=TestWatchLinks")

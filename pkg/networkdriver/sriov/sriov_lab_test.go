@@ -353,7 +353,7 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, netlink.LinkSetDown(link))
 	index := link.Attrs().Index
-	// No search finds a namespace that is mounted anywhere, until it has a name.
+	// No search finds a namespace that is mounted elsewhere, until it has a name.
 	const name = "/run/netns/another-pod"
 	namespace := testenv.NetNS(t)
 	require.NoError(t, os.Symlink(namespace, name))
@@ -370,15 +370,17 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	inPod := in(pod)
 	attrs := netlink.LinkAttrs{Name: "net1", ParentIndex: index, Namespace: netlink.NsFd(pod), TxQLen: -1}
 	// Each wait is for a state that lasts, since a busy node may sleep through any other.
-	await := func(why string, reached func(shared, known bool) bool) {
+	await := func(why string, within time.Duration, reached func(shared, known bool) bool) {
 		t.Helper()
 		require.Eventually(t, func() bool {
 			l.sharing.mu.Lock()
 			defer l.sharing.mu.Unlock()
 			shared, known := l.sharing.shared[index]
 			return reached(shared, known)
-		}, 2*renewal, 10*time.Millisecond, why)
+		}, within, 10*time.Millisecond, why)
 	}
+	// A search that failed is repeated by the renewal. What an event has to bring about must not be left to that.
+	const byRenewal, byEvent = 2 * renewal, renewal / 2
 	unshared := func(shared, known bool) bool { return known && !shared }
 	doubted := func(shared, known bool) bool { return !unshared(shared, known) }
 	refused := func(kind, why string) {
@@ -391,19 +393,19 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 		require.NoError(t, inPod.LinkDel(made))
 	}
 	for _, upper := range []netlink.Link{&netlink.Macvlan{LinkAttrs: attrs}, &netlink.IPVlan{LinkAttrs: attrs}, &netlink.Vlan{LinkAttrs: attrs, VlanId: 7}} {
-		await("known ahead", unshared)
+		await("known ahead", byRenewal, unshared)
 		require.NoError(t, netlink.LinkAdd(upper), upper.Type())
-		await("the kernel tells of a link that was never here: "+upper.Type(), doubted)
+		await("the kernel tells of a link that was never here: "+upper.Type(), byEvent, doubted)
 		refused(upper.Type(), "it would come up in the claim's VLAN")
 	}
 
-	// Plugins make their links in a namespace without a name, and then move them, of which the VF has no event.
-	await("known ahead", unshared)
+	// A link is made in a namespace without a name and then moved, of which the VF has no event.
+	await("known ahead", byRenewal, unshared)
 	held := testenv.HeldNetNS(t)
 	inHeld, nameless := in(held), attrs
 	nameless.Namespace = netlink.NsFd(held)
 	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: nameless}))
-	await("a namespace without a name is searched", func(shared, _ bool) bool { return shared })
+	await("a namespace without a name is searched", byEvent, func(shared, _ bool) bool { return shared })
 	_, err = d.Setup(t.Context(), withVLAN(5))
 	require.ErrorContains(t, err, `carries the macvlan link "net1" of the network namespace /proc/`)
 	made, err := inHeld.LinkByName(attrs.Name)
@@ -412,11 +414,11 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	refused("macvlan", "it was moved into a namespace that had been searched")
 
 	hide := func() {
-		await("known ahead", unshared)
+		await("known ahead", byRenewal, unshared)
 		require.NoError(t, os.Remove(name))
 		require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
 		l.sharing.forget(index) // the event may still be on its way
-		await("the namespace is out of reach", unshared)
+		await("the namespace is out of reach", byRenewal, unshared)
 	}
 	hide()
 	require.NoError(t, os.Symlink(namespace, name))
@@ -427,7 +429,7 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	made, err = inPod.LinkByName(attrs.Name)
 	require.NoError(t, err)
 	require.NoError(t, inPod.LinkSetNsPid(made, os.Getpid()))
-	await("a link on the VF has come to the host", doubted)
+	await("a link on the VF has come to the host", byEvent, doubted)
 	made, err = netlink.LinkByName(attrs.Name)
 	require.NoError(t, err)
 	require.NoError(t, netlink.LinkDel(made))
