@@ -128,15 +128,19 @@ func (d *Driver) Run(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var publishing sync.WaitGroup
+	var ended error
 	defer func() {
 		cancel(nil)
 		publishing.Wait()
 		d.writer.stop()
+		if ended != nil { // not before the writer has stopped, whose last success would take it back
+			d.state.problem(problemOf(ended))
+		}
 	}()
 	var once sync.Once
 	publish := func() {
 		if err := d.publisher.run(ctx); ctx.Err() == nil {
-			d.state.problem(problemOf(err))
+			ended = err
 			cancel(fmt.Errorf("publish ResourceSlices: %w", err))
 		}
 	}
