@@ -4,12 +4,16 @@
 package networkdriver
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/spf13/pflag"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 // Config are the driver's flags.
@@ -26,6 +30,7 @@ type Config struct {
 	GateHookPath              string
 	JournalDir                string
 	AllowSharedRDMA           bool
+	RenewInterfaces           string
 
 	AutoCreateCiliumNodeResource bool
 }
@@ -44,6 +49,7 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.String("gate-hook-path", c.GateHookPath, "The program networkdriver-hook on the node, by a path that is the agent's too; the runtime calls it for containers that list a claim (default none)")
 	flags.String("journal-dir", c.JournalDir, "Directory on the node, and gone with a reboot, where the driver notes what it changes, so that it can be undone; not the pod's own")
 	flags.Bool("allow-shared-rdma", c.AllowSharedRDMA, "Give NICs' RDMA devices to pods although the kernel shares them among network namespaces; for pods that trust each other")
+	flags.String("renew-interfaces", c.RenewInterfaces, "After which pods a VF or whole NIC is bound to its driver anew, which ends links that were stacked on it: auto (those with NET_ADMIN), always or never")
 	flags.Bool("auto-create-cilium-node-resource", c.AutoCreateCiliumNodeResource, "Make the node's CiliumNode and keep its labels like the Node's; off beside Cilium, which does that")
 }
 
@@ -54,14 +60,34 @@ var defaultConfig = Config{
 	CDISpecDir:     "/var/run/cdi",
 	JournalDir:     "/run/cilium/networkdriver",
 
+	RenewInterfaces:              renewAuto,
 	AutoCreateCiliumNodeResource: true,
 }
 
 // enabled is true for either spelling of the flag.
 func (c Config) enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
 
-// complete fills in the defaults that depend on the host.
+// The values of --renew-interfaces.
+const renewAuto, renewAlways, renewNever = "auto", "always", "never"
+
+// whyRenew returns what the flag makes of the rule for auto.
+func (c Config) whyRenew(auto attachments.WhyRenew) attachments.WhyRenew {
+	return func(ctx context.Context, row *tables.DRAAllocation) string {
+		switch c.RenewInterfaces {
+		case renewAlways:
+			return "--renew-interfaces is " + renewAlways
+		case renewNever:
+			return ""
+		}
+		return auto(ctx, row)
+	}
+}
+
+// complete fills in the defaults that depend on the host, and checks what the flags' types do not.
 func (c Config) complete() (Config, error) {
+	if !slices.Contains([]string{renewAuto, renewAlways, renewNever}, c.RenewInterfaces) {
+		return c, fmt.Errorf("--renew-interfaces: %q is none of %s, %s and %s", c.RenewInterfaces, renewAuto, renewAlways, renewNever)
+	}
 	if c.NodeName == "" {
 		c.NodeName = os.Getenv("K8S_NODE_NAME")
 	}

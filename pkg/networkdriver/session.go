@@ -64,7 +64,7 @@ var rooms = slices.Concat([]room{
 	{"inventory", func(s *session, ctx context.Context, _ cell.Health) error { return s.inventory.Run(ctx) }, false},
 	{"claim-status", func(s *session, ctx context.Context, _ cell.Health) error { return s.writer.Run(ctx) }, false},
 	{"restore", (*session).restore, false},
-	{"consumers", func(s *session, ctx context.Context, h cell.Health) error { return s.followPods(ctx, h) }, true},
+	{"consumers", func(s *session, ctx context.Context, h cell.Health) error { return s.guard.Follow(ctx, h, s.log) }, true},
 	{"last-config", (*session).keepConfig, true},
 	{"container-gate", func(s *session, ctx context.Context, _ cell.Health) error { return s.gate.Run(ctx) }, true},
 	{"device-metadata", func(s *session, ctx context.Context, _ cell.Health) error { return s.metadata.Run(ctx) }, true},
@@ -127,8 +127,6 @@ type session struct {
 	listPods  func(context.Context) ([]*corev1.Pod, error)
 	restorer  *claims.Restorer
 	guard     *consumers.Guard
-	// followPods keeps track of the claims that the node's pods have.
-	followPods func(context.Context, cell.Health) error
 	// warnNode makes an event about the node.
 	warnNode  func(reason, message string)
 	announcer *podnet.Announcer
@@ -271,11 +269,12 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 		RDMAMode: rdma.Mode, SharedRDMA: d.Config.AllowSharedRDMA,
 	})
 	s.handOver = claims.NewHandOver(s.log, preparer, prompt, d.events)
-	s.guard = &consumers.Guard{Driver: spec.DriverName, DB: d.DB, Allocations: d.Allocations, Owed: d.room.OwedClaims, Events: d.events}
-	d.hooks.AdmitBySpec = s.guard.Admit
-	s.followPods = func(ctx context.Context, health cell.Health) error {
-		return s.guard.Follow(ctx, health, s.log, d.Clientset.CoreV1().Pods(corev1.NamespaceAll), d.Config.NodeName)
+	s.guard = &consumers.Guard{
+		Driver: spec.DriverName, Node: d.Config.NodeName, Client: d.Prompt.CoreV1(),
+		DB: d.DB, Allocations: d.Allocations, Owed: d.room.OwedClaims, Events: d.events,
 	}
+	d.outside.WhyRenew = d.Config.whyRenew(s.guard.Administered)
+	d.hooks.AdmitBySpec = s.guard.Admit
 	// What is prepared is restored, checked and examined by managers that find nothing.
 	var managers []types.DeviceManager
 	for _, kind := range kinds {

@@ -31,6 +31,15 @@ func TestLongChartKinds(t *testing.T) {
 	e.deleteUsers("worker")
 	require.Contains(e, e.onNode(n, "ip -4 address show dev "+virtio), "10.1.2.5/31")
 
+	e.changedPod("hostile", n.Name(), "rail", withNetAdmin)
+	e.running("hostile")
+	kept := e.keepLink(n, "hostile", "rail0")
+	e.deleteUsers("hostile")
+	e.eventually("its address", func() string {
+		return e.onNode(n, "ip -4 address show dev "+virtio+" | grep -q 10.1.2.5/31 || echo it is not back")
+	})
+	require.False(e, kept(), "a link of the pod is still on the NIC")
+
 	// One that is gone under its pod is freed all the same.
 	device := e.onNode(n, "basename $(readlink /sys/class/net/"+virtio+"/device)")
 	e.pod("bereft", n.Name(), "rail")

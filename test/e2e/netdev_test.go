@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -38,7 +39,7 @@ func (e *T) railTemplate() {
 
 // TestWholeNIC has a port of a card go into a pod as a whole, with one end of a /31 and a route that is derived from it, by which the pod
 // reaches what is behind the other node. Whatever the pod does with it, the node has it back with address, routes and settings as they were,
-// also when the pod ends while the agent is away. The node's own NIC is never offered.
+// also when the pod ends while the agent is away, and without a link that the pod has hidden. The node's own NIC is never offered.
 func TestWholeNIC(t *testing.T) {
 	e := startEverywhere(t)
 	for _, n := range e.nodes {
@@ -82,8 +83,13 @@ func TestWholeNIC(t *testing.T) {
 	})
 	e.railTemplate()
 
-	for _, away := range []bool{false, true} {
-		e.pod("worker", one.Name(), "rail")
+	for _, round := range []string{"plain", "away", "hostile"} {
+		away, hostile := round == "away", round == "hostile"
+		e.changedPod("worker", one.Name(), "rail", func(pod *corev1.Pod) {
+			if hostile {
+				withNetAdmin(pod)
+			}
+		})
 		e.running("worker")
 		require.Contains(e, e.mustInPod("worker", "ip -4 address show dev rail0"), "10.1.2.5/31")
 		require.Contains(e, e.mustInPod("worker", "ip route show dev rail0"), "192.0.2.0/24 via 10.1.2.4")
@@ -92,6 +98,10 @@ func TestWholeNIC(t *testing.T) {
 		e.mustInPod("worker", "ping -c 1 -W 5 -I 10.1.2.5 10.1.77.1")
 		require.NotContains(e, e.onNode(one, "ip -br link"), lab.Uplink)
 		e.mustInPod("worker", "ip link set rail0 mtu 1400; ip address add 203.0.113.1/24 dev rail0; ip link set rail0 down; ip link set rail0 name mine; ip link set mine up")
+		kept := func() bool { return false }
+		if hostile {
+			kept = e.keepLink(one, "worker", "mine")
+		}
 		if away {
 			e.killAgent(one)
 			now := int64(0)
@@ -102,6 +112,7 @@ func TestWholeNIC(t *testing.T) {
 			e.deletePods("worker")
 		}
 		e.noAllocations(one)
+		require.False(e, kept(), "a link of the pod is still on the NIC")
 		e.eventually("NIC of "+one.Name(), func() string {
 			if now := state(); now != before {
 				return "it has\n" + strings.TrimSpace(now) + "\nand had\n" + before

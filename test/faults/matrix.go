@@ -146,7 +146,28 @@ func matrix() []job {
 				run: func(ctx context.Context, b *bench, number int) error {
 					return b.onVFIO(ctx, func() error { return b.interrupt(ctx, p, kill, number, make([]kind, 1)) })
 				}})
+			jobs = append(jobs, renewal(p)...)
 		}
+	}
+	return jobs
+}
+
+// renewal is a kill at a point where the VF of a pod with NET_ADMIN, or a whole NIC, is bound to its driver anew.
+func renewal(p place) (jobs []job) {
+	p.vfio, p.says = false, strings.Replace(p.says, "vfio-pci", "the driver", 1)
+	for _, k := range []kind{{template: "vf", vlan: vlans[0]}, {template: wholeNIC}} {
+		j := job{group: "agent", fault: kill, says: "VF of a pod with NET_ADMIN, " + p.says, rounds: 5, kinds: k.template == wholeNIC,
+			run: func(ctx context.Context, b *bench, number int) error {
+				k := k
+				k.shape, k.netAdmin = shapes[number%3], true
+				return b.interrupt(ctx, p, kill, number, []kind{k})
+			}}
+		if j.kinds {
+			j.group, j.says = "kinds", strings.Replace(j.says, "VF", "whole NIC", 1)
+		} else if p.point == crashpoint.DriverReleased {
+			j.short = 1
+		}
+		jobs = append(jobs, j)
 	}
 	return jobs
 }

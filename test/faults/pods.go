@@ -55,6 +55,8 @@ type kind struct {
 	// calm is for one of very many pods: it sends a frame a second by a process that lasts, since a node would be busy with new
 	// processes otherwise.
 	calm bool
+	// netAdmin is for a pod that has NET_ADMIN instead of all privileges.
+	netAdmin bool
 }
 
 // shapes are the kinds of containers that pods have: one that lists the claim; an init container and one, which both do and
@@ -96,6 +98,9 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 			VolumeMounts: []corev1.VolumeMount{{Name: "seen", MountPath: "/seen"}},
 			// Whoever is privileged sees all devices of the node.
 			SecurityContext: &corev1.SecurityContext{Privileged: ptr.To(template != "vfio")},
+		}
+		if k.netAdmin {
+			c.SecurityContext = &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"NET_ADMIN"}}}
 		}
 		if lists {
 			c.Resources.Claims = []corev1.ResourceClaim{{Name: "net"}}

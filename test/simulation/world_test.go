@@ -161,6 +161,11 @@ func (w *world) Setup(ctx context.Context, dev types.Device, config types.Device
 	return prepared, nil
 }
 
+// Renew does nothing: the pods here stack no links.
+func (w *world) Renew(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
+	return row, nil
+}
+
 func (w *world) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	if config.AllocateOnly {
 		return w.takeOver(ctx, dev)

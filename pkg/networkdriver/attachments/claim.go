@@ -156,9 +156,12 @@ func (c *Claim) rollBack(ctx context.Context, claim tables.ClaimRef, done []*tab
 		if err := c.room.freeInTime(ctx, row); err != nil {
 			c.room.log.Error("Device could not be freed after its claim failed to prepare; it stays with the claim until kubelet unprepares it",
 				"device", row.DeviceName, "claim", claim, "pod", row.Pod(), "error", err)
-			changes = append(changes, put(row.With(func(r *tables.DRAAllocation) {
-				r.Error, r.Releasing = "roll back a failed prepare: "+err.Error(), true
-			})))
+			changes = append(changes, change{row, func(present *tables.DRAAllocation) *tables.DRAAllocation {
+				if present == nil || present.Spent == 0 {
+					present = row
+				}
+				return present.With(func(r *tables.DRAAllocation) { r.Error, r.Releasing = "roll back a failed prepare: "+err.Error(), true })
+			}})
 			cause = fmt.Errorf("%w; and device %s could not be freed again: %w", cause, row.DeviceName, err)
 			continue
 		}

@@ -237,6 +237,29 @@ func TestPrepareRollsBack(t *testing.T) {
 	require.Empty(t, f.rows())
 }
 
+// A device whose link cannot be made anew stays in its claim's VLAN and goes to nobody else. One that no pod has got needs no new link.
+func TestRenewFails(t *testing.T) {
+	f := newFixture(t)
+	row, _ := f.newRow("pod", "a", 1)
+	plan := Plan{Claim: ref, SetUp: []*tables.DRAAllocation{row}}
+	f.world.fail["renew a"], f.world.fail["apply claim"] = errors.New("stuck"), errors.New("no API server")
+	claim := f.lock()
+	require.Error(t, claim.Prepare(t.Context(), plan))
+	require.Empty(t, f.rows())
+	delete(f.world.fail, "apply claim")
+	require.NoError(t, claim.Prepare(t.Context(), plan))
+	claim.Unlock()
+	f.world.takeCalls()
+
+	require.ErrorContains(t, f.release(t.Context(), "pod"), "stuck")
+	require.NotContains(t, f.world.takeCalls(), "free a")
+	require.Equal(t, 7, f.row("a").Spent)
+	require.True(t, f.row("a").Releasing)
+	clear(f.world.fail)
+	require.Zero(t, f.giveBackReleasing(t.Context(), none))
+	require.Empty(t, f.rows())
+}
+
 // A device that another claim holds is not taken from it, whoever let it come to that.
 func TestPrepareOfAnothersDevice(t *testing.T) {
 	f := newFixture(t)

@@ -251,6 +251,17 @@ func (w *fakeWorld) Setup(_ context.Context, dev types.Device, _ types.DeviceCon
 	return d, nil
 }
 
+// Renew begins with a link that it is to fail at.
+func (w *fakeWorld) Renew(_ context.Context, row *tables.DRAAllocation, spend func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
+	w.mu.Lock()
+	err := w.fail["renew "+row.DeviceName]
+	w.mu.Unlock()
+	if err != nil {
+		return nil, errors.Join(err, spend(row.With(func(r *tables.DRAAllocation) { r.Spent = 7 }), "test"))
+	}
+	return row, nil
+}
+
 // Free takes the link away, so that it is seen what was freed where.
 func (w *fakeWorld) Free(ctx context.Context, dev types.Device, _ types.DeviceConfig) error {
 	if err := w.enter("free " + dev.IfName()); err != nil {

@@ -139,11 +139,26 @@ func (r *Room) unsettle(row *tables.DRAAllocation) {
 	}
 }
 
+// spend has table and journal know that the link of the row's device is about to be made anew, so that this is completed, and done once.
+func (r *Room) spend(row *tables.DRAAllocation, why string) error {
+	r.log.Info("Interface of a device is made anew", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "reason", why)
+	r.unsettle(row)
+	_, err := r.edit(row, func(r *tables.DRAAllocation) {
+		r.PreparedDevice, r.Spent, r.Releasing = row.PreparedDevice, row.Spent, true
+	})
+	return err
+}
+
 // freeAndForget frees the device, whose link is home. The entry goes last: until then a restart of the agent does it again.
 func (r *Room) freeAndForget(ctx context.Context, row *tables.DRAAllocation) (err error) {
 	start := r.world.Now()
 	defer func() { r.metrics.observe("free", r.world.Now().Sub(start), err) }()
 	crashpoint.Here(crashpoint.FreeBefore)
+	if r.has(row) { // else no pod has got it
+		if row, err = r.world.Renew(ctx, row, r.spend); err != nil {
+			return stage.In("free", err)
+		}
+	}
 	if err := r.world.Free(ctx, row.PreparedDevice, row.Config); err != nil {
 		return stage.In("free", err)
 	}

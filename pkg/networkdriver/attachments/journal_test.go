@@ -343,6 +343,10 @@ func (l life) Setup(ctx context.Context, dev types.Device, config types.DeviceCo
 	return dev, l.step(func() error { l.vlan[dev.IfName()] = config.VLAN(); return nil })
 }
 
+func (l life) Renew(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
+	return row, nil
+}
+
 func (l life) Free(_ context.Context, dev types.Device, _ types.DeviceConfig) error {
 	return l.step(func() error {
 		if at := l.place[dev.IfName()]; at != "" {

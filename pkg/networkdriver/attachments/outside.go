@@ -22,6 +22,9 @@ import (
 var errHostNetwork = errors.New("the pod runs on the host network, where a device cannot be attached; " +
 	"remove hostNetwork or the claim from the pod")
 
+// WhyRenew says why the link of the row's device is to be made anew after its pod, empty if it need not be.
+type WhyRenew func(context.Context, *tables.DRAAllocation) string
+
 // Outside is the real [World].
 type Outside struct {
 	*podnet.Mover
@@ -38,6 +41,8 @@ type Outside struct {
 	// Journal is set before the room is used, and Checkers, the device managers that check their devices, too.
 	Journal
 	Checkers map[types.DeviceManagerType]types.Checker
+	// WhyRenew is set before the room is used.
+	WhyRenew WhyRenew
 	// Owners says which programs of the node have NICs.
 	Owners    ownership.NICs
 	hostNetNS os.FileInfo
@@ -94,6 +99,43 @@ func (o *Outside) Setup(ctx context.Context, dev types.Device, config types.Devi
 		return dev, o.checkGivenBack(ctx, dev)
 	}
 	return dev.Setup(ctx, config)
+}
+
+// Renew implements [World].
+func (o *Outside) Renew(ctx context.Context, row *tables.DRAAllocation, spend func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
+	dev, ok := row.PreparedDevice.(types.Renewable)
+	if !ok || dev.Link().IsZero() {
+		return row, nil
+	}
+	var why string
+	if row.Spent == 0 {
+		if why = o.WhyRenew(ctx, row); why == "" {
+			return row, nil
+		}
+	}
+	if row.Config.AllocateOnly {
+		if err := o.takeOver(ctx, dev); err != nil {
+			return nil, err
+		}
+	}
+	index, err := o.HostIndex(ctx, dev)
+	if err != nil {
+		return nil, fmt.Errorf("look for the link on the host: %w", err)
+	}
+	if row.Spent == 0 {
+		if index == 0 {
+			return row, nil // what was stacked on it has ended with it
+		}
+		dev = dev.Unpinned()
+		row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice, r.Spent = dev, index })
+		if err := spend(row, why); err != nil {
+			return nil, err
+		}
+	}
+	if err := dev.Renew(ctx, index != row.Spent); err != nil {
+		return nil, err
+	}
+	return row, o.Detach(ctx, "", dev)
 }
 
 // Free implements [World]. A device that had another driver has its link back before.

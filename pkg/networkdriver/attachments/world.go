@@ -62,6 +62,10 @@ type World interface {
 	Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)
 	Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error
 
+	// Renew is for before the Free of a device that its pod may have had, and whose link is home. It ends links that the pod may have stacked
+	// on that one and keeps elsewhere ([types.Renewable]), and returns the row to free. Before it changes anything it has spend keep that row.
+	Renew(ctx context.Context, row *tables.DRAAllocation, spend func(row *tables.DRAAllocation, why string) error) (*tables.DRAAllocation, error)
+
 	// Remember returns the device with what it is found as, and so is to be given back as, and changes nothing. A device
 	// that remembers already, or has nothing to remember, comes back as it is.
 	Remember(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)

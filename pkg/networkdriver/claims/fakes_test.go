@@ -196,6 +196,9 @@ func (h *host) Setup(ctx context.Context, dev types.Device, config types.DeviceC
 func (h *host) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	return dev.Free(ctx, config)
 }
+func (h *host) Renew(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
+	return row, nil
+}
 func (h *host) OpenGate(cdi.Gate) error                { return nil }
 func (h *host) CloseGate(kubetypes.UID)                {}
 func (h *host) WasOpened(kubetypes.UID, string) bool   { return false }

@@ -206,10 +206,10 @@ func nameInPod(claim *resourceapi.ResourceClaim) string {
 }
 
 // splitChanged returns the rows of devices that were to be prepared for something else than they are now, as networks change:
-// they are freed by what they were prepared for.
+// they are freed by what they were prepared for. So are those whose link is being made anew.
 func splitChanged(devices []*wanted) (changed []*tables.DRAAllocation) {
 	for _, w := range devices {
-		if w.row != nil && w.row.Releasing && !reflect.DeepEqual(w.row.Config, w.config) {
+		if w.row != nil && w.row.Releasing && (w.row.Spent != 0 || !reflect.DeepEqual(w.row.Config, w.config)) {
 			changed = append(changed, w.row)
 			w.row = nil
 		}

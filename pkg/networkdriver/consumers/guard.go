@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package consumers knows by their specs which claims the node's pods have. Nothing else tells that of the second pod of a claim, for which
-// kubelet does not call, if its containers do not list the claim or the runtime has CDI off.
+// kubelet does not call, if its containers do not list the claim or the runtime has CDI off. It knows, too, which pods could do more with a device than use it.
 package consumers
 
 import (
@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/cilium/statedb"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/cdi"
@@ -21,10 +22,11 @@ import (
 
 // Guard holds back containers whose pod lacks devices that its spec asks for. It knows no pod before [Guard.Follow] has listed them.
 type Guard struct {
-	// Driver is the driver's name.
-	Driver      string
-	DB          *statedb.DB
-	Allocations statedb.Table[*tables.DRAAllocation]
+	// Driver and Node are the names of driver and node.
+	Driver, Node string
+	Client       corev1client.PodsGetter
+	DB           *statedb.DB
+	Allocations  statedb.Table[*tables.DRAAllocation]
 	// Owed returns the claims that kubelet takes for prepared although they may have no rows.
 	Owed   func() []tables.ClaimRef
 	Events attachments.Events

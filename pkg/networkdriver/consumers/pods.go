@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	kubetypes "k8s.io/apimachinery/pkg/types"
-	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
+	"k8s.io/utils/lru"
 
 	"github.com/cilium/networkdriver/pkg/client"
 )
@@ -70,11 +70,12 @@ func usesOf(pod *corev1.Pod) (uses []use) {
 	return uses
 }
 
-// Follow keeps track of the node's pods until the context ends. Of each it keeps which claims it has, no more.
-func (g *Guard) Follow(ctx context.Context, health cell.Health, log *slog.Logger, pods corev1client.PodInterface, node string) error {
+// Follow keeps track of the node's pods until the context ends. Of each it keeps which claims it has, and at its end whether it had NET_ADMIN.
+func (g *Guard) Follow(ctx context.Context, health cell.Health, log *slog.Logger) error {
+	pods := g.Client.Pods(corev1.NamespaceAll)
 	return client.Reflector{
 		Logger: log, What: "the node's pods", Resource: corev1.Resource("pods"),
-		Selector: fields.OneTermEqualSelector("spec.nodeName", node), Store: &g.pods,
+		Selector: fields.OneTermEqualSelector("spec.nodeName", g.Node), Store: &g.pods,
 		ListWatcher: client.ListWatcher{
 			List:  func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return pods.List(ctx, o) },
 			Watch: pods.Watch,
@@ -98,8 +99,10 @@ func (g *Guard) Assume(pods []*corev1.Pod) {
 
 // store is a reflector's store of pods.
 type store struct {
-	mu   sync.Mutex              // guards uses
+	mu   sync.Mutex              // guards the fields below
 	uses map[kubetypes.UID][]use // nil until the pods were listed
+	// ended has the [administrator] of pods with claims that are being deleted or were, by their UIDs; nil before the first.
+	ended *lru.Cache
 }
 
 // of returns the pod's claims, if the pod is known.
@@ -126,13 +129,18 @@ func (s *store) Update(object any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.uses[pod.UID] = uses
+	if pod.DeletionTimestamp != nil {
+		s.end(pod)
+	}
 	return nil
 }
 
 func (s *store) Delete(object any) error {
+	pod := object.(*corev1.Pod)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.uses, object.(*corev1.Pod).UID)
+	delete(s.uses, pod.UID)
+	s.end(pod)
 	return nil
 }
 
@@ -145,5 +153,10 @@ func (s *store) Replace(objects []any, _ string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.uses = uses
+	for _, object := range objects {
+		if pod := object.(*corev1.Pod); pod.DeletionTimestamp != nil {
+			s.end(pod)
+		}
+	}
 	return nil
 }

@@ -350,6 +350,7 @@ func (r *Room) see(ctx context.Context, fresh bool) *sight {
 		case inventoried[row.Inventoried()]:
 		case left.Cause != "":
 			s.add(name, types.Fault{Cause: left.Cause, Of: left.Of, Message: left.Reason})
+		case row.Releasing: // its interface may be just being made anew
 		case !isSkipped && r.Examiners[row.Manager] != nil && reported[row.Manager]:
 			s.add(name, types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF, Message: "the node does not have it any more"})
 		}

@@ -54,6 +54,8 @@ type Entry struct {
 	// Settled is true from when the device is set up until it is being given back. What is not settled was never
 	// promised to kubelet, or is not any more, and is undone.
 	Settled bool `json:"settled"`
+	// Spent is that of the allocation's row.
+	Spent int `json:"spent,omitempty"`
 
 	// Quarantine is why the device cannot be used and not be given back either; empty for one that can. It is never in the file.
 	Quarantine string `json:"quarantine,omitempty"`
@@ -111,6 +113,7 @@ func (e *Entry) Row(device types.Device) *tables.DRAAllocation {
 		PodName:        e.PodName,
 		Request:        e.Request,
 		PodClaim:       e.PodClaim,
+		Spent:          e.Spent,
 	}
 }
 

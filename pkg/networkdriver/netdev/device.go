@@ -143,11 +143,19 @@ func (d *Device) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
 
 // Link implements [types.Device].
 func (d *Device) Link() nic.Identity {
-	id := d.id
+	id := d.present()
 	if d.Original != nil {
 		id.PermMAC = d.Original.PermMAC
 	}
 	return id
+}
+
+// present returns what the interface is known by now, without its permanent address.
+func (d *Device) present() nic.Identity {
+	if d.Vendor == virtioVendor {
+		return d.manager.sysfs.virtioID(d.Addr, d.id)
+	}
+	return d.id
 }
 
 // HostState implements [types.Device].

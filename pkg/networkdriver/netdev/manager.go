@@ -21,9 +21,11 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ownership"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/nicowner"
 	"github.com/cilium/networkdriver/pkg/rdma"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -48,8 +50,8 @@ func Kind() types.Kind {
 			return &config{needed: neededBy(all)}
 		},
 		func(node types.Node) func(*config) types.DeviceManager {
-			speeds, owners := &nic.Speeds{}, ownership.NICs{Dir: nicowner.Default}
-			return func(c *config) types.DeviceManager { return newManager(node, c, speeds, owners) }
+			speeds, changes, owners := &nic.Speeds{}, &pcidriver.Changes{}, ownership.NICs{Dir: nicowner.Default}
+			return func(c *config) types.DeviceManager { return newManager(node, c, speeds, changes, owners) }
 		})
 }
 
@@ -86,6 +88,9 @@ type Manager struct {
 	speeds *nic.Speeds
 	owners ownership.NICs
 	rests  *rests
+	bus    pcidriver.Bus
+	// changes are those of the NICs' drivers. Managers that follow each other have the same.
+	changes *pcidriver.Changes
 	// open opens the host's network namespace.
 	open func() (*nic.Place, error)
 	// look reads the host's links, and which of them the node needs itself.
@@ -97,9 +102,10 @@ var (
 	_ types.Checker       = (*Manager)(nil)
 )
 
-func newManager(node types.Node, c *config, speeds *nic.Speeds, owners ownership.NICs) *Manager {
+func newManager(node types.Node, c *config, speeds *nic.Speeds, changes *pcidriver.Changes, owners ownership.NICs) *Manager {
 	m := &Manager{
 		log: node.Logger, node: node, sysfs: sysfs(node.SysfsPath), rdma: rdma.Sysfs(node.SysfsPath), speeds: speeds, owners: owners,
+		bus: pcidriver.Bus{Root: node.SysfsPath, Write: nicsysfs.SetAttribute}, changes: changes,
 		rests: &rests{busy: map[string]time.Time{}},
 		open:  func() (*nic.Place, error) { return nic.OpenOwn(node.Logger, node.SysfsPath) },
 	}

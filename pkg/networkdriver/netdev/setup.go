@@ -19,6 +19,10 @@ import (
 
 // Remember implements [types.Rememberer].
 func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+	if d.Original == nil { // discovery may be from before its last pod has ended
+		now := *d
+		now.id, d = d.present(), &now
+	}
 	err := d.manager.owners.CheckFree(d.NIC())
 	if err == nil {
 		var found *Device

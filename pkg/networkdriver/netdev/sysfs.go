@@ -30,6 +30,9 @@ type card struct {
 	vfs int
 }
 
+// virtioVendor is that of all PCI functions that are virtio devices, virtioDriver the driver of those functions.
+const virtioVendor, virtioDriver = "0x1af4", "virtio-pci"
+
 var (
 	errNoCard = errors.New("the PCI device has no network interface")
 	errVF     = errors.New("the PCI device is a VF")
@@ -94,6 +97,18 @@ func (s sysfs) card(addr string) (card, error) {
 		}
 	}
 	return c, nil
+}
+
+// virtioID returns what the interface of a virtio NIC is known by now, which was last: a virtio device gets its number when the function is
+// bound to its driver.
+func (s sysfs) virtioID(addr string, last nic.Identity) nic.Identity {
+	if _, err := os.Lstat(filepath.Join(string(s), "bus/pci/devices", addr, last.Device)); err == nil {
+		return last
+	}
+	if c, err := s.card(addr); err == nil {
+		return c.id
+	}
+	return nic.PCI(addr)
 }
 
 // speed reads how fast the link of an interface is in Mbit/s; 0 when that is unknown, as without a carrier.

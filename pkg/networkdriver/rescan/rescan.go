@@ -6,6 +6,7 @@ package rescan
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -90,5 +91,26 @@ func Follow(ctx context.Context, log *slog.Logger, watch func(context.Context, f
 		if !pause.For(ctx, ResubscribeDelay) {
 			return
 		}
+	}
+}
+
+// AwaitName returns when an interface, whose name look tells, has the known one or keeps another: udev is likely at work on it then.
+func AwaitName(ctx context.Context, known string, look func() (string, error)) error {
+	name, err := look()
+	if err != nil || name == known {
+		return err
+	}
+	for deadline := time.Now().Add(MaxSettle); ; {
+		if !pause.For(ctx, QuietPeriod) {
+			return fmt.Errorf("wait for its interface %s to keep its name: %w", name, ctx.Err())
+		}
+		next, err := look()
+		if err != nil || next == name {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("its interface is renamed all the time (now %s)", next)
+		}
+		name = next
 	}
 }

@@ -10,28 +10,17 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/crashpoint"
-	"github.com/cilium/networkdriver/pkg/networkdriver/keylock"
+	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/pause"
 )
 
 const (
-	// comebackTimeout is how long a driver may take to make the interface of a VF that was bound to it.
-	comebackTimeout  = 10 * time.Second
-	comebackInterval = 20 * time.Millisecond
-
-	// noOverride is what the kernel says of a device whose driver_override is not set.
-	noOverride = "(null)"
 	// bridgeClass starts the class of PCI bridges, which an IOMMU group may have beside what it is there for.
 	bridgeClass = "0x06"
 	// stubDriver holds a device for nobody.
@@ -41,7 +30,7 @@ const (
 // Drivers is what is under way with the drivers of the node's VFs. Managers that follow each other must have the same.
 type Drivers struct {
 	// changes are of one VF each, by its PCI address: who binds a driver waits for whoever does.
-	changes keylock.Locks[string]
+	changes pcidriver.Changes
 
 	mu sync.Mutex // guards the fields below
 	// found are VFs that have another driver than they were found with, as they were found. Discovery goes by these: what it
@@ -73,26 +62,6 @@ func (d *Drivers) foundAs(addr string) *Device {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.found[addr]
-}
-
-// change does what may keep its caller waiting for as long as a process has the device open: that goes on when the context has
-// ended, and the next change waits for it.
-func (d *Drivers) change(ctx context.Context, addr string, do func() error) error {
-	unlock, err := d.changes.Lock(ctx, addr)
-	if err != nil {
-		return fmt.Errorf("wait until its driver is changed: %w", err)
-	}
-	result := make(chan error, 1)
-	go func() {
-		defer unlock()
-		result <- do()
-	}()
-	select {
-	case err := <-result:
-		return err
-	case <-ctx.Done():
-		return fmt.Errorf("its driver is still being changed, a process may have the device open: %w", ctx.Err())
-	}
 }
 
 // iommuGroup returns the number of the PCI device's IOMMU group, nil for one without.
@@ -157,80 +126,6 @@ func (s sysfs) groupOthers(addr string, group int64) ([]string, error) {
 	return others, nil
 }
 
-// driverOverride returns which driver alone may be bound to the PCI device, empty for any that fits.
-func (s sysfs) driverOverride(addr string) (string, error) {
-	name, err := readTrimmed(s.path(addr, "driver_override"))
-	if err != nil {
-		return "", fmt.Errorf("read driver_override: %w", err)
-	}
-	if name == noOverride {
-		name = ""
-	}
-	return name, nil
-}
-
-// unwritable tells people what keeps the agent from writing.
-func unwritable(err error) string {
-	if errors.Is(err, unix.EROFS) || errors.Is(err, unix.EACCES) {
-		return "; the agent needs sysfs mounted writable, bus/pci too"
-	}
-	return ""
-}
-
-// setDriverOverride has only the driver fit, or with an empty name any that does.
-func (s sysfs) setDriverOverride(addr, driver string) error {
-	if err := s.write(s.path(addr, "driver_override"), driver+"\n"); err != nil {
-		return fmt.Errorf("set driver_override to %q: %w%s", driver, err, unwritable(err))
-	}
-	return nil
-}
-
-// unbind takes the driver off the PCI device, if it has one.
-func (s sysfs) unbind(addr string) error {
-	driver, err := s.linkBase(addr, "driver")
-	if driver == "" || err != nil {
-		return err
-	}
-	err = s.write(s.path(addr, "driver/unbind"), addr)
-	if errors.Is(err, unix.ENODEV) {
-		err = nil // somebody else was faster
-	}
-	if err != nil {
-		return fmt.Errorf("unbind the driver %s: %w%s", driver, err, unwritable(err))
-	}
-	return nil
-}
-
-// bind binds the driver to the PCI device, which has none.
-func (s sysfs) bind(addr, driver string) error {
-	err := s.write(filepath.Join(s.driverDir(driver), "bind"), addr)
-	if now, lookErr := s.linkBase(addr, "driver"); lookErr == nil && now == driver {
-		return nil
-	}
-	if err := s.isLoaded(driver); err != nil {
-		return err
-	}
-	if err == nil {
-		err = errors.New("it does not take it")
-	}
-	return fmt.Errorf("bind the driver %s: %w%s", driver, err, unwritable(err))
-}
-
-func (s sysfs) driverDir(driver string) string {
-	return filepath.Join(s.root, "bus/pci/drivers", driver)
-}
-
-// isLoaded says what to do about a driver that the kernel does not have.
-func (s sysfs) isLoaded(driver string) error {
-	switch _, err := os.Stat(s.driverDir(driver)); {
-	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("the driver %s is not loaded on the node: load it (modprobe %s), and at every boot", driver, driver)
-	case err != nil:
-		return fmt.Errorf("look for the driver %s: %w", driver, err)
-	}
-	return nil
-}
-
 // checkGroup says why a program must not have the VF: what else is in its IOMMU group would be the program's as well, and
 // without one all of the node's memory.
 func (m *Manager) checkGroup(vf *virtFn) error {
@@ -266,10 +161,10 @@ func (m *Manager) checkRebindable(vf *virtFn, driver string) error {
 	if vf.driver == driver {
 		return nil
 	}
-	if err := m.sysfs.isLoaded(driver); err != nil {
+	if err := m.sysfs.bus().CheckLoaded(driver); err != nil {
 		return fmt.Errorf("driver: %w", err)
 	}
-	switch override, err := m.sysfs.driverOverride(vf.addr); {
+	switch override, err := m.sysfs.bus().Override(vf.addr); {
 	case err != nil:
 		return err
 	case override != "":
@@ -292,23 +187,23 @@ func (m *Manager) bindAway(ctx context.Context, vf *virtFn, d *Device, driver st
 		return err
 	}
 	m.drivers.away(d)
-	err := m.drivers.change(ctx, d.Addr, func() error {
-		switch override, err := m.sysfs.driverOverride(d.Addr); {
+	err := m.drivers.changes.Do(ctx, d.Addr, func() error {
+		switch override, err := m.sysfs.bus().Override(d.Addr); {
 		case err != nil:
 			return err
 		case override != "" && override != driver:
 			return fmt.Errorf("driver: driver_override of the VF says %.64q, which somebody else has set", override)
 		case override == "":
-			if err := m.sysfs.setDriverOverride(d.Addr, driver); err != nil {
+			if err := m.sysfs.bus().SetOverride(d.Addr, driver); err != nil {
 				return err
 			}
 		}
 		crashpoint.Here(crashpoint.DriverChosen)
-		if err := m.sysfs.unbind(d.Addr); err != nil {
+		if err := m.sysfs.bus().Unbind(d.Addr); err != nil {
 			return err
 		}
 		crashpoint.Here(crashpoint.DriverUnbound)
-		err := m.sysfs.bind(d.Addr, driver)
+		err := m.sysfs.bus().Bind(d.Addr, driver)
 		crashpoint.Here(crashpoint.DriverBound)
 		return err
 	})
@@ -340,9 +235,9 @@ func (m *Manager) bindBack(ctx context.Context, d *Device) error {
 	var vf *virtFn
 	var override string
 	// While the kernel waits for a process to close the device, so does whoever reads its driver_override.
-	err := m.drivers.change(ctx, d.Addr, func() (err error) {
+	err := m.drivers.changes.Do(ctx, d.Addr, func() (err error) {
 		if vf, err = m.sysfs.virtFnOf(d); err == nil {
-			override, err = m.sysfs.driverOverride(d.Addr)
+			override, err = m.sysfs.bus().Override(d.Addr)
 		}
 		return err
 	})
@@ -360,14 +255,14 @@ func (m *Manager) bindBack(ctx context.Context, d *Device) error {
 		return m.awaitInterface(ctx, d)
 	}
 	m.drivers.away(d)
-	err = m.drivers.change(ctx, d.Addr, func() error {
+	err = m.drivers.changes.Do(ctx, d.Addr, func() error {
 		if override == types.DriverVFIO {
-			if err := m.sysfs.setDriverOverride(d.Addr, ""); err != nil {
+			if err := m.sysfs.bus().SetOverride(d.Addr, ""); err != nil {
 				return err
 			}
 		}
 		crashpoint.Here(crashpoint.DriverCleared)
-		return m.sysfs.unbind(d.Addr)
+		return m.sysfs.bus().Unbind(d.Addr)
 	})
 	if err != nil {
 		return err
@@ -378,7 +273,7 @@ func (m *Manager) bindBack(ctx context.Context, d *Device) error {
 			return err
 		}
 	}
-	err = m.drivers.change(ctx, d.Addr, func() error { return m.sysfs.bind(d.Addr, d.Driver) })
+	err = m.drivers.changes.Do(ctx, d.Addr, func() error { return m.sysfs.bus().Bind(d.Addr, d.Driver) })
 	crashpoint.Here(crashpoint.DriverBack)
 	if err != nil {
 		return err
@@ -429,18 +324,14 @@ func (m *Manager) awaitInterface(ctx context.Context, d *Device) error {
 	if d.Original.Link.Name == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, comebackTimeout)
-	defer cancel()
-	for {
+	err := pcidriver.AwaitInterface(ctx, d.Driver, func() (bool, error) {
 		dev, err := m.sysfs.netdev(d.Addr)
-		if err == nil && dev != nil {
-			_, err = m.settledLink(ctx, d.Addr, d.Original.Link.Name)
-			return err
-		}
-		if !pause.For(ctx, comebackInterval) {
-			return errors.Join(fmt.Errorf("the driver %s has made no interface: %w", d.Driver, ctx.Err()), err)
-		}
+		return dev != nil, err
+	})
+	if err == nil {
+		_, err = m.settledLink(ctx, d.Addr, d.Original.Link.Name)
 	}
+	return err
 }
 
 var _ types.Exposed = (*Device)(nil)

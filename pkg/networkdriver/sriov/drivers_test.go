@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -50,7 +51,7 @@ func (t *tree) writeSysfs(path, value string) error {
 	switch {
 	case strings.HasSuffix(rel, "/driver_override"):
 		if value == "" {
-			value = noOverride
+			value = pcidriver.NoOverride
 		}
 		t.write(rel, value)
 		return nil
@@ -70,7 +71,7 @@ func (t *tree) writeSysfs(path, value string) error {
 		return err
 	}
 	driver := filepath.Base(filepath.Dir(rel))
-	override, err := sysfs{root: t.root}.driverOverride(addr)
+	override, err := sysfs{root: t.root}.bus().Override(addr)
 	require.NoError(t.tb, err)
 	switch {
 	case t.driverOf(addr) != "":
@@ -167,7 +168,7 @@ func TestDriver(t *testing.T) {
 	for range 2 { // it can be repeated
 		require.NoError(t, node.giveBack(t.Context(), restored, vfio(1001)))
 		require.Equal(t, "igbvf", node.driverOf(vfAddr))
-		require.Equal(t, noOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
+		require.Equal(t, pcidriver.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 		require.Equal(t, before, node.kernel.links[node.indexOf(vfAddr)].State)
 	}
@@ -378,7 +379,7 @@ func TestDriverInterrupted(t *testing.T) {
 			}
 			require.NoError(t, node.giveBack(t.Context(), restored, cfg), "%s interrupted before write %d", ending, step)
 			require.Equal(t, "igbvf", node.driverOf(vfAddr))
-			require.Equal(t, noOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
+			require.Equal(t, pcidriver.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
 			require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 			require.Equal(t, before, node.kernel.links[node.indexOf(vfAddr)].State)
 		}
@@ -457,7 +458,7 @@ func TestDriverInUse(t *testing.T) {
 			return node.writeSysfs(path, value)
 		}
 		for range 2 {
-			ctx, cancel := context.WithTimeout(t.Context(), comebackTimeout)
+			ctx, cancel := context.WithTimeout(t.Context(), pcidriver.ComebackTimeout)
 			_, err = dev.(types.Rebindable).BindBack(ctx)
 			cancel()
 			require.ErrorIs(t, err, context.DeadlineExceeded)

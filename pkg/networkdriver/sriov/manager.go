@@ -23,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
@@ -95,7 +96,7 @@ func New(p Params) *Manager {
 func newManager(p Params, k kernel) *Manager {
 	m := &Manager{
 		log:      p.Logger,
-		sysfs:    sysfs{root: p.SysfsPath, write: writeAttribute},
+		sysfs:    sysfs{root: p.SysfsPath, write: nicsysfs.SetAttribute},
 		rdma:     rdma.Sysfs(p.SysfsPath),
 		kernel:   k,
 		nodeIPs:  p.NodeIPs,
@@ -118,7 +119,7 @@ func newManager(p Params, k kernel) *Manager {
 	if m.speeds == nil {
 		m.speeds = &nic.Speeds{}
 	}
-	m.provisioner = &provisioner{log: p.Logger, sysfs: m.sysfs, kernel: k, write: writeAttribute, work: p.Work}
+	m.provisioner = &provisioner{log: p.Logger, sysfs: m.sysfs, kernel: k, write: nicsysfs.SetAttribute, work: p.Work}
 	if p.Work == nil {
 		m.provisioner.work = NewPFWork()
 	}

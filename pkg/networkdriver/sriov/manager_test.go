@@ -27,6 +27,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
 // running is a manager whose Run has been started inside a synctest bubble.
@@ -223,7 +224,7 @@ func (t *tree) attach(m *Manager) (writes *[]string) {
 	writes = &[]string{}
 	m.provisioner.write = func(path, value string) error {
 		*writes = append(*writes, strings.TrimPrefix(path, t.root)+"="+value)
-		if err := writeAttribute(path, value); err != nil {
+		if err := nicsysfs.SetAttribute(path, value); err != nil {
 			return err
 		}
 		var count int
@@ -301,7 +302,7 @@ func TestProvisionProblems(t *testing.T) {
 					return unix.ENOMEM
 				}
 				written = append(written, value)
-				return writeAttribute(path, value)
+				return nicsysfs.SetAttribute(path, value)
 			}
 			problems := provision(t, m)
 			require.Equal(t, []string{"3"}, written, "the other PF is brought to its count")

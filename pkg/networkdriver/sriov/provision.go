@@ -223,15 +223,6 @@ func (p *provisioner) makeVFs(dir string, index, count int) error {
 	return p.write(filepath.Join(dir, "device/sriov_numvfs"), strconv.Itoa(count))
 }
 
-func writeAttribute(path, value string) error {
-	f, err := openAttribute(path, unix.O_WRONLY)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(value)
-	return errors.Join(err, f.Close())
-}
-
 // likelyCause tells people what the kernel's errors of sriov_enable (drivers/pci/iov.c) usually mean.
 func likelyCause(err error) string {
 	switch {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -27,7 +28,6 @@ const (
 
 var (
 	pciIDFormat    = regexp.MustCompile(`^0x[0-9a-f]{4}$`)
-	driverFormat   = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 	pcieRootFormat = regexp.MustCompile(`^pci[0-9a-f]{4,8}:[0-9a-f]{2}$`)
 )
 
@@ -75,7 +75,7 @@ func (d *Device) check() error {
 		return fmt.Errorf("vendor: %.64q is not a PCI identifier such as 0x8086", d.Vendor)
 	case !pciIDFormat.MatchString(d.DeviceID):
 		return fmt.Errorf("deviceID: %.64q is not a PCI identifier such as 0x8086", d.DeviceID)
-	case !driverFormat.MatchString(d.Driver):
+	case !pcidriver.IsName(d.Driver):
 		return fmt.Errorf("driver: %.64q is not the name of a driver", d.Driver)
 	case d.PCIeRoot != "" && !pcieRootFormat.MatchString(d.PCIeRoot):
 		return fmt.Errorf("pcieRoot: %.64q is not a PCIe root such as pci0000:00", d.PCIeRoot)

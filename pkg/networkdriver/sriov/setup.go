@@ -174,7 +174,7 @@ func (m *Manager) remember(ctx context.Context, d *Device, cfg types.DeviceConfi
 	}
 	prepared.Original.Rebound = cfg.Driver != "" && cfg.Driver != vf.driver
 	if cfg.Driver == vf.driver {
-		override, err := m.sysfs.driverOverride(vf.addr)
+		override, err := m.sysfs.bus().Override(vf.addr)
 		if err != nil {
 			return nil, err
 		}
@@ -318,29 +318,13 @@ func (m *Manager) rememberLink(ctx context.Context, vf *virtFn, knownName string
 	return prepared, nil
 }
 
-// settledLink reads the VF's interface. If its name is not the one that discovery saw, udev is likely at work on it,
-// and the name is waited for to stay the same: what is remembered is what the interface is called after the pod.
-func (m *Manager) settledLink(ctx context.Context, addr, knownName string) (link, error) {
-	l, err := m.hostLink(ctx, addr)
-	if err != nil || l.Name == knownName {
-		return l, err
-	}
-	for deadline := time.Now().Add(rescan.MaxSettle); ; {
-		if !pause.For(ctx, rescan.QuietPeriod) {
-			return link{}, fmt.Errorf("wait for its interface %s to keep its name: %w", l.Name, ctx.Err())
-		}
-		next, err := m.hostLink(ctx, addr)
-		if err != nil {
-			return link{}, err
-		}
-		if next.Name == l.Name {
-			return next, nil
-		}
-		if time.Now().After(deadline) {
-			return link{}, fmt.Errorf("its interface is renamed all the time (now %s)", next.Name)
-		}
-		l = next
-	}
+// settledLink reads the VF's interface once udev has named it: what is remembered is what the interface is called after the pod.
+func (m *Manager) settledLink(ctx context.Context, addr, knownName string) (l link, err error) {
+	err = rescan.AwaitName(ctx, knownName, func() (string, error) {
+		l, err = m.hostLink(ctx, addr)
+		return l.Name, err
+	})
+	return l, err
 }
 
 // hostLink resolves the PCI address to the interface and makes sure that the kernel says the same of the index it got:

@@ -30,6 +30,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/ownership"
 	"github.com/cilium/networkdriver/pkg/networkdriver/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/nicowner"
 	"github.com/cilium/networkdriver/pkg/pause"
 )
@@ -90,7 +91,7 @@ func BenchmarkLabBinding(b *testing.B) {
 	rebind := func(override, driver string) {
 		require.NoError(b, os.WriteFile(l.sysfs.path(d.Addr, "driver_override"), []byte(override+"\n"), 0))
 		require.NoError(b, os.WriteFile(l.sysfs.path(d.Addr, "driver/unbind"), []byte(d.Addr), 0))
-		require.NoError(b, os.WriteFile(filepath.Join(l.sysfs.driverDir(driver), "bind"), []byte(d.Addr), 0))
+		require.NoError(b, os.WriteFile(filepath.Join(l.sysfs.bus().Dir(driver), "bind"), []byte(d.Addr), 0))
 	}
 	// The naming of the new interface, and the scans that follow, are not for the next one to pay.
 	rest := func() {
@@ -240,7 +241,7 @@ func (l *lab) testProvisioned(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, link.Attrs().Index, after.Attrs().Index)
 	// What the kernel itself answers to another count is an error that is passed on.
-	require.Error(t, writeAttribute(filepath.Join("/sys/class/net", l.pfName, "device/sriov_numvfs"), "6"))
+	require.Error(t, nicsysfs.SetAttribute(filepath.Join("/sys/class/net", l.pfName, "device/sriov_numvfs"), "6"))
 }
 
 func (l *lab) testVLAN(t *testing.T) {
@@ -439,13 +440,13 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 func (l *lab) bindVF(t *testing.T, addr, driver string) {
 	t.Helper()
 	dir := filepath.Join("/sys/bus/pci/devices", addr)
-	if err := writeAttribute(filepath.Join(dir, "driver/unbind"), addr); !errors.Is(err, fs.ErrNotExist) {
+	if err := nicsysfs.SetAttribute(filepath.Join(dir, "driver/unbind"), addr); !errors.Is(err, fs.ErrNotExist) {
 		require.NoError(t, err)
 	}
 	if driver != "" {
-		require.NoError(t, writeAttribute(filepath.Join(dir, "driver_override"), driver))
-		require.NoError(t, writeAttribute("/sys/bus/pci/drivers_probe", addr))
-		require.NoError(t, writeAttribute(filepath.Join(dir, "driver_override"), "\n"))
+		require.NoError(t, nicsysfs.SetAttribute(filepath.Join(dir, "driver_override"), driver))
+		require.NoError(t, nicsysfs.SetAttribute("/sys/bus/pci/drivers_probe", addr))
+		require.NoError(t, nicsysfs.SetAttribute(filepath.Join(dir, "driver_override"), "\n"))
 	}
 }
 
@@ -555,10 +556,10 @@ func (l *lab) testIncarnation(t *testing.T) {
 
 	former := d.MAC
 	numVFs := filepath.Join("/sys/class/net", l.pfName, "device/sriov_numvfs")
-	require.NoError(t, writeAttribute(numVFs, "0"))
+	require.NoError(t, nicsysfs.SetAttribute(numVFs, "0"))
 	require.Error(t, check())
 	l.waitFor(t, "the VFs to be withdrawn", func(devices map[string]*Device, _ map[string]string) bool { return len(devices) == 0 })
-	require.NoError(t, writeAttribute(numVFs, strconv.Itoa(labVFs)))
+	require.NoError(t, nicsysfs.SetAttribute(numVFs, strconv.Itoa(labVFs)))
 	d = l.device(t, 3)
 	require.ErrorContains(t, check(), "the PF has it with VLAN 0 instead of VLAN 5")
 	dev, err = dev.Setup(t.Context(), withVLAN(5))

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
 	"github.com/cilium/networkdriver/pkg/nic"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
@@ -40,6 +41,8 @@ type sysfs struct {
 	// write writes an attribute.
 	write func(path, value string) error
 }
+
+func (s sysfs) bus() pcidriver.Bus { return pcidriver.Bus{Root: s.root, Write: s.write} }
 
 // netdev is a network interface of a PCI device.
 type netdev struct {
@@ -348,15 +351,6 @@ func (s sysfs) linkBase(addr, name string) (string, error) {
 }
 
 func readTrimmed(path string) (string, error) { return nicsysfs.Attribute(path) }
-
-// openAttribute keeps the file from Go's poller, which would take it, at the cost of as many system calls again.
-func openAttribute(path string, mode int) (*os.File, error) {
-	fd, err := unix.Open(path, mode|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
-	}
-	return os.NewFile(uintptr(fd), path), nil
-}
 
 func readInt(path string) (int, error) {
 	text, err := readTrimmed(path)

@@ -120,8 +120,8 @@ func (m *Manager) noteMinor(d *Device) (*Device, error) {
 // revoke takes a VF that stays on vfio-pci from whoever still has it open, by binding that driver anew: the kernel waits for them.
 func (m *Manager) revoke(ctx context.Context, d *Device) error {
 	m.drivers.away(d)
-	return m.drivers.change(ctx, d.Addr, func() error {
-		override, err := m.sysfs.driverOverride(d.Addr)
+	return m.drivers.changes.Do(ctx, d.Addr, func() error {
+		override, err := m.sysfs.bus().Override(d.Addr)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // the VF is gone
 		}
@@ -133,15 +133,15 @@ func (m *Manager) revoke(ctx context.Context, d *Device) error {
 			override = "" // an agent was ended in what follows
 		}
 		// Without driver_override vfio-pci takes no device.
-		if err := m.sysfs.setDriverOverride(d.Addr, types.DriverVFIO); err != nil {
+		if err := m.sysfs.bus().SetOverride(d.Addr, types.DriverVFIO); err != nil {
 			return err
 		}
 		crashpoint.Here(crashpoint.DriverCleared)
-		err = m.sysfs.unbind(d.Addr)
+		err = m.sysfs.bus().Unbind(d.Addr)
 		crashpoint.Here(crashpoint.DriverReleased)
-		err = errors.Join(err, m.sysfs.bind(d.Addr, types.DriverVFIO))
+		err = errors.Join(err, m.sysfs.bus().Bind(d.Addr, types.DriverVFIO))
 		crashpoint.Here(crashpoint.DriverBack)
-		return errors.Join(err, m.sysfs.setDriverOverride(d.Addr, override))
+		return errors.Join(err, m.sysfs.bus().SetOverride(d.Addr, override))
 	})
 }
 

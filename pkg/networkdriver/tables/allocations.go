@@ -60,6 +60,9 @@ type DRAAllocation struct {
 	// Releasing is true from the moment that the device is being given back, and stays so when that fails: the device is
 	// not moved into a pod any more. No record of it outlives the agent.
 	Releasing bool `json:",omitempty"`
+	// Spent is the index of the link that a device which is being given back came home with, if that has to be made anew
+	// ([types.Renewable]); else 0. A link with another index is the new one.
+	Spent int `json:",omitempty"`
 }
 
 // States are what [DRAAllocation.State] returns.

@@ -132,6 +132,17 @@ type Rebindable interface {
 	BindBack(ctx context.Context) (Device, error)
 }
 
+// Renewable is a device whose link is hardware's and outlasts its pod. So does a link that the pod has stacked on it and moved into another
+// network namespace, and that goes on sending and receiving through the device. Nothing tells of such a link, and it ends with the one below.
+type Renewable interface {
+	Device
+	// Unpinned returns the prepared device as one that is known by nothing that a new link may lack.
+	Unpinned() Renewable
+	// Renew makes the link, which is home, anew and waits for it: what the former one was is for the caller to restore, before Free. With begun
+	// the former one is gone already, and the rest is completed. A device that is gone, or has got another driver, is no error.
+	Renew(ctx context.Context, begun bool) error
+}
+
 // Exposure is what containers get of a device that programs of theirs open themselves. It is zero for one that is used by its link alone.
 type Exposure struct {
 	// Address is the device's on its bus, such as 0000:03:00.1.

@@ -70,3 +70,14 @@ func Attribute(path string) (string, error) {
 		}
 	}
 }
+
+// SetAttribute writes an attribute. It keeps the file from Go's poller, which would take it, at the cost of as many system calls again.
+func SetAttribute(path, value string) error {
+	fd, err := syscall.Open(path, syscall.O_WRONLY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	f := os.NewFile(uintptr(fd), path)
+	_, err = f.WriteString(value)
+	return errors.Join(err, f.Close())
+}

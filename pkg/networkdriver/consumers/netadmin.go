@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package consumers
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/lru"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+const (
+	// endedPods is of how many pods that have ended it is remembered what they could do: many more than a node has.
+	endedPods = 1024
+	// askTimeout bounds how long a device that is being given back waits for the API server.
+	askTimeout = 2 * time.Second
+)
+
+// administrator names a container of the pod that may administer its network and not the node, empty if none may. One that is privileged in
+// the node's user namespace can reach every device anyway.
+func administrator(pod *corev1.Pod) string {
+	containers := slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers)
+	for _, c := range pod.Spec.EphemeralContainers {
+		containers = append(containers, corev1.Container(c.EphemeralContainerCommon))
+	}
+	for _, c := range containers {
+		switch s := c.SecurityContext; {
+		case s == nil:
+		case ptr.Deref(s.Privileged, false) && !ptr.Deref(pod.Spec.HostUsers, true),
+			s.Capabilities != nil && slices.ContainsFunc(s.Capabilities.Add, givesNetAdmin):
+			return c.Name
+		}
+	}
+	return ""
+}
+
+// givesNetAdmin takes all spellings that a runtime takes.
+func givesNetAdmin(c corev1.Capability) bool {
+	name := strings.TrimPrefix(strings.ToUpper(string(c)), "CAP_")
+	return name == "NET_ADMIN" || name == "ALL"
+}
+
+// end remembers what a pod could do that starts no further container. It needs the store's lock.
+func (s *store) end(pod *corev1.Pod) {
+	if len(pod.Spec.ResourceClaims) == 0 && pod.Status.ExtendedResourceClaimStatus == nil {
+		return
+	}
+	if s.ended == nil {
+		s.ended = lru.New(endedPods)
+	}
+	s.ended.Add(pod.UID, administrator(pod))
+}
+
+// administratorOf returns what [store.end] has remembered.
+func (s *store) administratorOf(pod kubetypes.UID) (container string, known bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended == nil {
+		return "", false
+	}
+	value, known := s.ended.Get(pod)
+	container, _ = value.(string)
+	return container, known
+}
+
+// Administered says why the row's pod may have stacked links on its device, empty if it could not. Of a pod that is not being deleted the API
+// server is asked: it may have got an ephemeral container of which the agent has not heard yet.
+func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) string {
+	container, known := g.pods.administratorOf(row.PodUID)
+	if !known {
+		var err error
+		if container, err = g.askAdministrator(ctx, row); err != nil {
+			if container, known = g.pods.administratorOf(row.PodUID); !known { // it may have been deleted just now
+				return "it is not known what its pod could do: " + err.Error()
+			}
+		}
+	}
+	if container == "" {
+		return ""
+	}
+	return fmt.Sprintf("container %s of its pod had NET_ADMIN", container)
+}
+
+func (g *Guard) askAdministrator(ctx context.Context, row *tables.DRAAllocation) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	named := fields.Set{"spec.nodeName": g.Node, "metadata.name": row.PodName}
+	list, err := g.Client.Pods(row.ClaimNamespace).List(ctx, metav1.ListOptions{FieldSelector: named.String()})
+	if err != nil {
+		return "", fmt.Errorf("ask for the pod: %w", err)
+	}
+	for i := range list.Items {
+		if pod := &list.Items[i]; pod.UID == row.PodUID {
+			return administrator(pod), nil
+		}
+	}
+	return "", fmt.Errorf("pod %s is gone", row.Pod())
+}

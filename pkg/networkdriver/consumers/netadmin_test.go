@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package consumers
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+func adding(c corev1.Capability) *corev1.SecurityContext {
+	return &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"CHOWN", c}}}
+}
+
+func TestAdministrator(t *testing.T) {
+	with := func(s *corev1.SecurityContext) []corev1.Container {
+		return []corev1.Container{{Name: "plain"}, {Name: "this", SecurityContext: s}}
+	}
+	privileged := &corev1.SecurityContext{Privileged: new(true)}
+	for name, c := range map[string]struct {
+		spec corev1.PodSpec
+		may  bool
+	}{
+		"another capability":             {corev1.PodSpec{Containers: with(adding("NET_RAW"))}, false},
+		"NET_ADMIN":                      {corev1.PodSpec{Containers: with(adding("NET_ADMIN"))}, true},
+		"another spelling":               {corev1.PodSpec{Containers: with(adding("cap_Net_Admin"))}, true},
+		"all":                            {corev1.PodSpec{Containers: with(adding("all"))}, true},
+		"init container":                 {corev1.PodSpec{InitContainers: with(adding("NET_ADMIN"))}, true},
+		"privileged on the node":         {corev1.PodSpec{Containers: with(privileged)}, false},
+		"privileged in a user namespace": {corev1.PodSpec{Containers: with(privileged), HostUsers: new(false)}, true},
+	} {
+		require.Equal(t, c.may, administrator(&corev1.Pod{Spec: c.spec}) == "this", name)
+	}
+}
+
+func TestAdministered(t *testing.T) {
+	plain := podWith("holder", "shared")
+	plain.Namespace, plain.Name = "ns", "holder"
+	debugged := plain.DeepCopy()
+	debugged.Spec.EphemeralContainers = []corev1.EphemeralContainer{{
+		EphemeralContainerCommon: corev1.EphemeralContainerCommon{Name: "debug", SecurityContext: adding("NET_ADMIN")},
+	}}
+	ending, successor := plain.DeepCopy(), plain.DeepCopy()
+	ending.DeletionTimestamp, successor.UID = new(metav1.Now()), "another"
+	const had, unknown = "container debug of its pod had NET_ADMIN", "it is not known what its pod could do: "
+
+	for name, c := range map[string]struct {
+		heard func(*store) error
+		// stored is what the API server has; nil if it is away.
+		stored *corev1.Pod
+		why    string
+	}{
+		"completed":                   {func(s *store) error { return s.Update(plain) }, plain, ""},
+		"the watch is behind":         {func(s *store) error { return s.Update(plain) }, debugged, had},
+		"the watch may be behind":     {func(s *store) error { return s.Update(plain) }, nil, unknown + "ask for the pod: away"},
+		"being deleted":               {func(s *store) error { return s.Update(ending) }, nil, ""},
+		"being deleted at the start":  {func(s *store) error { return s.Replace([]any{ending}, "") }, nil, ""},
+		"deleted at once":             {func(s *store) error { return s.Delete(plain) }, nil, ""},
+		"deleted at once, and it had": {func(s *store) error { return s.Delete(debugged) }, nil, had},
+		"deleted unheard":             {func(s *store) error { return s.Update(successor) }, successor, unknown + "pod ns/holder is gone"},
+	} {
+		client := fake.NewClientset()
+		client.PrependReactor("list", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
+			if c.stored == nil {
+				return true, nil, errors.New("away")
+			}
+			return true, &corev1.PodList{Items: []corev1.Pod{*c.stored}}, nil
+		})
+		g := &Guard{Client: client.CoreV1()}
+		g.Assume(nil)
+		require.NoError(t, c.heard(&g.pods))
+		require.Equal(t, c.why, g.Administered(t.Context(), &tables.DRAAllocation{ClaimNamespace: "ns", PodName: "holder", PodUID: "holder"}), name)
+	}
+}

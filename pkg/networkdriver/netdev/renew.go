@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/rescan"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+var _ types.Renewable = (*Device)(nil)
+
+// Unpinned implements [types.Renewable]. A NIC of a virtual machine may be a VF, which gets another permanent address at each start of its driver.
+func (d *Device) Unpinned() types.Renewable {
+	unpinned, original := *d, *d.Original
+	original.PermMAC, unpinned.Original = "", &original
+	return &unpinned
+}
+
+// Renew implements [types.Renewable]. Of a virtio NIC it is the PCI function's driver that is bound anew: the agent has no other bus mounted.
+func (d *Device) Renew(ctx context.Context, begun bool) error {
+	if err := d.renew(ctx, begun); err != nil {
+		return fmt.Errorf("make the interface of NIC %s anew: %w", d.Addr, err)
+	}
+	return nil
+}
+
+func (d *Device) renew(ctx context.Context, begun bool) error {
+	if !begun {
+		if err := d.checkFree(ctx, d.manager.view); err != nil {
+			return err
+		}
+	}
+	driver := d.Driver
+	if d.Vendor == virtioVendor {
+		driver = virtioDriver
+	}
+	var bound bool
+	err := d.manager.changes.Do(ctx, d.Addr, func() (err error) {
+		bound, err = d.manager.bus.Renew(d.Addr, driver, begun)
+		return err
+	})
+	if err != nil || !bound {
+		return err
+	}
+	return d.awaitInterface(ctx)
+}
+
+// awaitInterface waits for the interface that the driver makes, and for udev to name it.
+func (d *Device) awaitInterface(ctx context.Context) error {
+	name := func() (string, error) {
+		host, link, err := d.onHost()
+		if err != nil {
+			return "", err
+		}
+		defer host.Close()
+		if link == nil {
+			return "", nil
+		}
+		return link.Attrs().Name, nil
+	}
+	err := pcidriver.AwaitInterface(ctx, d.Driver, func() (bool, error) {
+		now, err := name()
+		return now != "", err
+	})
+	if err != nil {
+		return err
+	}
+	return rescan.AwaitName(ctx, d.Original.Link.Name, name)
+}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package sriov
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+func TestRenew(t *testing.T) {
+	unbind := func(node *tree) {
+		require.NoError(node.tb, node.writeSysfs(node.path(bus, vfAddr, "driver/unbind"), vfAddr))
+	}
+	choose := func(node *tree) { node.write(filepath.Join(bus, vfAddr, "driver_override"), types.DriverVFIO) }
+	for name, c := range map[string]struct {
+		meanwhile       func(*tree)
+		begun, renewed  bool
+		driver, refusal string
+	}{
+		"at once":                {renewed: true, driver: "igbvf"},
+		"cut short":              {meanwhile: unbind, begun: true, renewed: true, driver: "igbvf"},
+		"done":                   {begun: true, driver: "igbvf"},
+		"driver unloaded":        {meanwhile: func(n *tree) { unbind(n); n.remove("bus/pci/drivers/igbvf") }, begun: true, refusal: "modprobe igbvf"},
+		"on its way to another":  {meanwhile: func(n *tree) { unbind(n); choose(n) }, begun: true},
+		"at another":             {meanwhile: func(n *tree) { unbind(n); n.bind(vfAddr, types.DriverVFIO) }, begun: true, driver: types.DriverVFIO},
+		"another chosen already": {meanwhile: choose, driver: "igbvf", refusal: `its driver_override says "vfio-pci"`},
+		"gone":                   {meanwhile: func(n *tree) { n.remove(filepath.Join(bus, vfAddr)) }, begun: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node := newVFIONode(t)
+			_, d, pf := rebindable(t, node)
+			dev, err := d.Setup(t.Context(), withVLAN(1001))
+			require.NoError(t, err)
+			index := node.indexOf(vfAddr)
+			if c.meanwhile != nil {
+				c.meanwhile(node)
+			}
+			err = dev.(types.Renewable).Renew(t.Context(), c.begun)
+			if c.refusal != "" {
+				require.ErrorContains(t, err, c.refusal)
+			} else {
+				require.NoError(t, err)
+			}
+			require.Equal(t, c.driver, node.driverOf(vfAddr))
+			require.Equal(t, 1001, node.kernel.vfs[pf][0].VLAN, "it leaves its VLAN when nothing is stacked on it any more")
+			if c.driver == "igbvf" {
+				require.Equal(t, c.renewed, node.indexOf(vfAddr) != index)
+			}
+		})
+	}
+}
+
+// A VF whose driver does not take it again is not withdrawn for that, and gets it at the next attempt.
+func TestRenewIsRepeated(t *testing.T) {
+	node := newVFIONode(t)
+	m, d, _ := rebindable(t, node)
+	dev, err := d.Setup(t.Context(), withVLAN(1001))
+	require.NoError(t, err)
+	m.sysfs.write = func(path, value string) error {
+		if strings.HasSuffix(path, "/bind") {
+			return unix.ENOMEM
+		}
+		return node.writeSysfs(path, value)
+	}
+	require.ErrorIs(t, dev.(types.Renewable).Renew(t.Context(), false), unix.ENOMEM)
+	devices, _ := node.scan(m)
+	require.Contains(t, devices, d.IfName())
+
+	m.sysfs.write = node.writeSysfs
+	require.NoError(t, dev.(types.Renewable).Renew(t.Context(), true))
+	require.NoError(t, node.giveBack(t.Context(), dev, withVLAN(1001)))
+	require.Nil(t, m.drivers.foundAs(vfAddr))
+}
