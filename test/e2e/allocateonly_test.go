@@ -83,4 +83,15 @@ func TestAllocateOnly(t *testing.T) {
 	require.True(e, up)
 	require.Equal(e, []string{address}, addrs, "by the plugin, before the driver took it for free")
 	require.Equal(e, found, e.hostState(n).VFs, "by the driver")
+
+	// The plugin cannot end a link that a pod has hidden. The driver does, and the new interface has what the plugin has given back.
+	e.changedPod("hostile", n.Name(), "cni", withNetAdmin)
+	e.running("hostile")
+	kept := e.keepLink(n, "hostile", "eth0")
+	e.deletePods("hostile")
+	e.noAllocations(n)
+	require.False(e, kept(), "a link of the pod is still on the VF")
+	up, addrs = e.hostAddresses(n, vf)
+	require.True(e, up)
+	require.Equal(e, []string{address}, addrs)
 }

@@ -126,7 +126,9 @@ func (o *Outside) Renew(ctx context.Context, row *tables.DRAAllocation, spend fu
 		if index == 0 {
 			return row, nil // what was stacked on it has ended with it
 		}
-		dev = dev.Unpinned()
+		if dev, err = dev.Spend(ctx); err != nil {
+			return nil, err
+		}
 		row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice, r.Spent = dev, index })
 		if err := spend(row, why); err != nil {
 			return nil, err

@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
@@ -360,6 +361,20 @@ func TestNetworkChangesBetweenTries(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 8, f.row("a").Config.VLAN())
 	require.Equal(t, []string{"return a", "free a", "setup a"}, f.host.takeCalls())
+}
+
+// A device whose link is being made anew is not prepared again before that is done: the next link would pass for the new one.
+func TestPrepareOfASpentDevice(t *testing.T) {
+	f := newFixture(t, "a")
+	claim := newClaim("c", with("net", "a"))
+	_, err := f.Prepare(t.Context(), claim)
+	require.NoError(t, err)
+	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Releasing, r.Spent = true, 7 }))
+	f.host.takeCalls()
+	_, err = f.Prepare(t.Context(), claim)
+	require.NoError(t, err)
+	require.Equal(t, []string{"return a", "free a", "setup a"}, f.host.takeCalls())
+	require.Zero(t, f.row("a").Spent)
 }
 
 // TestRestoreNetwork believes a record's network without a journal only where it is what the network is: whoever may write a

@@ -14,11 +14,11 @@ import (
 
 var _ types.Renewable = (*Device)(nil)
 
-// Unpinned implements [types.Renewable]. A NIC of a virtual machine may be a VF, which gets another permanent address at each start of its driver.
-func (d *Device) Unpinned() types.Renewable {
-	unpinned, original := *d, *d.Original
-	original.PermMAC, unpinned.Original = "", &original
-	return &unpinned
+// Spend implements [types.Renewable]. A NIC of a virtual machine may be a VF, which gets another permanent address at each start of its driver.
+func (d *Device) Spend(context.Context) (types.Renewable, error) {
+	spent, original := *d, *d.Original
+	original.PermMAC, spent.Original = "", &original
+	return &spent, nil
 }
 
 // Renew implements [types.Renewable]. Of a virtio NIC it is the PCI function's driver that is bound anew: the agent has no other bus mounted.

@@ -86,6 +86,8 @@ type Original struct {
 	VF VFSettings `json:"vf"`
 	// Settings are what ethtool(8) sets of the interface; nil if that is not known. The journal has them and records do not.
 	Settings nic.Settings `json:"-"`
+	// Addresses are those of an interface that is made anew ([Device.Spend]). The journal alone has them.
+	Addresses nic.Addressing `json:"-"`
 	// Rights are all that the PF told of a VF that a CNI plugin takes, which may change any. The journal has them and records do not:
 	// a forged one would give the VF rights for good.
 	Rights types.VFRights `json:"-"`
@@ -367,6 +369,7 @@ var _ types.Noted = (*Device)(nil)
 type note struct {
 	Settings   nic.Settings   `json:"settings,omitzero"`
 	Rights     types.VFRights `json:"rights,omitzero"`
+	Addresses  nic.Addressing `json:"addresses,omitzero"`
 	SoftRDMA   string         `json:"softRDMA,omitempty"`
 	Minors     []int          `json:"minors,omitempty"`
 	NoOverride bool           `json:"noOverride,omitempty"`
@@ -381,7 +384,7 @@ func (d *Device) MarshalNote() ([]byte, error) {
 	}{fields: (*fields)(d)}
 	if d.Original != nil {
 		n.Settings, n.Rights, n.Minors = d.Original.Settings, d.Original.Rights, d.Original.Minors
-		n.NoOverride = d.Original.NoOverride
+		n.NoOverride, n.Addresses = d.Original.NoOverride, d.Original.Addresses
 		if d.rdma.Soft {
 			n.SoftRDMA = d.rdma.Name
 		}
@@ -398,6 +401,9 @@ func (d *Device) RestoreNote(data []byte) (types.Device, error) {
 	if err := n.Settings.Validate(); err != nil {
 		return nil, fmt.Errorf("decode VF: settings: %w", err)
 	}
+	if err := n.Addresses.Validate(); err != nil {
+		return nil, fmt.Errorf("decode VF: addresses: %w", err)
+	}
 	if err := n.Rights.Check(); err != nil {
 		return nil, fmt.Errorf("decode VF: rights: %w", err)
 	}
@@ -406,7 +412,7 @@ func (d *Device) RestoreNote(data []byte) (types.Device, error) {
 	}
 	noted, original := *d, *d.Original
 	original.Settings, original.Rights, original.Minors, noted.Original = n.Settings, n.Rights, n.Minors, &original
-	original.NoOverride = n.NoOverride
+	original.NoOverride, original.Addresses = n.NoOverride, n.Addresses
 	if n.SoftRDMA != "" {
 		noted.rdma = rdma.Device{Name: n.SoftRDMA, Soft: true}
 		if err := noted.rdma.Check(); err != nil {

@@ -234,6 +234,8 @@ type fakeKernel struct {
 	// settings are those of links, and putBackErr keeps them from being put back.
 	settings   map[int]nic.Settings
 	putBackErr error
+	// addressing is what links have of their own.
+	addressing map[int]nic.Addressing
 	// ports are the states of interfaces that are not up with a carrier.
 	ports map[int]PortState
 	// setVLAN is asked before a VLAN is set.
@@ -309,6 +311,16 @@ func (k *fakeKernel) PutBack(index int, want nic.Settings) error {
 		k.settings[index] = maps.Clone(want)
 	}
 	return k.putBackErr
+}
+
+func (k *fakeKernel) Addressing(index int) (a nic.Addressing, _ error) {
+	k.with(func() { a = k.addressing[index] })
+	return a, nil
+}
+
+func (k *fakeKernel) RestoreAddresses(index int, want nic.Addressing) error {
+	k.with(func() { k.addressing[index] = want })
+	return nil
 }
 
 func (k *fakeKernel) SetUp(index int) error {

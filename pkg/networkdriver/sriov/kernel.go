@@ -81,6 +81,9 @@ type kernel interface {
 	// Settings reads what ethtool(8) sets of an interface, and PutBack sets what differs from that.
 	Settings(index int) (nic.Settings, error)
 	PutBack(index int, want nic.Settings) error
+	// Addressing reads the addresses of an interface, and RestoreAddresses adds those that it lacks.
+	Addressing(index int) (nic.Addressing, error)
+	RestoreAddresses(index int, want nic.Addressing) error
 	SetUp(index int) error
 	// PortState reads whether an interface is up and has a carrier.
 	PortState(index int) (PortState, error)
@@ -187,6 +190,19 @@ func (k rtnetlink) Settings(index int) (s nic.Settings, err error) {
 
 func (k rtnetlink) PutBack(index int, want nic.Settings) error {
 	return k.withLink(index, func(host *nic.Place, found netlink.Link) error { return host.PutBack(found, want) })
+}
+
+func (k rtnetlink) Addressing(index int) (nic.Addressing, error) {
+	a := nic.Addressing{Read: nic.SinceBoot()}
+	err := k.with(func(host *nic.Place) (err error) {
+		a.Addresses, err = host.Addresses(index)
+		return err
+	})
+	return a, err
+}
+
+func (k rtnetlink) RestoreAddresses(index int, want nic.Addressing) error {
+	return k.with(func(host *nic.Place) error { return host.RestoreAddresses(index, want.Addresses, want.Age()) })
 }
 
 func (k rtnetlink) SetUp(index int) error {

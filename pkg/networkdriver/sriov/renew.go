@@ -13,8 +13,19 @@ import (
 
 var _ types.Renewable = (*Device)(nil)
 
-// Unpinned implements [types.Renewable]. A VF with one interface is known by its PCI address alone.
-func (d *Device) Unpinned() types.Renewable { return d }
+// Spend implements [types.Renewable]. A CNI plugin may have given the interface addresses back, which the next pod is to have.
+func (d *Device) Spend(ctx context.Context) (types.Renewable, error) {
+	spent, original := *d, *d.Original
+	l, err := d.manager.hostLink(ctx, d.Addr)
+	if err == nil {
+		original.Addresses, err = d.manager.kernel.Addressing(l.index)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the addresses of VF %s: %w", d.Addr, err)
+	}
+	spent.Original = &original
+	return &spent, nil
+}
 
 // Renew implements [types.Renewable]. The PF keeps the VF in its VLAN meanwhile.
 func (d *Device) Renew(ctx context.Context, begun bool) error {

@@ -4,6 +4,7 @@
 package sriov
 
 import (
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 func TestRenew(t *testing.T) {
@@ -77,4 +79,26 @@ func TestRenewIsRepeated(t *testing.T) {
 	require.NoError(t, dev.(types.Renewable).Renew(t.Context(), true))
 	require.NoError(t, node.giveBack(t.Context(), dev, withVLAN(1001)))
 	require.Nil(t, m.drivers.foundAs(vfAddr))
+}
+
+// What a CNI plugin has given back to the VF is on its new interface, by the journal.
+func TestRenewKeepsAddresses(t *testing.T) {
+	node := newVFIONode(t)
+	m, d, _ := rebindable(t, node)
+	dev, err := d.Setup(t.Context(), types.DeviceConfig{})
+	require.NoError(t, err)
+	own := nic.Addressing{Addresses: []nic.Address{{Local: netip.MustParseAddr("10.1.2.5"), PrefixLen: 31, Valid: nic.Forever, Preferred: nic.Forever}}}
+	node.kernel.addressing = map[int]nic.Addressing{node.indexOf(vfAddr): own}
+	spent, err := dev.(types.Renewable).Spend(t.Context())
+	require.NoError(t, err)
+	note, err := spent.(types.Noted).MarshalNote()
+	require.NoError(t, err)
+	require.NoError(t, spent.Renew(t.Context(), false))
+
+	dev, err = m.RestoreDevice(note)
+	require.NoError(t, err)
+	dev, err = dev.(types.Noted).RestoreNote(note)
+	require.NoError(t, err)
+	require.NoError(t, node.giveBack(t.Context(), dev, types.DeviceConfig{}))
+	require.Equal(t, own, node.kernel.addressing[node.indexOf(vfAddr)])
 }

@@ -389,10 +389,10 @@ func (m *Manager) warnOfSharedMAC(vf *virtFn, mac string, settings map[int]VFSet
 	}
 }
 
-// putBack gives the VF's interface, which is home, the settings that it had. One that is gone took them with it, and so did
+// putBack gives the VF's interface, which is home, the settings and addresses that it had. One that is gone took them with it, and so did
 // a VF that was made anew since.
 func (m *Manager) putBack(ctx context.Context, d *Device) error {
-	if d.Original.Settings == nil {
+	if d.Original.Settings == nil && len(d.Original.Addresses.Addresses) == 0 {
 		if d.Original.Link.Name != "" {
 			m.log.Warn("What a pod has set of a VF by ethtool stays, since it is not known what the host had; bind the VF to its driver anew to be rid of it",
 				"device", d.IfName())
@@ -413,7 +413,10 @@ func (m *Manager) putBack(ctx context.Context, d *Device) error {
 	if err != nil {
 		return err
 	}
-	return m.kernel.PutBack(l.index, d.Original.Settings)
+	if own := d.Original.Addresses; len(own.Addresses) > 0 {
+		err = m.kernel.RestoreAddresses(l.index, own)
+	}
+	return errors.Join(err, m.kernel.PutBack(l.index, d.Original.Settings))
 }
 
 // free restores what the PF had on record for the VF. A VF that is gone, with its PF or without, took its settings with

@@ -136,8 +136,8 @@ type Rebindable interface {
 // network namespace, and that goes on sending and receiving through the device. Nothing tells of such a link, and it ends with the one below.
 type Renewable interface {
 	Device
-	// Unpinned returns the prepared device as one that is known by nothing that a new link may lack.
-	Unpinned() Renewable
+	// Spend returns the prepared device as it has to be known across a new link, and changes nothing.
+	Spend(ctx context.Context) (Renewable, error)
 	// Renew makes the link, which is home, anew and waits for it: what the former one was is for the caller to restore, before Free. With begun
 	// the former one is gone already, and the rest is completed. A device that is gone, or has got another driver, is no error.
 	Renew(ctx context.Context, begun bool) error
