@@ -4,6 +4,8 @@
 package e2e
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -35,8 +37,8 @@ func (e *T) keepLink(n *lab.Node, pod, ifName string) (there func() bool) {
 	return there
 }
 
-// TestKeptLink: a pod with NET_ADMIN cannot go on using its VF by a link that it has hidden, also not if it ends while the agent is away. After a
-// pod without, the VF keeps its interface.
+// TestKeptLink: a pod with NET_ADMIN cannot go on using its VF by a link that it has hidden, also not if it ends while the agent is away or the
+// PF is down. After a pod without, the VF keeps its interface.
 func TestKeptLink(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -59,7 +61,15 @@ func TestKeptLink(t *testing.T) {
 			e.startAgent(n)
 			reason = "it is not known what its pod could do"
 		} else {
+			e.onNode(n, "ip link set "+lab.Uplink+" down")
 			e.deletePods("tenant")
+			e.eventually("row of the VF", func() string {
+				if rows := e.allocations(n); len(rows) != 1 || !strings.Contains(rows[0].Error, lab.Uplink+" is down") {
+					return fmt.Sprintf("%+v", rows)
+				}
+				return ""
+			})
+			e.onNode(n, "ip link set "+lab.Uplink+" up")
 		}
 		e.noAllocations(n)
 		require.False(e, there(), "the link is still on the VF")

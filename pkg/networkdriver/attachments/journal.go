@@ -141,8 +141,10 @@ func (r *Room) unsettle(row *tables.DRAAllocation) {
 
 // spend has table and journal know that the link of the row's device is about to be made anew, so that this is completed, and done once.
 func (r *Room) spend(row *tables.DRAAllocation, why string) error {
+	if err := r.world.Note(row, false); err != nil {
+		return stage.In("journal", err) // a crash would leave the device without a driver
+	}
 	r.log.Info("Interface of a device is made anew", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "reason", why)
-	r.unsettle(row)
 	_, err := r.edit(row, func(r *tables.DRAAllocation) {
 		r.PreparedDevice, r.Spent, r.Releasing = row.PreparedDevice, row.Spent, true
 	})

@@ -38,6 +38,8 @@ type DefaultRoute struct {
 	Index int
 	// Policy is true for a route in a table that the kernel looks at only where a rule of the node says so, unlike main and default.
 	Policy bool
+	// Learned is true for one of a router advertisement or of DHCP, which whoever is on the wire can bring about.
+	Learned bool
 }
 
 // Source reads the network configuration of one namespace.
@@ -53,6 +55,8 @@ type View struct {
 	reasons map[int]string
 	// policy are the links that carry default routes of policy tables.
 	policy map[int]bool
+	// learned are those that carry other default routes, which they have learned.
+	learned map[int]bool
 }
 
 // Scan reads the network configuration once, so that one reading serves a whole discovery. nodeIPs are the addresses
@@ -71,11 +75,14 @@ func Scan(src Source, nodeIPs []netip.Addr) (*View, error) {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
 
-	v := &View{reasons: map[int]string{}, policy: map[int]bool{}}
+	v := &View{reasons: map[int]string{}, policy: map[int]bool{}, learned: map[int]bool{}}
 	for _, r := range routes {
-		if r.Policy {
+		switch {
+		case r.Policy:
 			v.policy[r.Index] = true
-		} else {
+		case r.Learned:
+			v.learned[r.Index] = true
+		default:
 			v.Add(r.Index, carriesDefault)
 		}
 	}
@@ -123,4 +130,12 @@ func (v *View) Reason(index int) string {
 
 // Need is [View.Reason] without default routes of policy tables: a fabric's NIC has one of its own often enough, and the node does
 // not depend on that.
-func (v *View) Need(index int) string { return v.reasons[index] }
+func (v *View) Need(index int) string {
+	if v.learned[index] {
+		return carriesDefault
+	}
+	return v.Configured(index)
+}
+
+// Configured is [View.Need] without default routes that were learned: a link that is back from a pod is still on its tenant's wire.
+func (v *View) Configured(index int) string { return v.reasons[index] }

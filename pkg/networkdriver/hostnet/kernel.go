@@ -112,7 +112,10 @@ func defaultRoutes(msg []byte) ([]DefaultRoute, error) {
 	}
 	routes := make([]DefaultRoute, len(indexes))
 	for i, index := range indexes {
-		routes[i] = DefaultRoute{Index: index, Policy: table != unix.RT_TABLE_MAIN && table != unix.RT_TABLE_DEFAULT}
+		routes[i] = DefaultRoute{
+			Index: index, Policy: table != unix.RT_TABLE_MAIN && table != unix.RT_TABLE_DEFAULT,
+			Learned: route.Protocol == unix.RTPROT_RA || route.Protocol == unix.RTPROT_DHCP,
+		}
 	}
 	return routes, nil
 }

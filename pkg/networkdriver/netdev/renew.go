@@ -5,6 +5,7 @@ package netdev
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
@@ -31,7 +32,7 @@ func (d *Device) Renew(ctx context.Context, begun bool) error {
 
 func (d *Device) renew(ctx context.Context, begun bool) error {
 	if !begun {
-		if err := d.checkFree(ctx, d.manager.view); err != nil {
+		if err := d.checkRenewable(); err != nil {
 			return err
 		}
 	}
@@ -48,6 +49,30 @@ func (d *Device) renew(ctx context.Context, begun bool) error {
 		return err
 	}
 	return d.awaitInterface(ctx)
+}
+
+// checkRenewable says why the NIC has to keep its driver for now. Connections do not count: anybody on its wire can make one.
+func (d *Device) checkRenewable() error {
+	host, link, err := d.onHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	if link == nil {
+		return nil
+	}
+	c, err := d.manager.sysfs.card(d.Addr)
+	if err != nil {
+		return err
+	}
+	view, err := d.manager.glance()
+	if err != nil {
+		return fmt.Errorf("read the node's own network: %w", err)
+	}
+	if reason := d.manager.refuse(c, link.Attrs(), view.Configured); reason != "" {
+		return errors.New(reason)
+	}
+	return nil
 }
 
 // awaitInterface waits for the interface that the driver makes, and for udev to name it.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -23,7 +24,14 @@ func TestRenewSparesTheNodesNetwork(t *testing.T) {
 	prepared, err := n.nic.Setup(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	n.bus.Write = func(path, _ string) error { t.Errorf("%s is written to", path); return nil }
-	require.NoError(t, n.RouteAdd(&netlink.Route{LinkIndex: n.link(t, "rail0").Attrs().Index, Gw: net.IPv4(10, 1, 2, 4)}))
+	route := &netlink.Route{LinkIndex: n.link(t, "rail0").Attrs().Index, Gw: net.IPv4(10, 1, 2, 4)}
+	for _, route.Protocol = range []netlink.RouteProtocol{unix.RTPROT_RA, unix.RTPROT_DHCP} {
+		require.NoError(t, n.RouteReplace(route))
+		require.NoError(t, prepared.(*Device).checkRenewable(), "a tenant's router would keep it from everyone")
+		require.Error(t, prepared.(*Device).checkFree(t.Context(), n.glance))
+	}
+	route.Protocol = unix.RTPROT_STATIC
+	require.NoError(t, n.RouteReplace(route))
 	require.ErrorContains(t, prepared.(types.Renewable).Renew(t.Context(), false), "its interface rail0 is part of the node's own network")
 }
 

@@ -56,7 +56,7 @@ func (m *Manager) examine(c card, dev *Device, links []netlink.Link, view *hostn
 	case len(found) == 0:
 		return "its interface is not in the host's network namespace"
 	}
-	if reason := m.refuse(c, found[0].Attrs(), view); reason != "" {
+	if reason := m.refuse(c, found[0].Attrs(), view.Need); reason != "" {
 		return reason
 	}
 	if prepared {
@@ -73,9 +73,9 @@ func (m *Manager) examine(c card, dev *Device, links []netlink.Link, view *hostn
 	return fmt.Sprintf("its interface %s carries a default route of a policy table, and no pool that it is for says policyRouted", dev.KernelIfaceName)
 }
 
-// refuse says why a NIC must not leave the host.
-func (m *Manager) refuse(c card, link *netlink.LinkAttrs, view *hostnet.View) string {
-	switch reason := view.Need(link.Index); {
+// refuse says why a NIC must not leave the host. need is a method of [hostnet.View].
+func (m *Manager) refuse(c card, link *netlink.LinkAttrs, need func(index int) string) string {
+	switch reason := need(link.Index); {
 	case len(m.nodeIPs()) == 0:
 		return "the Node has no address in its status yet, and any interface may be the one that has it"
 	case reason != "":

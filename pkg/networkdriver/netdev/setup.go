@@ -173,7 +173,7 @@ func (d *Device) refuse(link netlink.Link, look func() (*hostnet.View, error)) e
 		return fmt.Errorf("read the node's own network: %w", err)
 	}
 	attrs := link.Attrs()
-	if reason := d.manager.refuse(c, attrs, view); reason != "" {
+	if reason := d.manager.refuse(c, attrs, view.Need); reason != "" {
 		return errors.New(reason)
 	}
 	if reason := view.Reason(attrs.Index); reason != "" && !d.PolicyRouted {

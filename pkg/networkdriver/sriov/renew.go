@@ -36,15 +36,8 @@ func (d *Device) Renew(ctx context.Context, begun bool) error {
 }
 
 func (m *Manager) renew(ctx context.Context, d *Device, begun bool) error {
-	if d.isSucceeded() {
-		return nil // no pod has had this one
-	}
 	if !begun {
-		dev, err := m.sysfs.netdev(d.Addr)
-		if err == nil && dev != nil {
-			err = m.refuseOwnNetwork(dev, d.PolicyRouted)
-		}
-		if err != nil {
+		if err := m.checkRenewable(d); err != nil {
 			return err
 		}
 	}
@@ -58,4 +51,30 @@ func (m *Manager) renew(ctx context.Context, d *Device, begun bool) error {
 		return err
 	}
 	return m.awaitInterface(ctx, d)
+}
+
+// checkRenewable says why the VF has to keep its driver for now.
+func (m *Manager) checkRenewable(d *Device) error {
+	vf, err := m.sysfs.virtFnOf(d)
+	if err != nil {
+		return err
+	}
+	if vf.pf.ifName != "" {
+		pf, err := m.kernel.PortState(vf.pf.ifIndex)
+		if err != nil {
+			return fmt.Errorf("look at PF %s: %w", vf.pf.ifName, err)
+		}
+		if !pf.Up { // the VF's driver would get no answer, and no address
+			return fmt.Errorf("its physical function %s is down: ip link set %[1]s up", vf.pf.ifName)
+		}
+	}
+	nodeIPs, _ := m.nodeIPs()
+	view, err := m.kernel.HostNetwork(nodeIPs)
+	if err != nil {
+		return fmt.Errorf("read the node's own network: %w", err)
+	}
+	if dev := vf.netdev; dev != nil && view.Configured(dev.index) != "" {
+		return fmt.Errorf("its interface %s is part of the node's own network: it %s", dev.name, view.Configured(dev.index))
+	}
+	return nil
 }

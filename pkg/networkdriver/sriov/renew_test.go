@@ -26,23 +26,29 @@ func TestRenew(t *testing.T) {
 		begun, renewed  bool
 		driver, refusal string
 	}{
-		"at once":                {renewed: true, driver: "igbvf"},
-		"cut short":              {meanwhile: unbind, begun: true, renewed: true, driver: "igbvf"},
-		"done":                   {begun: true, driver: "igbvf"},
-		"driver unloaded":        {meanwhile: func(n *tree) { unbind(n); n.remove("bus/pci/drivers/igbvf") }, begun: true, refusal: "modprobe igbvf"},
-		"on its way to another":  {meanwhile: func(n *tree) { unbind(n); choose(n) }, begun: true},
-		"at another":             {meanwhile: func(n *tree) { unbind(n); n.bind(vfAddr, types.DriverVFIO) }, begun: true, driver: types.DriverVFIO},
-		"another chosen already": {meanwhile: choose, driver: "igbvf", refusal: `its driver_override says "vfio-pci"`},
-		"gone":                   {meanwhile: func(n *tree) { n.remove(filepath.Join(bus, vfAddr)) }, begun: true},
+		"at once":                  {renewed: true, driver: "igbvf"},
+		"cut short":                {meanwhile: unbind, begun: true, renewed: true, driver: "igbvf"},
+		"done":                     {begun: true, driver: "igbvf"},
+		"driver unloaded":          {meanwhile: func(n *tree) { unbind(n); n.remove("bus/pci/drivers/igbvf") }, begun: true, refusal: "modprobe igbvf"},
+		"on its way to another":    {meanwhile: func(n *tree) { unbind(n); choose(n) }, begun: true},
+		"at another":               {meanwhile: func(n *tree) { unbind(n); n.bind(vfAddr, types.DriverVFIO) }, begun: true, driver: types.DriverVFIO},
+		"another chosen already":   {meanwhile: choose, driver: "igbvf", refusal: `its driver_override says "vfio-pci"`},
+		"PF down":                  {meanwhile: func(n *tree) { n.kernel.ports = map[int]PortState{n.indexOf(pfAddr): {}} }, driver: "igbvf", refusal: "is down"},
+		"the node's own":           {meanwhile: func(n *tree) { n.kernel.routes = []int{n.indexOf(vfAddr)} }, driver: "igbvf", refusal: "carries a default route"},
+		"made anew before its pod": {meanwhile: func(n *tree) { n.remake(vfAddr, "eth3") }, renewed: true, driver: "igbvf"},
+		"gone":                     {meanwhile: func(n *tree) { n.remove(filepath.Join(bus, vfAddr)) }, begun: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := newVFIONode(t)
 			_, d, pf := rebindable(t, node)
 			dev, err := d.Setup(t.Context(), withVLAN(1001))
 			require.NoError(t, err)
-			index := node.indexOf(vfAddr)
 			if c.meanwhile != nil {
 				c.meanwhile(node)
+			}
+			var index int
+			if node.driverOf(vfAddr) == "igbvf" {
+				index = node.indexOf(vfAddr)
 			}
 			err = dev.(types.Renewable).Renew(t.Context(), c.begun)
 			if c.refusal != "" {
