@@ -65,9 +65,11 @@ func TestSharedNIC(t *testing.T) {
 	}
 	e.pod("a1", "node1", "plain")
 	e.pod("a2", "node2", "plain")
+	// Not all at once: the scheduler counts a share twice while it writes the allocation, and looks again at whom it refused after five minutes.
+	e.running("a1", "a2")
 	e.pod("b1", "node1", "tagged")
 	e.pod("b2", "node2", "tagged")
-	e.running("a1", "a2", "b1", "b2")
+	e.running("b1", "b2")
 	for pod, ip := range map[string]string{"a1": "10.79.0.1", "a2": "10.79.0.2", "b1": "10.79.0.3", "b2": "10.79.0.4"} {
 		require.Contains(e, e.mustInPod(pod, "ip -d link show net0"), "macvlan")
 		e.mustInPod(pod, "ip addr add "+ip+"/24 dev net0")
