@@ -429,7 +429,10 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	hide()
 	made, err = inPod.LinkByName(attrs.Name)
 	require.NoError(t, err)
-	require.NoError(t, inPod.LinkSetNsPid(made, os.Getpid()))
+	host, err := netns.Get() // not by the process's ID: that is the main thread's, which another test may have left in its namespace
+	require.NoError(t, err)
+	defer host.Close()
+	require.NoError(t, inPod.LinkSetNsFd(made, int(host)))
 	await("a link on the VF has come to the host", byEvent, doubted)
 	made, err = netlink.LinkByName(attrs.Name)
 	require.NoError(t, err)
