@@ -270,7 +270,7 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 	})
 	s.handOver = claims.NewHandOver(s.log, preparer, prompt, d.events)
 	s.guard = &consumers.Guard{
-		Driver: spec.DriverName, Node: d.Config.NodeName, Client: d.Prompt.CoreV1(),
+		Driver: spec.DriverName, Node: d.Config.NodeName, Client: d.Clientset.CoreV1(), Prompt: d.Prompt.CoreV1(),
 		DB: d.DB, Allocations: d.Allocations, Owed: d.room.OwedClaims, Events: d.events,
 	}
 	d.outside.WhyRenew = d.Config.whyRenew(s.guard.Administered)

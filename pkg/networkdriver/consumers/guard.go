@@ -24,9 +24,10 @@ import (
 type Guard struct {
 	// Driver and Node are the names of driver and node.
 	Driver, Node string
-	Client       corev1client.PodsGetter
-	DB           *statedb.DB
-	Allocations  statedb.Table[*tables.DRAAllocation]
+	// Client follows the pods, Prompt asks for one while kubelet waits.
+	Client, Prompt corev1client.PodsGetter
+	DB             *statedb.DB
+	Allocations    statedb.Table[*tables.DRAAllocation]
 	// Owed returns the claims that kubelet takes for prepared although they may have no rows.
 	Owed   func() []tables.ClaimRef
 	Events attachments.Events

@@ -96,7 +96,7 @@ func (g *Guard) askAdministrator(ctx context.Context, row *tables.DRAAllocation)
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	named := fields.Set{"spec.nodeName": g.Node, "metadata.name": row.PodName}
-	list, err := g.Client.Pods(row.ClaimNamespace).List(ctx, metav1.ListOptions{FieldSelector: named.String()})
+	list, err := g.Prompt.Pods(row.ClaimNamespace).List(ctx, metav1.ListOptions{FieldSelector: named.String()})
 	if err != nil {
 		return "", fmt.Errorf("ask for the pod: %w", err)
 	}

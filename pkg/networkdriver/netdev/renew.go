@@ -63,7 +63,7 @@ func (d *Device) checkRenewable() error {
 	}
 	c, err := d.manager.sysfs.card(d.Addr)
 	if err != nil {
-		return err
+		return fmt.Errorf("read its PCI device: %w", err)
 	}
 	view, err := d.manager.glance()
 	if err != nil {

@@ -21,7 +21,8 @@ import (
 func (d *Device) Remember(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
 	if d.Original == nil { // discovery may be from before its last pod has ended
 		now := *d
-		now.id, d = d.present(), &now
+		now.id = d.present()
+		d = &now
 	}
 	err := d.manager.owners.CheckFree(d.NIC())
 	if err == nil {

@@ -57,7 +57,7 @@ func (b Bus) Driver(addr string) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	} else if err != nil {
-		return "", err
+		return "", fmt.Errorf("read which driver it has: %w", err)
 	}
 	return filepath.Base(target), nil
 }
