@@ -19,9 +19,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/driverbind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ownership"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -50,7 +50,7 @@ func Kind() types.Kind {
 			return &config{needed: neededBy(all)}
 		},
 		func(node types.Node) func(*config) types.DeviceManager {
-			speeds, changes, owners := &nic.Speeds{}, &pcidriver.Changes{}, ownership.NICs{Dir: nicowner.Default}
+			speeds, changes, owners := &nic.Speeds{}, &driverbind.Changes{}, ownership.NICs{Dir: nicowner.Default}
 			return func(c *config) types.DeviceManager { return newManager(node, c, speeds, changes, owners) }
 		})
 }
@@ -88,9 +88,9 @@ type Manager struct {
 	speeds *nic.Speeds
 	owners ownership.NICs
 	rests  *rests
-	bus    pcidriver.Bus
+	bus    driverbind.Bus
 	// changes are those of the NICs' drivers. Managers that follow each other have the same.
-	changes *pcidriver.Changes
+	changes *driverbind.Changes
 	// open opens the host's network namespace.
 	open func() (*nic.Place, error)
 	// look reads the host's links, and which of them the node needs itself.
@@ -102,10 +102,10 @@ var (
 	_ types.Checker       = (*Manager)(nil)
 )
 
-func newManager(node types.Node, c *config, speeds *nic.Speeds, changes *pcidriver.Changes, owners ownership.NICs) *Manager {
+func newManager(node types.Node, c *config, speeds *nic.Speeds, changes *driverbind.Changes, owners ownership.NICs) *Manager {
 	m := &Manager{
 		log: node.Logger, node: node, sysfs: sysfs(node.SysfsPath), rdma: rdma.Sysfs(node.SysfsPath), speeds: speeds, owners: owners,
-		bus: pcidriver.Bus{Root: node.SysfsPath, Write: nicsysfs.SetAttribute}, changes: changes,
+		bus: driverbind.Bus{Name: "pci", Root: node.SysfsPath, Write: nicsysfs.SetAttribute}, changes: changes,
 		rests: &rests{busy: map[string]time.Time{}},
 		open:  func() (*nic.Place, error) { return nic.OpenOwn(node.Logger, node.SysfsPath) },
 	}

@@ -16,9 +16,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/driverbind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/ownership"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/nicowner"
@@ -97,7 +97,7 @@ func (h *host) manager(c *config) *Manager {
 		Prepared:  func(device string) bool { return h.prepared[device] },
 		Shared:    func(device string) bool { return device == h.shared },
 		Pools:     func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig { return h.pools },
-	}, c, &nic.Speeds{}, &pcidriver.Changes{}, ownership.NICs{Dir: nicowner.Dir(h.tb.TempDir())})
+	}, c, &nic.Speeds{}, &driverbind.Changes{}, ownership.NICs{Dir: nicowner.Dir(h.tb.TempDir())})
 	m.look = func(nodeIPs []netip.Addr) ([]netlink.Link, *hostnet.View, error) {
 		view, err := hostnet.Scan(h, nodeIPs)
 		return h.links, view, err

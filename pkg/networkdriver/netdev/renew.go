@@ -8,7 +8,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/driverbind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -88,7 +88,7 @@ func (d *Device) awaitInterface(ctx context.Context) error {
 		}
 		return link.Attrs().Name, nil
 	}
-	err := pcidriver.AwaitInterface(ctx, d.Driver, func() (bool, error) {
+	err := driverbind.AwaitInterface(ctx, d.Driver, func() (bool, error) {
 		now, err := name()
 		return now != "", err
 	})

@@ -16,7 +16,7 @@ import (
 	"sync"
 
 	"github.com/cilium/networkdriver/internal/crashpoint"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/driverbind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -30,7 +30,7 @@ const (
 // Drivers is what is under way with the drivers of the node's VFs. Managers that follow each other must have the same.
 type Drivers struct {
 	// changes are of one VF each, by its PCI address: who binds a driver waits for whoever does.
-	changes pcidriver.Changes
+	changes driverbind.Changes
 
 	mu sync.Mutex // guards the fields below
 	// found are VFs that have another driver than they were found with, as they were found. Discovery goes by these: what it
@@ -324,7 +324,7 @@ func (m *Manager) awaitInterface(ctx context.Context, d *Device) error {
 	if d.Original.Link.Name == "" {
 		return nil
 	}
-	err := pcidriver.AwaitInterface(ctx, d.Driver, func() (bool, error) {
+	err := driverbind.AwaitInterface(ctx, d.Driver, func() (bool, error) {
 		dev, err := m.sysfs.netdev(d.Addr)
 		return dev != nil, err
 	})

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/driverbind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -51,7 +51,7 @@ func (t *tree) writeSysfs(path, value string) error {
 	switch {
 	case strings.HasSuffix(rel, "/driver_override"):
 		if value == "" {
-			value = pcidriver.NoOverride
+			value = driverbind.NoOverride
 		}
 		t.write(rel, value)
 		return nil
@@ -168,7 +168,7 @@ func TestDriver(t *testing.T) {
 	for range 2 { // it can be repeated
 		require.NoError(t, node.giveBack(t.Context(), restored, vfio(1001)))
 		require.Equal(t, "igbvf", node.driverOf(vfAddr))
-		require.Equal(t, pcidriver.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
+		require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 		require.Equal(t, before, node.kernel.links[node.indexOf(vfAddr)].State)
 	}
@@ -379,7 +379,7 @@ func TestDriverInterrupted(t *testing.T) {
 			}
 			require.NoError(t, node.giveBack(t.Context(), restored, cfg), "%s interrupted before write %d", ending, step)
 			require.Equal(t, "igbvf", node.driverOf(vfAddr))
-			require.Equal(t, pcidriver.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
+			require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
 			require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 			require.Equal(t, before, node.kernel.links[node.indexOf(vfAddr)].State)
 		}
@@ -458,7 +458,7 @@ func TestDriverInUse(t *testing.T) {
 			return node.writeSysfs(path, value)
 		}
 		for range 2 {
-			ctx, cancel := context.WithTimeout(t.Context(), pcidriver.ComebackTimeout)
+			ctx, cancel := context.WithTimeout(t.Context(), driverbind.ComebackTimeout)
 			_, err = dev.(types.Rebindable).BindBack(ctx)
 			cancel()
 			require.ErrorIs(t, err, context.DeadlineExceeded)

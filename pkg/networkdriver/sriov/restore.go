@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/driverbind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -75,7 +75,7 @@ func (d *Device) check() error {
 		return fmt.Errorf("vendor: %.64q is not a PCI identifier such as 0x8086", d.Vendor)
 	case !pciIDFormat.MatchString(d.DeviceID):
 		return fmt.Errorf("deviceID: %.64q is not a PCI identifier such as 0x8086", d.DeviceID)
-	case !pcidriver.IsName(d.Driver):
+	case !driverbind.IsName(d.Driver):
 		return fmt.Errorf("driver: %.64q is not the name of a driver", d.Driver)
 	case d.PCIeRoot != "" && !pcieRootFormat.MatchString(d.PCIeRoot):
 		return fmt.Errorf("pcieRoot: %.64q is not a PCIe root such as pci0000:00", d.PCIeRoot)

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/driverbind"
 	"github.com/cilium/networkdriver/pkg/nic"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
@@ -42,7 +42,7 @@ type sysfs struct {
 	write func(path, value string) error
 }
 
-func (s sysfs) bus() pcidriver.Bus { return pcidriver.Bus{Root: s.root, Write: s.write} }
+func (s sysfs) bus() driverbind.Bus { return driverbind.Bus{Name: "pci", Root: s.root, Write: s.write} }
 
 // netdev is a network interface of a PCI device.
 type netdev struct {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pcidriver"
+	"github.com/cilium/networkdriver/pkg/networkdriver/driverbind"
 )
 
 // A VF that was on vfio-pci before its claim stays in its VLAN, and nobody else's, for as long as a process has it open.
@@ -34,7 +34,7 @@ func TestRevoke(t *testing.T) {
 			}
 			return node.writeSysfs(path, value)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), pcidriver.ComebackTimeout)
+		ctx, cancel := context.WithTimeout(t.Context(), driverbind.ComebackTimeout)
 		defer cancel()
 		require.ErrorContains(t, dev.Free(ctx, vfio(7)), "a process may have the device open")
 		require.Equal(t, 7, node.kernel.vfs[pf][0].VLAN)
@@ -42,7 +42,7 @@ func TestRevoke(t *testing.T) {
 		require.NoError(t, dev.Free(t.Context(), vfio(7)))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 		require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
-		require.Equal(t, pcidriver.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
+		require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
 	})
 }
 
@@ -104,6 +104,6 @@ func TestRevokeCutOff(t *testing.T) {
 		require.NoError(t, dev.Free(t.Context(), vfio(7)))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 		require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
-		require.Equal(t, pcidriver.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
+		require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
 	}
 }

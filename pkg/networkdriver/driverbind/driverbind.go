@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package pcidriver binds drivers to PCI devices and takes them off, by sysfs (Documentation/ABI/testing/sysfs-bus-pci of the kernel).
-package pcidriver
+// Package driverbind binds drivers to devices and takes them off, by sysfs (Documentation/ABI/testing/sysfs-bus-pci of the kernel).
+package driverbind
 
 import (
 	"context"
@@ -36,8 +36,10 @@ var nameFormat = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 // IsName says whether a driver may have the name.
 func IsName(name string) bool { return nameFormat.MatchString(name) }
 
-// Bus is the node's PCI bus. Devices are known by their addresses, such as 0000:03:00.1.
+// Bus is a bus of the node. Devices are known by their addresses there, such as 0000:03:00.1.
 type Bus struct {
+	// Name is its name in sysfs, such as pci.
+	Name string
 	// Root is where the node's sysfs is mounted.
 	Root string
 	// Write writes an attribute.
@@ -45,11 +47,13 @@ type Bus struct {
 }
 
 func (b Bus) path(addr, name string) string {
-	return filepath.Join(sysfs.DeviceDir(b.Root, "pci", addr), name)
+	return filepath.Join(sysfs.DeviceDir(b.Root, b.Name, addr), name)
 }
 
 // Dir is a driver's directory.
-func (b Bus) Dir(driver string) string { return filepath.Join(b.Root, "bus/pci/drivers", driver) }
+func (b Bus) Dir(driver string) string {
+	return filepath.Join(b.Root, "bus", b.Name, "drivers", driver)
+}
 
 // Driver returns the driver that is bound to the device, empty for none.
 func (b Bus) Driver(addr string) (string, error) {
@@ -74,10 +78,10 @@ func (b Bus) Override(addr string) (string, error) {
 	return name, nil
 }
 
-// unwritable tells people what keeps the agent from writing.
+// unwritable tells people what keeps a program from writing.
 func unwritable(err error) string {
 	if errors.Is(err, unix.EROFS) || errors.Is(err, unix.EACCES) {
-		return "; the agent needs sysfs mounted writable, bus/pci too"
+		return "; sysfs has to be mounted writable, bus/pci too"
 	}
 	return ""
 }
@@ -135,9 +139,12 @@ func (b Bus) CheckLoaded(driver string) error {
 // Renew takes the driver off the device, unless that has begun, and binds it again. bound is false for a device that is gone, or for which somebody
 // has chosen another driver while it had none.
 func (b Bus) Renew(addr, driver string, begun bool) (bound bool, err error) {
+	if _, err := os.Stat(b.path(addr, "")); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
 	override, err := b.Override(addr)
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+		err = nil // not every bus has that
 	}
 	now, driverErr := b.Driver(addr)
 	if err := errors.Join(err, driverErr); err != nil {
@@ -155,8 +162,8 @@ func (b Bus) Renew(addr, driver string, begun bool) (bound bool, err error) {
 		if now == "" {
 			return false, nil
 		}
-		return false, fmt.Errorf("its driver_override says %.64q, so that %s would not take it again: clear it (echo > /sys/bus/pci/devices/%s/driver_override)",
-			override, driver, addr)
+		return false, fmt.Errorf("its driver_override says %.64q, so that %s would not take it again: clear it (echo > /sys/bus/%s/devices/%s/driver_override)",
+			override, driver, b.Name, addr)
 	}
 	crashpoint.Here(crashpoint.DriverCleared)
 	if err := b.Unbind(addr); err != nil {
