@@ -622,6 +622,19 @@ spec:
                               digits, ''-'' and ''.'', each part beginning and ending
                               with a letter or digit'
                             rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                        podCapabilities:
+                          description: |-
+                            podCapabilities is the most that containers of a pod may have that gets
+                            a device of the pool: NetAdmin allows NET_ADMIN and NET_RAW; NetRaw the
+                            latter, which a container has unless it drops it; None neither. Left out
+                            it is NetAdmin, but for devices on which the driver cannot contain such
+                            a pod: NetRaw in the mode AllocateOnly and on NICs that pods share, and
+                            on these None unless claims is Any.
+                          enum:
+                          - None
+                          - NetRaw
+                          - NetAdmin
+                          type: string
                       required:
                       - name
                       type: object

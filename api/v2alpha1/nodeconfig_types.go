@@ -337,6 +337,17 @@ type CiliumNetworkDriverDevicePoolConfig struct {
 	// +kubebuilder:validation:Enum=Any;NetworkOnly;None
 	Claims string `json:"claims,omitempty"`
 
+	// podCapabilities is the most that containers of a pod may have that gets
+	// a device of the pool: NetAdmin allows NET_ADMIN and NET_RAW; NetRaw the
+	// latter, which a container has unless it drops it; None neither. Left out
+	// it is NetAdmin, but for devices on which the driver cannot contain such
+	// a pod: NetRaw in the mode AllocateOnly and on NICs that pods share, and
+	// on these None unless claims is Any.
+	//
+	// +optional
+	// +kubebuilder:validation:Enum=None;NetRaw;NetAdmin
+	PodCapabilities string `json:"podCapabilities,omitempty"`
+
 	// attributes are the administrator's own, which the pool's devices carry in
 	// ResourceSlices as strings, such as a rack, a rail or a plane, for the
 	// selectors of classes and for matchAttribute. A name is an identifier, with
@@ -383,6 +394,16 @@ const (
 	ClaimsNetworkOnly = "NetworkOnly"
 	// ClaimsNone lets them use none.
 	ClaimsNone = "None"
+)
+
+// What containers of a pod may have that gets a device of a pool.
+const (
+	// CapabilitiesNone allows neither NET_RAW nor NET_ADMIN.
+	CapabilitiesNone = "None"
+	// CapabilitiesNetRaw allows NET_RAW.
+	CapabilitiesNetRaw = "NetRaw"
+	// CapabilitiesNetAdmin allows both.
+	CapabilitiesNetAdmin = "NetAdmin"
 )
 
 // Effects of the taints of devices that have a fault.

@@ -126,6 +126,7 @@ var selectorOperators = []metav1.LabelSelectorOperator{
 var (
 	modes           = []string{ModeAttach, ModeAllocateOnly}
 	claimParameters = []string{ClaimsAny, ClaimsNetworkOnly, ClaimsNone}
+	podCapabilities = []string{CapabilitiesNone, CapabilitiesNetRaw, CapabilitiesNetAdmin}
 	faultEffects    = []string{FaultEffectNoSchedule, FaultEffectNoExecute}
 )
 
@@ -302,6 +303,9 @@ func validatePools(path *field.Path, pools []CiliumNetworkDriverDevicePoolConfig
 		}
 		if !slices.Contains(claimParameters, pool.Claims) {
 			errs = append(errs, field.NotSupported(path.Index(i).Child("claims"), pool.Claims, claimParameters))
+		}
+		if pool.PodCapabilities != "" && !slices.Contains(podCapabilities, pool.PodCapabilities) {
+			errs = append(errs, field.NotSupported(path.Index(i).Child("podCapabilities"), pool.PodCapabilities, podCapabilities))
 		}
 		if !slices.Contains(faultEffects, pool.FaultEffect) {
 			errs = append(errs, field.NotSupported(path.Index(i).Child("faultEffect"), pool.FaultEffect, faultEffects))

@@ -188,21 +188,25 @@ func (p *configuredPools) attributes(pool string) pools.Attributes {
 	return pools.AttributesOf(p.get())[pool]
 }
 
-// ClaimParameters implements [claims.Pools].
-func (p *configuredPools) ClaimParameters(pool string) (string, bool) {
+// named returns a pool's configuration, zero for one that is not configured.
+func (p *configuredPools) named(pool string) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
 	for _, c := range p.get() {
 		if c.PoolName == pool {
-			return c.Claims, true
+			return c
 		}
 	}
-	return "", false
+	return v2alpha1.CiliumNetworkDriverDevicePoolConfig{}
+}
+
+// ClaimParameters implements [claims.Pools].
+func (p *configuredPools) ClaimParameters(pool string) (string, bool) {
+	c := p.named(pool)
+	return c.Claims, c.PoolName != ""
 }
 
 // AllocateOnly implements [claims.Pools].
 func (p *configuredPools) AllocateOnly(pool string) bool {
-	return slices.ContainsFunc(p.get(), func(c v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
-		return c.PoolName == pool && c.Mode == v2alpha1.ModeAllocateOnly
-	})
+	return p.named(pool).Mode == v2alpha1.ModeAllocateOnly
 }
 
 // Of implements [claims.Pools].
@@ -262,17 +266,17 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 	})
 	s.keeper.Metrics = d.networkMetrics
 	d.outside.Addresses = s.keeper
+	s.guard = &consumers.Guard{
+		Driver: spec.DriverName, Node: d.Config.NodeName, Client: d.Clientset.CoreV1(), Prompt: d.Prompt.CoreV1(),
+		DB: d.DB, Allocations: d.Allocations, Owed: d.room.OwedClaims, Events: d.events, Pool: s.pools.named,
+	}
 	preparer := claims.NewPreparer(claims.Params{
 		Logger: s.log, DB: d.DB, Devices: d.Devices, Allocations: d.Allocations, Room: d.room,
 		DriverName: spec.DriverName, NodeName: d.Config.NodeName, Metrics: d.claimMetrics, Sandboxes: d.hooks, SandboxesOf: d.hooks.KnownSandboxesOf,
 		Networks: resolver, Pools: &s.pools, Classes: classes, Events: d.events, Unhooked: d.Config.GateHookPath == "",
-		RDMAMode: rdma.Mode, SharedRDMA: d.Config.AllowSharedRDMA,
+		RDMAMode: rdma.Mode, SharedRDMA: d.Config.AllowSharedRDMA, Permit: s.guard.Permit,
 	})
 	s.handOver = claims.NewHandOver(s.log, preparer, prompt, d.events)
-	s.guard = &consumers.Guard{
-		Driver: spec.DriverName, Node: d.Config.NodeName, Client: d.Clientset.CoreV1(), Prompt: d.Prompt.CoreV1(),
-		DB: d.DB, Allocations: d.Allocations, Owed: d.room.OwedClaims, Events: d.events,
-	}
 	d.outside.WhyRenew = d.Config.whyRenew(s.guard.Administered)
 	d.hooks.AdmitBySpec = s.guard.Admit
 	// What is prepared is restored, checked and examined by managers that find nothing.

@@ -84,7 +84,14 @@ func TestAllocateOnly(t *testing.T) {
 	require.Equal(e, []string{address}, addrs, "by the plugin, before the driver took it for free")
 	require.Equal(e, found, e.hostState(n).VFs, "by the driver")
 
-	// The plugin cannot end a link that a pod has hidden. The driver does, and the new interface has what the plugin has given back.
+	// Not every plugin ends a link that a pod has hidden, so that such a pod needs the pool's leave.
+	e.changedPod("hostile", n.Name(), "cni", withNetAdmin)
+	e.eventSays("hostile", "container app has NET_ADMIN", "podCapabilities: NetAdmin")
+	e.deletePods("hostile")
+	pool.PodCapabilities = v2alpha1.CapabilitiesNetAdmin
+	e.configure(n.Name(), sriovPools(pool))
+
+	// The driver ends it then, and the new interface has what the plugin has given back.
 	e.changedPod("hostile", n.Name(), "cni", withNetAdmin)
 	e.running("hostile")
 	kept := e.keepLink(n, "hostile", "eth0")

@@ -5,13 +5,17 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/retry"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -21,17 +25,26 @@ func withNetAdmin(pod *corev1.Pod) {
 	pod.Spec.Containers[0].SecurityContext = &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"NET_ADMIN"}}}
 }
 
-// keepLink has the pod stack a link on its interface, which goes into a network namespace that outlasts the pod and is nowhere that the agent
-// looks. The node makes that one, since a container of the lab can make no user namespace. there says whether the link still is.
+// keptNetNS is a network namespace that outlasts pods and is nowhere that the agent looks.
+const keptNetNS = "/run/kept"
+
+// keepLink has the pod stack a link on its interface, which goes there. there says whether the link still is.
 func (e *T) keepLink(n *lab.Node, pod, ifName string) (there func() bool) {
 	e.Helper()
-	const kept = "/run/kept"
-	e.onNode(n, "modprobe macvlan; umount "+kept+"; touch "+kept+"; unshare --net="+kept+" true")
-	e.atEnd(func() { e.onNode(n, "umount "+kept+"; rm -f "+kept) })
-	e.mustInPod(pod, "ip link add link "+ifName+" name kept type macvlan")
-	e.onNode(n, "for ns in /run/netns/* /var/run/netns/*; do nsenter --net=$ns ip link set kept netns "+kept+"; done 2>/dev/null; true")
+	return e.keep(n, func() {
+		e.mustInPod(pod, "ip link add link "+ifName+" name kept type macvlan")
+		e.onNode(n, "for ns in /run/netns/* /var/run/netns/*; do nsenter --net=$ns ip link set kept netns "+keptNetNS+"; done 2>/dev/null; true")
+	})
+}
+
+// keep makes that namespace, into which hide puts a macvlan link. The node makes it, since a container of the lab can make no user namespace.
+func (e *T) keep(n *lab.Node, hide func()) (there func() bool) {
+	e.Helper()
+	e.onNode(n, "modprobe macvlan; umount "+keptNetNS+"; touch "+keptNetNS+"; unshare --net="+keptNetNS+" true")
+	e.atEnd(func() { e.onNode(n, "umount "+keptNetNS+"; rm -f "+keptNetNS) })
+	hide()
 	there = func() bool {
-		return e.onNode(n, "nsenter --net="+kept+" ip -br link show type macvlan") != ""
+		return e.onNode(n, "nsenter --net="+keptNetNS+" ip -br link show type macvlan") != ""
 	}
 	require.True(e, there())
 	return there
@@ -82,4 +95,61 @@ func TestKeptLink(t *testing.T) {
 	e.deletePods("next")
 	e.noAllocations(n)
 	require.Equal(e, before, index())
+}
+
+// TestSharedNICCapabilities: nothing ends a link that is hidden on a NIC that pods share, nor checks a frame's tag there. So a pod that could make
+// either gets no link, and no container that could is added to one that has.
+func TestSharedNICCapabilities(t *testing.T) {
+	e := startSRIOV(t)
+	n := e.node
+	spec := sharedSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
+		Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: lab.Uplink, Mode: "bridge", Links: 8}},
+	}})
+	spec.Pools[0].Claims = v2alpha1.ClaimsNetworkOnly
+	e.configure(n.Name(), spec)
+	e.waitShared(n, 8)
+	e.class("shared", "shared")
+	e.network("lan", `{namespaceSelector: {}, vlan: 1001}`)
+	e.networkTemplate("lan", "shared", "lan", `{"network": %q, "podIfName": "net0"}`)
+	without := &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"NET_RAW"}}}
+
+	e.changedPod("admin", n.Name(), "lan", withNetAdmin)
+	e.changedPod("raw", n.Name(), "lan", func(pod *corev1.Pod) { pod.Spec.Containers[0].SecurityContext = nil })
+	e.changedPod("tenant", n.Name(), "lan", func(pod *corev1.Pod) { pod.Spec.Containers[0].SecurityContext = without })
+	e.eventSays("admin", "container app has NET_ADMIN", "pool shared")
+	e.eventSays("raw", "container app has NET_RAW", "securityContext.capabilities.drop")
+	e.running("tenant")
+	require.Len(e, e.allocations(n), 1)
+
+	pods := e.Client.CoreV1().Pods(e.ns)
+	require.NoError(e, retry.RetryOnConflict(retry.DefaultBackoff, func() error {
+		pod, err := pods.Get(e.ctx, "tenant", metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		for name, context := range map[string]*corev1.SecurityContext{"harmless": without, "sniffer": nil} {
+			pod.Spec.EphemeralContainers = append(pod.Spec.EphemeralContainers, corev1.EphemeralContainer{EphemeralContainerCommon: corev1.EphemeralContainerCommon{
+				Name: name, Image: lab.TestImage, ImagePullPolicy: corev1.PullIfNotPresent, Command: []string{"sleep", "1000000"}, SecurityContext: context,
+			}})
+		}
+		_, err = pods.UpdateEphemeralContainers(e.ctx, "tenant", pod, metav1.UpdateOptions{})
+		return err
+	}))
+	e.eventSays("tenant", "container sniffer has NET_RAW")
+	e.eventually("ephemeral containers", func() string {
+		pod, err := pods.Get(e.ctx, "tenant", metav1.GetOptions{})
+		require.NoError(e, err)
+		var running []string
+		for _, c := range pod.Status.EphemeralContainerStatuses {
+			if c.State.Running != nil {
+				running = append(running, c.Name)
+			}
+		}
+		if !slices.Equal(running, []string{"harmless"}) {
+			return fmt.Sprintf("running are %q", running)
+		}
+		return ""
+	})
+	e.deletePods("admin", "raw", "tenant")
+	e.noAllocations(n)
 }

@@ -4,10 +4,14 @@
 package claims
 
 import (
+	"context"
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 // TestPrepareAllocateOnly prepares devices of a pool whose devices a CNI plugin takes: for claims that Multus finds, without parameters.
@@ -46,4 +50,25 @@ func TestPrepareAllocateOnly(t *testing.T) {
 	_, err = f.Prepare(t.Context(), claim)
 	require.NoError(t, err)
 	require.False(t, f.row("a").Config.AllocateOnly)
+}
+
+// TestPermit: a pod that is not permitted one of its devices has none touched, and one that has them keeps them.
+func TestPermit(t *testing.T) {
+	f := newFixture(t, "a", "b")
+	refused := "b"
+	f.Permit = func(_ context.Context, row *tables.DRAAllocation) error {
+		if row.DeviceName == refused {
+			return errors.New("container app has NET_ADMIN")
+		}
+		return nil
+	}
+	claim := newClaim("c", with("one", "a"), with("two", "b"))
+	_, err := f.Prepare(t.Context(), claim)
+	require.ErrorContains(t, err, `request "two": container app has NET_ADMIN`)
+	require.Empty(t, f.host.takeCalls())
+
+	for _, refused = range []string{"", "b"} {
+		_, err = f.Prepare(t.Context(), claim)
+		require.NoError(t, err)
+	}
 }

@@ -48,6 +48,8 @@ type Params struct {
 	Networks Networks
 	Pools    Pools
 	Classes  Classes
+	// Permit says why the pod of a row that is to be made must not have its device. It may be nil.
+	Permit func(context.Context, *tables.DRAAllocation) error
 	// Events may be nil.
 	Events Events
 	// Unhooked says that no hook is to look at containers before they start: nothing sees then that the node of an IOMMU group, which a
@@ -185,6 +187,11 @@ func (p *Preparer) prepare(ctx context.Context, claim *resourceapi.ResourceClaim
 			plan.Keep = append(plan.Keep, w.row)
 		} else {
 			row := newRow(ref, pod, w)
+			if w.row == nil && p.Permit != nil {
+				if err := p.Permit(ctx, row); err != nil {
+					return Result{}, stage.In("claim", fmt.Errorf("request %q: %w", w.request, err))
+				}
+			}
 			if row.PodClaim, err = p.podClaimOf(ctx, claim, w); err != nil {
 				return Result{}, err
 			}

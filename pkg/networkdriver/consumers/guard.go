@@ -6,6 +6,7 @@
 package consumers
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -14,6 +15,7 @@ import (
 	"github.com/cilium/statedb"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -31,6 +33,8 @@ type Guard struct {
 	// Owed returns the claims that kubelet takes for prepared although they may have no rows.
 	Owed   func() []tables.ClaimRef
 	Events attachments.Events
+	// Pool returns a pool's configuration, zero for one that is not configured.
+	Pool func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
 
 	pods store
 }
@@ -38,16 +42,19 @@ type Guard struct {
 // Admit says why the container, which has this environment, must not start in the sandbox of a pod of the API server. It returns the CDI
 // devices that kubelet has asked the runtime for, also with an error. It asks nobody: a pod without claims costs one look into a map.
 func (g *Guard) Admit(s attachments.Sandbox, container string, environment []string) (devices []string, err error) {
-	uses, known := g.pods.of(s.PodUID)
+	pod, known := g.pods.of(s.PodUID)
 	if !known {
-		return nil, g.admitUnknown(s)
+		return nil, cmp.Or(g.admitUnknown(s), g.permitDeleted(s, container))
 	}
-	for _, u := range uses {
+	for _, u := range pod.uses {
 		rows := g.rowsOf(s, u.claim)
 		if len(rows) == 0 && slices.ContainsFunc(g.Owed(), func(c tables.ClaimRef) bool { return c.Namespace == s.PodNamespace && c.Name == u.claim }) {
 			return devices, fmt.Errorf("a device of claim %s/%s is not in the sandbox yet", s.PodNamespace, u.claim)
 		}
 		for _, row := range rows {
+			if err := g.permitLate(pod, container, row); err != nil {
+				return devices, err
+			}
 			if !u.wants(row.Request) {
 				continue
 			}
@@ -69,8 +76,8 @@ func (g *Guard) Admit(s attachments.Sandbox, container string, environment []str
 // Review tells those of the sandboxes with running containers that lack a device which another pod has. The runtime ends no container for a plugin.
 func (g *Guard) Review(running []attachments.Sandbox) {
 	for _, s := range running {
-		uses, _ := g.pods.of(s.PodUID)
-		for _, u := range uses {
+		pod, _ := g.pods.of(s.PodUID)
+		for _, u := range pod.uses {
 			for _, row := range g.rowsOf(s, u.claim) {
 				if u.wants(row.Request) && row.PodUID != s.PodUID && row.Attachment != nil {
 					g.Events.Warn(s, attachments.ReasonRunsBare, "containers have started while the agent was away, and run without a device: "+attachments.InUse(row).Error())
@@ -97,6 +104,16 @@ func (g *Guard) admitUnknown(s attachments.Sandbox) error {
 	}
 	if near {
 		return errors.New("the API server has not told the agent of the pod yet, which may have the claim of another one")
+	}
+	return nil
+}
+
+// permitDeleted is for a pod that has devices and is not among the node's: kubelet may be starting a container of one that was deleted by force.
+func (g *Guard) permitDeleted(s attachments.Sandbox, container string) error {
+	for row := range g.Allocations.List(g.DB.ReadTxn(), tables.AllocationsByPod(s.PodUID)) {
+		if err := g.permitLate(spec{}, container, row); err != nil && g.pods.listed() {
+			return err
+		}
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func newGuard(t *testing.T, device types.Device) *Guard {
 		PodUID: "holder", PodName: "holder", Attachment: &types.Attachment{SandboxID: "holder"},
 	})
 	require.NoError(t, err)
-	return &Guard{Driver: "example.com", DB: db, Allocations: table, Events: events{},
+	return &Guard{Driver: "example.com", DB: db, Allocations: table, Events: events{}, Pool: func(string) poolConfig { return poolConfig{} },
 		Owed: func() []tables.ClaimRef { return []tables.ClaimRef{{Namespace: "ns", Name: "owed"}} }}
 }
 
@@ -126,7 +126,7 @@ func TestUnknownPod(t *testing.T) {
 	g.Assume(nil)
 	require.NoError(t, admit(fresh))
 	require.NoError(t, g.pods.Delete(pod))
-	require.Empty(t, g.pods.uses)
+	require.Empty(t, g.pods.specs)
 }
 
 func TestReview(t *testing.T) {
@@ -135,7 +135,7 @@ func TestReview(t *testing.T) {
 		podWith("holder", "shared"), podWith("second", "shared"), podWith("another request", "shared", "gpu"), podWith("another claim", "gpu"),
 	}, ""))
 	running := []attachments.Sandbox{sandboxOf("ns", "unknown")}
-	for pod := range g.pods.uses {
+	for pod := range g.pods.specs {
 		running = append(running, sandboxOf("ns", pod))
 	}
 	g.Review(running)

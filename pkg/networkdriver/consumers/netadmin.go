@@ -6,8 +6,6 @@ package consumers
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/lru"
-	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -27,28 +24,14 @@ const (
 	askTimeout = 2 * time.Second
 )
 
-// administrator names a container of the pod that may administer its network and not the node, empty if none may. One that is privileged in
-// the node's user namespace can reach every device anyway.
+// administrator names a container of the pod that may administer its network and not the node, empty if none may.
 func administrator(pod *corev1.Pod) string {
-	containers := slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers)
-	for _, c := range pod.Spec.EphemeralContainers {
-		containers = append(containers, corev1.Container(c.EphemeralContainerCommon))
-	}
-	for _, c := range containers {
-		switch s := c.SecurityContext; {
-		case s == nil:
-		case ptr.Deref(s.Privileged, false) && !ptr.Deref(pod.Spec.HostUsers, true),
-			s.Capabilities != nil && slices.ContainsFunc(s.Capabilities.Add, givesNetAdmin):
-			return c.Name
+	for _, c := range containersOf(pod) {
+		if c.has == netAdmin {
+			return c.name
 		}
 	}
 	return ""
-}
-
-// givesNetAdmin takes all spellings that a runtime takes.
-func givesNetAdmin(c corev1.Capability) bool {
-	name := strings.TrimPrefix(strings.ToUpper(string(c)), "CAP_")
-	return name == "NET_ADMIN" || name == "ALL"
 }
 
 // end remembers what a pod could do that starts no further container. It needs the store's lock.
@@ -79,11 +62,12 @@ func (s *store) administratorOf(pod kubetypes.UID) (container string, known bool
 func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) string {
 	container, known := g.pods.administratorOf(row.PodUID)
 	if !known {
-		var err error
-		if container, err = g.askAdministrator(ctx, row); err != nil {
-			if container, known = g.pods.administratorOf(row.PodUID); !known { // it may have been deleted just now
-				return "it is not known what its pod could do: " + err.Error()
-			}
+		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		if pod, err := g.ask(ctx, row); err == nil {
+			container = administrator(pod)
+		} else if container, known = g.pods.administratorOf(row.PodUID); !known { // it may have been deleted just now
+			return "it is not known what its pod could do: " + err.Error()
 		}
 	}
 	if container == "" {
@@ -92,18 +76,17 @@ func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) str
 	return fmt.Sprintf("container %s of its pod had NET_ADMIN", container)
 }
 
-func (g *Guard) askAdministrator(ctx context.Context, row *tables.DRAAllocation) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
+// ask asks the API server for the row's pod.
+func (g *Guard) ask(ctx context.Context, row *tables.DRAAllocation) (*corev1.Pod, error) {
 	named := fields.Set{"spec.nodeName": g.Node, "metadata.name": row.PodName}
 	list, err := g.Prompt.Pods(row.ClaimNamespace).List(ctx, metav1.ListOptions{FieldSelector: named.String()})
 	if err != nil {
-		return "", fmt.Errorf("ask for the pod: %w", err)
+		return nil, fmt.Errorf("ask for the pod: %w", err)
 	}
 	for i := range list.Items {
 		if pod := &list.Items[i]; pod.UID == row.PodUID {
-			return administrator(pod), nil
+			return pod, nil
 		}
 	}
-	return "", fmt.Errorf("pod %s is gone", row.Pod())
+	return nil, fmt.Errorf("pod %s is gone", row.Pod())
 }

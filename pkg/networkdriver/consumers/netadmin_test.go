@@ -46,9 +46,7 @@ func TestAdministered(t *testing.T) {
 	plain := podWith("holder", "shared")
 	plain.Namespace, plain.Name = "ns", "holder"
 	debugged := plain.DeepCopy()
-	debugged.Spec.EphemeralContainers = []corev1.EphemeralContainer{{
-		EphemeralContainerCommon: corev1.EphemeralContainerCommon{Name: "debug", SecurityContext: adding("NET_ADMIN")},
-	}}
+	debugged.Spec.EphemeralContainers = ephemeral(adding("NET_ADMIN"))
 	ending, successor := plain.DeepCopy(), plain.DeepCopy()
 	ending.DeletionTimestamp, successor.UID = new(metav1.Now()), "another"
 	const had, unknown = "container debug of its pod had NET_ADMIN", "it is not known what its pod could do: "

@@ -43,6 +43,20 @@ func (u use) wants(request string) bool {
 	return len(u.listed) == 0
 }
 
+// spec is what is kept of a pod: nothing of one without claims.
+type spec struct {
+	uses       []use
+	containers []container
+}
+
+func specOf(pod *corev1.Pod) spec {
+	uses := usesOf(pod)
+	if len(uses) == 0 {
+		return spec{}
+	}
+	return spec{uses, containersOf(pod)}
+}
+
 // usesOf returns the pod's claims, that of its extended resources too. All have their names before a pod is bound to a node.
 func usesOf(pod *corev1.Pod) (uses []use) {
 	for _, entry := range pod.Spec.ResourceClaims {
@@ -70,7 +84,7 @@ func usesOf(pod *corev1.Pod) (uses []use) {
 	return uses
 }
 
-// Follow keeps track of the node's pods until the context ends. Of each it keeps which claims it has, and at its end whether it had NET_ADMIN.
+// Follow keeps track of the node's pods until the context ends. Of each it keeps which claims it has and what its containers may do with devices.
 func (g *Guard) Follow(ctx context.Context, health cell.Health, log *slog.Logger) error {
 	pods := g.Client.Pods(corev1.NamespaceAll)
 	return client.Reflector{
@@ -88,36 +102,36 @@ func (g *Guard) Assume(pods []*corev1.Pod) {
 	s := &g.pods
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.uses != nil {
+	if s.specs != nil {
 		return
 	}
-	s.uses = map[kubetypes.UID][]use{}
+	s.specs = map[kubetypes.UID]spec{}
 	for _, pod := range pods {
-		s.uses[pod.UID] = usesOf(pod)
+		s.specs[pod.UID] = specOf(pod)
 	}
 }
 
 // store is a reflector's store of pods.
 type store struct {
-	mu   sync.Mutex              // guards the fields below
-	uses map[kubetypes.UID][]use // nil until the pods were listed
+	mu    sync.Mutex             // guards the fields below
+	specs map[kubetypes.UID]spec // nil until the pods were listed
 	// ended has the [administrator] of pods with claims that are being deleted or were, by their UIDs; nil before the first.
 	ended *lru.Cache
 }
 
-// of returns the pod's claims, if the pod is known.
-func (s *store) of(pod kubetypes.UID) (uses []use, known bool) {
+// of returns the pod's spec, if the pod is known.
+func (s *store) of(pod kubetypes.UID) (kept spec, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	uses, known = s.uses[pod]
-	return uses, known
+	kept, known = s.specs[pod]
+	return kept, known
 }
 
 // listed says whether the API server has answered since the agent's start, before which no claim is prepared.
 func (s *store) listed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.uses != nil
+	return s.specs != nil
 }
 
 func (s *store) Add(object any) error { return s.Update(object) }
@@ -125,10 +139,10 @@ func (s *store) Resync() error        { return nil }
 
 func (s *store) Update(object any) error {
 	pod := object.(*corev1.Pod)
-	uses := usesOf(pod)
+	kept := specOf(pod)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.uses[pod.UID] = uses
+	s.specs[pod.UID] = kept
 	if pod.DeletionTimestamp != nil {
 		s.end(pod)
 	}
@@ -139,20 +153,20 @@ func (s *store) Delete(object any) error {
 	pod := object.(*corev1.Pod)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.uses, pod.UID)
+	delete(s.specs, pod.UID)
 	s.end(pod)
 	return nil
 }
 
 func (s *store) Replace(objects []any, _ string) error {
-	uses := map[kubetypes.UID][]use{}
+	specs := map[kubetypes.UID]spec{}
 	for _, object := range objects {
 		pod := object.(*corev1.Pod)
-		uses[pod.UID] = usesOf(pod)
+		specs[pod.UID] = specOf(pod)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.uses = uses
+	s.specs = specs
 	for _, object := range objects {
 		if pod := object.(*corev1.Pod); pod.DeletionTimestamp != nil {
 			s.end(pod)

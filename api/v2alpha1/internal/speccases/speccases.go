@@ -214,6 +214,8 @@ pools:
 	{Name: "unknown mode", YAML: `pools: [{name: a}, {name: b, mode: allocateOnly}]`, Field: "pools[1].mode"},
 	{Name: "what claims may ask", YAML: `pools: [{name: a, claims: Any}, {name: b, claims: NetworkOnly}, {name: c, claims: None}]`},
 	{Name: "unknown answer to what claims may ask", YAML: `pools: [{name: a}, {name: b, claims: none}]`, Field: "pools[1].claims"},
+	{Name: "what pods may have", YAML: `pools: [{name: a, podCapabilities: None}, {name: b, podCapabilities: NetRaw}, {name: c, podCapabilities: NetAdmin}]`},
+	{Name: "unknown answer to what pods may have", YAML: `pools: [{name: a}, {name: b, podCapabilities: NET_ADMIN}]`, Field: "pools[1].podCapabilities"},
 	{Name: "what faults do", YAML: `pools: [{name: a, faultEffect: NoSchedule}, {name: b, faultEffect: NoExecute}]`},
 	{Name: "unknown effect of faults", YAML: `pools: [{name: a}, {name: b, faultEffect: PreferNoSchedule}]`, Field: "pools[1].faultEffect"},
 	{Name: "attributes of one's own", YAML: `

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package consumers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// capability is how much more a container can do with a device than use it (capabilities(7)). A greater one is worse.
+type capability int
+
+const (
+	none capability = iota
+	// netRaw sends frames with any tag and sender.
+	netRaw
+	// netAdmin stacks links, which can outlast the pod.
+	netAdmin
+)
+
+// String is the name that a pool's podCapabilities has for it.
+func (c capability) String() string {
+	return [...]string{v2alpha1.CapabilitiesNone, v2alpha1.CapabilitiesNetRaw, v2alpha1.CapabilitiesNetAdmin}[c]
+}
+
+// container is a container of a pod.
+type container struct {
+	name string
+	has  capability
+	// ephemeral is for one that was added to the pod, and idle for such a one that does not run.
+	ephemeral, idle bool
+}
+
+func containersOf(pod *corev1.Pod) (all []container) {
+	for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+		all = append(all, container{name: c.Name, has: capabilityOf(pod, c.SecurityContext)})
+	}
+	for _, c := range pod.Spec.EphemeralContainers {
+		runs := slices.ContainsFunc(pod.Status.EphemeralContainerStatuses, func(s corev1.ContainerStatus) bool {
+			return s.Name == c.Name && s.State.Running != nil
+		})
+		all = append(all, container{name: c.Name, has: capabilityOf(pod, c.SecurityContext), ephemeral: true, idle: !runs})
+	}
+	return all
+}
+
+// capabilityOf is the most that any runtime gives a container of the pod. One that is privileged in the node's user namespace is no tenant's:
+// it can reach every device anyway.
+func capabilityOf(pod *corev1.Pod, s *corev1.SecurityContext) capability {
+	if s == nil {
+		return netRaw
+	}
+	privileged, lists := ptr.Deref(s.Privileged, false), ptr.Deref(s.Capabilities, corev1.Capabilities{})
+	switch {
+	case privileged && ptr.Deref(pod.Spec.HostUsers, true):
+		return none
+	// Some runtimes take names with the kernel's prefix, and others drop nothing by them.
+	case privileged, names(lists.Add, "ALL", "CAP_ALL", "NET_ADMIN", "CAP_NET_ADMIN"):
+		return netAdmin
+	case names(lists.Drop, "ALL", "NET_RAW") && !names(lists.Add, "NET_RAW", "CAP_NET_RAW"):
+		return none
+	}
+	return netRaw
+}
+
+// names says whether the list has one of the spellings, in any case.
+func names(list []corev1.Capability, spellings ...string) bool {
+	return slices.ContainsFunc(list, func(c corev1.Capability) bool { return slices.Contains(spellings, strings.ToUpper(string(c))) })
+}
+
+// allowed is the most that the row's pod may have. Unless the pool says so itself, why tells what speaks against more.
+func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string) {
+	pool := g.Pool(row.Pool)
+	for most := range netAdmin + 1 {
+		if pool.PodCapabilities == most.String() {
+			return most, "its podCapabilities field is " + pool.PodCapabilities
+		}
+	}
+	_, shared := row.PreparedDevice.(types.Share)
+	switch {
+	case shared && pool.Claims != v2alpha1.ClaimsAny:
+		return none, "on a NIC that pods share nothing would hold the pod to its network"
+	case shared:
+		return netRaw, "on a NIC that pods share it could read the frames of others, also after its end"
+	case row.Config.AllocateOnly:
+		return netRaw, "a link that it hides would outlast it, in the VLAN that the CNI plugin leaves"
+	}
+	return netAdmin, ""
+}
+
+// check says why the container must not be in the row's pod.
+func (g *Guard) check(c container, row *tables.DRAAllocation) error {
+	most, why := g.allowed(row)
+	if c.has <= most {
+		return nil
+	}
+	name, remedy := "NET_ADMIN", "do without it"
+	if c.has == netRaw {
+		name, remedy = "NET_RAW", "name it in the container's securityContext.capabilities.drop"
+	}
+	return fmt.Errorf("container %s has %s, which pods with devices of pool %s may not have (%s): %s, or have the pool say podCapabilities: %s",
+		c.name, name, row.Pool, why, remedy, c.has)
+}
+
+// Permit says why the row's pod must not get its device: a container has a capability that the pool does not allow. The API server is asked
+// only if that limits pods and the pod has not been heard of. Ephemeral containers that do not run are judged when they start.
+func (g *Guard) Permit(ctx context.Context, row *tables.DRAAllocation) error {
+	if most, _ := g.allowed(row); most == netAdmin {
+		return nil
+	}
+	kept, _ := g.pods.of(row.PodUID)
+	containers := kept.containers
+	if len(containers) == 0 {
+		pod, err := g.ask(ctx, row)
+		if err != nil {
+			return fmt.Errorf("see which capabilities the pod has: %w", err)
+		}
+		containers = containersOf(pod)
+	}
+	for _, c := range containers {
+		if err := g.check(c, row); err != nil && !c.idle {
+			return err
+		}
+	}
+	return nil
+}
+
+// permitLate judges a container that may have been added since the pod was permitted the row's device, or before the device is passed on to the pod.
+func (g *Guard) permitLate(pod spec, name string, row *tables.DRAAllocation) error {
+	i := slices.IndexFunc(pod.containers, func(c container) bool { return c.name == name })
+	if i >= 0 {
+		if c := pod.containers[i]; c.ephemeral {
+			return g.check(c, row)
+		}
+	} else if most, _ := g.allowed(row); most < netAdmin {
+		return errors.New("the API server has not told the agent yet which capabilities it has")
+	}
+	return nil
+}
