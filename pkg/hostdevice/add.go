@@ -35,7 +35,13 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 	selector := selector{host: host, sysfs: c.sysfs}
 	chosen, err := c.choose(selector)
 	if err != nil {
-		return nil, err
+		found, endErr := c.finishRenewals(ctx, host)
+		if found {
+			chosen, err = c.choose(selector)
+		}
+		if err != nil {
+			return nil, errors.Join(err, endErr)
+		}
 	}
 	if chosen.link == nil {
 		if err := c.refuseOwned(c.conf.deviceID); err != nil {
@@ -100,6 +106,14 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 		Settings: settings,
 	}
 	rec.setNIC(id, link)
+	if rec.Renewal, err = c.renewalAfter(host, pod); err != nil {
+		return nil, err
+	}
+	if rec.Renewal != nil {
+		if err := c.checkRenewable(host, link, rec); err != nil {
+			return nil, errorf(types.ErrInvalidNetworkConfig, "%w", err)
+		}
+	}
 	for _, r := range routes {
 		rec.Routes = append(rec.Routes, recordedRoute{From: r.From, Dst: r.Dst, Via: r.NextHop})
 	}
@@ -116,6 +130,7 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 		err = c.verify(pod, rec)
 	}
 	if err != nil {
+		rec.Renewal = nil // no container has run
 		if homeErr := c.end(ctx, host, rec); homeErr != nil {
 			return nil, fmt.Errorf("%w; undoing it failed too: %w", err, homeErr)
 		}

@@ -53,6 +53,12 @@ func (c *call) endAttachment(ctx context.Context, host *nic.Place, a attachment)
 			return errors.Join(c.store.remove(a), c.disownUnrecorded(ctx))
 		}
 	}
+	return c.endRecord(ctx, host, a, rec)
+}
+
+// endRecord ends an attachment by a record that was read or made without the NIC's lock.
+func (c *call) endRecord(ctx context.Context, host *nic.Place, a attachment, rec *record) error {
+	var broken *brokenError
 	lock, err := c.store.lock(ctx, rec.NIC.Key())
 	if err != nil {
 		return err
@@ -123,7 +129,13 @@ func (c *call) reconstruct(host *nic.Place) (*record, error) {
 			if err != nil {
 				return nil, err
 			}
-			return c.reconstructed(place, link, name, state), nil
+			rec := c.reconstructed(place, link, name, state)
+			if rebindable(rec.NIC) {
+				if rec.Renewal, err = c.renewalAfter(host, place); rec.Renewal != nil {
+					rec.Renewal.Unpromised = true
+				}
+			}
+			return rec, err
 		}
 	}
 	return nil, nil

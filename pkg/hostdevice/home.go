@@ -26,17 +26,14 @@ func (c *call) end(ctx context.Context, host *nic.Place, r *record) error {
 		c.log.Info("The attachment is from before a reboot, which has brought the NIC home", "nic", r.NIC.String())
 		return c.forget(r)
 	}
-	// The record's path may lead elsewhere by now, and so may the runtime's; what is taken is this NIC only.
-	link, err := host.Fetch(ctx, nic.Search{
-		ID: r.NIC, Want: r.State.State, Named: []string{r.NetNS, c.args.Netns}, Accept: r.accepts,
-		Left: nic.Spot{NS: r.NetNSID, Index: r.PodIndex},
-	})
-	switch {
-	case errors.Is(err, nic.ErrUnreachable):
-		return errorf(types.ErrTryAgainLater, "bring home NIC %s, which was last moved to %s: %w", r.NIC, r.NetNS, err)
-	case err != nil:
-		return fmt.Errorf("bring home NIC %s: %w", r.NIC, err)
-	case link == nil:
+	if err := c.renew(ctx, host, r); err != nil {
+		return err
+	}
+	link, err := c.fetch(ctx, host, r)
+	if err != nil {
+		return err
+	}
+	if link == nil {
 		return c.forget(r)
 	}
 	index := link.Attrs().Index
@@ -66,6 +63,22 @@ func (c *call) end(ctx context.Context, host *nic.Place, r *record) error {
 	}
 	c.log.Info("The NIC is home", "nic", r.NIC.String())
 	return c.forget(r)
+}
+
+// fetch brings the NIC of an attachment to the host and returns its link there, nil if it has none any more.
+func (c *call) fetch(ctx context.Context, host *nic.Place, r *record) (netlink.Link, error) {
+	// The record's path may lead elsewhere by now, and so may the runtime's; what is taken is this NIC only.
+	link, err := host.Fetch(ctx, nic.Search{
+		ID: r.NIC, Want: r.State.State, Named: []string{r.NetNS, c.args.Netns}, Accept: r.accepts,
+		Left: nic.Spot{NS: r.NetNSID, Index: r.PodIndex},
+	})
+	switch {
+	case errors.Is(err, nic.ErrUnreachable):
+		return nil, errorf(types.ErrTryAgainLater, "bring home NIC %s, which was last moved to %s: %w", r.NIC, r.NetNS, err)
+	case err != nil:
+		return nil, fmt.Errorf("bring home NIC %s: %w", r.NIC, err)
+	}
+	return link, nil
 }
 
 // accepts says whether a link that looks like the NIC is taken from a namespace. The sub-plugin leaves the name in the alias:

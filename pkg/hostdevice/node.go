@@ -21,6 +21,8 @@ const (
 	DefaultNodeConfig = "/etc/cni/amd-host-device.json"
 	// maxNodeConfigSize is far beyond what the file needs.
 	maxNodeConfigSize = 1 << 20
+
+	fieldRenew = "renewInterfaces"
 )
 
 // nodeConfig is what the node's administrator decides, and not whoever may write network configurations: the plugin does
@@ -32,6 +34,8 @@ type nodeConfig struct {
 	StateDir string `json:"stateDir"`
 	// LogFiles are patterns of [path.Match], in which * does not match a slash. A log file has to match one of them.
 	LogFiles []string `json:"logFiles"`
+	// RenewInterfaces says after which pods a NIC's interface is made anew: [renewAuto], [renewAlways] or [renewNever].
+	RenewInterfaces string `json:"renewInterfaces"`
 
 	// file is where it is from, or would be.
 	file string
@@ -39,7 +43,7 @@ type nodeConfig struct {
 
 // readNodeConfig reads the node's file. One that is not there has its defaults; one that others may write decides nothing.
 func readNodeConfig(file string) (*nodeConfig, error) {
-	n := &nodeConfig{StateDir: defaultStateDir, LogFiles: []string{"/var/log/" + Name + "*.log"}, file: file}
+	n := &nodeConfig{StateDir: defaultStateDir, LogFiles: []string{"/var/log/" + Name + "*.log"}, RenewInterfaces: renewAuto, file: file}
 	f, err := os.OpenFile(file, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return n, nil
@@ -71,13 +75,16 @@ func (n *nodeConfig) decode(data []byte) error {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(n); err != nil {
-		return fmt.Errorf("%w; allowed are the fields %s, %s and logFiles", err, fieldAllow, fieldStateDir)
+		return fmt.Errorf("%w; allowed are the fields %s, %s, logFiles and %s", err, fieldAllow, fieldStateDir, fieldRenew)
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("something follows the object")
 	}
 	if dir := n.StateDir; !path.IsAbs(dir) || path.Clean(dir) != dir || dir == "/" {
 		return fmt.Errorf("%s is %q: allowed is an absolute path without . and .. in it", fieldStateDir, dir)
+	}
+	if when := n.RenewInterfaces; when != renewAuto && when != renewAlways && when != renewNever {
+		return fmt.Errorf("%s is %q: allowed are %s, %s and %s", fieldRenew, when, renewAuto, renewAlways, renewNever)
 	}
 	for _, pattern := range n.LogFiles {
 		if _, err := path.Match(pattern, ""); err != nil || !path.IsAbs(pattern) || path.Ext(pattern) != ".log" {

@@ -20,13 +20,13 @@ func TestNodeConfig(t *testing.T) {
 	}
 	absent, err := readNodeConfig(file)
 	require.NoError(t, err)
-	require.Equal(t, &nodeConfig{StateDir: "/var/lib/cni/amd-host-device", LogFiles: []string{"/var/log/amd-host-device*.log"}, file: file}, absent)
+	require.Equal(t, &nodeConfig{StateDir: "/var/lib/cni/amd-host-device", LogFiles: []string{"/var/log/amd-host-device*.log"}, RenewInterfaces: "auto", file: file}, absent)
 	empty, err := read(`{}`)
 	require.NoError(t, err)
 	require.Equal(t, absent, empty)
-	full, err := read(`{"allowNodeNetwork": true, "stateDir": "/srv/cni", "logFiles": ["/var/log/cni/*.log"]}`)
+	full, err := read(`{"allowNodeNetwork": true, "stateDir": "/srv/cni", "logFiles": ["/var/log/cni/*.log"], "renewInterfaces": "never"}`)
 	require.NoError(t, err)
-	require.Equal(t, &nodeConfig{AllowNodeNetwork: true, StateDir: "/srv/cni", LogFiles: []string{"/var/log/cni/*.log"}, file: file}, full)
+	require.Equal(t, &nodeConfig{AllowNodeNetwork: true, StateDir: "/srv/cni", LogFiles: []string{"/var/log/cni/*.log"}, RenewInterfaces: "never", file: file}, full)
 
 	for content, want := range map[string]string{
 		``:                                "EOF",
@@ -34,7 +34,8 @@ func TestNodeConfig(t *testing.T) {
 		`{"stateDir": ""}`:                "stateDir is \"\"",
 		`{"stateDir": "srv"}`:             "allowed is an absolute path",
 		`{"stateDir": "/a/../b"}`:         "allowed is an absolute path",
-		`{"logDir": "/var/log"}`:          "allowed are the fields allowNodeNetwork, stateDir and logFiles",
+		`{"logDir": "/var/log"}`:          "allowed are the fields allowNodeNetwork, stateDir, logFiles and renewInterfaces",
+		`{"renewInterfaces": "Always"}`:   "allowed are auto, always and never",
 		`{"allowNodeNetwork": "true"}`:    "allowNodeNetwork",
 		`{"logFiles": ["*.log"]}`:         "logFiles",
 		`{"logFiles": ["/var/log/*"]}`:    "logFiles",

@@ -95,7 +95,7 @@ func TestDeviceOfTheDriver(t *testing.T) {
 	t.Parallel()
 	testenv.Privileged(t)
 	host, pod := newSpace(t), newSpace(t)
-	tree := sysfs{t, t.TempDir()}
+	tree := fakeSysfs{t, t.TempDir()}
 	tree.device("pci", "0000:03:00.3", "vfio-pci")
 	tree.device("pci", "0000:03:00.4", "igbvf")
 	dir := t.TempDir()

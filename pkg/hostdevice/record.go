@@ -58,6 +58,8 @@ type record struct {
 	Settings nic.Settings `json:"settings,omitzero"`
 	// Routes are the policy routes that were asked for.
 	Routes []recordedRoute `json:"routes,omitempty"`
+	// Renewal is there if the NIC's interface is to be made anew before it is restored.
+	Renewal *renewal `json:"renewal,omitempty"`
 	// Refusals counts how often the NIC was on the host and could not be made what it was.
 	Refusals int `json:"refusals,omitempty"`
 }
@@ -149,6 +151,9 @@ func decodeRecord(data []byte) (*record, error) {
 	}
 	if err := r.Settings.Validate(); err != nil {
 		return nil, fmt.Errorf("settings of the NIC: %w", err)
+	}
+	if r.Renewal != nil && !rebindable(r.NIC) {
+		return nil, errors.New("the NIC is to be made anew, and is no PCI or virtio device")
 	}
 	if r.VFPermMAC != "" {
 		r.NIC.PermMAC = ""

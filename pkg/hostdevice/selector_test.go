@@ -19,13 +19,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
 
-// sysfs is a tree of devices that links of the namespace stand for.
-type sysfs struct {
+// fakeSysfs is a tree of devices that links of the namespace stand for.
+type fakeSysfs struct {
 	t    *testing.T
 	root string
 }
 
-func (s sysfs) device(bus, id, driver string, netdevs ...string) {
+func (s fakeSysfs) device(bus, id, driver string, netdevs ...string) {
 	s.t.Helper()
 	dir := filepath.Join(s.root, "bus", bus, "devices", id)
 	require.NoError(s.t, os.MkdirAll(dir, 0o755))
@@ -44,7 +44,7 @@ func TestSelector(t *testing.T) {
 	for _, name := range []string{"eth1", "eth2", "eth3"} {
 		host.veth(name, leaf, "p"+name)
 	}
-	tree := sysfs{t, t.TempDir()}
+	tree := fakeSysfs{t, t.TempDir()}
 	tree.device("pci", "0000:03:00.1", "igbvf", "net/eth1")
 	tree.device("pci", "0000:03:00.2", "igbvf", "net/gone")
 	tree.device("pci", "0000:03:00.3", "vfio-pci")
@@ -102,7 +102,7 @@ func TestUserspaceDriver(t *testing.T) {
 	t.Parallel()
 	testenv.Privileged(t)
 	host, pod := newSpace(t), newSpace(t)
-	tree := sysfs{t, t.TempDir()}
+	tree := fakeSysfs{t, t.TempDir()}
 	tree.device("pci", "0000:03:00.3", "vfio-pci")
 	bin := t.TempDir()
 	script := "#!/bin/sh\ncat > " + bin + "/stdin\necho '{\"cniVersion\": \"1.0.0\", \"interfaces\": [{\"name\": \"net1\"}]}'\n"
@@ -136,7 +136,7 @@ func TestUserspaceDriver(t *testing.T) {
 func TestUserspaceDriverThatTheSubPluginRefuses(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
-	tree := sysfs{t, t.TempDir()}
+	tree := fakeSysfs{t, t.TempDir()}
 	tree.device("pci", "0000:ff:1f.7", "mlx5_vfio_pci")
 	b.host.do(func() error {
 		plugin := &Plugin{Sysfs: tree.root, NodeConfig: filepath.Join(b.bin, "node.json"), Owners: nicowner.Dir(t.TempDir()), Stderr: io.Discard}

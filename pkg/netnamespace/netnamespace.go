@@ -59,5 +59,18 @@ func Open(path string) (*Namespace, error) {
 	return ns, nil
 }
 
+// Owner returns the ID of the user namespace whose capabilities count in the namespace (NS_GET_USERNS).
+func (ns *Namespace) Owner() (ID, error) {
+	var st unix.Stat_t
+	fd, err := unix.IoctlRetInt(ns.FD, unix.NS_GET_USERNS)
+	if err == nil {
+		err = errors.Join(unix.Fstat(fd, &st), unix.Close(fd))
+	}
+	if err != nil {
+		return ID{}, fmt.Errorf("ask for the user namespace of network namespace %q: %w", ns.Path, err)
+	}
+	return ID{Dev: st.Dev, Ino: st.Ino}, nil
+}
+
 // Close releases the namespace.
 func (ns *Namespace) Close() { _ = unix.Close(ns.FD) }

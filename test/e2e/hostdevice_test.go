@@ -81,9 +81,8 @@ func (e *T) hostAddresses(n *lab.Node, link string) (up bool, addrs []string) {
 	return up, addrs
 }
 
-// onFabric runs a pod of the node on the fabric: it has the NIC's address as its own, its policy route, and answers from
-// behind the leaf. When it is gone the NIC is home as it was. It returns the routes of the address's table.
-func (e *T) onFabric(n *lab.Node, link, address, rule, route, far string) (routes []string) {
+// podOnFabric starts the pod "fabric", which gets the address.
+func (e *T) podOnFabric(n *lab.Node, address string) {
 	e.Helper()
 	// containerd watches the directory of networks and may still be about to read it: a pod that came too early is on
 	// the other network.
@@ -96,6 +95,13 @@ func (e *T) onFabric(n *lab.Node, link, address, rule, route, far string) (route
 		e.deletePods("fabric")
 		return "it has another network"
 	})
+}
+
+// onFabric runs a pod of the node on the fabric: it has the NIC's address as its own, its policy route, and answers from
+// behind the leaf. When it is gone the NIC is home as it was. It returns the routes of the address's table.
+func (e *T) onFabric(n *lab.Node, link, address, rule, route, far string) (routes []string) {
+	e.Helper()
+	e.podOnFabric(n, address)
 	pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "fabric", metav1.GetOptions{})
 	require.NoError(e, err)
 	own := strings.Split(address, "/")[0]

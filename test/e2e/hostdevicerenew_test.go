@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+// TestHostDeviceRenews: a link that a pod with a user namespace has hidden on its NIC ends with the attachment, also if the plugin is killed
+// while the NIC has no driver. After any other pod the NIC keeps its interface.
+func TestHostDeviceRenews(t *testing.T) {
+	e := startSRIOV(t)
+	n := e.node
+	e.installHostDevice(n)
+	vf, address := vfName(0), "10.1.2.130/25"
+	pciAddr := e.pciAddrOf(n, vf)
+	e.onNode(n, fmt.Sprintf("ip link set %s up && ip address add %s dev %[1]s", vf, address))
+	e.atEnd(func() { e.onNode(n, fmt.Sprintf("ip -4 address flush dev %s; ip link set %[1]s down", vf)) })
+	index := func() string { return e.onNode(n, "cat /sys/class/net/"+vf+"/ifindex") }
+	home := func() {
+		e.Helper()
+		e.eventually("records", func() string { return e.onNode(n, "ls -A "+hostRecords) })
+		up, addrs := e.hostAddresses(n, vf)
+		require.True(e, up)
+		require.Equal(e, []string{address}, addrs)
+	}
+	e.fabric(n, pciAddr, 1, 19)
+
+	first := index()
+	e.podOnFabric(n, address)
+	e.deletePods("fabric")
+	home()
+	require.Equal(e, first, index())
+
+	// The runc of Debian 12 starts no pod with hostUsers: false. Those that containerd starts stand in for such ones by the node's file.
+	const nodeFile = "/etc/cni/amd-host-device.json"
+	renewInterfaces := func(when string) {
+		e.onNode(n, fmt.Sprintf(`umask 022; echo '{"renewInterfaces": %q}' > %s.new && mv %[2]s.new %[2]s`, when, nodeFile))
+	}
+	e.atEnd(func() { e.onNode(n, "rm -f "+nodeFile) })
+	renewInterfaces("always")
+	hostile := func() (kept func() bool) {
+		pod := e.podObject("fabric", n.Name())
+		withNetAdmin(pod)
+		_, err := e.Client.CoreV1().Pods(e.ns).Create(e.ctx, pod, metav1.CreateOptions{})
+		require.NoError(e, err)
+		e.running("fabric")
+		return e.keepLink(n, "fabric", "eth0")
+	}
+	kept := hostile()
+	e.deletePods("fabric")
+	home()
+	require.False(e, kept(), "a link of the pod is still on the VF")
+
+	// The plugin waits for ever to open a pipe that stands in for the driver's file.
+	const bind = "/sys/bus/pci/drivers/igbvf/bind"
+	kept = hostile()
+	e.onNode(n, "mkfifo /run/bind && mount --bind /run/bind "+bind+" && rm /run/bind")
+	e.atEnd(func() { e.onNode(n, "umount -l "+bind+"; true") })
+	require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, "fabric", metav1.DeleteOptions{}))
+	e.eventually("the VF's driver", func() string { return e.onNode(n, "readlink /sys/bus/pci/devices/"+pciAddr+"/driver; true") })
+	e.onNode(n, "pid=$(pgrep -x "+hostDevice+") && kill -STOP $pid && umount -l "+bind+" && kill -KILL $pid")
+	home()
+	require.False(e, kept(), "a link of the pod is still on the VF")
+	e.deletePods("fabric")
+
+	e.onNode(n, "rm "+nodeFile)
+	e.userNetNS(n)
+	require.Contains(e, e.callHostDevice(n, "ADD", lab.Uplink), "VFs, which would end")
+
+	// The driver does not come back at first, and no other DEL comes: the next ADD goes on.
+	require.Contains(e, e.callHostDevice(n, "ADD", vf), address)
+	e.onNode(n, "mount --bind /dev/full "+bind)
+	require.Contains(e, e.callHostDevice(n, "DEL", vf), "bind the driver igbvf")
+	e.onNode(n, "umount "+bind)
+	require.Contains(e, e.callHostDevice(n, "ADD", vf), address)
+
+	// The administrator lets a pod go whose NIC has to keep its driver.
+	e.onNode(n, "ip link set "+lab.Uplink+" down")
+	e.atEnd(func() { e.onNode(n, "ip link set "+lab.Uplink+" up") })
+	require.Contains(e, e.callHostDevice(n, "DEL", vf), lab.Uplink+" is down")
+	last := index()
+	e.onNode(n, "ip link set "+lab.Uplink+" up")
+	renewInterfaces("never")
+	require.Empty(e, e.callHostDevice(n, "DEL", vf))
+	home()
+	require.Equal(e, last, index())
+}
+
+// ownNetNS is where [T.userNetNS] has its namespace.
+const ownNetNS = "/run/own"
+
+// userNetNS makes a network namespace that belongs to another user namespace, until the test's end.
+func (e *T) userNetNS(n *lab.Node) {
+	e.Helper()
+	e.onNode(n, "touch "+ownNetNS+"; unshare --user --net sh -c 'echo $$; exec sleep 60 >&-' | { read pid && mount --bind /proc/$pid/ns/net "+ownNetNS+" && kill $pid; }")
+	e.atEnd(func() { e.onNode(n, "umount "+ownNetNS+" && rm "+ownNetNS) })
+}
+
+// callHostDevice calls the plugin for a NIC and that namespace, and returns its answer.
+func (e *T) callHostDevice(n *lab.Node, verb, link string) string {
+	e.Helper()
+	return e.onNode(n, fmt.Sprintf(`echo '{"cniVersion": "1.0.0", "name": "own", "type": %q, "device": %q}' |
+		CNI_COMMAND=%s CNI_CONTAINERID=own CNI_IFNAME=net1 CNI_PATH=/opt/cni/bin CNI_NETNS=%s /opt/cni/bin/%[1]s; true`, hostDevice, link, verb, ownNetNS))
+}
+
+// TestLongHostDeviceRenews: whole NICs, of the PCI and of the virtio bus, come home with a new interface and their address.
+func TestLongHostDeviceRenews(t *testing.T) {
+	e := startWithPlainPFs(t)
+	n := e.nodes[0]
+	e.installHostDevice(n)
+	e.userNetNS(n)
+	for _, link := range []string{lab.Uplink2, lab.Virtio} {
+		e.onNode(n, "ip link set "+link+" up && ip address add 10.1.2.5/31 dev "+link)
+		e.atEnd(func() { e.onNode(n, "ip -4 address flush dev "+link) })
+		require.Contains(e, e.callHostDevice(n, "ADD", link), "10.1.2.5/31")
+		kept := e.keep(n, func() {
+			e.onNode(n, "nsenter --net="+ownNetNS+" ip link add link net1 name kept netns "+keptNetNS+" type macvlan")
+		})
+		require.Empty(e, e.callHostDevice(n, "DEL", link))
+		require.False(e, kept(), "a link of the pod is still on %s", link)
+		up, addrs := e.hostAddresses(n, link)
+		require.True(e, up)
+		require.Equal(e, []string{"10.1.2.5/31"}, addrs)
+	}
+}
