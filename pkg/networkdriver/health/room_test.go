@@ -318,6 +318,23 @@ func TestOtherCauses(t *testing.T) {
 	})
 }
 
+// A scan misses a device while its interface is made anew, which is no fault.
+func TestMissingWhileReleasing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "renewed")
+		w.allocate("renewed", "")
+		txn := w.db.WriteTxn(w.allocations)
+		row, _, _ := w.allocations.Get(txn, tables.AllocationsByDevice("renewed"))
+		_, _, err := w.allocations.Insert(txn, row.With(func(r *tables.DRAAllocation) { r.Releasing, r.Attachment = true, nil }))
+		require.NoError(t, err)
+		txn.Commit()
+		w.run()
+		w.publish(nil)
+		time.Sleep(5 * time.Second)
+		require.Empty(t, w.causes())
+	})
+}
+
 // An agent that is started while a device has a fault does not say how devices are before that has lasted or is over, and without a fault at
 // once. What takes longer to count is not waited for.
 func TestStartWithFault(t *testing.T) {
