@@ -98,6 +98,8 @@ type podClaim struct {
 	// live are the pods of the node that have not ended, by the UIDs that the API and the runtime know them by.
 	live   map[kubetypes.UID]bool
 	object *resourceapi.ResourceClaim // nil if it is gone
+	// left says that a device of it is left to its pod, since its record does not count.
+	left bool
 }
 
 type podUse struct {
@@ -144,11 +146,15 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 	holders := map[string]*tables.DRAAllocation{}
 	var rows []*tables.DRAAllocation
 	var outdated []Ref // claims whose status has to be written anew
+	var left []Ref
 	for _, c := range claims {
 		first := len(rows)
 		proved, upToDate, err := r.rowsOf(ctx, c, journaled)
 		if err != nil {
 			return fmt.Errorf("restore claim %s: %w", RefOf(c.object), err)
+		}
+		if c.left {
+			left = append(left, RefOf(c.object))
 		}
 		for _, row := range proved {
 			key := tables.AllocationKey(row.Pool, row.DeviceName)
@@ -177,7 +183,7 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 		rows = append(rows, journaled[device])
 	}
 	crashpoint.Here(crashpoint.RestoreBefore)
-	if err := r.insert(ctx, rows); err != nil {
+	if err := r.insert(ctx, rows, left...); err != nil {
 		return fmt.Errorf("restore devices: %w", err)
 	}
 	crashpoint.Here(crashpoint.RestoreRows)
@@ -214,12 +220,12 @@ func (r *Restorer) RestoreAlone() error {
 
 // insert inserts the rows, or corrects those that are there since [Restorer.RestoreAlone]. A device that was given back meanwhile
 // has no entry in the journal any more, and gets no row.
-func (r *Restorer) insert(ctx context.Context, rows []*tables.DRAAllocation) error {
+func (r *Restorer) insert(ctx context.Context, rows []*tables.DRAAllocation, left ...Ref) error {
 	if !r.alone {
 		if r.Restored != nil {
 			r.Restored(rows)
 		}
-		return r.Room.Restore(rows)
+		return r.Room.Restore(rows, left...)
 	}
 	for _, row := range rows {
 		claim, err := r.Room.Lock(ctx, row.ClaimUID)
@@ -440,6 +446,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			}
 		}
 		if err != nil {
+			c.left = true
 			r.Addresses.Leave(claim.UID, name)
 			log.Warn("Record of a device does not count; the device is left to its pod and may require manual cleanup",
 				"device", name, "pods", podNames(c), "error", err)

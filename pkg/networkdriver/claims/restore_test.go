@@ -202,6 +202,7 @@ func TestRestoreMatrix(t *testing.T) {
 			if tt.quiet {
 				require.NotContains(t, r.log.String(), "level=WARN")
 			}
+			require.Equal(t, r.log.Count(doesNotCount) > 0, len(r.host.described) > 0, "a pod that keeps its device keeps what it reads about it")
 			require.Empty(t, r.host.takeCalls(), "a restore touches nothing")
 			_, writes := r.api.counts()
 			require.Zero(t, writes)
