@@ -5,7 +5,6 @@ package consumers
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,7 +78,7 @@ func names(list []corev1.Capability, spellings ...string) bool {
 	return slices.ContainsFunc(list, func(c corev1.Capability) bool { return slices.Contains(spellings, strings.ToUpper(string(c))) })
 }
 
-// allowed is the most that the row's pod may have. Unless the pool says so itself, why tells what speaks against more.
+// allowed is the most that the row's pod may have. why tells what speaks against more, empty if nothing does.
 func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string) {
 	pool := g.Pool(row.Pool)
 	for most := range netAdmin + 1 {
@@ -124,12 +123,15 @@ func (g *Guard) Permit(ctx context.Context, row *tables.DRAAllocation) error {
 	if len(containers) == 0 {
 		pod, err := g.ask(ctx, row)
 		if err != nil {
-			return fmt.Errorf("see which capabilities the pod has: %w", err)
+			return fmt.Errorf("see which capabilities pod %s has, which pool %s limits: %w", row.Pod(), row.Pool, err)
 		}
 		containers = containersOf(pod)
 	}
 	for _, c := range containers {
-		if err := g.check(c, row); err != nil && !c.idle {
+		if c.idle {
+			continue
+		}
+		if err := g.check(c, row); err != nil {
 			return err
 		}
 	}
@@ -144,7 +146,7 @@ func (g *Guard) permitLate(pod spec, name string, row *tables.DRAAllocation) err
 			return g.check(c, row)
 		}
 	} else if most, _ := g.allowed(row); most < netAdmin {
-		return errors.New("the API server has not told the agent yet which capabilities it has")
+		return fmt.Errorf("the API server has not told the agent yet which capabilities container %s has, and pool %s limits them", name, row.Pool)
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func TestEphemeralContainers(t *testing.T) {
 		return err
 	}
 	require.NoError(t, admit("app"), "it was permitted before the pool became stricter, and is started again")
-	require.ErrorContains(t, admit("debug"), "has not told the agent")
+	require.ErrorContains(t, admit("debug"), "has not told the agent yet which capabilities container debug has, and pool pool")
 
 	pod.Spec.EphemeralContainers = ephemeral(adding("NET_ADMIN"))
 	require.NoError(t, g.pods.Update(pod))
