@@ -280,6 +280,10 @@ func (w *world) UndescribeOthers(claims []tables.ClaimRef) {
 	}})
 }
 
+func (w *world) KeepDescriptions() {
+	w.sim.do(&call{process: w.process, key: "keep descriptions", effect: w.metadata.KeepDescriptions})
+}
+
 func (w *world) Note(row *tables.DRAAllocation, settled bool) error {
 	return w.file(fmt.Sprintf("note %s for claim %s, settled %v", row.DeviceName, row.ClaimName, settled), func() error {
 		if w.sim.mutant.forgetful {

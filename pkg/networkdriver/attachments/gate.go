@@ -107,6 +107,12 @@ func (r *Room) Redescribe(ctx context.Context, uid kubetypes.UID) error {
 // Undescribe is for a claim that is gone.
 func (r *Room) Undescribe(claim tables.ClaimRef) { r.world.Undescribe(claim) }
 
+// UndescribeOthers is for when it is known which claims kubelet may take for prepared: the given ones, those with rows and those that are
+// owed. It never has the files made again, without which their containers do not start. No claim may be prepared meanwhile.
+func (r *Room) UndescribeOthers(claims []tables.ClaimRef) {
+	r.world.UndescribeOthers(slices.Concat(claims, r.OwedClaims()))
+}
+
 // syncGates opens or closes the gates of the pod's claims by what the rows say, after what their containers read is put right. The
 // claims' locks are needed.
 func (r *Room) syncGates(pod kubetypes.UID) error {

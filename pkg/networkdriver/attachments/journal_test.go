@@ -323,6 +323,7 @@ func (l life) CloseGate(kubetypes.UID)                         {}
 func (l life) WasOpened(kubetypes.UID, string) bool            { return false }
 func (l life) Describe([]*tables.DRAAllocation) error          { return nil }
 func (l life) Undescribe(tables.ClaimRef)                      {}
+func (l life) KeepDescriptions()                               {}
 func (l life) UndescribeOthers([]tables.ClaimRef)              {}
 func (l life) CloseOtherGates([]kubetypes.UID)                 {}
 func (l life) ReadMarkers(_, _ []string) []cdi.Marker          { return nil }

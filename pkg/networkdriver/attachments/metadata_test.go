@@ -38,6 +38,8 @@ func (w *fakeWorld) Describe(rows []*tables.DRAAllocation) error {
 
 func (w *fakeWorld) Undescribe(claim tables.ClaimRef) { delete(w.described, claim.UID) }
 
+func (w *fakeWorld) KeepDescriptions() {}
+
 func (w *fakeWorld) UndescribeOthers(claims []tables.ClaimRef) {
 	w.write().Abort()
 	maps.DeleteFunc(w.described, func(uid kubetypes.UID, _ string) bool {
@@ -52,6 +54,7 @@ func TestDescribedAfterARestart(t *testing.T) {
 	f.world.described = map[kubetypes.UID]string{"claim-of-p": "d1 in s1", "owed": "", "left": "d2 in s2"}
 	f.world.owed = []kubetypes.UID{"owed"}
 	require.NoError(t, f.Restore([]*tables.DRAAllocation{row}))
+	f.UndescribeOthers(nil)
 	require.Equal(t, map[kubetypes.UID]string{"claim-of-p": "d1 in s1", "owed": ""}, f.world.described)
 }
 

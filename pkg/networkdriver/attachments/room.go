@@ -59,8 +59,8 @@ func New(log *slog.Logger, db *statedb.DB, table statedb.RWTable[*tables.DRAAllo
 }
 
 // Restore adds the rows of devices that an earlier life of the agent prepared, and completes the table. Those that are
-// releasing are given back by [Room.Run]. left are claims with devices that stay with their pods and have no rows.
-func (r *Room) Restore(rows []*tables.DRAAllocation, left ...tables.ClaimRef) error {
+// releasing are given back by [Room.Run].
+func (r *Room) Restore(rows []*tables.DRAAllocation) error {
 	changes := make([]change, len(rows))
 	for i, row := range rows {
 		changes[i] = put(row)
@@ -69,8 +69,7 @@ func (r *Room) Restore(rows []*tables.DRAAllocation, left ...tables.ClaimRef) er
 		return err
 	}
 	r.world.CloseOtherGates(claimsOf(rows))
-	// Kubelet has containers read about these too, and does not have the files made again.
-	r.world.UndescribeOthers(append(left, r.OwedClaims()...))
+	r.world.KeepDescriptions()
 	txn := r.db.WriteTxn(r.table)
 	defer txn.Commit()
 	r.restored(txn)

@@ -103,6 +103,8 @@ type Metadata interface {
 	// Undescribe removes it for a claim that is gone, and UndescribeOthers for all claims without rows but the given ones.
 	Undescribe(claim tables.ClaimRef)
 	UndescribeOthers(claims []tables.ClaimRef)
+	// KeepDescriptions takes over what an earlier life of the agent has written, and makes again what is missing of it.
+	KeepDescriptions()
 }
 
 // Addresses are those that networks have for devices.

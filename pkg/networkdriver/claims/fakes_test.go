@@ -55,7 +55,7 @@ type host struct {
 	sandboxes []attachments.Sandbox
 	events    []string
 	owed      []Ref
-	described []Ref           // without rows
+	described [][]Ref         // what each sweep has kept
 	leftOf    []kubetypes.UID // claims
 	held      func(*tables.DRAAllocation) (bool, error)
 	cancelled bool // whether a Free saw an ended context
@@ -204,10 +204,11 @@ func (h *host) OpenGate(cdi.Gate) error                { return nil }
 func (h *host) CloseGate(kubetypes.UID)                {}
 func (h *host) WasOpened(kubetypes.UID, string) bool   { return false }
 func (h *host) Describe([]*tables.DRAAllocation) error { return nil }
+func (h *host) KeepDescriptions()                      {}
 func (h *host) UndescribeOthers(kept []tables.ClaimRef) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.described = kept
+	h.described = append(h.described, kept)
 }
 func (h *host) Undescribe(claim tables.ClaimRef) {
 	_ = h.enter(context.Background(), "undescribe "+claim.Name)

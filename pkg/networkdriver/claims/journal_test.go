@@ -253,6 +253,18 @@ func TestRecordMendsTheJournal(t *testing.T) {
 	require.Empty(t, newJournal(t, dir, testDriver).Entries()[0].Quarantine)
 }
 
+// An entry that cannot be read may be one that the next agent reads, and then the pod's containers need their files.
+func TestUnreadableEntryWithoutRecord(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "a.json"), []byte("{"), 0o600))
+	claim := newClaim("c", forPod("p"), with("net", "a"), fromClaim(parameters))
+	r := newRestored(t, newFakeAPI(claim))
+	r.restorer.Journal = newJournal(t, dir, testDriver)
+	require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
+	require.Empty(t, r.rows())
+	require.Equal(t, [][]Ref{{RefOf(claim)}}, r.host.described)
+}
+
 // What the API server says of a row's claim.
 func TestIsHeld(t *testing.T) {
 	gone := newClaim("c", forPod("p"), with("net", "a"))
@@ -364,6 +376,7 @@ func TestRestoreAlone(t *testing.T) {
 			}
 			require.Len(t, r.rows(), 1)
 			require.Equal(t, tt.alone, r.rows()[0].State())
+			require.Empty(t, r.host.described, "the journal may not have all claims that pods use: no file is removed")
 			if tt.meanwhile != nil {
 				tt.meanwhile(t, r)
 			}
@@ -377,6 +390,7 @@ func TestRestoreAlone(t *testing.T) {
 				require.Equal(t, tt.claims, claims)
 				require.Equal(t, tt.noEntry, len(j.Entries()) == 0)
 			}
+			require.NotEmpty(t, r.host.described, "what is left over is removed now")
 			for claim := range r.observed {
 				require.Contains(t, claim, "withdrawn ", "the writer knows of the rows what is newer")
 			}

@@ -98,7 +98,7 @@ type podClaim struct {
 	// live are the pods of the node that have not ended, by the UIDs that the API and the runtime know them by.
 	live   map[kubetypes.UID]bool
 	object *resourceapi.ResourceClaim // nil if it is gone
-	// left says that a device of it is left to its pod, since its record does not count.
+	// left says that a device of it is left to its pod, since neither its record nor its entry in the journal counts.
 	left bool
 }
 
@@ -146,7 +146,7 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 	holders := map[string]*tables.DRAAllocation{}
 	var rows []*tables.DRAAllocation
 	var outdated []Ref // claims whose status has to be written anew
-	var left []Ref
+	var inUse []Ref    // claims that kubelet may take for prepared
 	for _, c := range claims {
 		first := len(rows)
 		proved, upToDate, err := r.rowsOf(ctx, c, journaled)
@@ -154,7 +154,7 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 			return fmt.Errorf("restore claim %s: %w", RefOf(c.object), err)
 		}
 		if c.left {
-			left = append(left, RefOf(c.object))
+			inUse = append(inUse, RefOf(c.object))
 		}
 		for _, row := range proved {
 			key := tables.AllocationKey(row.Pool, row.DeviceName)
@@ -182,8 +182,12 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 	for _, device := range slices.Sorted(maps.Keys(journaled)) {
 		rows = append(rows, journaled[device])
 	}
+	for _, row := range rows {
+		inUse = append(inUse, row.ClaimRef())
+	}
+	r.Room.UndescribeOthers(inUse)
 	crashpoint.Here(crashpoint.RestoreBefore)
-	if err := r.insert(ctx, rows, left...); err != nil {
+	if err := r.insert(ctx, rows); err != nil {
 		return fmt.Errorf("restore devices: %w", err)
 	}
 	crashpoint.Here(crashpoint.RestoreRows)
@@ -220,12 +224,12 @@ func (r *Restorer) RestoreAlone() error {
 
 // insert inserts the rows, or corrects those that are there since [Restorer.RestoreAlone]. A device that was given back meanwhile
 // has no entry in the journal any more, and gets no row.
-func (r *Restorer) insert(ctx context.Context, rows []*tables.DRAAllocation, left ...Ref) error {
+func (r *Restorer) insert(ctx context.Context, rows []*tables.DRAAllocation) error {
 	if !r.alone {
 		if r.Restored != nil {
 			r.Restored(rows)
 		}
-		return r.Room.Restore(rows, left...)
+		return r.Room.Restore(rows)
 	}
 	for _, row := range rows {
 		claim, err := r.Room.Lock(ctx, row.ClaimUID)
@@ -404,6 +408,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			continue
 		}
 		if entry == nil || entry.Data == nil || len(entry.Data.Raw) == 0 {
+			c.left = c.left || r.isQuarantined(name) // else it gets no row but by Prepare, which writes its files
 			log.Warn("Device is allotted to a pod of this node, but there is no record that it was prepared; if the agent was stopped "+
 				"while it did, the device may require manual cleanup", "device", name, "pods", podNames(c))
 			continue

@@ -202,7 +202,9 @@ func TestRestoreMatrix(t *testing.T) {
 			if tt.quiet {
 				require.NotContains(t, r.log.String(), "level=WARN")
 			}
-			require.Equal(t, r.log.Count(doesNotCount) > 0, len(r.host.described) > 0, "a pod that keeps its device keeps what it reads about it")
+			mayHave := len(r.rows())+r.log.Count(doesNotCount) > 0
+			require.Len(t, r.host.described, 1)
+			require.Equal(t, mayHave, len(r.host.described[0]) > 0, "a pod that may have its device keeps what it reads about it")
 			require.Empty(t, r.host.takeCalls(), "a restore touches nothing")
 			_, writes := r.api.counts()
 			require.Zero(t, writes)

@@ -423,13 +423,17 @@ func (f *Files) Repair() {
 }
 
 // UndescribeOthers removes the files of all claims but those that have devices and the given ones. They are what an agent left that
-// was ended. What stays is kept as that agent has written it, also where somebody has removed or changed it since.
+// was ended.
 func (f *Files) UndescribeOthers(claims []tables.ClaimRef) {
 	f.removeAll(func(folder string) bool {
 		return !slices.ContainsFunc(claims, func(c tables.ClaimRef) bool { return folder == filepath.Base(f.folderOf(c)) })
 	}, func(uid kubetypes.UID) bool {
 		return !slices.ContainsFunc(claims, func(c tables.ClaimRef) bool { return uid == c.UID })
 	})
+}
+
+// KeepDescriptions has the spec files be from now on as an earlier agent has written them, also where somebody has removed or changed one since.
+func (f *Files) KeepDescriptions() {
 	f.remember()
 	f.Repair()
 }

@@ -337,14 +337,14 @@ func TestRepair(t *testing.T) {
 	} {
 		away()
 		next := New(f.Params)
-		next.UndescribeOthers(nil)
+		next.KeepDescriptions()
 		got, err := os.ReadFile(spec)
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 		broken(next)
 	}
 	next := New(f.Params)
-	next.UndescribeOthers(nil)
+	next.KeepDescriptions()
 
 	// Somebody has removed it, and then the claim is gone.
 	f.free(row)
