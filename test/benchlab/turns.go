@@ -26,7 +26,7 @@ const (
 	other   = "with the other build"
 )
 
-// otherAgent is the other build's program, among those that nodes see.
+// otherAgent is the other build's program on the nodes.
 const otherAgent = "other-agent"
 
 // bench is a node on which pods are measured.
@@ -70,10 +70,10 @@ func (b *bench) prepare(ctx context.Context, o options) error {
 		if err != nil {
 			return err
 		}
-		if err := b.ShareProgram(program, otherAgent); err != nil {
+		if err := b.InstallProgram(ctx, program, otherAgent); err != nil {
 			return err
 		}
-		b.turns = append(b.turns, turn{who: other, agent: append([]string{filepath.Join(lab.ShareDir, otherAgent)}, flags...), kinds: chosen})
+		b.turns = append(b.turns, turn{who: other, agent: append([]string{deploy.Program(otherAgent)}, flags...), kinds: chosen})
 	}
 	if slices.Contains(chosen, plain) {
 		b.turns = append(b.turns, turn{who: without, kinds: []string{plain}})

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	authenticationv1 "k8s.io/api/authentication/v1"
 	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -108,8 +109,8 @@ func Connect(l *lab.Lab) (*Cluster, error) {
 // and installs what the cluster needs. No agent runs yet.
 func (c *Cluster) Install(ctx context.Context, programs string) error {
 	for _, name := range []string{Agent, Operator, dbg} {
-		if err := c.ShareProgram(filepath.Join(programs, name), name); err != nil {
-			return fmt.Errorf("%w: make build makes it", err)
+		if err := c.InstallProgram(ctx, filepath.Join(programs, name), name); err != nil {
+			return err
 		}
 	}
 	if err := crds.Install(ctx, c.extensions); err != nil {
@@ -176,6 +177,31 @@ func (c *Cluster) DeleteCRDs(ctx context.Context) error {
 	return nil
 }
 
+// Program is the path on the nodes of what [Cluster.InstallProgram] has put there.
+func Program(name string) string { return "/opt/lab/" + name }
+
+// InstallProgram puts a program that is started again and again on the disk of each node. From the shared directory each start
+// would read it into other pages, whose code the emulator translates anew: that takes ten times as long.
+func (c *Cluster) InstallProgram(ctx context.Context, from, name string) error {
+	if err := c.ShareProgram(from, name); err != nil {
+		return fmt.Errorf("%w: make build makes it", err)
+	}
+	to := Program(name)
+	return c.onAllNodes(ctx, fmt.Sprintf("mkdir -p %s && cp %s %s.new && mv %[3]s.new %[3]s && sync", filepath.Dir(to), filepath.Join(lab.ShareDir, name), to))
+}
+
+// onAllNodes runs a script on all nodes at the same time.
+func (c *Cluster) onAllNodes(ctx context.Context, script string) error {
+	var group errgroup.Group
+	for _, n := range c.Nodes() {
+		group.Go(func() error {
+			_, err := n.Run(ctx, script)
+			return err
+		})
+	}
+	return group.Wait()
+}
+
 // ShareProgram copies a program into the directory that all nodes see. A file that a node runs is not written to but replaced.
 func (c *Cluster) ShareProgram(from, name string) error {
 	data, err := os.ReadFile(from)
@@ -233,7 +259,7 @@ func (c *Cluster) StartAgent(ctx context.Context, n *lab.Node, flags ...string) 
 // AgentCommand is the agent's command line on a node. Flags are added to those it needs there.
 func AgentCommand(n *lab.Node, flags ...string) []string {
 	return append([]string{
-		filepath.Join(lab.ShareDir, Agent), "--enable-network-driver", "--node-name=" + n.Name(),
+		Program(Agent), "--enable-network-driver", "--node-name=" + n.Name(),
 		"--k8s-kubeconfig-path=" + kubeconfigPath(agentAccount), "--prometheus-serve-addr=" + MetricsAddress,
 		"--gate-hook-path=" + HookPath,
 	}, flags...)
@@ -253,7 +279,7 @@ func (c *Cluster) RestartAgent(ctx context.Context, n *lab.Node, flags ...string
 func (c *Cluster) StartOperator(ctx context.Context, n *lab.Node, flags ...string) error {
 	return n.Start(ctx, Operator, "unshare", "--mount", "sh", "-c", fmt.Sprintf(
 		"mkdir -p /run/cilium && mount -t tmpfs operator /run/cilium && exec %s --enable-network-driver --k8s-kubeconfig-path=%s %s",
-		filepath.Join(lab.ShareDir, Operator), kubeconfigPath(operatorAccount), strings.Join(flags, " ")))
+		Program(Operator), kubeconfigPath(operatorAccount), strings.Join(flags, " ")))
 }
 
 // StopOperator stops the operator on a node.
@@ -266,7 +292,7 @@ func (c *Cluster) StopOperator(ctx context.Context, n *lab.Node) error {
 
 // Dbg runs cilium-dbg on a node and returns what it prints.
 func (c *Cluster) Dbg(ctx context.Context, n *lab.Node, args ...string) (string, error) {
-	return n.Run(ctx, filepath.Join(lab.ShareDir, dbg)+" "+strings.Join(args, " "))
+	return n.Run(ctx, Program(dbg)+" "+strings.Join(args, " "))
 }
 
 // DumpTable returns the rows of a StateDB table of a node's agent.
