@@ -31,7 +31,12 @@ func asDaemon(ctx context.Context, c *deploy.Cluster, o options) error {
 	return c.Install(ctx, o.programs)
 }
 
-// asPod installs the driver as its users do, with agents that have crash points.
+// fewProbes leaves the agent the one probe that has a say in what becomes of it. Each is a process in its container, and together they take a third
+// of an emulated node's processor.
+const fewProbes = `{"spec": {"template": {"spec": {"containers": [{"name": "cilium-agent", "startupProbe": null, "readinessProbe": null,
+"livenessProbe": {"initialDelaySeconds": 60}}]}}}}`
+
+// asPod installs the driver as its users do but for [fewProbes], with agents that have crash points.
 func asPod(ctx context.Context, c *deploy.Cluster, o options) error {
 	if err := c.Uninstall(ctx); err != nil {
 		return err
@@ -40,6 +45,7 @@ func asPod(ctx context.Context, c *deploy.Cluster, o options) error {
 		return err
 	}
 	out, err := c.Shell(ctx, ".", `helm upgrade --install network-driver ./install/helm/cilium-network-driver -n kube-system --set networkDriver.enabled=true
+kubectl -n kube-system patch daemonset/cilium-network-driver --patch '`+fewProbes+`'
 kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=5m`, nil)
 	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
@@ -121,13 +127,12 @@ func (b *bench) reached(ctx context.Context, p crashpoint.Point) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
-		_, _, code, err := b.node.Exec(ctx, fmt.Sprintf("[ -e %s/%s%s ]", crashDir, p, crashpoint.Reached))
-		if err == nil && code == 0 {
+		if _, err := b.node.ReadFile(ctx, filepath.Join(crashDir, string(p)+crashpoint.Reached)); err == nil {
 			b.faultAt = time.Now()
 			return nil
 		}
 		select {
-		case <-time.After(poll / 2):
+		case <-time.After(poll):
 		case <-ctx.Done():
 			return fmt.Errorf("the agent has not come to %s", p)
 		}

@@ -31,9 +31,11 @@ const (
 	driverName = v2alpha1.DefaultDriverName
 	// patience is how long it may take until everything is as it has to be. Kubelet tries again after a minute and a half.
 	patience          = 3 * time.Minute
-	poll, longestPoll = 200 * time.Millisecond, 2 * time.Second
+	poll, longestPoll = 400 * time.Millisecond, 2 * time.Second
 	// vfCount is how many VFs the PF has, and dummyCount how many dummies there are.
 	vfCount, dummyCount = 7, 4
+	// journalDir has the agent's journal, and owedSuffix ends the name of a file there that is [owed].
+	journalDir, owedSuffix = "/run/cilium/networkdriver", ".claim"
 )
 
 var nodeConfigs = schema.GroupVersionResource{Group: v2alpha1.GroupName, Version: "v2alpha1", Resource: v2alpha1.NodeConfigResource}
@@ -235,7 +237,7 @@ func (b *bench) settled(ctx context.Context) (nodestate.Snapshot, string) {
 
 // owed says whether a file of a snapshot is the journal's of a claim that may be owed its devices. It stays for a while after
 // kubelet has unprepared the claim.
-func owed(file string) bool { return strings.HasSuffix(file, ".claim") }
+func owed(file string) bool { return strings.HasSuffix(file, owedSuffix) }
 
 // begin starts the pods that stay, and remembers the node with them.
 func (b *bench) begin(ctx context.Context) error {
@@ -370,7 +372,11 @@ func (b *bench) try(ctx context.Context, j job, number int) (round, error) {
 
 // restored waits until the node is as it was before.
 func (b *bench) restored(ctx context.Context) error {
+	start := time.Now()
 	return b.eventually(ctx, "node", func(ctx context.Context) string {
+		if waits := b.unsettledClaims(ctx); waits != "" && time.Since(start) < patience/2 { // then a snapshot has to say why
+			return waits
+		}
 		now, err := b.reader.Read(ctx)
 		if err != nil {
 			return err.Error()
@@ -401,6 +407,15 @@ func (b *bench) restored(ctx context.Context) error {
 		}
 		return ""
 	})
+}
+
+// unsettledClaims names the claims that the journal has as owed. They go last, and a look at them takes one process where a snapshot takes thirty.
+func (b *bench) unsettledClaims(ctx context.Context) string {
+	out, err := b.node.Run(ctx, `for f in `+journalDir+`/*`+owedSuffix+`; do [ ! -e $f ] || echo "not settled: $f"; done`)
+	if err != nil {
+		return err.Error()
+	}
+	return out
 }
 
 // repair makes the node fit for the next round, which the driver should have done.

@@ -254,15 +254,14 @@ func runFull(ctx context.Context, b *bench, _ int) error {
 	}
 	b.fault()
 	// The driver's own folder is full: with all of /run it would be the runtime that fails first.
-	const dir = "/run/cilium/networkdriver"
-	if _, err := b.node.Run(ctx, fmt.Sprintf("cp -a %[1]s /run/faults-copy", dir)); err != nil {
+	if _, err := b.node.Run(ctx, fmt.Sprintf("cp -a %[1]s /run/faults-copy", journalDir)); err != nil {
 		return err
 	}
 	if err := b.killAgent(ctx); err != nil {
 		return err
 	}
 	if _, err := b.node.Run(ctx, fmt.Sprintf(`mount -t tmpfs -o size=128k faults %[1]s && cp -a /run/faults-copy/. %[1]s/ &&
-{ dd if=/dev/zero of=%[1]s/filler bs=1k 2>/dev/null; true; }`, dir)); err != nil {
+{ dd if=/dev/zero of=%[1]s/filler bs=1k 2>/dev/null; true; }`, journalDir)); err != nil {
 		return err
 	}
 	if err := b.StartAgent(ctx, b.node); err != nil {
@@ -270,7 +269,7 @@ func runFull(ctx context.Context, b *bench, _ int) error {
 	}
 	err = b.delete(ctx, 1, names...)
 	if err == nil { // what was given back has left room
-		_, err = b.node.Run(ctx, fmt.Sprintf("dd if=/dev/zero of=%s/filler2 bs=1k 2>/dev/null; true", dir))
+		_, err = b.node.Run(ctx, fmt.Sprintf("dd if=/dev/zero of=%s/filler2 bs=1k 2>/dev/null; true", journalDir))
 	}
 	var more []string
 	if err == nil {
@@ -293,7 +292,7 @@ func runFull(ctx context.Context, b *bench, _ int) error {
 	if err := errors.Join(err, b.killAgent(ctx)); err != nil {
 		return err
 	}
-	if _, err := b.node.Run(ctx, fmt.Sprintf("rm -f %[1]s/filler*; rm -rf /run/faults-copy && cp -a %[1]s /run/faults-copy && umount %[1]s && rm -rf %[1]s && mv /run/faults-copy %[1]s", dir)); err != nil {
+	if _, err := b.node.Run(ctx, fmt.Sprintf("rm -f %[1]s/filler*; rm -rf /run/faults-copy && cp -a %[1]s /run/faults-copy && umount %[1]s && rm -rf %[1]s && mv /run/faults-copy %[1]s", journalDir)); err != nil {
 		return err
 	}
 	if err := b.startAgent(ctx); err != nil {

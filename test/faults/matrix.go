@@ -24,6 +24,9 @@ const (
 	remove = "pod deleted"
 )
 
+// fewRounds is how often a fault at a point is tried, and manyRounds how often where the kernel is being changed.
+const fewRounds, manyRounds = 5, 20
+
 // job is one fault to try.
 type job struct {
 	group, fault, says string
@@ -45,7 +48,7 @@ const (
 	daemon as = iota
 	// alone is a daemon too, and nothing else is tried in the cluster at the time.
 	alone
-	// pod is as users have it.
+	// pod is the chart's, with [fewProbes].
 	pod
 )
 
@@ -69,7 +72,7 @@ type place struct {
 	when  phase
 	// after is how long after the point it happens.
 	after time.Duration
-	// many says that there are 20 rounds in the whole form: what is interrupted is a change of the kernel's.
+	// many says that there are [manyRounds] in the whole form.
 	many bool
 	// vfio says that what comes there is a VF whose driver changes.
 	vfio bool
@@ -125,11 +128,11 @@ func matrix() []job {
 	var jobs []job
 	for i, p := range places {
 		for k, fault := range []string{kill, stop, remove} {
-			j := job{group: "agent", fault: fault, says: p.says, rounds: 5, run: func(ctx context.Context, b *bench, number int) error {
-				return b.interrupt(ctx, p, fault, number, kindsOf(i+k+number))
+			j := job{group: "agent", fault: fault, says: p.says, rounds: fewRounds, run: func(ctx context.Context, b *bench, number int) error {
+				return b.interrupt(ctx, p, fault, number, kindsOf(i+k+number, number >= fewRounds))
 			}}
 			if p.many {
-				j.rounds = 20
+				j.rounds = manyRounds
 			}
 			if fault == remove {
 				j.as = pod
@@ -208,13 +211,19 @@ func (b *bench) onVFIO(ctx context.Context, round func() error) (err error) {
 }
 
 // kindsOf are the pods of a round: a VF's, whose containers are of another shape from round to round and from place to place, and
-// one with addresses beside it, another VF's or a dummy's.
-func kindsOf(number int) []kind {
+// one with addresses beside it, another VF's or a dummy's. With one it is a VF's alone, which the fault then is about: every third time
+// one with addresses.
+func kindsOf(number int, one bool) []kind {
 	kinds := []kind{
 		{template: "vf", vlan: vlans[number%3], shape: shapes[number%len(shapes)]},
 		{template: netVF, shape: shapes[(number+1)%len(shapes)]},
 	}
-	if number%3 == 2 {
+	switch {
+	case one && number%3 == 2:
+		return kinds[1:]
+	case one:
+		return kinds[:1]
+	case number%3 == 2:
 		kinds[1].template = netDummy
 	}
 	return kinds
@@ -280,10 +289,7 @@ func (b *bench) interrupt(ctx context.Context, p place, fault string, number int
 			return err
 		}
 		b.took = time.Since(b.faultAt) // the rest of the round is as any pod's
-		if err := b.delete(ctx, 1, names...); err != nil {
-			return err
-		}
-		return b.restored(ctx)
+		return b.delete(ctx, 1, names...)
 	}
 	return b.gone(ctx, names...)
 }

@@ -30,7 +30,9 @@ type group struct {
 }
 
 var groups = []group{
-	{"agent", "The agent ends, stops or is deleted", "Kubelet goes on meanwhile. The move into a pod, the name there and the link's way up are one request to the kernel.", true},
+	{"agent", "The agent ends, stops or is deleted", "Kubelet goes on meanwhile. The move into a pod, the name there and the link's way up are one request to the kernel.\n" +
+		"Two pods stay on the node. In the first five rounds two more come and go, in later ones one with a VF. Where the agent's pod is deleted it is the chart's,\n" +
+		"since 2026-12-26 without the probes of start and readiness.", true},
 	{"runtime", "The container runtime and kubelet", "", true},
 	{"api", "The API server", "", true},
 	{"objects", "Pods and claims", "", true},
@@ -827,7 +829,7 @@ func laterVersion(ctx context.Context, b *bench, _ int) error {
 	const now, later = `"version":([0-9])\b`, `"version":100([0-9])\b`
 	to := map[string]string{now: `"version":100$1`, later: `"version":$1`}
 	version := func(from string) error {
-		if _, err := b.node.Run(ctx, fmt.Sprintf(`sed -E -i 's/%s/%s/' /run/cilium/networkdriver/*.json`, from, strings.ReplaceAll(to[from], "$", `\`))); err != nil {
+		if _, err := b.node.Run(ctx, fmt.Sprintf(`sed -E -i 's/%s/%s/' %s/*.json`, from, strings.ReplaceAll(to[from], "$", `\`), journalDir)); err != nil {
 			return err
 		}
 		claims := b.Client.ResourceV1().ResourceClaims(b.ns)

@@ -57,7 +57,7 @@ type Row struct {
 
 // script prints parts that are apart by lines of "==".
 const script = showLinks + `; echo; echo ==
-for vf in /sys/class/net/*/device/virtfn*; do [ -e "$vf" ] && readlink -f "$vf" "$vf/driver"; done; echo ==
+set --; for vf in /sys/class/net/*/device/virtfn*; do [ -e "$vf" ] && set -- "$@" "$vf" "$vf/driver"; done; [ $# = 0 ] || readlink -f "$@"; echo ==
 ls /run/netns 2>/dev/null | wc -l; ls /run/containerd/io.containerd.runtime.v2.task/k8s.io 2>/dev/null | wc -l; echo ==
 find /run/cilium /run/cdi /var/lib/kubelet/plugins /var/lib/kubelet/plugins_registry ! -type d ! -path '*/crashpoints/*' -printf '%y %m %p\n' 2>/dev/null
 sha256sum /run/cilium/networkdriver/*.json /run/cdi/*.json 2>/dev/null; echo ==
