@@ -108,7 +108,7 @@ func (r *Room) Redescribe(ctx context.Context, uid kubetypes.UID) error {
 func (r *Room) Undescribe(claim tables.ClaimRef) { r.world.Undescribe(claim) }
 
 // UndescribeOthers is for when it is known which claims kubelet may take for prepared: the given ones, those with rows and those that are
-// owed. It never has the files made again, without which their containers do not start. No claim may be prepared meanwhile.
+// owed. Their containers do not start without the files, which kubelet never has made again. No claim may be prepared meanwhile.
 func (r *Room) UndescribeOthers(claims []tables.ClaimRef) {
 	r.world.UndescribeOthers(slices.Concat(claims, r.OwedClaims()))
 }
