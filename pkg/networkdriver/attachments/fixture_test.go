@@ -77,6 +77,7 @@ type fakeWorld struct {
 	gates     map[kubetypes.UID]string // sandbox and requests by claim
 	opened    cdi.Gate                 // the last one
 	described map[kubetypes.UID]string // sandboxes by claim, as containers read of its devices
+	keeps     bool                     // whether what an earlier life has described is taken over
 	noted     map[string]bool          // settled, by device of the journal
 	owed      []kubetypes.UID          // claims
 	returned  []string                 // whose addresses

@@ -38,7 +38,7 @@ func (w *fakeWorld) Describe(rows []*tables.DRAAllocation) error {
 
 func (w *fakeWorld) Undescribe(claim tables.ClaimRef) { delete(w.described, claim.UID) }
 
-func (w *fakeWorld) KeepDescriptions() {}
+func (w *fakeWorld) KeepDescriptions() { w.keeps = true }
 
 func (w *fakeWorld) UndescribeOthers(claims []tables.ClaimRef) {
 	w.write().Abort()
@@ -54,6 +54,8 @@ func TestDescribedAfterARestart(t *testing.T) {
 	f.world.described = map[kubetypes.UID]string{"claim-of-p": "d1 in s1", "owed": "", "left": "d2 in s2"}
 	f.world.owed = []kubetypes.UID{"owed"}
 	require.NoError(t, f.Restore([]*tables.DRAAllocation{row}))
+	require.True(t, f.world.keeps, "what is missing is made again, also without the API server")
+	require.Contains(t, f.world.described, kubetypes.UID("left"), "rows alone do not tell which claims are gone")
 	f.UndescribeOthers(nil)
 	require.Equal(t, map[kubetypes.UID]string{"claim-of-p": "d1 in s1", "owed": ""}, f.world.described)
 }
