@@ -406,6 +406,7 @@ func (n *Node) config() guest.Config {
 			{Name: Kubelet, Args: []string{
 				"kubelet", "--config=/etc/kubernetes/kubelet.yaml", "--kubeconfig=/etc/kubernetes/kubelet.kubeconfig",
 				"--hostname-override=" + n.Name(), "--node-ip=" + n.Address(), "--v=2",
+				"--housekeeping-interval=1h", // nobody asks what containers use
 			}, Env: lazyGC},
 		},
 	}

@@ -112,6 +112,9 @@ func containerdConfig(version, cdi string) string {
 	default:
 		return fmt.Sprintf(containerdCommon, 4) + containerdPinned + `[plugins.'io.containerd.nri.v1.nri'.default_validator]
   enable = true
+# Each second by default, for every container, which keeps an emulated node busy.
+[plugins.'io.containerd.cri.v1.runtime']
+  stats_collect_period = '1h'
 `
 	}
 }
