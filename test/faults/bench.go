@@ -375,6 +375,7 @@ func (b *bench) restored(ctx context.Context) error {
 	start := time.Now()
 	return b.eventually(ctx, "node", func(ctx context.Context) string {
 		if waits := b.unsettledClaims(ctx); waits != "" && time.Since(start) < patience/2 { // then a snapshot has to say why
+			time.Sleep(time.Second) // it takes ten, and each look is a process on the node
 			return waits
 		}
 		now, err := b.reader.Read(ctx)

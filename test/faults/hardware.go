@@ -7,12 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/cilium/networkdriver/pkg/pause"
 	"github.com/cilium/networkdriver/test/lab"
 	"github.com/cilium/networkdriver/test/nodestate"
 )
@@ -21,10 +23,11 @@ const numVFs = "/sys/class/net/" + lab.Uplink + "/device/sriov_numvfs"
 
 // staying are the pods that stay.
 func (b *bench) staying() []kind {
+	vf := kind{template: "vf", vlan: staysVLAN, calm: true}
 	if b.kinds {
-		return []kind{{template: "vf", vlan: staysVLAN, calm: true}, {template: "macvlan"}, {template: "ipvlan"}}
+		return []kind{vf, {template: "macvlan"}, {template: "ipvlan"}}
 	}
-	return []kind{{template: "vf", vlan: staysVLAN}, {template: "dummy"}}
+	return []kind{vf, {template: "dummy"}}
 }
 
 // stays are their names.
@@ -405,4 +408,55 @@ func pciShifted(ctx context.Context, b *bench, _ int) error {
 		return err
 	}
 	return b.anew(ctx, nil)
+}
+
+// starved deletes pods by force, later in their start from round to round, on a node that is so slow that calls run out of time. Devices
+// may get a taint meanwhile, which has to go by itself.
+func starved(ctx context.Context, b *bench, number int) error {
+	names, err := b.createAll(ctx, threePods...)
+	if err != nil {
+		return err
+	}
+	if err := b.eventually(ctx, "claims", func(ctx context.Context) string {
+		rows, err := b.reader.Table(ctx, "networkdriver-dra-allocations")
+		if want := len(b.before.Rows) + len(names); err != nil || len(rows) < want {
+			return fmt.Sprintf("%d of %d are prepared: %v", len(rows), want, err)
+		}
+		return ""
+	}); err != nil {
+		return err
+	}
+	time.Sleep(time.Duration(number%3) * 5 * time.Second)
+	slow, cancel := context.WithTimeout(ctx, 150*time.Second)
+	defer cancel()
+	fed := make(chan error, 1)
+	go func() { fed <- b.node.Starve(slow, 0.1) }()
+	err = b.deleteNow(ctx, 0, names...)
+	taints := map[string]bool{}
+	for err == nil && pause.For(slow, longestPoll) {
+		err = b.noteTaints(ctx, taints)
+	}
+	cancel()
+	err = errors.Join(err, <-fed)
+	b.fault()
+	if len(taints) > 0 {
+		b.notes = append(b.notes, "taints meanwhile: "+strings.Join(slices.Sorted(maps.Keys(taints)), ", "))
+	}
+	return err
+}
+
+// noteTaints adds those that the node's devices have.
+func (b *bench) noteTaints(ctx context.Context, taints map[string]bool) error {
+	list, err := b.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + b.node.Name()})
+	if err != nil {
+		return err
+	}
+	for _, slice := range list.Items {
+		for _, device := range slice.Spec.Devices {
+			for _, taint := range device.Taints {
+				taints[taint.Key+"="+taint.Value] = true
+			}
+		}
+	}
+	return nil
 }

@@ -52,8 +52,8 @@ type kind struct {
 	node *lab.Node
 	// also is the template of one more claim.
 	also string
-	// calm is for one of very many pods: it sends a frame a second by a process that lasts, since a node would be busy with new
-	// processes otherwise.
+	// calm is for a pod that stays, or one of very many: it sends a frame a second by a process that lasts, since a node would be busy
+	// with new processes otherwise.
 	calm bool
 	// netAdmin is for a pod that has NET_ADMIN instead of all privileges.
 	netAdmin bool
@@ -182,12 +182,13 @@ func (b *bench) running(ctx context.Context, names ...string) error {
 
 // ready waits until the pods run.
 func (b *bench) ready(ctx context.Context, names ...string) error {
-	return b.eventually(ctx, "pods", func(ctx context.Context) string {
+	var first corev1.Pod
+	err := b.eventually(ctx, "pods", func(ctx context.Context) string {
 		list, err := b.Client.CoreV1().Pods(b.ns).List(ctx, metav1.ListOptions{})
 		if err != nil {
 			return err.Error()
 		}
-		waiting, first := 0, ""
+		waiting := 0
 		for _, p := range list.Items {
 			ready := slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
 				return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
@@ -196,14 +197,18 @@ func (b *bench) ready(ctx context.Context, names ...string) error {
 				continue
 			}
 			if waiting++; waiting == 1 {
-				first = fmt.Sprintf("%s is %s and not Ready: %s", p.Name, p.Status.Phase, strings.Join(b.events(ctx, p), " | "))
+				first = p
 			}
 		}
 		if waiting == 0 {
 			return ""
 		}
-		return fmt.Sprintf("%d of %d do not run; %s", waiting, len(names), first)
+		return fmt.Sprintf("%d of %d do not run; %s is %s and not Ready", waiting, len(names), first.Name, first.Status.Phase)
 	})
+	if err != nil { // not at each look: the API server reads all events of the namespace for it
+		return fmt.Errorf("%w: %s", err, strings.Join(b.events(ctx, first), " | "))
+	}
+	return nil
 }
 
 // restarted waits until the pods' containers have been started again.

@@ -104,6 +104,7 @@ func scenarios() []job {
 		{group: "nic", fault: "NIC unplugged and back", says: "under pods", rounds: 2, run: unplugged},
 
 		{group: "node", fault: "the driver's folder below /run full", says: "while pods start and end", rounds: 3, run: runFull},
+		{group: "node", fault: "a tenth of the processor for 150 s", says: "pods deleted by force while they start", as: pod, rounds: 3, run: starved},
 		{group: "node", fault: "power cut", says: "under pods", as: alone, rounds: 2, run: rebooted((*lab.Node).Reset, twoVLANs)},
 		{group: "node", fault: "another NIC in front of the PF's slot, over a power cut, and away again", says: "under pods", as: alone, rounds: 1, run: pciShifted},
 		{group: "node", fault: "reboot", says: "under pods", as: alone, rounds: 1, run: rebooted((*lab.Node).Reboot, twoVLANs)},

@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/pkg/pause"
 	"github.com/cilium/networkdriver/test/lab/internal/guest"
 )
 
@@ -293,6 +294,26 @@ func (n *Node) PowerOn(ctx context.Context) error {
 		return err
 	}
 	return n.WaitBooted(ctx, "")
+}
+
+// Starve lets the node run for a share of the time, between 0 and 1, until the context ends. Its clock goes on.
+func (n *Node) Starve(ctx context.Context, share float64) error {
+	const period = 200 * time.Millisecond
+	machine := n.lab.processes.Get(n.Name())
+	if machine == nil {
+		return fmt.Errorf("node %s is off", n.Name())
+	}
+	runs := time.Duration(share * float64(period))
+	for pause.For(ctx, runs) {
+		if err := machine.Signal(unix.SIGSTOP); err != nil {
+			return err
+		}
+		time.Sleep(period - runs)
+		if err := machine.Signal(unix.SIGCONT); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // InFront says whether the node has, from the next PowerOn on, another NIC of
