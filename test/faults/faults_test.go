@@ -44,7 +44,7 @@ func TestEveryPointIsTried(t *testing.T) {
 
 func TestChosen(t *testing.T) {
 	only := regexp.MustCompile("^agent/after-the-move-into")
-	require.Len(t, chosen(options{only: only}), 3)
+	require.Len(t, chosen(options{only: only}), 4)
 	for _, j := range chosen(options{only: only, short: true}) {
 		require.Equal(t, 1, j.rounds)
 	}

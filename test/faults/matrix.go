@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,12 @@ const (
 	kill   = "KILL"
 	stop   = "SIGSTOP"
 	remove = "pod deleted"
+	// stall outlasts the time of every call, kubelet's too.
+	stall = "SIGSTOP for 60 s"
 )
+
+// stallPoints are where the agent stalls: in the middle of each kind of work on a device.
+var stallPoints = []crashpoint.Point{crashpoint.SetupAfter, crashpoint.AttachMoved, crashpoint.DetachBefore, crashpoint.FreeBefore}
 
 // fewRounds is how often a fault at a point is tried, and manyRounds how often where the kernel is being changed.
 const fewRounds, manyRounds = 5, 20
@@ -144,6 +150,11 @@ func matrix() []job {
 			}
 			jobs = append(jobs, j)
 		}
+		if slices.Contains(stallPoints, p.point) {
+			jobs = append(jobs, job{group: "agent", fault: stall, says: p.says, rounds: 2, run: func(ctx context.Context, b *bench, number int) error {
+				return b.interrupt(ctx, p, stall, number, kindsOf(i+number, false))
+			}})
+		}
 		if p.vfio && p.when == ending {
 			jobs = append(jobs, job{group: "agent", fault: kill, says: "VF that stays on vfio-pci, " + p.says, rounds: 5,
 				run: func(ctx context.Context, b *bench, number int) error {
@@ -231,7 +242,7 @@ func kindsOf(number int, one bool) []kind {
 
 // interrupt has pods start and end, and the fault happen when the agent comes to the place.
 func (b *bench) interrupt(ctx context.Context, p place, fault string, number int, kinds []kind) error {
-	order := map[string]string{kill: crashpoint.Kill, stop: crashpoint.Stop, remove: crashpoint.Block}[fault]
+	order := map[string]string{kill: crashpoint.Kill, stop: crashpoint.Stop, stall: crashpoint.Stop, remove: crashpoint.Block}[fault]
 	if p.after > 0 {
 		order += " " + p.after.String()
 	}
@@ -313,6 +324,9 @@ func (b *bench) follow(ctx context.Context, p crashpoint.Point, fault string, nu
 			return err
 		}
 		return b.startAgent(ctx)
+	case stall:
+		time.Sleep(time.Minute)
+		return b.node.Signal(ctx, deploy.Agent, unix.SIGCONT)
 	}
 	return b.deleteAgent(ctx, p, number)
 }
