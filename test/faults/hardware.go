@@ -410,7 +410,7 @@ func pciShifted(ctx context.Context, b *bench, _ int) error {
 	return b.anew(ctx, nil)
 }
 
-// starved deletes pods by force, later in their start from round to round, on a node that is so slow that calls run out of time. Devices
+// starved deletes pods by force, later in their start from round to round, on a node that has a tenth of its processor. Devices
 // may get a taint meanwhile, which has to go by itself.
 func starved(ctx context.Context, b *bench, number int) error {
 	names, err := b.createAll(ctx, threePods...)
@@ -447,12 +447,12 @@ func starved(ctx context.Context, b *bench, number int) error {
 
 // noteTaints adds those that the node's devices have.
 func (b *bench) noteTaints(ctx context.Context, taints map[string]bool) error {
-	list, err := b.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + b.node.Name()})
+	pools, err := b.reader.Slices(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("look for taints on %s: %w", b.node.Name(), err)
 	}
-	for _, slice := range list.Items {
-		for _, device := range slice.Spec.Devices {
+	for _, devices := range pools {
+		for _, device := range devices {
 			for _, taint := range device.Taints {
 				taints[taint.Key+"="+taint.Value] = true
 			}

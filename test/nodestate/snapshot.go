@@ -81,7 +81,7 @@ func (r *Reader) Read(ctx context.Context) (Snapshot, error) {
 	if err != nil {
 		return Snapshot{}, err
 	}
-	if s.Slices, err = r.slices(ctx); err != nil {
+	if s.Slices, err = r.Slices(ctx); err != nil {
 		return Snapshot{}, err
 	}
 	if s.Claims, err = r.claims(ctx); err != nil {
@@ -135,7 +135,8 @@ func readNode(ctx context.Context, n *lab.Node) (Snapshot, error) {
 	return s, nil
 }
 
-func (r *Reader) slices(ctx context.Context) (map[string][]resourceapi.Device, error) {
+// Slices returns the devices that the node offers, by pool. It asks the API server alone.
+func (r *Reader) Slices(ctx context.Context) (map[string][]resourceapi.Device, error) {
 	list, err := r.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{
 		FieldSelector: "spec.nodeName=" + r.Node.Name() + ",spec.driver=" + r.Driver,
 	})
