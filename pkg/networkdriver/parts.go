@@ -76,12 +76,30 @@ func (p *parts) keep(ctx context.Context, health cell.Health, part string, run f
 		p.failed(part, err)
 		health.Degraded(fmt.Sprintf("Ended, started again in %s", delay), err)
 		p.log.Error("A part of the network driver has ended, it is started again", "part", part, "delay", delay, "error", err)
-		if !pause.For(ctx, delay) {
+		if !backOff(ctx, delay, err) {
 			p.over(p.failure(part))
 			return
 		}
 		delay = min(2*delay, maxPartDelay)
 	}
+}
+
+// changeable is an error that knows when its cause may have gone.
+type changeable interface {
+	error
+	AwaitChange(context.Context)
+}
+
+// backOff waits for the delay after a failure, or less if its cause changes. It returns false when the context has ended.
+func backOff(ctx context.Context, delay time.Duration, failure error) bool {
+	cause, ok := errors.AsType[changeable](failure)
+	if !ok {
+		return pause.For(ctx, delay)
+	}
+	limited, cancel := context.WithTimeout(ctx, delay)
+	defer cancel()
+	cause.AwaitChange(limited)
+	return ctx.Err() == nil
 }
 
 func (p *parts) failure(part string) *failure {

@@ -6,6 +6,7 @@ package networkdriver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -137,4 +138,36 @@ func TestPartThatKeepsFailingStaysVisible(t *testing.T) {
 			})
 		})
 	}
+}
+
+// changing is a failure whose cause changes when the channel is closed.
+type changing struct {
+	error
+	changed chan struct{}
+}
+
+func (c changing) AwaitChange(ctx context.Context) {
+	select {
+	case <-c.changed:
+	case <-ctx.Done():
+	}
+}
+
+// A part that has failed for a cause that changes is started again then, and after its delay at the latest.
+func TestPartStartsWhenItsCauseChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPart(t, "dra")
+		cause := changing{errors.New("not registered"), make(chan struct{})}
+		p.end <- cause
+		time.Sleep(minPartDelay)
+		synctest.Wait()
+		require.EqualValues(t, 2, p.runs.Load())
+
+		p.end <- fmt.Errorf("wrapped: %w", cause)
+		synctest.Wait()
+		require.EqualValues(t, 2, p.runs.Load())
+		close(cause.changed)
+		synctest.Wait()
+		require.EqualValues(t, 3, p.runs.Load())
+	})
 }

@@ -121,7 +121,8 @@ func (d *Driver) State() (State, <-chan struct{}) { return d.state.get() }
 //
 // It returns nil when the context ends, and an error when kubelet does not register the driver in the configured number
 // of attempts, or when the publication has ended. Either way the sockets are gone, while the slices stay for an agent
-// that comes back; kubelet removes them when none does. It may be called again when it has returned.
+// that comes back; kubelet removes them when none does. It may be called again when it has returned; the error of used up attempts
+// has a method AwaitChange(context.Context), which returns when kubelet's registration folder has changed.
 func (d *Driver) Run(ctx context.Context) error {
 	if err := d.config.validate(); err != nil {
 		return err
@@ -200,7 +201,7 @@ func (d *Driver) register(ctx context.Context) (*server, error) {
 		gaveUp := attempt >= d.config.MaxAttempts
 		d.state.update(func(s *State) { s.RegistrationError, s.GaveUp = err, s.GaveUp || gaveUp })
 		if gaveUp {
-			return nil, fmt.Errorf("not registered with kubelet after %d attempts: %w", attempt, err)
+			return nil, d.config.gaveUp(fmt.Errorf("not registered with kubelet after %d attempts: %w", attempt, err))
 		}
 		if !pause.For(ctx, d.config.RetryInterval) {
 			return nil, ctx.Err()

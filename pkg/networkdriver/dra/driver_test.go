@@ -113,6 +113,9 @@ func TestRegistrationGivesUp(t *testing.T) {
 	err := <-f.done
 	f.done <- err
 	require.ErrorContains(t, err, "not registered with kubelet after 3 attempts")
+	var gaveUp *gaveUpError
+	require.ErrorAs(t, err, &gaveUp)
+	assert.False(t, gaveUp.changed(), "the driver's own sockets are no change of the folder")
 	registrar, plugin := f.config.socketPaths()
 	assert.NoFileExists(t, registrar)
 	assert.NoFileExists(t, plugin)
