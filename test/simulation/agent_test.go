@@ -361,7 +361,7 @@ func (a *agent) unprepareClaims(ctx context.Context, batch []*claimInfo, results
 			return err
 		}
 		defer func() { <-a.slots }()
-		return a.sim.mutant.unpreparer(a.preparer).Unprepare(ctx, info.uid)
+		return a.sim.mutant.unprepare(ctx, a, info.uid)
 	})
 	for _, info := range batch {
 		s := a.sim

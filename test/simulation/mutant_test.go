@@ -5,7 +5,10 @@ package simulation
 
 import (
 	"context"
+	"sync"
 
+	"github.com/cilium/statedb"
+	"github.com/prometheus/client_golang/prometheus"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
@@ -13,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // mutant takes away something that the driver needs, from outside of it. A simulation that does not notice is no good.
@@ -34,6 +38,8 @@ type mutant struct {
 	oweNothing bool
 	// freeInUse: devices are freed whether or not a sandbox that runs has them.
 	freeInUse bool
+	// letGo: Unprepare lets go of the claim's lock once the link is home, and no row says that it is being released.
+	letGo bool
 	// undescribed: what pods read of their devices stays as it was before they had them. keepFiles: it is not removed.
 	undescribed, keepFiles bool
 	// keepDriver: the driver of a VF stays when it is freed. keepMAC: so does the address that the PF has fixed for it. oldGroup: its IOMMU
@@ -69,14 +75,48 @@ func (m mutant) sandboxesOf(hooks *nri.Hooks, pod kubetypes.UID) []attachments.S
 	return hooks.SandboxesOf(pod)
 }
 
-// unpreparer returns what kubelet's requests to unprepare claims go to.
-func (m mutant) unpreparer(p *claims.Preparer) *claims.Preparer {
-	if !m.freeInUse {
-		return p
+// unprepare answers kubelet's request.
+func (m mutant) unprepare(ctx context.Context, a *agent, claim kubetypes.UID) error {
+	params := a.preparer.Params
+	switch {
+	case m.freeInUse:
+		params.Sandboxes = noSandboxes{}
+	case m.letGo:
+		// The work is done in a room of its own, whose locks keep nobody out; the real one's is held but for Free.
+		held, err := a.room.Lock(ctx, claim)
+		if err != nil {
+			return err
+		}
+		unlock := sync.OnceFunc(held.Unlock)
+		defer unlock()
+		params.Room = attachments.New(params.Logger, a.db, neverReleasing{a.allocations},
+			lettingGo{&world{agent: a, StatusWriter: a.writer, ClaimReader: a.writer}, unlock}, must(attachments.NewMetrics(prometheus.NewRegistry())))
+	default:
+		return a.preparer.Unprepare(ctx, claim)
 	}
-	params := p.Params
-	params.Sandboxes = noSandboxes{}
-	return claims.NewPreparer(params)
+	return claims.NewPreparer(params).Unprepare(ctx, claim)
+}
+
+type lettingGo struct {
+	*world
+	unlock func()
+}
+
+func (w lettingGo) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+	w.unlock()
+	return w.world.Free(ctx, dev, config)
+}
+
+type neverReleasing struct {
+	statedb.RWTable[*tables.DRAAllocation]
+}
+
+func (t neverReleasing) Insert(txn statedb.WriteTxn, row *tables.DRAAllocation) (*tables.DRAAllocation, bool, error) {
+	return t.RWTable.Insert(txn, row.With(func(r *tables.DRAAllocation) { r.Releasing = false }))
+}
+
+func (neverReleasing) RegisterInitializer(statedb.WriteTxn, string) func(statedb.WriteTxn) {
+	return nil
 }
 
 type noSandboxes struct{}

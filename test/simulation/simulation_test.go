@@ -118,6 +118,7 @@ func TestMutants(t *testing.T) {
 		"fault 1, nobody passes on":                 {noHandOver: true},
 		"fault 2, nobody asks the kernel":           {blind: true},
 		"fault 4, a journal that forgets":           {forgetful: true},
+		"fault 10, the lock is let go before Free":  {letGo: true},
 		"a claim that is owed nothing":              {oweNothing: true},
 		"a device taken out of a sandbox that runs": {freeInUse: true},
 		"whatever link there is":                    {anyLink: true},
