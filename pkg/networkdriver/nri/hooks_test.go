@@ -207,7 +207,11 @@ func TestSlowSynchronizeGoesOnBehind(t *testing.T) {
 	require.Equal(t, "s1", f.pods.where("pod"))
 }
 
-// What every pod on the node pays for, with 256 claims of other pods in the table.
+type noMetadata struct{ attachments.Metadata }
+
+func (noMetadata) KeepDescriptions() {}
+
+// What every pod on the node pays for, from its sandbox's start over one container to its removal, with 256 claims of other pods in the table.
 func BenchmarkHookWithoutClaim(b *testing.B) {
 	db := statedb.New()
 	table, err := tables.NewAllocationTable(db)
@@ -215,7 +219,8 @@ func BenchmarkHookWithoutClaim(b *testing.B) {
 	metrics, err := attachments.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
 	log := slog.New(slog.DiscardHandler)
-	room := attachments.New(log, db, table, &attachments.Outside{Gate: cdi.NewFiles(cdi.Params{Logger: log, Folder: b.TempDir(), Driver: "driver"})}, metrics)
+	gate := cdi.NewFiles(cdi.Params{Logger: log, Folder: b.TempDir(), Driver: "driver"})
+	room := attachments.New(log, db, table, &attachments.Outside{Gate: gate, Metadata: noMetadata{}}, metrics)
 	var rows []*tables.DRAAllocation
 	for i := range 256 {
 		rows = append(rows, &tables.DRAAllocation{
@@ -225,9 +230,12 @@ func BenchmarkHookWithoutClaim(b *testing.B) {
 	require.NoError(b, room.Restore(rows))
 	hooks := NewHooks(room, log)
 	pod := &api.PodSandbox{Id: "s", Uid: "2c4a1f3e-9f39-4d9c-9d6e-1f2a3b4c5d6e"}
+	ctx, container := b.Context(), &api.Container{Id: "c", Env: []string{"PATH=/bin"}}
 	b.ReportAllocs()
 	for b.Loop() {
-		if err := hooks.RunPodSandbox(b.Context(), pod); err != nil {
+		started := hooks.RunPodSandbox(ctx, pod)
+		_, _, created := hooks.CreateContainer(ctx, pod, container)
+		if err := errors.Join(started, created, hooks.StopPodSandbox(ctx, pod), hooks.RemovePodSandbox(ctx, pod)); err != nil {
 			b.Fatal(err)
 		}
 	}
