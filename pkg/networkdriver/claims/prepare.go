@@ -330,13 +330,22 @@ func errNameTaken(request, name string, by holder) error {
 		request, name, by.request, by.claim)}
 }
 
+// errStillHeld is for a device that another claim has. That claim may be long gone, so what keeps the device from coming back is said here.
+func errStillHeld(request string, row *tables.DRAAllocation) error {
+	err := fmt.Errorf("request %q: device %s is still held by claim %s (uid %s) of pod %s (uid %s)",
+		request, row.DeviceName, row.Claim(), row.ClaimUID, row.Pod(), row.PodUID)
+	if row.Releasing && row.Error != "" {
+		return fmt.Errorf("%w, and cannot be given back: %s", err, row.Error)
+	}
+	return err
+}
+
 // check refuses devices that others hold or that have left the pool they were allotted from, names that clash in the pod, and configurations that a device cannot do.
 func (p *Preparer) check(claim Ref, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) error {
 	txn := p.DB.ReadTxn()
 	for _, w := range devices {
 		if _, row := holdersOf(p.Allocations.List(txn, tables.AllocationsByDevice(w.name)), claim.UID); row != nil {
-			return fmt.Errorf("request %q: device %s is still held by claim %s (uid %s) of pod %s (uid %s)",
-				w.request, w.name, row.Claim(), row.ClaimUID, row.Pod(), row.PodUID)
+			return errStillHeld(w.request, row)
 		}
 		if w.entry == nil {
 			continue

@@ -164,6 +164,12 @@ func TestPrepareDeviceStillHeld(t *testing.T) {
 	require.Empty(t, f.host.takeCalls())
 	require.Len(t, f.rows(), 1)
 
+	f.host.fail["free a"] = errors.New("busy")
+	require.Error(t, f.Unprepare(t.Context(), "uid-old"))
+	_, err = f.Prepare(t.Context(), next)
+	require.ErrorContains(t, err, `(uid uid-pod-old), and cannot be given back: free device a: busy`)
+	clear(f.host.fail)
+
 	require.NoError(t, f.Unprepare(t.Context(), "uid-old"))
 	f.networks.pools["a"] = "otherpool"
 	_, err = f.Prepare(t.Context(), next)

@@ -374,7 +374,7 @@ func (r *Room) see(ctx context.Context, fresh bool) *sight {
 // failing is the fault of a device whose row has an error. What the error says may change with each attempt, and stands elsewhere.
 func failing(row *tables.DRAAllocation) types.Fault {
 	if row.Releasing {
-		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: "it cannot be given back: the condition Ready of its claim says why"}
+		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: "it cannot be given back: the condition Degraded of the NodeConfig says why"}
 	}
 	return types.Fault{Cause: types.CauseFailing, Of: types.OfAttach, Message: "it cannot be attached: the condition Ready of its claim says why"}
 }
