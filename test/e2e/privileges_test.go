@@ -15,8 +15,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
-
-	"github.com/cilium/networkdriver/test/lab"
 )
 
 // privilege is something that the chart gives the agent.
@@ -35,6 +33,9 @@ type privilege struct {
 
 // privileges are all that the chart gives the agent, but for NET_RAW, SYS_PTRACE and the host's process ids: without the latter it
 // does not find a namespace that only a process of another user holds; the chart's TestCapabilities has these.
+//
+// The two nodes take turns, in this order. Each case with a pod may leave a VF to the last agent, so a node has room for four of them; and
+// the agent without the journal comes before those, for it would free their VFs and leave their entries.
 var privileges = []privilege{
 	{name: "kube-api-access", drop: mount("kube-api-access"), log: `serviceaccount/token: no such file`},
 	{name: "config", drop: mount("config"), log: `/etc/cilium-network-driver.*no such file`},
@@ -42,8 +43,8 @@ var privileges = []privilege{
 	{name: "kubelet-plugins", drop: mount("kubelet-plugins"), log: `/plugins.*read-only file system`},
 	{name: "kubelet-registry", drop: mount("kubelet-registry"), log: `plugins_registry.*(read-only file system|no such file)`},
 	{name: "nri", drop: mount("nri"), log: `NRI socket .* does not exist`},
-	{name: "cdi", drop: mount("cdi"), pod: `what the pod is to read about its devices: .*read-only file system`},
 	{name: "journal", drop: mount("journal"), pod: `the devices of the claim with uid .* are in no pod`, journal: true},
+	{name: "cdi", drop: mount("cdi"), pod: `what the pod is to read about its devices: .*read-only file system`},
 	{name: "gate-hook", drop: mount("gate-hook"), log: `gate hook is not in place.*/networkdriver-hook: no such file`},
 	{name: "netns", drop: mount("netns"), pod: `network namespace .* of the pod is gone`},
 	{name: "sys-devices", drop: mount("sys-devices"), log: `PF ens1f0: the node has no interface of this name`},
@@ -85,19 +86,17 @@ func (e *T) dropPrivileges() {
 	}
 	e.user(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set agent.nodeSelector.none=here
 kubectl -n kube-system wait pod -l app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent --for=delete --timeout=3m`)
-	nodes := make(chan *lab.Node, len(e.nodes))
-	for _, n := range e.nodes {
-		nodes <- n
-	}
 	e.Run("each", func(t *testing.T) {
-		for _, p := range privileges {
-			t.Run(p.name, func(t *testing.T) {
+		for i, n := range e.nodes {
+			t.Run(n.Name(), func(t *testing.T) {
 				t.Parallel()
-				n := <-nodes
-				defer func() { nodes <- n }()
-				s := *e
-				s.T, s.ctx, s.node = t, t.Context(), n
-				s.runWithout(p, template)
+				for j := i; j < len(privileges); j += len(e.nodes) {
+					t.Run(privileges[j].name, func(t *testing.T) {
+						s := *e
+						s.T, s.ctx, s.node = t, t.Context(), n
+						s.runWithout(privileges[j], template)
+					})
+				}
 			})
 		}
 	})
