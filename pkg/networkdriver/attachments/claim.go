@@ -224,7 +224,11 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 			return c.Drop(ctx, row)
 		}
 	}
-	row, err := c.room.edit(row, func(r *tables.DRAAllocation) { r.Releasing = true })
+	row, err := c.room.edit(row, func(r *tables.DRAAllocation) {
+		if !r.Releasing {
+			r.Releasing, r.Error = true, "" // what went wrong in the pod is over, and not for the next claim to read
+		}
+	})
 	if row == nil || err != nil {
 		return err
 	}

@@ -76,6 +76,22 @@ func TestSetupWithDriverFails(t *testing.T) {
 	}
 }
 
+// Why a device could not be attached is not why it is not back yet, which the next claim's pod, maybe another tenant's, is told.
+func TestReleaseForgetsWhyAttachFailed(t *testing.T) {
+	f := newFixture(t)
+	f.prepare("pod", "a", 1)
+	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Error = "add address 192.0.2.1/24: file exists" }))
+
+	release := f.world.hold("free a")
+	done := make(chan error)
+	go func() { done <- f.release(context.Background(), "pod") }()
+	require.Eventually(t, f.world.seen("free a"), waitFor, tick)
+	row := f.row("a")
+	release()
+	require.NoError(t, <-done)
+	require.Equal(t, "Releasing", row.State(), row.Error)
+}
+
 // Nobody brings a device that is being freed back into its pod: neither a container that is started, nor a runtime that
 // comes back with the pod's sandbox. It would be there without its VLAN and without a row, and nobody would fetch it.
 func TestNoWayBackWhileReleasing(t *testing.T) {
