@@ -12,9 +12,12 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/cilium/networkdriver/internal/crashpoint"
 	"github.com/cilium/networkdriver/pkg/pause"
+	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 	"github.com/cilium/networkdriver/test/nodestate"
 )
@@ -147,6 +150,8 @@ func pfDown(when string) func(context.Context, *bench, int) error {
 				names, err = b.createAll(ctx, twoPods...)
 			}
 		case "between":
+			names, err = b.afterPrepare(ctx, func() error { return set("down") })
+		case "while":
 			if names, err = b.createAll(ctx, twoPods...); err == nil {
 				time.Sleep(700 * time.Millisecond)
 				err = set("down")
@@ -170,6 +175,23 @@ func pfDown(when string) func(context.Context, *bench, int) error {
 		b.recovered()
 		return b.delete(ctx, 1, names...)
 	}
+}
+
+// afterPrepare makes a pod with a VF, and has something done when its claim is prepared and kubelet does not know yet.
+func (b *bench) afterPrepare(ctx context.Context, do func() error) ([]string, error) {
+	if err := b.arm(ctx, crashpoint.Prepared, crashpoint.Stop); err != nil {
+		return nil, err
+	}
+	names, err := b.createAll(ctx, twoPods[0])
+	if err != nil {
+		return nil, err
+	}
+	if err := b.reached(ctx, crashpoint.Prepared); err != nil {
+		return nil, err
+	}
+	err = do()
+	time.Sleep(time.Second) // the mark is written before the agent stops itself
+	return names, errors.Join(err, b.node.Signal(ctx, deploy.Agent, unix.SIGCONT))
 }
 
 // pfRenamed gives the PF another name under pods, of which one ends and one starts meanwhile, and then its own again.
@@ -279,18 +301,10 @@ func runFull(ctx context.Context, b *bench, _ int) error {
 		more, err = b.createAll(ctx, kind{template: "vf", vlan: firstVLAN + 2, shape: "plain"})
 	}
 	if err == nil {
-		err = b.eventually(ctx, "event", func(ctx context.Context) string {
-			pod, err := b.Client.CoreV1().Pods(b.ns).Get(ctx, more[0], metav1.GetOptions{})
-			if err != nil {
-				return err.Error()
-			}
-			events := strings.Join(b.events(ctx, *pod), " | ")
-			if !strings.Contains(events, "make sure that there is space") {
-				return "says nothing of space: " + events
-			}
-			b.notes = append(b.notes, "a pod's event says that there is no space")
-			return ""
-		})
+		err = b.eventSays(ctx, more[0], "make sure that there is space")
+	}
+	if err == nil {
+		b.notes = append(b.notes, "a pod's event says that there is no space")
 	}
 	if err := errors.Join(err, b.killAgent(ctx)); err != nil {
 		return err
@@ -306,6 +320,63 @@ func runFull(ctx context.Context, b *bench, _ int) error {
 		return err
 	}
 	return b.delete(ctx, 1, more...)
+}
+
+// kubeletFolderFull has no room for what pods read about their devices. They wait, say why, and start when there is room.
+func kubeletFolderFull(ctx context.Context, b *bench, _ int) error {
+	const folder = "/var/lib/kubelet/plugins/" + driverName
+	// The agent's socket is in the folder.
+	withoutAgent := func(script string) error {
+		if err := b.killAgent(ctx); err != nil {
+			return err
+		}
+		if _, err := b.node.Run(ctx, fmt.Sprintf(script, folder)); err != nil {
+			return err
+		}
+		return b.startAgent(ctx)
+	}
+	if err := withoutAgent(`cp -a %[1]s /run/faults-copy && mount -t tmpfs -o size=256k faults %[1]s && cp -a /run/faults-copy/. %[1]s/ &&
+rm -r /run/faults-copy && { dd if=/dev/zero of=%[1]s/filler bs=1k 2>/dev/null; true; }`); err != nil {
+		return err
+	}
+	try := func() error {
+		names, err := b.createAll(ctx, twoPods...)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			if err := b.eventSays(ctx, name, "no space left on device"); err != nil {
+				return err
+			}
+		}
+		b.fault()
+		if _, err := b.node.Run(ctx, "rm "+folder+"/filler"); err != nil {
+			return err
+		}
+		if err := b.running(ctx, names...); err != nil {
+			return err
+		}
+		b.recovered()
+		if err := b.delete(ctx, 1, names...); err != nil {
+			return err
+		}
+		return b.restored(ctx)
+	}
+	return errors.Join(try(), withoutAgent("umount %s"))
+}
+
+// eventSays waits for an event of the pod with the text.
+func (b *bench) eventSays(ctx context.Context, name, text string) error {
+	return b.eventually(ctx, "event", func(ctx context.Context) string {
+		pod, err := b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{})
+		if err != nil {
+			return err.Error()
+		}
+		if events := strings.Join(b.events(ctx, *pod), " | "); !strings.Contains(events, text) {
+			return fmt.Sprintf("does not say %q: %s", text, events)
+		}
+		return ""
+	})
 }
 
 // rebooted boots the node under pods: they come up again with their devices.

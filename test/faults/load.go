@@ -107,7 +107,7 @@ for my $to (@ARGV) { for (1..$many) {
 } }
 sleep 90;
 END
-perl /run/faults-idle.pl %[2]d %[1]s /run/cilium/*.sock /var/lib/kubelet/plugins/*/*.sock >/dev/null 2>&1 & sleep 3; rm /run/faults-idle.pl`
+perl /run/faults-idle.pl %[2]d %[1]s /run/cilium/*.sock /var/lib/kubelet/plugins/*/*.sock /var/lib/kubelet/plugins_registry/*.sock >/dev/null 2>&1 & sleep 3; rm /run/faults-idle.pl`
 
 // idleConnections holds connections to every port and socket of the agent that say nothing, while pods start and end.
 func idleConnections(count int) func(context.Context, *bench, int) error {

@@ -97,13 +97,15 @@ func scenarios() []job {
 		{group: "nic", fault: "sriov_numvfs 0 and back", says: "under pods", rounds: 3, run: vfsAnew(false)},
 		{group: "nic", fault: "sriov_numvfs 0 and back", says: "agent away", rounds: 3, run: vfsAnew(true)},
 		{group: "nic", fault: "PF down and up", says: "before pods start", rounds: 3, run: pfDown("before")},
-		{group: "nic", fault: "PF down and up", says: "while pods start", rounds: 3, run: pfDown("between")},
+		{group: "nic", fault: "PF down and up", says: "while pods start", rounds: 3, run: pfDown("while")},
+		{group: "nic", fault: "PF down and up", says: "between Prepare and sandbox", rounds: 3, run: pfDown("between")},
 		{group: "nic", fault: "PF down and up", says: "under pods", rounds: 3, run: pfDown("under")},
 		{group: "nic", fault: "PF renamed and back", says: "under pods", rounds: 3, run: pfRenamed},
 		{group: "nic", fault: "PF in another namespace and back", says: "under pods", rounds: 3, run: pfElsewhere},
 		{group: "nic", fault: "NIC unplugged and back", says: "under pods", rounds: 2, run: unplugged},
 
 		{group: "node", fault: "the driver's folder below /run full", says: "while pods start and end", rounds: 3, run: runFull},
+		{group: "node", fault: "the driver's folder in kubelet's full", says: "while pods start", rounds: 2, run: kubeletFolderFull},
 		{group: "node", fault: "a tenth of the processor for 150 s", says: "pods deleted by force while they start", as: pod, rounds: 3, run: starved},
 		{group: "node", fault: "power cut", says: "under pods", as: alone, rounds: 2, run: rebooted((*lab.Node).Reset, twoVLANs)},
 		{group: "node", fault: "another NIC in front of the PF's slot, over a power cut, and away again", says: "under pods", as: alone, rounds: 1, run: pciShifted},
@@ -142,7 +144,7 @@ var covered = []coveredFault{
 
 // notTried are faults that nothing here tries.
 var notTried = []struct{ fault, why string }{
-	{"a disk full under kubelet's folders", "kubelet evicts the pods, the witnesses too; the driver keeps only sockets there"},
+	{"a whole disk full, under kubelet or under /run", "kubelet evicts the pods, the witnesses too, and the runtime fails first; each folder that the driver writes to is filled by itself"},
 }
 
 // twoPods are the pods that a scenario uses.
