@@ -50,8 +50,18 @@ func (c *Claim) Restore(row *tables.DRAAllocation) error {
 		if present == nil {
 			return row
 		}
-		return present.With(func(r *tables.DRAAllocation) { r.Releasing = r.Releasing || row.Releasing })
+		if row.Releasing {
+			return present.With(beginRelease)
+		}
+		return present
 	}})
+}
+
+// beginRelease marks a row as being given back. What went wrong in the pod is over then, and not for the next claim to read.
+func beginRelease(row *tables.DRAAllocation) {
+	if !row.Releasing {
+		row.Releasing, row.Error = true, ""
+	}
 }
 
 // Drop removes the row, if it is there, of a device that is another claim's, and gives its addresses back. Nothing is done to the
@@ -224,11 +234,7 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 			return c.Drop(ctx, row)
 		}
 	}
-	row, err := c.room.edit(row, func(r *tables.DRAAllocation) {
-		if !r.Releasing {
-			r.Releasing, r.Error = true, "" // what went wrong in the pod is over, and not for the next claim to read
-		}
-	})
+	row, err := c.room.edit(row, beginRelease)
 	if row == nil || err != nil {
 		return err
 	}

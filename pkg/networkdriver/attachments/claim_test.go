@@ -92,6 +92,26 @@ func TestReleaseForgetsWhyAttachFailed(t *testing.T) {
 	require.Equal(t, "Releasing", row.State(), row.Error)
 }
 
+// The same holds where it is a late restore, once the API server answers, that finds the device to be nobody's.
+func TestRestoreForgetsWhyAttachFailed(t *testing.T) {
+	f := newFixture(t)
+	f.prepare("pod", "a", 1)
+	failed := f.row("a").With(func(r *tables.DRAAllocation) { r.Error = "add address 192.0.2.1/24: file exists" })
+	f.insert(failed)
+	left := failed.With(func(r *tables.DRAAllocation) { r.Releasing, r.Error = true, "" })
+	claim := f.lock()
+	defer claim.Unlock()
+
+	require.NoError(t, claim.Restore(failed))
+	require.Equal(t, failed.Error, f.row("a").Error, "of a device that its pod keeps")
+	require.NoError(t, claim.Restore(left))
+	require.Equal(t, "Releasing", f.row("a").State(), f.row("a").Error)
+
+	f.insert(left.With(func(r *tables.DRAAllocation) { r.Error = "free device a: busy" }))
+	require.NoError(t, claim.Restore(left))
+	require.Equal(t, "free device a: busy", f.row("a").Error, "why it is not back stays")
+}
+
 // Nobody brings a device that is being freed back into its pod: neither a container that is started, nor a runtime that
 // comes back with the pod's sandbox. It would be there without its VLAN and without a row, and nobody would fetch it.
 func TestNoWayBackWhileReleasing(t *testing.T) {
