@@ -477,8 +477,8 @@ func (m *Manager) freeWithoutPF(vf *virtFn, d *Device, cfg types.DeviceConfig) e
 		m.log.Warn("Nothing to restore of a VF whose PF is gone", "device", d.IfName(), "pf", d.PFName)
 		return nil
 	}
-	return fmt.Errorf("its physical function %s has no interface in the host's network namespace, by which VLAN %d could be set back to %d; bring %s back",
-		vf.pf.addr, cfg.VLAN(), d.Original.VF.VLAN, d.PFName)
+	return fmt.Errorf("its physical function %s has no interface in the host's network namespace, by which the VF's settings could be put back; bring %s back",
+		vf.pf.addr, d.PFName)
 }
 
 // restoreMAC removes an address from the PF's record that the pod left there. Most often there is nothing to do: the

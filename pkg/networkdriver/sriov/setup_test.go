@@ -456,7 +456,9 @@ func TestFreeWithPFOutOfReach(t *testing.T) {
 	link, err := node.kernel.Link(pf)
 	require.NoError(t, err)
 	node.hideNetdev(pfAddr, pfName)
-	require.ErrorContains(t, tagged.Free(t.Context(), withVLAN(5)), "physical function 0000:03:00.0 has no interface")
+	// The next claim's pod, maybe another tenant's, is told this: it does not name the VLAN.
+	require.EqualError(t, tagged.Free(t.Context(), withVLAN(5)), "free VF 0000:03:10.0: its physical function 0000:03:00.0 has no interface "+
+		"in the host's network namespace, by which the VF's settings could be put back; bring ens1f0 back")
 	node.showNetdev(link)
 	require.NoError(t, tagged.Free(t.Context(), withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
