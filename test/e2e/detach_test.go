@@ -106,15 +106,15 @@ func TestNamespaceGone(t *testing.T) {
 	netns := rows[0].Attachment.NetNS
 
 	e.stopAgent(n)
+	// The kill comes last: once a process of the pod has died, kubelet has the runtime end the others and remove the namespace.
 	e.onNode(n, fmt.Sprintf(`set -e
-		inode=$(stat -Lc %%i %[1]s)
-		killed=0
 		for p in /proc/[0-9]*; do
-			if [ "$(stat -Lc %%i $p/ns/net)" = $inode ]; then kill -9 ${p#/proc/}; killed=$((killed+1)); fi
+			if [ $p/ns/net -ef %[1]s ]; then set -- "$@" ${p#/proc/}; fi
 		done
-		[ $killed -ge 2 ]
+		[ $# -ge 2 ]
 		umount %[1]s
-		rm -f %[1]s`, netns))
+		rm -f %[1]s
+		kill -9 "$@"`, netns))
 	e.eventually("VFs on the host under the pod's names", func() string {
 		links := e.links(e.node.Name())
 		if !slices.Contains(links, "sriov0") || !slices.Contains(links, "sriov1") {
