@@ -445,10 +445,16 @@ type allocation struct {
 }
 
 // table returns a StateDB table of a node's agent as cilium-dbg prints it, without starting that on the node each time.
-func (e *T) table(n *lab.Node, name string) json.RawMessage {
+// It waits for an agent that has just been started, as for the clean-up after a test that failed while it was away.
+func (e *T) table(n *lab.Node, name string) (rows json.RawMessage) {
 	e.Helper()
-	rows, err := e.DumpTable(e.ctx, n, name)
-	require.NoError(e, err)
+	e.eventually("table "+name, func() string {
+		var err error
+		if rows, err = e.DumpTable(e.ctx, n, name); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
 	return rows
 }
 
