@@ -63,15 +63,24 @@ func (e *T) seesBare() {
 	e.onNode(e.node, "rm "+bareDir+"/bare")
 }
 
-// startedWith waits until the pod's container runs and has the interface. The pod is called Running before, as its containers
-// have ended and are to be started again.
+// containerRuns returns what is wrong with the pod's container: nothing if it runs. The pod is called Running also while its containers
+// have ended, or were refused, and are to be started again.
+func (e *T) containerRuns(pod string) string {
+	e.Helper()
+	object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
+	require.NoError(e, err)
+	if all := object.Status.ContainerStatuses; len(all) == 0 || all[0].State.Running == nil {
+		return "does not run: " + strings.Join(e.events(pod), " | ")
+	}
+	return ""
+}
+
+// startedWith waits until the pod's container runs and has the interface.
 func (e *T) startedWith(pod, ifName string) {
 	e.Helper()
 	e.eventually("container of pod "+pod, func() string {
-		object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
-		require.NoError(e, err)
-		if object.Status.ContainerStatuses[0].State.Running == nil {
-			return "does not run: " + strings.Join(e.events(pod), " | ")
+		if wrong := e.containerRuns(pod); wrong != "" {
+			return wrong
 		}
 		return e.hasInterface(pod, ifName)
 	})
@@ -100,7 +109,8 @@ func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	e.witness("one", shared, "dum0", nil)
 	e.running("one")
 	require.Empty(e, e.hasInterface("one", "dum0"))
-	require.NotEmpty(e, e.onNode(n, "grep -l "+deploy.HookPath+" /run/containerd/io.containerd.runtime.v2.task/k8s.io/*/config.json"))
+	// A match is enough for -q, also when the bundle of the pod before goes while grep reads.
+	e.onNode(n, "grep -q "+deploy.HookPath+" /run/containerd/io.containerd.runtime.v2.task/k8s.io/*/config.json")
 
 	e.killAgent(n)
 	e.witness("two", shared, "dum0", nil)
@@ -203,6 +213,9 @@ func TestVFLostWhileAgentIsAway(t *testing.T) {
 	e.eventually("container of pod vf, which has lost nothing", func() string {
 		if c := container(); c.RestartCount != 1 || c.State.Running == nil {
 			return "was not started again: " + strings.Join(e.events("vf"), " | ")
+		}
+		if _, ok := e.inPod("vf", "grep -q ^sleep /proc/1/cmdline"); !ok {
+			return "has not looked for its interface yet"
 		}
 		return ""
 	})

@@ -125,7 +125,7 @@ func (e *T) onFabric(n *lab.Node, link, address, rule, route, far string) (route
 		}
 		return ""
 	})
-	require.Empty(e, strings.TrimSpace(e.onNode(n, "ls -A "+hostRecords)))
+	e.eventually("records", func() string { return e.onNode(n, "ls -A "+hostRecords) })
 	return routes
 }
 

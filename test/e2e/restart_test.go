@@ -320,7 +320,7 @@ func TestUnreadableRecord(t *testing.T) {
 	e.pod("bad", e.node.Name(), "dummy")
 	e.pod("good", e.node.Name(), "dummy")
 	e.running("bad", "good")
-	bad := e.claimOf("bad")
+	bad := e.withNetworkData(e.claimOf("bad").Name)
 	record := string(bad.Status.Devices[0].Data.Raw)
 	rows := e.allocations(n)
 	require.Len(e, rows, 2)

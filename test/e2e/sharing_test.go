@@ -188,7 +188,7 @@ func (e *T) refusedFor(pod, holder string) {
 // passedOn waits until the pod runs with the device. It has not run without it.
 func (e *T) passedOn(m logMark, pod string) {
 	e.Helper()
-	e.running(pod)
+	e.eventually("container of pod "+pod, func() string { return e.containerRuns(pod) })
 	require.Empty(e, e.hasInterface(pod, "dum0"))
 	require.NotEmpty(e, e.matching(m, "Device attached to its pod", e.ns+"/"+pod), "from when the device was passed on")
 	rows := e.allocationsOf(pod)

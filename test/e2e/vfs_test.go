@@ -198,6 +198,21 @@ func (e *T) claimOf(pod string) *resourceapi.ResourceClaim {
 	return claim
 }
 
+// withNetworkData returns a claim of one device once its status says that this is in the pod, which the pod's start does not wait for.
+func (e *T) withNetworkData(name string) (claim *resourceapi.ResourceClaim) {
+	e.Helper()
+	e.eventually("status of claim "+name, func() string {
+		var err error
+		claim, err = e.Client.ResourceV1().ResourceClaims(e.ns).Get(e.ctx, name, metav1.GetOptions{})
+		require.NoError(e, err)
+		if s := claim.Status.Devices; len(s) != 1 || s[0].NetworkData == nil {
+			return fmt.Sprintf("%+v", s)
+		}
+		return ""
+	})
+	return claim
+}
+
 // vfOf returns the number of the VF that the pod has.
 func (e *T) vfOf(pod string, offered map[string]resourceapi.Device) int {
 	e.Helper()
