@@ -47,10 +47,10 @@ FAULTS := _out/faults
 # The packages with unit tests.
 UNIT := ./api/... ./cmd/... ./internal/... ./operator/... ./pkg/... ./test/benchlab ./test/faults ./test/lab/... ./test/nodestate ./test/versions
 # The packages with tests against a real API server, which are named TestAPI. The chart's are in the module of the tools.
-API := ./api/v2alpha1 ./cmd/cilium-operator ./operator/pkg/networkdriver/config ./operator/pkg/networkdriver/networks ./pkg/networkdriver/ciliumnode ./pkg/networkdriver/dra \
-	./pkg/ndev ./pkg/networkdriver/claims ./pkg/networkdriver/networks ./pkg/networkdriver/nodeconfig ./test/docs ./test/lab
+API := ./api/v2alpha1 ./cmd/cilium-operator ./operator/pkg/networkdriver/config ./operator/pkg/networkdriver/networks ./internal/agent/nodeconfig/ciliumnode ./internal/agent/dra \
+	./pkg/ndev ./pkg/networkdriver/claims ./internal/agent/ipam ./internal/agent/nodeconfig ./test/docs ./test/lab
 # What is fuzzed, as package/target.
-FUZZ = $(shell grep -r --include='*_test.go' '^func Fuzz' pkg | sed -E 's,[^/]*:func (\w+).*,\1,')
+FUZZ = $(shell grep -r --include='*_test.go' '^func Fuzz' internal pkg | sed -E 's,[^/]*:func (\w+).*,\1,')
 
 .PHONY: all
 all: build
@@ -248,7 +248,7 @@ test-lab: $(LAB) ## Tests of the lab itself: reboots, power cuts, frames on the 
 
 .PHONY: bench
 bench: ## Benchmarks; ratios are of one run on this machine.
-	$(GOTEST) -run '^$$' -bench . -benchmem ./operator/... ./pkg/...
+	$(GOTEST) -run '^$$' -bench . -benchmem ./internal/... ./operator/... ./pkg/...
 
 .PHONY: bench-api
 bench-api: $(LAB) ## On a real API server: the operator over 5,000 nodes and 50 cluster configs, and networks of 101,000 addresses. Takes minutes.

@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/gatehook"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/gatehook"
 )
 
 func main() {

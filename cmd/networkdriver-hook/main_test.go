@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/gatehook"
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
-	"github.com/cilium/networkdriver/pkg/networkdriver/gatehook"
 )
 
 const asHook = "NETWORKDRIVER_TEST_AS_HOOK"

@@ -21,7 +21,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
-	"github.com/cilium/networkdriver/pkg/logonce"
+	"github.com/cilium/networkdriver/internal/util/logonce"
 )
 
 // followBackoff is the delay between two attempts to list and watch.

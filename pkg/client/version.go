@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/discovery"
 
-	"github.com/cilium/networkdriver/pkg/logonce"
-	"github.com/cilium/networkdriver/pkg/pause"
+	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
 // WaitForVersion asks the API server for its version until it answers, and returns it when it is at least needed, which is

@@ -31,9 +31,9 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/spf13/pflag"
 
+	"github.com/cilium/networkdriver/internal/util/lastlog"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/httpserver"
-	"github.com/cilium/networkdriver/pkg/lastlog"
 	"github.com/cilium/networkdriver/pkg/version"
 )
 

@@ -16,12 +16,12 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	drivertypes "github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/wires"
 )
 
 // driverNIC is the NIC as a device of the network driver, of which moving it asks no more.
@@ -38,7 +38,7 @@ func (d driverNIC) HostState() nic.State { return d.host }
 
 // oneNetwork is an API server with one network, where every address is free.
 type oneNetwork struct {
-	networks.Objects
+	ipam.Objects
 	spec v2alpha1.CiliumNetworkDriverNetworkSpec
 }
 
@@ -114,10 +114,10 @@ func TestDerivedAsByTheDriver(t *testing.T) {
 					Derive: &v2alpha1.DerivedRoutes{NexthopNetAddrOffset: int64(tt.offset), RouteDstPrefixLen: int32(tt.prefixLen)},
 				},
 			}}
-			joined, err := networks.NewResolver(api, func() labels.Set { return nil }, wires.NewTable().Between).Resolve(t.Context(), []networks.Query{{Network: "fabric"}})
+			joined, err := ipam.NewResolver(api, func() labels.Set { return nil }, l2segment.NewTable().Between).Resolve(t.Context(), []ipam.Query{{Network: "fabric"}})
 			require.NoError(t, err)
 			log := slog.New(slog.DiscardHandler)
-			row, err := networks.NewKeeper(networks.Params{
+			row, err := ipam.NewKeeper(ipam.Params{
 				Logger: log, Objects: api, Node: "node1",
 				Held:  func() []*tables.DRAAllocation { return nil },
 				Waits: func(*tables.DRAAllocation, string) {},

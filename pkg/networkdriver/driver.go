@@ -23,21 +23,21 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/dra"
+	"github.com/cilium/networkdriver/internal/agent/health"
+	"github.com/cilium/networkdriver/internal/agent/health/counters"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/nodeconfig"
+	"github.com/cilium/networkdriver/internal/agent/nri"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/client"
-	"github.com/cilium/networkdriver/pkg/logonce"
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
-	"github.com/cilium/networkdriver/pkg/networkdriver/counters"
-	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
-	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nodeconfig"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/pause"
 )
 
 // minKubernetes is the first release that has DRA as a stable API.
@@ -80,12 +80,12 @@ type driver struct {
 	hooks        *nri.Hooks
 	nri          *nri.Plugin
 	configs      *nodeconfig.Watcher
-	networks     *networks.Client
+	networks     *ipam.Client
 	statuses     *nodeconfig.StatusWriter
 	claimMetrics *claims.Metrics
 	draMetrics   *dra.Metrics
 	// networkMetrics outlive sessions, as the others do.
-	networkMetrics *networks.Metrics
+	networkMetrics *ipam.Metrics
 	healthMetrics  *health.Metrics
 	metrics        *metrics
 	// silent are the PFs that tell no counters of VFs that programs drive.
@@ -133,7 +133,7 @@ func newDriver(p Params, allocations statedb.RWTable[*tables.DRAAllocation]) (*d
 	if err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
-	claimMetrics, draMetrics, networkMetrics, metrics := claims.NewMetrics(), dra.NewMetrics(), networks.NewMetrics(), newMetrics()
+	claimMetrics, draMetrics, networkMetrics, metrics := claims.NewMetrics(), dra.NewMetrics(), ipam.NewMetrics(), newMetrics()
 	healthMetrics := health.NewMetrics()
 	for _, c := range slices.Concat(claimMetrics.Collectors(), draMetrics.Collectors(), networkMetrics.Collectors(), healthMetrics.Collectors(),
 		metrics.collectors()) {
@@ -164,7 +164,7 @@ func newDriver(p Params, allocations statedb.RWTable[*tables.DRAAllocation]) (*d
 	if err != nil {
 		return nil, err
 	}
-	networkClient, err := networks.NewClient(p.RESTConfig, p.Prompt.CoreV1())
+	networkClient, err := ipam.NewClient(p.RESTConfig, p.Prompt.CoreV1())
 	if err != nil {
 		return nil, err
 	}

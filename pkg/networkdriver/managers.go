@@ -13,11 +13,11 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/childlink"
-	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
-	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
-	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
+	"github.com/cilium/networkdriver/internal/agent/device/dummy"
+	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/device/netdev"
+	"github.com/cilium/networkdriver/internal/agent/device/sriov"
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -25,8 +25,8 @@ import (
 var kinds = []types.Kind{
 	sriov.Kind(),
 	dummy.Kind(),
-	childlink.Macvlan(),
-	childlink.IPvlan(),
+	subinterface.Macvlan(),
+	subinterface.IPvlan(),
 	netdev.Kind(),
 }
 

@@ -16,8 +16,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
+	"github.com/cilium/networkdriver/internal/util/logonce"
 	"github.com/cilium/networkdriver/pkg/client"
-	"github.com/cilium/networkdriver/pkg/logonce"
 )
 
 // ownNode follows the Node that the agent runs on, for the addresses that the cluster knows it by: a device that has one

@@ -15,7 +15,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/cilium/networkdriver/pkg/pause"
+	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
 const (

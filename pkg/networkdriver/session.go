@@ -21,26 +21,26 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/admission/consumers"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
+	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/agent/dra"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/agent/health"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/nri"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
-	"github.com/cilium/networkdriver/pkg/networkdriver/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
-	"github.com/cilium/networkdriver/pkg/networkdriver/consumers"
-	"github.com/cilium/networkdriver/pkg/networkdriver/dra"
-	"github.com/cilium/networkdriver/pkg/networkdriver/health"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
-	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/metadata"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
-	"github.com/cilium/networkdriver/pkg/networkdriver/ownership"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nicowner"
-	"github.com/cilium/networkdriver/pkg/pause"
 	"github.com/cilium/networkdriver/pkg/rdma"
-	"github.com/cilium/networkdriver/pkg/wires"
 )
 
 // room is a part of a session that runs as a job of its own, and is started again if it ends before its time.
@@ -131,7 +131,7 @@ type session struct {
 	warnNode  func(reason, message string)
 	announcer *podnet.Announcer
 	pools     configuredPools
-	keeper    *networks.Keeper
+	keeper    *ipam.Keeper
 	// node is the node's name.
 	node string
 }
@@ -218,7 +218,7 @@ func (p *configuredPools) Of(device *tables.DRADevice, rows iter.Seq[*tables.DRA
 func (s *session) wires(some, others []string) string {
 	txn := s.db.ReadTxn()
 	assignment, _ := pools.Assign(statedb.ToSeq(s.devices.All(txn)), statedb.ToSeq(s.allocations.All(txn)), s.pools.get())
-	table := wires.NewTable()
+	table := l2segment.NewTable()
 	table.Set(s.node, assignment.PFs())
 	return table.Between(some, others)
 }
@@ -256,8 +256,8 @@ func (d *driver) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *s
 		Client: d.Clientset, DB: d.DB, Devices: d.Devices, Allocations: d.Allocations, Owed: d.room.OwedClaims, Attributes: s.pools.attributes,
 	})
 	d.outside.StatusWriter, d.outside.ClaimReader, d.outside.Gate, d.outside.Metadata = s.writer, s.writer, s.gate, s.metadata
-	resolver := networks.NewResolver(d.networks, d.node.labels, s.wires)
-	s.keeper = networks.NewKeeper(networks.Params{
+	resolver := ipam.NewResolver(d.networks, d.node.labels, s.wires)
+	s.keeper = ipam.NewKeeper(ipam.Params{
 		Logger: s.log, Objects: d.networks, Node: d.Config.NodeName, Held: s.held,
 		Waits: func(row *tables.DRAAllocation, message string) {
 			pod := attachments.Sandbox{PodUID: row.PodUID, PodNamespace: row.ClaimNamespace, PodName: row.PodName}

@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/cilium/networkdriver/pkg/statedir"
+	"github.com/cilium/networkdriver/internal/util/statedir"
 )
 
 // Default is the directory of the node's owners.

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/pkg/lastlog"
+	"github.com/cilium/networkdriver/internal/util/lastlog"
 )
 
 type config struct {

@@ -131,7 +131,7 @@ func TestFragment(t *testing.T) {
 // TestLogMessages looks for each warning and error of agent and operator.
 func TestLogMessages(t *testing.T) {
 	found := map[string]string{}
-	for _, s := range sources(t, "pkg/networkdriver", "pkg/client", "pkg/httpserver", "operator") {
+	for _, s := range sources(t, "pkg/networkdriver", "internal/agent", "pkg/client", "pkg/httpserver", "operator") {
 		add := func(e ast.Expr) {
 			if text, ok := literal(e); ok && text != "" && unicode.IsUpper(rune(text[0])) {
 				found[fragment(text)] = s.path
@@ -160,7 +160,7 @@ func TestLogMessages(t *testing.T) {
 // TestReasons looks for each reason of a condition, of an event, and of a failed publication.
 func TestReasons(t *testing.T) {
 	found := map[string]string{}
-	for _, s := range sources(t, "api", "pkg/networkdriver", "operator") {
+	for _, s := range sources(t, "api", "pkg/networkdriver", "internal/agent", "operator") {
 		ast.Inspect(s.file, func(node ast.Node) bool {
 			switch node := node.(type) {
 			case *ast.ValueSpec:
@@ -186,11 +186,11 @@ func TestReasons(t *testing.T) {
 // another is explained by that.
 func TestErrors(t *testing.T) {
 	found := map[string]string{}
-	for _, s := range sources(t, "pkg/networkdriver") {
-		switch strings.TrimPrefix(s.path, "pkg/networkdriver/") {
+	for _, s := range sources(t, "pkg/networkdriver", "internal/agent") {
+		switch strings.NewReplacer("pkg/networkdriver/", "", "internal/agent/device/", "", "internal/agent/", "").Replace(s.path) {
 		case "claims/prepare.go", "claims/params.go", "claims/writer.go", "attachments/attach.go", "attachments/claim.go",
 			"attachments/outside.go", "attachments/room.go", "attachments/rows.go", "nri/hooks.go", "nri/connection.go", "podnet/mover.go", "sriov/device.go", "sriov/setup.go",
-			"childlink/kernel.go", "childlink/vlan.go", "dra/server.go", "dra/driver.go":
+			"subinterface/kernel.go", "subinterface/vlan.go", "dra/server.go", "dra/driver.go":
 		default:
 			continue
 		}
@@ -241,7 +241,7 @@ func TestFlags(t *testing.T) {
 // TestMetrics looks for each metric of agent and operator.
 func TestMetrics(t *testing.T) {
 	found := map[string]string{}
-	for _, s := range sources(t, "pkg/networkdriver", "operator") {
+	for _, s := range sources(t, "pkg/networkdriver", "internal/agent", "operator") {
 		if filepath.Base(s.path) != "metrics.go" {
 			continue
 		}
@@ -276,7 +276,7 @@ var testName = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w*`)
 // TestNamesOfTests says that the tests which pages refer to are there.
 func TestNamesOfTests(t *testing.T) {
 	there := map[string]bool{}
-	for _, dir := range []string{"api", "cmd", "operator", "pkg", "test", "tools"} {
+	for _, dir := range []string{"api", "cmd", "internal", "operator", "pkg", "test", "tools"} {
 		err := filepath.WalkDir(filepath.Join(root, dir), func(path string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() || !strings.HasSuffix(path, "_test.go") {
 				return err

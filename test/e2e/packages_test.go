@@ -19,6 +19,9 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
+// devices is the directory of the device managers.
+const devices = "internal/agent/device/"
+
 var failureLine = regexp.MustCompile(`(?m)^.*(--- FAIL|Error Trace:|Error: |Messages: |waited too long|panic: ).*$`)
 
 // TestPackagesOnNode runs the tests of the packages that deal with the kernel on a node, where they find dummy links and
@@ -36,7 +39,10 @@ func TestPackagesOnNode(t *testing.T) {
 		}
 	})
 	e.guard()
-	for _, pkg := range []string{"netnamespace", "nic", "networkdriver/childlink", "networkdriver/dummy", "networkdriver/hostnet", "networkdriver/netdev", "networkdriver/podnet", "networkdriver/sriov"} {
+	for _, pkg := range []string{
+		"pkg/netnamespace", "pkg/nic", "internal/kernel/hostnet", "internal/agent/podnet",
+		devices + "subinterface", devices + "dummy", devices + "netdev", devices + "sriov",
+	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
 			// TestWatchLinks floods a link subscription, which a slow node rightly gives up: it needs no lab.
 			output, status := runOnNode(t, n, pkg, "-test.v -test.skip=TestWatchLinks")
@@ -51,7 +57,7 @@ func TestPackagesOnNode(t *testing.T) {
 
 // BenchmarkOnNode runs the packages' benchmarks that need such a node.
 func BenchmarkOnNode(b *testing.B) {
-	for _, pkg := range []string{"networkdriver/childlink", "networkdriver/netdev", "networkdriver/sriov"} {
+	for _, pkg := range []string{devices + "subinterface", devices + "netdev", devices + "sriov"} {
 		b.Run(path.Base(pkg), func(b *testing.B) {
 			n := cluster.Nodes()[0]
 			_, err := n.Run(b.Context(), "echo 0 > "+numVFs)
@@ -63,12 +69,12 @@ func BenchmarkOnNode(b *testing.B) {
 	}
 }
 
-// runOnNode runs the tests' program of a package below pkg on the node, and returns what it has printed and its exit status.
+// runOnNode runs the tests' program of a package on the node, and returns what it has printed and its exit status.
 func runOnNode(tb testing.TB, n *lab.Node, pkg, flags string) (string, int) {
 	tb.Helper()
 	name := path.Base(pkg) + ".test"
 	program := filepath.Join(cluster.ShareDir(), name)
-	build := exec.CommandContext(tb.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program, "github.com/cilium/networkdriver/pkg/"+pkg)
+	build := exec.CommandContext(tb.Context(), "go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", program, "github.com/cilium/networkdriver/"+pkg)
 	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+cluster.Arch())
 	out, err := build.CombinedOutput()
 	require.NoError(tb, err, "%s", out)

@@ -18,7 +18,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -59,8 +59,8 @@ func (s *sim) chooseUse(c *claim, program bool) {
 type objects struct{ client }
 
 var (
-	_ networks.Reader  = objects{}
-	_ networks.Objects = objects{}
+	_ ipam.Reader  = objects{}
+	_ ipam.Objects = objects{}
 )
 
 func (o objects) ListNetworks(ctx context.Context) (all []v2alpha1.CiliumNetworkDriverNetwork, err error) {

@@ -22,20 +22,20 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
+	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/nri"
+	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
-	"github.com/cilium/networkdriver/pkg/networkdriver/cdi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
-	"github.com/cilium/networkdriver/pkg/networkdriver/inventory"
-	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/keylock"
-	"github.com/cilium/networkdriver/pkg/networkdriver/metadata"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/pause"
-	"github.com/cilium/networkdriver/pkg/wires"
 )
 
 // The times of the driver's session that are not in the rooms that are real here.
@@ -64,7 +64,7 @@ type agent struct {
 	handOver    *claims.HandOver
 	restorer    *claims.Restorer
 	hooks       *nri.Hooks
-	keeper      *networks.Keeper
+	keeper      *ipam.Keeper
 	client      client
 	slots       chan struct{}
 	// drivers are being changed, of a VF by one at a time, and away has the VFs that have another driver than they were found with.
@@ -90,8 +90,8 @@ func (s *sim) startAgent() {
 	s.agent, a.kill = a, s.killAgent
 	log := slog.New(&logHandler{sim: s, process: a.process})
 	a.client = client{sim: s, process: a.process, node: nodeName}
-	resolver := networks.NewResolver(objects{a.client}, func() labels.Set { return nil }, wires.NewTable().Between)
-	a.keeper = networks.NewKeeper(networks.Params{
+	resolver := ipam.NewResolver(objects{a.client}, func() labels.Set { return nil }, l2segment.NewTable().Between)
+	a.keeper = ipam.NewKeeper(ipam.Params{
 		Logger: log, Objects: objects{a.client}, Node: nodeName, Held: a.held,
 		Waits: func(*tables.DRAAllocation, string) {},
 	})
@@ -130,7 +130,7 @@ func (s *sim) startAgent() {
 	a.restorer = claims.NewRestorer(claims.RestorerParams{
 		Logger: log, Room: a.room, Claims: patient, Managers: []types.DeviceManager{manager{s.kernel}, virtualManager{}},
 		Observer: a.writer, Journal: restoredJournal{a.journal, &world{agent: a}}, DriverName: driverName, NodeName: nodeName, BootID: s.bootID,
-		Networks: networks.NewResolver(objects{patient}, func() labels.Set { return nil }, wires.NewTable().Between), Addresses: a.keeper,
+		Networks: ipam.NewResolver(objects{patient}, func() labels.Set { return nil }, l2segment.NewTable().Between), Addresses: a.keeper,
 		Pools: &world{agent: a},
 	})
 	a.inventory.Expect(types.DeviceManagerTypeSRIOV, types.DeviceManagerTypeDummy)

@@ -11,10 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/networkdriver/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -124,7 +124,7 @@ type noSandboxes struct{}
 func (noSandboxes) Sandboxes(string) []attachments.Sandbox { return nil }
 
 // take has the keeper take addresses for the row.
-func (m mutant) take(ctx context.Context, keeper *networks.Keeper, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error,
+func (m mutant) take(ctx context.Context, keeper *ipam.Keeper, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error,
 ) (*tables.DRAAllocation, error) {
 	if !m.noteLate {
 		return keeper.Take(ctx, row, note)

@@ -17,7 +17,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -68,7 +68,7 @@ func (n *otherNode) start() {
 	s := n.sim
 	p := newProcess(n.name)
 	n.agent, p.kill = p, n.kill
-	keeper := networks.NewKeeper(networks.Params{
+	keeper := ipam.NewKeeper(ipam.Params{
 		Logger: slog.New(&logHandler{sim: s, process: p}), Objects: objects{client{sim: s, process: p, node: n.name}}, Node: n.name,
 		Held: func() []*tables.DRAAllocation {
 			n.mu.Lock()
@@ -140,7 +140,7 @@ func (n *otherNode) orphan() {
 }
 
 // serve looks after a device: it has pods come and go, and does what the driver does for them.
-func (n *otherNode) serve(p *process, keeper *networks.Keeper, device string) {
+func (n *otherNode) serve(p *process, keeper *ipam.Keeper, device string) {
 	s := n.sim
 	ctx := withActor(p.ctx, device)
 	for soon := (span{0, 200 * time.Millisecond}); ; soon = (span{200 * time.Millisecond, 15 * time.Second}) {
@@ -213,7 +213,7 @@ func (n *otherNode) forget(p *process, row *tables.DRAAllocation) {
 }
 
 // prepare does what the room does to set a device up. What it has set up is moved into the pod when it is looked at next.
-func (n *otherNode) prepare(ctx context.Context, p *process, keeper *networks.Keeper, row *tables.DRAAllocation) {
+func (n *otherNode) prepare(ctx context.Context, p *process, keeper *ipam.Keeper, row *tables.DRAAllocation) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	note := func(row *tables.DRAAllocation) error { return n.note(p, row, false) }
@@ -232,7 +232,7 @@ func (n *otherNode) prepare(ctx context.Context, p *process, keeper *networks.Ke
 }
 
 // release does what the room does to give a device back.
-func (n *otherNode) release(ctx context.Context, p *process, keeper *networks.Keeper, row *tables.DRAAllocation) {
+func (n *otherNode) release(ctx context.Context, p *process, keeper *ipam.Keeper, row *tables.DRAAllocation) {
 	_ = n.note(p, row, false)
 	if n.sim.mutant.returnFirst {
 		keeper.Return(ctx, row)

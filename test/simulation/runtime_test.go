@@ -19,7 +19,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/api/metadata/v1beta1"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/cdi"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 )
 
 // requestTimeout is how long the runtime waits for a plugin.

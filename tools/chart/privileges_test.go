@@ -27,9 +27,9 @@ func TestCapabilities(t *testing.T) {
 		find = "TestNamespaceOfAnotherUsersProcess"
 	)
 	programs := map[string]string{}
-	for test, pkg := range map[string]string{move: "networkdriver/podnet", tell: "networkdriver/podnet", find: "netnamespace"} {
+	for test, pkg := range map[string]string{move: "internal/agent/podnet", tell: "internal/agent/podnet", find: "pkg/netnamespace"} {
 		programs[test] = filepath.Join(t.TempDir(), test)
-		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", programs[test], "./pkg/"+pkg)
+		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", programs[test], "./"+pkg)
 		build.Dir = "../.." // the packages' tests require what their module does
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
 		out, err := build.CombinedOutput()

@@ -10,8 +10,8 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/stage"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

@@ -14,7 +14,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/internal/crashpoint"
-	"github.com/cilium/networkdriver/pkg/networkdriver/stage"
+	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

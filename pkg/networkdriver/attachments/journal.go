@@ -12,9 +12,9 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/crashpoint"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
-	"github.com/cilium/networkdriver/pkg/networkdriver/stage"
+	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/stage"
+	"github.com/cilium/networkdriver/internal/util/stage"
 )
 
 // Metrics count the moves of links.

@@ -41,13 +41,13 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/l2segment"
 	operatorconfig "github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	operatornetworks "github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 	apiclient "github.com/cilium/networkdriver/pkg/client"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/wires"
 )
 
 const (
@@ -114,7 +114,7 @@ func sum(requests map[string]int, verbs ...string) (n int) {
 type addressCluster struct {
 	*apiServer
 	addresses int
-	objects   *networks.Client
+	objects   *ipam.Client
 	// filled are the addresses of either family that devices of other nodes have, the first ones of order.
 	order  []int
 	filled int
@@ -164,7 +164,7 @@ func newAddressCluster(b *testing.B) *addressCluster {
 	require.NoError(b, err)
 	require.NoError(b, crds.Install(b.Context(), installer))
 	core := coreOf(b, config)
-	c.objects, err = networks.NewClient(config, core.CoreV1())
+	c.objects, err = ipam.NewClient(config, core.CoreV1())
 	require.NoError(b, err)
 	_, err = core.CoreV1().Namespaces().Patch(b.Context(), "default", "application/merge-patch+json", []byte(`{"metadata":{"labels":{"team":"a"}}}`), metav1.PatchOptions{})
 	require.NoError(b, err)
@@ -314,15 +314,15 @@ func (c *addressCluster) preparer(b *testing.B, node string) *preparer {
 	requests := &traffic{requests: map[string]int{}}
 	requests.wrap(config)
 	core := coreOf(b, config)
-	client, err := networks.NewClient(config, core.CoreV1())
+	client, err := ipam.NewClient(config, core.CoreV1())
 	require.NoError(b, err)
 	claims := NewClaimClient(core.ResourceV1())
 	f.NodeName = node
 	f.world.StatusWriter = NewWriter(WriterParams{
 		Logger: f.Logger, DB: f.db, Allocations: f.allocations, Client: claims, DriverName: testDriver, NodeName: node, BootID: testBoot,
 	})
-	f.world.Addresses = networks.NewKeeper(networks.Params{Logger: f.Logger, Objects: client, Node: node, Held: f.rows, Waits: func(*tables.DRAAllocation, string) {}})
-	f.Networks = networks.NewResolver(client, func() labels.Set { return nil }, wires.NewTable().Between)
+	f.world.Addresses = ipam.NewKeeper(ipam.Params{Logger: f.Logger, Objects: client, Node: node, Held: f.rows, Waits: func(*tables.DRAAllocation, string) {}})
+	f.Networks = ipam.NewResolver(client, func() labels.Set { return nil }, l2segment.NewTable().Between)
 	return &preparer{f, claims, requests}
 }
 

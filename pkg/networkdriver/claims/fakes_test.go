@@ -27,10 +27,10 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
-	"github.com/cilium/networkdriver/pkg/networkdriver/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/networkdriver/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -404,7 +404,7 @@ type fakeNetworks struct {
 	pools    map[string]string
 	rules    map[string]string
 	networks map[string]*types.Network
-	queries  []networks.Query
+	queries  []ipam.Query
 	left     []string
 	// allocateOnly are the pools of that mode.
 	allocateOnly map[string]bool
@@ -481,7 +481,7 @@ func (n *fakeNetworks) Leave(claim kubetypes.UID, device string) {
 	n.left = append(n.left, string(claim)+" "+device)
 }
 
-func (n *fakeNetworks) Resolve(_ context.Context, queries []networks.Query) ([]*types.Network, error) {
+func (n *fakeNetworks) Resolve(_ context.Context, queries []ipam.Query) ([]*types.Network, error) {
 	n.queries = append(n.queries, queries...)
 	if err := n.answer(); err != nil {
 		return nil, err

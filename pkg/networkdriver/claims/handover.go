@@ -15,10 +15,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/pause"
 )
 
 const (
@@ -239,7 +239,7 @@ func (h *HandOver) tell(claim *resourceapi.ResourceClaim, holder *tables.DRAAllo
 // passOn frees what the former pod had, sets up what the claim is allotted now, and attaches it to the pod that is next.
 func (h *HandOver) passOn(ctx context.Context, claim *resourceapi.ResourceClaim) error {
 	// One claim comes after the other here: those of other tenants do not wait for a network that is full.
-	pod, err := h.prepareNext(networks.AtOnce(ctx), claim)
+	pod, err := h.prepareNext(ipam.AtOnce(ctx), claim)
 	if err != nil {
 		return err
 	}

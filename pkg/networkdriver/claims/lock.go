@@ -13,7 +13,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/keylock"
+	"github.com/cilium/networkdriver/internal/util/keylock"
 )
 
 // claimLocks keep calls for one claim apart.

@@ -16,8 +16,8 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
 	apiclient "github.com/cilium/networkdriver/pkg/client"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rdma"
@@ -26,7 +26,7 @@ import (
 // Networks looks up the networks that claims name.
 type Networks interface {
 	// Resolve returns the network of each query, and an error when one cannot be joined.
-	Resolve(ctx context.Context, queries []networks.Query) ([]*types.Network, error)
+	Resolve(ctx context.Context, queries []ipam.Query) ([]*types.Network, error)
 }
 
 // Pools knows the configured pools.
@@ -142,7 +142,7 @@ func (p *permission) check(ctx context.Context, pool string, asked Asked) error 
 // join completes the configurations of devices by the networks that they name. A device that is prepared keeps the network
 // that it was prepared for, whatever has become of that.
 func (p *Preparer) join(ctx context.Context, claim *resourceapi.ResourceClaim, devices []*wanted) error {
-	var queries []networks.Query
+	var queries []ipam.Query
 	var places []*wanted
 	permission := newPermission(p.Pools, p.Classes, p.DriverName)
 	for _, w := range devices {
@@ -159,7 +159,7 @@ func (p *Preparer) join(ctx context.Context, claim *resourceapi.ResourceClaim, d
 			}
 		}
 		if w.config.Network != "" {
-			queries = append(queries, networks.Query{Network: w.config.Network, Namespace: claim.Namespace, Pool: w.pool})
+			queries = append(queries, ipam.Query{Network: w.config.Network, Namespace: claim.Namespace, Pool: w.pool})
 			places = append(places, w)
 		}
 	}
@@ -175,7 +175,7 @@ func (p *Preparer) join(ctx context.Context, claim *resourceapi.ResourceClaim, d
 		if network.Offer != nil && network.Offer.Reserve {
 			network.Reservation = &v2alpha1.AddressReservation{Claim: nameInPod(claim), Request: resourceclaim.BaseRequestRef(w.request), Ordinal: w.ordinal}
 		}
-		if w.config.Joined, err = networks.Choose(network, w.config.Addresses); err != nil {
+		if w.config.Joined, err = ipam.Choose(network, w.config.Addresses); err != nil {
 			return permanentError{fmt.Errorf("request %q: network %s: parameters: %w", w.request, w.config.Network, err)}
 		}
 		if err := w.config.CheckKept(); err != nil {

@@ -16,8 +16,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/testenv"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rdma"
@@ -202,7 +202,7 @@ func TestPrepareJoins(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, want, f.row("a").Config)
 	require.Equal(t, types.DeviceConfig{}, f.row("b").Config)
-	require.Equal(t, []networks.Query{{Network: "storage", Namespace: "default", Pool: "pool"}}, f.networks.queries)
+	require.Equal(t, []ipam.Query{{Network: "storage", Namespace: "default", Pool: "pool"}}, f.networks.queries)
 
 	// What is prepared stays, whatever becomes of the network and of what claims may ask.
 	f.host.takeCalls()

@@ -11,7 +11,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 )
 
 // Owner is whose entries in a claim's status are meant: those for one node's devices of one driver. The driver alone

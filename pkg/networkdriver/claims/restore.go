@@ -24,12 +24,12 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/crashpoint"
 	apiclient "github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
-	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
-	"github.com/cilium/networkdriver/pkg/networkdriver/networks"
-	"github.com/cilium/networkdriver/pkg/networkdriver/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -477,7 +477,7 @@ func (r *Restorer) namesJournal(entry *resourceapi.AllocatedDeviceStatus) bool {
 // proveNetwork says why the record's network is not to be believed. That the journal, which is, has no entry happens when
 // somebody has removed it.
 func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation) error {
-	found, err := r.Networks.Resolve(ctx, []networks.Query{{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}})
+	found, err := r.Networks.Resolve(ctx, []ipam.Query{{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}})
 	if err != nil {
 		return fmt.Errorf("the record's network cannot be compared: %w", err)
 	}

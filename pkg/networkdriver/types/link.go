@@ -9,7 +9,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
-	"github.com/cilium/networkdriver/pkg/truncate"
+	"github.com/cilium/networkdriver/internal/util/truncate"
 )
 
 // Attachment says where a device's link is while it is in a pod.

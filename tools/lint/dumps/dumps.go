@@ -29,7 +29,7 @@ const (
 )
 
 // product matches the paths of packages that the programs are made of.
-var product = regexp.MustCompile(`^` + regexp.QuoteMeta(module) + `(pkg|cmd|operator)/`)
+var product = regexp.MustCompile(`^` + regexp.QuoteMeta(module) + `(pkg|cmd|operator|internal)/`)
 
 // listing matches the library's functions and methods that ask for more than one object, or subscribe. LinkByName and
 // LinkByAlias dump only on kernels that are too old for the driver.

@@ -35,9 +35,9 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/health"
 	metricsserver "github.com/cilium/networkdriver/pkg/metrics"
-	"github.com/cilium/networkdriver/pkg/pause"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

@@ -29,7 +29,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/pause"
+	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
 // TestAPIScripts runs the scripts, each on empty resources of one API server.

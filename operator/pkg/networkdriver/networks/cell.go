@@ -34,10 +34,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/agents"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
-	"github.com/cilium/networkdriver/pkg/pause"
-	"github.com/cilium/networkdriver/pkg/wires"
 )
 
 const (
@@ -148,7 +148,7 @@ func (o *operator) term(ctx context.Context) error {
 		return err
 	}
 	network := func(a *address) string { return a.network }
-	statuses := &statusReconciler{log: o.Logger, client: mgr.GetClient(), ledger: addresses, wires: wires.NewTable(), metrics: o.metrics,
+	statuses := &statusReconciler{log: o.Logger, client: mgr.GetClient(), ledger: addresses, wires: l2segment.NewTable(), metrics: o.metrics,
 		events: mgr.GetEventRecorder("cilium-operator")}
 	err = builder.ControllerManagedBy(mgr).Named("network-status").
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.all)).

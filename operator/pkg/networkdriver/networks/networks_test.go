@@ -23,7 +23,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/wires"
+	"github.com/cilium/networkdriver/internal/l2segment"
 )
 
 func network(name string, age int, vlan int32, pools []string, cidrs ...string) v2alpha1.CiliumNetworkDriverNetwork {
@@ -99,12 +99,12 @@ func TestConflict(t *testing.T) {
 func TestConflictOnOneWire(t *testing.T) {
 	old, young := network("old", 9, 7, []string{"a"}, "192.0.2.0/24"), network("young", 1, 7, []string{"c", "d"}, "192.0.2.128/25")
 	all := []v2alpha1.CiliumNetworkDriverNetwork{old, young}
-	conflict := func(n v2alpha1.CiliumNetworkDriverNetwork, table *wires.Table, addresses ...*address) string {
+	conflict := func(n v2alpha1.CiliumNetworkDriverNetwork, table *l2segment.Table, addresses ...*address) string {
 		judge(&n, all, slices.Values(addresses), table.Between)
 		return meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionNetworkConflicting).Message
 	}
 	used := &address{network: "young", addr: netip.MustParseAddr("192.0.2.200"), vlan: 7, pool: "c", namespace: "default", pod: "p"}
-	table := wires.NewTable()
+	table := l2segment.NewTable()
 	table.Set("n1", map[string][]string{"a": {"eth0"}, "b": {"eth0"}, "c": {"eth1"}, "d": {"eth1"}})
 	require.Empty(t, conflict(young, table))
 	require.Empty(t, conflict(old, table, used), "ports of their own")
@@ -126,7 +126,7 @@ func TestNodeConfigEvents(t *testing.T) {
 	scheme := runtime.NewScheme()
 	require.NoError(t, v2alpha1.AddToScheme(scheme))
 	one, two := network("one", 1, 0, nil), network("two", 1, 0, nil)
-	r := &statusReconciler{log: slog.New(slog.DiscardHandler), wires: wires.NewTable(), client: fake.NewClientBuilder().WithScheme(scheme).WithObjects(&one, &two).Build()}
+	r := &statusReconciler{log: slog.New(slog.DiscardHandler), wires: l2segment.NewTable(), client: fake.NewClientBuilder().WithScheme(scheme).WithObjects(&one, &two).Build()}
 	q := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[reconcile.Request]())
 	defer q.ShutDown()
 	h := r.nodeConfigs()

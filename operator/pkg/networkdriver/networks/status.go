@@ -29,7 +29,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/wires"
+	"github.com/cilium/networkdriver/internal/l2segment"
 )
 
 // conflictDelay is how often a network in conflict is looked at again.
@@ -49,7 +49,7 @@ type statusReconciler struct {
 	log     *slog.Logger
 	client  client.Client
 	ledger  *ledger
-	wires   *wires.Table
+	wires   *l2segment.Table
 	metrics *metrics
 	events  events.EventRecorder
 }

@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/kernel/driverbind"
+	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nicowner"
+)
+
+// host is a node that the manager looks at: a sysfs of files, and links that only the fake knows.
+type host struct {
+	tb       testing.TB
+	root     string
+	links    []netlink.Link
+	routes   []hostnet.DefaultRoute
+	addrs    []hostnet.Address
+	pools    []v2alpha1.CiliumNetworkDriverDevicePoolConfig
+	prepared map[string]bool
+	// shared is a device that claims have shares of.
+	shared string
+	// nodeIPs are the addresses in the Node's status.
+	nodeIPs []netip.Addr
+	err     error
+}
+
+func newHost(tb testing.TB) *host {
+	h := &host{tb: tb, root: tb.TempDir(), prepared: map[string]bool{}, nodeIPs: []netip.Addr{netip.MustParseAddr("198.51.100.1")}}
+	require.NoError(tb, os.MkdirAll(filepath.Join(h.root, "bus/pci/devices"), 0o755))
+	return h
+}
+
+func (h *host) write(path, text string) {
+	h.tb.Helper()
+	path = filepath.Join(h.root, path)
+	require.NoError(h.tb, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(h.tb, os.WriteFile(path, []byte(text+"\n"), 0o600))
+}
+
+// card adds a PCI function whose interface, if it is not in a pod, has the name and belongs to the device of the bus.
+func (h *host) card(addr, name, bus, device string) {
+	h.tb.Helper()
+	dir := filepath.Join("bus/pci/devices", addr)
+	h.write(dir+"/vendor", "0x8086")
+	h.write(dir+"/device", "0x10c9")
+	of := dir
+	if bus != "pci" {
+		of = filepath.Join(dir, device)
+	}
+	require.NoError(h.tb, os.MkdirAll(filepath.Join(h.root, of, "net"), 0o755))
+	require.NoError(h.tb, os.Symlink("../../drivers/igb", filepath.Join(h.root, of, "driver")))
+	if name == "" {
+		return
+	}
+	h.write("class/net/"+name+"/speed", "25000")
+	h.link(name, &netlink.Device{LinkAttrs: netlink.LinkAttrs{ParentDev: device, ParentDevBus: bus}})
+}
+
+func (h *host) link(name string, l netlink.Link) int {
+	a := l.Attrs()
+	a.Name, a.Index, a.MTU, a.NetNsID = name, len(h.links)+2, 9000, -1
+	a.HardwareAddr = net.HardwareAddr{2, 0, 0, 0, 0, byte(a.Index)}
+	h.links = append(h.links, l)
+	return a.Index
+}
+
+func (h *host) Links() ([]hostnet.Link, error) {
+	var links []hostnet.Link
+	for _, l := range h.links {
+		links = append(links, hostnet.Link{Index: l.Attrs().Index, Name: l.Attrs().Name, Master: l.Attrs().MasterIndex})
+	}
+	return links, h.err
+}
+func (h *host) DefaultRoutes() ([]hostnet.DefaultRoute, error) { return h.routes, nil }
+func (h *host) Addresses() ([]hostnet.Address, error)          { return h.addrs, nil }
+
+func (h *host) manager(c *config) *Manager {
+	m := newManager(types.Node{
+		Logger: slog.New(slog.DiscardHandler), SysfsPath: h.root,
+		Addresses: func() ([]netip.Addr, <-chan struct{}) { return h.nodeIPs, nil },
+		Prepared:  func(device string) bool { return h.prepared[device] },
+		Shared:    func(device string) bool { return device == h.shared },
+		Pools:     func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig { return h.pools },
+	}, c, &nic.Speeds{}, &driverbind.Changes{}, ownership.NICs{Dir: nicowner.Dir(h.tb.TempDir())})
+	m.look = func(nodeIPs []netip.Addr) ([]netlink.Link, *hostnet.View, error) {
+		view, err := hostnet.Scan(h, nodeIPs)
+		return h.links, view, err
+	}
+	return m
+}
+
+// scan returns the devices and the reasons of those that are not offered, by their names.
+func (h *host) scan(m *Manager) (devices map[string]*Device, skipped map[string]string) {
+	h.tb.Helper()
+	s, err := m.scan()
+	require.NoError(h.tb, err)
+	devices, skipped = map[string]*Device{}, map[string]string{}
+	for _, d := range s.Devices {
+		devices[d.IfName()] = d.(*Device)
+	}
+	for _, d := range s.Skipped {
+		skipped[d.Device] = d.Reason
+	}
+	return devices, skipped
+}
+
+// What the node needs, and what VFs depend on, is not offered, and the reason says which.
+func TestScan(t *testing.T) {
+	h := newHost(t)
+	h.card("0000:03:00.0", "ens1f0", "pci", "0000:03:00.0")
+	h.card("0000:03:00.1", "ens1f1", "pci", "0000:03:00.1")
+	h.write("bus/pci/devices/0000:03:00.1/sriov_numvfs", "4")
+	h.card("0000:03:00.2", "ens1f2", "pci", "0000:03:00.2")
+	h.write("bus/pci/devices/0000:03:00.2/sriov_numvfs", "0")
+	h.card("0000:03:10.0", "ens1v0", "pci", "0000:03:10.0")
+	require.NoError(t, os.Symlink("../0000:03:00.1", filepath.Join(h.root, "bus/pci/devices/0000:03:10.0/physfn")))
+	h.card("0000:00:04.0", "eth1", "virtio", "virtio1")
+	h.card("0000:04:00.0", "member", "pci", "0000:04:00.0")
+	bond := h.link("bond0", &netlink.Bond{})
+	h.links[len(h.links)-2].Attrs().MasterIndex = bond
+	h.card("0000:05:00.0", "uplink", "pci", "0000:05:00.0")
+	h.routes = []hostnet.DefaultRoute{{Index: h.links[len(h.links)-1].Attrs().Index}}
+	h.card("0000:06:00.0", "port0", "pci", "0000:06:00.0")
+	h.link("port1", &netlink.Device{LinkAttrs: netlink.LinkAttrs{ParentDev: "0000:06:00.0", ParentDevBus: "pci"}})
+	h.card("0000:07:00.0", "", "pci", "0000:07:00.0")
+	h.card("0000:08:00.0", "", "pci", "0000:08:00.0")
+	h.prepared["0000-08-00-0"] = true
+	h.write("bus/pci/devices/0000:09:00.0/vendor", "0x1234") // no NIC
+	h.pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "p", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{
+		DeviceManagers: []string{"netdev"}, IfNames: []string{"bond0", "ens1f0"},
+	}}}
+
+	h.card("0000:0a:00.0", "shared0", "pci", "0000:0a:00.0")
+	h.shared = "macvlan-shared0"
+
+	devices, skipped := h.scan(h.manager(&config{needed: map[string]string{"ens1f2": "is to have VFs"}}))
+	require.Len(t, devices, 3)
+	require.Equal(t, map[string]string{
+		"0000-03-00-1": "its interface ens1f1 has 4 VFs, which would lose their physical function",
+		"0000-03-00-2": "its interface ens1f2 is to have VFs",
+		"0000-04-00-0": "its interface member is part of the node's own network: it has the upper device bond0",
+		"0000-05-00-0": "its interface uplink is part of the node's own network: it carries a default route",
+		"0000-06-00-0": "it has several interfaces, port0 and port1, and is offered as a whole or not at all",
+		"0000-0a-00-0": "pods have links on its interface shared0",
+		"0000-07-00-0": "its interface is not in the host's network namespace",
+		"bond0":        "it is a link of kind bond and no hardware: the kernel would not let it leave the host, or end it with the pod",
+	}, skipped)
+
+	d := devices["0000-03-00-0"]
+	require.Equal(t, "ens1f0", d.KernelIfName())
+	require.Equal(t, nic.PCI("0000:03:00.0"), d.Link())
+	attrs := d.Attrs()
+	require.Equal(t, int64(25000), *attrs["linkSpeed"].IntValue)
+	require.Equal(t, int64(9000), *attrs["mtu"].IntValue)
+	require.False(t, *attrs["virtual"].BoolValue)
+	require.Equal(t, "igb", *attrs["driver"].StringValue)
+	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio1"}, devices["0000-00-04-0"].Link())
+	require.Empty(t, devices["0000-08-00-0"].KernelIfName(), "it is in a pod; Merge completes it")
+
+	h.nodeIPs = nil
+	devices, skipped = h.scan(h.manager(nil))
+	require.NotContains(t, devices, "0000-03-00-0")
+	require.Contains(t, skipped["0000-03-00-0"], "the Node has no address in its status yet")
+
+	h.err = errors.New("boom")
+	_, err := h.manager(nil).scan()
+	require.ErrorIs(t, err, h.err, "nobody knows what the node needs")
+}
+
+// A NIC that carries a default route of a policy table is for pools that say so.
+func TestPolicyRouted(t *testing.T) {
+	h := newHost(t)
+	h.card("0000:03:00.0", "rail0", "pci", "0000:03:00.0")
+	h.routes = []hostnet.DefaultRoute{{Index: h.links[0].Attrs().Index, Policy: true}}
+	filter := &v2alpha1.CiliumNetworkDriverDeviceFilter{}
+	h.pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "none"}, {PoolName: "p", Filter: filter}}
+	m := h.manager(nil)
+	devices, skipped := h.scan(m)
+	require.Empty(t, devices)
+	require.Equal(t, map[string]string{
+		"0000-03-00-0": "its interface rail0 carries a default route of a policy table, and no pool that it is for says policyRouted",
+	}, skipped)
+	filter.PolicyRouted = true
+	devices, skipped = h.scan(m)
+	require.Empty(t, skipped)
+	require.True(t, devices["0000-03-00-0"].Match(filter))
+	require.False(t, devices["0000-03-00-0"].Match(&v2alpha1.CiliumNetworkDriverDeviceFilter{}))
+
+	// Back from a pod and not freed yet, it must not be taken for one without such a route.
+	h.routes, h.prepared["0000-03-00-0"] = nil, true
+	devices, _ = h.scan(m)
+	require.Empty(t, devices["0000-03-00-0"].KernelIfName(), "by which the inventory keeps what it has until the next scan")
+}
+
+func TestMatch(t *testing.T) {
+	d := &Device{Addr: "0000:03:00.0", KernelIfaceName: "ens1f0", Vendor: "0x8086", DeviceID: "0x10c9", Driver: "igb"}
+	type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
+	for _, f := range []filter{
+		{}, {DeviceManagers: []string{"netdev"}}, {IfNames: []string{"x", "ens1f0"}}, {PciAddrs: []string{"0000:03:00.0"}},
+		{VendorIDs: []string{"0x8086"}, DeviceIDs: []string{"0x10c9"}, Drivers: []string{"igb"}}, {PolicyRouted: true},
+	} {
+		require.True(t, d.Match(&f), "%+v", f)
+	}
+	for _, f := range []filter{
+		{DeviceManagers: []string{"sr-iov"}}, {IfNames: []string{"ens1f1"}}, {PfNames: []string{"ens1f0"}}, {ParentIfNames: []string{"ens1f0"}},
+		{PciAddrs: []string{"0000:03:00.1"}}, {Drivers: []string{"igbvf"}},
+	} {
+		require.False(t, d.Match(&f), "%+v", f)
+	}
+	require.False(t, d.Match(nil))
+}
+
+// Nothing would hold a whole NIC to a VLAN.
+func TestValidate(t *testing.T) {
+	d, five := &Device{Addr: "0000:03:00.0"}, 5
+	for want, cfg := range map[string]types.DeviceConfig{
+		"vlan: nothing would hold a whole NIC to a VLAN":                       {Vlan: &five},
+		"network: storage is VLAN 5, and nothing would hold a whole NIC to it": {Network: "storage", Joined: &types.Network{VLAN: 5}},
+		"network: storage has settings for VFs":                                {Network: "storage", Joined: &types.Network{VF: types.VFRights{LinkState: "Enable"}}},
+		"driver: a whole NIC goes into a pod by its interface":                 {Driver: types.DriverVFIO},
+		"rdma: 0000-03-00-0 has no RDMA device":                                {RDMA: true},
+		"podIfName: ":                                                          {PodIfName: "lo"},
+	} {
+		require.ErrorContains(t, d.Validate(cfg), want)
+	}
+	require.NoError(t, d.Validate(types.DeviceConfig{PodIfName: "net1", KeepAddresses: true, Network: "flat", Joined: &types.Network{MTU: 9000}}))
+}
+
+// What other device managers need is not offered, unless they are off.
+func TestNeeded(t *testing.T) {
+	require.Equal(t, map[string]string{
+		"pf0":  "is to have VFs (deviceManagerConfigs.sriov.ifaces)",
+		"eth1": "is for pods to share (deviceManagerConfigs.macvlan.parents)",
+	}, neededBy(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{
+		SRIOV:   &v2alpha1.SRIOVDeviceManagerConfig{Enabled: true, Ifaces: []v2alpha1.SRIOVDeviceConfig{{IfName: "pf0", VfCount: 4}, {IfName: "pf1"}}},
+		Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: "eth1"}}},
+		IPvlan:  &v2alpha1.IPvlanDeviceManagerConfig{Parents: []v2alpha1.IPvlanParent{{IfName: "eth2"}}},
+	}))
+}

@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"k8s.io/dynamic-resource-allocation/deviceattribute"
+
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
+	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// scan finds all NICs, and says of each why it is not offered, if it is not.
+func (m *Manager) scan() (types.Snapshot, error) {
+	links, view, err := m.look(m.nodeIPs())
+	if err != nil {
+		return types.Snapshot{}, err
+	}
+	cards, err := m.sysfs.cards()
+	if err != nil {
+		return types.Snapshot{}, err
+	}
+	var s types.Snapshot
+	for _, c := range cards {
+		dev := m.device(c)
+		if reason := m.examine(c, dev, links, view); reason != "" {
+			s.Skipped = append(s.Skipped, types.Skipped{Device: dev.IfName(), Reason: reason})
+			continue
+		}
+		s.Devices = append(s.Devices, dev)
+	}
+	s.Skipped = append(s.Skipped, m.virtual(links)...)
+	return s, nil
+}
+
+// examine completes the device by its interface, and says why it is not offered.
+func (m *Manager) examine(c card, dev *Device, links []netlink.Link, view *hostnet.View) string {
+	var found []netlink.Link
+	for _, l := range links {
+		if c.id.Matches(l) {
+			found = append(found, l)
+		}
+	}
+	prepared := m.node.Prepared != nil && m.node.Prepared(dev.IfName())
+	switch {
+	case len(found) > 1:
+		return fmt.Sprintf("it has several interfaces, %s and %s, and is offered as a whole or not at all", found[0].Attrs().Name, found[1].Attrs().Name)
+	case len(found) == 0 && prepared:
+		return "" // it is in a pod
+	case len(found) == 0:
+		return "its interface is not in the host's network namespace"
+	}
+	if reason := m.refuse(c, found[0].Attrs(), view.Need); reason != "" {
+		return reason
+	}
+	if prepared {
+		// Back from its pod it lacks its routes until it is freed, which makes no link event. It stays as it was allotted, as in the pod.
+		return ""
+	}
+	m.describe(dev, found[0])
+	if view.Reason(found[0].Attrs().Index) == "" {
+		return ""
+	}
+	if dev.PolicyRouted = true; m.node.Selected(dev) {
+		return ""
+	}
+	return fmt.Sprintf("its interface %s carries a default route of a policy table, and no pool that it is for says policyRouted", dev.KernelIfaceName)
+}
+
+// refuse says why a NIC must not leave the host. need is a method of [hostnet.View].
+func (m *Manager) refuse(c card, link *netlink.LinkAttrs, need func(index int) string) string {
+	switch reason := need(link.Index); {
+	case len(m.nodeIPs()) == 0:
+		return "the Node has no address in its status yet, and any interface may be the one that has it"
+	case reason != "":
+		return fmt.Sprintf("its interface %s is part of the node's own network: it %s", link.Name, reason)
+	case c.vfs > 0:
+		return fmt.Sprintf("its interface %s has %d VFs, which would lose their physical function", link.Name, c.vfs)
+	case m.config.needed[link.Name] != "":
+		return fmt.Sprintf("its interface %s %s", link.Name, m.config.needed[link.Name])
+	case m.node.Shared != nil && slices.ContainsFunc(subinterface.DevicesOn(link.Name), m.node.Shared):
+		return fmt.Sprintf("pods have links on its interface %s", link.Name) // which the host does not see
+	}
+	return ""
+}
+
+// virtual says of interfaces that a pool of whole NICs names, and that are no hardware, why they are not offered.
+func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
+	for _, l := range links {
+		name, kind := l.Attrs().Name, l.Type()
+		if kind == "device" {
+			continue
+		}
+		for _, p := range m.pools() {
+			if p.Filter != nil && slices.Contains(p.Filter.DeviceManagers, Type.String()) && slices.Contains(p.Filter.IfNames, name) {
+				skipped = append(skipped, types.Skipped{Device: name, Reason: fmt.Sprintf("it is a link of kind %s and no hardware: "+
+					"the kernel would not let it leave the host, or end it with the pod", kind)})
+				break
+			}
+		}
+	}
+	return skipped
+}
+
+// device describes a card as a device that is not prepared, as far as that can be told without its interface.
+func (m *Manager) device(c card) *Device {
+	d := &Device{Addr: c.addr, Vendor: c.vendor, DeviceID: c.deviceID, Driver: c.driver, id: c.id, manager: m}
+	d.LinkSpeed = m.speeds.Note(c.addr, 0)
+	// These say no when the answer is unknown, which is no reason to hide the device: the attribute is left out.
+	root := deviceattribute.WithFSFromRoot(string(m.sysfs))
+	if attr, err := deviceattribute.GetPCIeRootAttributeByPCIBusID(c.addr, root); err == nil {
+		d.PCIeRoot = *attr.Value.StringValue
+	}
+	if attr, err := deviceattribute.GetNUMANodeAttributeByPCIBusID(c.addr, deviceattribute.ScalarAttribute, root); err == nil {
+		d.NUMANode = attr.Value.IntValue
+	}
+	d.rdma, _ = m.rdma.Of(c.addr, "")
+	return d
+}
+
+// describe adds what the NIC's interface on the host tells.
+func (m *Manager) describe(d *Device, link netlink.Link) {
+	state := nic.Read(link)
+	d.KernelIfaceName, d.MTU, d.MAC = state.Name, state.MTU, state.MAC
+	d.LinkSpeed = m.speeds.Note(d.Addr, m.sysfs.speed(state.Name))
+	d.rdma, _ = m.rdma.Of(d.Addr, state.Name)
+}

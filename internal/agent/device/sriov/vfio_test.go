@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package sriov
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/kernel/driverbind"
+)
+
+// A VF that was on vfio-pci before its claim stays in its VLAN, and nobody else's, for as long as a process has it open.
+func TestRevoke(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := newVFIONode(t)
+		node.hideNetdev(vfAddr, "ens1f0v0")
+		node.bind(vfAddr, "vfio-pci")
+		m, d, pf := rebindable(t, node)
+		dev, err := d.Setup(t.Context(), vfio(7))
+		require.NoError(t, err)
+		require.NotEmpty(t, node.kernel.vfs[pf][0].MAC, "the program does not choose its address")
+		require.Equal(t, node.kernel.vfs[pf][0].MAC, *d.Merge(dev).Attrs()["mac"].StringValue, "and can read it in its metadata")
+		closed := make(chan struct{})
+		m.sysfs.write = func(path, value string) error {
+			if strings.HasSuffix(path, "/unbind") {
+				<-closed
+			}
+			return node.writeSysfs(path, value)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), driverbind.ComebackTimeout)
+		defer cancel()
+		require.ErrorContains(t, dev.Free(ctx, vfio(7)), "a process may have the device open")
+		require.Equal(t, 7, node.kernel.vfs[pf][0].VLAN)
+		close(closed)
+		require.NoError(t, dev.Free(t.Context(), vfio(7)))
+		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
+		require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
+		require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
+	})
+}
+
+// The number that a VF has lost under its pod is no other claim's, also after the agent's restart.
+func TestLostMinor(t *testing.T) {
+	node := newVFIONode(t)
+	m, d, pf := rebindable(t, node)
+	devices, _ := node.scan(m)
+	other := devices[nameOf("0000:03:10.2")]
+	dev, err := d.Setup(t.Context(), vfio(7))
+	require.NoError(t, err)
+	node.mkdir("devices/virtual/vfio/11")
+	node.write("devices/virtual/vfio/11/dev", "243:0")
+	require.NoError(t, m.checkMinor(other.Addr))
+
+	node.remove("devices/virtual/vfio/11")
+	require.NoError(t, m.checkMinor(d.Addr), "it may have its own again")
+	_, err = other.Setup(t.Context(), vfio(8))
+	require.ErrorContains(t, err, "one that containers still have of VF "+vfAddr)
+	require.Equal(t, "igbvf", node.driverOf(other.Addr))
+	require.Zero(t, node.kernel.vfs[pf][1].VLAN)
+
+	record, err := dev.(*Device).MarshalNote()
+	require.NoError(t, err)
+	m.drivers = &Drivers{}
+	dev, err = m.RestoreDevice(record)
+	require.NoError(t, err)
+	dev, err = dev.(*Device).RestoreNote(record)
+	require.NoError(t, err)
+	require.Error(t, m.checkMinor(other.Addr))
+	require.NoError(t, node.giveBack(t.Context(), dev, vfio(7)))
+	require.NoError(t, m.checkMinor(other.Addr))
+}
+
+// The next agent finishes what one has begun that ended after any of its writes.
+func TestRevokeCutOff(t *testing.T) {
+	for writes := range 4 {
+		node := newVFIONode(t)
+		node.hideNetdev(vfAddr, "ens1f0v0")
+		node.bind(vfAddr, "vfio-pci")
+		m, d, pf := rebindable(t, node)
+		dev, err := d.Setup(t.Context(), vfio(7))
+		require.NoError(t, err)
+		note, err := dev.(*Device).MarshalNote()
+		require.NoError(t, err)
+		m.sysfs.write = func(path, value string) error {
+			if writes--; writes < 0 {
+				return errors.New("ended")
+			}
+			return node.writeSysfs(path, value)
+		}
+		require.ErrorContains(t, dev.Free(t.Context(), vfio(7)), "ended")
+
+		m.sysfs.write, m.drivers = node.writeSysfs, &Drivers{}
+		dev, err = m.RestoreDevice(note)
+		require.NoError(t, err)
+		dev, err = dev.(*Device).RestoreNote(note)
+		require.NoError(t, err)
+		require.NoError(t, dev.Free(t.Context(), vfio(7)))
+		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
+		require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
+		require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
+	}
+}

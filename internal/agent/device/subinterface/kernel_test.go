@@ -1,0 +1,351 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+)
+
+// host is a network namespace with the NIC nic0, which has a partner.
+type host struct {
+	*netlink.Handle
+	t testing.TB
+	k kernel
+}
+
+func newHost(t testing.TB, kind types.DeviceManagerType) *host {
+	t.Helper()
+	path := testenv.NetNS(t)
+	ns, err := netns.GetFromPath(path)
+	require.NoError(t, err)
+	defer ns.Close()
+	h, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
+	require.NoError(t, err)
+	t.Cleanup(h.Close)
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.Flags = "nic0", net.FlagUp
+	require.NoError(t, h.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "switch"}))
+	require.NoError(t, h.LinkSetUp(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "switch"}}))
+	return &host{h, t, kernel{
+		log: slog.New(slog.DiscardHandler), netns: path, kind: kind.String(), sysfs: t.TempDir(), sysctls: t.TempDir(), vlans: &keylock.Locks[string]{},
+	}}
+}
+
+func (h *host) names() []string {
+	h.t.Helper()
+	links, err := h.LinkList()
+	require.NoError(h.t, err)
+	names := []string{}
+	for _, l := range links {
+		if l.Attrs().Name != "lo" {
+			names = append(names, l.Attrs().Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (h *host) share(mode, name, owner string) types.Device {
+	kind := types.DeviceManagerType(h.k.kind)
+	p := &parent{kernel: h.k, manager: kind, Parent: Parent{IfName: "nic0", Mode: mode, Links: 9}, mtu: 1500}
+	return p.Share(p.IfName()+"-"+name, owner)
+}
+
+// needs skips the test on kernels that have no links of the kind, which those of the lab have.
+func (h *host) needs(kind string) {
+	h.t.Helper()
+	nic, err := h.LinkByName("nic0")
+	require.NoError(h.t, err)
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.ParentIndex = "probe", nic.Attrs().Index
+	var probe netlink.Link = &netlink.GenericLink{LinkAttrs: attrs, LinkType: kind}
+	if kind == "vlan" {
+		probe = &netlink.Vlan{LinkAttrs: attrs, VlanId: 9}
+	}
+	if err := h.LinkAdd(probe); err != nil {
+		h.t.Skipf("the kernel has no %s links: %v", kind, err)
+	}
+	require.NoError(h.t, h.LinkDel(probe))
+}
+
+func TestLinks(t *testing.T) {
+	for _, c := range []struct {
+		kind types.DeviceManagerType
+		mode string
+	}{
+		{types.DeviceManagerTypeMacvlan, "bridge"}, {types.DeviceManagerTypeMacvlan, "private"}, {types.DeviceManagerTypeMacvlan, "vepa"},
+		{types.DeviceManagerTypeIPvlan, "L2"}, {types.DeviceManagerTypeIPvlan, "L3"},
+	} {
+		t.Run(c.kind.String()+" "+c.mode, func(t *testing.T) {
+			h := newHost(t, c.kind)
+			h.needs(c.kind.String())
+			before := h.names()
+			one, err := h.share(c.mode, "one", "1").Setup(t.Context(), types.DeviceConfig{})
+			require.NoError(t, err)
+			two, err := h.share(c.mode, "two", "2").Setup(t.Context(), types.DeviceConfig{})
+			require.NoError(t, err)
+			again, err := one.Setup(t.Context(), types.DeviceConfig{})
+			require.NoError(t, err)
+			require.Equal(t, one, again)
+
+			l, err := h.LinkByName(one.KernelIfName())
+			require.NoError(t, err)
+			require.True(t, one.Link().Matches(l))
+			require.False(t, two.Link().Matches(l))
+			require.Zero(t, l.Attrs().RawFlags&unix.IFF_UP, "it is for the pod to be up")
+			switch l := l.(type) {
+			case *netlink.Macvlan:
+				require.Equal(t, macvlanModes[c.mode], l.Mode)
+				require.Equal(t, one.HostState().MAC, l.HardwareAddr.String())
+			case *netlink.IPVlan:
+				require.Equal(t, ipvlanModes[c.mode], l.Mode)
+			}
+
+			// The pod's namespace has ended, and the link with it.
+			require.NoError(t, h.LinkDel(l))
+			again, err = one.Setup(t.Context(), types.DeviceConfig{})
+			require.NoError(t, err)
+			require.NotEqual(t, one.Link().Index, again.Link().Index)
+			require.Equal(t, one.HostState().MAC, again.HostState().MAC)
+
+			// It comes home under another name.
+			l, err = h.LinkByName(again.KernelIfName())
+			require.NoError(t, err)
+			require.NoError(t, h.LinkSetName(l, "net1"))
+			for range 2 {
+				require.NoError(t, again.Free(t.Context(), types.DeviceConfig{}))
+				require.NoError(t, two.Free(t.Context(), types.DeviceConfig{}))
+			}
+			require.Equal(t, before, h.names())
+		})
+	}
+}
+
+// An agent that was ended between two requests to the kernel leaves what the next one knows.
+func TestUnfinishedLink(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	before := h.names()
+	dev := h.share("bridge", "one", "1")
+	nic, err := h.LinkByName("nic0")
+	require.NoError(t, err)
+	add := func(group uint32) {
+		attrs := netlink.NewLinkAttrs()
+		attrs.Name, attrs.ParentIndex, attrs.Group = dev.KernelIfName(), nic.Attrs().Index, group
+		require.NoError(t, h.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
+	}
+	add(unfinishedGroup)
+	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
+	require.Equal(t, before, h.names())
+
+	add(unfinishedGroup)
+	prepared, err := dev.Setup(t.Context(), types.DeviceConfig{})
+	require.NoError(t, err)
+	require.NoError(t, prepared.Free(t.Context(), types.DeviceConfig{}))
+	require.Equal(t, before, h.names())
+
+	add(0) // somebody else's
+	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
+	require.Contains(t, h.names(), dev.KernelIfName())
+	_, err = dev.Setup(t.Context(), types.DeviceConfig{})
+	require.ErrorIs(t, err, unix.EEXIST)
+}
+
+func TestScan(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	m := newManager(types.DeviceManagerTypeMacvlan, Parent{"nic0", "bridge", 2}, Parent{"lo", "bridge", 2}, Parent{"none", "bridge", 2}, Parent{"port", "bridge", 2},
+		Parent{"mv", "bridge", 2}, Parent{"portpeer", "bridge", 2}, Parent{"dummy0", "bridge", 2})
+	m.kernel = h.k
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name = "br0"
+	bridge := &netlink.Bridge{LinkAttrs: attrs}
+	require.NoError(t, h.LinkAdd(bridge))
+	attrs.Name, attrs.MasterIndex = "port", bridge.Index
+	require.NoError(t, h.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "portpeer"}))
+	nic, err := h.LinkByName("nic0")
+	require.NoError(t, err)
+	attrs.Name, attrs.MasterIndex, attrs.ParentIndex = "mv", 0, nic.Attrs().Index
+	require.NoError(t, h.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
+
+	attrs.Name, attrs.ParentIndex = "dummy0", 0
+	ours := &netlink.Veth{LinkAttrs: attrs, PeerName: "dummypeer"} // not every kernel has dummy links
+	require.NoError(t, h.LinkAdd(ours))
+	require.NoError(t, h.LinkSetAlias(ours, aliasOf("dummy0")))
+
+	s, err := m.scan()
+	require.NoError(t, err)
+	require.Len(t, s.Devices, 1, "a NIC with the node's own addresses or links can have more")
+	require.Equal(t, "macvlan-nic0", s.Devices[0].IfName())
+	require.Equal(t, 2, s.Devices[0].(types.Shared).Shares())
+	problems := map[string]string{}
+	for _, p := range s.Problems {
+		problems[p.Field] = p.Message
+	}
+	require.Equal(t, map[string]string{
+		"macvlan.parents[1].ifName": "lo is no Ethernet interface, so that it cannot have macvlan links",
+		"macvlan.parents[2].ifName": "none is no interface of the node",
+		"macvlan.parents[3].ifName": "port is a port of br0, so that it cannot have macvlan links",
+		"macvlan.parents[4].ifName": "mv is a macvlan link itself, so that it cannot have macvlan links",
+		"macvlan.parents[6].ifName": "dummy0 was made by the driver, which gives it to a pod or removes it, so that it cannot have macvlan links",
+	}, problems)
+	require.Len(t, s.Skipped, 6)
+	require.Equal(t, types.Skipped{Device: "macvlan-portpeer", Reason: "its parent portpeer is down: ip link set portpeer up", Cause: types.CausePFDown, Of: types.OfPF},
+		s.Skipped[4])
+
+	require.NoError(t, h.LinkSetDown(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "switch"}}))
+	s, err = m.scan()
+	require.NoError(t, err)
+	require.Equal(t, types.Skipped{Device: "macvlan-nic0", Reason: "its parent nic0 has no carrier: look at the cable and the switch",
+		Cause: types.CauseNoCarrier, Of: types.OfPF}, s.Skipped[0])
+}
+
+// A NIC gives frames to the ipvlan link that has their address, before the node sees them.
+func TestNodesAddresses(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeIPvlan)
+	nic, err := h.LinkByName("nic0")
+	require.NoError(t, err)
+	own, err := netlink.ParseAddr("192.0.2.1/24")
+	require.NoError(t, err)
+	require.NoError(t, h.AddrAdd(nic, own))
+	before := h.names()
+	dev := h.share("L2", "one", "1")
+	_, err = dev.Setup(t.Context(), types.DeviceConfig{Network: "n", Joined: &types.Network{Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}}})
+	require.ErrorContains(t, err, "address 192.0.2.1 is the node's own")
+	m := newManager(types.DeviceManagerTypeIPvlan, Parent{"nic0", "L2", 2})
+	m.kernel = h.k
+	s, err := m.scan()
+	require.NoError(t, err)
+	require.Len(t, s.Devices, 1)
+
+	// The cluster's network need not be where the default route goes.
+	m.kernel.node = &types.Node{Addresses: func() ([]netip.Addr, <-chan struct{}) { return []netip.Addr{netip.MustParseAddr("192.0.2.1")}, nil }}
+	s, err = m.scan()
+	require.NoError(t, err)
+	require.Empty(t, s.Devices)
+	require.Contains(t, s.Problems[0].Message, "nic0 has the address of the node")
+
+	require.NoError(t, h.RouteAdd(&netlink.Route{LinkIndex: nic.Attrs().Index, Gw: net.IPv4(192, 0, 2, 2)}))
+	_, err = dev.Setup(t.Context(), types.DeviceConfig{})
+	require.ErrorContains(t, err, "nic0 carries a default route")
+	require.Equal(t, before, h.names())
+	s, err = m.scan()
+	require.NoError(t, err)
+	require.Empty(t, s.Devices)
+	require.Contains(t, s.Problems[0].Message, "nic0 carries a default route")
+	m = newManager(types.DeviceManagerTypeMacvlan, Parent{"nic0", "bridge", 2})
+	m.kernel = h.k
+	m.kernel.kind = m.kind.String()
+	s, err = m.scan()
+	require.NoError(t, err)
+	require.Len(t, s.Devices, 1, "a macvlan link has an address of its own by which it gets its frames")
+}
+
+// The VLAN link comes with the first link on it and goes with the last. One that somebody else has made is used and stays.
+func TestVLAN(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	h.needs("vlan")
+	before := h.names()
+	vlan := 7
+	cfg := types.DeviceConfig{Vlan: &vlan}
+	one, err := h.share("bridge", "one", "1").Setup(t.Context(), cfg)
+	require.NoError(t, err)
+	two, err := h.share("bridge", "two", "2").Setup(t.Context(), cfg)
+	require.NoError(t, err)
+	v, err := h.LinkByName("nic0.7")
+	require.NoError(t, err)
+	require.Equal(t, uint32(unix.IFF_UP|unix.IFF_NOARP), v.Attrs().RawFlags&(unix.IFF_UP|unix.IFF_NOARP), "the host does not speak there")
+	l, err := h.LinkByName(one.KernelIfName())
+	require.NoError(t, err)
+	require.Equal(t, v.Attrs().Index, l.Attrs().ParentIndex)
+	for range 2 {
+		require.NoError(t, one.Free(t.Context(), cfg))
+		require.Contains(t, h.names(), "nic0.7")
+	}
+	for range 2 {
+		require.NoError(t, two.Free(t.Context(), cfg))
+		require.Equal(t, before, h.names())
+	}
+
+	// The agent was ended before it had marked its VLAN link, or made a link on it.
+	conn, err := rtlink.DialPath(h.k.log, h.k.netns)
+	require.NoError(t, err)
+	defer conn.Close()
+	nic, err := conn.ByName("nic0")
+	require.NoError(t, err)
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.ParentIndex, attrs.Group = "nic0.7", nic.Attrs().Index, unfinishedGroup
+	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
+	require.NoError(t, one.Free(t.Context(), cfg))
+	require.Equal(t, before, h.names())
+	_, err = h.k.joinVLAN(conn, nic, vlan, one.IfName())
+	require.NoError(t, err)
+	require.NoError(t, one.Free(t.Context(), cfg))
+	require.Equal(t, before, h.names())
+
+	attrs.Name, attrs.Group = "storage", 0
+	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
+	one, err = one.Setup(t.Context(), cfg)
+	require.NoError(t, err)
+	require.NoError(t, one.Free(t.Context(), cfg))
+	require.Contains(t, h.names(), "storage")
+}
+
+// A link comes home although it cannot have the MTU any more that its parent was offered with.
+func TestSmallerMTU(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	dev, err := h.share("bridge", "one", "1").Setup(t.Context(), types.DeviceConfig{})
+	require.NoError(t, err)
+	pod, mover := testenv.NetNS(t), podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs})
+	_, err = mover.Attach(t.Context(), pod, dev, 0, types.DeviceConfig{PodIfName: "net1"})
+	require.NoError(t, err)
+	nic, err := h.LinkByName("nic0")
+	require.NoError(t, err)
+	require.NoError(t, h.LinkSetMTU(nic, 1400))
+	require.NoError(t, mover.Detach(t.Context(), pod, dev))
+}
+
+// What is in a VLAN already is no parent, be it by a bridge's port.
+func TestParentInVLAN(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	h.needs("vlan")
+	lower, err := h.LinkByName("nic0")
+	require.NoError(t, err)
+	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+	require.NoError(t, h.LinkAdd(bridge))
+	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Name: "nic0.5", ParentIndex: lower.Attrs().Index}, VlanId: 5}))
+	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Name: "nic0.6", ParentIndex: lower.Attrs().Index, MasterIndex: bridge.Index}, VlanId: 6}))
+	nics, err := h.k.nics()
+	require.NoError(t, err)
+	require.Empty(t, nics["nic0"].unfit)
+	require.Contains(t, nics["nic0.5"].unfit, "is in a VLAN already")
+	require.Contains(t, nics["br0"].unfit, "is in a VLAN already")
+}
+
+// The agent itself would tell the node's neighbours that the pod has the address.
+func TestNodesAddressOnMacvlan(t *testing.T) {
+	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	nic, err := h.LinkByName("nic0")
+	require.NoError(t, err)
+	own, err := netlink.ParseAddr("192.0.2.1/24")
+	require.NoError(t, err)
+	require.NoError(t, h.AddrAdd(nic, own))
+	cfg, err := types.ParseDeviceConfig([]byte(`{"addresses": ["192.0.2.1/24"]}`))
+	require.NoError(t, err)
+	_, err = h.share("bridge", "one", "1").Setup(t.Context(), cfg)
+	require.ErrorContains(t, err, "address 192.0.2.1 is the node's own")
+}

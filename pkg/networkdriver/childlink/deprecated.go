@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package childlink forwards to internal/agent/device/subinterface.
+//
+// Deprecated: The package is an implementation detail. Its names keep working, but it gets no new ones.
+package childlink
+
+import (
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+type (
+	Parent  = subinterface.Parent
+	Manager = subinterface.Manager
+)
+
+func Macvlan() types.Kind {
+	return subinterface.Macvlan()
+}
+
+func IPvlan() types.Kind {
+	return subinterface.IPvlan()
+}
+
+func DevicesOn(ifName string) []string {
+	return subinterface.DevicesOn(ifName)
+}

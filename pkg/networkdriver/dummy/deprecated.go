@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package dummy forwards to internal/agent/device/dummy.
+//
+// Deprecated: The package is an implementation detail. Its names keep working, but it gets no new ones.
+package dummy
+
+import (
+	"log/slog"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device/dummy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+type Manager = dummy.Manager
+
+const MaxCount = dummy.MaxCount
+
+func Kind() types.Kind {
+	return dummy.Kind()
+}
+
+func New(log *slog.Logger, cfg *v2alpha1.DummyDeviceManagerConfig) *Manager {
+	return dummy.New(log, cfg)
+}

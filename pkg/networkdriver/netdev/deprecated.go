@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package netdev forwards to internal/agent/device/netdev.
+//
+// Deprecated: The package is an implementation detail. Its names keep working, but it gets no new ones.
+package netdev
+
+import (
+	"github.com/cilium/networkdriver/internal/agent/device/netdev"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+type (
+	Device   = netdev.Device
+	Original = netdev.Original
+	Own      = netdev.Own
+	Manager  = netdev.Manager
+	Sysctls  = netdev.Sysctls
+)
+
+const Type = netdev.Type
+
+func Kind() types.Kind {
+	return netdev.Kind()
+}
