@@ -50,7 +50,7 @@ func (c *call) check(ctx context.Context) error {
 	switch {
 	case link == nil:
 		return fmt.Errorf("the container has no interface %s", c.args.IfName)
-	case !rec.NIC.Matches(link) && (pod.NS.ID != rec.NetNSID || !rec.NIC.MatchesAtHome(link)):
+	case !rec.NIC.Matches(link) && (pod.NS.ID != rec.NetNSID || !rec.NIC.MatchesInKnownNamespace(link)):
 		return fmt.Errorf("interface %s of the container is not NIC %s", c.args.IfName, rec.NIC)
 	case !nic.Read(link).Up:
 		return fmt.Errorf("interface %s of the container is down", c.args.IfName)

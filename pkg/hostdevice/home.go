@@ -41,7 +41,7 @@ func (c *call) end(ctx context.Context, host *nic.Place, r *record) error {
 	problem = errors.Join(problem, host.RestoreAddresses(index, r.State.Addresses, r.elapsed(nic.SinceBoot())))
 	// Success is claimed for what the kernel says, not for what was asked for.
 	if link, err = host.ByIndex(index); err == nil && link != nil {
-		problem = errors.Join(problem, host.PutBack(link, r.Settings))
+		problem = errors.Join(problem, host.RestoreSettings(link, r.Settings))
 	}
 	if err != nil {
 		return err

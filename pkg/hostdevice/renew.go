@@ -156,7 +156,7 @@ func (c *call) renew(ctx context.Context, host *nic.Place, r *record) error {
 		}
 		c.log.Info("The NIC's interface is made anew", "nic", r.NIC.String(), "driver", r.Renewal.Driver)
 	}
-	bound, err := c.busOf(r).Renew(r.NIC.Device, r.Renewal.Driver, begun)
+	bound, err := c.busOf(r).Rebind(r.NIC.Device, r.Renewal.Driver, begun)
 	if err == nil && bound {
 		err = c.awaitInterface(ctx, host, r)
 	}

@@ -112,7 +112,7 @@ func (b *bed) retune(name string) {
 	for i := 1; i < len(settings["features"]); i += 2 {
 		settings["features"][i] = 0
 	}
-	require.NoError(b.t, b.pod.inPlace(func(p *nic.Place) error { return p.PutBack(b.pod.mustLink(name), settings) }))
+	require.NoError(b.t, b.pod.inPlace(func(p *nic.Place) error { return p.RestoreSettings(b.pod.mustLink(name), settings) }))
 }
 
 // inPlace runs a function with the namespace as a place.

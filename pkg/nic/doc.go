@@ -12,7 +12,7 @@
 // promiscuous, all-multicast and no-ARP. Each gets the value that the host had, whatever it was: a host that captures all frames on a NIC goes on to.
 // What was not known when the state was recorded stays as it is.
 //
-// What ethtool(8) sets ([Settings]) is read and put back apart from that ([Place.Settings], [Place.PutBack]), since each
+// What ethtool(8) sets ([Settings]) is read and put back apart from that ([Place.Settings], [Place.RestoreSettings]), since each
 // setting takes a request to the driver, and some an answer of the card. The requests are ioctls: netlink has none for flow
 // rules.
 //
@@ -24,10 +24,10 @@
 //
 // A NIC comes home ([Place.Fetch]) from where it is: the host, the namespaces that the caller names, those that somebody
 // on the node holds, and last from the kernel, which takes a dead namespace apart in the background and puts hardware on
-// the host. That is waited for for [HomecomingTimeout], or until the context ends: a caller with less patience says so by
+// the host. That is waited for for [HostReturnTimeout], or until the context ends: a caller with less patience says so by
 // its context. A link without hardware ends with its namespace, and a device without any link, which sysfs tells, has
 // none to wait for, whichever driver it is bound to.
 //
 // If another link of the host has taken the NIC's name meanwhile, the NIC comes home under a stand-in such as netdrv0
-// ([IsStandIn]): a move must not fail for something that the pod, which waits to end, cannot mend.
+// ([IsTempName]): a move must not fail for something that the pod, which waits to end, cannot mend.
 package nic

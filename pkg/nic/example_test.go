@@ -54,6 +54,6 @@ func ExampleValidateName() {
 }
 
 func ExampleIsStandIn() {
-	fmt.Println(nic.IsStandIn("netdrv0"), nic.IsStandIn("eth1"))
+	fmt.Println(nic.IsTempName("netdrv0"), nic.IsTempName("eth1"))
 	// Output: true false
 }

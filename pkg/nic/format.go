@@ -66,13 +66,13 @@ func IsUserspaceDriver(driver string) bool {
 }
 
 const (
-	// StandIn names NICs whose own name another link of the host has; the kernel puts the lowest free number in.
-	StandIn       = standInPrefix + "%d"
-	standInPrefix = "netdrv"
+	// TempNamePattern names NICs whose own name another link of the host has; the kernel puts the lowest free number in.
+	TempNamePattern = standInPrefix + "%d"
+	standInPrefix   = "netdrv"
 )
 
-// IsStandIn says whether a name was made from [StandIn].
-func IsStandIn(name string) bool {
+// IsTempName says whether a name was made from [TempNamePattern].
+func IsTempName(name string) bool {
 	number, ok := strings.CutPrefix(name, standInPrefix)
 	return ok && number != "" && strings.Trim(number, "0123456789") == ""
 }

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// HomecomingTimeout is how long the kernel has to put the hardware of a dead namespace on the host. It takes some
+	// HostReturnTimeout is how long the kernel has to put the hardware of a dead namespace on the host. It takes some
 	// tens of milliseconds, or seconds on a node that takes many namespaces apart.
-	HomecomingTimeout  = 5 * time.Second
+	HostReturnTimeout  = 5 * time.Second
 	homecomingInterval = 10 * time.Millisecond
 )
 
@@ -114,7 +114,7 @@ func (p *Place) Fetch(ctx context.Context, s Search) (netlink.Link, error) {
 
 // awaitHomecoming waits for the kernel to put the link of a dead namespace on the host.
 func (p *Place) awaitHomecoming(ctx context.Context, id Identity) (netlink.Link, error) {
-	ctx, cancel := context.WithTimeout(ctx, HomecomingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, HostReturnTimeout)
 	defer cancel()
 	for {
 		if link, err := p.Find(id, nil); link != nil || err != nil {
@@ -141,7 +141,7 @@ func (p *Place) takeFrom(ns *netnamespace.Namespace, s Search) (home netlink.Lin
 	if err != nil || link == nil {
 		return nil, err == nil, err
 	}
-	home, err = p.BringHome(from, link, s.ID, s.Want)
+	home, err = p.MoveToHost(from, link, s.ID, s.Want)
 	return home, true, err
 }
 
@@ -157,9 +157,9 @@ func (p *Place) findLeft(s Search) (netlink.Link, error) {
 	return link, nil
 }
 
-// BringHome moves a link of another namespace to the host with one request, and as much of the state as that can do. What
+// MoveToHost moves a link of another namespace to the host with one request, and as much of the state as that can do. What
 // the request did not do is for [Place.Restore].
-func (p *Place) BringHome(from *Place, link netlink.Link, id Identity, want State) (netlink.Link, error) {
+func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want State) (netlink.Link, error) {
 	attrs := link.Attrs()
 	if err := from.removeStacked(attrs.Index); err != nil {
 		return nil, err
@@ -190,8 +190,8 @@ func (p *Place) BringHome(from *Place, link netlink.Link, id Identity, want Stat
 	}
 	if err != nil {
 		// The kernel stops at what it does not take. What remains to be done is done on the host, the move is not left.
-		if here, lookErr := from.ByIndex(attrs.Index); lookErr == nil && here != nil && id.MatchesAtHome(here) {
-			if err := from.Change(attrs.Index, rtlink.Change{To: p.NS, Name: StandIn}); err != nil {
+		if here, lookErr := from.ByIndex(attrs.Index); lookErr == nil && here != nil && id.MatchesInKnownNamespace(here) {
+			if err := from.Change(attrs.Index, rtlink.Change{To: p.NS, Name: TempNamePattern}); err != nil {
 				return nil, fmt.Errorf("move link %q from %s to the host: %w", attrs.Name, from.NS.Path, err)
 			}
 		}
@@ -206,14 +206,14 @@ func (p *Place) BringHome(from *Place, link netlink.Link, id Identity, want Stat
 // nameForArrival returns the name or pattern that a link is given that comes from elsewhere.
 func (p *Place) nameForArrival(want string) (string, error) {
 	if ValidateName(want) != nil {
-		return StandIn, nil
+		return TempNamePattern, nil
 	}
 	other, err := p.ByName(want)
 	if err != nil {
 		return "", err
 	}
 	if other != nil {
-		return StandIn, nil
+		return TempNamePattern, nil
 	}
 	return want, nil
 }

@@ -92,9 +92,9 @@ func (id Identity) Matches(link netlink.Link) bool {
 	return id.MAC == attrs.HardwareAddr.String() && (id.Name == attrs.Alias || id.Name == attrs.Name || id.Index == attrs.Index)
 }
 
-// MatchesAtHome says whether a link is the NIC that is known to be on the host or in the namespace that it was moved to:
+// MatchesInKnownNamespace says whether a link is the NIC that is known to be on the host or in the namespace that it was moved to:
 // a NIC without hardware can have another MAC there by now. Elsewhere that would be no more than a resemblance.
-func (id Identity) MatchesAtHome(link netlink.Link) bool {
+func (id Identity) MatchesInKnownNamespace(link netlink.Link) bool {
 	if id.Matches(link) {
 		return true
 	}

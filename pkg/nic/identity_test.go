@@ -45,7 +45,7 @@ func TestIdentity(t *testing.T) {
 	} {
 		id := identify(tt.nic)
 		require.Equal(t, tt.is, id.Matches(tt.link), name)
-		require.Equal(t, tt.isAtHome, id.MatchesAtHome(tt.link), name)
+		require.Equal(t, tt.isAtHome, id.MatchesInKnownNamespace(tt.link), name)
 		require.True(t, id.Matches(tt.nic), name)
 	}
 	require.Equal(t, "pci-0000:03:00.1", identify(pci("0000:03:00.1", 1, 1, "eth1")).Key())

@@ -53,7 +53,7 @@ func TestLabSettings(t *testing.T) {
 			out, err := exec.Command("ethtool", args...).CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			require.NotEqual(t, steady(before), steady(read(t)))
-			require.NoError(t, host.PutBack(link, before))
+			require.NoError(t, host.RestoreSettings(link, before))
 			require.Equal(t, steady(before), steady(read(t)))
 		})
 	}

@@ -112,7 +112,7 @@ func (id Identity) pick(links []netlink.Link, accept func(netlink.Link) bool) (f
 }
 
 func (id Identity) isIt(link netlink.Link, accept func(netlink.Link) bool) bool {
-	return id.MatchesAtHome(link) && (accept == nil || accept(link))
+	return id.MatchesInKnownNamespace(link) && (accept == nil || accept(link))
 }
 
 // Identify returns the identity of a link of the host. The permanent address counts for a device that can have several

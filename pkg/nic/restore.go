@@ -45,9 +45,9 @@ func (p *Place) Restore(link netlink.Link, want State) (taken []string, err erro
 			// Somebody has taken the name since nameFor looked.
 			taken = append(taken, want.Name)
 			err = nil
-			if !IsStandIn(attrs.Name) {
+			if !IsTempName(attrs.Name) {
 				up := (todo.Flags&todo.Mask | attrs.RawFlags&^todo.Mask) & unix.IFF_UP
-				err = p.ChangeInPlace(attrs.Index, rtlink.Change{Name: StandIn, Flags: up})
+				err = p.ChangeInPlace(attrs.Index, rtlink.Change{Name: TempNamePattern, Flags: up})
 			}
 		}
 		errs = append(errs, err)
@@ -86,10 +86,10 @@ func (p *Place) nameFor(link netlink.Link, want string) (string, error) {
 		return "", err
 	case ValidateName(want) == nil && (other == nil || other.Attrs().Index == link.Attrs().Index):
 		return want, nil
-	case IsStandIn(link.Attrs().Name):
+	case IsTempName(link.Attrs().Name):
 		return "", nil
 	}
-	return StandIn, nil
+	return TempNamePattern, nil
 }
 
 // ChangeInPlace makes a change that some kernels and drivers refuse while the link is up.

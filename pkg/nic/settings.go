@@ -86,9 +86,9 @@ func (p *Place) stillThere(link netlink.Link) error {
 	return err
 }
 
-// PutBack gives a link that is home the settings that it had. It goes on after a failure with what else there is, and
+// RestoreSettings gives a link that is home the settings that it had. It goes on after a failure with what else there is, and
 // believes what the driver says afterwards. It can be repeated.
-func (p *Place) PutBack(link netlink.Link, want Settings) error {
+func (p *Place) RestoreSettings(link netlink.Link, want Settings) error {
 	if err := p.stillThere(link); err != nil {
 		return err
 	}

@@ -428,14 +428,14 @@ func TestSettingsOfVeth(t *testing.T) {
 	for i := 1; i < len(changed[features.name]); i += 2 {
 		changed[features.name][i] = 0
 	}
-	require.NoError(t, pod.PutBack(inPod, changed), "as a pod does")
+	require.NoError(t, pod.RestoreSettings(inPod, changed), "as a pod does")
 
 	home, err := host.Fetch(t.Context(), Search{ID: id, Want: Read(link), Named: []string{pod.NS.Path}})
 	require.NoError(t, err)
 	left, err := host.Settings(home)
 	require.NoError(t, err)
 	require.False(t, before.equal(left), "the kernel does not reset them")
-	require.NoError(t, host.PutBack(home, before))
+	require.NoError(t, host.RestoreSettings(home, before))
 	after, err := host.Settings(home)
 	require.NoError(t, err)
 	require.Equal(t, before, after)
@@ -444,7 +444,7 @@ func TestSettingsOfVeth(t *testing.T) {
 	other := &netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "v0", Index: 4711}}
 	_, err = host.Settings(other)
 	require.EqualError(t, err, `link "v0" was renamed or moved while its settings were read`)
-	require.EqualError(t, host.PutBack(other, before), `link "v0" was renamed or moved`)
+	require.EqualError(t, host.RestoreSettings(other, before), `link "v0" was renamed or moved`)
 }
 
 func BenchmarkSettings(b *testing.B) {
@@ -461,9 +461,9 @@ func BenchmarkSettings(b *testing.B) {
 			require.NoError(b, err)
 		}
 	})
-	b.Run("PutBack", func(b *testing.B) {
+	b.Run("RestoreSettings", func(b *testing.B) {
 		for b.Loop() {
-			require.NoError(b, host.PutBack(link, s))
+			require.NoError(b, host.RestoreSettings(link, s))
 		}
 	})
 }

@@ -12,8 +12,8 @@ type Speeds struct {
 	fastest map[string]int
 }
 
-// Note notes the present speed in Mbit/s, 0 for an unknown one, and returns the highest.
-func (s *Speeds) Note(key string, mbit int) int {
+// Observe notes the present speed in Mbit/s, 0 for an unknown one, and returns the highest.
+func (s *Speeds) Observe(key string, mbit int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fastest == nil {

@@ -109,9 +109,9 @@ func (s Sysfs) base(d Device, pciAddr string) string {
 	return s.path("bus/pci/devices", pciAddr)
 }
 
-// Nodes returns the device nodes of the RDMA device of a PCI device: that of its verbs, that of the connection manager, which all
+// DeviceFiles returns the device nodes of the RDMA device of a PCI device: that of its verbs, that of the connection manager, which all
 // devices share, and those for management datagrams where the kernel has them. They may have other numbers after a move.
-func (s Sysfs) Nodes(d Device, pciAddr string) ([]string, error) {
+func (s Sysfs) DeviceFiles(d Device, pciAddr string) ([]string, error) {
 	nodes, err := s.nodesIn(d, pciAddr, verbsClass)
 	switch {
 	case err != nil:

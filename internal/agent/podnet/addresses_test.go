@@ -200,11 +200,11 @@ func TestPolicyRouting(t *testing.T) {
 	require.Len(t, f.pod.rules(), 4)
 
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, one))
-	require.NoError(t, f.Tidy(f.pod.path, one, first))
+	require.NoError(t, f.RemoveRules(f.pod.path, one, first))
 	require.ElementsMatch(t, []string{"192.0.2.11/32", "2001:db8::11/128"}, f.pod.rules(), "those of the other link stay")
 	for _, path := range []string{"", f.pod.path, "/no/such/path"} {
-		require.NoError(t, f.Tidy(path, one, first))
-		require.NoError(t, f.Tidy(path, one, types.DeviceConfig{}))
+		require.NoError(t, f.RemoveRules(path, one, first))
+		require.NoError(t, f.RemoveRules(path, one, types.DeviceConfig{}))
 	}
 }
 

@@ -59,7 +59,7 @@ func BenchmarkAddresses(b *testing.B) {
 		if err := f.Detach(f.ctx, f.pod.path, dev); err != nil {
 			b.Fatal(err)
 		}
-		if err := f.Tidy(f.pod.path, dev, config); err != nil {
+		if err := f.RemoveRules(f.pod.path, dev, config); err != nil {
 			b.Fatal(err)
 		}
 		return took

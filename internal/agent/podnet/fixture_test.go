@@ -139,7 +139,7 @@ func (ns *testNS) names() []string {
 // standIn returns the name of the link that could not have its own.
 func (ns *testNS) standIn() string {
 	ns.tb.Helper()
-	i := slices.IndexFunc(ns.names(), nic.IsStandIn)
+	i := slices.IndexFunc(ns.names(), nic.IsTempName)
 	require.GreaterOrEqual(ns.tb, i, 0, "no stand-in among %q", ns.names())
 	return ns.names()[i]
 }

@@ -168,9 +168,9 @@ func TestNamesTakenOnTheHost(t *testing.T) {
 }
 
 // kept are the debts that outlive the agent, by device.
-type kept map[string]Debt
+type kept map[string]PendingRename
 
-func (k kept) SaveDebt(d Debt) error {
+func (k kept) SavePendingRename(d PendingRename) error {
 	k[d.Device] = d
 	return nil
 }
@@ -181,7 +181,7 @@ func TestNamesAreOwedAfterARestart(t *testing.T) {
 		t.Run(freed, func(t *testing.T) {
 			f := setup(t)
 			debts := kept{}
-			f.cfg.Debts = debts
+			f.cfg.Renames = debts
 			dev := f.host.addLink("v0")
 			require.NoError(t, f.host.LinkAddAltName(f.host.link("v0"), "alt0"))
 			dev = f.host.prepared(dev, "v0")
@@ -189,7 +189,7 @@ func TestNamesAreOwedAfterARestart(t *testing.T) {
 			require.NoError(t, err)
 			f.host.addLink("v0")
 			require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-			require.Equal(t, Debt{Device: dev.IfName(), Link: dev.Link(), Name: "v0", AltNames: []string{"alt0"}}, debts[dev.IfName()])
+			require.Equal(t, PendingRename{Device: dev.IfName(), Link: dev.Link(), Name: "v0", AltNames: []string{"alt0"}}, debts[dev.IfName()])
 
 			second := f.host.prepared(dev, f.host.standIn())
 			_, err = f.Attach(f.ctx, f.pod.path, second, types.DeviceConfig{PodIfName: "net1"})
@@ -200,7 +200,7 @@ func TestNamesAreOwedAfterARestart(t *testing.T) {
 				require.True(t, debts[dev.IfName()].Settled, "it is in a pod")
 			}
 			f.misnamed = map[nic.Identity]debt{}
-			f.Owe([]Debt{debts[dev.IfName()]})
+			f.LoadPendingRenames([]PendingRename{debts[dev.IfName()]})
 			require.NoError(t, f.Detach(f.ctx, f.pod.path, second))
 			f.host.requireHome(dev)
 			require.True(t, debts[dev.IfName()].Settled)

@@ -87,7 +87,7 @@ func TestKeepAddresses(t *testing.T) {
 		require.Equal(t, []string{"10.1.2.5/32", "2001:db8::5/128"}, f.pod.rules())
 	}
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-	require.NoError(t, f.Tidy(f.pod.path, dev, config))
+	require.NoError(t, f.RemoveRules(f.pod.path, dev, config))
 	require.Empty(t, f.pod.rules())
 	require.Empty(t, f.addressing("v0").Routes, "a move takes them")
 

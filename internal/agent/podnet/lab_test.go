@@ -110,7 +110,7 @@ func TestLabVFMadeAnew(t *testing.T) {
 	}, wait, poll, "the VF gets no link")
 	dev = f.host.prepared(dev, dev.host.Name)
 	_, err = f.Mover.Attach(f.ctx, f.pod.path, dev, former, types.DeviceConfig{PodIfName: "net1"})
-	require.ErrorIs(t, err, ErrAnotherLink)
+	require.ErrorIs(t, err, ErrLinkReplaced)
 	require.Empty(t, f.pod.names())
 	_, err = f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)

@@ -29,8 +29,8 @@ type debt struct {
 	settled bool
 }
 
-// Debt is names that a link on the host is owed, since others had taken them when it came home.
-type Debt struct {
+// PendingRename is names that a link on the host is owed, since others had taken them when it came home.
+type PendingRename struct {
 	// Device is the device's name, and Link how its link is recognised.
 	Device string       `json:"device"`
 	Link   nic.Identity `json:"link"`
@@ -41,13 +41,13 @@ type Debt struct {
 	Settled bool `json:"settled"`
 }
 
-// Debts keeps which names links are owed for the next life of the agent.
-type Debts interface {
-	SaveDebt(Debt) error
+// RenameStore keeps which names links are owed for the next life of the agent.
+type RenameStore interface {
+	SavePendingRename(PendingRename) error
 }
 
-// Owe takes over the debts of an earlier life.
-func (m *Mover) Owe(debts []Debt) {
+// LoadPendingRenames takes over the debts of an earlier life.
+func (m *Mover) LoadPendingRenames(debts []PendingRename) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range debts {
@@ -61,10 +61,10 @@ func (m *Mover) owe(d debt) {
 	before, known := m.misnamed[d.id]
 	m.misnamed[d.id] = d
 	same := known && before.settled == d.settled && before.want.Name == d.want.Name && slices.Equal(before.want.AltNames, d.want.AltNames)
-	if same || m.cfg.Debts == nil {
+	if same || m.cfg.Renames == nil {
 		return
 	}
-	err := m.cfg.Debts.SaveDebt(Debt{Device: d.device, Link: d.id, Name: d.want.Name, AltNames: d.want.AltNames, Settled: d.settled})
+	err := m.cfg.Renames.SavePendingRename(PendingRename{Device: d.device, Link: d.id, Name: d.want.Name, AltNames: d.want.AltNames, Settled: d.settled})
 	if err != nil {
 		m.log.Warn("Names that a link is owed could not be kept; if the agent is started again it keeps the one that it has",
 			"device", d.device, "interface", d.want.Name, "error", err)
@@ -75,7 +75,7 @@ func (m *Mover) owe(d debt) {
 func (m *Mover) homeOf(device string, id nic.Identity, want nic.State) home {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if owed, ok := m.misnamed[id]; ok && (!owed.settled || nic.IsStandIn(want.Name)) {
+	if owed, ok := m.misnamed[id]; ok && (!owed.settled || nic.IsTempName(want.Name)) {
 		want.Name, want.AltNames = owed.want.Name, owed.want.AltNames
 	}
 	return home{device: device, id: id, want: want}

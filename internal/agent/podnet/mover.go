@@ -37,9 +37,9 @@ var (
 	// device's link is in another namespace, from where [Mover.Detach] fetches it.
 	ErrLinkGone = errors.New("its link is neither on the host nor in the pod's network namespace")
 
-	// ErrAnotherLink is returned by [Mover.Attach] when the device's link is not the one that was asked for: the device was
+	// ErrLinkReplaced is returned by [Mover.Attach] when the device's link is not the one that was asked for: the device was
 	// made anew, or bound to its driver again. What was found of the former link need not hold of this one.
-	ErrAnotherLink = errors.New("its link is another one than a moment ago")
+	ErrLinkReplaced = errors.New("its link is another one than a moment ago")
 
 	// ErrHostNamespace is returned when a pod's network namespace turns out to be the host's own.
 	ErrHostNamespace = errors.New("is the host's own network namespace, which devices are not moved into")
@@ -65,7 +65,11 @@ type Config struct {
 	NetSysctls string
 	// RDMA has the RDMA devices of links follow them. Nil: the kernel does.
 	RDMA Follower
-	// Debts, which may be nil, keeps which names links are owed.
+	// RenameStore, which may be nil, keeps which names links are owed.
+	Renames RenameStore
+	// Debts is used when Renames is nil.
+	//
+	// Deprecated: Use Renames.
 	Debts Debts
 }
 
@@ -96,6 +100,7 @@ func New(log *slog.Logger, cfg Config) *Mover {
 	if cfg.RDMA == nil {
 		cfg.RDMA = rdma.NewFollower()
 	}
+	cfg.applyDeprecatedFields()
 	return &Mover{log: log, cfg: cfg, misnamed: map[nic.Identity]debt{}}
 }
 
@@ -126,7 +131,7 @@ func (m *Mover) HostIndex(ctx context.Context, dev types.Device) (int, error) {
 //
 // An alternative name of the link that the pod cannot have is removed; [Mover.Detach] puts it back. When Attach fails
 // the link is back on the host with its name, MTU, MAC, alternative names and state. The error is or wraps
-// [*NameTakenError], [ErrLinkGone], [ErrAnotherLink], [ErrHostNamespace] or the kernel's answer.
+// [*NameTakenError], [ErrLinkGone], [ErrLinkReplaced], [ErrHostNamespace] or the kernel's answer.
 func (m *Mover) Attach(ctx context.Context, netnsPath string, dev types.Device, index int, config types.DeviceConfig) (*types.Attachment, error) {
 	att, err := m.attach(ctx, netnsPath, dev, index, config)
 	if err != nil {
@@ -172,7 +177,7 @@ func (m *Mover) attach(ctx context.Context, netnsPath string, dev types.Device, 
 		return att, err
 	}
 	if id.Physical() && link.Attrs().Index != index {
-		return nil, ErrAnotherLink
+		return nil, ErrLinkReplaced
 	}
 	name := podIfName
 	if name == "" {
@@ -303,11 +308,11 @@ func (m *Mover) takeBack(host, pod *nic.Place, to home) error {
 		return err
 	}
 	if link != nil {
-		link, err = host.BringHome(pod, link, to.id, to.want)
+		link, err = host.MoveToHost(pod, link, to.id, to.want)
 	} else {
 		link, err = host.Find(to.id, nil)
 		if link != nil && to.id.Physical() && to.index != 0 && link.Attrs().Index != to.index {
-			return ErrAnotherLink
+			return ErrLinkReplaced
 		}
 	}
 	if err != nil {
@@ -413,9 +418,9 @@ func (m *Mover) detach(ctx context.Context, netnsPath string, dev types.Device) 
 	return m.returnRDMA(host, pod, dev)
 }
 
-// Tidy removes from a network namespace that lives on what the device's link has not taken with it when it left. A path
+// RemoveRules removes from a network namespace that lives on what the device's link has not taken with it when it left. A path
 // that is empty, or of a namespace that is gone, is no error.
-func (m *Mover) Tidy(netnsPath string, dev types.Device, config types.DeviceConfig) error {
+func (m *Mover) RemoveRules(netnsPath string, dev types.Device, config types.DeviceConfig) error {
 	ruled := ruled(dev, config)
 	if netnsPath == "" || len(ruled) == 0 {
 		return nil
@@ -459,8 +464,8 @@ const (
 	Elsewhere
 )
 
-// Sighting is where a device's link was seen.
-type Sighting struct {
+// Location is where a device's link was seen.
+type Location struct {
 	Place Place
 	// Attachment says how it is attached, if it is in the pod.
 	Attachment *types.Attachment
@@ -468,39 +473,39 @@ type Sighting struct {
 	Why string
 }
 
-// Where looks for the device's link in the network namespace at netnsPath, on the host and elsewhere, and changes nothing.
+// Locate looks for the device's link in the network namespace at netnsPath, on the host and elsewhere, and changes nothing.
 // A namespace that is gone, or has no path, holds nothing and is no error.
-func (m *Mover) Where(ctx context.Context, netnsPath string, dev types.Device) (Sighting, error) {
+func (m *Mover) Locate(ctx context.Context, netnsPath string, dev types.Device) (Location, error) {
 	seen, err := m.where(ctx, netnsPath, dev)
 	if err != nil {
-		return Sighting{}, fmt.Errorf("look for device %s in %s: %w", dev.IfName(), netnsPath, err)
+		return Location{}, fmt.Errorf("look for device %s in %s: %w", dev.IfName(), netnsPath, err)
 	}
 	return seen, nil
 }
 
-func (m *Mover) where(ctx context.Context, netnsPath string, dev types.Device) (Sighting, error) {
+func (m *Mover) where(ctx context.Context, netnsPath string, dev types.Device) (Location, error) {
 	if err := ctx.Err(); err != nil {
-		return Sighting{}, err
+		return Location{}, err
 	}
 	if dev.Link().IsZero() {
-		return Sighting{Why: "the device has no link"}, nil
+		return Location{Why: "the device has no link"}, nil
 	}
 	host, err := m.openHost()
 	if err != nil {
-		return Sighting{}, err
+		return Location{}, err
 	}
 	defer host.Close()
 	if att, err := m.lookIn(host, netnsPath, dev); err != nil || att != nil {
-		return Sighting{Place: InPod, Attachment: att}, err
+		return Location{Place: InPod, Attachment: att}, err
 	}
 	if link, err := host.Find(dev.Link(), nil); err != nil || link != nil {
-		return Sighting{Place: OnHost}, err
+		return Location{Place: OnHost}, err
 	}
 	elsewhere, why, err := host.Elsewhere(ctx, dev.Link())
 	if elsewhere {
-		return Sighting{Place: Elsewhere}, nil
+		return Location{Place: Elsewhere}, nil
 	}
-	return Sighting{Why: why}, err
+	return Location{Why: why}, err
 }
 
 // lookIn returns how the device is attached in the namespace, nil if it is not.

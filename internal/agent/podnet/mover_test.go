@@ -93,7 +93,7 @@ func TestAttachRefusesAnotherLink(t *testing.T) {
 	require.Equal(t, 1, index)
 	for _, former := range []int{0, 7} {
 		_, err = f.Mover.Attach(f.ctx, f.pod.path, dev, former, types.DeviceConfig{PodIfName: "net1"})
-		require.ErrorIs(t, err, ErrAnotherLink)
+		require.ErrorIs(t, err, ErrLinkReplaced)
 	}
 	require.Empty(t, f.requests.changes())
 	index, err = f.HostIndex(f.ctx, device{name: "gone", id: nic.Identity{Index: 9}})
@@ -112,7 +112,7 @@ func TestAttachRefusesTheHostsNamespace(t *testing.T) {
 		_, err := f.Attach(f.ctx, path, dev, types.DeviceConfig{PodIfName: "net1"})
 		require.ErrorIs(t, err, ErrHostNamespace)
 		require.ErrorContains(t, err, "attach device v0")
-		_, err = f.Where(f.ctx, path, dev)
+		_, err = f.Locate(f.ctx, path, dev)
 		require.ErrorIs(t, err, ErrHostNamespace)
 	}
 	f.host.requireHome(dev)
@@ -129,7 +129,7 @@ func TestAttachRefusesWhatIsNoNamespace(t *testing.T) {
 	for _, path := range []string{"", "/nonexistent", file, fifo, "/proc/self/ns/mnt"} {
 		_, err := f.Attach(f.ctx, path, dev, types.DeviceConfig{PodIfName: "net1"})
 		require.ErrorContains(t, err, "is not a network namespace", "path %q", path)
-		seen, err := f.Where(f.ctx, path, dev)
+		seen, err := f.Locate(f.ctx, path, dev)
 		require.NoError(t, err)
 		require.Equal(t, OnHost, seen.Place)
 	}
@@ -247,9 +247,9 @@ func TestIndexTakenInThePod(t *testing.T) {
 	att, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	require.NotEqual(t, dev.id.Index, att.IfIndex)
-	seen, err := f.Where(f.ctx, f.pod.path, dev)
+	seen, err := f.Locate(f.ctx, f.pod.path, dev)
 	require.NoError(t, err)
-	require.Equal(t, Sighting{Place: InPod, Attachment: att}, seen)
+	require.Equal(t, Location{Place: InPod, Attachment: att}, seen)
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 	f.host.requireHome(dev)
 }
@@ -257,7 +257,7 @@ func TestIndexTakenInThePod(t *testing.T) {
 func TestWhere(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
-	seen, err := f.Where(f.ctx, f.pod.path, dev)
+	seen, err := f.Locate(f.ctx, f.pod.path, dev)
 	require.NoError(t, err)
 	require.Equal(t, OnHost, seen.Place)
 
@@ -270,9 +270,9 @@ func TestWhere(t *testing.T) {
 		require.NoError(t, f.pod.AddrAdd(f.pod.link("net1"), addr))
 		want.IPs = append(want.IPs, s)
 	}
-	seen, err = f.Where(f.ctx, f.pod.path, dev)
+	seen, err = f.Locate(f.ctx, f.pod.path, dev)
 	require.NoError(t, err)
-	require.Equal(t, Sighting{Place: InPod, Attachment: want}, seen)
+	require.Equal(t, Location{Place: InPod, Attachment: want}, seen)
 
 	// Addresses do not come home, and are not there for the next pod.
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
@@ -289,15 +289,15 @@ func TestWhere(t *testing.T) {
 	require.NoError(t, unix.Unmount(nested.path, unix.MNT_DETACH), "held by a descriptor, as one that has lost its name")
 	require.NoError(t, f.pod.LinkSetNsFd(f.pod.link("net1"), int(into)))
 	for _, path := range []string{f.pod.path, ""} {
-		seen, err = f.Where(f.ctx, path, dev)
+		seen, err = f.Locate(f.ctx, path, dev)
 		require.NoError(t, err)
-		require.Equal(t, Sighting{Place: Elsewhere}, seen)
+		require.Equal(t, Location{Place: Elsewhere}, seen)
 	}
 	require.Equal(t, []string{"net1"}, nested.names())
 	require.Empty(t, f.requests.changes())
 
 	require.NoError(t, nested.LinkDel(nested.link("net1")))
-	seen, err = f.Where(f.ctx, f.pod.path, dev)
+	seen, err = f.Locate(f.ctx, f.pod.path, dev)
 	require.NoError(t, err)
 	require.Equal(t, Gone, seen.Place)
 	require.Contains(t, seen.Why, "was deleted")
@@ -311,15 +311,15 @@ func TestWherePCIDeviceIs(t *testing.T) {
 	dev := device{name: "vf", id: nic.PCI(addr)}
 	dir := filepath.Join(f.cfg.Sysfs, "bus/pci/devices", addr)
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "net"), 0o755))
-	where := func() Sighting {
+	where := func() Location {
 		t.Helper()
-		seen, err := f.Where(f.ctx, f.pod.path, dev)
+		seen, err := f.Locate(f.ctx, f.pod.path, dev)
 		require.NoError(t, err)
 		return seen
 	}
-	require.Equal(t, Sighting{Place: Elsewhere}, where())
+	require.Equal(t, Location{Place: Elsewhere}, where())
 	require.NoError(t, os.Remove(filepath.Join(dir, "net")))
-	require.Equal(t, Sighting{Why: "the device has no driver"}, where())
+	require.Equal(t, Location{Why: "the device has no driver"}, where())
 	require.NoError(t, os.Symlink("../../drivers/vfio-pci", filepath.Join(dir, "driver")))
 	require.Contains(t, where().Why, "bound to vfio-pci")
 	require.NoError(t, os.RemoveAll(dir))
@@ -339,7 +339,7 @@ func TestNoDescriptorIsLeftOpen(t *testing.T) {
 		require.Error(t, err)
 		_, err = f.Attach(f.ctx, "/proc/self/ns/mnt", blocked, types.DeviceConfig{PodIfName: "net1"})
 		require.Error(t, err)
-		_, err = f.Where(f.ctx, f.pod.path, dev)
+		_, err = f.Locate(f.ctx, f.pod.path, dev)
 		require.NoError(t, err)
 		require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 		require.NoError(t, f.Repair(f.ctx))

@@ -26,8 +26,8 @@ const (
 	// NoOverride is what the kernel says of a device whose driver_override is not set.
 	NoOverride = "(null)"
 
-	// ComebackTimeout is how long a driver may take to make the interface of a device that was bound to it.
-	ComebackTimeout  = 10 * time.Second
+	// InterfaceTimeout is how long a driver may take to make the interface of a device that was bound to it.
+	InterfaceTimeout = 10 * time.Second
 	comebackInterval = 20 * time.Millisecond
 )
 
@@ -136,9 +136,9 @@ func (b Bus) CheckLoaded(driver string) error {
 	return nil
 }
 
-// Renew takes the driver off the device, unless that has begun, and binds it again. bound is false for a device that is gone, or for which somebody
+// Rebind takes the driver off the device, unless that has begun, and binds it again. bound is false for a device that is gone, or for which somebody
 // has chosen another driver while it had none.
-func (b Bus) Renew(addr, driver string, begun bool) (bound bool, err error) {
+func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
 	if _, err := os.Stat(b.path(addr, "")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -177,7 +177,7 @@ func (b Bus) Renew(addr, driver string, begun bool) (bound bool, err error) {
 
 // AwaitInterface waits until the driver that was bound has made an interface, which made tells.
 func AwaitInterface(ctx context.Context, driver string, made func() (bool, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, ComebackTimeout)
+	ctx, cancel := context.WithTimeout(ctx, InterfaceTimeout)
 	defer cancel()
 	for {
 		there, err := made()

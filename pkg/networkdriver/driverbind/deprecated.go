@@ -19,7 +19,7 @@ type (
 
 const (
 	NoOverride      = driverbind.NoOverride
-	ComebackTimeout = driverbind.ComebackTimeout
+	ComebackTimeout = driverbind.InterfaceTimeout
 )
 
 func IsName(name string) bool {

@@ -14,13 +14,13 @@ import (
 
 type (
 	Announcer      = podnet.Announcer
-	Debt           = podnet.Debt
+	Debt           = podnet.PendingRename
 	Debts          = podnet.Debts
 	NameTakenError = podnet.NameTakenError
 	Config         = podnet.Config
 	Mover          = podnet.Mover
 	Place          = podnet.Place
-	Sighting       = podnet.Sighting
+	Sighting       = podnet.Location
 	Follower       = podnet.Follower
 )
 
@@ -33,7 +33,7 @@ const (
 
 var (
 	ErrLinkGone      = podnet.ErrLinkGone
-	ErrAnotherLink   = podnet.ErrAnotherLink
+	ErrAnotherLink   = podnet.ErrLinkReplaced
 	ErrHostNamespace = podnet.ErrHostNamespace
 	ErrUnreachable   = podnet.ErrUnreachable
 )
