@@ -23,7 +23,7 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
-    - description: Why it is ready, or why not
+    - description: Reason of the Ready condition
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       type: string
@@ -60,9 +60,8 @@ spec:
     name: v2alpha1
     schema:
       openAPIV3Schema:
-        description: |-
-          CiliumNetworkDriverNodeConfig configures the network driver of one node: the
-          one that has this object's name.
+        description: CiliumNetworkDriverNodeConfig configures the network driver on
+          the node with the same name.
         properties:
           apiVersion:
             description: |-
@@ -82,19 +81,18 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec is what the node shall offer.
+            description: spec selects the devices that the node publishes.
             properties:
               deviceManagerConfigs:
-                description: |-
-                  deviceManagerConfigs turns device managers on and configures them. One
-                  that is not mentioned is off.
+                description: deviceManagerConfigs configures the device managers.
+                  An omitted manager is disabled.
                 properties:
                   dummy:
                     description: dummy configures the manager of dummy links.
                     properties:
                       count:
                         default: 0
-                        description: 'count is the number of dummy links to offer:
+                        description: 'count is the number of dummy links to publish:
                           dummy0, dummy1 and so on.'
                         format: int32
                         maximum: 1024
@@ -107,22 +105,21 @@ spec:
                     - enabled
                     type: object
                   ipvlan:
-                    description: ipvlan configures the manager of ipvlan links.
+                    description: ipvlan configures the manager of ipvlan subinterfaces.
                     properties:
                       enabled:
                         description: enabled turns the manager on.
                         type: boolean
                       parents:
-                        description: parents are the NICs that pods share.
+                        description: parents lists the parent interfaces.
                         items:
-                          description: IPvlanParent is a NIC of the node that pods
-                            have ipvlan links on.
+                          description: IPvlanParent is a NIC on which the agent creates
+                            ipvlan subinterfaces.
                           properties:
                             ifName:
                               description: |-
-                                ifName is the kernel's interface name of the NIC: a physical one, which may
-                                have VFs, a bond or a bridge, in no VLAN. It may not carry a default route
-                                of the node, nor be a port of a bond or bridge, or a VF.
+                                ifName names an untagged physical NIC, bond or bridge. It may have VFs. It must not carry the node's default
+                                route, or be a VF or a port of a bond or bridge.
                               maxLength: 15
                               type: string
                               x-kubernetes-validations:
@@ -133,8 +130,7 @@ spec:
                                   && self != '..'
                             links:
                               default: 32
-                              description: links is how many links the NIC may have
-                                at once.
+                              description: links is the maximum number of subinterfaces.
                               format: int32
                               maximum: 256
                               minimum: 1
@@ -142,9 +138,8 @@ spec:
                             mode:
                               default: L2
                               description: |-
-                                mode is L2 for links that are on the NIC's network, or L3 for links that the
-                                node routes to, without broadcast and multicast. All links on a NIC have the
-                                same. None of them reaches the host by the NIC.
+                                mode is L2 to put subinterfaces on the parent's network, or L3 to route to them, without broadcast or multicast.
+                                They never reach the host through the parent.
                               enum:
                               - L2
                               - L3
@@ -161,22 +156,21 @@ spec:
                     - enabled
                     type: object
                   macvlan:
-                    description: macvlan configures the manager of macvlan links.
+                    description: macvlan configures the manager of macvlan subinterfaces.
                     properties:
                       enabled:
                         description: enabled turns the manager on.
                         type: boolean
                       parents:
-                        description: parents are the NICs that pods share.
+                        description: parents lists the parent interfaces.
                         items:
-                          description: MacvlanParent is a NIC of the node that pods
-                            have macvlan links on.
+                          description: MacvlanParent is a NIC on which the agent creates
+                            macvlan subinterfaces.
                           properties:
                             ifName:
                               description: |-
-                                ifName is the kernel's interface name of the NIC: a physical one, which may
-                                have VFs, a bond or a bridge, in no VLAN. It may have the node's own
-                                addresses, and may not be a port of a bond or bridge, or a VF.
+                                ifName names an untagged physical NIC, bond or bridge. It may have VFs and the node's addresses. It must not be a
+                                VF or a port of a bond or bridge.
                               maxLength: 15
                               type: string
                               x-kubernetes-validations:
@@ -187,8 +181,7 @@ spec:
                                   && self != '..'
                             links:
                               default: 32
-                              description: links is how many links the NIC may have
-                                at once.
+                              description: links is the maximum number of subinterfaces.
                               format: int32
                               maximum: 256
                               minimum: 1
@@ -196,9 +189,8 @@ spec:
                             mode:
                               default: bridge
                               description: |-
-                                mode is how the links on the NIC reach each other: with bridge directly,
-                                with vepa by the switch, if that sends frames back where they came from,
-                                with private not at all. None of them reaches the host by the NIC.
+                                mode is how subinterfaces reach each other: directly (bridge), through a hairpin switch (vepa), or not at all
+                                (private). They never reach the host through the parent.
                               enum:
                               - bridge
                               - private
@@ -216,7 +208,7 @@ spec:
                     - enabled
                     type: object
                   netdev:
-                    description: netdev configures the manager of whole NICs.
+                    description: netdev configures the manager of physical NICs.
                     properties:
                       enabled:
                         description: enabled turns the manager on.
@@ -231,13 +223,12 @@ spec:
                         description: enabled turns the manager on.
                         type: boolean
                       ifaces:
-                        description: ifaces are the PFs on which VFs are to be made.
+                        description: ifaces lists the PFs on which to create VFs.
                         items:
                           description: SRIOVDeviceConfig configures one physical function.
                           properties:
                             ifName:
-                              description: ifName is the kernel's interface name of
-                                the PF.
+                              description: ifName is the PF's interface name.
                               maxLength: 15
                               type: string
                               x-kubernetes-validations:
@@ -248,10 +239,8 @@ spec:
                                   && self != '..'
                             vfCount:
                               description: |-
-                                vfCount is the number of VFs the PF shall have. It is written when the
-                                PF has none: VFs that are already there are left as they are, whatever
-                                their number. 0 makes none. The PF's own limit, sriov_totalvfs, counts
-                                too.
+                                vfCount is the number of VFs to create if the PF has none. Existing VFs are never changed. It must not exceed the
+                                PF's sriov_totalvfs.
                               format: int32
                               maximum: 4096
                               minimum: 0
@@ -270,32 +259,31 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: an interface is the parent of macvlan links or of ipvlan
-                    links, not of both
+                - message: an interface cannot be both a macvlan parent and an ipvlan
+                    parent
                   rule: '!has(self.macvlan) || !has(self.macvlan.parents) || !has(self.ipvlan)
                     || !has(self.ipvlan.parents) || !self.macvlan.parents.exists(m,
                     self.ipvlan.parents.exists(i, i.ifName == m.ifName))'
               draRegistrationMaxAttempts:
                 default: 10
                 description: |-
-                  draRegistrationMaxAttempts is the number of attempts after which the
-                  registration counts as failed; it is then tried again, less often.
+                  draRegistrationMaxAttempts is the number of attempts before registration is reported as failed. The agent then
+                  retries less often.
                 format: int32
                 maximum: 100000
                 minimum: 1
                 type: integer
               draRegistrationRetryInterval:
                 default: 1
-                description: |-
-                  draRegistrationRetryInterval is the time between two attempts to
-                  register with kubelet, in seconds.
+                description: draRegistrationRetryInterval is the delay between attempts
+                  to register with kubelet, in seconds.
                 format: int32
                 maximum: 3600
                 minimum: 1
                 type: integer
               draRegistrationTimeout:
                 default: 5
-                description: draRegistrationTimeout is how long one attempt may take,
+                description: draRegistrationTimeout is the timeout of one attempt,
                   in seconds.
                 format: int32
                 maximum: 3600
@@ -303,10 +291,8 @@ spec:
                 type: integer
               driverName:
                 default: networkdriver.cilium.io
-                description: |-
-                  driverName is the name under which the driver registers with kubelet and
-                  publishes ResourceSlices. A change takes effect when the agent is
-                  restarted, and so does one of a draRegistration field.
+                description: driverName is the DRA driver name. Changing it or a draRegistration
+                  field requires an agent restart.
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -316,9 +302,8 @@ spec:
                   rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
               pools:
                 description: |-
-                  pools are the groups in which devices are offered. A device that no pool
-                  matches is not offered. One that several match goes to the first of them
-                  in the order of their names.
+                  pools group the published devices. A device that matches no pool is not published. If several pools match, the
+                  first in name order wins.
                 items:
                   description: CiliumNetworkDriverDevicePoolConfig describes one pool
                     of devices.
@@ -330,12 +315,8 @@ spec:
                         maxLength: 64
                         type: string
                       description: |-
-                        attributes are the administrator's own, which the pool's devices carry in
-                        ResourceSlices as strings, such as a rack, a rail or a plane, for the
-                        selectors of classes and for matchAttribute. A name is an identifier, with
-                        a domain before it or without, for example rail or example.com/rail; one
-                        without is of the driver's domain. Names that the driver, Kubernetes or
-                        Multus give meaning to are refused.
+                        attributes are custom string attributes of the pool's devices, such as rail or example.com/rail, for selectors
+                        and matchAttribute. A name without a domain is in the driver's domain.
                       maxProperties: 8
                       type: object
                       x-kubernetes-validations:
@@ -349,16 +330,13 @@ spec:
                           ifName, kernelIfName, mtu, mac, pfName, vfID, vendor, deviceID,
                           driver, linkSpeed, iommuGroup, rdma, rdmaDevice, virtual,
                           vlan, podMTU) and those of kubernetes.io, k8s.io and cni.cncf.io
-                          are not the administrator's
+                          are reserved
                         rule: self.all(k, !k.matches('^(pool|deviceManager|ifName|kernelIfName|mtu|mac|pfName|vfID|vendor|deviceID|driver|linkSpeed|iommuGroup|rdma|rdmaDevice|virtual|vlan|podMTU|(.*[.])?(kubernetes[.]io|k8s[.]io|cni[.]cncf[.]io)/.*)$'))
                     claims:
                       default: Any
                       description: |-
-                        claims is what claims may ask of the pool's devices by parameters of
-                        their own. Any lets them ask for any VLAN, address, route, network or driver;
-                        NetworkOnly for networks, whose namespaceSelector decides, for addresses
-                        of these, and for podIfName; None for nothing. Parameters in a DeviceClass are the administrator's, and not
-                        limited by this.
+                        claims limits the parameters that a claim may set. Any allows all. NetworkOnly allows networks, their addresses
+                        and podIfName. None allows none. DeviceClass parameters are not limited.
                       enum:
                       - Any
                       - NetworkOnly
@@ -367,25 +345,20 @@ spec:
                     faultEffect:
                       default: NoSchedule
                       description: |-
-                        faultEffect is the effect of the taints that devices get while they have a
-                        fault, such as a PF without a carrier. NoSchedule keeps new pods away.
-                        NoExecute also ends the pods that have the device, where its link is gone
-                        or dead; a device whose address another one has, that is slower than it
-                        was, or that fails to be attached gets NoSchedule all the same.
+                        faultEffect is the taint effect for unhealthy devices. NoSchedule blocks new pods. NoExecute also evicts pods if
+                        the link is down or missing; a duplicate address, reduced speed or attach failure still gives NoSchedule.
                       enum:
                       - NoSchedule
                       - NoExecute
                       type: string
                     filter:
                       description: |-
-                        filter selects the pool's devices. Without a filter the pool has none;
-                        an empty filter selects every device. The fields of a filter are ANDed,
-                        the values of one field are ORed.
+                        filter selects the pool's devices. An unset filter selects none, and an empty one selects all. Fields are ANDed;
+                        the values of a field are ORed.
                       properties:
                         deviceIDs:
-                          description: |-
-                            deviceIDs matches the PCI device identifier of a VF, which is not its
-                            PF's, or of a NIC.
+                          description: deviceIDs matches the PCI device ID of a VF
+                            or NIC. A VF's ID differs from its PF's.
                           items:
                             maxLength: 6
                             type: string
@@ -397,10 +370,8 @@ spec:
                           type: array
                           x-kubernetes-list-type: set
                         deviceManagers:
-                          description: |-
-                            deviceManagers matches the manager of the device: sr-iov for VFs, dummy
-                            for dummy links, netdev for whole NICs, macvlan and ipvlan for NICs that
-                            pods share by such links.
+                          description: 'deviceManagers matches the device''s manager:
+                            sr-iov for VFs, netdev for physical NICs.'
                           items:
                             enum:
                             - sr-iov
@@ -413,9 +384,8 @@ spec:
                           type: array
                           x-kubernetes-list-type: set
                         drivers:
-                          description: |-
-                            drivers matches the kernel driver that a VF or NIC is bound to, for example
-                            igbvf, vfio-pci or virtio_net.
+                          description: drivers matches the kernel driver of a VF or
+                            NIC, such as igbvf or vfio-pci.
                           items:
                             maxLength: 64
                             type: string
@@ -428,10 +398,8 @@ spec:
                           x-kubernetes-list-type: set
                         ifNames:
                           description: |-
-                            ifNames matches the interface name of the device on the host; of a VF the
-                            last known one while it is in a pod. Macvlan and ipvlan links have none and
-                            do not match. A value may be in one pool only, and all pools together may
-                            have 512.
+                            ifNames matches the interface name on the host, or the last known one for a VF in a pod. Subinterfaces never
+                            match.
                           items:
                             maxLength: 15
                             type: string
@@ -446,9 +414,8 @@ spec:
                           x-kubernetes-list-type: set
                         parentIfNames:
                           description: |-
-                            parentIfNames matches the interface name of a device's parent link, which
-                            macvlan and ipvlan links have. VFs are not asked, dummy links and whole NICs
-                            have no parent and do not match.
+                            parentIfNames matches the parent of a subinterface. VFs ignore this field. Dummy links and physical NICs never
+                            match.
                           items:
                             maxLength: 15
                             type: string
@@ -463,8 +430,8 @@ spec:
                           x-kubernetes-list-type: set
                         pciAddrs:
                           description: |-
-                            pciAddrs matches the PCI address of a VF or NIC. Dummy, macvlan and ipvlan
-                            links have none and do not match, here and in the fields below.
+                            pciAddrs matches the PCI address of a VF or NIC. Other devices never match this field, vendorIDs, deviceIDs or
+                            drivers.
                           items:
                             maxLength: 16
                             type: string
@@ -478,9 +445,8 @@ spec:
                           x-kubernetes-list-type: set
                         pfNames:
                           description: |-
-                            pfNames matches the interface name of a VF's physical function. Whole NICs,
-                            macvlan and ipvlan links do not match. Dummy links are not asked: to keep them
-                            out, say deviceManagers too.
+                            pfNames matches the name of a VF's PF. Physical NICs and subinterfaces never match. Dummy links ignore this
+                            field; exclude them with deviceManagers.
                           items:
                             maxLength: 15
                             type: string
@@ -495,10 +461,8 @@ spec:
                           x-kubernetes-list-type: set
                         policyRouted:
                           description: |-
-                            policyRouted has the filter match VFs and whole NICs too that carry a
-                            default route in a table other than main and default, as nodes have it
-                            that route by policy. For other filters such a NIC is part of the node's
-                            own network.
+                            policyRouted also admits VFs and physical NICs that have a default route in a table other than main and default.
+                            Otherwise they count as the node's own network.
                           type: boolean
                         vendorIDs:
                           description: vendorIDs matches the PCI vendor of a VF or
@@ -517,19 +481,16 @@ spec:
                     mode:
                       default: Attach
                       description: |-
-                        mode is who brings the pool's devices into pods. With Attach the driver
-                        does. With AllocateOnly it allots them and leaves them as they are: a CNI
-                        plugin takes them, which Multus calls with the device of the pod's claim.
-                        Such claims are made from a ResourceClaimTemplate and have no parameters.
-                        A change counts for claims that are prepared afterwards.
+                        mode selects who moves devices into pods: the driver (Attach), or a CNI plugin called by Multus (AllocateOnly).
+                        AllocateOnly claims must come from a ResourceClaimTemplate and have no parameters. A change affects only claims
+                        prepared later.
                       enum:
                       - Attach
                       - AllocateOnly
                       type: string
                     name:
-                      description: |-
-                        name is the pool's name, which devices carry as their attribute "pool".
-                        ResourceSlices have <node>/<pool>, of at most 253 characters.
+                      description: name is published as the device attribute "pool".
+                        ResourceSlices use <node>/<pool>.
                       maxLength: 63
                       type: string
                       x-kubernetes-validations:
@@ -539,12 +500,10 @@ spec:
                         rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                     podCapabilities:
                       description: |-
-                        podCapabilities is the most that containers of a pod may have that gets
-                        a device of the pool: NetAdmin allows NET_ADMIN and NET_RAW; NetRaw the
-                        latter, which a container has unless it drops it; None neither. Left out
-                        it is NetAdmin, but for devices on which the driver cannot contain such
-                        a pod: NetRaw in the mode AllocateOnly and on NICs that pods share, and
-                        on these None unless claims is Any.
+                        podCapabilities limits the capabilities of pods that use the pool. NetAdmin allows NET_ADMIN and NET_RAW, NetRaw
+                        allows NET_RAW (which containers have unless they drop it), and None allows neither. The default is NetAdmin,
+                        except where the driver cannot confine such a pod: NetRaw for AllocateOnly and subinterfaces, and None for
+                        subinterfaces unless claims is Any.
                       enum:
                       - None
                       - NetRaw
@@ -572,7 +531,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .pools
-              message: an attribute of the driver's domain is named without it
+              message: an attribute name must not be prefixed with the driver's name
               rule: '!has(self.pools) || self.pools.all(p, !has(p.attributes) || p.attributes.all(k,
                 !k.startsWith(self.driverName + ''/'')))'
           status:
@@ -585,9 +544,7 @@ spec:
                 minimum: 0
                 type: integer
               conditions:
-                description: |-
-                  conditions are the configuration's conditions: Ready, Degraded and
-                  ContainerGate.
+                description: conditions are Ready, Degraded and ContainerGate.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -658,10 +615,8 @@ spec:
                 type: string
               features:
                 description: |-
-                  features are those that not every version has and the node was found to
-                  have: ConsumableCapacity and DeviceTaints of the API server, as of the
-                  agent's start; NRI of the container runtime, and CDI once it has created a
-                  container that lists a claim.
+                  features lists the optional features detected: the API server's ConsumableCapacity and DeviceTaints (at agent
+                  startup), and the runtime's NRI and CDI (after the first container with a claim).
                 items:
                   maxLength: 64
                   type: string
@@ -669,8 +624,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: set
               managers:
-                description: managers counts the devices of each device manager that
-                  is on.
+                description: managers counts the devices of each enabled device manager.
                 items:
                   description: DeviceManagerStatus counts the devices of one manager.
                   properties:
@@ -685,9 +639,8 @@ spec:
                       minLength: 1
                       type: string
                     skipped:
-                      description: |-
-                        skipped is the number of devices that were found and are deliberately
-                        not offered.
+                      description: skipped is the number of devices that are deliberately
+                        not published.
                       format: int32
                       minimum: 0
                       type: integer
@@ -701,21 +654,19 @@ spec:
                 - manager
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: |-
-                  observedGeneration is the generation of the object which the agent has
-                  applied and of which the rest of the status speaks.
+                description: observedGeneration is the generation that the agent applied
+                  and that this status describes.
                 format: int64
                 type: integer
               poolUse:
                 description: |-
-                  poolUse says how many devices of each pool are free and advertised, for
-                  people, such as "sriov-pool 4/7". Of many pools it has the first.
+                  poolUse summarizes free and advertised devices per pool for display, such as "sriov-pool 4/7". It may be
+                  truncated.
                 maxLength: 1024
                 type: string
               pools:
-                description: |-
-                  pools counts the devices of each pool, also of one that is no longer
-                  configured but holds allocated devices.
+                description: pools counts the devices of each pool, including removed
+                  pools that still have prepared devices.
                 items:
                   description: DevicePoolStatus counts the devices of one pool.
                   properties:
@@ -732,9 +683,8 @@ spec:
                       minimum: 0
                       type: integer
                     free:
-                      description: |-
-                        free is the number of the pool's advertised devices that are not
-                        prepared for a claim.
+                      description: free is the number of advertised devices that are
+                        not prepared.
                       format: int32
                       minimum: 0
                       type: integer
@@ -745,10 +695,8 @@ spec:
                       type: string
                     pfs:
                       description: |-
-                        pfs are the physical functions that the pool's devices come from. One
-                        whose devices are away stays until the node config changes. Pools that
-                        share one are one wire. Devices such as dummies have none. Of many, the
-                        list has the first 64.
+                        pfs lists the first 64 PFs of the pool's devices. A PF whose devices disappear stays listed until the node config
+                        changes. Pools that share a PF are on one L2 segment.
                       items:
                         maxLength: 15
                         type: string
@@ -765,24 +713,22 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               rdmaMode:
-                description: |-
-                  rdmaMode says whether the node's network namespaces share RDMA devices,
-                  as rdma-system(8) shows it. It is left out where the kernel has no RDMA.
+                description: rdmaMode is the RDMA network namespace mode; see rdma-system(8).
+                  It is unset if the kernel has no RDMA.
                 enum:
                 - shared
                 - exclusive
                 type: string
               skippedDevices:
-                description: |-
-                  skippedDevices are devices that are deliberately not offered, with the
-                  reason. The list ends after 64 entries; the managers' counts do not.
+                description: skippedDevices lists the first 64 devices that are deliberately
+                  not published.
                 items:
                   description: SkippedDevice is a device that is deliberately not
-                    offered.
+                    published.
                   properties:
                     device:
-                      description: device is the name under which the device would
-                        be offered.
+                      description: device is the name that the device would be published
+                        under.
                       maxLength: 63
                       minLength: 1
                       type: string
@@ -792,7 +738,7 @@ spec:
                       minLength: 1
                       type: string
                     reason:
-                      description: reason says why it is not, for people.
+                      description: reason explains why the device is not published.
                       maxLength: 1024
                       type: string
                   required:
@@ -808,9 +754,8 @@ spec:
                 x-kubernetes-list-type: map
               withoutCounters:
                 description: |-
-                  withoutCounters are the physical functions that tell no counters of
-                  their virtual functions while programs drive some of these, so that
-                  there are no metrics of their traffic.
+                  withoutCounters lists PFs that report no VF counters. Their VFs that use a userspace driver have no traffic
+                  metrics.
                 items:
                   maxLength: 15
                   type: string

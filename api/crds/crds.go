@@ -25,8 +25,7 @@ const fieldManager = "cilium-network-driver"
 //go:embed *.yaml
 var files embed.FS
 
-// Objects returns the definitions, in the order of their names. The caller may
-// change them.
+// Objects returns the CRDs, sorted by name. The caller may modify them.
 func Objects() []*apiextensionsv1.CustomResourceDefinition {
 	var objects []*apiextensionsv1.CustomResourceDefinition
 	for _, manifest := range manifests() {
@@ -39,8 +38,7 @@ func Objects() []*apiextensionsv1.CustomResourceDefinition {
 	return objects
 }
 
-// Install brings the cluster's definitions to what this program was built
-// with, by server-side apply, and returns when the API server serves them.
+// Install applies the embedded CRDs with server-side apply and waits until the API server serves them.
 func Install(ctx context.Context, client apiextensionsclient.CustomResourceDefinitionsGetter) error {
 	definitions := client.CustomResourceDefinitions()
 	force := true

@@ -1,4 +1,4 @@
-# How Documentation/api.md is made of the comments in api/v2alpha1: see the target generate in the Makefile.
+# Configuration of crd-ref-docs, which "make generate" runs to build Documentation/api.md from api/v2alpha1.
 processor:
   ignoreTypes: ["List$"]
 render:

@@ -14,23 +14,21 @@ import (
 )
 
 const (
-	// LabelNetwork is the label of an address with its network's name.
+	// LabelNetwork is the label that holds the name of an address's network.
 	LabelNetwork = "networkdriver.cilium.io/network"
-	// LabelBlock is the label of an address with the block of 256 that it is in,
-	// as AddressBlock names it: by it the addresses near to one are listed.
+	// LabelBlock is the label that holds the block of 256 addresses that contains an address, as named by AddressBlock.
+	// The agent uses it to list neighboring addresses.
 	LabelBlock = "networkdriver.cilium.io/block"
-	// LabelReservation is the label of an address that is reserved with whom it
-	// is reserved for, as [AddressReservation.Label] has it: by it a pod's
-	// addresses are found.
+	// LabelReservation is the label that identifies the owner of a reserved address, as computed by
+	// [AddressReservation.Label]. The agent uses it to find the addresses reserved for a pod.
 	LabelReservation = "networkdriver.cilium.io/reservation"
 )
 
 // States of an address.
 const (
-	// AddressInUse is the state of an address that a device has.
+	// AddressInUse means that the address is assigned to a device.
 	AddressInUse = "InUse"
-	// AddressReleased is the state of an address that no device has and that is
-	// reserved.
+	// AddressReleased means that the address is reserved for a pod but not assigned to a device.
 	AddressReleased = "Released"
 )
 
@@ -40,28 +38,26 @@ const (
 // +kubebuilder:selectablefield:JSONPath=`.spec.node`
 // +kubebuilder:printcolumn:name="Network",type=string,JSONPath=`.spec.network`,description="Network of the address"
 // +kubebuilder:printcolumn:name="Address",type=string,JSONPath=`.spec.address`,description="The address"
-// +kubebuilder:printcolumn:name="State",type=string,JSONPath=`.spec.state`,description="InUse, or Released and reserved for the pod"
-// +kubebuilder:printcolumn:name="Node",type=string,JSONPath=`.spec.node`,description="Node whose device has it, or had it last"
-// +kubebuilder:printcolumn:name="Namespace",type=string,JSONPath=`.spec.namespace`,description="Namespace of claim and pod"
+// +kubebuilder:printcolumn:name="State",type=string,JSONPath=`.spec.state`,description="InUse, or Released but reserved for the pod"
+// +kubebuilder:printcolumn:name="Node",type=string,JSONPath=`.spec.node`,description="Node that uses the address, or used it last"
+// +kubebuilder:printcolumn:name="Namespace",type=string,JSONPath=`.spec.namespace`,description="Namespace of the claim and the pod"
 // +kubebuilder:printcolumn:name="Pod",type=string,JSONPath=`.spec.pod.name`,description="Pod that has the device"
 // +kubebuilder:printcolumn:name="Claim",type=string,JSONPath=`.spec.claim.name`,description="Claim that has the device",priority=1
 // +kubebuilder:printcolumn:name="Device",type=string,JSONPath=`.spec.device`,description="The device",priority=1
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
-// +kubebuilder:validation:XValidation:rule="self.metadata.name.startsWith(self.spec.network + '.')",message="the name of an address must be that of its network, a dot and the address",fieldPath=".metadata"
+// +kubebuilder:validation:XValidation:rule="self.metadata.name.startsWith(self.spec.network + '.')",message="the name must have the form <network>.<address>",fieldPath=".metadata"
 // +kubebuilder:validation:XValidation:rule="!isIP(self.spec.address) || (ip(self.spec.address).family() == 4 ? self.metadata.name == self.spec.network + '.' + self.spec.address : self.metadata.name.matches('[.]([0-9a-f]{4}-){7}[0-9a-f]{4}$') && ip(self.metadata.name.substring(self.metadata.name.size() - 39).replace('-', ':')) == ip(self.spec.address))",message="the name must end with the address, an IPv6 address as eight groups of four digits joined by '-'",fieldPath=".metadata"
 
-// CiliumNetworkDriverAddress says that an address of a network is a device's.
-// That the API server takes one object of a name is what makes the address
-// unique. The agent of the node makes and deletes it; nobody else should while
-// the node exists, as the pod may use the address. One that is reserved is
-// Released instead of deleted, and the agent of the node that the pod comes to
-// takes it over.
+// CiliumNetworkDriverAddress records that an IP address is assigned to a device. The object's name contains the
+// address, so the API server guarantees uniqueness. The node's agent creates and deletes the object. Do not delete it
+// while the node exists, because a pod may still use the address. A reserved address becomes Released instead of being
+// deleted, and the agent on the pod's next node takes it over.
 type CiliumNetworkDriverAddress struct {
 	metav1.TypeMeta `json:",inline"`
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec says whose the address is.
+	// spec identifies the owner of the address.
 	//
 	// +required
 	Spec CiliumNetworkDriverAddressSpec `json:"spec"`
@@ -77,13 +73,13 @@ type CiliumNetworkDriverAddressList struct {
 	Items []CiliumNetworkDriverAddress `json:"items"`
 }
 
-// CiliumNetworkDriverAddressSpec says whose an address is.
+// CiliumNetworkDriverAddressSpec identifies the owner of an address.
 //
-// +kubebuilder:validation:XValidation:rule="self == oldSelf || has(oldSelf.reservation)",message="an address is made anew, not changed"
-// +kubebuilder:validation:XValidation:rule="!has(oldSelf.reservation) || has(self.reservation) && self.reservation.claim == oldSelf.reservation.claim && self.reservation.request == oldSelf.reservation.request && self.reservation.ordinal == oldSelf.reservation.ordinal && self.network == oldSelf.network && self.address == oldSelf.address && self.__namespace__ == oldSelf.__namespace__ && self.pod.name == oldSelf.pod.name",message="an address stays reserved for whom it is reserved"
+// +kubebuilder:validation:XValidation:rule="self == oldSelf || has(oldSelf.reservation)",message="an address without a reservation is immutable"
+// +kubebuilder:validation:XValidation:rule="!has(oldSelf.reservation) || has(self.reservation) && self.reservation.claim == oldSelf.reservation.claim && self.reservation.request == oldSelf.reservation.request && self.reservation.ordinal == oldSelf.reservation.ordinal && self.network == oldSelf.network && self.address == oldSelf.address && self.__namespace__ == oldSelf.__namespace__ && self.pod.name == oldSelf.pod.name",message="the reservation of an address is immutable"
 // +kubebuilder:validation:XValidation:rule="oldSelf.state != 'InUse' || self.node == oldSelf.node && self.claim.name == oldSelf.claim.name && self.claim.uid == oldSelf.claim.uid && self.pod.uid == oldSelf.pod.uid && self.request == oldSelf.request && self.device == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan) || self.vlan == oldSelf.vlan) && has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool == oldSelf.pool)",message="an address that is InUse is its device's until it is Released"
-// +kubebuilder:validation:XValidation:rule="oldSelf.state != 'Released' || self.state == 'InUse' || self == oldSelf",message="an address that is Released changes only as it is taken over, InUse"
-// +kubebuilder:validation:XValidation:rule="self.state == 'InUse' ? !has(self.releasedAt) : has(self.releasedAt) && has(self.reservation)",message="an address that is Released has releasedAt and a reservation, and one that is InUse no releasedAt",fieldPath=".state"
+// +kubebuilder:validation:XValidation:rule="oldSelf.state != 'Released' || self.state == 'InUse' || self == oldSelf",message="a Released address can only change to InUse"
+// +kubebuilder:validation:XValidation:rule="self.state == 'InUse' ? !has(self.releasedAt) : has(self.releasedAt) && has(self.reservation)",message="a Released address requires releasedAt and a reservation; an InUse address must not have releasedAt",fieldPath=".state"
 type CiliumNetworkDriverAddressSpec struct {
 	// network is the name of the network.
 	//
@@ -99,7 +95,7 @@ type CiliumNetworkDriverAddressSpec struct {
 	// +kubebuilder:validation:XValidation:rule="isIP(self) && ip.isCanonical(self)",message="must be an address in canonical form"
 	Address string `json:"address"`
 
-	// vlan is the VLAN of the network when the address was taken, 0 for none.
+	// vlan is the network's VLAN when the address was allocated. 0 means untagged.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
@@ -112,33 +108,32 @@ type CiliumNetworkDriverAddressSpec struct {
 	// +kubebuilder:validation:MaxLength=63
 	Pool string `json:"pool,omitempty"`
 
-	// state is InUse while a device has the address. Released is that of one
-	// that no device has and that is kept for the pod that it is reserved for.
+	// state is InUse while a device has the address, and Released while it is only reserved for a pod.
 	//
 	// +optional
 	// +kubebuilder:default=InUse
 	// +kubebuilder:validation:Enum=InUse;Released
 	State string `json:"state,omitempty"`
 
-	// releasedAt is when the device was free, of an address that is Released.
+	// releasedAt is when a Released address was released.
 	//
 	// +optional
 	ReleasedAt metav1.Time `json:"releasedAt,omitzero"`
 
-	// reservation says for which device of the pod's name the address is kept
-	// after its device is free. Without one the object is deleted then.
+	// reservation identifies the pod's device for which the address stays reserved after release. Without it, release
+	// deletes the object.
 	//
 	// +optional
 	Reservation AddressReservation `json:"reservation,omitzero"`
 
-	// node is the node whose device has it, or had it when it was released.
+	// node is the node that uses the address, or used it last.
 	//
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Node string `json:"node"`
 
-	// namespace is that of claim and pod.
+	// namespace is the namespace of the claim and the pod.
 	//
 	// +required
 	// +kubebuilder:validation:MinLength=1
@@ -170,25 +165,23 @@ type CiliumNetworkDriverAddressSpec struct {
 	Device string `json:"device"`
 }
 
-// AddressReservation tells a device of a pod from its others, in a way that is
-// the same for the next pod of the name.
+// AddressReservation identifies one of a pod's devices in a way that also holds for the next pod with the same name.
 type AddressReservation struct {
-	// claim is the name that the pod has for the claim if the claim was made
-	// for it from a template, otherwise the claim's own.
+	// claim is the claim's name in the pod spec if it comes from a template, and otherwise the ResourceClaim's name.
 	//
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	Claim string `json:"claim"`
 
-	// request is the claim's request, without subrequest.
+	// request is the claim's request, without the subrequest.
 	//
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
 	Request string `json:"request"`
 
-	// ordinal is the number of the device among those of the request, from 0.
+	// ordinal is the device's index within the request, starting at 0.
 	//
 	// +required
 	// +kubebuilder:validation:Minimum=0
@@ -211,27 +204,26 @@ type AddressOwner struct {
 	UID string `json:"uid"`
 }
 
-// Holder returns the spec with what says whose the address is, and not whether
-// it is released. Two are the same holder where these are equal.
+// Holder returns a copy of the spec without its release state. Two specs have the same holder if their copies are
+// equal.
 func (s CiliumNetworkDriverAddressSpec) Holder() CiliumNetworkDriverAddressSpec {
 	s.State, s.ReleasedAt = AddressInUse, metav1.Time{}
 	return s
 }
 
-// IsReserved says whether the address is kept after its device is free.
+// IsReserved reports whether the address stays reserved after its device is released.
 func (s *CiliumNetworkDriverAddressSpec) IsReserved() bool {
 	return s.Reservation != AddressReservation{}
 }
 
-// ReservedAs says whether both addresses are reserved for the same device of
-// the same pod, by its name.
+// ReservedAs reports whether both addresses are reserved for the same device of the same pod name.
 func (s *CiliumNetworkDriverAddressSpec) ReservedAs(other *CiliumNetworkDriverAddressSpec) bool {
 	return s.IsReserved() && s.Reservation == other.Reservation &&
 		s.Network == other.Network && s.Namespace == other.Namespace && s.Pod.Name == other.Pod.Name
 }
 
-// Label returns the value of [LabelReservation] of an address that is reserved
-// so for a pod: a hash, since the names may be longer than a label.
+// Label returns the value of [LabelReservation] for this reservation and the given pod. The value is a hash, because
+// the names may exceed the length of a label.
 func (r AddressReservation) Label(namespace, pod string) string {
 	hash := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%s/%s/%d", namespace, pod, r.Claim, r.Request, r.Ordinal))
 	return hex.EncodeToString(hash[:16])
@@ -240,18 +232,17 @@ func (r AddressReservation) Label(namespace, pod string) string {
 // AddressName returns the name of the object for an address of a network.
 func AddressName(network string, addr netip.Addr) string { return network + "." + addressLabel(addr) }
 
-// AddressBlock returns the name of the block of 256 addresses that an address
-// is in: its first address.
+// AddressBlock returns the name of the block of 256 addresses that contains addr. A block is named after its first
+// address.
 func AddressBlock(addr netip.Addr) string {
 	block, err := addr.Prefix(addr.BitLen() - 8)
 	if err != nil {
-		return "" // of no address
+		return "" // addr is the zero value.
 	}
 	return addressLabel(block.Addr())
 }
 
-// addressLabel writes an address as the name of an object and the value of a
-// label may have it.
+// addressLabel formats an address so that it is valid in an object name and in a label value.
 func addressLabel(addr netip.Addr) string {
 	if addr.Is4() {
 		return addr.String()

@@ -28,7 +28,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestAPI asks a real API server.
+// TestAPI validates the cases against a real API server.
 func TestAPI(t *testing.T) {
 	server, err := lab.StartControlPlane(t.Context(), lab.ControlPlaneOptions{
 		Dir: t.TempDir(),
@@ -58,19 +58,19 @@ func TestAPI(t *testing.T) {
 		for _, test := range speccases.All {
 			t.Run(test.Name, func(t *testing.T) {
 				object := decode(t, v2alpha1.NodeConfigKind, test.Node(), test.YAML, "spec")
-				requireVerdict(t, nodeConfigs, object, "spec", test.Field)
+				requireDryRunResult(t, nodeConfigs, object, "spec", test.Field)
 				if test.NodeName != "" {
 					return
 				}
 				object = decode(t, v2alpha1.ClusterConfigKind, "workers", test.YAML, "spec", "spec")
-				requireVerdict(t, clusterConfigs, object, "spec.spec", test.Field)
+				requireDryRunResult(t, clusterConfigs, object, "spec.spec", test.Field)
 			})
 		}
 	})
 	t.Run("selectors", func(t *testing.T) {
 		for _, test := range speccases.Selectors {
 			t.Run(test.Name, func(t *testing.T) {
-				requireVerdict(t, clusterConfigs, withSelector(t, test), "spec.nodeSelector", test.Field)
+				requireDryRunResult(t, clusterConfigs, withSelector(t, test), "spec.nodeSelector", test.Field)
 			})
 		}
 	})
@@ -82,7 +82,7 @@ func TestAPI(t *testing.T) {
 				if test.GoOnly {
 					field = ""
 				}
-				requireVerdict(t, networks, decode(t, v2alpha1.NetworkKind, test.Node(), test.YAML, "spec"), "", field)
+				requireDryRunResult(t, networks, decode(t, v2alpha1.NetworkKind, test.Node(), test.YAML, "spec"), "", field)
 			})
 		}
 	})
@@ -90,7 +90,7 @@ func TestAPI(t *testing.T) {
 		addresses := client.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource))
 		for _, test := range speccases.Addresses {
 			t.Run(test.Name, func(t *testing.T) {
-				requireVerdict(t, addresses, decode(t, v2alpha1.AddressKind, test.Node(), test.Address(), "spec"), "", test.Field)
+				requireDryRunResult(t, addresses, decode(t, v2alpha1.AddressKind, test.Node(), test.Address(), "spec"), "", test.Field)
 			})
 		}
 		made, err := addresses.Create(t.Context(), &unstructured.Unstructured{
@@ -99,7 +99,7 @@ func TestAPI(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, unstructured.SetNestedField(made.Object, "worker-2", "spec", "node"))
 		_, err = addresses.Update(t.Context(), made, metav1.UpdateOptions{})
-		require.ErrorContains(t, err, "an address is made anew, not changed")
+		require.ErrorContains(t, err, "an address without a reservation is immutable")
 		found, err := addresses.List(t.Context(), metav1.ListOptions{FieldSelector: "spec.node=worker-1"})
 		require.NoError(t, err)
 		require.Len(t, found.Items, 1)
@@ -116,8 +116,8 @@ func TestAPI(t *testing.T) {
 	t.Run("columns", func(t *testing.T) { testAPIColumns(t, config, nodeConfigs) })
 }
 
-// testAPIReservedAddresses has the server let go what is released and taken
-// over, and nothing else.
+// testAPIReservedAddresses checks that the API server allows a reserved address to be released and taken over, and
+// refuses every other change.
 func testAPIReservedAddresses(t *testing.T, addresses dynamic.ResourceInterface) {
 	create := func(name, spec string) *unstructured.Unstructured {
 		test := speccases.Case{YAML: spec}
@@ -127,7 +127,7 @@ func testAPIReservedAddresses(t *testing.T, addresses dynamic.ResourceInterface)
 		require.NoError(t, err)
 		return made
 	}
-	// change sets fields of the spec, those that are nil to nothing.
+	// change patches fields of the spec. A nil value removes the field.
 	change := func(object *unstructured.Unstructured, fields map[string]any, wanted string) *unstructured.Unstructured {
 		t.Helper()
 		changed := object.DeepCopy()
@@ -155,8 +155,8 @@ func testAPIReservedAddresses(t *testing.T, addresses dynamic.ResourceInterface)
 
 	plain := create("storage.192.0.2.20", "address: 192.0.2.20")
 	require.Equal(t, "InUse", plain.Object["spec"].(map[string]any)["state"], "by default")
-	change(plain, release, "an address is made anew, not changed")
-	change(plain, map[string]any{"reservation": map[string]any{"claim": "net", "request": "net", "ordinal": int64(0)}}, "an address is made anew, not changed")
+	change(plain, release, "an address without a reservation is immutable")
+	change(plain, map[string]any{"reservation": map[string]any{"claim": "net", "request": "net", "ordinal": int64(0)}}, "an address without a reservation is immutable")
 
 	address := create("storage.192.0.2.21", "address: 192.0.2.21\nvlan: 7\npool: a\nreservation: {claim: net, request: net, ordinal: 0}")
 	for field, value := range takeOver {
@@ -164,18 +164,18 @@ func testAPIReservedAddresses(t *testing.T, addresses dynamic.ResourceInterface)
 			change(address, map[string]any{field: value}, "an address that is InUse is its device's until it is Released")
 		}
 	}
-	change(address, map[string]any{"reservation": nil}, "an address stays reserved for whom it is reserved")
-	change(address, map[string]any{"state": "Released"}, "an address that is Released has releasedAt and a reservation")
+	change(address, map[string]any{"reservation": nil}, "the reservation of an address is immutable")
+	change(address, map[string]any{"state": "Released"}, "a Released address requires releasedAt and a reservation")
 	stale := address
 	address = change(address, release, "")
-	change(address, map[string]any{"releasedAt": "2026-01-02T03:04:06Z"}, "an address that is Released changes only as it is taken over, InUse")
-	change(address, map[string]any{"node": "worker-2"}, "an address that is Released changes only as it is taken over, InUse")
+	change(address, map[string]any{"releasedAt": "2026-01-02T03:04:06Z"}, "a Released address can only change to InUse")
+	change(address, map[string]any{"node": "worker-2"}, "a Released address can only change to InUse")
 	for field, value := range map[string]any{
 		"pod": owner("another", "w"), "namespace": "another", "reservation": map[string]any{"claim": "net", "request": "net", "ordinal": int64(1)},
 	} {
 		taken := maps.Clone(takeOver)
 		taken[field] = value
-		change(address, taken, "an address stays reserved for whom it is reserved")
+		change(address, taken, "the reservation of an address is immutable")
 	}
 	change(address, map[string]any{"state": "InUse"}, "no releasedAt")
 	first := change(address, takeOver, "")
@@ -190,9 +190,8 @@ func testAPIReservedAddresses(t *testing.T, addresses dynamic.ResourceInterface)
 	change(change(first, release, ""), map[string]any{"state": "InUse", "releasedAt": nil}, "")
 }
 
-// requireVerdict checks what the server says to an object, which it does not
-// keep. A refusal has to name the field.
-func requireVerdict(t *testing.T, client dynamic.ResourceInterface, object map[string]any, prefix, wanted string) {
+// requireDryRunResult checks the response to a dry-run create. A refusal must name the field.
+func requireDryRunResult(t *testing.T, client dynamic.ResourceInterface, object map[string]any, prefix, wanted string) {
 	t.Helper()
 	_, err := client.Create(t.Context(), &unstructured.Unstructured{Object: object}, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	if wanted == "" {
@@ -279,7 +278,7 @@ func testAPINames(t *testing.T, config *rest.Config) {
 	}, short)
 }
 
-// testAPIColumns looks at a node config as kubectl get does.
+// testAPIColumns checks the columns that kubectl get shows for a node config.
 func testAPIColumns(t *testing.T, config *rest.Config, client dynamic.ResourceInterface) {
 	object := decode(t, v2alpha1.NodeConfigKind, "columns", "{}", "spec")
 	created, err := client.Create(t.Context(), &unstructured.Unstructured{Object: object}, metav1.CreateOptions{})

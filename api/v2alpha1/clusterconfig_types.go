@@ -8,26 +8,24 @@ import (
 )
 
 const (
-	// ConditionConflicting is True on a cluster config that also selects a
-	// node which an older one occupies. Such a config configures no node. What
-	// it made before, for nodes that it still selects and that no other one
-	// governs, stays as it is.
+	// ConditionConflicting is True on a cluster config that selects a node that an older cluster config also selects. A
+	// conflicting config configures no node. Its existing node configs remain unchanged, as long as it still selects
+	// their nodes and no other cluster config manages them.
 	ConditionConflicting = "cilium.io/ConflictingClusterConfiguration"
 
 	// ReasonConfigurationConflict is the reason of a True
 	// ConditionConflicting.
 	ReasonConfigurationConflict = "configurationConflict"
 
-	// LabelManagedBy marks the node configs that the operator has made, with
-	// ManagedByOperator as its value. It deletes no others.
+	// LabelManagedBy, with the value ManagedByOperator, marks the node configs that the operator created. The operator
+	// deletes no other node configs.
 	LabelManagedBy = "networkdriver.cilium.io/managed-by"
 
 	// ManagedByOperator is the value of LabelManagedBy.
 	ManagedByOperator = "cilium-operator"
 
-	// AnnotationClusterConfig names the cluster config from which a node config
-	// was made. It is no owner reference, with which the node config would be
-	// collected as garbage before another cluster config can take it over.
+	// AnnotationClusterConfig names the cluster config from which a node config was created. An owner reference would
+	// not work: the garbage collector would delete the node config before another cluster config could take it over.
 	AnnotationClusterConfig = "networkdriver.cilium.io/cluster-config"
 )
 
@@ -35,28 +33,26 @@ const (
 // +kubebuilder:resource:categories={cilium},scope=Cluster,path=ciliumnetworkdriverclusterconfigs,singular=ciliumnetworkdriverclusterconfig,shortName=ndcc
 // +kubebuilder:subresource:status
 // +kubebuilder:storageversion
-// +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`,description="Whether all nodes it governs are configured"
-// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`,description="Why it is ready, or why not"
-// +kubebuilder:printcolumn:name="Conflict",type=string,JSONPath=`.status.conditions[?(@.type=="cilium.io/ConflictingClusterConfiguration")].status`,description="Whether an older cluster config occupies one of its nodes"
+// +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`,description="Whether all its nodes are configured"
+// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`,description="Reason of the Ready condition"
+// +kubebuilder:printcolumn:name="Conflict",type=string,JSONPath=`.status.conditions[?(@.type=="cilium.io/ConflictingClusterConfiguration")].status`,description="Whether an older cluster config selects one of its nodes"
 // +kubebuilder:printcolumn:name="Matched",type=integer,JSONPath=`.status.matchedNodes`,description="Nodes that the selector matches"
 // +kubebuilder:printcolumn:name="Configured",type=integer,JSONPath=`.status.configuredNodes`,description="Nodes that this config configures"
 // +kubebuilder:printcolumn:name="Message",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`,priority=1
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 
-// CiliumNetworkDriverClusterConfig configures the network driver of all nodes
-// that its selector matches: the operator makes a
-// CiliumNetworkDriverNodeConfig for each of them.
+// CiliumNetworkDriverClusterConfig configures the network driver on all nodes that its selector matches. The operator
+// creates a CiliumNetworkDriverNodeConfig for each of them.
 //
-// A node is governed by one cluster config only. Where several match, the one
-// that was created first wins, then the one whose name comes first; every
-// other one that matches the node is in conflict and configures no node. What
-// it made before stays as it is where no other one governs the node.
+// Only one cluster config manages a node. If several match, the oldest wins, and the name breaks a tie. The others are
+// in conflict and configure no node. Their existing node configs remain unchanged unless another cluster config manages
+// the node.
 type CiliumNetworkDriverClusterConfig struct {
 	metav1.TypeMeta `json:",inline"`
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec is what the nodes shall offer.
+	// spec selects the nodes and holds their configuration.
 	//
 	// +required
 	Spec CiliumNetworkDriverClusterConfigSpec `json:"spec"`
@@ -77,32 +73,27 @@ type CiliumNetworkDriverClusterConfigList struct {
 	Items []CiliumNetworkDriverClusterConfig `json:"items"`
 }
 
-// CiliumNetworkDriverClusterConfigSpec selects nodes and says how to configure
-// them.
+// CiliumNetworkDriverClusterConfigSpec selects nodes and holds their configuration.
 type CiliumNetworkDriverClusterConfigSpec struct {
-	// nodeSelector selects nodes by the labels of their CiliumNode objects.
-	// Left out or empty it matches every node.
+	// nodeSelector selects nodes by the labels of their CiliumNode objects. If unset or empty, it matches every node.
 	//
 	// +optional
 	NodeSelector *LabelSelector `json:"nodeSelector,omitempty"`
 
-	// spec becomes the spec of the node configs, as it is.
+	// spec is copied unchanged into each node config.
 	//
 	// +required
 	Spec CiliumNetworkDriverNodeConfigSpec `json:"spec"`
 }
 
-// CiliumNetworkDriverClusterConfigStatus is what the operator has made of the
-// cluster config.
+// CiliumNetworkDriverClusterConfigStatus reports how the operator applied the cluster config.
 type CiliumNetworkDriverClusterConfigStatus struct {
-	// observedGeneration is the generation of the object of which the status
-	// speaks.
+	// observedGeneration is the generation that this status describes.
 	//
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 
-	// conditions are the cluster config's conditions: Ready and
-	// cilium.io/ConflictingClusterConfiguration.
+	// conditions are Ready and cilium.io/ConflictingClusterConfiguration.
 	//
 	// +optional
 	// +listType=map
@@ -116,25 +107,21 @@ type CiliumNetworkDriverClusterConfigStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	MatchedNodes int32 `json:"matchedNodes"`
 
-	// configuredNodes is the number of nodes whose node config is as this
-	// cluster config wants it: in the end all that it matches, or none when it
-	// is in conflict.
+	// configuredNodes is the number of nodes whose node config is up to date. It is 0 during a conflict.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	ConfiguredNodes int32 `json:"configuredNodes"`
 
-	// frozenNodes is the number of nodes whose node config was made from this
-	// cluster config and stays as it is, as this one is in conflict or invalid,
-	// or as the node's CiliumNode is missing.
+	// frozenNodes is the number of its node configs that are no longer updated, because this config is conflicting or
+	// invalid or the CiliumNode is missing.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	FrozenNodes int32 `json:"frozenNodes"`
 
-	// lastValidSelector is the last node selector that was valid, as kubectl
-	// writes selectors; empty for all nodes. While the cluster config is
-	// invalid, node configs of the nodes that it matches stay.
+	// lastValidSelector is the last valid node selector, in kubectl syntax; empty means all nodes. While the config is
+	// invalid, matching nodes keep their node configs.
 	//
 	// +optional
 	LastValidSelector *string `json:"lastValidSelector,omitempty"`

@@ -8,11 +8,10 @@ import (
 	"time"
 )
 
-// DefaultAddressRetain is how long a network that says nothing else keeps an
-// address for its pod, the same as in the schema.
+// DefaultAddressRetain is how long a network reserves a released address by default. It matches the CRD schema.
 const DefaultAddressRetain = 24 * time.Hour
 
-// Defaults of a node config's spec, the same as in the schema.
+// Defaults of a node config's spec. They match the CRD schema.
 const (
 	DefaultDriverName                   = "networkdriver.cilium.io"
 	DefaultDraRegistrationRetryInterval = 1
@@ -20,8 +19,7 @@ const (
 	DefaultDraRegistrationMaxAttempts   = 10
 )
 
-// Default fills in the fields that are not set, as the API server does for
-// objects that pass it.
+// Default fills in unset fields with the same defaults that the API server applies.
 func (s *CiliumNetworkDriverNodeConfigSpec) Default() {
 	if s.DriverName == "" {
 		s.DriverName = DefaultDriverName

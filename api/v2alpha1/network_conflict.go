@@ -11,18 +11,17 @@ import (
 	"slices"
 )
 
-// Wires says in words how devices of some pools reach those of others although none is in both, as pools that have devices of one
-// physical function are one wire, whatever networks say; empty where they do not, as far as is known. No list is empty.
+// SharedSegment describes why two disjoint lists of pools are on the same L2 segment, for example because both have VFs
+// of one physical function. It returns "" if no shared segment is known. Neither list is empty.
 // +kubebuilder:object:generate=false
-type Wires func(pools, others []string) string
+type SharedSegment func(pools, others []string) string
 
-// Conflict says which older one of all networks has addresses of this one, on
-// the same wire, so that claims cannot join this one; empty for none. Whoever
-// has the same networks and wires comes to the same answer. While the operator has
-// not looked at the network as it is, a younger one counts too: devices may have its
-// addresses from before this one was changed.
-func (n *CiliumNetworkDriverNetwork) Conflict(all []CiliumNetworkDriverNetwork, wires Wires) string {
-	for other, how := range n.rivals(all, wires) {
+// Conflict describes an older network in all whose subnets overlap this network's on the same L2 segment, which
+// prevents claims from joining this network. It returns "" if there is none. The result depends only on the arguments,
+// so the agents and the operator agree. Until the operator has observed this network's current generation, newer
+// networks count too: their devices may hold addresses that were allocated before this network changed.
+func (n *CiliumNetworkDriverNetwork) Conflict(all []CiliumNetworkDriverNetwork, segment SharedSegment) string {
+	for other, how := range n.overlapping(all, segment) {
 		switch {
 		case other.OlderThan(n):
 			return fmt.Sprintf("the older network %s has addresses of %s", other.Name, how)
@@ -33,16 +32,16 @@ func (n *CiliumNetworkDriverNetwork) Conflict(all []CiliumNetworkDriverNetwork, 
 	return ""
 }
 
-// HasRival says whether another of all networks has addresses of this one, on the same wire, be it a younger one.
-func (n *CiliumNetworkDriverNetwork) HasRival(all []CiliumNetworkDriverNetwork, wires Wires) bool {
-	for range n.rivals(all, wires) {
+// HasOverlap reports whether any other network in all, older or newer, overlaps this one on the same L2 segment.
+func (n *CiliumNetworkDriverNetwork) HasOverlap(all []CiliumNetworkDriverNetwork, segment SharedSegment) bool {
+	for range n.overlapping(all, segment) {
 		return true
 	}
 	return false
 }
 
-// rivals yields the other networks that have addresses of this one on the same wire, and which and how.
-func (n *CiliumNetworkDriverNetwork) rivals(all []CiliumNetworkDriverNetwork, wires Wires) iter.Seq2[*CiliumNetworkDriverNetwork, string] {
+// overlapping yields each network that overlaps this one on the same L2 segment, with a description of the overlap.
+func (n *CiliumNetworkDriverNetwork) overlapping(all []CiliumNetworkDriverNetwork, segment SharedSegment) iter.Seq2[*CiliumNetworkDriverNetwork, string] {
 	return func(yield func(*CiliumNetworkDriverNetwork, string) bool) {
 		for i := range all {
 			other := &all[i]
@@ -53,14 +52,14 @@ func (n *CiliumNetworkDriverNetwork) rivals(all []CiliumNetworkDriverNetwork, wi
 			if cidr == "" {
 				continue
 			}
-			if how := n.Spec.Reaches(other.Spec.Vlan, other.Spec.Pools, wires); how != "" && !yield(other, cidr+" too, "+how) {
+			if how := n.Spec.Reaches(other.Spec.Vlan, other.Spec.Pools, segment); how != "" && !yield(other, cidr+" too, "+how) {
 				return
 			}
 		}
 	}
 }
 
-// overlap returns which of the subnets has addresses in common with one of the other's; empty for none.
+// overlap returns the first subnet that overlaps one of other's subnets, or "" if there is none.
 func (s *CiliumNetworkDriverNetworkSpec) overlap(other *CiliumNetworkDriverNetworkSpec) string {
 	for _, a := range s.Subnets {
 		for _, b := range other.Subnets {
@@ -72,22 +71,21 @@ func (s *CiliumNetworkDriverNetworkSpec) overlap(other *CiliumNetworkDriverNetwo
 	return ""
 }
 
-// OlderThan says whether the network was made before the other one, which is
-// younger than it then.
+// OlderThan reports whether the network was created before the other one. The name breaks a tie.
 func (n *CiliumNetworkDriverNetwork) OlderThan(other *CiliumNetworkDriverNetwork) bool {
 	return cmp.Or(n.CreationTimestamp.Compare(other.CreationTimestamp.Time), cmp.Compare(n.Name, other.Name)) < 0
 }
 
-// Reaches says in words how devices of the network reach others in the VLAN, of one of the pools, all pools for none; empty where they
-// do not.
-func (s *CiliumNetworkDriverNetworkSpec) Reaches(vlan int32, pools []string, wires Wires) string {
+// Reaches describes why this network's devices share an L2 segment with devices in the given VLAN and pools, or returns
+// "" if they do not. An empty list of pools means all pools.
+func (s *CiliumNetworkDriverNetworkSpec) Reaches(vlan int32, pools []string, segment SharedSegment) string {
 	if s.Vlan != vlan {
 		return ""
 	}
 	if len(s.Pools) == 0 || len(pools) == 0 || slices.ContainsFunc(s.Pools, func(pool string) bool { return slices.Contains(pools, pool) }) {
 		return "in the same VLAN and on a common pool"
 	}
-	if how := wires(s.Pools, pools); how != "" {
+	if how := segment(s.Pools, pools); how != "" {
 		return "in the same VLAN and on one wire: " + how
 	}
 	return ""

@@ -13,9 +13,8 @@ import (
 	"go4.org/netipx"
 )
 
-// Addresses returns what of the network's i-th subnet is given out, for a
-// valid network: not the routers that its routes lead to either, since a pod
-// that had a router's address would cut all others off.
+// Addresses returns the allocatable addresses of the i-th subnet of a valid network. It also excludes the next hops of
+// the network's routes, because a pod with a router's address would cut off all other pods.
 func (s *CiliumNetworkDriverNetworkSpec) Addresses(i int) (*netipx.IPSet, error) {
 	subnet, err := s.Subnets[i].Addresses()
 	if err != nil {
@@ -40,9 +39,8 @@ func (s *CiliumNetworkDriverNetworkSpec) Addresses(i int) (*netipx.IPSet, error)
 	return set.IPSet()
 }
 
-// nextHop returns the router that routes derived from addresses of the subnet
-// lead to. In a /31 each of the two is the other one's, and which of them a
-// router has only ranges can say.
+// nextHop returns the next hop of the routes derived from the subnet's addresses. It returns false for a /31, where
+// each address is the other's next hop and only the ranges can specify which one belongs to the router.
 func (d *DerivedRoutes) nextHop(cidr netip.Prefix) (netip.Addr, bool) {
 	if !cidr.Addr().Is4() || int(d.RouteDstPrefixLen) >= cidr.Bits() {
 		return netip.Addr{}, false
@@ -56,8 +54,7 @@ func (d *DerivedRoutes) nextHop(cidr netip.Prefix) (netip.Addr, bool) {
 	return netip.AddrFrom4(bytes), true
 }
 
-// Addresses returns what of the subnet is given out as far as the subnet says
-// it, for a valid subnet.
+// Addresses returns the allocatable addresses of a valid subnet, without considering the network's routes.
 func (s *NetworkSubnet) Addresses() (*netipx.IPSet, error) {
 	cidr, err := parseSubnet(s.CIDR)
 	if err != nil {

@@ -12,29 +12,28 @@ import (
 // +kubebuilder:subresource:status
 // +kubebuilder:storageversion
 // +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`,description="Whether claims can join"
-// +kubebuilder:printcolumn:name="VLAN",type=integer,JSONPath=`.spec.vlan`,description="VLAN of the network, 0 for none"
-// +kubebuilder:printcolumn:name="MTU",type=integer,JSONPath=`.spec.mtu`,description="MTU of its interfaces, empty for that of the device"
-// +kubebuilder:printcolumn:name="Used",type=integer,JSONPath=`.status.usedAddresses`,description="Addresses that devices have"
-// +kubebuilder:printcolumn:name="Free",type=string,JSONPath=`.status.free`,description="Addresses that are left, of each family"
-// +kubebuilder:printcolumn:name="Reserved",type=integer,JSONPath=`.status.reservedAddresses`,description="Addresses that are kept for pods",priority=1
+// +kubebuilder:printcolumn:name="VLAN",type=integer,JSONPath=`.spec.vlan`,description="VLAN of the network, 0 for untagged"
+// +kubebuilder:printcolumn:name="MTU",type=integer,JSONPath=`.spec.mtu`,description="MTU of its interfaces, empty for the device's own"
+// +kubebuilder:printcolumn:name="Used",type=integer,JSONPath=`.status.usedAddresses`,description="Addresses in use"
+// +kubebuilder:printcolumn:name="Free",type=string,JSONPath=`.status.free`,description="Free addresses of each IP family"
+// +kubebuilder:printcolumn:name="Reserved",type=integer,JSONPath=`.status.reservedAddresses`,description="Addresses reserved for pods",priority=1
 // +kubebuilder:printcolumn:name="Claims",type=integer,JSONPath=`.status.claims`,description="Claims that have an address"
 // +kubebuilder:printcolumn:name="Message",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].message`,description="Why claims cannot join",priority=1
-// +kubebuilder:printcolumn:name="Pools",type=string,JSONPath=`.spec.pools`,description="Pools whose devices are on its wire, empty for all",priority=1
+// +kubebuilder:printcolumn:name="Pools",type=string,JSONPath=`.spec.pools`,description="Pools whose devices can join, empty for all",priority=1
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:validation:XValidation:rule="self.metadata.name.size() <= 63 && !self.metadata.name.contains('.')",message="the name of a network must have at most 63 characters and no dot",fieldPath=".metadata"
 
-// CiliumNetworkDriverNetwork is a network that claims join by its name. It says
-// what a device's link is on that network, and whose claims may join.
+// CiliumNetworkDriverNetwork is a network that claims join by name. It specifies how their devices are configured and
+// which namespaces may join.
 //
-// What a claim is given is what the network says when the claim is prepared: a
-// change counts for claims that are prepared after it, and pods keep theirs
-// when the network is deleted.
+// The agent reads the network when it prepares a claim. Changing or deleting a network does not affect claims that are
+// already prepared.
 type CiliumNetworkDriverNetwork struct {
 	metav1.TypeMeta `json:",inline"`
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec is what the network is.
+	// spec describes the network.
 	//
 	// +required
 	Spec CiliumNetworkDriverNetworkSpec `json:"spec"`
@@ -55,26 +54,24 @@ type CiliumNetworkDriverNetworkList struct {
 	Items []CiliumNetworkDriverNetwork `json:"items"`
 }
 
-// CiliumNetworkDriverNetworkSpec says what a network is.
+// CiliumNetworkDriverNetworkSpec describes a network.
 //
-// +kubebuilder:validation:XValidation:rule="!has(self.vlanPriority) || self.vlanPriority == 0 || (has(self.vlan) && self.vlan > 0)",message="a priority is part of a VLAN's tag: the network needs a vlan, or no vlanPriority",fieldPath=".vlanPriority"
+// +kubebuilder:validation:XValidation:rule="!has(self.vlanPriority) || self.vlanPriority == 0 || (has(self.vlan) && self.vlan > 0)",message="vlanPriority requires a VLAN: set vlan or remove vlanPriority",fieldPath=".vlanPriority"
 // +kubebuilder:validation:XValidation:rule="!has(self.subnets) || self.subnets.all(i, a, self.subnets.all(j, b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr) || !cidr(a.cidr).containsCIDR(b.cidr)))",message="two subnets of a network must not overlap",fieldPath=".subnets"
 // +kubebuilder:validation:XValidation:rule="!has(self.routes) || self.routes.all(r, has(r.via) || !isCIDR(r.to) || (has(self.subnets) && self.subnets.exists(s, isCIDR(s.cidr) && has(s.gateway) && cidr(s.cidr).ip().family() == cidr(r.to).ip().family())))",message="a route without via needs a subnet of its family with a gateway",fieldPath=".routes"
-// +kubebuilder:validation:XValidation:rule="!has(self.policyRouting) || has(self.policyRouting.derive) || has(self.subnets)",message="there is nothing to route by without subnets or derive",fieldPath=".policyRouting"
-// +kubebuilder:validation:XValidation:rule="!has(self.addressReuse) || self.addressReuse.mode == 'None' || has(self.subnets)",message="there is no address to use again without subnets",fieldPath=".addressReuse"
+// +kubebuilder:validation:XValidation:rule="!has(self.policyRouting) || has(self.policyRouting.derive) || has(self.subnets)",message="policyRouting requires subnets or derive",fieldPath=".policyRouting"
+// +kubebuilder:validation:XValidation:rule="!has(self.addressReuse) || self.addressReuse.mode == 'None' || has(self.subnets)",message="addressReuse requires subnets",fieldPath=".addressReuse"
 // +kubebuilder:validation:XValidation:rule="!has(self.mtu) || self.mtu >= 1280 || !has(self.subnets) || self.subnets.all(s, !isCIDR(s.cidr) || cidr(s.cidr).ip().family() == 4)",message="must be at least 1280 in a network with IPv6",fieldPath=".mtu"
-// +kubebuilder:validation:XValidation:rule="!has(self.vlanProtocol) || self.vlanProtocol == '802.1Q' || (has(self.vlan) && self.vlan > 0)",message="a protocol is that of a VLAN's tag: the network needs a vlan, or no vlanProtocol",fieldPath=".vlanProtocol"
+// +kubebuilder:validation:XValidation:rule="!has(self.vlanProtocol) || self.vlanProtocol == '802.1Q' || (has(self.vlan) && self.vlan > 0)",message="vlanProtocol requires a VLAN: set vlan or remove vlanProtocol",fieldPath=".vlanProtocol"
 type CiliumNetworkDriverNetworkSpec struct {
-	// namespaceSelector selects the namespaces whose claims may join the
-	// network, by the labels of the namespaces. An empty one selects all of
-	// them. Whoever may label a namespace decides about this.
+	// namespaceSelector selects the namespaces whose claims may join. An empty selector matches all. Anyone who can
+	// label a namespace can grant it access.
 	//
 	// +required
 	NamespaceSelector *LabelSelector `json:"namespaceSelector"`
 
-	// pools are the pools whose devices are on the network's wire: a claim that
-	// is allotted a device of another one is refused. Without it every pool's
-	// devices are.
+	// pools lists the pools whose devices are connected to this network. Devices from other pools are refused. If
+	// unset, all pools are allowed.
 	//
 	// +optional
 	// +listType=set
@@ -83,9 +80,8 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",message="must be a DNS subdomain: lower case letters, digits, '-' and '.', each part beginning and ending with a letter or digit"
 	Pools []string `json:"pools,omitempty"`
 
-	// vlan is the VLAN that a VF's PF tags and filters the VF's frames with, 0
-	// for none. A device that cannot be held to a VLAN is refused. Without a
-	// VLAN a VF's frames are sent as the pod makes them, tagged ones too.
+	// vlan is the VLAN ID that the PF enforces for a VF. Devices that cannot enforce a VLAN are refused. With 0, a VF
+	// sends the pod's frames unchanged, even tagged ones.
 	//
 	// +optional
 	// +kubebuilder:default=0
@@ -93,31 +89,28 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +kubebuilder:validation:Maximum=4094
 	Vlan int32 `json:"vlan"`
 
-	// vlanPriority is the priority (802.1p) in the tag, 0 if left out.
+	// vlanPriority is the 802.1p priority in the VLAN tag. It defaults to 0.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=7
 	VlanPriority int32 `json:"vlanPriority,omitempty"`
 
-	// vlanProtocol is the tag's protocol, 802.1Q if left out. Few PFs have
-	// 802.1ad.
+	// vlanProtocol is the protocol of the VLAN tag. It defaults to 802.1Q. Few PFs support 802.1ad.
 	//
 	// +optional
 	// +kubebuilder:validation:Enum="802.1Q";"802.1ad"
 	VlanProtocol string `json:"vlanProtocol,omitempty"`
 
-	// mtu is the MTU of the interface in the pod, in bytes. Left out, it is
-	// that of the device. A VF's may not be larger than its PF's.
+	// mtu is the MTU in the pod, in bytes. It defaults to the device's MTU. A VF's MTU cannot exceed its PF's.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=68
 	// +kubebuilder:validation:Maximum=65535
 	MTU int32 `json:"mtu,omitempty"`
 
-	// subnets are the network's addresses. A device gets one of each family,
-	// from the first subnet of the family that is for its node and has one
-	// left. Without subnets devices get no address.
+	// subnets provide the addresses. A device gets one address per IP family, from the first subnet that selects its
+	// node and has a free address. Without subnets it gets none.
 	//
 	// +optional
 	// +listType=map
@@ -126,14 +119,13 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +kubebuilder:validation:MinItems=1
 	Subnets []NetworkSubnet `json:"subnets,omitempty"`
 
-	// addressReuse says what becomes of an address when its device is free.
-	// Left out, others can have it.
+	// addressReuse controls whether a released address stays reserved. By default it does not.
 	//
 	// +optional
 	AddressReuse *NetworkAddressReuse `json:"addressReuse,omitempty"`
 
-	// routes are set in the pod, beside those to the subnets. One that the pod
-	// has already is refused; those of its other interfaces are not touched.
+	// routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of
+	// other interfaces are not changed.
 	//
 	// +optional
 	// +listType=map
@@ -142,50 +134,43 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +kubebuilder:validation:MaxItems=32
 	Routes []NetworkRoute `json:"routes,omitempty"`
 
-	// policyRouting gives each device a routing table of its own, with the
-	// routes to its subnets and routes, for what is sent from its addresses. So
-	// two devices of a pod in one subnet answer on the wire they were asked on.
-	// An empty object turns it on.
+	// policyRouting gives each device its own routing table for traffic from its addresses, so that two devices in one
+	// subnet each reply on their own interface. An empty object enables it.
 	//
 	// +optional
 	PolicyRouting *NetworkPolicyRouting `json:"policyRouting,omitempty"`
 
-	// vf are the rights and limits that a VF has in the network. What is left
-	// out stays as it is on the host, and what is set is put back after the
-	// pod. A device that is no VF is refused where one is set.
+	// vf holds VF settings, which are restored on release. Unset fields keep the host's values. If any is set, devices
+	// other than VFs are refused.
 	//
 	// +optional
 	VF *NetworkVF `json:"vf,omitempty"`
 
-	// interface are settings of the interface in the pod. What is left out
-	// stays as it is in the pod, but for acceptRA, which is 0 then.
+	// interface holds sysctls of the interface in the pod. Unset fields keep the pod's values, except acceptRA.
 	//
 	// +optional
 	Interface *NetworkInterface `json:"interface,omitempty"`
 }
 
-// Modes of the reuse of addresses.
+// Modes of address reuse.
 const (
-	// AddressReuseNone gives an address to whoever comes next.
+	// AddressReuseNone makes a released address available to any pod.
 	AddressReuseNone = "None"
 	// AddressReusePodName keeps an address for the next pod of the same name.
 	AddressReusePodName = "PodName"
 )
 
-// NetworkAddressReuse says what becomes of an address when its device is free.
+// NetworkAddressReuse controls what happens to an address when its device is released.
 type NetworkAddressReuse struct {
-	// mode is None, where others can have the address, or PodName: it is kept
-	// for the pod of the same namespace and name, such as a StatefulSet's, which
-	// gets it again for the same device of its claim, on any node that its subnet
-	// is for. While the former pod's node has not released it the pod waits, and
-	// gets no other one.
+	// mode is None to free a released address, or PodName to reserve it for the next pod with the same namespace and
+	// name, as in a StatefulSet. That pod gets it on any node that the subnet selects, and waits until the previous
+	// node has released it.
 	//
 	// +required
 	// +kubebuilder:validation:Enum=None;PodName
 	Mode string `json:"mode"`
 
-	// retain is how long an address is kept after it was released: 1s to 8760h,
-	// a year. Until then nobody else can have it.
+	// retain is how long a released address stays reserved.
 	//
 	// +optional
 	// +kubebuilder:default="24h"
@@ -194,51 +179,45 @@ type NetworkAddressReuse struct {
 	// +kubebuilder:validation:XValidation:rule="!self.matches('^([0-9]{1,6}([.][0-9]{1,6})?(h|m|s|ms))+$') || duration(self) >= duration('1s') && duration(self) <= duration('8760h')",message="must be 1s to 8760h"
 	Retain string `json:"retain,omitempty"`
 
-	// maxPerNamespace is how many released addresses are kept for one
-	// namespace, of both families together; those released first go first. No
-	// quota counts them, so that a network that tenants share needs it. 0 is any
-	// number.
+	// maxPerNamespace limits a namespace's released addresses, of both IP families together; the oldest are freed
+	// first. 0 means no limit. No quota covers them, so set it on shared networks.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	MaxPerNamespace int32 `json:"maxPerNamespace,omitempty"`
 }
 
-// NetworkInterface are settings of an interface in the pod, named as the
-// kernel's in /proc/sys/net/ipv4/conf and /proc/sys/net/ipv6/conf.
+// NetworkInterface holds sysctls of an interface in the pod. The fields are named after the files in
+// /proc/sys/net/ipv4/conf and /proc/sys/net/ipv6/conf.
 type NetworkInterface struct {
-	// arpIgnore is arp_ignore: which ARP requests are answered.
+	// arpIgnore sets arp_ignore, which selects the ARP requests to answer.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=8
 	ARPIgnore *int32 `json:"arpIgnore,omitempty"`
 
-	// arpAnnounce is arp_announce: which address is the sender of ARP requests.
+	// arpAnnounce sets arp_announce, which selects the source address of ARP requests.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2
 	ARPAnnounce *int32 `json:"arpAnnounce,omitempty"`
 
-	// rpFilter is rp_filter: whether packets are dropped whose sender is not
-	// reached by this interface, 0 for no, 1 for strict and 2 for loose.
+	// rpFilter sets rp_filter, the reverse path filter: 0 is off, 1 is strict and 2 is loose.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=2
 	RPFilter *int32 `json:"rpFilter,omitempty"`
 
-	// forwarding is forwarding of both families: whether what comes in by this
-	// interface for others is passed on.
+	// forwarding enables IPv4 and IPv6 forwarding of packets that arrive on this interface.
 	//
 	// +optional
 	Forwarding *bool `json:"forwarding,omitempty"`
 
-	// acceptRA is accept_ra: whether router advertisements are taken, 0 for no,
-	// 1 for where the interface does not forward, 2 for always. Left out it is
-	// 0, since whoever sends one on the network could become the pod's default
-	// router.
+	// acceptRA sets accept_ra: 0 ignores router advertisements, 1 accepts them unless forwarding, 2 always accepts
+	// them. It defaults to 0, because any sender could become the pod's default router.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
@@ -249,7 +228,7 @@ type NetworkInterface struct {
 // NetworkSubnet is a subnet of a network.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.gateway)",message="must be an address of the subnet",fieldPath=".gateway"
-// +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).prefixLength() < (cidr(self.cidr).ip().family() == 4 ? 32 : 128)",message="a subnet of one address has no gateway",fieldPath=".gateway"
+// +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).prefixLength() < (cidr(self.cidr).ip().family() == 4 ? 32 : 128)",message="a single-address subnet cannot have a gateway",fieldPath=".gateway"
 // +kubebuilder:validation:XValidation:rule="!has(self.ranges) || !isCIDR(self.cidr) || self.ranges.all(r, (!isIP(r.from) || cidr(self.cidr).containsIP(r.from)) && (!isIP(r.to) || cidr(self.cidr).containsIP(r.to)))",message="a range must be in the subnet",fieldPath=".ranges"
 type NetworkSubnet struct {
 	// cidr is the subnet, for example 192.0.2.0/24 or 2001:db8::/64.
@@ -259,17 +238,15 @@ type NetworkSubnet struct {
 	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && string(cidr(self).masked()) == self",message="must be a subnet with no bit set beyond the prefix length, in canonical form: for example 192.0.2.0/24 or 2001:db8::/64"
 	CIDR string `json:"cidr"`
 
-	// ranges are what of the subnet is given out. Left out it is every address.
-	// Never given out are the gateway and, of a subnet of more than two, the
-	// first address (of IPv6 the routers' anycast address) and the last one of
-	// IPv4.
+	// ranges limits the allocatable addresses; by default the whole subnet is used. The gateway is never allocated. In
+	// a subnet of more than two addresses, neither are the first address and the IPv4 broadcast address.
 	//
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=16
 	Ranges []AddressRange `json:"ranges,omitempty"`
 
-	// exclude are addresses and subnets that are not given out.
+	// exclude lists addresses and subnets that are never allocated.
 	//
 	// +optional
 	// +listType=set
@@ -278,17 +255,14 @@ type NetworkSubnet struct {
 	// +kubebuilder:validation:items:XValidation:rule="isIP(self) ? ip.isCanonical(self) : isCIDR(self) && string(cidr(self).masked()) == self",message="must be an address or a subnet in canonical form"
 	Exclude []string `json:"exclude,omitempty"`
 
-	// gateway is the router of the subnet. It is not given out, and the next
-	// hop of routes without via; no default route comes of it.
+	// gateway is the subnet's router and the next hop of routes without via. It does not add a default route.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=39
 	// +kubebuilder:validation:XValidation:rule="isIP(self) && ip.isCanonical(self)",message="must be an address in canonical form"
 	Gateway string `json:"gateway,omitempty"`
 
-	// nodeSelector selects the nodes that the subnet is for, by the labels of
-	// their Node objects, as racks may have subnets of their own. Left out it
-	// is for all of them.
+	// nodeSelector limits the subnet to nodes with these Node labels, such as one rack. If unset, all nodes use it.
 	//
 	// +optional
 	NodeSelector *SubnetNodeSelector `json:"nodeSelector,omitempty"`
@@ -306,7 +280,7 @@ type SubnetNodeSelector struct {
 	MatchLabels map[string]LabelValue `json:"matchLabels,omitempty"`
 }
 
-// AddressRange is a range of addresses, the ends included.
+// AddressRange is an inclusive range of addresses.
 type AddressRange struct {
 	// from is the first address.
 	//
@@ -315,7 +289,7 @@ type AddressRange struct {
 	// +kubebuilder:validation:XValidation:rule="isIP(self) && ip.isCanonical(self)",message="must be an address in canonical form"
 	From string `json:"from"`
 
-	// to is the last address, not before from.
+	// to is the last address. It must not be lower than from.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=39
@@ -325,7 +299,7 @@ type AddressRange struct {
 
 // NetworkRoute is a route in the pod.
 //
-// +kubebuilder:validation:XValidation:rule="!has(self.via) || !isIP(self.via) || !isCIDR(self.to) || ip(self.via).family() == cidr(self.to).ip().family()",message="must be of the family of to",fieldPath=".via"
+// +kubebuilder:validation:XValidation:rule="!has(self.via) || !isIP(self.via) || !isCIDR(self.to) || ip(self.via).family() == cidr(self.to).ip().family()",message="must be in the same IP family as the destination",fieldPath=".via"
 type NetworkRoute struct {
 	// to is the destination, 0.0.0.0/0 or ::/0 for a default route.
 	//
@@ -334,16 +308,15 @@ type NetworkRoute struct {
 	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && string(cidr(self).masked()) == self",message="must be a subnet with no bit set beyond the prefix length, in canonical form: for example 192.0.2.0/24 or 2001:db8::/64"
 	To string `json:"to"`
 
-	// via is the next hop, which must be in one of the subnets, and is given
-	// out to no device. Left out it is the gateway of the device's subnet.
+	// via is the next hop. It must be in one of the subnets and is never allocated. It defaults to the gateway of the
+	// device's subnet.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=39
 	// +kubebuilder:validation:XValidation:rule="isIP(self) && ip.isCanonical(self)",message="must be an address in canonical form"
 	Via string `json:"via,omitempty"`
 
-	// metric is the route's priority: of two to one destination the lower one
-	// is used. 0 is the kernel's default of the family.
+	// metric is the route's priority; the lowest wins. 0 uses the kernel's default.
 	//
 	// +optional
 	// +kubebuilder:default=0
@@ -354,28 +327,25 @@ type NetworkRoute struct {
 
 // NetworkPolicyRouting configures the routing table of a device.
 type NetworkPolicyRouting struct {
-	// derive adds a route for each IPv4 address, derived from the address as
-	// the CNI plugin amd-host-device does it. In a network without subnets these
-	// are the addresses that NICs keep (the parameter keepAddresses), which
-	// claims have to ask for.
+	// derive adds a route derived from each IPv4 address, as the amd-host-device CNI plugin does. Without subnets it
+	// uses the NIC's own addresses, and claims must set keepAddresses.
 	//
 	// +optional
 	Derive *DerivedRoutes `json:"derive,omitempty"`
 }
 
-// DerivedRoutes says how to derive a route from an address.
+// DerivedRoutes specifies how to derive a route from an address.
 type DerivedRoutes struct {
-	// nexthopNetAddrOffset is the number of the next hop in the address's
-	// subnet: 1 is the first host. It is given out to no device. It does not
-	// count in a /31, whose other address is the next hop.
+	// nexthopNetAddrOffset is the next hop's offset in the subnet; 1 is the first host. That address is never
+	// allocated. In a /31 the other address is the next hop instead.
 	//
 	// +required
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=4294967295
 	NexthopNetAddrOffset int64 `json:"nexthopNetAddrOffset"`
 
-	// routeDstPrefixLen is the prefix length of the destination, which is the
-	// address cut to it; 0 is the default route.
+	// routeDstPrefixLen is the prefix length to which the address is masked to form the destination. 0 gives a default
+	// route.
 	//
 	// +required
 	// +kubebuilder:validation:Minimum=0
@@ -383,26 +353,22 @@ type DerivedRoutes struct {
 	RouteDstPrefixLen int32 `json:"routeDstPrefixLen"`
 }
 
-// ConditionNetworkConflicting is True on a network that has addresses of an older one
-// on the same wire: of the same VLAN, and with a pool in common. Claims cannot
-// join it.
+// ConditionNetworkConflicting is True on a network that overlaps an older network on the same L2 segment, that is, in
+// the same VLAN and with a pool or a PF in common. Claims cannot join a conflicting network.
 const ConditionNetworkConflicting = "Conflicting"
 
-// ConditionNetworkUntagged is True on a network without a VLAN: its VFs' frames
-// go out as their pods make them, so that a pod may tag them itself, and is in
-// every VLAN that the PF's port carries.
+// ConditionNetworkUntagged is True on a network without a VLAN. Its VFs send frames unchanged, so a pod can tag its own
+// frames and reach every VLAN that the PF's port carries.
 const ConditionNetworkUntagged = "Untagged"
 
-// CiliumNetworkDriverNetworkStatus is what the operator has made of the
-// network.
+// CiliumNetworkDriverNetworkStatus reports the conditions and the address usage of a network.
 type CiliumNetworkDriverNetworkStatus struct {
-	// observedGeneration is the generation of the object of which the status
-	// speaks.
+	// observedGeneration is the generation that this status describes.
 	//
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 
-	// conditions are the network's conditions: Ready, Conflicting and Untagged.
+	// conditions are Ready, Conflicting and Untagged.
 	//
 	// +optional
 	// +listType=map
@@ -410,30 +376,28 @@ type CiliumNetworkDriverNetworkStatus struct {
 	// +kubebuilder:validation:MaxItems=16
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 
-	// usedAddresses is the number of addresses that devices have.
+	// usedAddresses is the number of addresses in use.
 	//
 	// +optional
 	UsedAddresses int64 `json:"usedAddresses,omitempty"`
 
-	// reservedAddresses is the number of addresses that no device has and that
-	// are kept for pods: addressReuse.
+	// reservedAddresses is the number of released addresses that addressReuse reserves for pods.
 	//
 	// +optional
 	ReservedAddresses int64 `json:"reservedAddresses,omitempty"`
 
-	// free is the number of addresses that are left of each family, for people:
-	// from a million on as a power of two, such as "250 IPv4, 2^64 IPv6".
+	// free summarizes the free addresses for display, such as "250 IPv4, 2^64 IPv6".
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=64
 	Free string `json:"free,omitempty"`
 
-	// freeAddresses is the number of addresses that are left, at most 2^63-1.
+	// freeAddresses is the number of free addresses, capped at 2^63-1.
 	//
 	// +optional
 	FreeAddresses int64 `json:"freeAddresses,omitempty"`
 
-	// claims is the number of claims that have an address of the network.
+	// claims is the number of claims that have an address.
 	//
 	// +optional
 	Claims int32 `json:"claims,omitempty"`
@@ -455,23 +419,23 @@ type NetworkSubnetStatus struct {
 	// +kubebuilder:validation:MaxLength=43
 	CIDR string `json:"cidr"`
 
-	// used is the number of addresses that devices have.
+	// used is the number of addresses in use.
 	//
 	// +required
 	Used int64 `json:"used"`
 
-	// reserved is the number of addresses that are kept for pods.
+	// reserved is the number of addresses reserved for pods.
 	//
 	// +optional
 	Reserved int64 `json:"reserved,omitempty"`
 
-	// free is the number of addresses that are left, at most 2^63-1.
+	// free is the number of free addresses, capped at 2^63-1.
 	//
 	// +required
 	Free int64 `json:"free"`
 }
 
-// Protocols of a VLAN's tag.
+// VLAN tag protocols.
 const (
 	// VlanProtocol8021Q is the common tag, also called C-tag.
 	VlanProtocol8021Q = "802.1Q"
@@ -480,48 +444,43 @@ const (
 	VlanProtocol8021ad = "802.1ad"
 )
 
-// NetworkVF is what a PF does for its VF.
+// NetworkVF holds the settings that a PF applies to a VF.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.minTxRate) || !has(self.maxTxRate) || self.maxTxRate == 0 || self.minTxRate <= self.maxTxRate",message="must not be more than maxTxRate",fieldPath=".minTxRate"
 type NetworkVF struct {
-	// trust lets the pod change what else only the host may: the VF's hardware
-	// address, and that it receives frames for others. What exactly is up to the
-	// PF's driver.
+	// trust lets the pod change the VF's MAC address and use promiscuous mode. The details depend on the PF's driver.
 	//
 	// +optional
 	Trust *bool `json:"trust,omitempty"`
 
-	// spoofCheck drops frames that the pod sends from another hardware address
-	// than the VF's.
+	// spoofCheck drops frames whose source MAC address is not the VF's.
 	//
 	// +optional
 	SpoofCheck *bool `json:"spoofCheck,omitempty"`
 
-	// linkState is the carrier that the pod sees: Auto is that of the PF,
-	// Enable makes VFs of a PF reach each other without one, Disable is down.
+	// linkState is the VF's link state. Auto follows the PF, Enable is up even if the PF has no carrier, and Disable is
+	// down.
 	//
 	// +optional
 	// +kubebuilder:validation:Enum=Auto;Enable;Disable
 	LinkState string `json:"linkState,omitempty"`
 
-	// minTxRate is the rate that the VF can send at in any case, in Mbit/s, 0
-	// for none.
+	// minTxRate is the guaranteed transmit rate in Mbit/s. 0 means none.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	MinTxRate *int32 `json:"minTxRate,omitempty"`
 
-	// maxTxRate is the highest rate that the VF can send at, in Mbit/s, 0 for
-	// no limit.
+	// maxTxRate is the transmit rate limit in Mbit/s. 0 means no limit.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	MaxTxRate *int32 `json:"maxTxRate,omitempty"`
 }
 
-// Carriers that a VF shows.
+// Link states of a VF.
 const (
-	// LinkStateAuto is the PF's own.
+	// LinkStateAuto follows the PF's link state.
 	LinkStateAuto = "Auto"
 	// LinkStateEnable is always up.
 	LinkStateEnable = "Enable"

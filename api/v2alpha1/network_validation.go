@@ -17,7 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// Limits of the schema of networks.
+// Limits from the CRD schema of networks.
 const (
 	maxVLAN          = 4094
 	maxVLANPriority  = 7
@@ -37,11 +37,11 @@ const (
 	maxRetain        = 8760 * time.Hour
 )
 
-// What the schema's rules on networks say when they are broken, also said here.
+// These messages match those of the CEL rules in the CRD schema of networks.
 const (
 	networkNameMessage = "the name of a network must have at most 63 characters and no dot"
-	priorityMessage    = "a priority is part of a VLAN's tag: the network needs a vlan, or no vlanPriority"
-	protocolMessage    = "a protocol is that of a VLAN's tag: the network needs a vlan, or no vlanProtocol"
+	priorityMessage    = "vlanPriority requires a VLAN: set vlan or remove vlanPriority"
+	protocolMessage    = "vlanProtocol requires a VLAN: set vlan or remove vlanProtocol"
 	rateMessage        = "must not be more than maxTxRate"
 	mtuMessage         = "must be at least 1280 in a network with IPv6"
 	subnetMessage      = "must be a subnet with no bit set beyond the prefix length, in canonical form: for example 192.0.2.0/24 or 2001:db8::/64"
@@ -49,25 +49,24 @@ const (
 	excludeMessage     = "must be an address or a subnet in canonical form"
 	overlapMessage     = "two subnets of a network must not overlap"
 	gatewayMessage     = "must be an address of the subnet"
-	noGatewayMessage   = "a subnet of one address has no gateway"
+	noGatewayMessage   = "a single-address subnet cannot have a gateway"
 	rangeMessage       = "a range must be in the subnet"
-	familyMessage      = "must be of the family of to"
+	familyMessage      = "must be in the same IP family as the destination"
 	nextHopMessage     = "a route without via needs a subnet of its family with a gateway"
-	noReuseMessage     = "there is no address to use again without subnets"
-	noSubnetsMessage   = "there is nothing to route by without subnets or derive"
+	noReuseMessage     = "addressReuse requires subnets"
+	noSubnetsMessage   = "policyRouting requires subnets or derive"
 )
 
-// vlanProtocols and linkStates are what a network may name.
+// Allowed values of a network's enum fields.
 var (
 	vlanProtocols = []string{VlanProtocol8021Q, VlanProtocol8021ad}
 	linkStates    = []string{LinkStateAuto, LinkStateEnable, LinkStateDisable}
 	reuseModes    = []string{AddressReuseNone, AddressReusePodName}
 )
 
-// Validate returns what is wrong with a network, or nil. The error names every
-// field at fault and what it may hold. It also says what the schema's rules
-// cannot: that a range is reversed, a next hop in no subnet, or nothing is
-// left to give out.
+// Validate returns an error that names every invalid field of the network and its allowed values, or nil. It also
+// checks what the CRD schema cannot: reversed ranges, next hops outside all subnets, and subnets without allocatable
+// addresses.
 func (n *CiliumNetworkDriverNetwork) Validate() error {
 	var errs field.ErrorList
 	if utf8.RuneCountInString(n.Name) > maxDomainLength || strings.Contains(n.Name, ".") {
@@ -139,19 +138,19 @@ func (v *NetworkVF) validate(path *field.Path) field.ErrorList {
 	return errs
 }
 
-// validateAddressing is about subnets and routes.
+// validateAddressing validates the subnets, address reuse, routes and policy routing.
 func (s *CiliumNetworkDriverNetworkSpec) validateAddressing(path *field.Path) field.ErrorList {
 	subnets := path.Child("subnets")
 	errs := validateLength(subnets, len(s.Subnets), maxSubnets)
 	var cidrs []netip.Prefix
-	gateways := map[bool]bool{} // by whether the subnet is one of IPv4
+	gateways := map[bool]bool{} // The key is true for IPv4.
 	for i := range s.Subnets {
 		if invalid := s.Subnets[i].validate(subnets.Index(i)); len(invalid) > 0 {
 			errs = append(errs, invalid...)
 		} else if set, err := s.Addresses(i); err != nil {
 			errs = append(errs, field.Invalid(subnets.Index(i), s.Subnets[i].CIDR, err.Error()))
 		} else if len(set.Ranges()) == 0 {
-			errs = append(errs, field.Invalid(subnets.Index(i), s.Subnets[i].CIDR, "has no address that could be given out"))
+			errs = append(errs, field.Invalid(subnets.Index(i), s.Subnets[i].CIDR, "has no allocatable address"))
 		}
 		cidr, err := parseSubnet(s.Subnets[i].CIDR)
 		if err != nil {
@@ -159,7 +158,7 @@ func (s *CiliumNetworkDriverNetworkSpec) validateAddressing(path *field.Path) fi
 		}
 		for _, other := range cidrs {
 			if other.Overlaps(cidr) {
-				errs = append(errs, field.Invalid(subnets, s.Subnets[i].CIDR, fmt.Sprintf("%s: %s has addresses of it too", overlapMessage, other)))
+				errs = append(errs, field.Invalid(subnets, s.Subnets[i].CIDR, fmt.Sprintf("%s: it overlaps %s", overlapMessage, other)))
 			}
 		}
 		cidrs = append(cidrs, cidr)
@@ -249,7 +248,7 @@ func (s *NetworkSubnet) validate(path *field.Path) field.ErrorList {
 		return append(errs, field.Invalid(path.Child("cidr"), s.CIDR, subnetMessage))
 	}
 	if a := cidr.Addr(); a.IsMulticast() || a.IsLoopback() || a.IsLinkLocalUnicast() || a.IsUnspecified() {
-		errs = append(errs, field.Invalid(path.Child("cidr"), s.CIDR, "must be a subnet of unicast addresses, not of the loopback interface or of a link"))
+		errs = append(errs, field.Invalid(path.Child("cidr"), s.CIDR, "must be a unicast subnet, and not loopback or link-local"))
 	}
 	if s.Gateway != "" {
 		gateway, err := parseAddress(s.Gateway)
@@ -279,7 +278,7 @@ func (s *NetworkSubnet) validate(path *field.Path) field.ErrorList {
 		case !cidr.Contains(from) || !cidr.Contains(to):
 			errs = append(errs, field.Invalid(path.Child("ranges"), r.From+" to "+r.To, rangeMessage))
 		case to.Less(from):
-			errs = append(errs, field.Invalid(at, r.From+" to "+r.To, "must begin with its lower end"))
+			errs = append(errs, field.Invalid(at, r.From+" to "+r.To, "from must not be greater than to"))
 		}
 	}
 	if len(errs) > 0 {
@@ -288,25 +287,25 @@ func (s *NetworkSubnet) validate(path *field.Path) field.ErrorList {
 	return nil
 }
 
-// parseSubnet takes the form that the API takes, which each subnet has one of.
+// parseSubnet parses a subnet. Like the API server, it accepts only the canonical form.
 func parseSubnet(s string) (netip.Prefix, error) {
 	prefix, err := netip.ParsePrefix(s)
 	if err == nil && (prefix.Masked().String() != s || prefix.Addr().Is4In6()) {
-		err = fmt.Errorf("%q is not %s", s, prefix.Masked())
+		err = fmt.Errorf("%q is not in the canonical form %s", s, prefix.Masked())
 	}
 	return prefix, err
 }
 
-// parseAddress takes the form that the API takes, which each address has one of.
+// parseAddress parses an address. Like the API server, it accepts only the canonical form.
 func parseAddress(s string) (netip.Addr, error) {
 	addr, err := netip.ParseAddr(s)
 	if err == nil && (addr.String() != s || addr.Zone() != "" || addr.Is4In6()) {
-		err = fmt.Errorf("%q is not %s", s, addr)
+		err = fmt.Errorf("%q is not in the canonical form %s", s, addr)
 	}
 	return addr, err
 }
 
-// parseExcluded takes an address for the subnet of that address.
+// parseExcluded parses a subnet, or an address as a single-address subnet.
 func parseExcluded(s string) (netip.Prefix, error) {
 	if addr, err := parseAddress(s); err == nil {
 		return netip.PrefixFrom(addr, addr.BitLen()), nil
@@ -314,15 +313,14 @@ func parseExcluded(s string) (netip.Prefix, error) {
 	return parseSubnet(s)
 }
 
-// KeepFor returns how long the network, which is valid, keeps an address for
-// its pod after it was released; 0 for a network that does not.
+// KeepFor returns how long a valid network reserves a released address for its pod, or 0 if it reserves none.
 func (s *CiliumNetworkDriverNetworkSpec) KeepFor() time.Duration {
 	if s.AddressReuse == nil || s.AddressReuse.Mode != AddressReusePodName {
 		return 0
 	}
 	retain, err := time.ParseDuration(s.AddressReuse.Retain)
 	if err != nil {
-		return DefaultAddressRetain // left out
+		return DefaultAddressRetain // retain is unset.
 	}
 	return retain
 }

@@ -9,42 +9,34 @@ import (
 
 // Condition types of a node config. Ready is also used on a cluster config.
 const (
-	// ConditionReady is True when the object of the observed generation is
-	// applied and works.
+	// ConditionReady is True when the observed generation is applied and works.
 	ConditionReady = "Ready"
 
-	// ConditionDegraded is True when a part of the configuration could not be
-	// applied. The rest is at work.
+	// ConditionDegraded is True when part of the configuration could not be applied. The rest is in effect.
 	ConditionDegraded = "Degraded"
-	// ConditionContainerGate is False when containers that list a claim may
-	// start without its devices while the agent is away, or may not start
-	// with them: the runtime does not resolve CDI devices, or the folder of
-	// CDI spec files cannot be written. It is Unknown until the runtime was
-	// seen to resolve one.
+	// ConditionContainerGate is False when the runtime does not resolve CDI devices or the CDI spec directory is not
+	// writable. A container that lists a claim may then start without its devices while the agent is down, or fail to
+	// start at all. The condition is Unknown until the runtime has resolved a CDI device.
 	ConditionContainerGate = "ContainerGate"
 )
 
-// MaxSkippedDevices is the most entries that status.skippedDevices may have.
-// Counts per manager are exact.
+// MaxSkippedDevices limits the length of status.skippedDevices. The counts per manager remain exact.
 const MaxSkippedDevices = 64
 
-// MaxPoolPFs is the most entries that status.pools[].pfs may have.
+// MaxPoolPFs limits the length of status.pools[].pfs.
 const MaxPoolPFs = 64
 
-// MaxReasonLength is the most characters of a skipped device's reason.
+// MaxReasonLength limits the length of a skipped device's reason, in characters.
 const MaxReasonLength = 1024
 
-// CiliumNetworkDriverNodeConfigStatus is what the node's agent has made of the
-// configuration.
+// CiliumNetworkDriverNodeConfigStatus reports how the node's agent applied the configuration.
 type CiliumNetworkDriverNodeConfigStatus struct {
-	// observedGeneration is the generation of the object which the agent has
-	// applied and of which the rest of the status speaks.
+	// observedGeneration is the generation that the agent applied and that this status describes.
 	//
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 
-	// conditions are the configuration's conditions: Ready, Degraded and
-	// ContainerGate.
+	// conditions are Ready, Degraded and ContainerGate.
 	//
 	// +optional
 	// +listType=map
@@ -70,7 +62,7 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	AllocatedDevices int32 `json:"allocatedDevices"`
 
-	// managers counts the devices of each device manager that is on.
+	// managers counts the devices of each enabled device manager.
 	//
 	// +optional
 	// +listType=map
@@ -78,8 +70,7 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +kubebuilder:validation:MaxItems=16
 	Managers []DeviceManagerStatus `json:"managers,omitempty"`
 
-	// pools counts the devices of each pool, also of one that is no longer
-	// configured but holds allocated devices.
+	// pools counts the devices of each pool, including removed pools that still have prepared devices.
 	//
 	// +optional
 	// +listType=map
@@ -87,17 +78,14 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +kubebuilder:validation:MaxItems=1024
 	Pools []DevicePoolStatus `json:"pools,omitempty"`
 
-	// rdmaMode says whether the node's network namespaces share RDMA devices,
-	// as rdma-system(8) shows it. It is left out where the kernel has no RDMA.
+	// rdmaMode is the RDMA network namespace mode; see rdma-system(8). It is unset if the kernel has no RDMA.
 	//
 	// +optional
 	// +kubebuilder:validation:Enum=shared;exclusive
 	RDMAMode string `json:"rdmaMode,omitempty"`
 
-	// features are those that not every version has and the node was found to
-	// have: ConsumableCapacity and DeviceTaints of the API server, as of the
-	// agent's start; NRI of the container runtime, and CDI once it has created a
-	// container that lists a claim.
+	// features lists the optional features detected: the API server's ConsumableCapacity and DeviceTaints (at agent
+	// startup), and the runtime's NRI and CDI (after the first container with a claim).
 	//
 	// +optional
 	// +listType=set
@@ -105,16 +93,15 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +kubebuilder:validation:items:MaxLength=64
 	Features []string `json:"features,omitempty"`
 
-	// poolUse says how many devices of each pool are free and advertised, for
-	// people, such as "sriov-pool 4/7". Of many pools it has the first.
+	// poolUse summarizes free and advertised devices per pool for display, such as "sriov-pool 4/7". It may be
+	// truncated.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=1024
 	PoolUse string `json:"poolUse,omitempty"`
 
-	// withoutCounters are the physical functions that tell no counters of
-	// their virtual functions while programs drive some of these, so that
-	// there are no metrics of their traffic.
+	// withoutCounters lists PFs that report no VF counters. Their VFs that use a userspace driver have no traffic
+	// metrics.
 	//
 	// +optional
 	// +listType=set
@@ -122,8 +109,7 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +kubebuilder:validation:items:MaxLength=15
 	WithoutCounters []string `json:"withoutCounters,omitempty"`
 
-	// skippedDevices are devices that are deliberately not offered, with the
-	// reason. The list ends after 64 entries; the managers' counts do not.
+	// skippedDevices lists the first 64 devices that are deliberately not published.
 	//
 	// +optional
 	// +listType=map
@@ -148,8 +134,7 @@ type DeviceManagerStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	Devices int32 `json:"devices"`
 
-	// skipped is the number of devices that were found and are deliberately
-	// not offered.
+	// skipped is the number of devices that are deliberately not published.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
@@ -177,17 +162,14 @@ type DevicePoolStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	Allocated int32 `json:"allocated"`
 
-	// free is the number of the pool's advertised devices that are not
-	// prepared for a claim.
+	// free is the number of advertised devices that are not prepared.
 	//
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	Free int32 `json:"free"`
 
-	// pfs are the physical functions that the pool's devices come from. One
-	// whose devices are away stays until the node config changes. Pools that
-	// share one are one wire. Devices such as dummies have none. Of many, the
-	// list has the first 64.
+	// pfs lists the first 64 PFs of the pool's devices. A PF whose devices disappear stays listed until the node config
+	// changes. Pools that share a PF are on one L2 segment.
 	//
 	// +optional
 	// +listType=set
@@ -196,7 +178,7 @@ type DevicePoolStatus struct {
 	PFs []string `json:"pfs,omitempty"`
 }
 
-// SkippedDevice is a device that is deliberately not offered.
+// SkippedDevice is a device that is deliberately not published.
 type SkippedDevice struct {
 	// manager is the name of the device's manager.
 	//
@@ -205,14 +187,14 @@ type SkippedDevice struct {
 	// +kubebuilder:validation:MaxLength=63
 	Manager string `json:"manager"`
 
-	// device is the name under which the device would be offered.
+	// device is the name that the device would be published under.
 	//
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
 	Device string `json:"device"`
 
-	// reason says why it is not, for people.
+	// reason explains why the device is not published.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=1024

@@ -12,7 +12,7 @@ import (
 // +kubebuilder:subresource:status
 // +kubebuilder:storageversion
 // +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`,description="Whether the node works with this configuration"
-// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`,description="Why it is ready, or why not"
+// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`,description="Reason of the Ready condition"
 // +kubebuilder:printcolumn:name="Degraded",type=string,JSONPath=`.status.conditions[?(@.type=="Degraded")].status`,description="Whether a part of the configuration could not be applied"
 // +kubebuilder:printcolumn:name="Devices",type=integer,JSONPath=`.status.devices`,description="Devices advertised to the scheduler"
 // +kubebuilder:printcolumn:name="Allocated",type=integer,JSONPath=`.status.allocatedDevices`,description="Devices prepared for a claim"
@@ -22,14 +22,13 @@ import (
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:validation:XValidation:rule="!has(self.spec.pools) || self.spec.pools.all(p, size(self.metadata.name) + 1 + size(p.name) <= 253)",message="the node's name and the pool's name, joined by a slash, must be at most 253 characters",fieldPath=".spec.pools"
 
-// CiliumNetworkDriverNodeConfig configures the network driver of one node: the
-// one that has this object's name.
+// CiliumNetworkDriverNodeConfig configures the network driver on the node with the same name.
 type CiliumNetworkDriverNodeConfig struct {
 	metav1.TypeMeta `json:",inline"`
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// spec is what the node shall offer.
+	// spec selects the devices that the node publishes.
 	//
 	// +required
 	Spec CiliumNetworkDriverNodeConfigSpec `json:"spec"`
@@ -50,14 +49,11 @@ type CiliumNetworkDriverNodeConfigList struct {
 	Items []CiliumNetworkDriverNodeConfig `json:"items"`
 }
 
-// CiliumNetworkDriverNodeConfigSpec says which devices a node has and in which
-// pools it offers them.
+// CiliumNetworkDriverNodeConfigSpec specifies which devices a node publishes, and in which pools.
 //
-// +kubebuilder:validation:XValidation:rule="!has(self.pools) || self.pools.all(p, !has(p.attributes) || p.attributes.all(k, !k.startsWith(self.driverName + '/')))",message="an attribute of the driver's domain is named without it",fieldPath=".pools"
+// +kubebuilder:validation:XValidation:rule="!has(self.pools) || self.pools.all(p, !has(p.attributes) || p.attributes.all(k, !k.startsWith(self.driverName + '/')))",message="an attribute name must not be prefixed with the driver's name",fieldPath=".pools"
 type CiliumNetworkDriverNodeConfigSpec struct {
-	// driverName is the name under which the driver registers with kubelet and
-	// publishes ResourceSlices. A change takes effect when the agent is
-	// restarted, and so does one of a draRegistration field.
+	// driverName is the DRA driver name. Changing it or a draRegistration field requires an agent restart.
 	//
 	// +optional
 	// +kubebuilder:default="networkdriver.cilium.io"
@@ -66,8 +62,7 @@ type CiliumNetworkDriverNodeConfigSpec struct {
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",message="must be a DNS subdomain: lower case letters, digits, '-' and '.', each part beginning and ending with a letter or digit"
 	DriverName string `json:"driverName"`
 
-	// draRegistrationRetryInterval is the time between two attempts to
-	// register with kubelet, in seconds.
+	// draRegistrationRetryInterval is the delay between attempts to register with kubelet, in seconds.
 	//
 	// +optional
 	// +kubebuilder:default=1
@@ -75,7 +70,7 @@ type CiliumNetworkDriverNodeConfigSpec struct {
 	// +kubebuilder:validation:Maximum=3600
 	DraRegistrationRetryInterval int32 `json:"draRegistrationRetryInterval"`
 
-	// draRegistrationTimeout is how long one attempt may take, in seconds.
+	// draRegistrationTimeout is the timeout of one attempt, in seconds.
 	//
 	// +optional
 	// +kubebuilder:default=5
@@ -83,8 +78,8 @@ type CiliumNetworkDriverNodeConfigSpec struct {
 	// +kubebuilder:validation:Maximum=3600
 	DraRegistrationTimeout int32 `json:"draRegistrationTimeout"`
 
-	// draRegistrationMaxAttempts is the number of attempts after which the
-	// registration counts as failed; it is then tried again, less often.
+	// draRegistrationMaxAttempts is the number of attempts before registration is reported as failed. The agent then
+	// retries less often.
 	//
 	// +optional
 	// +kubebuilder:default=10
@@ -92,15 +87,13 @@ type CiliumNetworkDriverNodeConfigSpec struct {
 	// +kubebuilder:validation:Maximum=100000
 	DraRegistrationMaxAttempts int32 `json:"draRegistrationMaxAttempts"`
 
-	// deviceManagerConfigs turns device managers on and configures them. One
-	// that is not mentioned is off.
+	// deviceManagerConfigs configures the device managers. An omitted manager is disabled.
 	//
 	// +optional
 	DeviceManagerConfigs *CiliumNetworkDriverDeviceManagerConfig `json:"deviceManagerConfigs,omitempty"`
 
-	// pools are the groups in which devices are offered. A device that no pool
-	// matches is not offered. One that several match goes to the first of them
-	// in the order of their names.
+	// pools group the published devices. A device that matches no pool is not published. If several pools match, the
+	// first in name order wins.
 	//
 	// +optional
 	// +listType=map
@@ -111,10 +104,9 @@ type CiliumNetworkDriverNodeConfigSpec struct {
 	Pools []CiliumNetworkDriverDevicePoolConfig `json:"pools,omitempty"`
 }
 
-// CiliumNetworkDriverDeviceManagerConfig configures the device managers. One
-// that is not mentioned is off.
+// CiliumNetworkDriverDeviceManagerConfig configures the device managers. An omitted manager is disabled.
 //
-// +kubebuilder:validation:XValidation:rule="!has(self.macvlan) || !has(self.macvlan.parents) || !has(self.ipvlan) || !has(self.ipvlan.parents) || !self.macvlan.parents.exists(m, self.ipvlan.parents.exists(i, i.ifName == m.ifName))",message="an interface is the parent of macvlan links or of ipvlan links, not of both"
+// +kubebuilder:validation:XValidation:rule="!has(self.macvlan) || !has(self.macvlan.parents) || !has(self.ipvlan) || !has(self.ipvlan.parents) || !self.macvlan.parents.exists(m, self.ipvlan.parents.exists(i, i.ifName == m.ifName))",message="an interface cannot be both a macvlan parent and an ipvlan parent"
 type CiliumNetworkDriverDeviceManagerConfig struct {
 	// sriov configures the manager of SR-IOV virtual functions.
 	//
@@ -126,32 +118,31 @@ type CiliumNetworkDriverDeviceManagerConfig struct {
 	// +optional
 	Dummy *DummyDeviceManagerConfig `json:"dummy,omitempty"`
 
-	// netdev configures the manager of whole NICs.
+	// netdev configures the manager of physical NICs.
 	//
 	// +optional
 	Netdev *NetdevDeviceManagerConfig `json:"netdev,omitempty"`
 
-	// macvlan configures the manager of macvlan links.
+	// macvlan configures the manager of macvlan subinterfaces.
 	//
 	// +optional
 	Macvlan *MacvlanDeviceManagerConfig `json:"macvlan,omitempty"`
 
-	// ipvlan configures the manager of ipvlan links.
+	// ipvlan configures the manager of ipvlan subinterfaces.
 	//
 	// +optional
 	IPvlan *IPvlanDeviceManagerConfig `json:"ipvlan,omitempty"`
 }
 
-// SRIOVDeviceManagerConfig configures the manager of SR-IOV virtual functions
-// (VFs). It finds the VFs of every physical function (PF) of the node; Ifaces
-// is needed only to have VFs made.
+// SRIOVDeviceManagerConfig configures the manager of SR-IOV virtual functions (VFs). The manager discovers the VFs of
+// every physical function (PF) on the node. Ifaces is needed only to create VFs.
 type SRIOVDeviceManagerConfig struct {
 	// enabled turns the manager on.
 	//
 	// +required
 	Enabled bool `json:"enabled"`
 
-	// ifaces are the PFs on which VFs are to be made.
+	// ifaces lists the PFs on which to create VFs.
 	//
 	// +optional
 	// +listType=map
@@ -162,17 +153,15 @@ type SRIOVDeviceManagerConfig struct {
 
 // SRIOVDeviceConfig configures one physical function.
 type SRIOVDeviceConfig struct {
-	// ifName is the kernel's interface name of the PF.
+	// ifName is the PF's interface name.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=15
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	IfName string `json:"ifName"`
 
-	// vfCount is the number of VFs the PF shall have. It is written when the
-	// PF has none: VFs that are already there are left as they are, whatever
-	// their number. 0 makes none. The PF's own limit, sriov_totalvfs, counts
-	// too.
+	// vfCount is the number of VFs to create if the PF has none. Existing VFs are never changed. It must not exceed the
+	// PF's sriov_totalvfs.
 	//
 	// +required
 	// +kubebuilder:validation:Minimum=0
@@ -187,7 +176,7 @@ type DummyDeviceManagerConfig struct {
 	// +required
 	Enabled bool `json:"enabled"`
 
-	// count is the number of dummy links to offer: dummy0, dummy1 and so on.
+	// count is the number of dummy links to publish: dummy0, dummy1 and so on.
 	//
 	// +optional
 	// +kubebuilder:default=0
@@ -196,9 +185,8 @@ type DummyDeviceManagerConfig struct {
 	Count int32 `json:"count"`
 }
 
-// NetdevDeviceManagerConfig configures the manager of whole NICs: interfaces
-// of hardware, such as a port of a card or a virtio NIC, that the node itself
-// does not need.
+// NetdevDeviceManagerConfig configures the manager of physical NICs that the node itself does not need, such as a port
+// of a card or a virtio NIC.
 type NetdevDeviceManagerConfig struct {
 	// enabled turns the manager on.
 	//
@@ -206,15 +194,15 @@ type NetdevDeviceManagerConfig struct {
 	Enabled bool `json:"enabled"`
 }
 
-// MacvlanDeviceManagerConfig configures the manager of macvlan links: several pods
-// have links of their own on one NIC of the node, which stays on the host.
+// MacvlanDeviceManagerConfig configures the manager of macvlan subinterfaces. Each pod gets its own subinterface of a
+// parent NIC, which stays on the host.
 type MacvlanDeviceManagerConfig struct {
 	// enabled turns the manager on.
 	//
 	// +required
 	Enabled bool `json:"enabled"`
 
-	// parents are the NICs that pods share.
+	// parents lists the parent interfaces.
 	//
 	// +optional
 	// +listType=map
@@ -223,27 +211,25 @@ type MacvlanDeviceManagerConfig struct {
 	Parents []MacvlanParent `json:"parents,omitempty"`
 }
 
-// MacvlanParent is a NIC of the node that pods have macvlan links on.
+// MacvlanParent is a NIC on which the agent creates macvlan subinterfaces.
 type MacvlanParent struct {
-	// ifName is the kernel's interface name of the NIC: a physical one, which may
-	// have VFs, a bond or a bridge, in no VLAN. It may have the node's own
-	// addresses, and may not be a port of a bond or bridge, or a VF.
+	// ifName names an untagged physical NIC, bond or bridge. It may have VFs and the node's addresses. It must not be a
+	// VF or a port of a bond or bridge.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=15
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	IfName string `json:"ifName"`
 
-	// mode is how the links on the NIC reach each other: with bridge directly,
-	// with vepa by the switch, if that sends frames back where they came from,
-	// with private not at all. None of them reaches the host by the NIC.
+	// mode is how subinterfaces reach each other: directly (bridge), through a hairpin switch (vepa), or not at all
+	// (private). They never reach the host through the parent.
 	//
 	// +optional
 	// +kubebuilder:default=bridge
 	// +kubebuilder:validation:Enum=bridge;private;vepa
 	Mode string `json:"mode,omitempty"`
 
-	// links is how many links the NIC may have at once.
+	// links is the maximum number of subinterfaces.
 	//
 	// +optional
 	// +kubebuilder:default=32
@@ -252,15 +238,15 @@ type MacvlanParent struct {
 	Links int32 `json:"links,omitempty"`
 }
 
-// IPvlanDeviceManagerConfig configures the manager of ipvlan links: several pods
-// have links of their own on one NIC of the node, which stays on the host.
+// IPvlanDeviceManagerConfig configures the manager of ipvlan subinterfaces. Each pod gets its own subinterface of a
+// parent NIC, which stays on the host.
 type IPvlanDeviceManagerConfig struct {
 	// enabled turns the manager on.
 	//
 	// +required
 	Enabled bool `json:"enabled"`
 
-	// parents are the NICs that pods share.
+	// parents lists the parent interfaces.
 	//
 	// +optional
 	// +listType=map
@@ -269,27 +255,25 @@ type IPvlanDeviceManagerConfig struct {
 	Parents []IPvlanParent `json:"parents,omitempty"`
 }
 
-// IPvlanParent is a NIC of the node that pods have ipvlan links on.
+// IPvlanParent is a NIC on which the agent creates ipvlan subinterfaces.
 type IPvlanParent struct {
-	// ifName is the kernel's interface name of the NIC: a physical one, which may
-	// have VFs, a bond or a bridge, in no VLAN. It may not carry a default route
-	// of the node, nor be a port of a bond or bridge, or a VF.
+	// ifName names an untagged physical NIC, bond or bridge. It may have VFs. It must not carry the node's default
+	// route, or be a VF or a port of a bond or bridge.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=15
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	IfName string `json:"ifName"`
 
-	// mode is L2 for links that are on the NIC's network, or L3 for links that the
-	// node routes to, without broadcast and multicast. All links on a NIC have the
-	// same. None of them reaches the host by the NIC.
+	// mode is L2 to put subinterfaces on the parent's network, or L3 to route to them, without broadcast or multicast.
+	// They never reach the host through the parent.
 	//
 	// +optional
 	// +kubebuilder:default=L2
 	// +kubebuilder:validation:Enum=L2;L3
 	Mode string `json:"mode,omitempty"`
 
-	// links is how many links the NIC may have at once.
+	// links is the maximum number of subinterfaces.
 	//
 	// +optional
 	// +kubebuilder:default=32
@@ -300,72 +284,56 @@ type IPvlanParent struct {
 
 // CiliumNetworkDriverDevicePoolConfig describes one pool of devices.
 type CiliumNetworkDriverDevicePoolConfig struct {
-	// name is the pool's name, which devices carry as their attribute "pool".
-	// ResourceSlices have <node>/<pool>, of at most 253 characters.
+	// name is published as the device attribute "pool". ResourceSlices use <node>/<pool>.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=63
 	// +kubebuilder:validation:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",message="must be a DNS subdomain: lower case letters, digits, '-' and '.', each part beginning and ending with a letter or digit"
 	PoolName string `json:"name"`
 
-	// filter selects the pool's devices. Without a filter the pool has none;
-	// an empty filter selects every device. The fields of a filter are ANDed,
-	// the values of one field are ORed.
+	// filter selects the pool's devices. An unset filter selects none, and an empty one selects all. Fields are ANDed;
+	// the values of a field are ORed.
 	//
 	// +optional
 	Filter *CiliumNetworkDriverDeviceFilter `json:"filter,omitempty"`
 
-	// mode is who brings the pool's devices into pods. With Attach the driver
-	// does. With AllocateOnly it allots them and leaves them as they are: a CNI
-	// plugin takes them, which Multus calls with the device of the pod's claim.
-	// Such claims are made from a ResourceClaimTemplate and have no parameters.
-	// A change counts for claims that are prepared afterwards.
+	// mode selects who moves devices into pods: the driver (Attach), or a CNI plugin called by Multus (AllocateOnly).
+	// AllocateOnly claims must come from a ResourceClaimTemplate and have no parameters. A change affects only claims
+	// prepared later.
 	//
 	// +optional
 	// +kubebuilder:default=Attach
 	// +kubebuilder:validation:Enum=Attach;AllocateOnly
 	Mode string `json:"mode,omitempty"`
 
-	// claims is what claims may ask of the pool's devices by parameters of
-	// their own. Any lets them ask for any VLAN, address, route, network or driver;
-	// NetworkOnly for networks, whose namespaceSelector decides, for addresses
-	// of these, and for podIfName; None for nothing. Parameters in a DeviceClass are the administrator's, and not
-	// limited by this.
+	// claims limits the parameters that a claim may set. Any allows all. NetworkOnly allows networks, their addresses
+	// and podIfName. None allows none. DeviceClass parameters are not limited.
 	//
 	// +optional
 	// +kubebuilder:default=Any
 	// +kubebuilder:validation:Enum=Any;NetworkOnly;None
 	Claims string `json:"claims,omitempty"`
 
-	// podCapabilities is the most that containers of a pod may have that gets
-	// a device of the pool: NetAdmin allows NET_ADMIN and NET_RAW; NetRaw the
-	// latter, which a container has unless it drops it; None neither. Left out
-	// it is NetAdmin, but for devices on which the driver cannot contain such
-	// a pod: NetRaw in the mode AllocateOnly and on NICs that pods share, and
-	// on these None unless claims is Any.
+	// podCapabilities limits the capabilities of pods that use the pool. NetAdmin allows NET_ADMIN and NET_RAW, NetRaw
+	// allows NET_RAW (which containers have unless they drop it), and None allows neither. The default is NetAdmin,
+	// except where the driver cannot confine such a pod: NetRaw for AllocateOnly and subinterfaces, and None for
+	// subinterfaces unless claims is Any.
 	//
 	// +optional
 	// +kubebuilder:validation:Enum=None;NetRaw;NetAdmin
 	PodCapabilities string `json:"podCapabilities,omitempty"`
 
-	// attributes are the administrator's own, which the pool's devices carry in
-	// ResourceSlices as strings, such as a rack, a rail or a plane, for the
-	// selectors of classes and for matchAttribute. A name is an identifier, with
-	// a domain before it or without, for example rail or example.com/rail; one
-	// without is of the driver's domain. Names that the driver, Kubernetes or
-	// Multus give meaning to are refused.
+	// attributes are custom string attributes of the pool's devices, such as rail or example.com/rail, for selectors
+	// and matchAttribute. A name without a domain is in the driver's domain.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxProperties=8
 	// +kubebuilder:validation:XValidation:rule="self.all(k, k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z_][A-Za-z0-9_]{0,31}$') && k.indexOf('/') <= 63)",message="an attribute's name must be an identifier of at most 32 letters, digits and '_' that does not begin with a digit, with or without a DNS subdomain of at most 63 characters and '/' before it"
-	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.matches('^(pool|deviceManager|ifName|kernelIfName|mtu|mac|pfName|vfID|vendor|deviceID|driver|linkSpeed|iommuGroup|rdma|rdmaDevice|virtual|vlan|podMTU|(.*[.])?(kubernetes[.]io|k8s[.]io|cni[.]cncf[.]io)/.*)$'))",message="the driver's own attributes (pool, deviceManager, ifName, kernelIfName, mtu, mac, pfName, vfID, vendor, deviceID, driver, linkSpeed, iommuGroup, rdma, rdmaDevice, virtual, vlan, podMTU) and those of kubernetes.io, k8s.io and cni.cncf.io are not the administrator's"
+	// +kubebuilder:validation:XValidation:rule="self.all(k, !k.matches('^(pool|deviceManager|ifName|kernelIfName|mtu|mac|pfName|vfID|vendor|deviceID|driver|linkSpeed|iommuGroup|rdma|rdmaDevice|virtual|vlan|podMTU|(.*[.])?(kubernetes[.]io|k8s[.]io|cni[.]cncf[.]io)/.*)$'))",message="the driver's own attributes (pool, deviceManager, ifName, kernelIfName, mtu, mac, pfName, vfID, vendor, deviceID, driver, linkSpeed, iommuGroup, rdma, rdmaDevice, virtual, vlan, podMTU) and those of kubernetes.io, k8s.io and cni.cncf.io are reserved"
 	Attributes map[string]PoolAttribute `json:"attributes,omitempty"`
 
-	// faultEffect is the effect of the taints that devices get while they have a
-	// fault, such as a PF without a carrier. NoSchedule keeps new pods away.
-	// NoExecute also ends the pods that have the device, where its link is gone
-	// or dead; a device whose address another one has, that is slower than it
-	// was, or that fails to be attached gets NoSchedule all the same.
+	// faultEffect is the taint effect for unhealthy devices. NoSchedule blocks new pods. NoExecute also evicts pods if
+	// the link is down or missing; a duplicate address, reduced speed or attach failure still gives NoSchedule.
 	//
 	// +optional
 	// +kubebuilder:default=NoSchedule
@@ -378,48 +346,45 @@ type CiliumNetworkDriverDevicePoolConfig struct {
 // +kubebuilder:validation:MaxLength=64
 type PoolAttribute string
 
-// Who brings a pool's devices into pods.
+// Pool modes select who moves a pool's devices into pods.
 const (
-	// ModeAttach has the driver do it.
+	// ModeAttach makes the driver move the devices.
 	ModeAttach = "Attach"
-	// ModeAllocateOnly leaves it to a CNI plugin.
+	// ModeAllocateOnly leaves the move to a CNI plugin.
 	ModeAllocateOnly = "AllocateOnly"
 )
 
-// What claims may ask of a pool's devices.
+// These values limit the parameters that a claim may set for a pool's devices.
 const (
 	// ClaimsAny lets claims use every parameter.
 	ClaimsAny = "Any"
-	// ClaimsNetworkOnly lets them use network, addresses of it, and podIfName.
+	// ClaimsNetworkOnly lets claims set only network, addresses in that network, and podIfName.
 	ClaimsNetworkOnly = "NetworkOnly"
-	// ClaimsNone lets them use none.
+	// ClaimsNone lets claims set no parameters.
 	ClaimsNone = "None"
 )
 
-// What containers of a pod may have that gets a device of a pool.
+// These values limit the capabilities of pods that use a pool's devices.
 const (
 	// CapabilitiesNone allows neither NET_RAW nor NET_ADMIN.
 	CapabilitiesNone = "None"
 	// CapabilitiesNetRaw allows NET_RAW.
 	CapabilitiesNetRaw = "NetRaw"
-	// CapabilitiesNetAdmin allows both.
+	// CapabilitiesNetAdmin allows NET_RAW and NET_ADMIN.
 	CapabilitiesNetAdmin = "NetAdmin"
 )
 
-// Effects of the taints of devices that have a fault.
+// Taint effects for unhealthy devices.
 const (
-	// FaultEffectNoSchedule keeps new pods away.
+	// FaultEffectNoSchedule prevents new pods from using the device.
 	FaultEffectNoSchedule = "NoSchedule"
-	// FaultEffectNoExecute also ends the pods that have the device.
+	// FaultEffectNoExecute also evicts the pods that use the device.
 	FaultEffectNoExecute = "NoExecute"
 )
 
-// CiliumNetworkDriverDeviceFilter selects devices. A device matches when every
-// field that is given has one value that fits.
+// CiliumNetworkDriverDeviceFilter selects devices. A device must match at least one value of every field that is set.
 type CiliumNetworkDriverDeviceFilter struct {
-	// deviceManagers matches the manager of the device: sr-iov for VFs, dummy
-	// for dummy links, netdev for whole NICs, macvlan and ipvlan for NICs that
-	// pods share by such links.
+	// deviceManagers matches the device's manager: sr-iov for VFs, netdev for physical NICs.
 	//
 	// +optional
 	// +listType=set
@@ -427,10 +392,8 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +kubebuilder:validation:items:Enum=sr-iov;dummy;netdev;macvlan;ipvlan
 	DeviceManagers []string `json:"deviceManagers,omitempty"`
 
-	// ifNames matches the interface name of the device on the host; of a VF the
-	// last known one while it is in a pod. Macvlan and ipvlan links have none and
-	// do not match. A value may be in one pool only, and all pools together may
-	// have 512.
+	// ifNames matches the interface name on the host, or the last known one for a VF in a pod. Subinterfaces never
+	// match.
 	//
 	// +optional
 	// +listType=set
@@ -439,9 +402,8 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	IfNames []string `json:"ifNames,omitempty"`
 
-	// pfNames matches the interface name of a VF's physical function. Whole NICs,
-	// macvlan and ipvlan links do not match. Dummy links are not asked: to keep them
-	// out, say deviceManagers too.
+	// pfNames matches the name of a VF's PF. Physical NICs and subinterfaces never match. Dummy links ignore this
+	// field; exclude them with deviceManagers.
 	//
 	// +optional
 	// +listType=set
@@ -450,9 +412,8 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	PfNames []string `json:"pfNames,omitempty"`
 
-	// parentIfNames matches the interface name of a device's parent link, which
-	// macvlan and ipvlan links have. VFs are not asked, dummy links and whole NICs
-	// have no parent and do not match.
+	// parentIfNames matches the parent of a subinterface. VFs ignore this field. Dummy links and physical NICs never
+	// match.
 	//
 	// +optional
 	// +listType=set
@@ -461,8 +422,8 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	ParentIfNames []string `json:"parentIfNames,omitempty"`
 
-	// pciAddrs matches the PCI address of a VF or NIC. Dummy, macvlan and ipvlan
-	// links have none and do not match, here and in the fields below.
+	// pciAddrs matches the PCI address of a VF or NIC. Other devices never match this field, vendorIDs, deviceIDs or
+	// drivers.
 	//
 	// +optional
 	// +listType=set
@@ -480,8 +441,7 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^0x[0-9a-f]{4}$')",message="must be a PCI identifier: 0x and four lower case hexadecimal digits, for example 0x8086"
 	VendorIDs []string `json:"vendorIDs,omitempty"`
 
-	// deviceIDs matches the PCI device identifier of a VF, which is not its
-	// PF's, or of a NIC.
+	// deviceIDs matches the PCI device ID of a VF or NIC. A VF's ID differs from its PF's.
 	//
 	// +optional
 	// +listType=set
@@ -490,8 +450,7 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^0x[0-9a-f]{4}$')",message="must be a PCI identifier: 0x and four lower case hexadecimal digits, for example 0x8086"
 	DeviceIDs []string `json:"deviceIDs,omitempty"`
 
-	// drivers matches the kernel driver that a VF or NIC is bound to, for example
-	// igbvf, vfio-pci or virtio_net.
+	// drivers matches the kernel driver of a VF or NIC, such as igbvf or vfio-pci.
 	//
 	// +optional
 	// +listType=set
@@ -500,10 +459,8 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[A-Za-z0-9._-]+$')",message="must be the name of a kernel driver: letters, digits, '.', '_' and '-'"
 	Drivers []string `json:"drivers,omitempty"`
 
-	// policyRouted has the filter match VFs and whole NICs too that carry a
-	// default route in a table other than main and default, as nodes have it
-	// that route by policy. For other filters such a NIC is part of the node's
-	// own network.
+	// policyRouted also admits VFs and physical NICs that have a default route in a table other than main and default.
+	// Otherwise they count as the node's own network.
 	//
 	// +optional
 	PolicyRouted bool `json:"policyRouted,omitempty"`

@@ -30,7 +30,7 @@ const (
 // SchemeGroupVersion is the group and version of the types in this package.
 var SchemeGroupVersion = schema.GroupVersion{Group: GroupName, Version: Version}
 
-// CiliumNode is Cilium's object for a node, of which only the metadata matter here.
+// Names of Cilium's node object. The driver reads only its metadata.
 const (
 	CiliumNodeKind     = "CiliumNode"
 	CiliumNodeResource = "ciliumnodes"

@@ -7,8 +7,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// LabelSelector selects objects by their labels. One matches when all of the
-// selector does; an empty selector matches every object.
+// LabelSelector selects objects by their labels. An object must meet all requirements. An empty selector matches every
+// object.
 //
 // +structType=atomic
 type LabelSelector struct {
@@ -45,15 +45,13 @@ type LabelSelectorRequirement struct {
 	// +kubebuilder:validation:XValidation:rule="self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')",message="must be a label key: a name of at most 63 letters, digits, '-', '_' and '.', beginning and ending with a letter or digit, with or without a DNS subdomain and '/' before it"
 	Key string `json:"key"`
 
-	// operator relates key and values: In and NotIn (the label has one of the
-	// values or none of them; an object without the label matches NotIn), Exists
-	// and DoesNotExist.
+	// operator relates the key to the values. An object without the label matches NotIn.
 	//
 	// +required
 	// +kubebuilder:validation:Enum=In;NotIn;Exists;DoesNotExist
 	Operator metav1.LabelSelectorOperator `json:"operator"`
 
-	// values are for In and NotIn, which need at least one.
+	// values are required for In and NotIn, and forbidden otherwise.
 	//
 	// +optional
 	// +listType=atomic
@@ -61,8 +59,7 @@ type LabelSelectorRequirement struct {
 	Values []LabelValue `json:"values,omitempty"`
 }
 
-// AsLabelSelector returns the selector in the form that Kubernetes' libraries
-// take, nil for none.
+// AsLabelSelector converts the selector to the type that Kubernetes libraries accept. It returns nil for nil.
 func (s *LabelSelector) AsLabelSelector() *metav1.LabelSelector {
 	if s == nil {
 		return nil

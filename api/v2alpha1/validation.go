@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// Limits of the schema.
+// Limits from the CRD schema.
 const (
 	maxRegistrationSeconds  = 3600
 	maxRegistrationAttempts = 100000
@@ -40,21 +40,21 @@ const (
 	maxLabelKeyLength       = 317
 	maxLabelValueLength     = 63
 
-	// maxSlicePoolLength is the API's limit for the name of a pool in a
-	// ResourceSlice, which is the node's name, a slash, the pool's name.
+	// maxSlicePoolLength is the Kubernetes limit for a pool name in a ResourceSlice, where the driver uses
+	// <node>/<pool>.
 	maxSlicePoolLength = 253
 )
 
-// What the schema's rules say when they are broken, also said here.
+// These messages match those of the CEL rules in the CRD schema.
 const (
-	parentMessage   = "an interface is the parent of macvlan links or of ipvlan links, not of both"
+	parentMessage   = "an interface cannot be both a macvlan parent and an ipvlan parent"
 	poolNameMessage = "the node's name and the pool's name, joined by a slash, must be at most 253 characters"
 	ifNamesMessage  = "an ifNames value names one device and may be in the filter of one pool only"
 	totalMessage    = "the ifNames of all pools together may have at most 512 values"
 
 	attributeNameMessage     = "an attribute's name must be an identifier of at most 32 letters, digits and '_' that does not begin with a digit, with or without a DNS subdomain of at most 63 characters and '/' before it"
-	attributeReservedMessage = "the driver's own attributes (pool, deviceManager, ifName, kernelIfName, mtu, mac, pfName, vfID, vendor, deviceID, driver, linkSpeed, iommuGroup, rdma, rdmaDevice, virtual, vlan, podMTU) and those of kubernetes.io, k8s.io and cni.cncf.io are not the administrator's"
-	attributeDomainMessage   = "an attribute of the driver's domain is named without it"
+	attributeReservedMessage = "the driver's own attributes (pool, deviceManager, ifName, kernelIfName, mtu, mac, pfName, vfID, vendor, deviceID, driver, linkSpeed, iommuGroup, rdma, rdmaDevice, virtual, vlan, podMTU) and those of kubernetes.io, k8s.io and cni.cncf.io are reserved"
+	attributeDomainMessage   = "an attribute name must not be prefixed with the driver's name"
 
 	labelKeyLengthMessage = "a label key must have 1 to 317 characters"
 	valuesNeededMessage   = "must have at least one value for the operators In and NotIn"
@@ -76,8 +76,7 @@ var (
 		message:   "must be a DNS subdomain: lower case letters, digits, '-' and '.', each part beginning and ending with a letter or digit",
 	}
 
-	// ifNameFormat is what the kernel's dev_valid_name accepts, less what is
-	// not printable ASCII.
+	// ifNameFormat accepts the same names as the kernel's dev_valid_name, restricted to printable ASCII.
 	ifNameFormat = format{
 		maxLength: maxIfNameLength,
 		pattern:   regexp.MustCompile(`^[!-.0-9;-~]+$`),
@@ -111,7 +110,7 @@ var (
 	}
 )
 
-// Names of attributes, and those that mean something already.
+// These patterns match valid attribute names and reserved attribute names.
 var (
 	attributeName     = regexp.MustCompile(`^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z_][A-Za-z0-9_]{0,31}$`)
 	attributeReserved = regexp.MustCompile(`^(pool|deviceManager|ifName|kernelIfName|mtu|mac|pfName|vfID|vendor|deviceID|driver|linkSpeed|iommuGroup|rdma|rdmaDevice|virtual|vlan|podMTU|(.*[.])?(kubernetes[.]io|k8s[.]io|cni[.]cncf[.]io)/.*)$`)
@@ -122,7 +121,7 @@ var selectorOperators = []metav1.LabelSelectorOperator{
 	metav1.LabelSelectorOpIn, metav1.LabelSelectorOpNotIn, metav1.LabelSelectorOpExists, metav1.LabelSelectorOpDoesNotExist,
 }
 
-// What a pool may say of who attaches its devices, of claims, and of the taints of its devices.
+// Allowed values of a pool's enum fields.
 var (
 	modes           = []string{ModeAttach, ModeAllocateOnly}
 	claimParameters = []string{ClaimsAny, ClaimsNetworkOnly, ClaimsNone}
@@ -133,14 +132,13 @@ var (
 // deviceManagers are the managers that a filter may name.
 var deviceManagers = []string{"sr-iov", "dummy", "netdev", "macvlan", "ipvlan"}
 
-// The modes of links on a NIC that pods share, the default first.
+// Allowed modes of subinterfaces. The first of each list is the default.
 var (
 	macvlanModes = []string{"bridge", "private", "vepa"}
 	ipvlanModes  = []string{"L2", "L3"}
 )
 
-// Validate returns what is wrong with a node config, or nil. The error names
-// every field at fault and what it may hold.
+// Validate returns an error that names every invalid field of the node config and its allowed values, or nil.
 func (c *CiliumNetworkDriverNodeConfig) Validate() error {
 	spec := field.NewPath("spec")
 	errs := c.Spec.ValidateFields(spec)
@@ -152,8 +150,7 @@ func (c *CiliumNetworkDriverNodeConfig) Validate() error {
 	return errs.ToAggregate()
 }
 
-// Validate returns what is wrong with a cluster config, or nil. The error
-// names every field at fault and what it may hold.
+// Validate returns an error that names every invalid field of the cluster config and its allowed values, or nil.
 func (c *CiliumNetworkDriverClusterConfig) Validate() error {
 	spec := field.NewPath("spec")
 	var errs field.ErrorList
@@ -205,15 +202,13 @@ func (r *LabelSelectorRequirement) validate(path *field.Path) field.ErrorList {
 	return errs
 }
 
-// Validate returns what is wrong with a node config's spec, or nil: the rules
-// of the schema, for a spec that did not pass it or passed an older one. It
-// expects a spec with defaults.
+// Validate applies the rules of the CRD schema to a spec that the API server did not validate, or validated with an
+// older schema. Call Default first.
 func (s *CiliumNetworkDriverNodeConfigSpec) Validate() error {
 	return s.ValidateFields(field.NewPath("spec")).ToAggregate()
 }
 
-// ValidateFields is Validate for a spec found under path, with one error for
-// each field at fault.
+// ValidateFields is like Validate for a spec at the given path. It returns one error for each invalid field.
 func (s *CiliumNetworkDriverNodeConfigSpec) ValidateFields(path *field.Path) field.ErrorList {
 	errs := domainFormat.validate(path.Child("driverName"), s.DriverName)
 	errs = append(errs, validateRange(path.Child("draRegistrationRetryInterval"), s.DraRegistrationRetryInterval, 1, maxRegistrationSeconds)...)
@@ -289,7 +284,7 @@ func validateParent(path *field.Path, ifName, mode string, links int32, modes []
 func validatePools(path *field.Path, pools []CiliumNetworkDriverDevicePoolConfig) field.ErrorList {
 	errs := validateLength(path, len(pools), maxPools)
 	seen := map[string]bool{}
-	owner := map[string]int{} // ifNames value to the first pool that names it
+	owner := map[string]int{} // Maps each ifNames value to the first pool that lists it.
 	total := 0
 	for i, pool := range pools {
 		name := path.Index(i).Child("name")

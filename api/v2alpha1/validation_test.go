@@ -73,8 +73,8 @@ func (s *server) admit(t *testing.T, object map[string]any) field.ErrorList {
 	return errs
 }
 
-// TestValidate checks that the schema and Validate agree on every case, for
-// node configs and for cluster configs, and name the field at fault.
+// TestValidate checks that the schema and Validate agree on every case, for node configs and cluster configs, and that
+// both name the invalid field.
 func TestValidate(t *testing.T) {
 	nodeConfigs := newServer(t, v2alpha1.NodeConfigKind)
 	clusterConfigs := newServer(t, v2alpha1.ClusterConfigKind)
@@ -92,7 +92,7 @@ func TestValidate(t *testing.T) {
 				requireRefused(t, fieldErrors(t, config.Validate()), "spec", test.Field)
 			})
 			if test.NodeName != "" {
-				return // the name counts in node configs only
+				return // The name matters only for node configs.
 			}
 			t.Run("cluster config", func(t *testing.T) {
 				object := decode(t, v2alpha1.ClusterConfigKind, "workers", test.YAML, "spec", "spec")
@@ -108,7 +108,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// TestValidateNetwork checks the same for networks.
+// TestValidateNetwork checks that the schema and Validate agree on networks.
 func TestValidateNetwork(t *testing.T) {
 	server := newServer(t, v2alpha1.NetworkKind)
 	for _, test := range speccases.Networks {
@@ -129,8 +129,7 @@ func TestValidateNetwork(t *testing.T) {
 	}
 }
 
-// TestAddresses checks that the schema takes an address under its own name only,
-// which is the one that AddressName gives.
+// TestAddresses checks that the schema accepts an address only under the name that AddressName returns.
 func TestAddresses(t *testing.T) {
 	server := newServer(t, v2alpha1.AddressKind)
 	for _, test := range speccases.Addresses {
@@ -152,7 +151,7 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// TestSubnetAddresses counts what is given out.
+// TestSubnetAddresses counts the allocatable addresses of subnets.
 func TestSubnetAddresses(t *testing.T) {
 	for _, test := range []struct {
 		subnet v2alpha1.NetworkSubnet
@@ -176,8 +175,8 @@ func TestSubnetAddresses(t *testing.T) {
 	}
 }
 
-// TestRoutersAreNotGivenOut leaves out the next hops of a network's routes.
-func TestRoutersAreNotGivenOut(t *testing.T) {
+// TestNextHopsAreNotAllocated checks that the next hops of routes are not allocatable.
+func TestNextHopsAreNotAllocated(t *testing.T) {
 	spec := v2alpha1.CiliumNetworkDriverNetworkSpec{
 		NamespaceSelector: &v2alpha1.LabelSelector{},
 		Subnets:           []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/29"}, {CIDR: "2001:db8::/125"}, {CIDR: "198.51.100.0/31"}},
@@ -206,11 +205,11 @@ func TestRoutersAreNotGivenOut(t *testing.T) {
 	network.Spec.PolicyRouting = nil
 	require.NoError(t, network.Validate())
 	network.Spec.Subnets[0].Ranges = []v2alpha1.AddressRange{{From: "192.0.2.1", To: "192.0.2.1"}}
-	require.ErrorContains(t, network.Validate(), "spec.subnets[0]: Invalid value: \"192.0.2.0/29\": has no address that could be given out")
+	require.ErrorContains(t, network.Validate(), "spec.subnets[0]: Invalid value: \"192.0.2.0/29\": has no allocatable address")
 }
 
-// TestRulesOnOldestServer compiles the rules as Kubernetes 1.34 does, the oldest
-// that the driver works with: a new rule may use what 1.33 has.
+// TestRulesOnOldestServer compiles the CEL rules as Kubernetes 1.34, the oldest supported version, does. That version
+// lets a new rule use only the CEL features of 1.33.
 func TestRulesOnOldestServer(t *testing.T) {
 	env := environment.MustBaseEnvSet(version.MajorMinor(1, 33))
 	for _, kind := range []string{v2alpha1.NodeConfigKind, v2alpha1.ClusterConfigKind, v2alpha1.NetworkKind, v2alpha1.AddressKind} {
@@ -233,7 +232,7 @@ func requireRulesCompile(t *testing.T, env *environment.EnvSet, s *schema.Struct
 	}
 }
 
-// TestMessages checks that Validate says what the schema's rules say.
+// TestMessages checks that Validate uses the same messages as the CEL rules.
 func TestMessages(t *testing.T) {
 	var said []string
 	for _, test := range speccases.All {
@@ -319,7 +318,7 @@ func TestValidateSelector(t *testing.T) {
 	require.NoError(t, config.Validate(), "no selector")
 	require.Nil(t, config.Spec.NodeSelector.AsLabelSelector())
 
-	// A rule of the schema cannot afford to look at the keys of a map.
+	// Checking the keys of a map would exceed the CEL cost budget.
 	config.Spec.NodeSelector = &v2alpha1.LabelSelector{MatchLabels: map[string]v2alpha1.LabelValue{"a b": ""}}
 	require.ErrorContains(t, config.Validate(), `spec.nodeSelector.matchLabels: Invalid value: "a b": must be a label key`)
 }
@@ -334,7 +333,7 @@ func withSelector(t *testing.T, test speccases.Case) map[string]any {
 	return object
 }
 
-// TestDefault checks that Default and the schema give the same.
+// TestDefault checks that Default and the schema apply the same defaults.
 func TestDefault(t *testing.T) {
 	object := decode(t, v2alpha1.NodeConfigKind, "worker", "deviceManagerConfigs: {dummy: {enabled: true}}", "spec")
 	require.Empty(t, newServer(t, v2alpha1.NodeConfigKind).admit(t, object))
@@ -358,9 +357,8 @@ func TestDefault(t *testing.T) {
 	require.Equal(t, set, kept, "fields that are set stay as they are")
 }
 
-// TestFilterSurvives checks that no filter and an empty one stay different
-// things through the Go types.
-func TestFilterSurvives(t *testing.T) {
+// TestEmptyFilterRoundTrips checks that the Go types keep an unset filter distinct from an empty one.
+func TestEmptyFilterRoundTrips(t *testing.T) {
 	object := decode(t, v2alpha1.NodeConfigKind, "worker", "pools: [{name: none}, {name: all, filter: {}}]", "spec")
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
 	convert(t, object, config)
@@ -391,8 +389,7 @@ func decode(t *testing.T, kind, name, manifest string, path ...string) map[strin
 	return object
 }
 
-// integers turns the numbers of decoded YAML into what the API server's
-// decoder makes of them.
+// integers converts the numbers in decoded YAML to the types that the API server's decoder produces.
 func integers(value any) any {
 	switch value := value.(type) {
 	case map[string]any:
@@ -434,8 +431,8 @@ func fieldErrors(t *testing.T, err error) field.ErrorList {
 	return errs
 }
 
-// requireRefused checks that there is an error at the field under prefix, or
-// below it, and none elsewhere. No field means no error.
+// requireRefused checks that all errors are at or below the given field under prefix, and that there is at least one.
+// An empty field expects no error.
 func requireRefused(t *testing.T, errs field.ErrorList, prefix, wanted string) {
 	t.Helper()
 	if wanted == "" {

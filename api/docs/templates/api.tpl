@@ -2,46 +2,55 @@
 {{- define "gvList" -}}
 # API
 
-Every field of the custom resources, made from the comments in `api/v2alpha1` by `make generate`; `kubectl explain` has them too.
-How to use them: [configure.md](configure.md). The parameters in claims are no resource of their own: see
-[reference.md](reference.md#claim-parameters).
+This page lists every field of the custom resources. `make generate` builds it from `api/v2alpha1`, and `kubectl explain`
+shows the same descriptions. See [configure.md](configure.md) for examples, and
+[reference.md](reference.md#claim-parameters) for claim parameters.
 
-A value that is not allowed is refused when the object is written, with its field and what is allowed.
+The API server refuses an invalid value, with a message that names the field and the full rule.
 {{ range . }}{{ $gv := . }}{{ range reverse .SortedKinds }}{{ template "kind" dict "version" $gv.GroupVersionString "type" ($gv.TypeForKind .) }}{{ end }}{{ end }}
 {{- end -}}
 
 {{- define "kind" }}{{ $kind := .type.Name }}{{ $resource := first (index .type.Markers "kubebuilder:resource") }}
 ## {{ $kind }}
 
-`apiVersion: {{ .version }}`, `kind: {{ $kind }}`, {{ lower $resource.Scope }}-scoped, short `{{ join "`, `" $resource.ShortName }}`.
+`apiVersion: {{ .version }}`, `kind: {{ $kind }}`, {{ lower $resource.Scope }}-scoped, short name `{{ join "`, `" $resource.ShortName }}`.
 
 {{ .type.Doc }}
 {{ range index .type.Markers "kubebuilder:validation:XValidation" }}
-A rule over several fields: {{ .Message }}.
+Validation: {{ .Message }}.
 {{ end }}{{ range .type.Members }}{{ if has .Name (list "spec" "status") }}
 ### {{ $kind }} {{ .Name }}
-
-{{ .Doc }}
 
 | Field | Type | Default | Allowed | Meaning |
 |---|---|---|---|---|
 {{ template "rows" dict "path" "" "members" .Type.Members }}{{ end }}{{ end }}
 {{- end -}}
 
-{{- /* A row for each field and, with a longer path, for each of the fields of its type. A type that is the spec of a kind has
-       a table already. */ -}}
+{{- /* One row for each field, followed by rows for the fields of its type. Types that are documented elsewhere on the
+       page or by Kubernetes get a link instead. */ -}}
 {{- define "rows" -}}
 {{- $path := .path -}}
 {{- range .members -}}
-{{- $array := ternary "[]" "" (hasSuffix " array" (markdownRenderType .Type)) -}}
+{{- $rendered := markdownRenderType .Type -}}
+{{- $array := ternary "[]" "" (hasSuffix " array" $rendered) -}}
 {{- $ours := hasPrefix "github.com/cilium/networkdriver/" .Type.Package -}}
 {{- $kind := trimSuffix "Spec" .Type.Name -}}
+{{- $expand := false -}}
 | `{{ $path }}{{ .Name }}` | {{ $array }}
-{{- if not $ours }}{{ trimSuffix " array" (markdownRenderType .Type) }}
-{{- else if ne $kind .Type.Name }}[{{ $kind }} spec](#{{ lower $kind }}-spec)
-{{- else }}object{{ end }} | {{ template "default" . }} | {{ template "allowed" .Markers }} | {{ template "text" .Doc }} |
-{{ if and $ours (eq $kind .Type.Name) }}{{ template "rows" dict "path" (print $path .Name $array ".") "members" .Type.Members }}{{ end }}
+{{- if hasPrefix "object (keys:" $rendered }}map[string]string
+{{- else if not $ours }}{{ regexReplaceAll `^\[(\w+)\].*` (trimSuffix " array" $rendered) "${1}" }}
+{{- else if ne $kind .Type.Name }}[NodeConfig spec](#{{ lower $kind }}-spec)
+{{- else if eq .Name "namespaceSelector" }}[label selector](#ciliumnetworkdriverclusterconfig-spec)
+{{- else if not .Type.Members }}string
+{{- else }}object{{ $expand = true }}{{ end }} | {{ template "default" . }} | {{ template "allowed" .Markers }} | {{ template "meaning" . }} |
+{{ if $expand }}{{ template "rows" dict "path" (print $path .Name $array ".") "members" .Type.Members }}{{ end }}
 {{- end -}}
+{{- end -}}
+
+{{- /* A description begins with the name of its field, which the row already shows. */ -}}
+{{- define "meaning" -}}
+{{- $doc := regexReplaceAll (print "^" .Name `\s+((is|are)\s+)?`) .Doc "" -}}
+{{- template "text" print (upper (substr 0 1 $doc)) (substr 1 -1 $doc) -}}
 {{- end -}}
 
 {{- define "default" -}}
@@ -50,20 +59,23 @@ A rule over several fields: {{ .Message }}.
 
 {{- define "allowed" -}}
 {{- $all := list -}}
+{{- /* Many fields share these formats, so the page names them without the details. */ -}}
+{{- $details := `^must be (an interface name|a DNS subdomain|a label key|an address in canonical form|a subnet with no bit set beyond the prefix length).*` -}}
 {{- $min := first (index . "kubebuilder:validation:Minimum") -}}
 {{- $max := first (index . "kubebuilder:validation:Maximum") -}}
-{{- if and (not (kindIs "invalid" $min)) (not (kindIs "invalid" $max)) }}{{ $all = append $all (print $min " to " $max) }}
-{{- else if not (kindIs "invalid" $min) }}{{ $all = append $all (print $min " or more") }}{{ end -}}
-{{- with index . "kubebuilder:validation:MaxLength" }}{{ $all = append $all (print "at most " (first .) " characters") }}{{ end -}}
-{{- range index . "kubebuilder:validation:XValidation" }}{{ $all = append $all .Message }}{{ end -}}
+{{- if and (not (kindIs "invalid" $min)) (not (kindIs "invalid" $max)) }}{{ $all = append $all (print (int64 $min) " to " (int64 $max)) }}
+{{- else if not (kindIs "invalid" $min) }}{{ $all = append $all (print (int64 $min) " or more") }}{{ end -}}
+{{- with index . "kubebuilder:validation:Enum" }}{{ $all = append $all (print "`" (join "`, `" (first .)) "`") }}{{ end -}}
+{{- with index . "kubebuilder:validation:MaxLength" }}{{ $all = append $all (print "at most " (first .) " chars") }}{{ end -}}
+{{- range index . "kubebuilder:validation:XValidation" }}{{ $all = append $all (regexReplaceAll $details .Message "${1}") }}{{ end -}}
 {{- with index . "kubebuilder:validation:MaxItems" }}{{ $all = append $all (print "at most " (first .)) }}{{ end -}}
-{{- with index . "listMapKey" }}{{ $all = append $all (print "each with another `" (join "`, `" .) "`") }}{{ end -}}
-{{- with index . "listType" }}{{ if eq (toString (first .)) "set" }}{{ $all = append $all "no value twice" }}{{ end }}{{ end -}}
-{{- with index . "kubebuilder:validation:items:Enum" }}{{ $all = append $all (print "each `" (join "` or `" (first .)) "`") }}{{ end -}}
-{{- with index . "kubebuilder:validation:items:MaxLength" }}{{ $all = append $all (print "each at most " (first .) " characters") }}{{ end -}}
-{{- range index . "kubebuilder:validation:items:XValidation" }}{{ $all = append $all (print "each " .Message) }}{{ end -}}
+{{- with index . "listMapKey" }}{{ $all = append $all (print "unique `" (join "`, `" .) "`") }}{{ end -}}
+{{- with index . "listType" }}{{ if eq (toString (first .)) "set" }}{{ $all = append $all "unique" }}{{ end }}{{ end -}}
+{{- with index . "kubebuilder:validation:items:Enum" }}{{ $all = append $all (print "each `" (join "`, `" (first .)) "`") }}{{ end -}}
+{{- with index . "kubebuilder:validation:items:MaxLength" }}{{ $all = append $all (print "each at most " (first .) " chars") }}{{ end -}}
+{{- range index . "kubebuilder:validation:items:XValidation" }}{{ $all = append $all (print "each " (regexReplaceAll $details .Message "${1}")) }}{{ end -}}
 {{- template "text" join "; " $all -}}
 {{- end -}}
 
-{{- /* Text in a cell of a table. */ -}}
+{{- /* Escapes text for a table cell. */ -}}
 {{- define "text" }}{{ . | replace "\n" " " | replace "|" "\\|" | replace "<" "&lt;" }}{{ end -}}

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package speccases holds node config specs with what is wrong with them, for
-// tests that ask the schema, Validate and a real API server the same.
+// Package speccases holds valid and invalid specs. Tests run the same cases against the schema, Validate and a real API
+// server.
 package speccases
 
 import (
@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// Case is a spec and the verdict on it.
+// Case is a spec and the expected result of validating it.
 type Case struct {
-	// Name says what the case is about.
+	// Name describes the case.
 	Name string
 
 	// NodeName is the node config's name; empty where it does not matter.
@@ -21,16 +21,13 @@ type Case struct {
 	// YAML is the spec.
 	YAML string
 
-	// Field is the path, below the spec, of the field at fault; empty when the
-	// spec is valid.
+	// Field is the path of the invalid field, relative to the spec. It is empty for a valid spec.
 	Field string
 
-	// GoOnly is set where the schema's rules cannot tell the fault, such as the
-	// order of addresses, and Validate alone does.
+	// GoOnly is set if only Validate can detect the error, such as a reversed address range.
 	GoOnly bool
 
-	// SchemaOnly is set where the fault cannot be told in the Go types, such
-	// as a field of the wrong type.
+	// SchemaOnly is set if the Go types cannot represent the error, such as a field of the wrong type.
 	SchemaOnly bool
 }
 
@@ -42,13 +39,12 @@ func (c Case) Node() string {
 	return "worker-node-1"
 }
 
-// Address returns the spec of a case of an address.
+// Address returns the complete spec of an address case.
 func (c Case) Address() string {
 	return "network: storage\nnode: worker-1\nnamespace: default\nclaim: {name: c, uid: u}\npod: {name: p, uid: v}\nrequest: net\ndevice: dummy0\n" + c.YAML
 }
 
-// Networks are specs of networks. Field is below the object here, and NodeName
-// the network's name.
+// Networks are network specs. Here, Field is relative to the object and NodeName is the network's name.
 var Networks = []Case{
 	{Name: "smallest", YAML: `namespaceSelector: {}`},
 	{Name: "every field", NodeName: strings.Repeat("n", 63), YAML: `
@@ -60,7 +56,7 @@ vlanProtocol: 802.1ad
 mtu: 9000
 vf: {trust: false, spoofCheck: true, linkState: Auto, minTxRate: 100, maxTxRate: 1000}`},
 	{Name: "priority 0 without VLAN", YAML: `{namespaceSelector: {}, vlanPriority: 0, vlanProtocol: 802.1Q}`},
-	{Name: "a rate of its own, no limit", YAML: `{namespaceSelector: {}, vf: {minTxRate: 100, maxTxRate: 0}}`},
+	{Name: "minimum rate without a limit", YAML: `{namespaceSelector: {}, vf: {minTxRate: 100, maxTxRate: 0}}`},
 
 	{Name: "no selector", YAML: `vlan: 5`, Field: "spec.namespaceSelector"},
 	{Name: "bad selector", YAML: `namespaceSelector: {matchExpressions: [{key: a, operator: In}]}`, Field: "spec.namespaceSelector.matchExpressions[0].values"},
@@ -78,7 +74,7 @@ vf: {trust: false, spoofCheck: true, linkState: Auto, minTxRate: 100, maxTxRate:
 	{Name: "MTU too large", YAML: `{namespaceSelector: {}, mtu: 65536}`, Field: "spec.mtu"},
 	{Name: "unknown link state", YAML: `{namespaceSelector: {}, vf: {linkState: up}}`, Field: "spec.vf.linkState"},
 	{Name: "trust is text", YAML: `{namespaceSelector: {}, vf: {trust: "on"}}`, Field: "spec.vf.trust", SchemaOnly: true},
-	{Name: "rates crossed", YAML: `{namespaceSelector: {}, vf: {minTxRate: 100, maxTxRate: 99}}`, Field: "spec.vf.minTxRate"},
+	{Name: "minimum rate above the maximum", YAML: `{namespaceSelector: {}, vf: {minTxRate: 100, maxTxRate: 99}}`, Field: "spec.vf.minTxRate"},
 	{Name: "subnets", YAML: `
 namespaceSelector: {}
 mtu: 1280
@@ -113,7 +109,7 @@ policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 16}}`},
 	{Name: "range elsewhere", YAML: subnet(`cidr: 192.0.2.0/24, ranges: [{from: 192.0.2.1, to: 192.0.3.1}]`), Field: "spec.subnets[0].ranges"},
 	{Name: "range reversed", YAML: subnet(`cidr: 192.0.2.0/24, ranges: [{from: 192.0.2.9, to: 192.0.2.10}, {from: 192.0.2.20, to: 192.0.2.9}]`), Field: "spec.subnets[0].ranges[1]", GoOnly: true},
 	{Name: "range end is no address", YAML: subnet(`cidr: 192.0.2.0/24, ranges: [{from: 192.0.2.1, to: 192.0.2}]`), Field: "spec.subnets[0].ranges[0].to"},
-	{Name: "nothing left to give out", YAML: subnet(`cidr: 192.0.2.0/30, gateway: 192.0.2.1, exclude: [192.0.2.2]`), Field: "spec.subnets[0]", GoOnly: true},
+	{Name: "no allocatable address", YAML: subnet(`cidr: 192.0.2.0/30, gateway: 192.0.2.1, exclude: [192.0.2.2]`), Field: "spec.subnets[0]", GoOnly: true},
 	{Name: "bad exclude", YAML: subnet(`cidr: 192.0.2.0/24, exclude: [192.0.2.1/24]`), Field: "spec.subnets[0].exclude[0]"},
 	{Name: "bad node selector", YAML: subnet(`cidr: 192.0.2.0/24, nodeSelector: {matchLabels: {rack: a/b}}`), Field: "spec.subnets[0].nodeSelector.matchLabels"},
 	{Name: "subnets overlap", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}, {cidr: 10.0.0.0/8}, {cidr: 192.0.2.128/25}]}`, Field: "spec.subnets"},
@@ -136,23 +132,23 @@ policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 16}}`},
 	{Name: "reuse without subnets", YAML: `{namespaceSelector: {}, addressReuse: {mode: PodName}}`, Field: "spec.addressReuse"},
 	{Name: "reuse without a mode", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {retain: 1h}}`, Field: "spec.addressReuse.mode"},
 	{Name: "unknown mode of reuse", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: podName}}`, Field: "spec.addressReuse.mode"},
-	{Name: "reuse for no time", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: PodName, retain: 500ms}}`, Field: "spec.addressReuse.retain"},
+	{Name: "reuse below the minimum duration", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: PodName, retain: 500ms}}`, Field: "spec.addressReuse.retain"},
 	{Name: "reuse for more than a year", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: PodName, retain: 8761h}}`, Field: "spec.addressReuse.retain"},
-	{Name: "reuse for less than no time", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: PodName, retain: -1h}}`, Field: "spec.addressReuse.retain"},
+	{Name: "reuse with a negative duration", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: PodName, retain: -1h}}`, Field: "spec.addressReuse.retain"},
 	{Name: "reuse for days", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: PodName, retain: 7d}}`, Field: "spec.addressReuse.retain"},
 	{Name: "negative rate", YAML: `{namespaceSelector: {}, vf: {maxTxRate: -1}}`, Field: "spec.vf.maxTxRate"},
 }
 
-// Addresses are specs of addresses without the fields that all of them have.
-// Field is below the object here, and NodeName the address's name.
+// Addresses are address specs without their common fields. Here, Field is relative to the object and NodeName is the
+// address's name.
 var Addresses = []Case{
 	{Name: "IPv4", NodeName: "storage.192.0.2.10", YAML: `address: 192.0.2.10`},
 	{Name: "IPv6", NodeName: "storage.2001-0db8-0000-0000-0000-0000-0000-0010", YAML: `address: '2001:db8::10'`},
 	{Name: "reserved", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nreservation: {claim: net, request: net, ordinal: 0}"},
 	{Name: "released", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nreservation: {claim: net, request: net, ordinal: 0}\nstate: Released\nreleasedAt: '2026-01-02T03:04:05Z'"},
-	{Name: "released at no time", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nreservation: {claim: net, request: net, ordinal: 0}\nstate: Released", Field: "spec.state"},
-	{Name: "released for nobody", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nstate: Released\nreleasedAt: '2026-01-02T03:04:05Z'", Field: "spec.state"},
-	{Name: "in use since it was released", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nreleasedAt: '2026-01-02T03:04:05Z'", Field: "spec.state"},
+	{Name: "released without releasedAt", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nreservation: {claim: net, request: net, ordinal: 0}\nstate: Released", Field: "spec.state"},
+	{Name: "released without a reservation", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nstate: Released\nreleasedAt: '2026-01-02T03:04:05Z'", Field: "spec.state"},
+	{Name: "in use with releasedAt", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nreleasedAt: '2026-01-02T03:04:05Z'", Field: "spec.state"},
 	{Name: "unknown state", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nstate: Free", Field: "spec.state"},
 	{Name: "ordinal below 0", NodeName: "storage.192.0.2.10", YAML: "address: 192.0.2.10\nreservation: {claim: net, request: net, ordinal: -1}", Field: "spec.reservation.ordinal"},
 	{Name: "another network", NodeName: "backup.192.0.2.10", YAML: `address: 192.0.2.10`, Field: "metadata"},
@@ -170,14 +166,14 @@ var All = []Case{
 	{Name: "dummies", YAML: `
 deviceManagerConfigs: {dummy: {enabled: true, count: 3}}
 pools: [{name: fast-net, filter: {deviceManagers: [dummy]}}]`},
-	{Name: "shared NICs", YAML: `
+	{Name: "subinterface parents", YAML: `
 deviceManagerConfigs:
   macvlan: {enabled: true, parents: [{ifName: eth0}, {ifName: bond0.7, mode: vepa, links: 256}, {ifName: br0, mode: private, links: 1}]}
   ipvlan: {enabled: true, parents: [{ifName: eth1}, {ifName: eth2, mode: L3}]}
 pools: [{name: shared, filter: {deviceManagers: [macvlan, ipvlan], parentIfNames: [eth0, eth1]}}]`},
-	{Name: "shared NIC twice", YAML: `deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0}, {ifName: eth0}]}}`,
+	{Name: "duplicate parent", YAML: `deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0}, {ifName: eth0}]}}`,
 		Field: "deviceManagerConfigs.macvlan.parents[1]"},
-	{Name: "shared NIC of two kinds", YAML: `
+	{Name: "parent of both macvlan and ipvlan", YAML: `
 deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0}]}, ipvlan: {enabled: true, parents: [{ifName: eth1}, {ifName: eth0}]}}`,
 		Field: "deviceManagerConfigs"},
 	{Name: "unknown mode of macvlan", YAML: `deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0, mode: passthru}]}}`,
@@ -210,25 +206,25 @@ pools:
     vendorIDs: ['0x8086']
     deviceIDs: ['0x10ca']
     drivers: [igbvf, vfio-pci, mlx5_core]`},
-	{Name: "who attaches", YAML: `pools: [{name: a, mode: Attach}, {name: b, mode: AllocateOnly}]`},
+	{Name: "pool modes", YAML: `pools: [{name: a, mode: Attach}, {name: b, mode: AllocateOnly}]`},
 	{Name: "unknown mode", YAML: `pools: [{name: a}, {name: b, mode: allocateOnly}]`, Field: "pools[1].mode"},
-	{Name: "what claims may ask", YAML: `pools: [{name: a, claims: Any}, {name: b, claims: NetworkOnly}, {name: c, claims: None}]`},
-	{Name: "unknown answer to what claims may ask", YAML: `pools: [{name: a}, {name: b, claims: none}]`, Field: "pools[1].claims"},
-	{Name: "what pods may have", YAML: `pools: [{name: a, podCapabilities: None}, {name: b, podCapabilities: NetRaw}, {name: c, podCapabilities: NetAdmin}]`},
-	{Name: "unknown answer to what pods may have", YAML: `pools: [{name: a}, {name: b, podCapabilities: NET_ADMIN}]`, Field: "pools[1].podCapabilities"},
-	{Name: "what faults do", YAML: `pools: [{name: a, faultEffect: NoSchedule}, {name: b, faultEffect: NoExecute}]`},
-	{Name: "unknown effect of faults", YAML: `pools: [{name: a}, {name: b, faultEffect: PreferNoSchedule}]`, Field: "pools[1].faultEffect"},
-	{Name: "attributes of one's own", YAML: `
+	{Name: "claims values", YAML: `pools: [{name: a, claims: Any}, {name: b, claims: NetworkOnly}, {name: c, claims: None}]`},
+	{Name: "unknown claims value", YAML: `pools: [{name: a}, {name: b, claims: none}]`, Field: "pools[1].claims"},
+	{Name: "podCapabilities values", YAML: `pools: [{name: a, podCapabilities: None}, {name: b, podCapabilities: NetRaw}, {name: c, podCapabilities: NetAdmin}]`},
+	{Name: "unknown podCapabilities value", YAML: `pools: [{name: a}, {name: b, podCapabilities: NET_ADMIN}]`, Field: "pools[1].podCapabilities"},
+	{Name: "faultEffect values", YAML: `pools: [{name: a, faultEffect: NoSchedule}, {name: b, faultEffect: NoExecute}]`},
+	{Name: "unknown faultEffect", YAML: `pools: [{name: a}, {name: b, faultEffect: PreferNoSchedule}]`, Field: "pools[1].faultEffect"},
+	{Name: "custom attributes", YAML: `
 pools: [{name: a, attributes: {rail: "3", example.com/rack: r12, _x: "", Plane_2: '` + strings.Repeat("é", 64) + `'}}]`},
 	{Name: "too many attributes", YAML: `pools: [{name: a, attributes: {a1: x, a2: x, a3: x, a4: x, a5: x, a6: x, a7: x, a8: x, a9: x}}]`, Field: "pools[0].attributes"},
 	{Name: "attribute that is no identifier", YAML: `pools: [{name: a, attributes: {top-rack: x}}]`, Field: "pools[0].attributes"},
-	{Name: "attribute of a long name", YAML: `pools: [{name: a, attributes: {` + strings.Repeat("a", 33) + `: x}}]`, Field: "pools[0].attributes"},
-	{Name: "attribute of a long domain", YAML: `pools: [{name: a, attributes: {` + strings.Repeat("a", 64) + `/rack: x}}]`, Field: "pools[0].attributes"},
-	{Name: "attribute of a bad domain", YAML: `pools: [{name: a, attributes: {Example.com/rack: x}}]`, Field: "pools[0].attributes"},
-	{Name: "attribute of the driver's", YAML: `pools: [{name: a, attributes: {mac: x}}]`, Field: "pools[0].attributes"},
-	{Name: "attribute that only metadata have", YAML: `pools: [{name: a, attributes: {vlan: x}}]`, Field: "pools[0].attributes"},
-	{Name: "attribute of Kubernetes's", YAML: `pools: [{name: a, attributes: {resource.kubernetes.io/pcieRoot: x}}]`, Field: "pools[0].attributes"},
-	{Name: "attribute of Multus's", YAML: `pools: [{name: a, attributes: {k8s.cni.cncf.io/resourceName: x}}]`, Field: "pools[0].attributes"},
+	{Name: "attribute with a long name", YAML: `pools: [{name: a, attributes: {` + strings.Repeat("a", 33) + `: x}}]`, Field: "pools[0].attributes"},
+	{Name: "attribute with a long domain", YAML: `pools: [{name: a, attributes: {` + strings.Repeat("a", 64) + `/rack: x}}]`, Field: "pools[0].attributes"},
+	{Name: "attribute with a bad domain", YAML: `pools: [{name: a, attributes: {Example.com/rack: x}}]`, Field: "pools[0].attributes"},
+	{Name: "attribute reserved by the driver", YAML: `pools: [{name: a, attributes: {mac: x}}]`, Field: "pools[0].attributes"},
+	{Name: "attribute reserved for device metadata", YAML: `pools: [{name: a, attributes: {vlan: x}}]`, Field: "pools[0].attributes"},
+	{Name: "attribute reserved by Kubernetes", YAML: `pools: [{name: a, attributes: {resource.kubernetes.io/pcieRoot: x}}]`, Field: "pools[0].attributes"},
+	{Name: "attribute reserved by Multus", YAML: `pools: [{name: a, attributes: {k8s.cni.cncf.io/resourceName: x}}]`, Field: "pools[0].attributes"},
 	{Name: "attribute with a long value", YAML: `pools: [{name: a, attributes: {rack: '` + strings.Repeat("a", 65) + `'}}]`, Field: "pools[0].attributes"},
 	{Name: "attribute that is a number", YAML: `pools: [{name: a, attributes: {rail: 3}}]`, Field: "pools[0].attributes", SchemaOnly: true},
 	{Name: "attribute of the driver's domain", YAML: `
@@ -237,7 +233,7 @@ pools: [{name: a, attributes: {nics.example.com/rack: x}}]`, Field: "pools"},
 	{Name: "no filter and an empty one", YAML: `pools: [{name: none}, {name: all, filter: {}}]`},
 	{Name: "pools that overlap by other fields than ifNames", YAML: `
 pools: [{name: a, filter: {pfNames: [ens1f0]}}, {name: b, filter: {pfNames: [ens1f0], drivers: [igbvf]}}]`},
-	{Name: "as many names as may be", YAML: pools(8, 64)},
+	{Name: "maximum number of ifNames", YAML: pools(8, 64)},
 
 	// Pools.
 	{Name: "duplicate pool names", YAML: `pools: [{name: a}, {name: b}, {name: a}]`, Field: "pools[2]"},
@@ -290,8 +286,8 @@ pools: [{name: a, filter: {ifNames: [v0], drivers: [igbvf]}}, {name: b, filter: 
 	{Name: "negative count", YAML: `deviceManagerConfigs: {dummy: {enabled: true, count: -1}}`, Field: "deviceManagerConfigs.dummy.count"},
 	{Name: "too large count", YAML: `deviceManagerConfigs: {dummy: {enabled: true, count: 1025}}`, Field: "deviceManagerConfigs.dummy.count"},
 	{Name: "neither enabled nor disabled", YAML: `deviceManagerConfigs: {dummy: {count: 1}}`, Field: "deviceManagerConfigs.dummy.enabled", SchemaOnly: true},
-	{Name: "whole NICs", YAML: `{deviceManagerConfigs: {netdev: {enabled: true}}, pools: [{name: p, filter: {deviceManagers: [netdev], policyRouted: true}}]}`},
-	{Name: "whole NICs neither enabled nor disabled", YAML: `deviceManagerConfigs: {netdev: {}}`, Field: "deviceManagerConfigs.netdev.enabled", SchemaOnly: true},
+	{Name: "physical NICs", YAML: `{deviceManagerConfigs: {netdev: {enabled: true}}, pools: [{name: p, filter: {deviceManagers: [netdev], policyRouted: true}}]}`},
+	{Name: "physical NICs neither enabled nor disabled", YAML: `deviceManagerConfigs: {netdev: {}}`, Field: "deviceManagerConfigs.netdev.enabled", SchemaOnly: true},
 
 	// Registration.
 	{Name: "empty driver name", YAML: `driverName: ""`, Field: "driverName"},
@@ -360,7 +356,7 @@ func iface(fields string) string {
 	return fmt.Sprintf("deviceManagerConfigs: {sriov: {enabled: true, ifaces: [{%s}]}}", fields)
 }
 
-// pools makes pools with a number of ifNames values each, none of them twice.
+// pools generates pools that each have the given number of distinct ifNames values.
 func pools(count, names int) string {
 	var b strings.Builder
 	b.WriteString("pools:\n")

@@ -27,15 +27,15 @@ spec:
       jsonPath: .spec.address
       name: Address
       type: string
-    - description: InUse, or Released and reserved for the pod
+    - description: InUse, or Released but reserved for the pod
       jsonPath: .spec.state
       name: State
       type: string
-    - description: Node whose device has it, or had it last
+    - description: Node that uses the address, or used it last
       jsonPath: .spec.node
       name: Node
       type: string
-    - description: Namespace of claim and pod
+    - description: Namespace of the claim and the pod
       jsonPath: .spec.namespace
       name: Namespace
       type: string
@@ -60,12 +60,10 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          CiliumNetworkDriverAddress says that an address of a network is a device's.
-          That the API server takes one object of a name is what makes the address
-          unique. The agent of the node makes and deletes it; nobody else should while
-          the node exists, as the pod may use the address. One that is reserved is
-          Released instead of deleted, and the agent of the node that the pod comes to
-          takes it over.
+          CiliumNetworkDriverAddress records that an IP address is assigned to a device. The object's name contains the
+          address, so the API server guarantees uniqueness. The node's agent creates and deletes the object. Do not delete it
+          while the node exists, because a pod may still use the address. A reserved address becomes Released instead of being
+          deleted, and the agent on the pod's next node takes it over.
         properties:
           apiVersion:
             description: |-
@@ -85,7 +83,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec says whose the address is.
+            description: spec identifies the owner of the address.
             properties:
               address:
                 description: address is the address in canonical form.
@@ -116,7 +114,7 @@ spec:
                 minLength: 1
                 type: string
               namespace:
-                description: namespace is that of claim and pod.
+                description: namespace is the namespace of the claim and the pod.
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -126,8 +124,7 @@ spec:
                 minLength: 1
                 type: string
               node:
-                description: node is the node whose device has it, or had it when
-                  it was released.
+                description: node is the node that uses the address, or used it last.
                 maxLength: 253
                 minLength: 1
                 type: string
@@ -152,8 +149,7 @@ spec:
                 maxLength: 63
                 type: string
               releasedAt:
-                description: releasedAt is when the device was free, of an address
-                  that is Released.
+                description: releasedAt is when a Released address was released.
                 format: date-time
                 type: string
               request:
@@ -163,24 +159,23 @@ spec:
                 type: string
               reservation:
                 description: |-
-                  reservation says for which device of the pod's name the address is kept
-                  after its device is free. Without one the object is deleted then.
+                  reservation identifies the pod's device for which the address stays reserved after release. Without it, release
+                  deletes the object.
                 properties:
                   claim:
-                    description: |-
-                      claim is the name that the pod has for the claim if the claim was made
-                      for it from a template, otherwise the claim's own.
+                    description: claim is the claim's name in the pod spec if it comes
+                      from a template, and otherwise the ResourceClaim's name.
                     maxLength: 253
                     minLength: 1
                     type: string
                   ordinal:
-                    description: ordinal is the number of the device among those of
-                      the request, from 0.
+                    description: ordinal is the device's index within the request,
+                      starting at 0.
                     format: int32
                     minimum: 0
                     type: integer
                   request:
-                    description: request is the claim's request, without subrequest.
+                    description: request is the claim's request, without the subrequest.
                     maxLength: 63
                     minLength: 1
                     type: string
@@ -191,16 +186,15 @@ spec:
                 type: object
               state:
                 default: InUse
-                description: |-
-                  state is InUse while a device has the address. Released is that of one
-                  that no device has and that is kept for the pod that it is reserved for.
+                description: state is InUse while a device has the address, and Released
+                  while it is only reserved for a pod.
                 enum:
                 - InUse
                 - Released
                 type: string
               vlan:
-                description: vlan is the VLAN of the network when the address was
-                  taken, 0 for none.
+                description: vlan is the network's VLAN when the address was allocated.
+                  0 means untagged.
                 format: int32
                 maximum: 4094
                 minimum: 0
@@ -216,9 +210,9 @@ spec:
             - request
             type: object
             x-kubernetes-validations:
-            - message: an address is made anew, not changed
+            - message: an address without a reservation is immutable
               rule: self == oldSelf || has(oldSelf.reservation)
-            - message: an address stays reserved for whom it is reserved
+            - message: the reservation of an address is immutable
               rule: '!has(oldSelf.reservation) || has(self.reservation) && self.reservation.claim
                 == oldSelf.reservation.claim && self.reservation.request == oldSelf.reservation.request
                 && self.reservation.ordinal == oldSelf.reservation.ordinal && self.network
@@ -231,13 +225,12 @@ spec:
                 == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan)
                 || self.vlan == oldSelf.vlan) && has(self.pool) == has(oldSelf.pool)
                 && (!has(self.pool) || self.pool == oldSelf.pool)
-            - message: an address that is Released changes only as it is taken over,
-                InUse
+            - message: a Released address can only change to InUse
               rule: oldSelf.state != 'Released' || self.state == 'InUse' || self ==
                 oldSelf
             - fieldPath: .state
-              message: an address that is Released has releasedAt and a reservation,
-                and one that is InUse no releasedAt
+              message: a Released address requires releasedAt and a reservation; an
+                InUse address must not have releasedAt
               rule: 'self.state == ''InUse'' ? !has(self.releasedAt) : has(self.releasedAt)
                 && has(self.reservation)'
         required:
@@ -245,8 +238,7 @@ spec:
         type: object
         x-kubernetes-validations:
         - fieldPath: .metadata
-          message: the name of an address must be that of its network, a dot and the
-            address
+          message: the name must have the form <network>.<address>
           rule: self.metadata.name.startsWith(self.spec.network + '.')
         - fieldPath: .metadata
           message: the name must end with the address, an IPv6 address as eight groups

@@ -23,23 +23,23 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
-    - description: VLAN of the network, 0 for none
+    - description: VLAN of the network, 0 for untagged
       jsonPath: .spec.vlan
       name: VLAN
       type: integer
-    - description: MTU of its interfaces, empty for that of the device
+    - description: MTU of its interfaces, empty for the device's own
       jsonPath: .spec.mtu
       name: MTU
       type: integer
-    - description: Addresses that devices have
+    - description: Addresses in use
       jsonPath: .status.usedAddresses
       name: Used
       type: integer
-    - description: Addresses that are left, of each family
+    - description: Free addresses of each IP family
       jsonPath: .status.free
       name: Free
       type: string
-    - description: Addresses that are kept for pods
+    - description: Addresses reserved for pods
       jsonPath: .status.reservedAddresses
       name: Reserved
       priority: 1
@@ -53,7 +53,7 @@ spec:
       name: Message
       priority: 1
       type: string
-    - description: Pools whose devices are on its wire, empty for all
+    - description: Pools whose devices can join, empty for all
       jsonPath: .spec.pools
       name: Pools
       priority: 1
@@ -65,12 +65,11 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          CiliumNetworkDriverNetwork is a network that claims join by its name. It says
-          what a device's link is on that network, and whose claims may join.
+          CiliumNetworkDriverNetwork is a network that claims join by name. It specifies how their devices are configured and
+          which namespaces may join.
 
-          What a claim is given is what the network says when the claim is prepared: a
-          change counts for claims that are prepared after it, and pods keep theirs
-          when the network is deleted.
+          The agent reads the network when it prepares a claim. Changing or deleting a network does not affect claims that are
+          already prepared.
         properties:
           apiVersion:
             description: |-
@@ -90,38 +89,31 @@ spec:
           metadata:
             type: object
           spec:
-            description: spec is what the network is.
+            description: spec describes the network.
             properties:
               addressReuse:
-                description: |-
-                  addressReuse says what becomes of an address when its device is free.
-                  Left out, others can have it.
+                description: addressReuse controls whether a released address stays
+                  reserved. By default it does not.
                 properties:
                   maxPerNamespace:
                     description: |-
-                      maxPerNamespace is how many released addresses are kept for one
-                      namespace, of both families together; those released first go first. No
-                      quota counts them, so that a network that tenants share needs it. 0 is any
-                      number.
+                      maxPerNamespace limits a namespace's released addresses, of both IP families together; the oldest are freed
+                      first. 0 means no limit. No quota covers them, so set it on shared networks.
                     format: int32
                     minimum: 0
                     type: integer
                   mode:
                     description: |-
-                      mode is None, where others can have the address, or PodName: it is kept
-                      for the pod of the same namespace and name, such as a StatefulSet's, which
-                      gets it again for the same device of its claim, on any node that its subnet
-                      is for. While the former pod's node has not released it the pod waits, and
-                      gets no other one.
+                      mode is None to free a released address, or PodName to reserve it for the next pod with the same namespace and
+                      name, as in a StatefulSet. That pod gets it on any node that the subnet selects, and waits until the previous
+                      node has released it.
                     enum:
                     - None
                     - PodName
                     type: string
                   retain:
                     default: 24h
-                    description: |-
-                      retain is how long an address is kept after it was released: 1s to 8760h,
-                      a year. Until then nobody else can have it.
+                    description: retain is how long a released address stays reserved.
                     maxLength: 32
                     pattern: ^([0-9]+([.][0-9]+)?(h|m|s|ms))+$
                     type: string
@@ -134,61 +126,54 @@ spec:
                 - mode
                 type: object
               interface:
-                description: |-
-                  interface are settings of the interface in the pod. What is left out
-                  stays as it is in the pod, but for acceptRA, which is 0 then.
+                description: interface holds sysctls of the interface in the pod.
+                  Unset fields keep the pod's values, except acceptRA.
                 properties:
                   acceptRA:
                     description: |-
-                      acceptRA is accept_ra: whether router advertisements are taken, 0 for no,
-                      1 for where the interface does not forward, 2 for always. Left out it is
-                      0, since whoever sends one on the network could become the pod's default
-                      router.
+                      acceptRA sets accept_ra: 0 ignores router advertisements, 1 accepts them unless forwarding, 2 always accepts
+                      them. It defaults to 0, because any sender could become the pod's default router.
                     format: int32
                     maximum: 2
                     minimum: 0
                     type: integer
                   arpAnnounce:
-                    description: 'arpAnnounce is arp_announce: which address is the
-                      sender of ARP requests.'
+                    description: arpAnnounce sets arp_announce, which selects the
+                      source address of ARP requests.
                     format: int32
                     maximum: 2
                     minimum: 0
                     type: integer
                   arpIgnore:
-                    description: 'arpIgnore is arp_ignore: which ARP requests are
-                      answered.'
+                    description: arpIgnore sets arp_ignore, which selects the ARP
+                      requests to answer.
                     format: int32
                     maximum: 8
                     minimum: 0
                     type: integer
                   forwarding:
-                    description: |-
-                      forwarding is forwarding of both families: whether what comes in by this
-                      interface for others is passed on.
+                    description: forwarding enables IPv4 and IPv6 forwarding of packets
+                      that arrive on this interface.
                     type: boolean
                   rpFilter:
-                    description: |-
-                      rpFilter is rp_filter: whether packets are dropped whose sender is not
-                      reached by this interface, 0 for no, 1 for strict and 2 for loose.
+                    description: 'rpFilter sets rp_filter, the reverse path filter:
+                      0 is off, 1 is strict and 2 is loose.'
                     format: int32
                     maximum: 2
                     minimum: 0
                     type: integer
                 type: object
               mtu:
-                description: |-
-                  mtu is the MTU of the interface in the pod, in bytes. Left out, it is
-                  that of the device. A VF's may not be larger than its PF's.
+                description: mtu is the MTU in the pod, in bytes. It defaults to the
+                  device's MTU. A VF's MTU cannot exceed its PF's.
                 format: int32
                 maximum: 65535
                 minimum: 68
                 type: integer
               namespaceSelector:
                 description: |-
-                  namespaceSelector selects the namespaces whose claims may join the
-                  network, by the labels of the namespaces. An empty one selects all of
-                  them. Whoever may label a namespace decides about this.
+                  namespaceSelector selects the namespaces whose claims may join. An empty selector matches all. Anyone who can
+                  label a namespace can grant it access.
                 properties:
                   matchExpressions:
                     description: matchExpressions are further requirements.
@@ -207,10 +192,8 @@ spec:
                               and ''/'' before it'
                             rule: self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
                         operator:
-                          description: |-
-                            operator relates key and values: In and NotIn (the label has one of the
-                            values or none of them; an object without the label matches NotIn), Exists
-                            and DoesNotExist.
+                          description: operator relates the key to the values. An
+                            object without the label matches NotIn.
                           enum:
                           - In
                           - NotIn
@@ -218,8 +201,8 @@ spec:
                           - DoesNotExist
                           type: string
                         values:
-                          description: values are for In and NotIn, which need at
-                            least one.
+                          description: values are required for In and NotIn, and forbidden
+                            otherwise.
                           items:
                             description: LabelValue is the value of a label.
                             maxLength: 63
@@ -270,31 +253,26 @@ spec:
                 x-kubernetes-map-type: atomic
               policyRouting:
                 description: |-
-                  policyRouting gives each device a routing table of its own, with the
-                  routes to its subnets and routes, for what is sent from its addresses. So
-                  two devices of a pod in one subnet answer on the wire they were asked on.
-                  An empty object turns it on.
+                  policyRouting gives each device its own routing table for traffic from its addresses, so that two devices in one
+                  subnet each reply on their own interface. An empty object enables it.
                 properties:
                   derive:
                     description: |-
-                      derive adds a route for each IPv4 address, derived from the address as
-                      the CNI plugin amd-host-device does it. In a network without subnets these
-                      are the addresses that NICs keep (the parameter keepAddresses), which
-                      claims have to ask for.
+                      derive adds a route derived from each IPv4 address, as the amd-host-device CNI plugin does. Without subnets it
+                      uses the NIC's own addresses, and claims must set keepAddresses.
                     properties:
                       nexthopNetAddrOffset:
                         description: |-
-                          nexthopNetAddrOffset is the number of the next hop in the address's
-                          subnet: 1 is the first host. It is given out to no device. It does not
-                          count in a /31, whose other address is the next hop.
+                          nexthopNetAddrOffset is the next hop's offset in the subnet; 1 is the first host. That address is never
+                          allocated. In a /31 the other address is the next hop instead.
                         format: int64
                         maximum: 4294967295
                         minimum: 0
                         type: integer
                       routeDstPrefixLen:
                         description: |-
-                          routeDstPrefixLen is the prefix length of the destination, which is the
-                          address cut to it; 0 is the default route.
+                          routeDstPrefixLen is the prefix length to which the address is masked to form the destination. 0 gives a default
+                          route.
                         format: int32
                         maximum: 32
                         minimum: 0
@@ -306,9 +284,8 @@ spec:
                 type: object
               pools:
                 description: |-
-                  pools are the pools whose devices are on the network's wire: a claim that
-                  is allotted a device of another one is refused. Without it every pool's
-                  devices are.
+                  pools lists the pools whose devices are connected to this network. Devices from other pools are refused. If
+                  unset, all pools are allowed.
                 items:
                   maxLength: 63
                   type: string
@@ -322,16 +299,15 @@ spec:
                 x-kubernetes-list-type: set
               routes:
                 description: |-
-                  routes are set in the pod, beside those to the subnets. One that the pod
-                  has already is refused; those of its other interfaces are not touched.
+                  routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of
+                  other interfaces are not changed.
                 items:
                   description: NetworkRoute is a route in the pod.
                   properties:
                     metric:
                       default: 0
-                      description: |-
-                        metric is the route's priority: of two to one destination the lower one
-                        is used. 0 is the kernel's default of the family.
+                      description: metric is the route's priority; the lowest wins.
+                        0 uses the kernel's default.
                       format: int32
                       maximum: 2147483647
                       minimum: 0
@@ -347,8 +323,8 @@ spec:
                         rule: isCIDR(self) && string(cidr(self).masked()) == self
                     via:
                       description: |-
-                        via is the next hop, which must be in one of the subnets, and is given
-                        out to no device. Left out it is the gateway of the device's subnet.
+                        via is the next hop. It must be in one of the subnets and is never allocated. It defaults to the gateway of the
+                        device's subnet.
                       maxLength: 39
                       type: string
                       x-kubernetes-validations:
@@ -359,7 +335,7 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - fieldPath: .via
-                    message: must be of the family of to
+                    message: must be in the same IP family as the destination
                     rule: '!has(self.via) || !isIP(self.via) || !isCIDR(self.to) ||
                       ip(self.via).family() == cidr(self.to).ip().family()'
                 maxItems: 32
@@ -370,9 +346,8 @@ spec:
                 x-kubernetes-list-type: map
               subnets:
                 description: |-
-                  subnets are the network's addresses. A device gets one of each family,
-                  from the first subnet of the family that is for its node and has one
-                  left. Without subnets devices get no address.
+                  subnets provide the addresses. A device gets one address per IP family, from the first subnet that selects its
+                  node and has a free address. Without subnets it gets none.
                 items:
                   description: NetworkSubnet is a subnet of a network.
                   properties:
@@ -386,8 +361,8 @@ spec:
                           length, in canonical form: for example 192.0.2.0/24 or 2001:db8::/64'
                         rule: isCIDR(self) && string(cidr(self).masked()) == self
                     exclude:
-                      description: exclude are addresses and subnets that are not
-                        given out.
+                      description: exclude lists addresses and subnets that are never
+                        allocated.
                       items:
                         maxLength: 43
                         type: string
@@ -399,19 +374,16 @@ spec:
                       type: array
                       x-kubernetes-list-type: set
                     gateway:
-                      description: |-
-                        gateway is the router of the subnet. It is not given out, and the next
-                        hop of routes without via; no default route comes of it.
+                      description: gateway is the subnet's router and the next hop
+                        of routes without via. It does not add a default route.
                       maxLength: 39
                       type: string
                       x-kubernetes-validations:
                       - message: must be an address in canonical form
                         rule: isIP(self) && ip.isCanonical(self)
                     nodeSelector:
-                      description: |-
-                        nodeSelector selects the nodes that the subnet is for, by the labels of
-                        their Node objects, as racks may have subnets of their own. Left out it
-                        is for all of them.
+                      description: nodeSelector limits the subnet to nodes with these
+                        Node labels, such as one rack. If unset, all nodes use it.
                       properties:
                         matchLabels:
                           additionalProperties:
@@ -434,13 +406,10 @@ spec:
                       x-kubernetes-map-type: atomic
                     ranges:
                       description: |-
-                        ranges are what of the subnet is given out. Left out it is every address.
-                        Never given out are the gateway and, of a subnet of more than two, the
-                        first address (of IPv6 the routers' anycast address) and the last one of
-                        IPv4.
+                        ranges limits the allocatable addresses; by default the whole subnet is used. The gateway is never allocated. In
+                        a subnet of more than two addresses, neither are the first address and the IPv4 broadcast address.
                       items:
-                        description: AddressRange is a range of addresses, the ends
-                          included.
+                        description: AddressRange is an inclusive range of addresses.
                         properties:
                           from:
                             description: from is the first address.
@@ -450,7 +419,8 @@ spec:
                             - message: must be an address in canonical form
                               rule: isIP(self) && ip.isCanonical(self)
                           to:
-                            description: to is the last address, not before from.
+                            description: to is the last address. It must not be lower
+                              than from.
                             maxLength: 39
                             type: string
                             x-kubernetes-validations:
@@ -472,7 +442,7 @@ spec:
                     rule: '!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr)
                       || cidr(self.cidr).containsIP(self.gateway)'
                   - fieldPath: .gateway
-                    message: a subnet of one address has no gateway
+                    message: a single-address subnet cannot have a gateway
                     rule: '!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).prefixLength()
                       < (cidr(self.cidr).ip().family() == 4 ? 32 : 128)'
                   - fieldPath: .ranges
@@ -488,43 +458,37 @@ spec:
                 x-kubernetes-list-type: map
               vf:
                 description: |-
-                  vf are the rights and limits that a VF has in the network. What is left
-                  out stays as it is on the host, and what is set is put back after the
-                  pod. A device that is no VF is refused where one is set.
+                  vf holds VF settings, which are restored on release. Unset fields keep the host's values. If any is set, devices
+                  other than VFs are refused.
                 properties:
                   linkState:
                     description: |-
-                      linkState is the carrier that the pod sees: Auto is that of the PF,
-                      Enable makes VFs of a PF reach each other without one, Disable is down.
+                      linkState is the VF's link state. Auto follows the PF, Enable is up even if the PF has no carrier, and Disable is
+                      down.
                     enum:
                     - Auto
                     - Enable
                     - Disable
                     type: string
                   maxTxRate:
-                    description: |-
-                      maxTxRate is the highest rate that the VF can send at, in Mbit/s, 0 for
-                      no limit.
+                    description: maxTxRate is the transmit rate limit in Mbit/s. 0
+                      means no limit.
                     format: int32
                     minimum: 0
                     type: integer
                   minTxRate:
-                    description: |-
-                      minTxRate is the rate that the VF can send at in any case, in Mbit/s, 0
-                      for none.
+                    description: minTxRate is the guaranteed transmit rate in Mbit/s.
+                      0 means none.
                     format: int32
                     minimum: 0
                     type: integer
                   spoofCheck:
-                    description: |-
-                      spoofCheck drops frames that the pod sends from another hardware address
-                      than the VF's.
+                    description: spoofCheck drops frames whose source MAC address
+                      is not the VF's.
                     type: boolean
                   trust:
-                    description: |-
-                      trust lets the pod change what else only the host may: the VF's hardware
-                      address, and that it receives frames for others. What exactly is up to the
-                      PF's driver.
+                    description: trust lets the pod change the VF's MAC address and
+                      use promiscuous mode. The details depend on the PF's driver.
                     type: boolean
                 type: object
                 x-kubernetes-validations:
@@ -535,24 +499,22 @@ spec:
               vlan:
                 default: 0
                 description: |-
-                  vlan is the VLAN that a VF's PF tags and filters the VF's frames with, 0
-                  for none. A device that cannot be held to a VLAN is refused. Without a
-                  VLAN a VF's frames are sent as the pod makes them, tagged ones too.
+                  vlan is the VLAN ID that the PF enforces for a VF. Devices that cannot enforce a VLAN are refused. With 0, a VF
+                  sends the pod's frames unchanged, even tagged ones.
                 format: int32
                 maximum: 4094
                 minimum: 0
                 type: integer
               vlanPriority:
-                description: vlanPriority is the priority (802.1p) in the tag, 0 if
-                  left out.
+                description: vlanPriority is the 802.1p priority in the VLAN tag.
+                  It defaults to 0.
                 format: int32
                 maximum: 7
                 minimum: 0
                 type: integer
               vlanProtocol:
-                description: |-
-                  vlanProtocol is the tag's protocol, 802.1Q if left out. Few PFs have
-                  802.1ad.
+                description: vlanProtocol is the protocol of the VLAN tag. It defaults
+                  to 802.1Q. Few PFs support 802.1ad.
                 enum:
                 - 802.1Q
                 - 802.1ad
@@ -562,8 +524,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .vlanPriority
-              message: 'a priority is part of a VLAN''s tag: the network needs a vlan,
-                or no vlanPriority'
+              message: 'vlanPriority requires a VLAN: set vlan or remove vlanPriority'
               rule: '!has(self.vlanPriority) || self.vlanPriority == 0 || (has(self.vlan)
                 && self.vlan > 0)'
             - fieldPath: .subnets
@@ -576,11 +537,11 @@ spec:
                 || (has(self.subnets) && self.subnets.exists(s, isCIDR(s.cidr) &&
                 has(s.gateway) && cidr(s.cidr).ip().family() == cidr(r.to).ip().family())))'
             - fieldPath: .policyRouting
-              message: there is nothing to route by without subnets or derive
+              message: policyRouting requires subnets or derive
               rule: '!has(self.policyRouting) || has(self.policyRouting.derive) ||
                 has(self.subnets)'
             - fieldPath: .addressReuse
-              message: there is no address to use again without subnets
+              message: addressReuse requires subnets
               rule: '!has(self.addressReuse) || self.addressReuse.mode == ''None''
                 || has(self.subnets)'
             - fieldPath: .mtu
@@ -588,21 +549,18 @@ spec:
               rule: '!has(self.mtu) || self.mtu >= 1280 || !has(self.subnets) || self.subnets.all(s,
                 !isCIDR(s.cidr) || cidr(s.cidr).ip().family() == 4)'
             - fieldPath: .vlanProtocol
-              message: 'a protocol is that of a VLAN''s tag: the network needs a vlan,
-                or no vlanProtocol'
+              message: 'vlanProtocol requires a VLAN: set vlan or remove vlanProtocol'
               rule: '!has(self.vlanProtocol) || self.vlanProtocol == ''802.1Q'' ||
                 (has(self.vlan) && self.vlan > 0)'
           status:
             description: status is written by the operator.
             properties:
               claims:
-                description: claims is the number of claims that have an address of
-                  the network.
+                description: claims is the number of claims that have an address.
                 format: int32
                 type: integer
               conditions:
-                description: 'conditions are the network''s conditions: Ready, Conflicting
-                  and Untagged.'
+                description: conditions are Ready, Conflicting and Untagged.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -663,26 +621,23 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               free:
-                description: |-
-                  free is the number of addresses that are left of each family, for people:
-                  from a million on as a power of two, such as "250 IPv4, 2^64 IPv6".
+                description: free summarizes the free addresses for display, such
+                  as "250 IPv4, 2^64 IPv6".
                 maxLength: 64
                 type: string
               freeAddresses:
-                description: freeAddresses is the number of addresses that are left,
-                  at most 2^63-1.
+                description: freeAddresses is the number of free addresses, capped
+                  at 2^63-1.
                 format: int64
                 type: integer
               observedGeneration:
-                description: |-
-                  observedGeneration is the generation of the object of which the status
-                  speaks.
+                description: observedGeneration is the generation that this status
+                  describes.
                 format: int64
                 type: integer
               reservedAddresses:
-                description: |-
-                  reservedAddresses is the number of addresses that no device has and that
-                  are kept for pods: addressReuse.
+                description: reservedAddresses is the number of released addresses
+                  that addressReuse reserves for pods.
                 format: int64
                 type: integer
               subnets:
@@ -695,17 +650,17 @@ spec:
                       maxLength: 43
                       type: string
                     free:
-                      description: free is the number of addresses that are left,
-                        at most 2^63-1.
+                      description: free is the number of free addresses, capped at
+                        2^63-1.
                       format: int64
                       type: integer
                     reserved:
-                      description: reserved is the number of addresses that are kept
-                        for pods.
+                      description: reserved is the number of addresses reserved for
+                        pods.
                       format: int64
                       type: integer
                     used:
-                      description: used is the number of addresses that devices have.
+                      description: used is the number of addresses in use.
                       format: int64
                       type: integer
                   required:
@@ -719,8 +674,7 @@ spec:
                 - cidr
                 x-kubernetes-list-type: map
               usedAddresses:
-                description: usedAddresses is the number of addresses that devices
-                  have.
+                description: usedAddresses is the number of addresses in use.
                 format: int64
                 type: integer
             type: object
