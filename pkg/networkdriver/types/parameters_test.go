@@ -17,14 +17,14 @@ func TestCheckAllocateOnly(t *testing.T) {
 		"addresses": `["192.0.2.1/24"]`, "driver": `"vfio-pci"`, "keepAddresses": `true`, "network": `"storage"`, "podIfName": `"net1"`, "rdma": `true`,
 		"routes": `[{"to":"10.0.0.0/8","via":"192.0.2.2"}]`, "vhost": `true`, "vlan": `0`,
 	} {
-		require.Contains(t, parameterNames, name)
+		require.Contains(t, ParameterNames(), name)
 		config, err := ParseDeviceConfig([]byte(`{"` + name + `":` + value + `}`))
 		require.NoError(t, err, name)
-		require.ErrorContains(t, config.CheckAllocateOnly(), name+": the driver changes nothing")
+		require.ErrorContains(t, config.CheckAllocateOnly(), name+": the device's pool has the mode AllocateOnly, so a CNI plugin configures the device; instead, ")
 		config.AllocateOnly = true
 		require.ErrorContains(t, config.Check(), name+": ")
 	}
-	require.Len(t, parameterNames, 9, "a new parameter has to be refused too")
+	require.Len(t, ParameterNames(), 9, "a new parameter has to be refused too")
 }
 
 // An agent that does not know of such devices must not move one.

@@ -1,0 +1,287 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+//lint:file-ignore SA1019 This file serves the implementations of the deprecated optional interfaces.
+
+package device
+
+// This file converts between this package's interfaces and those of package types, which StateDB tables store and
+// which programs outside the agent implement. It holds every type assertion on devices and managers.
+
+import (
+	"context"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// From returns the device that a table row holds. It returns nil for nil. From(Row(d)) is d.
+func From(d types.Device) Device {
+	switch d := d.(type) {
+	case nil:
+		return nil
+	case rowDevice:
+		return d.device
+	case Device:
+		return d
+	}
+	return adaptedDevice{d}
+}
+
+// Row returns the device in the form that table rows hold. It returns nil for nil. Row(From(d)) is d.
+func Row(d Device) types.Device {
+	switch d := d.(type) {
+	case nil:
+		return nil
+	case adaptedDevice:
+		return d.device
+	case types.Device:
+		return d
+	}
+	return rowDevice{d}
+}
+
+// InfoOf describes the device that a table row holds. It returns the zero Info for nil.
+func InfoOf(d types.Device) Info {
+	switch d := d.(type) {
+	case nil:
+		return Info{}
+	case rowDevice:
+		return d.device.Info()
+	case Device:
+		return d.Info()
+	}
+	return adaptedDevice{d}.Info()
+}
+
+// As returns the device as a kind's own type. The result is false for a device of another kind.
+func As[T Device](d Device) (T, bool) {
+	own, ok := d.(T)
+	return own, ok
+}
+
+// adaptedDevice is a [Device] that is implemented by a [types.Device] and its optional interfaces.
+type adaptedDevice struct{ device types.Device }
+
+func (a adaptedDevice) Info() Info {
+	i := Info{Name: a.device.IfName(), KernelIfName: a.device.KernelIfName(), adapted: a.device}
+	_, i.Rebindable = a.device.(types.Renewable)
+	if d, ok := a.device.(types.Owned); ok {
+		i.OwnerKey = d.NIC()
+	}
+	if d, ok := a.device.(types.Addressed); ok {
+		i.Addressing = d.Addressing()
+	}
+	if d, ok := a.device.(types.Verbed); ok {
+		i.ReadRDMADevice = d.RDMADevice
+	}
+	if d, ok := a.device.(types.Shared); ok {
+		i.Shares = d.Shares()
+		i.NewShare = func(name, owner string) Device { return From(d.Share(name, owner)) }
+	}
+	if d, ok := a.device.(types.Share); ok {
+		i.ShareOf = d.SharedName()
+	}
+	if d, ok := a.device.(interface{ Ports() []string }); ok {
+		i.Ports = d.Ports()
+	}
+	if d, ok := a.device.(interface{ PF() (string, int) }); ok {
+		i.VF.PFName, i.VF.Index = d.PF()
+	}
+	return i
+}
+
+func adaptedExposes(d types.Device, cfg types.DeviceConfig) bool {
+	exposed, ok := d.(types.Exposed)
+	return ok && exposed.Exposes(cfg)
+}
+
+func (a adaptedDevice) Snapshot(ctx context.Context, cfg types.DeviceConfig) (Device, error) {
+	d, ok := a.device.(types.Rememberer)
+	if !ok {
+		return a, nil
+	}
+	return fromResult(d.Remember(ctx, cfg))
+}
+
+func (a adaptedDevice) Prepare(ctx context.Context, cfg types.DeviceConfig) (Device, error) {
+	return fromResult(a.device.Setup(ctx, cfg))
+}
+
+func (a adaptedDevice) Exposure(cfg types.DeviceConfig) (types.Exposure, error) {
+	if d, ok := a.device.(types.Exposed); ok {
+		return d.Exposure(cfg)
+	}
+	return types.Exposure{}, nil
+}
+
+func (a adaptedDevice) Rebind(ctx context.Context, opts RebindOptions) (err error) {
+	d, ok := a.device.(types.Renewable)
+	if !ok {
+		return errNotRebindable
+	}
+	if opts.Checkpoint != nil {
+		if d, err = d.Spend(ctx); err != nil {
+			return err
+		}
+		if err := opts.Checkpoint(From(d)); err != nil {
+			return err
+		}
+	}
+	return d.Renew(ctx, opts.Resume)
+}
+
+func (a adaptedDevice) Release(ctx context.Context, cfg types.DeviceConfig, opts ReleaseOptions) error {
+	d, ok := a.device.(types.Rebindable)
+	if !ok {
+		return a.device.Free(ctx, cfg)
+	}
+	restored, err := d.BindBack(ctx)
+	if err == nil && restored != a.device && opts.RestoreLink != nil {
+		err = opts.RestoreLink(From(restored))
+	}
+	if err != nil {
+		return err
+	}
+	return restored.Free(ctx, cfg)
+}
+
+func (a adaptedDevice) WithPrepared(prepared Device) Device {
+	return From(a.device.Merge(Row(prepared)))
+}
+
+func (a adaptedDevice) Encode(to Store) ([]byte, error) {
+	if d, ok := a.device.(types.Noted); ok && to != ClaimStatus {
+		return d.MarshalNote()
+	}
+	return a.device.MarshalJSON()
+}
+
+func fromResult(d types.Device, err error) (Device, error) {
+	if err != nil {
+		return nil, err
+	}
+	return From(d), nil
+}
+
+// RowResult applies [Row] to the result of a call that can fail.
+func RowResult(d Device, err error) (types.Device, error) {
+	if err != nil {
+		return nil, err
+	}
+	return Row(d), nil
+}
+
+// rowDevice is a [types.Device] that is implemented by a [Device].
+type rowDevice struct{ device Device }
+
+func (r rowDevice) IfName() string                        { return r.device.Info().Name }
+func (r rowDevice) KernelIfName() string                  { return r.device.Info().KernelIfName }
+func (r rowDevice) Link() nic.Identity                    { return r.device.Info().Link() }
+func (r rowDevice) HostState() nic.State                  { return r.device.Info().HostState() }
+func (r rowDevice) Validate(cfg types.DeviceConfig) error { return r.device.Info().Validate(cfg) }
+func (r rowDevice) MarshalJSON() ([]byte, error)          { return r.device.Encode(ClaimStatus) }
+
+func (r rowDevice) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
+	return r.device.Info().Attributes()
+}
+
+func (r rowDevice) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
+	return r.device.Info().Match(f)
+}
+
+func (r rowDevice) Setup(ctx context.Context, cfg types.DeviceConfig) (types.Device, error) {
+	return RowResult(r.device.Prepare(ctx, cfg))
+}
+
+func (r rowDevice) Free(ctx context.Context, cfg types.DeviceConfig) error {
+	return r.device.Release(ctx, cfg, ReleaseOptions{})
+}
+
+func (r rowDevice) Merge(prepared types.Device) types.Device {
+	return Row(r.device.WithPrepared(From(prepared)))
+}
+
+// FromManager returns a [types.DeviceManager] as a [Manager].
+func FromManager(m types.DeviceManager) Manager {
+	if native, ok := m.(Manager); ok {
+		return native
+	}
+	a := adaptedManager{DeviceManager: m, Checker: ManagerDefaults{}, Examiner: ManagerDefaults{}}
+	if checker, ok := m.(types.Checker); ok {
+		a.Checker = checker
+	}
+	if examiner, ok := m.(types.Examiner); ok {
+		a.Examiner, a.reportsHealth = examiner, true
+	}
+	return a
+}
+
+// adaptedManager is a [Manager] that is implemented by a [types.DeviceManager] and its optional interfaces.
+type adaptedManager struct {
+	types.DeviceManager
+	types.Checker
+	types.Examiner
+	reportsHealth bool
+}
+
+func (a adaptedManager) ReportsHealth() bool { return a.reportsHealth }
+
+func (a adaptedManager) Decode(data []byte, from Store) (Device, error) {
+	d, err := a.RestoreDevice(data)
+	if m, ok := a.DeviceManager.(types.Unfinished); ok && err != nil && from == UncommittedJournal {
+		d, err = m.RestoreUnfinished(data)
+	}
+	if noted, ok := d.(types.Noted); ok && err == nil && from != ClaimStatus {
+		d, err = noted.RestoreNote(data)
+	}
+	return fromResult(d, err)
+}
+
+// NewKind returns a kind whose managers are configured by a C. configOf returns nil if the kind is disabled, and
+// start is as [Kind.Start].
+func NewKind[C any](
+	manager types.DeviceManagerType,
+	configOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *C,
+	start func(types.Node) func(*C) Manager,
+) Kind {
+	return Kind{
+		Type: manager,
+		Config: func(all *v2alpha1.CiliumNetworkDriverDeviceManagerConfig) any {
+			if all == nil {
+				return nil
+			}
+			if c := configOf(*all); c != nil {
+				return c
+			}
+			return nil // an untyped nil, unlike c
+		},
+		Start: func(node types.Node) func(any) Manager {
+			newManager := start(node)
+			return func(config any) Manager {
+				c, _ := config.(*C)
+				return newManager(c)
+			}
+		},
+	}
+}
+
+// FromKind returns a [types.Kind] as a [Kind].
+func FromKind(k types.Kind) Kind {
+	return Kind{Type: k.Type, Config: k.Config, Start: func(node types.Node) func(any) Manager {
+		newManager := k.Start(node)
+		return func(config any) Manager { return FromManager(newManager(config)) }
+	}}
+}
+
+// ToKind returns a [Kind] as a [types.Kind]. The kind's managers must also implement [types.DeviceManager], as
+// those of the kinds with a public package do.
+func ToKind(k Kind) types.Kind {
+	return types.Kind{Type: k.Type, Config: k.Config, Start: func(node types.Node) func(any) types.DeviceManager {
+		newManager := k.Start(node)
+		return func(config any) types.DeviceManager { return newManager(config).(types.DeviceManager) }
+	}}
+}

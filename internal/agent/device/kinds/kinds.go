@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package kinds lists the kinds of device that the agent manages. To add a kind, add it to [All].
+package kinds
+
+import (
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/device/dummy"
+	"github.com/cilium/networkdriver/internal/agent/device/netdev"
+	"github.com/cilium/networkdriver/internal/agent/device/sriov"
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
+)
+
+// All returns every kind of device, in the order in which the agent starts their managers.
+func All() []device.Kind {
+	return []device.Kind{
+		device.FromKind(sriov.Kind()),
+		device.FromKind(dummy.Kind()),
+		device.FromKind(subinterface.Macvlan()),
+		device.FromKind(subinterface.IPvlan()),
+		device.FromKind(netdev.Kind()),
+	}
+}

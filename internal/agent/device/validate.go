@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package device
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Supports reports whether the kind lists the claim parameter.
+func (t Traits) Supports(parameter string) bool { return slices.Contains(t.Parameters, parameter) }
+
+// Validate refuses a configuration that the device cannot apply. It changes nothing. The error starts with the name
+// of the parameter.
+func (i Info) Validate(cfg types.DeviceConfig) error {
+	if i.adapted != nil {
+		return i.adapted.Validate(cfg)
+	}
+	if i.IsShared() {
+		return fmt.Errorf("%s is a shared device and cannot be allocated exclusively", i.Name)
+	}
+	for _, name := range cfg.Parameters() {
+		if !i.Supports(name) {
+			return fmt.Errorf("%s: %s does not support this parameter, only %s; remove it or request another kind of device",
+				name, i.Noun, strings.Join(i.Parameters, ", "))
+		}
+	}
+	if err := i.validateNetwork(cfg); err != nil {
+		return err
+	}
+	if cfg.RDMA && cfg.Driver == "" && i.RDMAName == "" {
+		return fmt.Errorf("rdma: %s has no RDMA device; load the NIC's RDMA kernel module on the node, "+
+			"or select devices whose rdma attribute is true", i.Name)
+	}
+	if i.CheckConfig != nil {
+		if err := i.CheckConfig(cfg); err != nil {
+			return err
+		}
+	}
+	if cfg.PodIfName != "" {
+		if err := types.ValidatePodIfName(cfg.PodIfName); err != nil {
+			return fmt.Errorf("podIfName: %w", err)
+		}
+	}
+	return nil
+}
+
+// validateNetwork refuses the settings of the claim's network that the kind cannot enforce.
+func (i Info) validateNetwork(cfg types.DeviceConfig) error {
+	switch tag := cfg.Tag(); {
+	case tag.VLAN != 0 && !i.Supports("vlan"):
+		return fmt.Errorf("network: %s is VLAN %d, but %s cannot be confined to a VLAN; request a VF or use an untagged network",
+			cfg.Network, tag.VLAN, i.Noun)
+	case tag.VLAN < 0 || tag.VLAN > types.MaxVLAN:
+		return fmt.Errorf("vlan: %d is not in 0..%d", tag.VLAN, types.MaxVLAN)
+	case i.isVF():
+	case !cfg.Rights().IsZero():
+		return fmt.Errorf("network: %s has settings for VFs (spec.vf), but the device is %s; request a VF or use another network",
+			cfg.Network, i.Noun)
+	case tag.Priority != 0 || tag.Protocol != "" && tag.Protocol != v2alpha1.VlanProtocol8021Q:
+		return fmt.Errorf("network: %s sets a VLAN priority or protocol, which only VFs support; request a VF or use another network",
+			cfg.Network)
+	}
+	return nil
+}

@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package types
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cilium/networkdriver/internal/util/strictjson"
+)
+
+// parameter holds everything about one claim parameter that does not depend on other parameters. The rules for
+// combinations are in validate.go.
+type parameter struct {
+	// name is the JSON name, and the name by which a kind of device lists the parameter as supported.
+	name string
+	// isSet reports whether a configuration sets the parameter.
+	isSet func(DeviceConfig) bool
+	// copy copies the parameter from one configuration to another.
+	copy func(to *DeviceConfig, from DeviceConfig)
+	// parse decodes and checks a value. The error starts with the parameter's name.
+	parse func(*DeviceConfig, json.RawMessage) error
+	// withCNI tells the user of an AllocateOnly pool how to get the same effect.
+	withCNI string
+}
+
+const useAttachMode = "use a pool in mode Attach"
+
+// parameters are all claim parameters, in the order in which they are checked.
+var parameters = []parameter{
+	newParameter("vlan", func(c *DeviceConfig) **int { return &c.Vlan }, parseVLAN,
+		"set the VLAN in the NetworkAttachmentDefinition, as sriov-cni's vlan"),
+	newParameter("network", func(c *DeviceConfig) *string { return &c.Network }, checkedString(ValidateNetworkName),
+		"name a NetworkAttachmentDefinition in the pod's annotation k8s.v1.cni.cncf.io/networks"),
+	newParameter("podIfName", func(c *DeviceConfig) *string { return &c.PodIfName }, checkedString(ValidatePodIfName),
+		"name the interface in the pod's annotation k8s.v1.cni.cncf.io/networks, as NETWORK@NAME"),
+	newListParameter("addresses", func(c *DeviceConfig) *[]Address { return &c.Addresses }, MaxAddresses, parseAddress,
+		"configure addresses under ipam in the NetworkAttachmentDefinition"),
+	newListParameter("routes", func(c *DeviceConfig) *[]Route { return &c.Routes }, MaxRoutes, parseRoute,
+		"configure routes under ipam in the NetworkAttachmentDefinition"),
+	newParameter("keepAddresses", func(c *DeviceConfig) *bool { return &c.KeepAddresses }, parseValue[bool],
+		"use a CNI plugin that keeps the addresses, such as amd-host-device"),
+	newParameter("driver", func(c *DeviceConfig) *string { return &c.Driver }, checkedString(validateDriver), useAttachMode),
+	newParameter("vhost", func(c *DeviceConfig) *bool { return &c.Vhost }, parseValue[bool], useAttachMode),
+	newParameter("rdma", func(c *DeviceConfig) *bool { return &c.RDMA }, parseValue[bool], useAttachMode),
+}
+
+// newParameter describes a parameter that is unset while its field has the zero value.
+func newParameter[T comparable](
+	name string, field func(*DeviceConfig) *T, parse func(json.RawMessage) (T, error), withCNI string,
+) parameter {
+	var unset T
+	return parameter{
+		name:  name,
+		isSet: func(c DeviceConfig) bool { return *field(&c) != unset },
+		copy:  func(to *DeviceConfig, from DeviceConfig) { *field(to) = *field(&from) },
+		parse: func(c *DeviceConfig, raw json.RawMessage) (err error) {
+			if *field(c), err = parse(raw); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			return nil
+		},
+		withCNI: withCNI,
+	}
+}
+
+// newListParameter describes a parameter that is a list of 1 to limit items. The text of an error from parseItem is
+// appended to the item's path, so it starts with ": " or with ".field: ".
+func newListParameter[T any](
+	name string, field func(*DeviceConfig) *[]T, limit int, parseItem func(json.RawMessage, *T) error, withCNI string,
+) parameter {
+	return parameter{
+		name:  name,
+		isSet: func(c DeviceConfig) bool { return len(*field(&c)) > 0 },
+		copy:  func(to *DeviceConfig, from DeviceConfig) { *field(to) = *field(&from) },
+		parse: func(c *DeviceConfig, raw json.RawMessage) error {
+			var items []json.RawMessage
+			if err := json.Unmarshal(raw, &items); err != nil || len(items) == 0 || len(items) > limit {
+				return fmt.Errorf("%s: must be a list of 1 to %d %[1]s", name, limit)
+			}
+			parsed := make([]T, len(items))
+			for i, item := range items {
+				if err := parseItem(item, &parsed[i]); err != nil {
+					return fmt.Errorf("%s[%d]%w", name, i, err)
+				}
+			}
+			*field(c) = parsed
+			return nil
+		},
+		withCNI: withCNI,
+	}
+}
+
+// ParameterNames returns the names of all claim parameters in alphabetical order.
+func ParameterNames() []string {
+	names := make([]string, len(parameters))
+	for i, p := range parameters {
+		names[i] = p.name
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Parameters returns the names of the claim parameters that the configuration sets.
+func (c DeviceConfig) Parameters() []string {
+	var names []string
+	for _, p := range parameters {
+		if p.isSet(c) {
+			names = append(names, p.name)
+		}
+	}
+	return names
+}
+
+// Override returns the configuration with every parameter that other sets taken from other.
+func (c DeviceConfig) Override(other DeviceConfig) DeviceConfig {
+	for _, p := range parameters {
+		if p.isSet(other) {
+			p.copy(&c, other)
+		}
+	}
+	return c
+}
+
+// CheckAllocateOnly refuses every parameter, because the driver does not configure a device that a CNI plugin
+// attaches. The error starts with the parameter's name and says how to get the same effect.
+func (c DeviceConfig) CheckAllocateOnly() error {
+	for _, p := range parameters {
+		if p.isSet(c) {
+			return fmt.Errorf("%s: the device's pool has the mode AllocateOnly, so a CNI plugin configures the device; instead, %s",
+				p.name, p.withCNI)
+		}
+	}
+	return nil
+}
+
+// ParseDeviceConfig decodes and checks opaque parameters. It is strict, because a misspelled vlan would put the pod
+// into the wrong network. An unknown field, a wrong type, a bad value or trailing data is an error that names the
+// field and what is allowed.
+func ParseDeviceConfig(raw []byte) (DeviceConfig, error) {
+	fields, err := parseObject(raw, ParameterNames()...)
+	if err != nil {
+		return DeviceConfig{}, err
+	}
+	var cfg DeviceConfig
+	for _, p := range parameters {
+		if value, ok := fields[p.name]; ok {
+			if err := p.parse(&cfg, value); err != nil {
+				return DeviceConfig{}, err
+			}
+		}
+	}
+	return cfg, cfg.checkConflicts()
+}
+
+// parseObject splits a JSON object into its fields. Unlike encoding/json, it refuses a field that is repeated or
+// written in another case: with two spellings of vlan, it would be unclear which one applies.
+func parseObject(raw []byte, allowed ...string) (map[string]json.RawMessage, error) {
+	var object json.RawMessage
+	switch err := strictjson.Unmarshal(raw, &object); {
+	case errors.Is(err, strictjson.ErrTrailingData):
+		return nil, errors.New("data after the end of the parameters object")
+	case err != nil:
+		return nil, fmt.Errorf("decode parameters: %w", err)
+	}
+	dec := json.NewDecoder(bytes.NewReader(object))
+	if t, err := dec.Token(); err != nil || t != json.Delim('{') {
+		return nil, errors.New("parameters must be a JSON object")
+	}
+	fields := map[string]json.RawMessage{}
+	for dec.More() {
+		t, err := dec.Token()
+		if err != nil {
+			return nil, fmt.Errorf("decode parameters: %w", err)
+		}
+		name, _ := t.(string)
+		switch last := len(allowed) - 1; {
+		case !slices.Contains(allowed, name):
+			return nil, fmt.Errorf("unknown field %.64q, allowed are %s and %s", name, strings.Join(allowed[:last], ", "), allowed[last])
+		case fields[name] != nil:
+			return nil, fmt.Errorf("field %q is given twice", name)
+		}
+		var value json.RawMessage
+		if err := dec.Decode(&value); err != nil {
+			return nil, fmt.Errorf("decode parameters: %w", err)
+		}
+		if string(value) == "null" {
+			return nil, fmt.Errorf("%s: null is not a value; leave the field out", name)
+		}
+		fields[name] = value
+	}
+	return fields, nil
+}
+
+func parseValue[T any](raw json.RawMessage) (value T, err error) {
+	err = json.Unmarshal(raw, &value)
+	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		err = fmt.Errorf("a JSON %s is not a %s", typeErr.Value, typeErr.Type)
+	}
+	return value, err
+}
+
+// checkedString returns a parser for strings that pass the check.
+func checkedString(check func(string) error) func(json.RawMessage) (string, error) {
+	return func(raw json.RawMessage) (string, error) {
+		text, err := parseValue[string](raw)
+		if err != nil {
+			return "", err
+		}
+		return text, check(text)
+	}
+}
+
+func parseVLAN(raw json.RawMessage) (*int, error) {
+	var vlan int
+	if err := json.Unmarshal(raw, &vlan); err != nil {
+		return nil, fmt.Errorf("%.64s is not a whole number from 0 to %d", raw, MaxVLAN)
+	}
+	return &vlan, validateVLAN(vlan)
+}

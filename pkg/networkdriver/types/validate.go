@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package types
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"net/netip"
+
+	"go4.org/netipx"
+
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// Check refuses what no device can have been prepared for. The error begins with the field's name.
+func (c DeviceConfig) Check() error {
+	if c.AllocateOnly {
+		return c.CheckAllocateOnly()
+	}
+	if c.Vlan != nil {
+		if err := validateVLAN(*c.Vlan); err != nil {
+			return fmt.Errorf("vlan: %w", err)
+		}
+	}
+	if c.Driver != "" {
+		if err := validateDriver(c.Driver); err != nil {
+			return fmt.Errorf("driver: %w", err)
+		}
+	}
+	if err := c.checkConflicts(); err != nil {
+		return err
+	}
+	if err := c.checkNetwork(); err != nil {
+		return err
+	}
+	if c.PodIfName != "" {
+		if err := ValidatePodIfName(c.PodIfName); err != nil {
+			return fmt.Errorf("podIfName: %w", err)
+		}
+	}
+	return c.CheckTogether()
+}
+
+// CheckTogether refuses parameters that do not go together. It is for all that is asked of a device; what each configuration of a
+// request says alone may need others.
+func (c DeviceConfig) CheckTogether() error {
+	if err := c.checkConflicts(); err != nil {
+		return err
+	}
+	return c.checkByHand()
+}
+
+// checkConflicts refuses what goes with nothing else.
+func (c DeviceConfig) checkConflicts() error {
+	if c.Network != "" && c.Vlan != nil {
+		return fmt.Errorf("vlan: %d cannot be asked for together with network %s, which says what the VLAN is; leave one of them out", *c.Vlan, c.Network)
+	}
+	if c.Driver != "" && c.PodIfName != "" {
+		return fmt.Errorf("podIfName: %q cannot be asked for together with driver %s, which leaves no interface to name; leave one of them out", c.PodIfName, c.Driver)
+	}
+	if c.Driver != "" && (len(c.Addresses) > 0 || len(c.Routes) > 0) {
+		what := "addresses"
+		if len(c.Addresses) == 0 {
+			what = "routes"
+		}
+		return fmt.Errorf("%s: cannot be asked for together with driver %s, which leaves no interface that could have them; leave one of them out", what, c.Driver)
+	}
+	if c.Driver != "" && c.RDMA {
+		return fmt.Errorf("rdma: cannot be asked for together with driver %s, which takes the VF from the driver that has its RDMA device; leave one of them out", c.Driver)
+	}
+	if err := c.checkKept(); err != nil {
+		return err
+	}
+	return c.checkAddressing()
+}
+
+func validateVLAN(vlan int) error {
+	if vlan < 0 || vlan > MaxVLAN {
+		return fmt.Errorf("%d is not in 0..%d", vlan, MaxVLAN)
+	}
+	return nil
+}
+
+func validateDriver(name string) error {
+	if name != DriverVFIO {
+		return fmt.Errorf("%.64q is not %s, the only one that can be asked for", name, DriverVFIO)
+	}
+	return nil
+}
+
+// ValidatePodIfName checks an interface name for use in a pod: what an interface can be called ([nic.ValidateName]), neither
+// lo nor eth0, which every pod on the pod network has already, and neither all nor default, for which the kernel makes no
+// settings (sysctl_dev_name_is_allowed).
+func ValidatePodIfName(name string) error {
+	switch name {
+	case "lo", "eth0":
+		return fmt.Errorf("%q is taken in every pod", name)
+	case "all", "default":
+		return fmt.Errorf("%q means every interface in the kernel's settings (/proc/sys/net/ipv4/conf)", name)
+	}
+	return nic.ValidateName(name)
+}
+
+// checkKept refuses what does not go with the addresses that a NIC has of its own.
+func (c DeviceConfig) checkKept() error {
+	if !c.KeepAddresses {
+		return nil
+	}
+	switch {
+	case c.Vlan != nil:
+		return fmt.Errorf("vlan: %d cannot be asked for together with keepAddresses, which is for whole NICs: nothing would hold one to a VLAN; leave one of them out", *c.Vlan)
+	case c.Driver != "":
+		return fmt.Errorf("keepAddresses: cannot be asked for together with driver %s, which leaves no interface that could have them; leave one of them out", c.Driver)
+	case len(c.Addresses) > 0:
+		return errors.New("addresses: cannot be asked for together with keepAddresses, by which the NIC has its own; leave one of them out")
+	case len(c.Routes) > 0:
+		return errors.New("routes: cannot be asked for together with keepAddresses, by which the NIC has its own; leave one of them out")
+	}
+	return nil
+}
+
+// CheckKept refuses a network that does not go with addresses that a NIC keeps, or does not without.
+func (c DeviceConfig) CheckKept() error {
+	switch n := c.Joined; {
+	case n == nil:
+		return nil
+	case c.KeepAddresses && (n.Offer != nil || len(n.Addresses) > 0):
+		return fmt.Errorf("keepAddresses: network %s has subnets, from which devices get addresses; leave the parameter out, or name a network without subnets", c.Network)
+	case !c.KeepAddresses && n.Derive != nil:
+		return fmt.Errorf("network: %s derives routes and has no subnets, which is for whole NICs that keep their addresses: ask for keepAddresses", c.Network)
+	}
+	return nil
+}
+
+// checkAddressing refuses addresses and routes that are wrong whatever other configurations of the request say.
+func (c DeviceConfig) checkAddressing() error {
+	if len(c.Addresses) > MaxAddresses {
+		return fmt.Errorf("addresses: must be a list of 1 to %d addresses", MaxAddresses)
+	}
+	if len(c.Routes) > MaxRoutes {
+		return fmt.Errorf("routes: must be a list of 1 to %d routes", MaxRoutes)
+	}
+	seen := map[netip.Addr]bool{}
+	families := map[bool]bool{} // of networks' addresses, by whether they are IPv4's
+	for i, a := range c.Addresses {
+		switch {
+		case !a.Addr.IsGlobalUnicast():
+			return fmt.Errorf("addresses[%d]: %s is not one that a device can have: allowed are unicast addresses but those of the loopback interface and of a link", i, a)
+		case a.ByHand() && c.Network != "":
+			return fmt.Errorf("addresses[%d]: %s has a prefix length, which network %s says; write the address alone", i, a, c.Network)
+		case a.ByHand() && (a.Bits == 0 || !isHost(a.Addr, a.Prefix())):
+			return fmt.Errorf("addresses[%d]: %s is not a host of its subnet: allowed are prefix lengths from 1 on, and neither the first address of a subnet nor, "+
+				"of IPv4, the last", i, a)
+		case seen[a.Addr]:
+			return fmt.Errorf("addresses[%d]: %s is given twice", i, a.Addr)
+		case a.ByHand() != c.Addresses[0].ByHand():
+			return fmt.Errorf("addresses[%d]: %s and %s: either all have a prefix length, or, in a network, none has", i, c.Addresses[0], a)
+		case !a.ByHand() && families[a.Addr.Is4()]:
+			return errors.New("addresses: in a network a device has one address of each family at most")
+		}
+		seen[a.Addr], families[a.Addr.Is4()] = true, true
+	}
+	return c.checkRoutes()
+}
+
+func (c DeviceConfig) checkRoutes() error {
+	if c.Network != "" && len(c.Routes) > 0 {
+		return fmt.Errorf("routes: cannot be asked for together with network %s, which says what they are; leave one of them out", c.Network)
+	}
+	taken := map[RouteKey]bool{}
+	for i, r := range c.Routes {
+		key := RouteKey{r.To, r.metric()}
+		switch {
+		case !r.To.IsValid() || r.To != r.To.Masked() || r.To.Addr().Is4In6() || !r.Via.IsValid() || r.Via.Is4In6() || r.Via.Zone() != "" ||
+			r.Metric < 0 || r.Metric > math.MaxInt32:
+			return fmt.Errorf("routes[%d]: is not a route", i) // of a record: parameters are refused before
+		case r.To.Addr().Is4() != r.Via.Is4():
+			return fmt.Errorf("routes[%d].via: %s is not of the family of %s", i, r.Via, r.To)
+		case taken[key]:
+			return fmt.Errorf("routes[%d]: there is another one to %s with the same metric", i, r.To)
+		}
+		taken[key] = true
+	}
+	return nil
+}
+
+// checkByHand refuses what is written by hand and does not fit together, when all of it is known.
+func (c DeviceConfig) checkByHand() error {
+	if c.Network != "" {
+		return nil
+	}
+	for i, a := range c.Addresses {
+		if !a.ByHand() {
+			return fmt.Errorf("addresses[%d]: %s has no prefix length, which only an address of a network goes without; name the network, or add the length", i, a)
+		}
+	}
+	for i, r := range c.Routes {
+		reached := r.Via.Is6() && r.Via.IsLinkLocalUnicast()
+		for _, a := range c.Addresses {
+			switch {
+			case r.Via == a.Addr:
+				return fmt.Errorf("routes[%d].via: %s is an address of the device itself; allowed is another host of its subnet", i, r.Via)
+			case r.To == a.Prefix().Masked():
+				return fmt.Errorf("routes[%d].to: %s is the subnet of the address %s, which has a route of its own; leave it out", i, r.To, a)
+			}
+			reached = reached || a.Prefix().Contains(r.Via) && isHost(r.Via, a.Prefix())
+		}
+		if !reached {
+			return fmt.Errorf("routes[%d].via: %s is no host of a subnet of the device's addresses, nor an IPv6 address of a link, so that it cannot be reached", i, r.Via)
+		}
+	}
+	return nil
+}
+
+// isHost says whether the address can be a host's in the subnet: not its first address, nor, of IPv4, its last.
+func isHost(addr netip.Addr, subnet netip.Prefix) bool {
+	if subnet.Bits() >= addr.BitLen()-1 {
+		return true
+	}
+	return addr != subnet.Masked().Addr() && (addr.Is6() || addr != netipx.PrefixLastIP(subnet.Masked()))
+}
