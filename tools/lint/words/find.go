@@ -28,6 +28,7 @@ func find(text string) []finding {
 	for _, name := range keptNames {
 		text = strings.ReplaceAll(text, name, ".")
 	}
+	text = keptIdentifiers.ReplaceAllString(text, ".")
 	var found []finding
 	words := split(text)
 	for i, w := range words {

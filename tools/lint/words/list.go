@@ -3,7 +3,10 @@
 
 package main
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // rules lists the refused phrases, separated by commas, and what to write instead. A word that also has a standard
 // technical meaning, such as "home" or "wire", appears only in phrases that never have that meaning.
@@ -50,6 +53,11 @@ var keptNames = []string{
 	`json:"debt"`, `"debt":`, // a field of the journal
 	"grafana_folder", // an annotation that Grafana defines
 }
+
+// keptIdentifiers matches the released struct fields and interface methods, which an alias cannot rename. It matches
+// only entire identifiers, so a new name that contains one of them is still reported.
+var keptIdentifiers = regexp.MustCompile(
+	`\b(CDIFolder|Debts|Folder|Governed|OweClaim|Owed|OwedClaims|Story|Unjudged)\b`)
 
 // phrase is one refused sequence of lower-case words.
 type phrase struct {

@@ -12,9 +12,9 @@ import (
 
 func TestFind(t *testing.T) {
 	for text, want := range map[string]string{
-		"The Folder is\nmade anew.":          "1:folder 2:anew",
+		"The folder is\nmade anew.":          "1:folder 2:anew",
 		"func TestVFMadeAnew()":              "1:anew",
-		"CDIFolder, wholeNICsOfNode":         "1:folder 1:whole nics",
+		"NRIFolder, wholeNICsOfNode":         "1:folder 1:whole nics",
 		"GIVE_BACK or give-back":             "1:give back 1:give back",
 		"// It waits for\n\t// ever.":        "1:for ever",
 		"what to give. Back then":            "",
@@ -22,6 +22,7 @@ func TestFind(t *testing.T) {
 		"for every lower power that works":   "",
 		"the home directory, on the wire":    "",
 		"DeviceAstray `give-back`\nisAstray": "2:astray",
+		"n.Unjudged\nisUnjudged":             "2:unjudged",
 		"give":                               "",
 	} {
 		var got []string
