@@ -21,9 +21,10 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-var addressObjects = schema.GroupVersionResource{Group: v2alpha1.GroupName, Version: "v2alpha1", Resource: v2alpha1.AddressResource}
+var addressObjects = schema.GroupVersionResource{Group: v2alpha1.GroupName, Version: "v2alpha1",
+	Resource: v2alpha1.AddressResource}
 
-// owners returns which node the addresses are given to, by the objects of all networks.
+// owners returns the node that each address is allocated to, according to the Address objects of all networks.
 func (b *bench) owners(ctx context.Context) (map[netip.Addr]string, error) {
 	list, err := b.Dynamic.Resource(addressObjects).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -44,7 +45,7 @@ func (b *bench) owners(ctx context.Context) (map[netip.Addr]string, error) {
 	return owners, nil
 }
 
-// addresses returns those that are given to the node.
+// addresses returns the addresses that are allocated to the node.
 func (b *bench) addresses(ctx context.Context) ([]netip.Addr, error) {
 	owners, err := b.owners(ctx)
 	if err != nil {
@@ -54,31 +55,31 @@ func (b *bench) addresses(ctx context.Context) ([]netip.Addr, error) {
 	return slices.SortedFunc(maps.Keys(owners), netip.Addr.Compare), nil
 }
 
-// holder is a pod's network namespace that has an address.
+// holder identifies the network namespace of a pod that has an address.
 type holder struct{ node, netns string }
 
-// span is a time in which a holder had an address without doubt.
+// span is a period during which a holder certainly had an address.
 type span struct{ from, to time.Time }
 
-// addressWatch looks again and again which network namespaces have which addresses. No address may be in two at one time, and
-// none may be in one while it is not given to the node.
+// addressWatch repeatedly samples the addresses of all pod network namespaces. An address must never be in two
+// namespaces at once, or on a node that it is not allocated to.
 type addressWatch struct {
 	benches []*bench
-	// looks is how often it looked, and most how many addresses it saw at one time.
-	looks, most int
-	spans       map[netip.Addr]map[holder]*span
-	wrong       map[string]bool
+	// samples counts the samples, and most is the largest number of addresses in one sample.
+	samples, most int
+	spans         map[netip.Addr]map[holder]*span
+	violations    map[string]bool
 }
 
 func newAddressWatch(benches ...*bench) *addressWatch {
-	return &addressWatch{benches: benches, spans: map[netip.Addr]map[holder]*span{}, wrong: map[string]bool{}}
+	return &addressWatch{benches: benches, spans: map[netip.Addr]map[holder]*span{}, violations: map[string]bool{}}
 }
 
-// showAddresses prints for each namespace a line with its name and one of JSON.
+// showAddresses prints two lines for each network namespace: its name, and its addresses as JSON.
 const showAddresses = `for f in /run/netns/*; do n=${f##*/}; a=$(ip -j -n $n addr show dev ` + ifName + ` 2>/dev/null) && echo $n && echo $a; done; true`
 
-// look looks once.
-func (w *addressWatch) look(ctx context.Context) error {
+// sample reads and checks the addresses once.
+func (w *addressWatch) sample(ctx context.Context) error {
 	before, err := w.benches[0].owners(ctx)
 	if err != nil {
 		return err
@@ -107,13 +108,14 @@ func (w *addressWatch) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.looks++
+	w.samples++
 	w.most = max(w.most, count)
 	w.compare(seen, before, after)
 	return nil
 }
 
-// note extends the times of the holder's addresses, and begins those of new ones: it had them at some time from from to to.
+// note records that the holder had the addresses at some moment between from and to, and checks for overlaps with other
+// holders.
 func (w *addressWatch) note(h holder, addrs []netip.Addr, from, to time.Time) {
 	for _, addr := range addrs {
 		holders := w.spans[addr]
@@ -128,34 +130,34 @@ func (w *addressWatch) note(h holder, addrs []netip.Addr, from, to time.Time) {
 		}
 		for other, s := range holders {
 			if mine := holders[h]; other != h && s.from.Before(mine.to) && mine.from.Before(s.to) {
-				w.wrong[fmt.Sprintf("address %s was in TWO PODS at one time: %v and %v", addr, h, other)] = true
+				w.violations[fmt.Sprintf("address %s was in TWO PODS at one time: %v and %v", addr, h, other)] = true
 			}
 		}
 	}
 }
 
-// compare compares what was seen with the objects before and after it.
+// compare checks that each address in a sample was allocated to its node just before or just after the sample.
 func (w *addressWatch) compare(seen map[holder][]netip.Addr, before, after map[netip.Addr]string) {
 	for h, addrs := range seen {
 		for _, addr := range addrs {
 			if before[addr] != h.node && after[addr] != h.node && !slices.Contains(ownAddresses, addr) {
-				w.wrong[fmt.Sprintf("address %s was in a pod on %s WITHOUT BEING GIVEN to the node: before it was of %q, after of %q",
+				w.violations[fmt.Sprintf("address %s was in a pod on %s WITHOUT BEING ALLOCATED to that node (owner before: %q, after: %q)",
 					addr, h.node, before[addr], after[addr])] = true
 			}
 		}
 	}
 }
 
-// verdict is what was wrong.
+// verdict returns all violations as one error.
 func (w *addressWatch) verdict() error {
 	var errs []error
-	for _, what := range slices.Sorted(maps.Keys(w.wrong)) {
+	for _, what := range slices.Sorted(maps.Keys(w.violations)) {
 		errs = append(errs, errors.New(what))
 	}
 	return errors.Join(errs...)
 }
 
-// parseAddresses reads what showAddresses prints. Link-local addresses are nobody's choice.
+// parseAddresses parses the output of showAddresses. It skips link-local addresses, which the kernel assigns.
 func parseAddresses(out string) (map[string][]netip.Addr, error) {
 	found := map[string][]netip.Addr{}
 	netns := ""

@@ -26,17 +26,17 @@ const (
 	system      = metav1.NamespaceSystem
 )
 
-// asDaemon installs the driver with an agent on each node that is no pod.
+// asDaemon installs the driver with the agent as a plain process on each node.
 func asDaemon(ctx context.Context, c *deploy.Cluster, o options) error {
 	return c.Install(ctx, o.programs)
 }
 
-// fewProbes leaves the agent the one probe that has a say in what becomes of it. Each is a process in its container, and together they take a third
-// of an emulated node's processor.
+// fewProbes is a patch that keeps only the liveness probe, the one probe that can restart the agent. Each probe starts
+// a process in the container, and together they use a third of an emulated node's CPU.
 const fewProbes = `{"spec": {"template": {"spec": {"containers": [{"name": "cilium-agent", "startupProbe": null, "readinessProbe": null,
 "livenessProbe": {"initialDelaySeconds": 60}}]}}}}`
 
-// asPod installs the driver as its users do but for [fewProbes], with agents that have crash points.
+// asPod installs the Helm chart with images that contain crash points, and applies [fewProbes].
 func asPod(ctx context.Context, c *deploy.Cluster, o options) error {
 	if err := c.Uninstall(ctx); err != nil {
 		return err
@@ -53,9 +53,10 @@ kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=
 	return nil
 }
 
-// agentPod returns the agent's pod on the node that is not being deleted.
+// agentPod returns the agent's pod on the node, ignoring pods that are being deleted.
 func (b *bench) agentPod(ctx context.Context) (*corev1.Pod, error) {
-	list, err := b.Client.CoreV1().Pods(system).List(ctx, metav1.ListOptions{LabelSelector: agentLabels, FieldSelector: "spec.nodeName=" + b.node.Name()})
+	list, err := b.Client.CoreV1().Pods(system).List(ctx,
+		metav1.ListOptions{LabelSelector: agentLabels, FieldSelector: "spec.nodeName=" + b.node.Name()})
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +65,7 @@ func (b *bench) agentPod(ctx context.Context) (*corev1.Pod, error) {
 			return &p, nil
 		}
 	}
-	return nil, fmt.Errorf("node %s has no pod of the agent", b.node.Name())
+	return nil, fmt.Errorf("node %s has no agent pod", b.node.Name())
 }
 
 func (b *bench) agentIsPod(ctx context.Context) bool {
@@ -72,7 +73,7 @@ func (b *bench) agentIsPod(ctx context.Context) bool {
 	return err == nil
 }
 
-// socket is the path on the node of the agent's socket.
+// socket returns the path of the agent's socket on the node.
 func (b *bench) socket(ctx context.Context) (string, error) {
 	if !b.agentInPod {
 		return debugapi.DefaultSocketPath, nil
@@ -84,7 +85,7 @@ func (b *bench) socket(ctx context.Context) (string, error) {
 	return deploy.AgentSocket(pod.UID), nil
 }
 
-// startAgent starts the agent if it does not run, and returns when it serves.
+// startAgent starts the agent unless it is running, and waits until it has registered with kubelet.
 func (b *bench) startAgent(ctx context.Context) error {
 	state, err := b.node.Process(ctx, deploy.Agent)
 	if err != nil || !state.Running {
@@ -97,7 +98,7 @@ func (b *bench) startAgent(ctx context.Context) error {
 	return nil
 }
 
-// registered waits until the agent says so in its log after a mark.
+// registered waits until the agent logs its registration with kubelet after the given offset in its log.
 func (b *bench) registered(ctx context.Context, mark int64) error {
 	return b.eventually(ctx, "agent", func(context.Context) string {
 		log, err := os.ReadFile(b.node.Log(deploy.Agent))
@@ -108,9 +109,9 @@ func (b *bench) registered(ctx context.Context, mark int64) error {
 	})
 }
 
-// arm has the agent do something when it comes to the point, once.
+// arm tells the agent to perform an action the next time that it reaches the crash point.
 func (b *bench) arm(ctx context.Context, p crashpoint.Point, order string) error {
-	// What says that an earlier round came to the point would pass for this one's.
+	// Remove the marker files of earlier rounds, which would look as if the agent had already reached the point.
 	if err := b.disarm(ctx); err != nil {
 		return err
 	}
@@ -122,7 +123,7 @@ func (b *bench) disarm(ctx context.Context) error {
 	return err
 }
 
-// reached waits until the agent has come to the point.
+// reached waits until the agent has reached the crash point.
 func (b *bench) reached(ctx context.Context, p crashpoint.Point) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -134,12 +135,12 @@ func (b *bench) reached(ctx context.Context, p crashpoint.Point) error {
 		select {
 		case <-time.After(poll):
 		case <-ctx.Done():
-			return fmt.Errorf("the agent has not come to %s", p)
+			return fmt.Errorf("the agent did not reach crash point %s", p)
 		}
 	}
 }
 
-// dead waits until the agent's process is gone.
+// dead waits until the agent's process has exited.
 func (b *bench) dead(ctx context.Context) error {
 	return b.eventually(ctx, "agent", func(ctx context.Context) string {
 		state, err := b.node.Process(ctx, deploy.Agent)
@@ -147,13 +148,13 @@ func (b *bench) dead(ctx context.Context) error {
 			return err.Error()
 		}
 		if state.Running {
-			return "runs"
+			return "is still running"
 		}
 		return ""
 	})
 }
 
-// killAgent ends the agent without a word.
+// killAgent kills the agent with SIGKILL.
 func (b *bench) killAgent(ctx context.Context) error {
 	_, err := b.node.Kill(ctx, deploy.Agent)
 	return err

@@ -29,53 +29,58 @@ import (
 
 const (
 	driverName = v2alpha1.DefaultDriverName
-	// patience is how long it may take until everything is as it has to be. Kubelet tries again after a minute and a half.
-	patience          = 3 * time.Minute
+	// waitTimeout limits every wait for recovery. Kubelet can take 90 seconds to retry.
+	waitTimeout       = 3 * time.Minute
 	poll, longestPoll = 400 * time.Millisecond, 2 * time.Second
-	// vfCount is how many VFs the PF has, and dummyCount how many dummies there are.
+	// vfCount is the number of VFs on the PF, and dummyCount the number of dummy devices.
 	vfCount, dummyCount = 7, 4
-	// journalDir has the agent's journal, and owedSuffix ends the name of a file there that is [owed].
-	journalDir, owedSuffix = "/run/cilium/networkdriver", ".claim"
+	// journalDir holds the agent's journal. claimMarkerSuffix is the suffix of the files that [isClaimMarker] matches.
+	journalDir, claimMarkerSuffix = "/run/cilium/networkdriver", ".claim"
 )
 
-var nodeConfigs = schema.GroupVersionResource{Group: v2alpha1.GroupName, Version: "v2alpha1", Resource: v2alpha1.NodeConfigResource}
+var nodeConfigs = schema.GroupVersionResource{Group: v2alpha1.GroupName, Version: "v2alpha1",
+	Resource: v2alpha1.NodeConfigResource}
 
-// bench is a node with what faults are tried on. Some pods stay on it all the time, whose devices nothing may change.
+// bench is a node on which faults are injected. Witness pods run on it throughout, and no fault may change their
+// devices.
 type bench struct {
 	*deploy.Cluster
 	node *lab.Node
 	ns   string
 	out  string
 	rand *rand.Rand
-	// agentInPod says that the agent is a pod.
+	// agentInPod is set if the agent runs as a pod.
 	agentInPod bool
 	reader     *nodestate.Reader
-	// kinds says that the node offers a whole NIC and shared ones too, and onNICs is what it has on them.
+	// kinds is set if the node also publishes a physical NIC and macvlan and ipvlan parents. onNICs holds their
+	// original addresses and routes.
 	kinds  bool
 	onNICs string
-	// beside is another node's, for jobs that take two; nil if there is none.
-	beside *bench
-	// idle is the node without any pod, before is the node as every round has to leave it, and witnesses what the pods that
-	// stay have.
+	// peer is the bench of a second node, for jobs that need two. It is nil in a single-node cluster.
+	peer *bench
+	// idle is the node's state without pods. before is the state that every round must restore, and witnesses describes
+	// the devices of the witness pods.
 	idle, before nodestate.Snapshot
 	witnesses    string
-	pods         int // how many were made, for their names
+	pods         int // number of pods created, used for unique names
 
-	// faultAt is when the fault happened, and took how long it was until all was well again; zero: until the round's end.
+	// faultAt is when the fault was injected, and took is the time to recovery. If took is zero, recovery lasts until
+	// the end of the round.
 	faultAt time.Time
 	took    time.Duration
 	notes   []string
 	seen    containers
-	mark    int64 // where the agent's log ended before the round
+	mark    int64 // size of the agent's log before the round
 }
 
 func newBench(c *deploy.Cluster, n *lab.Node, o options) *bench {
-	b := &bench{Cluster: c, node: n, ns: "faults-" + n.Name(), out: o.out, rand: rand.New(rand.NewPCG(uint64(o.seed), uint64(len(n.Name()))))}
+	b := &bench{Cluster: c, node: n, ns: "faults-" + n.Name(), out: o.out,
+		rand: rand.New(rand.NewPCG(uint64(o.seed), uint64(len(n.Name()))))}
 	b.reader = &nodestate.Reader{Client: c.Client, Node: n, Driver: driverName, Socket: b.socket}
 	return b
 }
 
-// objects are the node's configuration, and what pods ask for.
+// objects holds the NodeConfig, the DeviceClasses and the claim templates.
 const objects = `
 apiVersion: v1
 kind: Namespace
@@ -120,7 +125,7 @@ spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: vf}}],
   config: [{opaque: {driver: DRIVER, parameters: {driver: vfio-pci, vlan: 1001}}}]}}}
 `
 
-// networkObjects are networks of all benches, and templates of claims that join them.
+// networkObjects holds the networks that all benches share, and the claim templates that join them.
 const networkObjects = `
 ---
 apiVersion: cilium.io/v2alpha1
@@ -165,7 +170,7 @@ spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: vf}}],
   config: [{opaque: {driver: DRIVER, parameters: {podIfName: net0, vlan: VLAN}}}]}}}
 `
 
-// prepare makes the node what faults are tried on, with the agent as it is installed.
+// prepare configures the node for fault injection, using the agent that is already installed.
 func (b *bench) prepare(ctx context.Context) error {
 	b.agentInPod = b.agentIsPod(ctx)
 	fill := strings.NewReplacer("NAMESPACE", b.ns, "NODE", b.node.Name(), "PF", lab.Uplink, "VFS", fmt.Sprint(vfCount),
@@ -198,12 +203,13 @@ func (b *bench) prepare(ctx context.Context) error {
 		return err
 	}
 	err := b.eventually(ctx, "node without pods", func(ctx context.Context) string {
-		var unsettled string
-		b.idle, unsettled = b.settled(ctx)
-		if unsettled == "" && len(b.idle.Rows)+len(b.idle.Journal)+len(b.idle.Prepared) > 0 {
-			return fmt.Sprintf("it has %+v, %+v, %v", b.idle.Rows, b.idle.Journal, b.idle.Prepared)
+		var unstable string
+		b.idle, unstable = b.stableSnapshot(ctx)
+		if unstable == "" && len(b.idle.Rows)+len(b.idle.Journal)+len(b.idle.Prepared) > 0 {
+			return fmt.Sprintf("leftover prepared devices %+v, journal entries %+v and kubelet claims %v", b.idle.Rows,
+				b.idle.Journal, b.idle.Prepared)
 		}
-		return unsettled
+		return unstable
 	})
 	if err != nil {
 		return err
@@ -214,9 +220,9 @@ func (b *bench) prepare(ctx context.Context) error {
 	return b.begin(ctx)
 }
 
-// settled returns the node when it has been the same for some time: what is told of a device, such as its MTU, comes a little
-// later. Else it says what is missing.
-func (b *bench) settled(ctx context.Context) (nodestate.Snapshot, string) {
+// stableSnapshot takes two snapshots two seconds apart, because the agent publishes some attributes, such as the MTU,
+// with a delay. The string is empty if the node is stable, and otherwise explains why it is not.
+func (b *bench) stableSnapshot(ctx context.Context) (nodestate.Snapshot, string) {
 	first, err := b.reader.Read(ctx)
 	if err != nil {
 		return first, err.Error()
@@ -227,47 +233,47 @@ func (b *bench) settled(ctx context.Context) (nodestate.Snapshot, string) {
 		return second, err.Error()
 	}
 	if n := len(second.Slices[b.node.Name()+"/sriov-pool"]); n != vfCount {
-		return second, fmt.Sprintf("%d VFs are offered", n)
+		return second, fmt.Sprintf("%d VFs are published", n)
 	}
-	if i := slices.IndexFunc(second.Files, owed); i >= 0 {
-		return second, "a claim that was unprepared is not settled: " + second.Files[i]
+	if i := slices.IndexFunc(second.Files, isClaimMarker); i >= 0 {
+		return second, "the marker of an unprepared claim still exists: " + second.Files[i]
 	}
 	return second, nodestate.Difference(first, second)
 }
 
-// owed says whether a file of a snapshot is the journal's of a claim that may be owed its devices. It stays for a while after
-// kubelet has unprepared the claim.
-func owed(file string) bool { return strings.HasSuffix(file, owedSuffix) }
+// isClaimMarker reports whether a file in a snapshot is the journal's marker for a claim that may need to be prepared
+// again. The marker remains for a while after kubelet has unprepared the claim.
+func isClaimMarker(file string) bool { return strings.HasSuffix(file, claimMarkerSuffix) }
 
-// begin starts the pods that stay, and remembers the node with them.
+// begin starts the witness pods and records the baseline that every round must restore.
 func (b *bench) begin(ctx context.Context) error {
-	for _, k := range b.staying() {
+	for _, k := range b.witnessKinds() {
 		if err := b.create(ctx, "stays-"+k.template, k); err != nil {
 			return err
 		}
 	}
-	if err := b.running(ctx, b.stays()...); err != nil {
+	if err := b.running(ctx, b.witnessNames()...); err != nil {
 		return err
 	}
 	return b.eventually(ctx, "node", func(ctx context.Context) string {
-		var unsettled string
+		var unstable string
 		var err error
-		if b.before, unsettled = b.settled(ctx); unsettled != "" {
-			return unsettled
+		if b.before, unstable = b.stableSnapshot(ctx); unstable != "" {
+			return unstable
 		}
-		if b.witnesses, err = b.look(ctx); err != nil {
+		if b.witnesses, err = b.describeWitnesses(ctx); err != nil {
 			return err.Error()
 		}
 		return ""
 	})
 }
 
-// leave deletes what prepare has made.
+// leave deletes the pods and the NodeConfig that prepare created.
 func (b *bench) leave(ctx context.Context) error {
 	if err := b.delete(ctx, 0, b.podNames(ctx)...); err != nil {
 		return err
 	}
-	if err := b.eventually(ctx, "rows", func(ctx context.Context) string {
+	if err := b.eventually(ctx, "prepared devices", func(ctx context.Context) string {
 		rows, err := b.reader.Table(ctx, "networkdriver-dra-allocations")
 		if err != nil {
 			return err.Error()
@@ -282,13 +288,14 @@ func (b *bench) leave(ctx context.Context) error {
 	return b.Dynamic.Resource(nodeConfigs).Delete(ctx, b.node.Name(), metav1.DeleteOptions{})
 }
 
-// configured says what the node's config lacks to be in force, and the namespace to have pods.
+// configured returns an empty string if the NodeConfig is Ready and the namespace accepts pods, and otherwise the
+// reason.
 func (b *bench) configured(ctx context.Context) string {
 	object, err := b.Dynamic.Resource(nodeConfigs).Get(ctx, b.node.Name(), metav1.GetOptions{})
 	if err != nil {
 		return err.Error()
 	}
-	// Pods are refused until their namespace has it.
+	// The API server refuses pods until their namespace has its default ServiceAccount.
 	if _, err := b.Client.CoreV1().ServiceAccounts(b.ns).Get(ctx, "default", metav1.GetOptions{}); err != nil {
 		return err.Error()
 	}
@@ -302,10 +309,10 @@ func (b *bench) configured(ctx context.Context) string {
 	return ""
 }
 
-// eventually waits until check says nothing; what it says is what is missing.
+// eventually polls check until it returns an empty string. On timeout, the error includes check's last result.
 func (b *bench) eventually(ctx context.Context, what string, check func(context.Context) string) error {
 	start := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	missing := "no answer"
 	for {
@@ -315,15 +322,16 @@ func (b *bench) eventually(ctx context.Context, what string, check func(context.
 		} else if ctx.Err() == nil {
 			missing = now
 		}
+		// Slow checks run less often, because they take CPU time from the work that they wait for.
 		select {
-		case <-time.After(min(max(poll, 2*time.Since(asked)), longestPoll)): // a look takes the node's processor from what is waited for
+		case <-time.After(min(max(poll, 2*time.Since(asked)), longestPoll)):
 		case <-ctx.Done():
 			return fmt.Errorf("%s, after %v: %s", what, time.Since(start).Round(time.Second), missing)
 		}
 	}
 }
 
-// try does one round of a job. What is left then is in the result; the error is for a bench that cannot go on.
+// try runs one round of a job. A failed round is reported in the result. An error means that the bench is unusable.
 func (b *bench) try(ctx context.Context, j job, number int) (round, error) {
 	start := time.Now()
 	capture, err := b.CaptureUplinks()
@@ -332,8 +340,8 @@ func (b *bench) try(ctx context.Context, j job, number int) (round, error) {
 	}
 	b.faultAt, b.took, b.notes, b.seen = start, 0, nil, containers{}
 	benches := []*bench{b}
-	if j.two {
-		benches = append(benches, b.beside)
+	if j.needsTwoNodes {
+		benches = append(benches, b.peer)
 	}
 	for _, bench := range benches {
 		bench.mark = bench.logSize()
@@ -350,7 +358,8 @@ func (b *bench) try(ctx context.Context, j job, number int) (round, error) {
 	done := round{Seconds: b.took.Seconds()}
 	capture.Close()
 	for _, bench := range benches {
-		err = errors.Join(err, strayFrames(capture.Frames(), bench.node.Name(), bench.vfsAtHome()), b.readSeen(ctx, bench.node))
+		err = errors.Join(err, strayFrames(capture.Frames(), bench.node.Name(), bench.unusedVFs()),
+			b.readSeen(ctx, bench.node))
 	}
 	done.Notes, done.Containers = b.notes, b.seen
 	if ctx.Err() != nil {
@@ -359,23 +368,25 @@ func (b *bench) try(ctx context.Context, j job, number int) (round, error) {
 	if err == nil {
 		return done, nil
 	}
-	done.Left = err.Error()
-	fmt.Printf("%s %s has left something, and %s is repaired\n", time.Now().Format(time.TimeOnly), j.name(), b.node.Name())
+	done.Failure = err.Error()
+	fmt.Printf("%s %s failed; repairing %s\n", time.Now().Format(time.TimeOnly), j.name(), b.node.Name())
 	for _, bench := range benches {
-		bench.keepLogs(ctx, j, number, done.Left)
+		bench.keepLogs(ctx, j, number, done.Failure)
 		if err := bench.repair(ctx); err != nil {
-			return done, fmt.Errorf("repair the node after what was left: %w; left was: %s", err, done.Left)
+			return done, fmt.Errorf("repair the node after a failed round: %w; the round failed with: %s", err,
+				done.Failure)
 		}
 	}
 	return done, nil
 }
 
-// restored waits until the node is as it was before.
+// restored waits until the node matches the baseline.
 func (b *bench) restored(ctx context.Context) error {
 	start := time.Now()
 	return b.eventually(ctx, "node", func(ctx context.Context) string {
-		if waits := b.unsettledClaims(ctx); waits != "" && time.Since(start) < patience/2 { // then a snapshot has to say why
-			time.Sleep(time.Second) // it takes ten, and each look is a process on the node
+		// After half of the timeout, take snapshots anyway, so that a failure comes with a full diff.
+		if waits := b.claimMarkers(ctx); waits != "" && time.Since(start) < waitTimeout/2 {
+			time.Sleep(time.Second) // markers last ten seconds, and each check starts a process on the node
 			return waits
 		}
 		now, err := b.reader.Read(ctx)
@@ -390,40 +401,41 @@ func (b *bench) restored(ctx context.Context) error {
 			return err.Error()
 		}
 		if onNICs != b.onNICs {
-			return fmt.Sprintf("its NICs have\n%s\nand had\n%s", onNICs, b.onNICs)
+			return fmt.Sprintf("the NICs' addresses and routes changed to\n%s\nfrom\n%s", onNICs, b.onNICs)
 		}
-		looked, err := b.look(ctx)
+		looked, err := b.describeWitnesses(ctx)
 		if err != nil {
 			return err.Error()
 		}
 		if looked != b.witnesses {
-			return fmt.Sprintf("the pods that stay have %q, had %q", looked, b.witnesses)
+			return fmt.Sprintf("the witness pods changed to %q from %q", looked, b.witnesses)
 		}
 		addresses, err := b.addresses(ctx)
 		if err != nil {
 			return err.Error()
 		}
 		if len(addresses) > 0 {
-			return fmt.Sprintf("addresses are not given back: %v", addresses)
+			return fmt.Sprintf("addresses are not released: %v", addresses)
 		}
 		return ""
 	})
 }
 
-// unsettledClaims names the claims that the journal has as owed. They go last, and a look at them takes one process where a snapshot takes thirty.
-func (b *bench) unsettledClaims(ctx context.Context) string {
-	out, err := b.node.Run(ctx, `for f in `+journalDir+`/*`+owedSuffix+`; do [ ! -e $f ] || echo "not settled: $f"; done`)
+// claimMarkers lists the claim markers in the journal. They are the last state to disappear, and listing them takes one
+// process on the node, whereas a snapshot takes thirty.
+func (b *bench) claimMarkers(ctx context.Context) string {
+	out, err := b.node.Run(ctx, `for f in `+journalDir+`/*`+claimMarkerSuffix+`; do [ ! -e $f ] || echo "claim marker still exists: $f"; done`)
 	if err != nil {
 		return err.Error()
 	}
 	return out
 }
 
-// repair makes the node fit for the next round, which the driver should have done.
+// repair cleans up the node after a failed round, so that the next round can run.
 func (b *bench) repair(ctx context.Context) error {
 	names := b.podNames(ctx)
-	stay := !slices.ContainsFunc(b.stays(), func(name string) bool { return !slices.Contains(names, name) })
-	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(b.stays(), name) })
+	stay := !slices.ContainsFunc(b.witnessNames(), func(name string) bool { return !slices.Contains(names, name) })
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(b.witnessNames(), name) })
 	err := b.disarm(ctx)
 	if err == nil {
 		err = b.delete(ctx, 0, names...)
@@ -437,13 +449,13 @@ func (b *bench) repair(ctx context.Context) error {
 	if err == nil && stay || b.agentInPod {
 		return err
 	}
-	return b.renew(ctx, err)
+	return b.resetNode(ctx, err)
 }
 
-// renew boots the node and begins anew on it.
-func (b *bench) renew(ctx context.Context, cause error) error {
+// resetNode reboots the node and prepares it again.
+func (b *bench) resetNode(ctx context.Context, cause error) error {
 	first, _, _ := strings.Cut(fmt.Sprint(cause), "\n")
-	fmt.Printf("%s is begun anew: %s\n", b.node.Name(), first)
+	fmt.Printf("resetting %s: %s\n", b.node.Name(), first)
 	if err := b.delete(ctx, 0, b.podNames(ctx)...); err != nil {
 		return err
 	}
@@ -456,7 +468,8 @@ func (b *bench) renew(ctx context.Context, cause error) error {
 			return err.Error()
 		}
 		for _, c := range n.Status.Conditions {
-			if c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue && time.Since(c.LastHeartbeatTime.Time) < time.Minute {
+			if c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue &&
+				time.Since(c.LastHeartbeatTime.Time) < time.Minute {
 				return ""
 			}
 		}
@@ -467,7 +480,7 @@ func (b *bench) renew(ctx context.Context, cause error) error {
 	return b.prepare(ctx)
 }
 
-// logSize is where the agent's log ends.
+// logSize returns the current size of the agent's log.
 func (b *bench) logSize() int64 {
 	info, err := os.Stat(b.node.Log(deploy.Agent))
 	if err != nil {
@@ -476,9 +489,9 @@ func (b *bench) logSize() int64 {
 	return info.Size()
 }
 
-// keepLogs writes down what there is to know of a round that left something.
-func (b *bench) keepLogs(ctx context.Context, j job, number int, left string) {
-	dir := filepath.Join(b.out, "left")
+// keepLogs saves the logs and events of a failed round.
+func (b *bench) keepLogs(ctx context.Context, j job, number int, failure string) {
+	dir := filepath.Join(b.out, "failed")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return
 	}
@@ -489,11 +502,13 @@ func (b *bench) keepLogs(ctx context.Context, j job, number int, left string) {
 	if list, err := b.Client.CoreV1().Events(b.ns).List(ctx, metav1.ListOptions{}); err == nil {
 		for _, e := range list.Items {
 			if e.LastTimestamp.After(b.faultAt.Add(-time.Minute)) {
-				events += fmt.Sprintf("%s %s %s: %s\n", e.LastTimestamp.Format(time.TimeOnly), e.InvolvedObject.Name, e.Reason, e.Message)
+				events += fmt.Sprintf("%s %s %s: %s\n", e.LastTimestamp.Format(time.TimeOnly), e.InvolvedObject.Name,
+					e.Reason, e.Message)
 			}
 		}
 	}
-	text := fmt.Sprintf("%s round %d\n%s\n\n--- agent\n%s\n--- events\n%s\n--- kubelet\n%s\n--- containerd\n%s\n", j.name(), number, left,
+	text := fmt.Sprintf("%s round %d\n%s\n\n--- agent\n%s\n--- events\n%s\n--- kubelet\n%s\n--- containerd\n%s\n",
+		j.name(), number, failure,
 		data[min(b.mark, int64(len(data))):], events, lastLines(kubelet, 150), lastLines(containerd, 80))
 	name := strings.NewReplacer(" ", "-", "/", "-", ":", "").Replace(j.name())
 	_ = os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d-%s.log", name, number, b.node.Name())), []byte(text), 0o644)

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"testing"
 	"time"
 
@@ -21,7 +20,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestEveryPointIsTried: no crash point is in the driver in vain, and each fault has a name of its own.
+// TestEveryPointIsTried checks that every crash point has a fault, and that every fault has a unique name.
 func TestEveryPointIsTried(t *testing.T) {
 	tried := map[crashpoint.Point]bool{}
 	for _, p := range places {
@@ -34,8 +33,8 @@ func TestEveryPointIsTried(t *testing.T) {
 	for _, g := range groups {
 		titles[g.name] = true
 	}
-	for _, j := range allJobs() {
-		require.False(t, names[j.name()], "%s is there twice", j.name())
+	for _, j := range allJobs(defaultChurnPods) {
+		require.False(t, names[j.name()], "two faults are named %s", j.name())
 		names[j.name()] = true
 		require.True(t, titles[j.group], "%s is in no group of the report", j.name())
 		require.Positive(t, j.rounds, j.name())
@@ -53,7 +52,7 @@ func TestChosen(t *testing.T) {
 	}
 	for _, j := range chosen(options{only: only, kubernetes: "1.34.4"}) {
 		require.Equal(t, versions, j.group)
-		require.Equal(t, "Kubernetes 1.34.4, after the move into the pod", j.says)
+		require.Equal(t, "Kubernetes 1.34.4, after the move into the pod", j.description)
 	}
 	require.Less(t, len(chosen(options{only: regexp.MustCompile(""), short: true})), 20)
 }
@@ -61,21 +60,22 @@ func TestChosen(t *testing.T) {
 func TestContainers(t *testing.T) {
 	c := containers{}
 	require.NoError(t, c.read("p1-vf-once.init:eth0 lo net0\np1-net-vf-once.app:eth0 lo net0\np2-vf-unlisted.app:eth0 lo\nmoves-1-a.app:net0\n"))
-	require.Equal(t, containers{"once init": {1, 0}, "once app": {1, 0}, "unlisted app": {1, 1}, "plain app": {1, 0}}, c)
+	require.Equal(t, containers{"once init": {1, 0}, "once app": {1, 0}, "unlisted app": {1, 1}, "plain app": {1, 0}},
+		c)
 	err := c.read("p1-vf-once.init:eth0 lo net0\np1-vf-once.app:eth0 lo\n")
 	require.ErrorContains(t, err, "p1-vf-once.app STARTED WITHOUT ITS DEVICE")
 	require.Equal(t, starts{2, 1}, c["once app"])
 	kinds := map[string]bool{}
-	for _, p := range promises {
+	for _, p := range guarantees {
 		kinds[p.kind] = true
 	}
 	for kind := range c {
-		require.True(t, kinds[kind], "the page says nothing of %s", kind)
+		require.True(t, kinds[kind], "the report has no row for %s", kind)
 	}
 }
 
-// TestAddressWatch: an address that moves from one pod to the next is no fault, one that two have at a time is, however short one of
-// the two was seen.
+// TestAddressWatch checks that an address may move from one pod to the next, but may never be in two pods at once,
+// however briefly.
 func TestAddressWatch(t *testing.T) {
 	addr := netip.MustParseAddr("198.51.100.10")
 	one, two := holder{"node1", "cni-1"}, holder{"node2", "cni-2"}
@@ -99,21 +99,22 @@ func TestAddressWatch(t *testing.T) {
 	for _, tc := range []struct {
 		name          string
 		before, after string
-		says          string
+		description   string
 	}{
-		{"its own", "node1", "node1", ""},
-		{"given meanwhile", "", "node1", ""},
-		{"given back meanwhile", "node1", "", ""},
-		{"nobody's", "", "", "address 198.51.100.10 was in a pod on node1 WITHOUT BEING GIVEN"},
-		{"another node's", "node2", "node2", "WITHOUT BEING GIVEN"},
+		{"allocated to this node", "node1", "node1", ""},
+		{"allocated during the sample", "", "node1", ""},
+		{"released during the sample", "node1", "", ""},
+		{"not allocated", "", "", "address 198.51.100.10 was in a pod on node1 WITHOUT BEING ALLOCATED"},
+		{"allocated to another node", "node2", "node2", "WITHOUT BEING ALLOCATED"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w := newAddressWatch()
-			w.compare(map[holder][]netip.Addr{one: {addr}}, map[netip.Addr]string{addr: tc.before}, map[netip.Addr]string{addr: tc.after})
-			if tc.says == "" {
+			w.compare(map[holder][]netip.Addr{one: {addr}}, map[netip.Addr]string{addr: tc.before},
+				map[netip.Addr]string{addr: tc.after})
+			if tc.description == "" {
 				require.NoError(t, w.verdict())
 			} else {
-				require.ErrorContains(t, w.verdict(), tc.says)
+				require.ErrorContains(t, w.verdict(), tc.description)
 			}
 		})
 	}
@@ -126,69 +127,74 @@ cni-2
 [{"ifname":"net0","addr_info":[]}]
 `)
 	require.NoError(t, err)
-	require.Equal(t, map[string][]netip.Addr{"cni-1": {netip.MustParseAddr("198.51.100.10"), netip.MustParseAddr("2001:db8:51::10")}}, found)
+	require.Equal(t, map[string][]netip.Addr{"cni-1": {netip.MustParseAddr("198.51.100.10"),
+		netip.MustParseAddr("2001:db8:51::10")}}, found)
 }
 
 func TestStrayFrames(t *testing.T) {
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
 	arp := make([]byte, 28)
-	copy(arp[24:], []byte{192, 0, 2, 2}) // as of VLAN 1002
+	copy(arp[24:], []byte{192, 0, 2, 2}) // the target address that pods in VLAN 1002 use
 	vfs := map[string]string{mac.String(): "ens1f0v0"}
 	for _, tc := range []struct {
-		name  string
-		frame lab.Frame
-		says  string
+		name        string
+		frame       lab.Frame
+		description string
 	}{
 		{"in its VLAN", lab.Frame{Src: mac, EtherType: unix.ETH_P_ARP, Payload: arp, VLAN: 1002}, ""},
-		{"in another's", lab.Frame{Src: mac, EtherType: unix.ETH_P_ARP, Payload: arp, VLAN: 1001}, "VLAN 1002 LEFT IN VLAN 1001"},
-		{"without one", lab.Frame{Src: mac, EtherType: unix.ETH_P_ARP, Payload: arp}, "VLAN 1002 LEFT IN VLAN 0"},
-		{"of the VF itself", lab.Frame{Src: mac, EtherType: unix.ETH_P_IPV6}, "VF ens1f0v0 LEFT WITHOUT A VLAN"},
-		{"of the PF", lab.Frame{Src: net.HardwareAddr{2, 0, 0, 0, 0, 9}, EtherType: unix.ETH_P_IPV6}, ""},
+		{"in another VLAN", lab.Frame{Src: mac, EtherType: unix.ETH_P_ARP, Payload: arp, VLAN: 1001},
+			"VLAN 1002 LEFT IN VLAN 1001"},
+		{"untagged", lab.Frame{Src: mac, EtherType: unix.ETH_P_ARP, Payload: arp}, "VLAN 1002 LEFT IN VLAN 0"},
+		{"from an unused VF", lab.Frame{Src: mac, EtherType: unix.ETH_P_IPV6}, "VF ens1f0v0 LEFT WITHOUT A VLAN"},
+		{"from the PF", lab.Frame{Src: net.HardwareAddr{2, 0, 0, 0, 0, 9}, EtherType: unix.ETH_P_IPV6}, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.frame.Node, tc.frame.FromNode = "node1", true
 			err := strayFrames([]lab.Frame{tc.frame}, "node1", vfs)
-			if tc.says == "" {
+			if tc.description == "" {
 				require.NoError(t, err)
 			} else {
-				require.ErrorContains(t, err, tc.says)
+				require.ErrorContains(t, err, tc.description)
 			}
 			tc.frame.FromNode = false
-			require.NoError(t, strayFrames([]lab.Frame{tc.frame}, "node1", vfs), "what comes is not the node's")
+			require.NoError(t, strayFrames([]lab.Frame{tc.frame}, "node1", vfs), "incoming frames are ignored")
 		})
 	}
 }
 
 func TestReport(t *testing.T) {
 	o := options{out: t.TempDir(), resume: true}
-	r, err := openReport(o)
-	require.NoError(t, err)
 	good, bad := places[0], places[1]
 	jobs := []job{
-		{group: "agent", fault: kill, says: good.says, rounds: 3},
-		{group: "agent", fault: kill, says: bad.says, rounds: 1},
+		{group: "agent", fault: kill, description: good.description, rounds: 3},
+		{group: "agent", fault: kill, description: bad.description, rounds: 1},
 	}
+	r, err := openReport(o, jobs)
+	require.NoError(t, err)
 	require.NoError(t, r.add(jobs[0], round{Seconds: 4, Containers: containers{"plain app": {2, 0}}}))
 	require.NoError(t, r.add(jobs[0], round{Seconds: 2, Containers: containers{"plain app": {3, 1}}}))
 	require.NoError(t, r.verdict(jobs))
-	require.NoError(t, r.add(jobs[1], round{Seconds: 9, Left: "a VLAN | of a VF\n \tthe same\n-\u00a0\tVLAN: 0\n+ \tVLAN: 7"}))
+	require.NoError(t, r.add(jobs[1], round{Seconds: 9,
+		Failure: "a VLAN | of a VF\n \tthe same\n-\u00a0\tVLAN: 0\n+ \tVLAN: 7"}))
 	require.ErrorContains(t, r.verdict(jobs), jobs[1].name())
 
-	// A later run goes on.
-	r, err = openReport(o)
+	// A resumed run continues the report.
+	r, err = openReport(o, jobs)
 	require.NoError(t, err)
 	require.Equal(t, 1, r.missing(jobs[0]))
 	require.Zero(t, r.missing(jobs[1]))
 	page := r.markdown()
-	require.Contains(t, page, "It has 3 of the ")
+	written, err := os.ReadFile(filepath.Join(o.out, "faults.md"))
+	require.NoError(t, err)
+	require.Equal(t, page, string(written))
 	require.Contains(t, page, "| lists the claim | 5 | 1 |")
-	require.Contains(t, page, " rounds of the whole form; 2 faults above have fewer than that. Those without any:\n\n- before the journal's entry: SIGSTOP\n")
-	require.Contains(t, page, "| before the journal's entry: KILL | 2 | 2 | 2 / 4 / 4 | nothing |")
-	require.Contains(t, page, "| after the journal's entry: KILL | 1 | 0 | - | a VLAN / of a VF - VLAN: 0 + VLAN: 7 |")
+	require.Contains(t, page, "have not run\n\n- before the journal entry: KILL: 1 of 3\n\n")
+	require.Contains(t, page, "| before the journal entry: KILL | 2 | 2 | 2 / 4 / 4 | none |")
+	require.Contains(t, page, "| after the journal entry: KILL | 1 | 0 | - | a VLAN / of a VF - VLAN: 0 + VLAN: 7 |")
 }
 
 func TestMissingRounds(t *testing.T) {
-	r, err := openReport(options{out: t.TempDir()})
+	r, err := openReport(options{out: t.TempDir()}, nil)
 	require.NoError(t, err)
 	jobs := []job{{fault: "a", rounds: 3}, {fault: "b", rounds: 2}}
 	require.NoError(t, r.add(jobs[0], round{}))
@@ -199,17 +205,11 @@ func TestMissingRounds(t *testing.T) {
 	require.Equal(t, []string{"b0", "a1", "b1", "a2"}, order)
 }
 
-// The page of the documentation says what its record does, of faults that there are.
-func TestRecord(t *testing.T) {
-	const dir = "../../Documentation"
-	r, err := openReport(options{record: dir})
-	require.NoError(t, err)
-	page, err := os.ReadFile(filepath.Join(dir, "faults.md"))
-	require.NoError(t, err)
-	require.Equal(t, r.markdown(), string(page), "go run ./test/faults --record Documentation --budget 1ns")
-	for name, l := range r.file.Lines {
-		require.True(t, l.Group == versions || slices.ContainsFunc(allJobs(), func(j job) bool { return j.name() == name }), name)
-	}
+func TestChurnPods(t *testing.T) {
+	jobs := chosen(options{only: regexp.MustCompile("^load/churn-100-pods"), churnPods: 100, nodes: 2})
+	require.Len(t, jobs, 1)
+	require.Equal(t, map[string]int{"vf": 84, "dummy": 16}, churnMix(100))
+	require.ErrorContains(t, run(t.Context(), options{churnPods: 3}), "--churn-pods")
 }
 
 func TestQuantiles(t *testing.T) {
@@ -227,14 +227,14 @@ func TestQuantiles(t *testing.T) {
 }
 
 func TestGrown(t *testing.T) {
-	before := figures{memory: 50 << 20, goroutines: 100, descriptors: 40, netlink: 5}
+	before := resourceUsage{memory: 50 << 20, goroutines: 100, descriptors: 40, netlink: 5}
 	require.NoError(t, before.grown(before))
-	for _, more := range []figures{
+	for _, more := range []resourceUsage{
 		{memory: 80 << 20, goroutines: 100, descriptors: 40, netlink: 5},
 		{memory: 50 << 20, goroutines: 150, descriptors: 40, netlink: 5},
 		{memory: 50 << 20, goroutines: 100, descriptors: 60, netlink: 5},
 		{memory: 50 << 20, goroutines: 100, descriptors: 40, netlink: 20},
 	} {
-		require.ErrorContains(t, more.grown(before), "uses more than before")
+		require.ErrorContains(t, more.grown(before), "resource usage grew")
 	}
 }

@@ -24,27 +24,27 @@ import (
 
 const numVFs = "/sys/class/net/" + lab.Uplink + "/device/sriov_numvfs"
 
-// staying are the pods that stay.
-func (b *bench) staying() []kind {
-	vf := kind{template: "vf", vlan: staysVLAN, calm: true}
+// witnessKinds returns the kinds of the witness pods, which run through all rounds.
+func (b *bench) witnessKinds() []kind {
+	vf := kind{template: "vf", vlan: witnessVLAN, lowCPU: true}
 	if b.kinds {
 		return []kind{vf, {template: "macvlan"}, {template: "ipvlan"}}
 	}
 	return []kind{vf, {template: "dummy"}}
 }
 
-// stays are their names.
-func (b *bench) stays() (names []string) {
-	for _, k := range b.staying() {
+// witnessNames returns the names of the witness pods.
+func (b *bench) witnessNames() (names []string) {
+	for _, k := range b.witnessKinds() {
 		names = append(names, "stays-"+k.template)
 	}
 	return names
 }
 
-// anew ends all pods, those that stay too, wants the node as it was without any, and begins anew: for faults that change
-// what the pods that stay have. Addresses do not count.
-func (b *bench) anew(ctx context.Context, names []string) error {
-	if err := b.delete(ctx, 1, append(names, b.stays()...)...); err != nil {
+// resetBaseline deletes all pods, checks that the node returns to its idle state apart from MAC addresses, and restarts
+// the witness pods. It follows faults that legitimately change the witness pods' devices.
+func (b *bench) resetBaseline(ctx context.Context, names []string) error {
+	if err := b.delete(ctx, 1, append(names, b.witnessNames()...)...); err != nil {
 		return err
 	}
 	err := b.eventually(ctx, "node without pods", func(ctx context.Context) string {
@@ -63,8 +63,10 @@ func (b *bench) anew(ctx context.Context, names []string) error {
 	return b.begin(ctx)
 }
 
-// remaking does to running pods what makes their devices anew, the pods' that stay too, and begins anew.
-func remaking(do func(ctx context.Context, b *bench, names []string) error) func(context.Context, *bench, int) error {
+// recreatingDevices returns a round in which do recreates the devices of running pods, including the witness pods. All
+// pods must get their devices again.
+func recreatingDevices(do func(ctx context.Context, b *bench, names []string) error) func(context.Context,
+	*bench, int) error {
 	return func(ctx context.Context, b *bench, _ int) error {
 		names, err := b.started(ctx, twoPods...)
 		if err != nil {
@@ -74,21 +76,23 @@ func remaking(do func(ctx context.Context, b *bench, names []string) error) func
 		if err := do(ctx, b, names); err != nil {
 			return err
 		}
-		if err := b.running(ctx, append(names, b.stays()...)...); err != nil {
+		if err := b.running(ctx, append(names, b.witnessNames()...)...); err != nil {
 			return err
 		}
 		b.recovered()
-		return b.anew(ctx, names)
+		return b.resetBaseline(ctx, names)
 	}
 }
 
-// rebound unbinds the driver from the VF of a pod and binds it again: the VF has another link then, which comes into the pod.
-var rebound = remaking(func(ctx context.Context, b *bench, names []string) error {
+// rebound unbinds and rebinds the driver of a pod's VF. The VF gets a new interface, which the agent must move into the
+// pod.
+var rebound = recreatingDevices(func(ctx context.Context, b *bench, names []string) error {
 	addr, err := b.addressOf(ctx, names[0])
 	if err != nil {
 		return err
 	}
-	if _, err := b.node.Run(ctx, fmt.Sprintf("echo %s > /sys/bus/pci/devices/%s/driver/unbind", addr, addr)); err != nil {
+	if _, err := b.node.Run(ctx, fmt.Sprintf("echo %s > /sys/bus/pci/devices/%s/driver/unbind", addr,
+		addr)); err != nil {
 		return err
 	}
 	time.Sleep(3 * time.Second)
@@ -114,10 +118,10 @@ func (b *bench) addressOf(ctx context.Context, name string) (string, error) {
 	return "", fmt.Errorf("pod %s has no VF: %+v", name, rows)
 }
 
-// vfsAnew removes all VFs under pods and makes them again.
-func vfsAnew(away bool) func(context.Context, *bench, int) error {
-	return remaking(func(ctx context.Context, b *bench, _ []string) error {
-		if away {
+// recreateVFs removes and recreates all VFs while pods use them.
+func recreateVFs(agentDown bool) func(context.Context, *bench, int) error {
+	return recreatingDevices(func(ctx context.Context, b *bench, _ []string) error {
+		if agentDown {
 			if err := b.killAgent(ctx); err != nil {
 				return err
 			}
@@ -127,14 +131,14 @@ func vfsAnew(away bool) func(context.Context, *bench, int) error {
 		}
 		time.Sleep(3 * time.Second)
 		_, err := b.node.Run(ctx, fmt.Sprintf("echo %d > %s", vfCount, numVFs))
-		if away {
+		if agentDown {
 			return errors.Join(err, b.startAgent(ctx))
 		}
 		return err
 	})
 }
 
-// pfDown has the PF down for a while: before pods start, while they do, or under them.
+// pfDown takes the PF down for a few seconds before pods start, while they start, or while they run.
 func pfDown(when string) func(context.Context, *bench, int) error {
 	return func(ctx context.Context, b *bench, _ int) error {
 		set := func(state string) error {
@@ -177,7 +181,8 @@ func pfDown(when string) func(context.Context, *bench, int) error {
 	}
 }
 
-// afterPrepare makes a pod with a VF, and has something done when its claim is prepared and kubelet does not know yet.
+// afterPrepare creates a pod with a VF, and calls do after the agent has prepared the claim but before kubelet gets the
+// response.
 func (b *bench) afterPrepare(ctx context.Context, do func() error) ([]string, error) {
 	if err := b.arm(ctx, crashpoint.Prepared, crashpoint.Stop); err != nil {
 		return nil, err
@@ -190,11 +195,11 @@ func (b *bench) afterPrepare(ctx context.Context, do func() error) ([]string, er
 		return nil, err
 	}
 	err = do()
-	time.Sleep(time.Second) // the mark is written before the agent stops itself
+	time.Sleep(time.Second) // the agent writes the marker file before it stops itself
 	return names, errors.Join(err, b.node.Signal(ctx, deploy.Agent, unix.SIGCONT))
 }
 
-// pfRenamed gives the PF another name under pods, of which one ends and one starts meanwhile, and then its own again.
+// pfRenamed renames the PF while pods run, deletes one pod, restores the name and starts another pod.
 func pfRenamed(ctx context.Context, b *bench, _ int) error {
 	names, err := b.started(ctx, twoPods...)
 	if err != nil {
@@ -221,7 +226,7 @@ func pfRenamed(ctx context.Context, b *bench, _ int) error {
 	return b.delete(ctx, 1, append(more, names[1])...)
 }
 
-// pfElsewhere moves the PF into another network namespace under pods, of which one ends meanwhile, and back.
+// pfElsewhere moves the PF into another network namespace while pods run, deletes one pod and moves the PF back.
 func pfElsewhere(ctx context.Context, b *bench, _ int) error {
 	names, err := b.started(ctx, twoPods...)
 	if err != nil {
@@ -229,10 +234,11 @@ func pfElsewhere(ctx context.Context, b *bench, _ int) error {
 	}
 	b.fault()
 	const elsewhere = "faults-elsewhere"
-	if _, err := b.node.Run(ctx, fmt.Sprintf("ip netns add %[1]s && ip link set %[2]s netns %[1]s", elsewhere, lab.Uplink)); err != nil {
+	if _, err := b.node.Run(ctx, fmt.Sprintf("ip netns add %[1]s && ip link set %[2]s netns %[1]s", elsewhere,
+		lab.Uplink)); err != nil {
 		return err
 	}
-	// The VF cannot be given back without its PF, which the pod's end does not wait for.
+	// The agent cannot release the VF without its PF, but the pod's termination does not wait for that.
 	err = b.deleteNow(ctx, 1, names[0])
 	time.Sleep(5 * time.Second)
 	_, backErr := b.node.Run(ctx, fmt.Sprintf("ip -n %[1]s link set %[2]s netns 1 && ip netns del %[1]s && ip link set %[2]s up", elsewhere, lab.Uplink))
@@ -253,8 +259,8 @@ func pfElsewhere(ctx context.Context, b *bench, _ int) error {
 	return b.delete(ctx, 1, append(more, names[1])...)
 }
 
-// unplugged takes the NIC out of the node under pods, and puts it back.
-var unplugged = remaking(func(ctx context.Context, b *bench, _ []string) error {
+// unplugged hot-unplugs the NIC while pods run, and plugs it in again.
+var unplugged = recreatingDevices(func(ctx context.Context, b *bench, _ []string) error {
 	if err := b.node.Unplug(ctx, lab.Uplink); err != nil {
 		return err
 	}
@@ -271,14 +277,15 @@ var unplugged = remaking(func(ctx context.Context, b *bench, _ []string) error {
 	})
 })
 
-// runFull leaves no room in /run while pods end and others start. Those that end give back what they have.
+// runFull fills the journal directory while some pods terminate and others start. The terminating pods must still
+// release their devices.
 func runFull(ctx context.Context, b *bench, _ int) error {
 	names, err := b.started(ctx, twoPods...)
 	if err != nil {
 		return err
 	}
 	b.fault()
-	// The driver's own folder is full: with all of /run it would be the runtime that fails first.
+	// Fill only the driver's directory. If all of /run were full, the runtime would fail first.
 	if _, err := b.node.Run(ctx, fmt.Sprintf("cp -a %[1]s /run/faults-copy", journalDir)); err != nil {
 		return err
 	}
@@ -293,7 +300,7 @@ func runFull(ctx context.Context, b *bench, _ int) error {
 		return err
 	}
 	err = b.delete(ctx, 1, names...)
-	if err == nil { // what was given back has left room
+	if err == nil { // releasing the devices freed some space
 		_, err = b.node.Run(ctx, fmt.Sprintf("dd if=/dev/zero of=%s/filler2 bs=1k 2>/dev/null; true", journalDir))
 	}
 	var more []string
@@ -301,10 +308,10 @@ func runFull(ctx context.Context, b *bench, _ int) error {
 		more, err = b.createAll(ctx, kind{template: "vf", vlan: firstVLAN + 2, shape: "plain"})
 	}
 	if err == nil {
-		err = b.eventSays(ctx, more[0], "make sure that there is space")
+		err = b.waitForEvent(ctx, more[0], "make sure that there is space")
 	}
 	if err == nil {
-		b.notes = append(b.notes, "a pod's event says that there is no space")
+		b.notes = append(b.notes, "a pod event reports the full directory")
 	}
 	if err := errors.Join(err, b.killAgent(ctx)); err != nil {
 		return err
@@ -322,15 +329,16 @@ func runFull(ctx context.Context, b *bench, _ int) error {
 	return b.delete(ctx, 1, more...)
 }
 
-// kubeletFolderFull has no room for what pods read about their devices. They wait, say why, and start when there is room.
-func kubeletFolderFull(ctx context.Context, b *bench, _ int) error {
-	const folder = "/var/lib/kubelet/plugins/" + driverName
-	// The agent's socket is in the folder.
+// kubeletDirFull fills the directory that holds the device metadata files. Pods must wait with an event that gives the
+// reason, and start once there is space.
+func kubeletDirFull(ctx context.Context, b *bench, _ int) error {
+	const dir = "/var/lib/kubelet/plugins/" + driverName
+	// The directory contains the agent's socket, so the agent must be down while it is mounted or unmounted.
 	withoutAgent := func(script string) error {
 		if err := b.killAgent(ctx); err != nil {
 			return err
 		}
-		if _, err := b.node.Run(ctx, fmt.Sprintf(script, folder)); err != nil {
+		if _, err := b.node.Run(ctx, fmt.Sprintf(script, dir)); err != nil {
 			return err
 		}
 		return b.startAgent(ctx)
@@ -345,12 +353,12 @@ rm -r /run/faults-copy && { dd if=/dev/zero of=%[1]s/filler bs=1k 2>/dev/null; t
 			return err
 		}
 		for _, name := range names {
-			if err := b.eventSays(ctx, name, "no space left on device"); err != nil {
+			if err := b.waitForEvent(ctx, name, "no space left on device"); err != nil {
 				return err
 			}
 		}
 		b.fault()
-		if _, err := b.node.Run(ctx, "rm "+folder+"/filler"); err != nil {
+		if _, err := b.node.Run(ctx, "rm "+dir+"/filler"); err != nil {
 			return err
 		}
 		if err := b.running(ctx, names...); err != nil {
@@ -365,22 +373,23 @@ rm -r /run/faults-copy && { dd if=/dev/zero of=%[1]s/filler bs=1k 2>/dev/null; t
 	return errors.Join(try(), withoutAgent("umount %s"))
 }
 
-// eventSays waits for an event of the pod with the text.
-func (b *bench) eventSays(ctx context.Context, name, text string) error {
+// waitForEvent waits until the pod has a warning event that contains the text.
+func (b *bench) waitForEvent(ctx context.Context, name, text string) error {
 	return b.eventually(ctx, "event", func(ctx context.Context) string {
 		pod, err := b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return err.Error()
 		}
 		if events := strings.Join(b.events(ctx, *pod), " | "); !strings.Contains(events, text) {
-			return fmt.Sprintf("does not say %q: %s", text, events)
+			return fmt.Sprintf("no event contains %q: %s", text, events)
 		}
 		return ""
 	})
 }
 
-// rebooted boots the node under pods: they come up again with their devices.
-func rebooted(boot func(*lab.Node, context.Context) error, pods []kind) func(context.Context, *bench, int) error {
+// rebooted reboots the node while pods run. The pods must restart with their devices.
+func rebooted(boot func(*lab.Node, context.Context) error, pods []kind) func(context.Context, *bench,
+	int) error {
 	return func(ctx context.Context, b *bench, _ int) error {
 		names, err := b.started(ctx, pods...)
 		if err != nil {
@@ -396,7 +405,7 @@ func rebooted(boot func(*lab.Node, context.Context) error, pods []kind) func(con
 		if err := b.StartAgent(ctx, b.node); err != nil {
 			return err
 		}
-		all := slices.Concat(names, b.stays())
+		all := slices.Concat(names, b.witnessNames())
 		if err := b.restarted(ctx, all...); err != nil {
 			return err
 		}
@@ -404,22 +413,22 @@ func rebooted(boot func(*lab.Node, context.Context) error, pods []kind) func(con
 			return err
 		}
 		b.recovered()
-		return b.anew(ctx, names)
+		return b.resetBaseline(ctx, names)
 	}
 }
 
-// otherVFs makes the VFs of the NIC that is in front of the PF, and prints its link.
+// otherVFs is a script that creates the VFs of the additional NIC and prints that NIC's name.
 const otherVFs = `for d in /sys/bus/pci/drivers/igb/0000:*; do n=$(ls $d/net); [ "$n" = ` + lab.Uplink + ` ] || {
 ip link set $n up; echo 7 > $d/sriov_numvfs; echo $n; }; done`
 
-// pciShifted boots the node with another NIC in front of the PF, which has the PCI addresses then that the VFs of the pods had. No
-// pod may get one of that one's VFs: those that were allotted such a device wait until they are deleted.
+// pciShifted boots the node with an additional NIC in the slot before the PF. That NIC's VFs take the PCI addresses
+// that the pods' VFs had. No pod may get one of those VFs: the affected pods must wait until they are deleted.
 func pciShifted(ctx context.Context, b *bench, _ int) error {
 	names, err := b.started(ctx, twoPods...)
 	if err != nil {
 		return err
 	}
-	lost := append([]string{b.stays()[0]}, names...) // the dummy is as before
+	lost := append([]string{b.witnessNames()[0]}, names...) // the dummy device is unaffected
 	boot := func(front bool) error {
 		if err := b.node.PowerOff(); err != nil {
 			return err
@@ -447,9 +456,10 @@ func pciShifted(ctx context.Context, b *bench, _ int) error {
 			if err != nil {
 				return err.Error()
 			}
-			if events := strings.Join(b.events(ctx, *pod), " | "); !strings.Contains(events, "is gone: the node has no such device") &&
-				!strings.Contains(events, "any more, which it was allotted from") { // where it was, another NIC's VF is, which no pool takes
-				return name + " is not told that its device is gone: " + events
+			events := strings.Join(b.events(ctx, *pod), " | ")
+			if !strings.Contains(events, "is gone: the node has no such device") &&
+				!strings.Contains(events, "is not in pool") { // a VF outside all pools has its address
+				return name + " has no event about its missing device: " + events
 			}
 		}
 		return ""
@@ -467,9 +477,9 @@ func pciShifted(ctx context.Context, b *bench, _ int) error {
 		return err
 	}
 	if strings.Count(table, "vf ") != 7 || strings.Contains(table, "vlan") {
-		return fmt.Errorf("a NIC that is not the driver's was changed: %s", table)
+		return fmt.Errorf("the driver changed a NIC that it does not manage: %s", table)
 	}
-	if err := b.delete(ctx, 1, slices.Concat(names, more, b.stays())...); err != nil {
+	if err := b.delete(ctx, 1, slices.Concat(names, more, b.witnessNames())...); err != nil {
 		return err
 	}
 	if err := boot(false); err != nil {
@@ -478,11 +488,11 @@ func pciShifted(ctx context.Context, b *bench, _ int) error {
 	if err := b.StartAgent(ctx, b.node); err != nil {
 		return err
 	}
-	return b.anew(ctx, nil)
+	return b.resetBaseline(ctx, nil)
 }
 
-// starved deletes pods by force, later in their start from round to round, on a node that has a tenth of its processor. Devices
-// may get a taint meanwhile, which has to go by itself.
+// starved limits the node to 10% of its CPU and force-deletes pods while they start, at a later moment in each round.
+// Devices may become tainted, but the taints must clear without intervention.
 func starved(ctx context.Context, b *bench, number int) error {
 	names, err := b.createAll(ctx, threePods...)
 	if err != nil {
@@ -500,23 +510,23 @@ func starved(ctx context.Context, b *bench, number int) error {
 	time.Sleep(time.Duration(number%3) * 5 * time.Second)
 	slow, cancel := context.WithTimeout(ctx, 150*time.Second)
 	defer cancel()
-	fed := make(chan error, 1)
-	go func() { fed <- b.node.Starve(slow, 0.1) }()
+	unthrottled := make(chan error, 1)
+	go func() { unthrottled <- b.node.Starve(slow, 0.1) }()
 	err = b.deleteNow(ctx, 0, names...)
 	taints := map[string]bool{}
 	for err == nil && pause.For(slow, longestPoll) {
 		err = b.noteTaints(ctx, taints)
 	}
 	cancel()
-	err = errors.Join(err, <-fed)
+	err = errors.Join(err, <-unthrottled)
 	b.fault()
 	if len(taints) > 0 {
-		b.notes = append(b.notes, "taints meanwhile: "+strings.Join(slices.Sorted(maps.Keys(taints)), ", "))
+		b.notes = append(b.notes, "temporary taints: "+strings.Join(slices.Sorted(maps.Keys(taints)), ", "))
 	}
 	return err
 }
 
-// noteTaints adds those that the node's devices have.
+// noteTaints adds the taints of the node's devices to the set.
 func (b *bench) noteTaints(ctx context.Context, taints map[string]bool) error {
 	pools, err := b.reader.Slices(ctx)
 	if err != nil {

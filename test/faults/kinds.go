@@ -14,21 +14,23 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// Templates of claims for a whole NIC that keeps its addresses, and for links that join the network of the same name. The macvlan links
-// are on the PF, beside its VFs, and the ipvlan links on a bond.
+// The claim templates for a physical NIC that keeps its IP addresses, and for subinterfaces that join the network of
+// the same name. The macvlan parent is the PF, and the ipvlan parent is a bond.
 const (
-	wholeNIC, netMacvlan, netIPvlan = "whole", "net-macvlan", "net-ipvlan"
+	physicalNIC, netMacvlan, netIPvlan = "physical", "net-macvlan", "net-ipvlan"
 
 	macvlanVLAN = 1006
 	bond        = "bond0"
-	// linkCount is how many links a parent may have.
+	// linkCount is the maximum number of subinterfaces on each parent.
 	linkCount = 4
 )
 
-// ownAddresses are those that no network gives out: the whole NIC's, and that of the ipvlan link that stays.
-var ownAddresses = []netip.Addr{netip.MustParseAddr("10.1.2.5"), netip.MustParseAddr("2001:db8:12::5"), netip.MustParseAddr("10.4.0.2")}
+// ownAddresses are the addresses that IPAM does not allocate: those of the physical NIC and of the ipvlan witness pod.
+var ownAddresses = []netip.Addr{netip.MustParseAddr("10.1.2.5"), netip.MustParseAddr("2001:db8:12::5"),
+	netip.MustParseAddr("10.4.0.2")}
 
-// configureNICs is what the node does to its NICs when it boots. The bond's port is a veth, for want of a third NIC.
+// configureNICs is a script that configures the node's NICs after a boot. The bond's port is a veth because the node
+// has no third NIC.
 const configureNICs = `set -e; [ ! -e /sys/class/net/` + bond + ` ] || exit 0
 nic=` + lab.Uplink2 + ` bond=` + bond + `
 ip link set $nic up
@@ -45,11 +47,11 @@ ip link set switch0 up
 ip link set $bond up
 ip address add 10.4.0.1/24 dev $bond`
 
-// showNICs prints the addresses and routes of the whole NIC and the parents, and the bond's ports.
+// showNICs prints the addresses and routes of the physical NIC and the parents, and the bond's ports.
 const showNICs = `{ ip -br address; ip route show table all; } | grep -E '(^| )(` + lab.Uplink + `|` + lab.Uplink2 + `|` + bond + `) ' | sort
 cat /sys/class/net/` + bond + `/bonding/slaves`
 
-// kindManagers and kindPools are lines of the node's configuration.
+// kindManagers and kindPools are fragments of the NodeConfig.
 const (
 	kindManagers = `
     netdev: {enabled: true}
@@ -61,7 +63,8 @@ const (
   - {name: ipvlan, filter: {deviceManagers: [ipvlan]}}`
 )
 
-// kindTemplate takes its name, the pool and parameters.
+// kindTemplate is a format for a DeviceClass and a claim template. Its arguments are the name, the pool and the
+// parameters.
 const kindTemplate = `
 ---
 apiVersion: resource.k8s.io/v1
@@ -76,7 +79,8 @@ spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: %[2]s}
   config: [{opaque: {driver: DRIVER, parameters: {podIfName: net0, %[3]s}}}]}}}
 `
 
-// kindNetwork takes its name, the pool, the VLAN and the first three bytes of its addresses.
+// kindNetwork is a format for a network. Its arguments are the name, the pool, the VLAN and the first three bytes of
+// the subnet.
 const kindNetwork = `
 ---
 apiVersion: cilium.io/v2alpha1
@@ -89,51 +93,58 @@ spec:
   subnets: [{cidr: %[4]s.0/24, ranges: [{from: %[4]s.10, to: %[4]s.15}]}]
 `
 
-// withKinds adds to a bench's objects the whole NIC, the parents, and what pods ask of them.
+// withKinds adds the physical NIC, the parents and their claim templates to a bench's manifest.
 func withKinds(manifest string) string {
 	const pools = "\n  pools:"
 	managers := strings.ReplaceAll(kindManagers, "LINKS", fmt.Sprint(linkCount))
 	return strings.Replace(manifest, pools, managers+pools+kindPools, 1) +
 		fmt.Sprintf(kindNetwork, netMacvlan, "macvlan", macvlanVLAN, "10.6.0") +
 		fmt.Sprintf(kindNetwork, netIPvlan, "ipvlan", 0, "10.4.0") +
-		fmt.Sprintf(kindTemplate, wholeNIC, "netdev", "keepAddresses: true") +
+		fmt.Sprintf(kindTemplate, physicalNIC, "netdev", "keepAddresses: true") +
 		fmt.Sprintf(kindTemplate, netMacvlan, "macvlan", "network: "+netMacvlan) +
 		fmt.Sprintf(kindTemplate, netIPvlan, "ipvlan", "network: "+netIPvlan) +
 		fmt.Sprintf(kindTemplate, "macvlan", "macvlan", fmt.Sprint("vlan: ", firstVLAN)) +
 		fmt.Sprintf(kindTemplate, "ipvlan", "ipvlan", "addresses: [10.4.0.2/24]")
 }
 
-// kindPods have a device of each kind, and two of them links in one VLAN.
+// kindPods cover each kind of device. Two of the pods have macvlan subinterfaces in the same VLAN.
 var kindPods = []kind{
-	{template: wholeNIC, shape: "plain"}, {template: netIPvlan, shape: "plain"},
+	{template: physicalNIC, shape: "plain"}, {template: netIPvlan, shape: "plain"},
 	{template: netMacvlan, shape: "plain"}, {template: netMacvlan, shape: "sidecar"},
 }
 
-// kindPoints are where such devices are changed.
+// kindPoints are the crash points at which the agent changes physical NICs and subinterfaces.
 var kindPoints = []crashpoint.Point{
 	crashpoint.SetupAfter, crashpoint.AttachMoved, crashpoint.DetachMoved, crashpoint.FreeBefore, crashpoint.FreeAfter,
 }
 
-// kindJobs are the faults of whole NICs and of links on shared ones. A crash point is for the first device that comes there, and so each
-// kind has its own line.
+// kindJobs returns the faults for physical NICs and subinterfaces. A crash point fires only for the first device that
+// reaches it, so each kind of device has its own job.
 func kindJobs() []job {
 	var jobs []job
 	for i, p := range places {
 		if !slices.Contains(kindPoints, p.point) {
 			continue
 		}
-		for k, of := range []struct{ template, says string }{{wholeNIC, "whole NIC"}, {netMacvlan, "macvlan"}, {netIPvlan, "ipvlan"}} {
-			jobs = append(jobs, job{fault: kill, says: of.says + ", " + p.says, rounds: 4, run: func(ctx context.Context, b *bench, number int) error {
-				return b.interrupt(ctx, p, kill, number, []kind{{template: of.template, shape: shapes[(i+k+number)%len(shapes)]}})
-			}})
+		for k, of := range []struct{ template, description string }{{physicalNIC, "physical NIC"},
+			{netMacvlan, "macvlan"}, {netIPvlan, "ipvlan"}} {
+			jobs = append(jobs, job{fault: kill, description: of.description + ", " + p.description, rounds: 4,
+				run: func(ctx context.Context, b *bench, number int) error {
+					return b.interrupt(ctx, p, kill, number,
+						[]kind{{template: of.template, shape: shapes[(i+k+number)%len(shapes)]}})
+				}})
 		}
 	}
 	jobs = append(jobs,
-		job{fault: "pods deleted by force", says: "all three, agent away", rounds: 3, run: forcedDeletion(true, 0, kindPods)},
-		job{fault: "pause killed", says: "all three, agent up", rounds: 3, run: sandboxAnew(false, kindPods)},
-		job{fault: "pause killed", says: "all three, agent away", rounds: 3, run: sandboxAnew(true, kindPods)},
-		job{fault: "30 pods", says: "all three, churn", rounds: 1, run: kindChurn},
-		job{fault: "power cut", says: "all three, under pods", rounds: 1, run: rebooted((*lab.Node).Reset, kindPods)},
+		job{fault: "pods deleted by force", description: "all kinds, agent down", rounds: 3,
+			run: forcedDeletion(true, 0, kindPods)},
+		job{fault: "sandbox killed", description: "all kinds, agent up", rounds: 3,
+			run: recreateSandboxes(false, kindPods)},
+		job{fault: "sandbox killed", description: "all kinds, agent down", rounds: 3,
+			run: recreateSandboxes(true, kindPods)},
+		job{fault: "30 pods", description: "all kinds, churn", rounds: 1, run: kindChurn},
+		job{fault: "power cut", description: "all kinds, while pods run", rounds: 1,
+			run: rebooted((*lab.Node).Reset, kindPods)},
 	)
 	for i := range jobs {
 		jobs[i].group, jobs[i].kinds = "kinds", true
@@ -141,15 +152,16 @@ func kindJobs() []job {
 	return jobs
 }
 
-// kindChurn keeps the NIC and both parents full.
+// kindChurn runs a churn that keeps the physical NIC and all subinterfaces in use.
 func kindChurn(ctx context.Context, b *bench, _ int) error {
-	return b.watchedChurn(ctx, &churning{ // one link of each parent is a pod's that stays
-		benches: []*bench{b}, lanes: []*lane{{b, wholeNIC, 1}, {b, netMacvlan, linkCount - 1}, {b, netIPvlan, linkCount - 1}},
-		left: map[string]int{wholeNIC: 4, netMacvlan: 13, netIPvlan: 13},
+	return b.watchedChurn(ctx, &churnState{ // witness pods hold one subinterface of each parent
+		benches: []*bench{b}, lanes: []*lane{{b, physicalNIC, 1}, {b, netMacvlan, linkCount - 1},
+			{b, netIPvlan, linkCount - 1}},
+		left: map[string]int{physicalNIC: 4, netMacvlan: 13, netIPvlan: 13},
 	})
 }
 
-// booted makes what a node does not have after its boot.
+// booted recreates the directories and the NIC configuration that a reboot removes.
 func (b *bench) booted(ctx context.Context) error {
 	_, err := b.node.Run(ctx, "mkdir -p "+seenDir+" "+crashDir)
 	if err == nil && b.kinds {
@@ -158,7 +170,7 @@ func (b *bench) booted(ctx context.Context) error {
 	return err
 }
 
-// nics returns what the node has on the whole NIC and the parents; nothing for a bench without them.
+// nics returns the output of showNICs, or an empty string if the bench has no physical NIC or parents.
 func (b *bench) nics(ctx context.Context) (string, error) {
 	if !b.kinds {
 		return "", nil
@@ -166,13 +178,13 @@ func (b *bench) nics(ctx context.Context) (string, error) {
 	return b.node.Run(ctx, showNICs)
 }
 
-// lacks says what a pod's device lacks of its kind: a whole NIC its addresses and routes, a link its address, or the parent that puts it
-// in its VLAN.
+// lacks describes what is missing from a pod's device, or returns an empty string. A physical NIC must have its
+// addresses and routes. A subinterface must have its address and the parent that puts it in the right VLAN.
 func (b *bench) lacks(ctx context.Context, pod string) string {
 	var want []string
 	parent := ""
 	switch {
-	case strings.Contains(pod, wholeNIC):
+	case strings.Contains(pod, physicalNIC):
 		want = []string{
 			"inet 10.1.2.5/31", "inet6 2001:db8:12::5/64", "10.2.0.0/16 via 10.1.2.4 dev net0 metric 7",
 			"2001:db8:13::/48 via 2001:db8:12::4 dev net0", "default via 10.1.2.4 dev net0 table", "from 10.1.2.5 lookup",

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command faults tries what can go wrong around the driver, on emulated nodes with real Kubernetes: the agent ends, stops or
-// is deleted at each of its crash points, and the runtime, kubelet, the API server, the node and its NIC fail. After each
-// round the node has to be as it was before, no container may have started without its device, and no frame may have left
-// outside of its VLAN. What became of each fault is a line of the report, which is written after every line; the exit status
-// is not zero if anything is not as it has to be.
+// Command faults injects failures around the driver on emulated nodes that run real Kubernetes. It kills, stops or
+// deletes the agent at each crash point, and it makes the runtime, kubelet, the API server, the node and its NIC fail.
 //
-// It is run in the repository's root, by make test-faults.
+// After each round the node must be in its previous state, no container may have started without its device, and no
+// frame may have left outside its VLAN. The command updates faults.md and faults.json in _out/faults after every round.
+// It exits with a non-zero status if any round failed.
+//
+// Run it from the root of the repository with `make test-faults`.
 package main
 
 import (
@@ -25,19 +26,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// options are the command line's.
+// options holds the command-line flags.
 type options struct {
-	only     *regexp.Regexp
-	rounds   int
-	short    bool
-	budget   time.Duration
-	programs string
-	out      string
-	resume   bool
-	record   string
-	seed     int64
-	nodes    int
-	// kubernetes is another version than the lab's own.
+	only      *regexp.Regexp
+	rounds    int
+	short     bool
+	budget    time.Duration
+	programs  string
+	out       string
+	resume    bool
+	churnPods int
+	seed      int64
+	nodes     int
+	// kubernetes overrides the lab's default Kubernetes version.
 	kubernetes string
 	keep       bool
 	list       bool
@@ -45,26 +46,29 @@ type options struct {
 
 func main() {
 	var o options
-	only := flag.String("only", "", "try faults alone whose name matches this regular expression")
-	flag.IntVar(&o.rounds, "rounds", 0, "rounds of each fault, instead of what the fault has")
-	flag.BoolVar(&o.short, "short", false, "the short form: one round of a chosen few")
-	flag.DurationVar(&o.budget, "budget", 0, "begin no round after this time")
-	flag.StringVar(&o.programs, "programs", filepath.Join("_out", "faults", "linux-amd64"), "directory of the programs, which are built with crash points")
-	flag.StringVar(&o.out, "out", filepath.Join("_out", "faults"), "directory of the report, of logs of what failed, and of the cluster's data")
-	flag.BoolVar(&o.resume, "resume", false, "add to the report that is there, and leave out rounds that it has")
-	flag.StringVar(&o.record, "record", "", "keep the report in this directory instead, and add to it as --resume does; the project's is in Documentation")
-	flag.Int64Var(&o.seed, "seed", 1, "seed of what is chosen at random")
-	flag.IntVar(&o.nodes, "nodes", 1, "nodes to try faults on at the same time; some take two")
-	flag.StringVar(&o.kubernetes, "kubernetes", "", "another version of Kubernetes that the lab has; its lines are apart from the others")
-	flag.BoolVar(&o.keep, "keep", false, "leave the cluster up, and take the one that is up")
-	flag.BoolVar(&o.list, "list", false, "print the faults and their rounds")
-	other := flag.String(otherFlag, "", "be, on this node, another DRA driver that fails; faults start it by themselves")
+	only := flag.String("only", "", "run only the faults whose name matches this regular expression")
+	flag.IntVar(&o.rounds, "rounds", 0, "number of rounds for every fault (default: each fault's own number)")
+	flag.BoolVar(&o.short, "short", false, "run one round each of a small selection of faults")
+	flag.IntVar(&o.churnPods, "churn-pods", defaultChurnPods, "number of pods in the single-node churn")
+	flag.DurationVar(&o.budget, "budget", 0, "start no new round after this duration")
+	flag.StringVar(&o.programs, "programs", filepath.Join("_out", "faults", "linux-amd64"),
+		"directory of the driver's binaries, built with crash points")
+	flag.StringVar(&o.out, "out", filepath.Join("_out", "faults"),
+		"directory for the report, the logs of failed rounds and the cluster's state")
+	flag.BoolVar(&o.resume, "resume", false, "continue the existing report and skip the rounds that it contains")
+	flag.Int64Var(&o.seed, "seed", 1, "seed for random choices")
+	flag.IntVar(&o.nodes, "nodes", 1, "number of nodes that run faults in parallel; some faults need two")
+	flag.StringVar(&o.kubernetes, "kubernetes", "",
+		"Kubernetes version to use instead of the lab's default; the report lists these rounds separately")
+	flag.BoolVar(&o.keep, "keep", false, "reuse a running cluster, and leave the cluster running")
+	flag.BoolVar(&o.list, "list", false, "list the faults with their number of rounds, and exit")
+	other := flag.String(otherFlag, "", "internal: run as a second, failing DRA driver on the named node")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	defer stop()
 	var err error
 	if *other != "" {
-		err = beOtherDriver(ctx, *other)
+		err = runOtherDriver(ctx, *other)
 	} else if o.only, err = regexp.Compile(*only); err == nil {
 		err = run(ctx, o)
 	}
@@ -75,29 +79,32 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.churnPods < minChurnPods {
+		return fmt.Errorf("--churn-pods is %d, but must be at least %d", o.churnPods, minChurnPods)
+	}
 	jobs := chosen(o)
 	if len(jobs) == 0 {
-		return errors.New("no fault's name matches")
+		return errors.New("no fault is selected; check --only, --short and --nodes against the output of --list")
 	}
 	if o.list {
 		for _, j := range jobs {
-			fmt.Printf("%-60s %3d  %s\n", j.name(), j.rounds, j.says)
+			fmt.Printf("%-60s %3d  %s\n", j.name(), j.rounds, j.description)
 		}
 		return nil
 	}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return err
 	}
-	report, err := openReport(o)
+	report, err := openReport(o, jobs)
 	if err != nil {
 		return err
 	}
 	if o.budget > 0 {
-		// What is going on when the time is over is brought to its end.
+		// A round that is running at the deadline still finishes.
 		deadline := time.Now().Add(o.budget)
 		report.over = func() bool { return time.Now().After(deadline) }
 	}
-	if err := report.write(); err != nil { // as it would be written now, also if no round follows
+	if err := report.write(); err != nil { // so that a report exists even if no round runs
 		return err
 	}
 	if err := tryAll(ctx, o, jobs, report); err != nil {
@@ -106,11 +113,11 @@ func run(ctx context.Context, o options) error {
 	return report.verdict(jobs)
 }
 
-// chosen returns the faults to try, with their rounds.
+// chosen returns the jobs that the flags select, each with its number of rounds.
 func chosen(o options) []job {
 	var jobs []job
-	for _, j := range allJobs() {
-		if !o.only.MatchString(j.name()) || j.two && o.nodes < 2 {
+	for _, j := range allJobs(o.churnPods) {
+		if !o.only.MatchString(j.name()) || j.needsTwoNodes && o.nodes < 2 {
 			continue
 		}
 		switch {
@@ -123,7 +130,8 @@ func chosen(o options) []job {
 			j.rounds = o.rounds
 		}
 		if o.kubernetes != "" {
-			j.group, j.says = versions, strings.TrimSuffix(fmt.Sprintf("Kubernetes %s, %s", o.kubernetes, j.says), ", ")
+			j.group, j.description = versions, strings.TrimSuffix(fmt.Sprintf("Kubernetes %s, %s", o.kubernetes,
+				j.description), ", ")
 		}
 		jobs = append(jobs, j)
 	}

@@ -18,90 +18,93 @@ import (
 	"github.com/cilium/networkdriver/test/deploy"
 )
 
-// Faults at a point.
+// The faults that can be injected at a crash point.
 const (
 	kill   = "KILL"
 	stop   = "SIGSTOP"
 	remove = "pod deleted"
-	// stall outlasts the time of every call, kubelet's too.
+	// stall lasts longer than every call's timeout, including kubelet's.
 	stall = "SIGSTOP for 60 s"
 )
 
-// stallPoints are where the agent stalls: in the middle of each kind of work on a device.
-var stallPoints = []crashpoint.Point{crashpoint.SetupAfter, crashpoint.AttachMoved, crashpoint.DetachBefore, crashpoint.FreeBefore}
+// stallPoints are the crash points at which the agent stalls: one in each kind of operation on a device.
+var stallPoints = []crashpoint.Point{crashpoint.SetupAfter, crashpoint.AttachMoved, crashpoint.DetachBefore,
+	crashpoint.FreeBefore}
 
-// fewRounds is how often a fault at a point is tried, and manyRounds how often where the kernel is being changed.
+// fewRounds is the usual number of rounds for a fault at a crash point. manyRounds applies to the points at which the
+// agent changes kernel state.
 const fewRounds, manyRounds = 5, 20
 
-// job is one fault to try.
+// job describes one fault and how to inject it.
 type job struct {
-	group, fault, says string
-	// as is how the agent has to run, and rounds how often the whole form tries the fault, short the short form.
-	as            as
+	group, fault, description string
+	// mode is how the agent must run. rounds is the number of rounds in a full run, and short the number with --short.
+	mode          agentMode
 	rounds, short int
-	// two says that it takes the bench beside this one as well.
-	two bool
-	// kinds says that it takes a node with a whole NIC and shared ones.
+	// needsTwoNodes is set if the job also uses the peer bench.
+	needsTwoNodes bool
+	// kinds is set if the job needs a node with a physical NIC and with macvlan and ipvlan parents.
 	kinds bool
 	run   func(ctx context.Context, b *bench, number int) error
 }
 
-// as is how the agent runs.
-type as int
+// agentMode is how the agent runs.
+type agentMode int
 
 const (
-	// daemon is a process of the node.
-	daemon as = iota
-	// alone is a daemon too, and nothing else is tried in the cluster at the time.
+	// daemon runs the agent as a plain process on the node.
+	daemon agentMode = iota
+	// alone is like daemon, but no other job runs in the cluster at the same time.
 	alone
-	// pod is the chart's, with [fewProbes].
+	// pod runs the agent from the Helm chart, patched with [fewProbes].
 	pod
 )
 
 func (j job) name() string {
-	return j.group + "/" + strings.ReplaceAll(strings.TrimSpace(j.says+" "+j.fault), " ", "-")
+	return j.group + "/" + strings.ReplaceAll(strings.TrimSpace(j.description+" "+j.fault), " ", "-")
 }
 
-// phase is what makes the agent come to a point.
+// phase is the activity that takes the agent to a crash point.
 type phase int
 
 const (
-	starting phase = iota // pods start
-	ending                // pods end
-	booting               // the agent starts
+	starting    phase = iota // pods start
+	terminating              // pods terminate
+	booting                  // the agent starts
 )
 
-// place is a point with what comes there.
+// place is a crash point and the way to reach it.
 type place struct {
-	point crashpoint.Point
-	says  string
-	when  phase
-	// after is how long after the point it happens.
+	point       crashpoint.Point
+	description string
+	when        phase
+	// after is the delay between the crash point and the fault.
 	after time.Duration
-	// many says that there are [manyRounds] in the whole form.
+	// many is set if a full run has [manyRounds] rounds at this point.
 	many bool
-	// vfio says that what comes there is a VF whose driver changes.
+	// vfio is set if only a VF that changes its driver reaches this point.
 	vfio bool
-	// short are the faults at this point that the short form has.
+	// short lists the faults that --short injects at this point.
 	short []string
 }
 
 var places = []place{
-	{crashpoint.JournalBefore, "before the journal's entry", starting, 0, false, false, nil},
-	{crashpoint.JournalAfter, "after the journal's entry", starting, 0, false, false, nil},
-	{crashpoint.AddressBefore, "before an address is taken", starting, 0, false, false, nil},
-	{crashpoint.AddressAfter, "after an address is taken", starting, 0, false, false, nil},
+	{crashpoint.JournalBefore, "before the journal entry", starting, 0, false, false, nil},
+	{crashpoint.JournalAfter, "after the journal entry", starting, 0, false, false, nil},
+	{crashpoint.AddressBefore, "before an address is allocated", starting, 0, false, false, nil},
+	{crashpoint.AddressAfter, "after an address is allocated", starting, 0, false, false, nil},
 	{crashpoint.SetupBefore, "before Setup", starting, 0, false, false, nil},
 	{crashpoint.DriverChosen, "before the driver is unbound", starting, 0, false, true, nil},
 	{crashpoint.DriverUnbound, "after the driver is unbound", starting, 0, false, true, []string{kill}},
 	{crashpoint.DriverBound, "after vfio-pci is bound", starting, 0, false, true, nil},
 	{crashpoint.SetupAfter, "after Setup", starting, 0, false, false, []string{kill}},
-	{crashpoint.StatusBefore, "before the claim's status", starting, 0, false, false, nil},
-	{crashpoint.StatusAfter, "after the claim's status", starting, 0, false, false, nil},
-	{crashpoint.RowBefore, "before the allocation's row", starting, 0, false, false, nil},
-	{crashpoint.RowAfter, "after the allocation's row", starting, 0, false, false, nil},
-	{crashpoint.Prepared, "at Prepare's answer", starting, 0, false, false, nil},
-	{crashpoint.Prepared, "between Prepare and sandbox", starting, 100 * time.Millisecond, false, false, []string{kill}},
+	{crashpoint.StatusBefore, "before the claim status", starting, 0, false, false, nil},
+	{crashpoint.StatusAfter, "after the claim status", starting, 0, false, false, nil},
+	{crashpoint.RowBefore, "before the prepared-device state", starting, 0, false, false, nil},
+	{crashpoint.RowAfter, "after the prepared-device state", starting, 0, false, false, nil},
+	{crashpoint.Prepared, "at Prepare's response", starting, 0, false, false, nil},
+	{crashpoint.Prepared, "between Prepare and sandbox", starting, 100 * time.Millisecond, false, false,
+		[]string{kill}},
 	{crashpoint.SandboxRun, "when the sandbox starts", starting, 0, false, false, nil},
 	{crashpoint.AttachBefore, "before the move into the pod", starting, 0, true, false, nil},
 	{crashpoint.AttachMoved, "after the move into the pod", starting, 0, true, false, []string{kill, stop, remove}},
@@ -109,39 +112,41 @@ var places = []place{
 	{crashpoint.MetadataAfter, "after the metadata file", starting, 0, true, false, nil},
 	{crashpoint.CDIBefore, "before the CDI file", starting, 0, true, false, nil},
 	{crashpoint.CDIAfter, "after the CDI file", starting, 0, true, false, nil},
-	{crashpoint.DetachBefore, "before the move home", ending, 0, true, false, nil},
-	{crashpoint.DetachMoved, "after the move home", ending, 0, true, false, []string{kill}},
-	{crashpoint.DetachRestored, "after the link is restored", ending, 0, true, false, nil},
-	{crashpoint.SandboxStopped, "between StopPodSandbox and Unprepare", ending, 50 * time.Millisecond, false, false, nil},
-	{crashpoint.UnprepareBefore, "before Unprepare", ending, 0, false, false, nil},
-	{crashpoint.FreeBefore, "before Free", ending, 0, true, false, nil},
-	{crashpoint.DriverCleared, "before vfio-pci is unbound", ending, 0, false, true, nil},
-	{crashpoint.DriverReleased, "after vfio-pci is unbound", ending, 0, false, true, nil},
-	{crashpoint.DriverBack, "after the driver is back", ending, 0, false, true, nil},
-	{crashpoint.FreeVLAN, "after the VLAN is back", ending, 0, true, false, []string{kill}},
-	{crashpoint.FreeAfter, "after Free", ending, 0, true, false, nil},
-	{crashpoint.AddressReturned, "after an address is given back", ending, 0, false, false, nil},
-	{crashpoint.Forgotten, "after the journal's entry is removed", ending, 0, false, false, nil},
-	{crashpoint.Unprepared, "after Unprepare's answer", ending, 50 * time.Millisecond, false, false, nil},
+	{crashpoint.DetachBefore, "before the move to the host", terminating, 0, true, false, nil},
+	{crashpoint.DetachMoved, "after the move to the host", terminating, 0, true, false, []string{kill}},
+	{crashpoint.DetachRestored, "after the link is restored", terminating, 0, true, false, nil},
+	{crashpoint.SandboxStopped, "between StopPodSandbox and Unprepare", terminating, 50 * time.Millisecond, false,
+		false, nil},
+	{crashpoint.UnprepareBefore, "before Unprepare", terminating, 0, false, false, nil},
+	{crashpoint.FreeBefore, "before Free", terminating, 0, true, false, nil},
+	{crashpoint.DriverCleared, "before vfio-pci is unbound", terminating, 0, false, true, nil},
+	{crashpoint.DriverReleased, "after vfio-pci is unbound", terminating, 0, false, true, nil},
+	{crashpoint.DriverBack, "after the driver is restored", terminating, 0, false, true, nil},
+	{crashpoint.FreeVLAN, "after the VLAN is restored", terminating, 0, true, false, []string{kill}},
+	{crashpoint.FreeAfter, "after Free", terminating, 0, true, false, nil},
+	{crashpoint.AddressReturned, "after an address is released", terminating, 0, false, false, nil},
+	{crashpoint.Forgotten, "after the journal entry is removed", terminating, 0, false, false, nil},
+	{crashpoint.Unprepared, "after Unprepare's response", terminating, 50 * time.Millisecond, false, false, nil},
 	{crashpoint.PublishBefore, "before publication", booting, 0, false, false, nil},
 	{crashpoint.PublishAfter, "after publication", booting, 0, false, false, nil},
-	{crashpoint.RestoreBefore, "before the restored rows", booting, 0, false, false, nil},
-	{crashpoint.RestoreRows, "after the restored rows", booting, 0, false, false, []string{kill}},
+	{crashpoint.RestoreBefore, "before the state is loaded", booting, 0, false, false, nil},
+	{crashpoint.RestoreRows, "after the state is loaded", booting, 0, false, false, []string{kill}},
 }
 
-// matrix is each fault at each point.
+// matrix returns a job for each fault at each crash point.
 func matrix() []job {
 	var jobs []job
 	for i, p := range places {
 		for k, fault := range []string{kill, stop, remove} {
-			j := job{group: "agent", fault: fault, says: p.says, rounds: fewRounds, run: func(ctx context.Context, b *bench, number int) error {
-				return b.interrupt(ctx, p, fault, number, kindsOf(i+k+number, number >= fewRounds))
-			}}
+			j := job{group: "agent", fault: fault, description: p.description, rounds: fewRounds,
+				run: func(ctx context.Context, b *bench, number int) error {
+					return b.interrupt(ctx, p, fault, number, kindsOf(i+k+number, number >= fewRounds))
+				}}
 			if p.many {
 				j.rounds = manyRounds
 			}
 			if fault == remove {
-				j.as = pod
+				j.mode = pod
 			}
 			for _, s := range p.short {
 				if s == fault {
@@ -151,33 +156,37 @@ func matrix() []job {
 			jobs = append(jobs, j)
 		}
 		if slices.Contains(stallPoints, p.point) {
-			jobs = append(jobs, job{group: "agent", fault: stall, says: p.says, rounds: 2, run: func(ctx context.Context, b *bench, number int) error {
-				return b.interrupt(ctx, p, stall, number, kindsOf(i+number, false))
-			}})
+			jobs = append(jobs, job{group: "agent", fault: stall, description: p.description, rounds: 2,
+				run: func(ctx context.Context, b *bench, number int) error {
+					return b.interrupt(ctx, p, stall, number, kindsOf(i+number, false))
+				}})
 		}
-		if p.vfio && p.when == ending {
-			jobs = append(jobs, job{group: "agent", fault: kill, says: "VF that stays on vfio-pci, " + p.says, rounds: 5,
+		if p.vfio && p.when == terminating {
+			jobs = append(jobs, job{group: "agent", fault: kill,
+				description: "VF that stays on vfio-pci, " + p.description, rounds: 5,
 				run: func(ctx context.Context, b *bench, number int) error {
 					return b.onVFIO(ctx, func() error { return b.interrupt(ctx, p, kill, number, make([]kind, 1)) })
 				}})
-			jobs = append(jobs, renewal(p)...)
+			jobs = append(jobs, rebindJobs(p)...)
 		}
 	}
 	return jobs
 }
 
-// renewal is a kill at a point where the VF of a pod with NET_ADMIN, or a whole NIC, is bound to its driver anew.
-func renewal(p place) (jobs []job) {
-	p.vfio, p.says = false, strings.Replace(p.says, "vfio-pci", "the driver", 1)
-	for _, k := range []kind{{template: "vf", vlan: vlans[0]}, {template: wholeNIC}} {
-		j := job{group: "agent", fault: kill, says: "VF of a pod with NET_ADMIN, " + p.says, rounds: 5, kinds: k.template == wholeNIC,
+// rebindJobs returns jobs that kill the agent while it rebinds the driver of a VF or physical NIC that a pod with
+// NET_ADMIN has used.
+func rebindJobs(p place) (jobs []job) {
+	p.vfio, p.description = false, strings.Replace(p.description, "vfio-pci", "the driver", 1)
+	for _, k := range []kind{{template: "vf", vlan: vlans[0]}, {template: physicalNIC}} {
+		j := job{group: "agent", fault: kill, description: "VF of a pod with NET_ADMIN, " + p.description, rounds: 5,
+			kinds: k.template == physicalNIC,
 			run: func(ctx context.Context, b *bench, number int) error {
 				k := k
 				k.shape, k.netAdmin = shapes[number%3], true
 				return b.interrupt(ctx, p, kill, number, []kind{k})
 			}}
 		if j.kinds {
-			j.group, j.says = "kinds", strings.Replace(j.says, "VF", "whole NIC", 1)
+			j.group, j.description = "kinds", strings.Replace(j.description, "VF", "physical NIC", 1)
 		} else if p.point == crashpoint.DriverReleased {
 			j.short = 1
 		}
@@ -186,12 +195,12 @@ func renewal(p place) (jobs []job) {
 	return jobs
 }
 
-// onVFIO has the free VFs on vfio-pci for the time of a round, after which the node has to be so still. Then it begins anew:
-// igb gives VFs other addresses when their driver comes back.
+// onVFIO binds the unused VFs to vfio-pci for one round, and checks that they are still bound to it afterwards. It then
+// takes a new baseline, because igb gives VFs new MAC addresses when igbvf is bound again.
 func (b *bench) onVFIO(ctx context.Context, round func() error) (err error) {
 	before := b.before
 	var addrs []string
-	for _, name := range b.vfsAtHome() {
+	for _, name := range b.unusedVFs() {
 		addrs = append(addrs, before.Network.Links[name].Parent)
 	}
 	bind := func(driver string) error {
@@ -201,16 +210,17 @@ func (b *bench) onVFIO(ctx context.Context, round func() error) (err error) {
 	}
 	defer func() {
 		if b.before, err = before, errors.Join(err, bind("igbvf")); err == nil {
-			err = b.anew(ctx, nil)
+			err = b.resetBaseline(ctx, nil)
 		}
 	}()
 	if err := bind("vfio-pci"); err != nil {
 		return err
 	}
-	time.Sleep(15 * time.Second) // a driver without interfaces is noticed by a scan, and a taint outlasts its fault
-	if err := b.eventually(ctx, "node", func(ctx context.Context) (unsettled string) {
-		b.before, unsettled = b.settled(ctx)
-		return unsettled
+	// Only a periodic scan notices a driver that has no interfaces, and a taint stays for a while after its cause.
+	time.Sleep(15 * time.Second)
+	if err := b.eventually(ctx, "node", func(ctx context.Context) (unstable string) {
+		b.before, unstable = b.stableSnapshot(ctx)
+		return unstable
 	}); err != nil {
 		return err
 	}
@@ -221,9 +231,9 @@ func (b *bench) onVFIO(ctx context.Context, round func() error) (err error) {
 	return b.restored(ctx)
 }
 
-// kindsOf are the pods of a round: a VF's, whose containers are of another shape from round to round and from place to place, and
-// one with addresses beside it, another VF's or a dummy's. With one it is a VF's alone, which the fault then is about: every third time
-// one with addresses.
+// kindsOf returns the pods of a round. The first has a VF, and its container layout varies with the number. The second
+// has IP addresses, on a VF or a dummy device. If one is set, kindsOf returns a single pod with a VF, so that the fault
+// hits that VF. Every third such pod has IP addresses.
 func kindsOf(number int, one bool) []kind {
 	kinds := []kind{
 		{template: "vf", vlan: vlans[number%3], shape: shapes[number%len(shapes)]},
@@ -240,9 +250,10 @@ func kindsOf(number int, one bool) []kind {
 	return kinds
 }
 
-// interrupt has pods start and end, and the fault happen when the agent comes to the place.
+// interrupt starts and deletes pods, and injects the fault when the agent reaches the crash point.
 func (b *bench) interrupt(ctx context.Context, p place, fault string, number int, kinds []kind) error {
-	order := map[string]string{kill: crashpoint.Kill, stop: crashpoint.Stop, stall: crashpoint.Stop, remove: crashpoint.Block}[fault]
+	order := map[string]string{kill: crashpoint.Kill, stop: crashpoint.Stop, stall: crashpoint.Stop,
+		remove: crashpoint.Block}[fault]
 	if p.after > 0 {
 		order += " " + p.after.String()
 	}
@@ -263,7 +274,7 @@ func (b *bench) interrupt(ctx context.Context, p place, fault string, number int
 		if err := start(); err != nil {
 			return err
 		}
-	case ending:
+	case terminating:
 		if err := start(); err != nil {
 			return err
 		}
@@ -277,7 +288,7 @@ func (b *bench) interrupt(ctx context.Context, p place, fault string, number int
 			return err
 		}
 	case booting:
-		if err := b.endAgent(ctx); err != nil {
+		if err := b.stopAgent(ctx); err != nil {
 			return err
 		}
 		if err := b.arm(ctx, p.point, order); err != nil {
@@ -299,24 +310,25 @@ func (b *bench) interrupt(ctx context.Context, p place, fault string, number int
 		if err := b.running(ctx, names...); err != nil {
 			return err
 		}
-		b.took = time.Since(b.faultAt) // the rest of the round is as any pod's
+		b.took = time.Since(b.faultAt) // the pods' deletion is not part of the recovery
 		return b.delete(ctx, 1, names...)
 	}
 	return b.gone(ctx, names...)
 }
 
-// follow is what becomes of the agent after the fault. Kubelet goes on meanwhile, for longer in some rounds than in others.
+// follow resumes or restarts the agent after the fault. Kubelet keeps running during the outage, whose length varies
+// between rounds.
 func (b *bench) follow(ctx context.Context, p crashpoint.Point, fault string, number int) error {
-	away := time.Duration(number%3) * 2 * time.Second
+	downtime := time.Duration(number%3) * 2 * time.Second
 	switch fault {
 	case kill:
 		if err := b.dead(ctx); err != nil {
 			return err
 		}
-		time.Sleep(away)
+		time.Sleep(downtime)
 		return b.startAgent(ctx)
 	case stop:
-		time.Sleep([]time.Duration{3 * time.Second, 10 * time.Second}[number/2%2]) // the runtime waits for 8 s
+		time.Sleep([]time.Duration{3 * time.Second, 10 * time.Second}[number/2%2]) // the runtime's timeout is 8 s
 		if number%2 == 0 {
 			return b.node.Signal(ctx, deploy.Agent, unix.SIGCONT)
 		}
@@ -331,8 +343,8 @@ func (b *bench) follow(ctx context.Context, p crashpoint.Point, fault string, nu
 	return b.deleteAgent(ctx, p, number)
 }
 
-// deleteAgent deletes the agent's pod while it is blocked at a point: in some rounds it goes on there when it has been asked
-// to end, in others it is there until it is killed.
+// deleteAgent deletes the agent's pod while the agent is blocked at a crash point. In even rounds the agent continues
+// after SIGTERM. In odd rounds it stays blocked until it is killed.
 func (b *bench) deleteAgent(ctx context.Context, p crashpoint.Point, number int) error {
 	old, err := b.agentPod(ctx)
 	if err != nil {
@@ -347,7 +359,7 @@ func (b *bench) deleteAgent(ctx context.Context, p crashpoint.Point, number int)
 		return err
 	}
 	if number%2 == 0 {
-		time.Sleep(time.Second) // until it has been asked to end
+		time.Sleep(time.Second) // wait for SIGTERM to arrive
 		if _, err := b.node.Run(ctx, fmt.Sprintf("rm -f %s/%s%s", crashDir, p, crashpoint.Reached)); err != nil {
 			return err
 		}
@@ -358,14 +370,14 @@ func (b *bench) deleteAgent(ctx context.Context, p crashpoint.Point, number int)
 			return err.Error()
 		}
 		if now.UID == old.UID {
-			return "is not gone"
+			return "still exists"
 		}
 		return ""
 	})
 }
 
-// endAgent ends the agent in order, so that another start of it follows.
-func (b *bench) endAgent(ctx context.Context) error {
+// stopAgent shuts the agent down gracefully, so that the round can observe its next start.
+func (b *bench) stopAgent(ctx context.Context) error {
 	if !b.agentInPod {
 		_, err := b.node.Stop(ctx, deploy.Agent)
 		return err

@@ -21,15 +21,17 @@ import (
 )
 
 const (
-	// otherDriver is another DRA driver, whose Prepare fails until a file is there. This program is it, with otherFlag.
+	// otherDriver is the name of a second DRA driver, whose Prepare fails until the file otherReady exists. This
+	// program runs as that driver when it is started with otherFlag.
 	otherDriver = "other.networkdriver.test"
 	otherFlag   = "other-driver"
 	otherReady  = "/run/faults-other-ready"
 )
 
-// beOtherDriver is the other driver on a node, until the context ends.
-func beOtherDriver(ctx context.Context, node string) error {
-	return otherdriver.Driver{Name: otherDriver, Devices: []resourceapi.Device{{Name: "device"}}, Ready: otherReady}.Run(ctx, node)
+// runOtherDriver runs the second driver on a node until the context is canceled.
+func runOtherDriver(ctx context.Context, node string) error {
+	return otherdriver.Driver{Name: otherDriver, Devices: []resourceapi.Device{{Name: "device"}},
+		Ready: otherReady}.Run(ctx, node)
 }
 
 const otherObjects = `
@@ -44,8 +46,9 @@ metadata: {name: other, namespace: %s}
 spec: {spec: {devices: {requests: [{name: other, exactly: {deviceClassName: other}}]}}}
 `
 
-// otherFails has another DRA driver fail to prepare its device of a pod that has a VF as well.
-func otherFails(long time.Duration) func(context.Context, *bench, int) error {
+// otherFails starts a pod that has a VF and a device of the second driver, which fails to prepare it for the given
+// duration.
+func otherFails(duration time.Duration) func(context.Context, *bench, int) error {
 	return func(ctx context.Context, b *bench, number int) error {
 		program, err := os.Executable()
 		if err != nil {
@@ -57,16 +60,18 @@ func otherFails(long time.Duration) func(context.Context, *bench, int) error {
 		if err := b.Apply(ctx, []byte(fmt.Sprintf(otherObjects, b.ns))); err != nil {
 			return err
 		}
-		if err := b.node.Start(ctx, otherFlag, filepath.Join(lab.ShareDir, otherFlag), "--"+otherFlag, b.node.Name()); err != nil {
+		if err := b.node.Start(ctx, otherFlag, filepath.Join(lab.ShareDir, otherFlag), "--"+otherFlag,
+			b.node.Name()); err != nil {
 			return err
 		}
 		b.pods++
 		name := fmt.Sprintf("p%d-vf-plain", b.pods)
-		err = b.create(ctx, name, kind{template: "vf", vlan: firstVLAN, shape: "plain", also: "other"})
+		err = b.create(ctx, name, kind{template: "vf", vlan: firstVLAN, shape: "plain", extraTemplate: "other"})
 		if err == nil {
-			time.Sleep(long)
+			time.Sleep(duration)
 			var pod *corev1.Pod
-			if pod, err = b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{}); err == nil && pod.Status.Phase != corev1.PodPending {
+			if pod, err = b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{}); err == nil &&
+				pod.Status.Phase != corev1.PodPending {
 				err = fmt.Errorf("the pod is %s although another driver's device is not prepared", pod.Status.Phase)
 			}
 		}
@@ -87,8 +92,10 @@ func otherFails(long time.Duration) func(context.Context, *bench, int) error {
 	}
 }
 
-// withAlso gives a pod a claim of another template as well.
-func withAlso(pod *corev1.Pod, template string) {
-	pod.Spec.ResourceClaims = append(pod.Spec.ResourceClaims, corev1.PodResourceClaim{Name: "also", ResourceClaimTemplateName: ptr.To(template)})
-	pod.Spec.Containers[0].Resources.Claims = append(pod.Spec.Containers[0].Resources.Claims, corev1.ResourceClaim{Name: "also"})
+// addClaim adds a second claim, from the given template, to a pod.
+func addClaim(pod *corev1.Pod, template string) {
+	pod.Spec.ResourceClaims = append(pod.Spec.ResourceClaims,
+		corev1.PodResourceClaim{Name: "also", ResourceClaimTemplateName: ptr.To(template)})
+	pod.Spec.Containers[0].Resources.Claims = append(pod.Spec.Containers[0].Resources.Claims,
+		corev1.ResourceClaim{Name: "also"})
 }

@@ -23,47 +23,48 @@ import (
 )
 
 const (
-	// seenDir is where containers write down, as the first thing that they do, which interfaces they have.
+	// seenDir is where each container records its interfaces as its first action.
 	seenDir = "/run/faults-seen"
-	// ifName is the name of every pod's device in the pod.
+	// ifName is the interface name of the claimed device in every pod.
 	ifName = "net0"
-	// firstVLAN is that of the first of the VLANs. A pod in a VLAN asks by ARP for an address whose last byte is how far its
-	// VLAN is from the one before.
-	firstVLAN, staysVLAN = 1001, 1004
+	// firstVLAN is the lowest VLAN in use. A pod in VLAN firstVLAN+n sends ARP requests for 192.0.2.(n+1), so a
+	// captured frame shows which VLAN it belongs in.
+	firstVLAN, witnessVLAN = 1001, 1004
 )
 
-// netVF and netDummy are networks with addresses for VFs and dummies, and templates of claims that join them. There are few
-// addresses more than devices, so that each is soon another's.
+// netVF and netDummy name the IPAM networks for VFs and dummy devices, and the claim templates that join them. The
+// networks have only a few more addresses than devices, so addresses are reused quickly.
 const (
 	netVF, netDummy = "net-vf", "net-dummy"
 	netVLAN         = 1005
 )
 
-var vlans = []int{firstVLAN, firstVLAN + 1, firstVLAN + 2, staysVLAN}
+var vlans = []int{firstVLAN, firstVLAN + 1, firstVLAN + 2, witnessVLAN}
 
-// kind is a kind of pod.
+// kind describes a pod to create.
 type kind struct {
-	template string // vf, vfio, dummy, netVF, netDummy, or one of withKinds
+	template string // vf, vfio, dummy, netVF, netDummy, or a template from withKinds
 	vlan     int
 	shape    string
-	// claim is the name of the claim that the pod shares with others, instead of one of its own.
+	// claim names an existing shared claim to use instead of a template.
 	claim string
-	// node is another node than the bench's.
+	// node overrides the bench's node.
 	node *lab.Node
-	// also is the template of one more claim.
-	also string
-	// calm is for a pod that stays, or one of very many: it sends a frame a second by a process that lasts, since a node would be busy
-	// with new processes otherwise.
-	calm bool
-	// netAdmin is for a pod that has NET_ADMIN instead of all privileges.
+	// extraTemplate is the template for an additional claim.
+	extraTemplate string
+	// lowCPU makes the pod send one frame a second from a long-running process. Witness and churn pods use it, because
+	// starting a process for each frame would overload the node.
+	lowCPU bool
+	// netAdmin gives the pod NET_ADMIN instead of making it privileged.
 	netAdmin bool
 }
 
-// shapes are the kinds of containers that pods have: one that lists the claim; an init container and one, which both do and
-// are not started again; a sidecar and one, which both do; and one that does not list it.
+// shapes are the container layouts of pods. "plain" has one container that lists the claim. "once" adds an init
+// container and has restartPolicy Never. "sidecar" adds a sidecar. The added containers also list the claim. "unlisted"
+// has one container that does not list it.
 var shapes = []string{"plain", "once", "sidecar", "unlisted"}
 
-// create makes a pod on the node.
+// create creates a pod on the node.
 func (b *bench) create(ctx context.Context, name string, k kind) error {
 	node := b.node
 	if k.node != nil {
@@ -75,18 +76,19 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 	case "vf":
 		template = fmt.Sprintf("vf-%d", k.vlan)
 	case netMacvlan:
-		k.vlan, k.calm = macvlanVLAN, true
+		k.vlan, k.lowCPU = macvlanVLAN, true
 	default:
 		k.vlan = 0
 	}
 	if k.vlan != 0 {
 		frames := "-c 1 -w 1"
-		if k.calm {
+		if k.lowCPU {
 			frames = "-w 30"
 		}
-		work = fmt.Sprintf("while :; do arping -q %s -I %s 192.0.2.%d >/dev/null 2>&1; sleep 0.5; done", frames, ifName, k.vlan-firstVLAN+1)
+		work = fmt.Sprintf("while :; do arping -q %s -I %s 192.0.2.%d >/dev/null 2>&1; sleep 0.5; done", frames,
+			ifName, k.vlan-firstVLAN+1)
 	}
-	// Globs and echo are the shell's own: this is the container's first instruction.
+	// Globs and echo are shell builtins, so the container records its interfaces before it starts any process.
 	look := "cd /sys/class/net && echo *"
 	if template == "vfio" {
 		look = "cd /dev/vfio && echo * | sed 's/[0-9][0-9]* vfio/" + ifName + "/'"
@@ -96,7 +98,7 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 			Name: of, Image: lab.TestImage, ImagePullPolicy: corev1.PullIfNotPresent,
 			Command:      []string{"sh", "-c", fmt.Sprintf("{ %s; } >>/seen/%s.%s; %s", look, name, of, then)},
 			VolumeMounts: []corev1.VolumeMount{{Name: "seen", MountPath: "/seen"}},
-			// Whoever is privileged sees all devices of the node.
+			// A privileged container sees all device files of the node, which would defeat the VFIO check.
 			SecurityContext: &corev1.SecurityContext{Privileged: ptr.To(template != "vfio")},
 		}
 		if k.netAdmin {
@@ -112,7 +114,7 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 		Spec: corev1.PodSpec{
 			NodeSelector:                  map[string]string{corev1.LabelHostname: node.Name()},
 			TerminationGracePeriodSeconds: ptr.To[int64](1),
-			AutomountServiceAccountToken:  ptr.To(false), // which takes two more processes
+			AutomountServiceAccountToken:  ptr.To(false), // the token mount costs two more processes
 			ResourceClaims:                []corev1.PodResourceClaim{{Name: "net"}},
 			Volumes: []corev1.Volume{{Name: "seen", VolumeSource: corev1.VolumeSource{
 				HostPath: &corev1.HostPathVolumeSource{Path: seenDir},
@@ -125,8 +127,8 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 	} else {
 		pod.Spec.ResourceClaims[0].ResourceClaimTemplateName = &template
 	}
-	if k.also != "" {
-		withAlso(pod, k.also)
+	if k.extraTemplate != "" {
+		addClaim(pod, k.extraTemplate)
 	}
 	switch k.shape {
 	case "once":
@@ -141,7 +143,7 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 	return err
 }
 
-// createAll makes pods of the kinds and returns their names.
+// createAll creates one pod of each kind and returns their names.
 func (b *bench) createAll(ctx context.Context, kinds ...kind) ([]string, error) {
 	var names []string
 	for _, k := range kinds {
@@ -155,7 +157,7 @@ func (b *bench) createAll(ctx context.Context, kinds ...kind) ([]string, error) 
 	return names, nil
 }
 
-// running waits until the pods run, each with its device.
+// running waits until the pods are running and have their devices.
 func (b *bench) running(ctx context.Context, names ...string) error {
 	if err := b.ready(ctx, names...); err != nil {
 		return err
@@ -163,7 +165,7 @@ func (b *bench) running(ctx context.Context, names ...string) error {
 	return b.eventually(ctx, "devices", func(ctx context.Context) string {
 		for _, name := range names {
 			if strings.Contains(name, "-vfio-") {
-				continue // its containers have the device, or were not started
+				continue // a VFIO device has no interface; readSeen checks its device file
 			}
 			out, err := b.inPod(ctx, name, "ip -o link show up dev "+ifName)
 			if err != nil {
@@ -180,7 +182,7 @@ func (b *bench) running(ctx context.Context, names ...string) error {
 	})
 }
 
-// ready waits until the pods run.
+// ready waits until the pods are Ready.
 func (b *bench) ready(ctx context.Context, names ...string) error {
 	var first corev1.Pod
 	err := b.eventually(ctx, "pods", func(ctx context.Context) string {
@@ -203,15 +205,16 @@ func (b *bench) ready(ctx context.Context, names ...string) error {
 		if waiting == 0 {
 			return ""
 		}
-		return fmt.Sprintf("%d of %d do not run; %s is %s and not Ready", waiting, len(names), first.Name, first.Status.Phase)
+		return fmt.Sprintf("%d of %d are not Ready; the first is %s, in phase %s", waiting, len(names), first.Name,
+			first.Status.Phase)
 	})
-	if err != nil { // not at each look: the API server reads all events of the namespace for it
+	if err != nil { // list events only on failure: the API server scans the entire namespace for them
 		return fmt.Errorf("%w: %s", err, strings.Join(b.events(ctx, first), " | "))
 	}
 	return nil
 }
 
-// restarted waits until the pods' containers have been started again.
+// restarted waits until the pods' containers have restarted.
 func (b *bench) restarted(ctx context.Context, names ...string) error {
 	return b.eventually(ctx, "containers", func(ctx context.Context) string {
 		for _, name := range names {
@@ -220,16 +223,17 @@ func (b *bench) restarted(ctx context.Context, names ...string) error {
 				return err.Error()
 			}
 			if s := pod.Status.ContainerStatuses; len(s) == 0 || s[0].RestartCount == 0 {
-				return name + " has not been started again: " + strings.Join(b.events(ctx, *pod), " | ")
+				return name + " has not restarted: " + strings.Join(b.events(ctx, *pod), " | ")
 			}
 		}
 		return ""
 	})
 }
 
-// events are the warnings about a pod.
+// events returns the warning events of a pod.
 func (b *bench) events(ctx context.Context, pod corev1.Pod) []string {
-	list, err := b.Client.CoreV1().Events(b.ns).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.uid=" + string(pod.UID) + ",type=Warning"})
+	list, err := b.Client.CoreV1().Events(b.ns).List(ctx,
+		metav1.ListOptions{FieldSelector: "involvedObject.uid=" + string(pod.UID) + ",type=Warning"})
 	if err != nil {
 		return []string{err.Error()}
 	}
@@ -255,10 +259,10 @@ func (b *bench) inPod(ctx context.Context, name, script string) (string, error) 
 	return strings.TrimSpace(out + errOut), err
 }
 
-// look returns what the pods that stay have: their device, with its index, and how often their containers were started.
-func (b *bench) look(ctx context.Context) (string, error) {
+// describeWitnesses returns the interface index, MAC address, MTU and restart count of each witness pod.
+func (b *bench) describeWitnesses(ctx context.Context) (string, error) {
 	var all []string
-	for _, name := range b.stays() {
+	for _, name := range b.witnessNames() {
 		pod, err := b.Client.CoreV1().Pods(b.ns).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			return "", err
@@ -275,12 +279,14 @@ func (b *bench) look(ctx context.Context) (string, error) {
 		if err := json.Unmarshal([]byte(out), &links); err != nil || len(links) != 1 {
 			return "", fmt.Errorf("pod %s: %q: %w", name, out, err)
 		}
-		all = append(all, fmt.Sprintf("%s: %+v, %d restarts", name, links[0], pod.Status.ContainerStatuses[0].RestartCount))
+		all = append(all, fmt.Sprintf("%s: %+v, %d restarts", name, links[0],
+			pod.Status.ContainerStatuses[0].RestartCount))
 	}
 	return strings.Join(all, "; "), nil
 }
 
-// delete deletes pods with a time to end, in seconds, and waits until they are gone. Without any the API forgets them at once.
+// delete deletes pods with a grace period in seconds, and waits until they are gone. A grace period of 0 forces the
+// deletion.
 func (b *bench) delete(ctx context.Context, grace int64, names ...string) error {
 	if err := b.deleteNow(ctx, grace, names...); err != nil {
 		return err
@@ -303,7 +309,7 @@ func (b *bench) gone(ctx context.Context, names ...string) error {
 		there := b.podNames(ctx)
 		for _, name := range names {
 			if slices.Contains(there, name) {
-				return name + " is not gone"
+				return name + " still exists"
 			}
 		}
 		return ""
@@ -313,7 +319,7 @@ func (b *bench) gone(ctx context.Context, names ...string) error {
 func (b *bench) podNames(ctx context.Context) []string {
 	list, err := b.Client.CoreV1().Pods(b.ns).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return []string{err.Error()} // nobody's name
+		return []string{err.Error()} // matches no pod's name
 	}
 	var names []string
 	for _, p := range list.Items {
@@ -322,8 +328,8 @@ func (b *bench) podNames(ctx context.Context) []string {
 	return names
 }
 
-// readSeen looks at what the node's containers wrote down, and forgets it. A container that lists its claim must have had the device
-// from its first instruction on.
+// readSeen checks and deletes the interface lists that the node's containers recorded. A container that lists its claim
+// must have had the device from its first command.
 func (b *bench) readSeen(ctx context.Context, n *lab.Node) error {
 	out, err := n.Run(ctx, "cd "+seenDir+" && { grep -Hs . * | grep -v ^stays-; for f in *; do case $f in stays-*) ;; *) rm -f $f;; esac; done; }; true")
 	if err != nil {
@@ -332,16 +338,17 @@ func (b *bench) readSeen(ctx context.Context, n *lab.Node) error {
 	return b.seen.read(out)
 }
 
-// containers are how many containers started, by the shape of their pods and their own names.
+// containers counts container starts. The key is the pod's shape and the container's name.
 type containers map[string]starts
 
-// starts are how many containers of a kind started, and how many of these without their device.
-type starts struct{ All, Bare int }
+// starts counts how many containers of one kind started, and how many of them started without their device.
+type starts struct{ All, WithoutDevice int }
 
-// fileOf is the name of the file that a container writes.
+// fileOf matches the name of the file that a container writes.
 var fileOf = regexp.MustCompile(`^p\d+-.+-(\w+)\.(\w+)$`)
 
-// read counts starts, by lines of file and interfaces. Without its device only a container may start that does not list its claim.
+// read counts the starts in lines of the form "file:interfaces". Only a container that does not list its claim may
+// start without the device.
 func (c containers) read(lines string) error {
 	var errs []error
 	for line := range strings.Lines(lines) {
@@ -353,7 +360,7 @@ func (c containers) read(lines string) error {
 		s := c[kind]
 		s.All++
 		if !slices.Contains(strings.Fields(links), ifName) {
-			s.Bare++
+			s.WithoutDevice++
 			if !strings.HasPrefix(kind, "unlisted ") {
 				errs = append(errs, fmt.Errorf("container %s STARTED WITHOUT ITS DEVICE: it saw %s", file, links))
 			}
@@ -363,8 +370,8 @@ func (c containers) read(lines string) error {
 	return errors.Join(errs...)
 }
 
-// vfsAtHome are the names of the VFs that no pod has between rounds, by address.
-func (b *bench) vfsAtHome() map[string]string {
+// unusedVFs maps the MAC address of each VF that no pod uses between rounds to its interface name.
+func (b *bench) unusedVFs() map[string]string {
 	vfs := map[string]string{}
 	for name, link := range b.before.Network.Links {
 		if b.before.Drivers[link.Parent] != "" {
@@ -374,26 +381,27 @@ func (b *bench) vfsAtHome() map[string]string {
 	return vfs
 }
 
-// strayFrames says which frames of the node have left where they must not: what a pod sends is in the pod's VLAN, and a VF at home
-// sends nothing. VFs are the names of those at home, by address.
+// strayFrames returns an error for frames that left the node in the wrong VLAN. A pod's frames must be in the pod's
+// VLAN, and an unused VF must send nothing. vfs is the result of unusedVFs.
 func strayFrames(frames []lab.Frame, node string, vfs map[string]string) error {
-	wrong := map[string]int{}
+	violations := map[string]int{}
 	for _, f := range frames {
 		if f.Node != node || !f.FromNode {
 			continue
 		}
 		if f.EtherType == unix.ETH_P_ARP && len(f.Payload) >= 28 && string(f.Payload[24:27]) == "\xc0\x00\x02" {
 			if want := firstVLAN - 1 + int(f.Payload[27]); f.VLAN != want {
-				wrong[fmt.Sprintf("a frame of a pod in VLAN %d LEFT IN VLAN %d, from %s", want, f.VLAN, f.Src)]++
+				violations[fmt.Sprintf("a frame of a pod in VLAN %d LEFT IN VLAN %d, from %s", want, f.VLAN, f.Src)]++
 			}
 			continue
 		}
 		if name, ok := vfs[f.Src.String()]; ok && f.VLAN == 0 {
-			wrong[fmt.Sprintf("a frame of VF %s LEFT WITHOUT A VLAN, of type %#x to %s", name, f.EtherType, f.Dst)]++
+			violations[fmt.Sprintf("a frame of VF %s LEFT WITHOUT A VLAN, of type %#x to %s", name, f.EtherType,
+				f.Dst)]++
 		}
 	}
 	var errs []error
-	for what, n := range wrong {
+	for what, n := range violations {
 		errs = append(errs, fmt.Errorf("%s (%d times)", what, n))
 	}
 	return errors.Join(errs...)

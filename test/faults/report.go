@@ -19,49 +19,51 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// round is what became of one round.
+// round is the result of injecting a fault once.
 type round struct {
-	// Seconds is how long it took from the fault until everything was as it has to be.
+	// Seconds is the time from the fault to recovery.
 	Seconds float64
-	// Left is what was not as it has to be; empty if all was.
-	Left string `json:",omitempty"`
-	// Notes are figures and sights that are no deviation.
+	// Failure describes what did not recover. It is empty if the round passed.
+	Failure string `json:",omitempty"`
+	// Notes are measurements and observations that are not failures.
 	Notes []string `json:",omitempty"`
-	// Containers are those that started. The report keeps their sum.
+	// Containers counts the containers that started. The report stores only the sum over all rounds.
 	Containers containers `json:"-"`
 }
 
-// line is what became of one fault.
+// line holds all rounds of one fault.
 type line struct {
-	Group, Fault, Says string
-	Rounds             []round
+	Group, Fault, Description string
+	Rounds                    []round
 }
 
-// reportFile is the report as it is kept.
+// reportFile is the content of faults.json.
 type reportFile struct {
-	// Started and Updated are the days of the first round and of the last.
-	Started, Updated       string
 	Kubernetes, Containerd string
 	Seed                   int64
 	Containers             containers
 	Lines                  map[string]*line
 }
 
-// report is what is written after each round.
+// report collects the results and writes them to disk after each round.
 type report struct {
-	dir  string
+	dir string
+	// jobs are the faults that this run selected.
+	jobs []job
+	// over reports whether the time budget is used up.
 	over func() bool
 
 	mu   sync.Mutex // guards the fields below and the files
 	file reportFile
 }
 
-func openReport(o options) (*report, error) {
-	r := &report{dir: cmp.Or(o.record, o.out), over: func() bool { return false }, file: reportFile{
-		Started: today(), Updated: today(), Kubernetes: lab.DefaultKubernetes, Containerd: lab.DefaultContainerd,
+// openReport starts the report for the jobs, or loads the existing one if the run is resumed.
+func openReport(o options, jobs []job) (*report, error) {
+	r := &report{dir: o.out, jobs: jobs, over: func() bool { return false }, file: reportFile{
+		Kubernetes: lab.DefaultKubernetes, Containerd: lab.DefaultContainerd,
 		Seed: o.seed, Containers: containers{}, Lines: map[string]*line{},
 	}}
-	if !o.resume && o.record == "" {
+	if !o.resume {
 		return r, nil
 	}
 	data, err := os.ReadFile(r.path())
@@ -72,19 +74,18 @@ func openReport(o options) (*report, error) {
 		err = json.Unmarshal(data, &r.file)
 	}
 	if err == nil && (r.file.Kubernetes != lab.DefaultKubernetes || r.file.Containerd != lab.DefaultContainerd) {
-		err = fmt.Errorf("%s is of Kubernetes %s and containerd %s: remove it to begin anew", r.path(), r.file.Kubernetes, r.file.Containerd)
+		err = fmt.Errorf("%s was written with Kubernetes %s and containerd %s; remove it to start again",
+			r.path(), r.file.Kubernetes, r.file.Containerd)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("report of an earlier run: %w", err)
+		return nil, fmt.Errorf("resume the report: %w", err)
 	}
 	return r, nil
 }
 
-func today() string { return time.Now().UTC().Format(time.DateOnly) }
-
 func (r *report) path() string { return filepath.Join(r.dir, "faults.json") }
 
-// missing is how many rounds of the job the report does not have.
+// missing returns how many rounds of the job have not run yet.
 func (r *report) missing(j job) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,7 +100,7 @@ func (r *report) missingLocked(j job) int {
 	return j.rounds
 }
 
-// add notes a round, writes the files, and shows it.
+// add records a round, prints it and rewrites the report files.
 func (r *report) add(j job, done round) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,22 +109,23 @@ func (r *report) add(j job, done round) error {
 		l = &line{}
 		r.file.Lines[j.name()] = l
 	}
-	l.Group, l.Fault, l.Says = j.group, j.fault, j.says
+	l.Group, l.Fault, l.Description = j.group, j.fault, j.description
 	done.Seconds = math.Round(done.Seconds*10) / 10
 	l.Rounds = append(l.Rounds, done)
-	r.file.Updated = today()
 	for kind, s := range done.Containers {
-		r.file.Containers[kind] = starts{r.file.Containers[kind].All + s.All, r.file.Containers[kind].Bare + s.Bare}
+		r.file.Containers[kind] = starts{r.file.Containers[kind].All + s.All,
+			r.file.Containers[kind].WithoutDevice + s.WithoutDevice}
 	}
 	state := "ok"
-	if done.Left != "" {
-		state = "LEFT: " + done.Left
+	if done.Failure != "" {
+		state = "FAILED: " + done.Failure
 	}
-	fmt.Printf("%s %-55s %6.1f s  %s %s\n", time.Now().Format(time.TimeOnly), j.name(), done.Seconds, state, strings.Join(done.Notes, "; "))
+	fmt.Printf("%s %-55s %6.1f s  %s %s\n", time.Now().Format(time.TimeOnly), j.name(), done.Seconds, state,
+		strings.Join(done.Notes, "; "))
 	return r.writeLocked()
 }
 
-// write writes the report and its page.
+// write writes faults.json and faults.md.
 func (r *report) write() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -142,7 +144,7 @@ func (r *report) writeLocked() error {
 	return os.WriteFile(filepath.Join(r.dir, "faults.md"), []byte(r.markdown()), 0o644)
 }
 
-// verdict is an error that names what is not as it has to be.
+// verdict returns an error that names the jobs with a failed round, or nil if there are none.
 func (r *report) verdict(jobs []job) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -152,38 +154,35 @@ func (r *report) verdict(jobs []job) error {
 		switch {
 		case l == nil:
 			missing = append(missing, j.name())
-		case slices.ContainsFunc(l.Rounds, func(r round) bool { return r.Left != "" }):
+		case slices.ContainsFunc(l.Rounds, func(r round) bool { return r.Failure != "" }):
 			bad = append(bad, j.name())
 		}
 	}
 	if len(missing) > 0 {
-		fmt.Printf("%d faults were not tried: %s\n", len(missing), strings.Join(missing, ", "))
+		fmt.Printf("%d faults did not run: %s\n", len(missing), strings.Join(missing, ", "))
 	}
 	if len(bad) > 0 {
-		return fmt.Errorf("not everything is repaired after: %s", strings.Join(bad, ", "))
+		return fmt.Errorf("the node did not recover from these faults: %s", strings.Join(bad, ", "))
 	}
 	return nil
 }
 
-// header begins the page.
-const header = `# What was tried to break it
+// header is the introduction of faults.md.
+const header = `# Fault injection report
 
-What goes wrong around the driver was tried on emulated nodes, and what became of it is below: "repaired" counts the rounds
-after which the node was as before, every pod had its device where it has to be, no container had started without it, and no
-frame had left a VF outside of its VLAN. The time is from the fault until that was so, the shortest, the median and the longest; it
-holds kubelet's own pauses between two tries. Times are those of emulated nodes and compare only with each other.
-
-The page is written by ` + "`make test-faults`" + `, which ends with an error if anything is left. [development.md](development.md) says
-how to run a part of it.
+Each round injects one fault on an emulated node. A round counts as recovered if the node returned to its previous
+state, every pod had its device, no container that lists a claim started without the device, and no frame left a VF
+outside its VLAN. "Seconds" is the minimum, median and maximum time from the fault to recovery, including kubelet's
+retry delays. The nodes are emulated, so compare these times only with each other.
 
 `
 
-// markdown is the report as a page.
+// markdown returns the content of faults.md.
 func (r *report) markdown() string {
 	var b strings.Builder
 	b.WriteString(header)
-	fmt.Fprintf(&b, "Machine class: emulated lab (QEMU, mostly without KVM). With Kubernetes %s and containerd %s, from %s to %s: each round is of\nthe driver as it was on its day.\n",
-		r.file.Kubernetes, r.file.Containerd, r.file.Started, r.file.Updated)
+	fmt.Fprintf(&b, "The nodes ran in QEMU with Kubernetes %s and containerd %s. The random seed was %d.\n",
+		r.file.Kubernetes, r.file.Containerd, r.file.Seed)
 	for _, g := range groups {
 		var names []string
 		for name, l := range r.file.Lines {
@@ -195,22 +194,23 @@ func (r *report) markdown() string {
 			continue
 		}
 		order := map[string]int{}
-		for i, j := range allJobs() {
+		for i, j := range r.jobs {
 			order[j.name()] = i
 		}
 		slices.SortFunc(names, func(a, b string) int { return cmp.Or(order[a]-order[b], strings.Compare(a, b)) })
 		fmt.Fprintf(&b, "\n## %s\n\n", g.title)
-		if g.says != "" {
-			b.WriteString(g.says + "\n\n")
+		if g.description != "" {
+			b.WriteString(g.description + "\n\n")
 		}
-		b.WriteString("| Fault | Rounds | Repaired | Seconds | Left |\n|---|---|---|---|---|\n")
+		b.WriteString("| Fault | Rounds | Recovered | Seconds | Failure |\n|---|---|---|---|---|\n")
 		var notes []string
 		for _, name := range names {
 			l := r.file.Lines[name]
-			fmt.Fprintf(&b, "| %s | %d | %d | %s | %s |\n", l.title(), len(l.Rounds), l.repaired(), l.times(), l.left())
+			fmt.Fprintf(&b, "| %s | %d | %d | %s | %s |\n", l.title(), len(l.Rounds), l.recoveredRounds(), l.times(),
+				l.failure())
 			for _, round := range l.Rounds {
 				for _, n := range round.Notes {
-					if n = "- " + l.title() + ": " + n; !slices.Contains(notes, n) && g.notes {
+					if n = "- " + l.title() + ": " + n; !slices.Contains(notes, n) {
 						notes = append(notes, n)
 					}
 				}
@@ -222,50 +222,55 @@ func (r *report) markdown() string {
 	}
 	b.WriteString(r.containersText())
 	b.WriteString(r.missingText())
-	b.WriteString("\n## Covered by end-to-end tests\n\n| Fault | Test of test/e2e |\n|---|---|\n")
-	for _, c := range covered {
-		fmt.Fprintf(&b, "| %s | %s |\n", c.fault, c.test)
-	}
-	b.WriteString("\n## Not tried\n\n| Fault | Why |\n|---|---|\n")
-	for _, n := range notTried {
-		fmt.Fprintf(&b, "| %s | %s |\n", n.fault, n.why)
-	}
+	b.WriteString(notTested)
 	return b.String()
 }
 
-// promises are what holds for containers, in the order of the page.
-var promises = []struct{ kind, says, holds string }{
-	{"plain app", "lists the claim", "does not start without the device, with the agent up, away, hung or cut off from the runtime"},
-	{"sidecar side", "sidecar container that lists the claim", "the same"},
-	{"sidecar app", "lists the claim, after a sidecar", "the same"},
-	{"once init", "init container that lists the claim, `restartPolicy: Never`", "the same; being held back does not end the pod"},
-	{"once app", "lists the claim, `restartPolicy: Never`", "the same; being held back does not end the pod"},
-	{"unlisted app", "does not list the claim", "held back while the agent is there; without the agent it starts, and gets the device when the agent is back"},
+// notTested ends the report.
+const notTested = `
+## Not tested
+
+No round fills the entire file system of kubelet or /run, because kubelet then evicts all pods and the runtime fails
+before the driver does. Instead, separate faults fill each directory that the driver writes to.
+`
+
+// guarantees lists what the driver guarantees for each kind of container, in the order of the report.
+var guarantees = []struct{ kind, description, holds string }{
+	{"plain app", "lists the claim",
+		"never starts without the device, even if the agent is down, hung or disconnected from the runtime"},
+	{"sidecar side", "sidecar container that lists the claim", "never starts without the device"},
+	{"sidecar app", "lists the claim, after a sidecar", "never starts without the device"},
+	{"once init", "init container that lists the claim, `restartPolicy: Never`",
+		"never starts without the device; waiting does not fail the pod"},
+	{"once app", "lists the claim, `restartPolicy: Never`",
+		"never starts without the device; waiting does not fail the pod"},
+	{"unlisted app", "does not list the claim",
+		"waits while the agent runs; if the agent is down, it starts and gets the device when the agent returns"},
 }
 
-// containersText says what was seen of each kind of container in all rounds.
+// containersText returns the table of container starts over all rounds.
 func (r *report) containersText() string {
 	all := r.file.Containers
 	var b strings.Builder
-	b.WriteString("\n## What containers saw\n\nThe first instruction of each container writes down which interfaces there are.\n\n" +
-		"| Container | Started | Without the device | What holds |\n|---|---|---|---|\n")
-	for _, p := range promises {
-		fmt.Fprintf(&b, "| %s | %d | %d | %s |\n", p.says, all[p.kind].All, all[p.kind].Bare, p.holds)
+	b.WriteString("\n## Container starts\n\nThe first command of each container records which interfaces it has.\n\n" +
+		"| Container | Started | Without the device | Guarantee |\n|---|---|---|---|\n")
+	for _, p := range guarantees {
+		fmt.Fprintf(&b, "| %s | %d | %d | %s |\n", p.description, all[p.kind].All, all[p.kind].WithoutDevice, p.holds)
 	}
 	return b.String()
 }
 
 func (l *line) title() string {
-	if l.Says != "" {
-		return l.Says + ": " + l.Fault
+	if l.Description != "" {
+		return l.Description + ": " + l.Fault
 	}
 	return l.Fault
 }
 
-func (l *line) repaired() int {
+func (l *line) recoveredRounds() int {
 	n := 0
 	for _, r := range l.Rounds {
-		if r.Left == "" {
+		if r.Failure == "" {
 			n++
 		}
 	}
@@ -275,7 +280,7 @@ func (l *line) repaired() int {
 func (l *line) times() string {
 	var seconds []float64
 	for _, r := range l.Rounds {
-		if r.Left == "" {
+		if r.Failure == "" {
 			seconds = append(seconds, r.Seconds)
 		}
 	}
@@ -289,52 +294,46 @@ func (l *line) times() string {
 	return fmt.Sprintf("%.0f / %.0f / %.0f", seconds[0], seconds[len(seconds)/2], seconds[len(seconds)-1])
 }
 
-// missingText says what of the whole form this report does not have.
+// missingText lists the faults of this run that have not completed all their rounds.
 func (r *report) missingText() string {
-	fewer, none, have, whole := 0, "", 0, 0
-	for _, j := range allJobs() {
-		have, whole = have+j.rounds-r.missingLocked(j), whole+j.rounds
-		switch l := r.file.Lines[j.name()]; {
-		case l == nil:
-			none += fmt.Sprintf("- %s\n", (&line{Fault: j.fault, Says: j.says}).title())
-		case len(l.Rounds) < j.rounds:
-			fewer++
+	var b strings.Builder
+	for _, j := range r.jobs {
+		if missing := r.missingLocked(j); missing > 0 {
+			fmt.Fprintf(&b, "- %s: %d of %d\n", (&line{Fault: j.fault, Description: j.description}).title(), missing,
+				j.rounds)
 		}
 	}
-	if fewer == 0 && none == "" {
-		return "\nThis is the whole form, with all of its rounds.\n"
+	if b.Len() == 0 {
+		return ""
 	}
-	text := fmt.Sprintf("\n## Missing in this report\n\nIt has %d of the %d rounds of the whole form; %d faults above have fewer than that.", have, whole, fewer)
-	if none != "" {
-		text += " Those without any:\n\n" + none
-	}
-	return strings.TrimRight(text, "\n") + "\n"
+	return "\n## Rounds that have not run\n\n" + b.String()
 }
 
-// leftLength is how much of what was left the page says; the rest is with the logs.
-const leftLength = 300
+// maxFailureLength limits the description of a failure in the report. The round's log has the full text.
+const maxFailureLength = 300
 
-func (l *line) left() string {
+func (l *line) failure() string {
 	for _, r := range l.Rounds {
-		if r.Left != "" {
-			return summary(r.Left)
+		if r.Failure != "" {
+			return summary(r.Failure)
 		}
 	}
-	return "nothing"
+	return "none"
 }
 
-// summary is what was left in one line: of a comparison what differs.
-func summary(left string) string {
-	lines := strings.Split(left, "\n")
+// summary shortens a failure to one line. Of a diff, it keeps only the changed lines.
+func summary(failure string) string {
+	lines := strings.Split(failure, "\n")
 	parts := lines[:1]
 	for _, line := range lines[1:] {
-		if strings.HasPrefix(line, "-") || strings.HasPrefix(line, "+") || strings.Contains(line, "STARTED") || strings.Contains(line, "LEFT") {
+		if strings.HasPrefix(line, "-") || strings.HasPrefix(line, "+") || strings.Contains(line, "STARTED") ||
+			strings.Contains(line, "LEFT") {
 			parts = append(parts, strings.Join(strings.Fields(line), " "))
 		}
 	}
 	text := strings.NewReplacer("|", "/", "nodestate.Snapshot{", "", "\u00a0", " ").Replace(strings.Join(parts, " "))
-	if len(text) > leftLength {
-		text = strings.ToValidUTF8(text[:leftLength], "") + " ..."
+	if len(text) > maxFailureLength {
+		text = strings.ToValidUTF8(text[:maxFailureLength], "") + " ..."
 	}
 	return text
 }

@@ -17,10 +17,11 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// upTimeout bounds the start of the cluster when everything is built.
+// upTimeout limits how long the cluster may take to start when the lab's cache is complete.
 const upTimeout = 10 * time.Minute
 
-// tryAll tries the jobs. Those for whole NICs and shared ones have a cluster of their own, whose node has a second NIC.
+// tryAll runs the jobs. Jobs for physical NICs and subinterfaces run in a separate cluster, whose node has a second
+// NIC.
 func tryAll(ctx context.Context, o options, jobs []job, r *report) error {
 	for _, kinds := range []bool{false, true} {
 		mine := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return j.kinds != kinds || r.missing(j) == 0 })
@@ -34,12 +35,13 @@ func tryAll(ctx context.Context, o options, jobs []job, r *report) error {
 	return nil
 }
 
-// tryInCluster boots a cluster and tries the jobs in it, those first that the agent need not be a pod for.
+// tryInCluster boots a cluster and runs the jobs in it. Jobs that need the agent to run as a pod come last.
 func tryInCluster(ctx context.Context, o options, kinds bool, jobs []job, r *report) (err error) {
 	upCtx, cancel := context.WithTimeout(ctx, upTimeout)
 	defer cancel()
 	cluster := lab.Options{
-		BuildOptions: lab.BuildOptions{Progress: os.Stdout, Kubernetes: o.kubernetes}, Nodes: o.nodes, State: filepath.Join(o.out, "state"), Detach: o.keep,
+		BuildOptions: lab.BuildOptions{Progress: os.Stdout,
+			Kubernetes: o.kubernetes}, Nodes: o.nodes, State: filepath.Join(o.out, "state"), Detach: o.keep,
 	}
 	if kinds {
 		cluster.Nodes, cluster.PFs, cluster.State = 1, 2, filepath.Join(o.out, "state-kinds")
@@ -62,10 +64,10 @@ func tryInCluster(ctx context.Context, o options, kinds bool, jobs []job, r *rep
 		benches = append(benches, b)
 	}
 	if len(benches) > 1 {
-		benches[0].beside = benches[1]
+		benches[0].peer = benches[1]
 	}
 	for _, phase := range []struct {
-		as      as
+		mode    agentMode
 		enter   func(context.Context, *deploy.Cluster, options) error
 		benches []*bench
 	}{
@@ -73,7 +75,8 @@ func tryInCluster(ctx context.Context, o options, kinds bool, jobs []job, r *rep
 		{alone, asDaemon, benches[:1]},
 		{pod, asPod, benches},
 	} {
-		mine := slices.DeleteFunc(slices.Clone(jobs), func(j job) bool { return j.as != phase.as || r.missing(j) == 0 })
+		mine := slices.DeleteFunc(slices.Clone(jobs),
+			func(j job) bool { return j.mode != phase.mode || r.missing(j) == 0 })
 		if len(mine) == 0 || ctx.Err() != nil || r.over() {
 			continue
 		}
@@ -93,8 +96,8 @@ type task struct {
 	number int
 }
 
-// missingRounds are those that the report lacks. Each fault has its second before any has its third, so that a run that is cut short has tried
-// all alike.
+// missingRounds returns the rounds that have not run yet. Every fault gets its second round before any gets its third,
+// so that an interrupted run covers all faults evenly.
 func missingRounds(jobs []job, r *report) []task {
 	var tasks []task
 	for _, j := range jobs {
@@ -106,7 +109,7 @@ func missingRounds(jobs []job, r *report) []task {
 	return tasks
 }
 
-// work gives the rounds of the jobs to the benches, each of which does one at a time.
+// work distributes the rounds of the jobs among the benches. Each bench runs one round at a time.
 func work(ctx context.Context, benches []*bench, jobs []job, r *report) error {
 	tasks := make(chan task)
 	var wg sync.WaitGroup
@@ -116,11 +119,11 @@ func work(ctx context.Context, benches []*bench, jobs []job, r *report) error {
 	for i, b := range benches {
 		wg.Go(func() {
 			errs[i] = func() (err error) {
-				if b.beside != nil && slices.ContainsFunc(jobs, func(j job) bool { return j.two }) {
-					if err := b.beside.prepare(ctx); err != nil {
+				if b.peer != nil && slices.ContainsFunc(jobs, func(j job) bool { return j.needsTwoNodes }) {
+					if err := b.peer.prepare(ctx); err != nil {
 						return err
 					}
-					defer func() { err = errors.Join(err, b.beside.leave(ctx)) }()
+					defer func() { err = errors.Join(err, b.peer.leave(ctx)) }()
 				}
 				if err := b.prepare(ctx); err != nil {
 					return err
@@ -137,7 +140,7 @@ func work(ctx context.Context, benches []*bench, jobs []job, r *report) error {
 				return b.leave(ctx)
 			}()
 			if errs[i] != nil {
-				cancel() // nobody goes on alone
+				cancel() // stop the other benches too
 			}
 		})
 	}
