@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// LogBuffer is a log that can be read while it is written.
+// LogBuffer is a log destination that is safe to read and write concurrently.
 type LogBuffer struct {
 	mu  sync.Mutex // guards buf
 	buf bytes.Buffer
@@ -28,7 +28,7 @@ func (l *LogBuffer) String() string {
 	return l.buf.String()
 }
 
-// Count returns the number of lines that have all of the parts.
+// Count returns the number of lines that contain all of the given substrings.
 func (l *LogBuffer) Count(parts ...string) int {
 	n := 0
 	for line := range strings.Lines(l.String()) {

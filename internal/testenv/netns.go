@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// NetNS returns the path of a new network namespace, which the path alone keeps alive and which ends with the test. A
-// test may unmount the path earlier.
+// NetNS creates a network namespace and returns its path. Only the bind mount at that path keeps the namespace alive.
+// The mount is removed when the test finishes, unless the test has already unmounted it.
 func NetNS(tb testing.TB) string {
 	tb.Helper()
 	Privileged(tb)
@@ -24,7 +24,7 @@ func NetNS(tb testing.TB) string {
 		tb.Fatal(err)
 	}
 	if err := mountNewNetNS(path); err != nil {
-		tb.Fatalf("make a network namespace: %v", err)
+		tb.Fatalf("create a network namespace: %v", err)
 	}
 	tb.Cleanup(func() {
 		if err := unix.Unmount(path, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
@@ -34,7 +34,8 @@ func NetNS(tb testing.TB) string {
 	return path
 }
 
-// HeldNetNS returns a descriptor of a new network namespace, by which a search of the node finds it, until the test ends.
+// HeldNetNS creates a network namespace that has no path, and returns a file descriptor that keeps it alive until the
+// test finishes. A scan of /proc can find the namespace through that descriptor.
 func HeldNetNS(tb testing.TB) int {
 	tb.Helper()
 	path := NetNS(tb)
@@ -46,7 +47,7 @@ func HeldNetNS(tb testing.TB) int {
 	return int(ns)
 }
 
-// mountNewNetNS makes a network namespace that the path keeps alive, and leaves the thread where it was.
+// mountNewNetNS creates a network namespace, bind-mounts it at path and returns the thread to its original namespace.
 func mountNewNetNS(path string) error {
 	runtime.LockOSThread()
 	before, err := netns.Get()
@@ -59,7 +60,7 @@ func mountNewNetNS(path string) error {
 	}
 	err = unix.Mount("/proc/thread-self/ns/net", path, "", unix.MS_BIND, "")
 	if backErr := netns.Set(before); backErr != nil {
-		return backErr // the thread stays locked, nothing else may run on it
+		return backErr // keep the thread locked, so that no other goroutine runs in the wrong namespace
 	}
 	runtime.UnlockOSThread()
 	return err

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// Step is something that a benchmark times. What it returns takes it back, and is not timed.
+// Step is an operation that a benchmark times. The function that it returns undoes the operation and is not timed.
 type Step func() (undo func())
 
-// Ratio is the loop of a benchmark that has the driver's way and the bare one take turns, in either order. It reports the median time of each,
-// and their ratio.
+// Ratio benchmarks the driver's implementation against the bare kernel calls, in alternating order. It reports the
+// median time of each, and their ratio.
 func Ratio(b *testing.B, ours, bare Step) {
 	took := Medians(b, ours, bare)
 	b.ReportMetric(took[0], "ours-ms")
@@ -21,7 +21,8 @@ func Ratio(b *testing.B, ours, bare Step) {
 	b.ReportMetric(took[0]/took[1], "ratio")
 }
 
-// Medians is the loop of a benchmark in which the steps take turns, and each comes first as often. It returns their median times in milliseconds.
+// Medians runs a benchmark loop that rotates the order of the steps, so that each runs first equally often. It returns
+// their median times in milliseconds.
 func Medians(b *testing.B, steps ...Step) (medians []float64) {
 	took := make([][]time.Duration, len(steps))
 	for round := 0; b.Loop(); round++ {

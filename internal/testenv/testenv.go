@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package testenv says what a test needs of its environment. A test whose need is not met is skipped with a reason,
-// unless the environment promises it: NETWORKDRIVER_REQUIRE lists promises (privileged, api, lab, browser), and a promise that
-// is not kept fails the test. That way no test is skipped unnoticed in CI.
+// Package testenv checks what a test needs from its environment. If a need is not met, the test is skipped with a
+// reason. If NETWORKDRIVER_REQUIRE lists that need (privileged, api, lab or browser), the test fails instead, so that
+// CI cannot skip tests unnoticed.
 package testenv
 
 import (
@@ -25,12 +25,12 @@ const (
 func missing(tb testing.TB, need, reason string) {
 	tb.Helper()
 	if slices.Contains(strings.Split(os.Getenv(requireEnv), ","), need) {
-		tb.Fatalf("%s=%s is promised, but %s", requireEnv, need, reason)
+		tb.Fatalf("%s requires %s, but %s", requireEnv, need, reason)
 	}
 	tb.Skipf("needs %s: %s", need, reason)
 }
 
-// Privileged is for tests that make network namespaces and links.
+// Privileged requires root, for tests that create network namespaces and interfaces.
 func Privileged(tb testing.TB) {
 	tb.Helper()
 	if os.Geteuid() != 0 {
@@ -38,7 +38,7 @@ func Privileged(tb testing.TB) {
 	}
 }
 
-// Chromium returns the path of a Chromium for tests that look at pages.
+// Chromium returns the path of a Chromium binary, for tests that render web pages.
 func Chromium(tb testing.TB) string {
 	tb.Helper()
 	for _, name := range []string{"chromium-headless-shell", "chromium"} {
@@ -46,7 +46,7 @@ func Chromium(tb testing.TB) string {
 			return path
 		}
 	}
-	missing(tb, "browser", "there is no Chromium: make setup-browser installs it")
+	missing(tb, "browser", "Chromium is not installed; run make setup-browser")
 	return ""
 }
 
@@ -65,7 +65,7 @@ func KubeBin(tb testing.TB) string {
 	return dir
 }
 
-// LabPF is for tests on an emulated node. It returns the name of an SR-IOV PF the test may use as it likes.
+// LabPF is for tests on an emulated node. It returns the name of an SR-IOV PF that the test may reconfigure freely.
 func LabPF(tb testing.TB) string {
 	tb.Helper()
 	Privileged(tb)
@@ -76,12 +76,12 @@ func LabPF(tb testing.TB) string {
 	return pf
 }
 
-// LabUp is for tests that an end-to-end test runs in its lab. It returns that one's state directory.
+// LabUp is for tests that an end-to-end test runs in its lab. It returns that lab's state directory.
 func LabUp(tb testing.TB) string {
 	tb.Helper()
 	state := os.Getenv(labUpEnv)
 	if state == "" {
-		missing(tb, "lab", labUpEnv+" does not name the state directory of a lab that is up")
+		missing(tb, "lab", labUpEnv+" does not name the state directory of a running lab")
 	}
 	return state
 }

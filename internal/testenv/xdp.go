@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// XDP returns the descriptor of an XDP program that passes every packet (r0 = XDP_PASS; exit), until the test ends.
+// XDP loads an XDP program that passes every packet (r0 = XDP_PASS; exit), and returns its file descriptor. The
+// descriptor is closed when the test finishes.
 func XDP(tb testing.TB) int {
 	tb.Helper()
 	insns := []uint64{0x2_0000_00b7, 0x95}
@@ -28,7 +29,7 @@ func XDP(tb testing.TB) int {
 	runtime.KeepAlive(insns)
 	runtime.KeepAlive(license)
 	if errno != 0 {
-		tb.Skipf("the kernel does not load an XDP program: %v", errno)
+		tb.Skipf("cannot load an XDP program: %v", errno)
 	}
 	tb.Cleanup(func() { _ = unix.Close(int(fd)) })
 	return int(fd)

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command benchlab measures what the driver costs a pod, on an emulated node with real Kubernetes, containerd and an SR-IOV
-// NIC: pods with a VF, with a dummy and without a claim, the same pods without the driver, and the kernel's part of it alone,
-// all in turns in one cluster. With --compare, another build's agent takes its turn too. It prints a table.
+// Command benchlab measures how much time the driver adds to a pod's start and deletion, on an emulated node with real
+// Kubernetes, containerd and an SR-IOV NIC. In one cluster it alternates between pods with a VF, with a dummy device
+// and without a claim, pods without the driver, and the kernel requests alone. With --compare, it also measures the
+// agent of another build. It prints a table.
 //
-// It is run in the repository's root, by make bench-lab.
+// Run it from the root of the repository with `make bench-lab`.
 package main
 
 import (
@@ -25,10 +26,10 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// upTimeout bounds the start of the cluster when everything is built.
+// upTimeout limits how long the cluster may take to start when the lab's cache is complete.
 const upTimeout = 10 * time.Minute
 
-// options are the command line's.
+// options holds the command-line flags.
 type options struct {
 	programs, compare, kinds, out string
 	rounds, pods                  int
@@ -37,20 +38,21 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.programs, "programs", "bin", "directory of the programs")
-	flag.StringVar(&o.compare, "compare", "", "directory with another build's agent, which is measured in turns with this one")
-	flag.StringVar(&o.kinds, "kinds", strings.Join(kinds, ","), "kinds of pods; fewer give more of each in the same time")
-	flag.IntVar(&o.rounds, "rounds", 8, "how often everybody has a turn")
-	flag.IntVar(&o.pods, "pods", 4, "pods of each kind in a turn")
-	flag.StringVar(&o.out, "out", filepath.Join("_out", "bench-lab"), "directory of the table, the figures of each pod, and the cluster's data")
-	flag.BoolVar(&o.keep, "keep", false, "leave the cluster up, and take the one that is up")
-	bareVF := flag.String(bareFlag, "", "be, on this node, the kernel's part alone, with this VF; the benchmark starts it by itself")
+	flag.StringVar(&o.programs, "programs", "bin", "directory of the driver's binaries")
+	flag.StringVar(&o.compare, "compare", "", "directory with another build's agent to compare against")
+	flag.StringVar(&o.kinds, "kinds", strings.Join(kinds, ","), "comma-separated kinds of pods to measure")
+	flag.IntVar(&o.rounds, "rounds", 8, "number of times that each setup is measured")
+	flag.IntVar(&o.pods, "pods", 4, "number of pods of each kind for each setup and round")
+	flag.StringVar(&o.out, "out", filepath.Join("_out", "bench-lab"),
+		"directory for the table, the results of each pod and the cluster's state")
+	flag.BoolVar(&o.keep, "keep", false, "reuse a running cluster, and leave the cluster running")
+	bareVF := flag.String(bareFlag, "", "internal: measure only the kernel requests, on this node and with the named VF")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	defer stop()
 	var err error
 	if *bareVF != "" {
-		err = beBare(os.Stdout, *bareVF, o.pods)
+		err = measureKernel(os.Stdout, *bareVF, o.pods)
 	} else {
 		err = run(ctx, o)
 	}
@@ -82,7 +84,7 @@ func run(ctx context.Context, o options) (err error) {
 	if err := c.Install(ctx, o.programs); err != nil {
 		return fmt.Errorf("install the driver: %w", err)
 	}
-	b := &bench{Cluster: c, node: l.Nodes()[0], seen: figures{}}
+	b := &bench{Cluster: c, node: l.Nodes()[0], seen: results{}}
 	if err := b.prepare(ctx, o); err != nil {
 		return err
 	}
@@ -91,7 +93,7 @@ func run(ctx context.Context, o options) (err error) {
 			return fmt.Errorf("round %d: %w", round+1, err)
 		}
 		fmt.Fprintf(os.Stderr, "round %d of %d is done\n", round+1, o.rounds)
-		// After each round, so that a run that is interrupted has its figures.
+		// Save after each round, so that an interrupted run keeps its results.
 		if err := b.seen.save(o.out); err != nil {
 			return err
 		}

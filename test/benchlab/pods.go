@@ -20,7 +20,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// Kinds of pods, which are names of claim templates too.
+// The kinds of pods. Each is also the name of a claim template.
 const (
 	withVF    = "vf"
 	withDummy = "dummy"
@@ -32,13 +32,14 @@ var kinds = []string{withVF, withDummy, plain}
 const (
 	podIfName = "net0"
 	vlan      = 1001
-	// patience is how long a pod may take to run, and to go. Kubelet tries again after a minute and a half.
-	patience = 3 * time.Minute
+	// waitTimeout limits how long a pod may take to start or to disappear. Kubelet can take 90 seconds to retry.
+	waitTimeout = 3 * time.Minute
 )
 
-// manifest has the node's configuration and what pods ask for.
+// manifest returns the NodeConfig, the DeviceClasses and the claim templates.
 func manifest(node string) string {
-	return strings.NewReplacer("NODE", node, "PF", lab.Uplink, "DRIVER", v2alpha1.DefaultDriverName, "IFNAME", podIfName, "VLAN", fmt.Sprint(vlan)).Replace(`
+	return strings.NewReplacer("NODE", node, "PF", lab.Uplink, "DRIVER", v2alpha1.DefaultDriverName, "IFNAME",
+		podIfName, "VLAN", fmt.Sprint(vlan)).Replace(`
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNodeConfig
 metadata: {name: NODE}
@@ -74,51 +75,57 @@ spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: dummy}
 `)
 }
 
-// live has a pod come and go, alone on the node, and returns what that took.
-func (b *bench) live(ctx context.Context, kind string) (life, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+// measurePod creates and deletes one pod, the only one on the node, and returns the times.
+func (b *bench) measurePod(ctx context.Context, kind string) (podResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*waitTimeout)
 	defer cancel()
 	before, err := b.read(ctx)
 	if err != nil {
-		return life{}, err
+		return podResult{}, err
 	}
 	b.pods++
 	name := fmt.Sprintf("bench-%s-%d", kind, b.pods)
 	pods := b.Client.CoreV1().Pods(metav1.NamespaceDefault)
 	events, err := pods.Watch(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + name})
 	if err != nil {
-		return life{}, err
+		return podResult{}, err
 	}
 	defer events.Stop()
 
 	start := time.Now()
 	if err := b.create(ctx, name, kind); err != nil {
-		return life{}, err
+		return podResult{}, err
 	}
-	pod, err := wait(events, "runs", func(e watch.Event, p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning })
+	pod, err := wait(events, "runs", func(e watch.Event,
+		p *corev1.Pod) bool {
+		return p.Status.Phase == corev1.PodRunning
+	})
 	if err != nil {
-		return life{}, errors.Join(err, b.warnings(name))
+		return podResult{}, errors.Join(err, b.warnings(name))
 	}
-	l := life{Start: time.Since(start).Seconds()}
+	l := podResult{Start: time.Since(start).Seconds()}
 	start = time.Now()
 	if err := pods.Delete(ctx, name, metav1.DeleteOptions{}); err != nil {
-		return life{}, err
+		return podResult{}, err
 	}
-	if _, err := wait(events, "is gone", func(e watch.Event, _ *corev1.Pod) bool { return e.Type == watch.Deleted }); err != nil {
-		return life{}, err
+	if _, err := wait(events, "is gone", func(e watch.Event,
+		_ *corev1.Pod) bool {
+		return e.Type == watch.Deleted
+	}); err != nil {
+		return podResult{}, err
 	}
 	l.End = time.Since(start).Seconds()
 	return l, b.complete(ctx, &l, before, string(pod.UID), kind)
 }
 
-// create makes a pod. A pod of a namespace that is new is refused until that has its account.
+// create creates a pod. It retries while the API server refuses pods because a new namespace has no ServiceAccount yet.
 func (b *bench) create(ctx context.Context, name, kind string) error {
 	pod := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: corev1.PodSpec{
 			RestartPolicy: corev1.RestartPolicyNever,
 			Containers: []corev1.Container{{Name: "app", Image: lab.TestImage, ImagePullPolicy: corev1.PullIfNotPresent,
-				// One that ends when it is asked to, so that no grace period is in the figures.
+				// The command exits on SIGTERM, so that the results do not include the grace period.
 				Command: []string{"sh", "-c", "trap 'exit 0' TERM; sleep 1000000 & wait"}}},
 		},
 	}
@@ -135,30 +142,31 @@ func (b *bench) create(ctx context.Context, name, kind string) error {
 	}
 }
 
-// wait returns the pod as soon as it is as said.
+// wait returns the pod as soon as an event satisfies the condition.
 func wait(events watch.Interface, what string, is func(watch.Event, *corev1.Pod) bool) (*corev1.Pod, error) {
-	late := time.After(patience)
+	late := time.After(waitTimeout)
 	for {
 		select {
 		case e, ok := <-events.ResultChan():
 			pod, isPod := e.Object.(*corev1.Pod)
 			if !ok || !isPod {
-				return nil, fmt.Errorf("the watch of the pod ended before it %s: %v", what, e.Object)
+				return nil, fmt.Errorf("the watch closed before the pod %s: %v", what, e.Object)
 			}
 			if is(e, pod) {
 				return pod, nil
 			}
 		case <-late:
-			return nil, fmt.Errorf("after %v no pod %s", patience, what)
+			return nil, fmt.Errorf("timed out after %v waiting until the pod %s", waitTimeout, what)
 		}
 	}
 }
 
-// warnings are what events say about a pod.
+// warnings returns the warning events of a pod as an error.
 func (b *bench) warnings(pod string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	list, err := b.Client.CoreV1().Events(metav1.NamespaceDefault).List(ctx, metav1.ListOptions{FieldSelector: "involvedObject.name=" + pod + ",type=Warning"})
+	list, err := b.Client.CoreV1().Events(metav1.NamespaceDefault).List(ctx,
+		metav1.ListOptions{FieldSelector: "involvedObject.name=" + pod + ",type=Warning"})
 	if err != nil {
 		return err
 	}

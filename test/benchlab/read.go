@@ -20,16 +20,17 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// mark is where logs and counters stood before a pod.
+// mark holds the log sizes and the agent's counters before a pod is created.
 type mark struct {
 	runtime, audit int64 // the logs' sizes
 	agent          counters
 }
 
-// read returns how far everybody has come.
+// read returns the current log sizes and counters.
 func (b *bench) read(ctx context.Context) (mark, error) {
 	var m mark
-	for path, size := range map[string]*int64{b.node.Log(lab.Containerd): &m.runtime, b.ControlPlane().AuditLog(): &m.audit} {
+	for path, size := range map[string]*int64{b.node.Log(lab.Containerd): &m.runtime,
+		b.ControlPlane().AuditLog(): &m.audit} {
 		info, err := os.Stat(path)
 		if err != nil {
 			return m, err
@@ -41,9 +42,9 @@ func (b *bench) read(ctx context.Context) (mark, error) {
 	return m, err
 }
 
-// complete adds to a pod's life what runtime, agent and API server say about it.
-func (b *bench) complete(ctx context.Context, l *life, before mark, podUID, kind string) error {
-	deadline := time.Now().Add(patience)
+// complete adds the measurements from containerd's log, the agent's metrics and the audit log to a pod's result.
+func (b *bench) complete(ctx context.Context, l *podResult, before mark, podUID, kind string) error {
+	deadline := time.Now().Add(waitTimeout)
 	for {
 		log, err := since(b.node.Log(lab.Containerd), before.runtime)
 		if err != nil {
@@ -70,7 +71,7 @@ func (b *bench) complete(ctx context.Context, l *life, before mark, podUID, kind
 	return nil
 }
 
-// since returns what was written to a file after it had a size.
+// since returns the content of a file after the given offset.
 func since(path string, size int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -83,15 +84,15 @@ func since(path string, size int64) ([]byte, error) {
 	return io.ReadAll(f)
 }
 
-// Containerd logs each call of kubelet when it comes and when it is answered.
+// Containerd logs each call from kubelet twice: on arrival and on completion.
 var (
 	logTime = regexp.MustCompile(`^time="([^"]+)"`)
 	idOf    = regexp.MustCompile(`returns sandbox id \\?"([0-9a-f]+)`)
 )
 
-// sandbox reads how long the runtime took to start and to stop the pod's sandbox. Kubelet asks for the latter more than once;
-// the first time it is done.
-func (l *life) sandbox(log []byte, podUID string) error {
+// sandbox reads how long the runtime took to start and stop the pod's sandbox. Kubelet calls StopPodSandbox several
+// times, and the first call does the work.
+func (l *podResult) sandbox(log []byte, podUID string) error {
 	var run, ran, stop, stopped time.Time
 	id := ""
 	for line := range strings.Lines(string(log)) {
@@ -108,7 +109,7 @@ func (l *life) sandbox(log []byte, podUID string) error {
 			if m := idOf.FindStringSubmatch(line); m != nil {
 				ran, id = at, m[1]
 			} else if !strings.Contains(line, "level=error") {
-				run = at // of the last attempt
+				run = at // keep the start of the last attempt
 			}
 		case id == "" || !strings.Contains(line, id) || !strings.Contains(line, "StopPodSandbox"):
 		case strings.Contains(line, "returns successfully"):
@@ -120,21 +121,21 @@ func (l *life) sandbox(log []byte, podUID string) error {
 		}
 	}
 	if run.IsZero() || ran.IsZero() || stop.IsZero() || stopped.IsZero() {
-		return fmt.Errorf("containerd's log does not have all of pod %s: RunPodSandbox %v to %v, StopPodSandbox %v to %v", podUID, run, ran, stop, stopped)
+		return fmt.Errorf("containerd's log lacks sandbox events of pod %s: RunPodSandbox %v to %v, StopPodSandbox %v to %v", podUID, run, ran, stop, stopped)
 	}
 	l.RunSandbox, l.StopSandbox = ran.Sub(run).Seconds(), stopped.Sub(stop).Seconds()
 	return nil
 }
 
-// counters are those of the agent's metrics that are read, by what they are about.
+// counters holds selected metrics of the agent, with keys such as "prepare sum".
 type counters map[string]float64
 
-// sample is a line of the metrics: the time and number of calls, and memory.
+// sample matches the metrics for the duration and number of calls, and for memory.
 var sample = regexp.MustCompile(`(?m)^(?:cilium_networkdriver_(?:claim_operation|move)_duration_seconds_(sum|count)\{.*operation="(\w+)".*\}|(process_resident_memory_bytes)) (\S+)$`)
 
-// counters asks the agent, if there is one.
+// counters reads the agent's metrics. It returns nil if the current setup has no agent.
 func (b *bench) counters(ctx context.Context) (counters, error) {
-	if b.current == without || b.current == "" {
+	if b.current == noDriver || b.current == "" {
 		return nil, nil
 	}
 	text, err := b.Metrics(ctx, b.node)
@@ -157,7 +158,7 @@ func parse(metrics string) (counters, error) {
 }
 
 // agent reads how long the agent took for the pod's claim.
-func (l *life) agent(before, now counters, kind string) error {
+func (l *podResult) agent(before, now counters, kind string) error {
 	if now == nil {
 		return nil
 	}
@@ -170,14 +171,14 @@ func (l *life) agent(before, now counters, kind string) error {
 		takes *float64
 	}{{"prepare", &l.Prepare}, {"unprepare", &l.Unprepare}, {"attach", &l.Attach}, {"detach", &l.Detach}} {
 		if now[o.name+" count"] == before[o.name+" count"] {
-			return fmt.Errorf("the agent does not count the pod's %s", o.name)
+			return fmt.Errorf("the agent's metrics do not include the pod's %s", o.name)
 		}
 		*o.takes = now[o.name+" sum"] - before[o.name+" sum"]
 	}
 	return nil
 }
 
-// requests counts the agent's requests in the API server's audit log. A watch is one that lasts and is left out.
+// requests counts the agent's requests in the API server's audit log. It ignores watches, which are long-lived.
 func requests(audit []byte) int {
 	count := 0
 	for line := range bytes.Lines(audit) {
@@ -185,7 +186,8 @@ func requests(audit []byte) int {
 			Stage, Verb string
 			User        struct{ Username string }
 		}
-		if json.Unmarshal(line, &e) == nil && e.Stage == "ResponseComplete" && e.Verb != "watch" && e.User.Username == deploy.AgentUser {
+		if json.Unmarshal(line, &e) == nil && e.Stage == "ResponseComplete" && e.Verb != "watch" &&
+			e.User.Username == deploy.AgentUser {
 			count++
 		}
 	}

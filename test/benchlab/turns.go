@@ -18,36 +18,36 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// Who has turns.
+// The setups that are measured in turn.
 const (
-	alone   = "the kernel alone"
-	without = "without the driver"
-	today   = "with the driver"
-	other   = "with the other build"
+	kernelOnly = "the kernel alone"
+	noDriver   = "without the driver"
+	thisBuild  = "with the driver"
+	otherBuild = "with the other build"
 )
 
-// otherAgent is the other build's program on the nodes.
+// otherAgent is the name of the other build's binary on the nodes.
 const otherAgent = "other-agent"
 
 // bench is a node on which pods are measured.
 type bench struct {
 	*deploy.Cluster
 	node *lab.Node
-	seen figures
+	seen results
 
 	turns   []turn
-	current string // whose turn it is
-	pods    int    // how many were made, for their names
+	current string // the active setup
+	pods    int    // number of pods created, used for unique names
 }
 
-// turn is what the node has while pods are measured.
+// turn describes one setup: the agent that runs and the kinds of pods to measure.
 type turn struct {
-	who   string
+	setup string
 	agent []string // command line, nil for none
 	kinds []string // of pods
 }
 
-// prepare configures the node and says who has turns.
+// prepare configures the node and selects the setups.
 func (b *bench) prepare(ctx context.Context, o options) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -59,11 +59,11 @@ func (b *bench) prepare(ctx context.Context, o options) error {
 	chosen := strings.Split(o.kinds, ",")
 	for _, kind := range chosen {
 		if !slices.Contains(kinds, kind) {
-			return fmt.Errorf("%q is none of the kinds %s", kind, strings.Join(kinds, ", "))
+			return fmt.Errorf("unknown kind of pod %q; use one of %s", kind, strings.Join(kinds, ", "))
 		}
 	}
 	command := deploy.AgentCommand(b.node)
-	b.turns = []turn{{who: today, agent: command, kinds: chosen}}
+	b.turns = []turn{{setup: thisBuild, agent: command, kinds: chosen}}
 	if o.compare != "" {
 		program := filepath.Join(o.compare, deploy.Agent)
 		flags, err := knownFlags(ctx, program, command[1:])
@@ -73,18 +73,19 @@ func (b *bench) prepare(ctx context.Context, o options) error {
 		if err := b.InstallProgram(ctx, program, otherAgent); err != nil {
 			return err
 		}
-		b.turns = append(b.turns, turn{who: other, agent: append([]string{deploy.Program(otherAgent)}, flags...), kinds: chosen})
+		b.turns = append(b.turns, turn{setup: otherBuild,
+			agent: append([]string{deploy.Program(otherAgent)}, flags...), kinds: chosen})
 	}
 	if slices.Contains(chosen, plain) {
-		b.turns = append(b.turns, turn{who: without, kinds: []string{plain}})
+		b.turns = append(b.turns, turn{setup: noDriver, kinds: []string{plain}})
 	}
 	if err := b.Apply(ctx, []byte(manifest(b.node.Name()))); err != nil {
 		return err
 	}
-	return b.take(ctx, b.turns[0]) // which makes the VFs
+	return b.activate(ctx, b.turns[0]) // the agent creates the VFs
 }
 
-// knownFlags returns those of the flags that another build of the agent has.
+// knownFlags returns the flags that another build of the agent supports.
 func knownFlags(ctx context.Context, program string, flags []string) ([]string, error) {
 	help, err := exec.CommandContext(ctx, program, "--help").CombinedOutput()
 	if err != nil {
@@ -96,16 +97,16 @@ func knownFlags(ctx context.Context, program string, flags []string) ([]string, 
 	}), nil
 }
 
-// round gives everybody a turn: in every other round in the opposite order, so that whatever changes with time or by the one
-// before meets all alike.
+// round measures every setup once. Odd rounds reverse the order, so that drift and effects of the previous setup affect
+// all setups equally.
 func (b *bench) round(ctx context.Context, number, pods int) error {
 	turns := slices.Clone(b.turns)
 	if number%2 == 1 {
 		slices.Reverse(turns)
 	}
 	for _, t := range turns {
-		if err := b.take(ctx, t); err != nil {
-			return fmt.Errorf("begin the turn %q: %w", t.who, err)
+		if err := b.activate(ctx, t); err != nil {
+			return fmt.Errorf("begin the turn %q: %w", t.setup, err)
 		}
 		if t.agent == nil {
 			if err := b.moveBare(ctx, pods); err != nil {
@@ -115,20 +116,20 @@ func (b *bench) round(ctx context.Context, number, pods int) error {
 		for i := range pods {
 			for k := range t.kinds {
 				kind := t.kinds[(i+k)%len(t.kinds)]
-				l, err := b.live(ctx, kind)
+				l, err := b.measurePod(ctx, kind)
 				if err != nil {
-					return fmt.Errorf("pod of kind %q, %s: %w", kind, t.who, err)
+					return fmt.Errorf("pod of kind %q, %s: %w", kind, t.setup, err)
 				}
-				b.seen.add(t.who, kind, l)
+				b.seen.add(t.setup, kind, l)
 			}
 		}
 	}
 	return nil
 }
 
-// take makes the node what the turn needs. The first pod finds an agent that has just been started, and does not count.
-func (b *bench) take(ctx context.Context, t turn) error {
-	if b.current == t.who {
+// activate switches the node to a setup. It runs one unmeasured pod to warm up the newly started agent.
+func (b *bench) activate(ctx context.Context, t turn) error {
+	if b.current == t.setup {
 		return nil
 	}
 	if state, err := b.node.Process(ctx, deploy.Agent); err == nil && state.Running {
@@ -141,9 +142,9 @@ func (b *bench) take(ctx context.Context, t turn) error {
 			return err
 		}
 	}
-	b.current = t.who
-	deadline := time.Now().Add(patience)
-	for { // until the agent answers
+	b.current = t.setup
+	deadline := time.Now().Add(waitTimeout)
+	for { // wait until the agent responds
 		_, err := b.counters(ctx)
 		if err == nil {
 			break
@@ -153,22 +154,23 @@ func (b *bench) take(ctx context.Context, t turn) error {
 		}
 		time.Sleep(time.Second)
 	}
-	_, err := b.live(ctx, t.kinds[0])
+	_, err := b.measurePod(ctx, t.kinds[0])
 	return err
 }
 
-// moveBare has the kernel do its part alone, with a VF that no pod has.
+// moveBare measures the kernel requests alone, with a VF that no pod uses.
 func (b *bench) moveBare(ctx context.Context, times int) error {
-	out, err := b.node.Run(ctx, fmt.Sprintf("%s --%s %sv0 --pods %d", filepath.Join(lab.ShareDir, bareFlag), bareFlag, lab.Uplink, times))
+	out, err := b.node.Run(ctx, fmt.Sprintf("%s --%s %sv0 --pods %d", filepath.Join(lab.ShareDir, bareFlag), bareFlag,
+		lab.Uplink, times))
 	if err != nil {
 		return err
 	}
-	var took []bare
+	var took []kernelTimes
 	if err := json.Unmarshal([]byte(out), &took); err != nil {
 		return fmt.Errorf("%.200q: %w", out, err)
 	}
 	for _, t := range took {
-		b.seen.add(alone, withVF, life{Attach: t.In, Detach: t.Out})
+		b.seen.add(kernelOnly, withVF, podResult{Attach: t.In, Detach: t.Out})
 	}
 	return nil
 }

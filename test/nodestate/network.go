@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package nodestate reads what of a node a test must leave as it was: its links and the PF's table of VFs, and more of what
-// the driver, kubelet and the runtime keep there.
+// Package nodestate reads the state of a node that a test must leave unchanged: its interfaces, the VF settings of its
+// PFs, and the state of the driver, kubelet and the runtime.
 package nodestate
 
 import (
@@ -14,15 +14,15 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// Network is a node's network. An interface's index is no part of it.
+// Network is a node's network configuration. It omits interface indexes, which can change.
 type Network struct {
-	// Links are the links of the host by name, without those that the pod network makes for a pod.
+	// Links holds the host's interfaces by name, without the veths of the pod network.
 	Links map[string]Link
-	// VFs are the PFs' settings of their VFs.
+	// VFs holds the VF settings that the PFs report.
 	VFs []VF
 }
 
-// Link is a link of the host.
+// Link is an interface in the host network namespace.
 type Link struct {
 	MAC, Kind, Parent string
 	MTU               int
@@ -32,11 +32,11 @@ type Link struct {
 	TxQLen            int
 	Promiscuity       int
 	AllMulti          int
-	// Flags are those that stay as they are set: not UP, which is apart, and not what the cable decides.
+	// Flags holds the configured flags. It omits UP, which has its own field, and the flags that depend on the carrier.
 	Flags []string
 }
 
-// VF is a PF's row of a VF.
+// VF holds the settings that a PF reports for one VF.
 type VF struct {
 	PF         string
 	VF         int
@@ -50,7 +50,7 @@ type VF struct {
 	MinTxRate  int
 }
 
-// ipLink is a link as ip prints it.
+// ipLink is an interface in the JSON output of `ip link`.
 type ipLink struct {
 	Name        string   `json:"ifname"`
 	Flags       []string `json:"flags"`
@@ -98,7 +98,7 @@ func ReadNetwork(ctx context.Context, n *lab.Node) (Network, error) {
 func parseLinks(data []byte) (Network, error) {
 	var links []ipLink
 	if err := json.Unmarshal(data, &links); err != nil {
-		return Network{}, fmt.Errorf("links %.200q: %w", data, err)
+		return Network{}, fmt.Errorf("parse the output of ip link %.200q: %w", data, err)
 	}
 	network := Network{Links: map[string]Link{}}
 	for _, l := range links {
@@ -131,7 +131,8 @@ func parseLinks(data []byte) (Network, error) {
 			network.VFs = append(network.VFs, row)
 		}
 	}
-	// With kernel 6.1 igb's record is empty until the VF is first set up, by whomever, and tells its address: that is no change of the VF.
+	// On kernel 6.1, igb reports a zero MAC address for a VF until the VF is first brought up. Use the interface's
+	// address instead, so that this does not look like a change.
 	for i, vf := range network.VFs {
 		if link, ok := network.Links[fmt.Sprintf("%sv%d", vf.PF, vf.VF)]; ok && vf.MAC == "00:00:00:00:00:00" {
 			network.VFs[i].MAC = link.MAC

@@ -26,7 +26,7 @@ func TestParseLinks(t *testing.T) {
 		{PF: "ens1f0", VF: 0, MAC: "02:00:00:00:00:01", VLAN: 1001, SpoofCheck: true, LinkState: "auto"},
 		{PF: "ens1f0", VF: 1, MAC: "02:00:00:00:00:02", SpoofCheck: true, LinkState: "auto", Trust: true},
 	}, network.VFs)
-	require.Len(t, network.Links, 3, "without that of the pod network")
+	require.Len(t, network.Links, 3, "the pod network's veth is omitted")
 	require.True(t, network.Links["ens1f0"].Up)
 	require.Equal(t, Link{
 		MAC: "02:00:00:00:00:02", Parent: "0000:01:10.2", MTU: 1400, AltNames: []string{"a"}, Promiscuity: 1,
@@ -50,22 +50,24 @@ func TestDifference(t *testing.T) {
 	require.NoError(t, err)
 	now, err := parseLinks([]byte(someLinks))
 	require.NoError(t, err)
-	offered := func(mac string) map[string][]resourceapi.Device {
-		return map[string][]resourceapi.Device{"node1/p": {{Name: "d", Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
-			"mac": {StringValue: ptr.To(mac)},
-		}}}}
+	published := func(mac string) map[string][]resourceapi.Device {
+		return map[string][]resourceapi.Device{"node1/p": {{Name: "d",
+			Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
+				"mac": {StringValue: ptr.To(mac)},
+			}}}}
 	}
 	drivers := map[string]string{"0000:01:10.2": "igbvf"}
-	a, b := Snapshot{Network: before, Drivers: drivers, Slices: offered("a")}, Snapshot{Network: now, Drivers: drivers, Slices: offered("a")}
+	a, b := Snapshot{Network: before, Drivers: drivers, Slices: published("a")}, Snapshot{Network: now,
+		Drivers: drivers, Slices: published("a")}
 	require.Empty(t, Difference(a, b))
 	now.VFs[1].MAC = "02:00:00:00:00:0a"
 	link := now.Links["ens1f0v1"]
 	link.MAC = "02:00:00:00:00:0a"
 	now.Links["ens1f0v1"] = link
-	b.Slices = offered("b")
+	b.Slices = published("b")
 	require.Contains(t, Difference(a, b), "02:00:00:00:00:0a")
 	require.Empty(t, Difference(a.WithoutAddresses(), b.WithoutAddresses()))
-	require.NotEmpty(t, b.Network.VFs[1].MAC, "the snapshot itself stays as it is")
+	require.NotEmpty(t, b.Network.VFs[1].MAC, "WithoutAddresses must not modify its receiver")
 	now.VFs[1].VLAN = 7
 	require.Contains(t, Difference(a.WithoutAddresses(), b.WithoutAddresses()), "VLAN")
 }

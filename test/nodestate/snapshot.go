@@ -21,41 +21,41 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// Snapshot is what a node has when nothing is going on, as far as the driver, kubelet and the runtime have to do with it.
+// Snapshot is the state of the driver, kubelet and the runtime on a node at a time when no operation is in progress.
 type Snapshot struct {
 	Network Network
 	// Drivers are the drivers of the VFs, by PCI address.
 	Drivers map[string]string
-	// Namespaces are how many named network namespaces there are, and Containers how many containers, sandboxes included.
+	// Namespaces counts the named network namespaces. Containers counts the containers, including sandboxes.
 	Namespaces, Containers int
-	// Files are those of the driver, kubelet's of the driver, and the CDI folder's. Those that tell of a device are there with
-	// their sums.
+	// Files lists the files in the driver's directories, kubelet's plugin directories and the CDI directory. It also
+	// has the checksums of journal entries and CDI specs.
 	Files []string
 	// Prepared are the claims in kubelet's checkpoint.
 	Prepared []string
-	// Slices are the devices that the node offers, by pool.
+	// Slices holds the devices that the node publishes, by pool.
 	Slices map[string][]resourceapi.Device
-	// Claims are the entries of the driver in the status of the claims, by claim.
+	// Claims holds the driver's device entries in each claim's status, by claim.
 	Claims map[string][]Entry
-	// Rows and Journal are the agent's tables of allocations and of the journal.
+	// Rows holds the agent's table of prepared devices, and Journal its table of journal entries.
 	Rows, Journal []Row
 }
 
-// Entry is what a claim's status says of a device.
+// Entry is the status of one device in a claim.
 type Entry struct {
 	Device, Data, NetworkData string
 	Conditions                map[string]string
 }
 
-// Row is what a row of a table says of a device.
+// Row describes one device in a table of the agent.
 type Row struct {
 	Device, Claim, Pod string
-	// Sandbox is where the device is, if it is in one, and Error what is wrong with it.
+	// Sandbox is the sandbox that the device is attached to, if any. Error is the device's error or quarantine reason.
 	Sandbox, Error string
 	Releasing      bool
 }
 
-// script prints parts that are apart by lines of "==".
+// script prints five sections, separated by lines of "==".
 const script = showLinks + `; echo; echo ==
 set --; for vf in /sys/class/net/*/device/virtfn*; do [ -e "$vf" ] && set -- "$@" "$vf" "$vf/driver"; done; [ $# = 0 ] || readlink -f "$@"; echo ==
 ls /run/netns 2>/dev/null | wc -l; ls /run/containerd/io.containerd.runtime.v2.task/k8s.io 2>/dev/null | wc -l; echo ==
@@ -71,11 +71,11 @@ type Reader struct {
 	Node   *lab.Node
 	// Driver is the driver's name.
 	Driver string
-	// Socket returns the path on the node of the agent's socket, by which its tables are read.
+	// Socket returns the path of the agent's socket on the node. The Reader gets the agent's tables through it.
 	Socket func(context.Context) (string, error)
 }
 
-// Read reads the node. The agent has to run.
+// Read takes a snapshot of the node. The agent must be running.
 func (r *Reader) Read(ctx context.Context) (Snapshot, error) {
 	s, err := readNode(ctx, r.Node)
 	if err != nil {
@@ -103,11 +103,12 @@ func readNode(ctx context.Context, n *lab.Node) (Snapshot, error) {
 	}
 	parts := strings.Split(out, "\n==\n")
 	if len(parts) == 4 {
-		parts = append(parts, "") // no checkpoint, and the last line's end is trimmed
+		parts = append(parts, "") // kubelet has no checkpoint, and the final newline was trimmed
 		parts[3] = strings.TrimSuffix(parts[3], "\n==")
 	}
 	if len(parts) != 5 {
-		return Snapshot{}, fmt.Errorf("node %s: %d parts instead of 5: %q", n.Name(), len(parts), out)
+		return Snapshot{}, fmt.Errorf("node %s: the snapshot script printed %d sections instead of 5: %q", n.Name(),
+			len(parts), out)
 	}
 	s := Snapshot{Drivers: map[string]string{}}
 	if s.Network, err = parseLinks([]byte(parts[0])); err != nil {
@@ -135,7 +136,7 @@ func readNode(ctx context.Context, n *lab.Node) (Snapshot, error) {
 	return s, nil
 }
 
-// Slices returns the devices that the node offers, by pool. It asks the API server alone.
+// Slices returns the devices that the node publishes, by pool. It contacts only the API server.
 func (r *Reader) Slices(ctx context.Context) (map[string][]resourceapi.Device, error) {
 	list, err := r.Client.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{
 		FieldSelector: "spec.nodeName=" + r.Node.Name() + ",spec.driver=" + r.Driver,
@@ -181,7 +182,7 @@ func (r *Reader) claims(ctx context.Context) (map[string][]Entry, error) {
 	return claims, nil
 }
 
-// Table reads the agent's table of allocations or of the journal.
+// Table reads the agent's table of prepared devices or of journal entries.
 func (r *Reader) Table(ctx context.Context, table string) ([]Row, error) {
 	socket, err := r.Socket(ctx)
 	if err != nil {
@@ -203,7 +204,8 @@ func (r *Reader) Table(ctx context.Context, table string) ([]Row, error) {
 	}
 	var rows []Row
 	for _, o := range objects {
-		row := Row{Device: o.DeviceName + o.Name, Claim: o.ClaimUID, Pod: o.PodUID, Error: o.Error + o.Quarantine, Releasing: o.Releasing}
+		row := Row{Device: o.DeviceName + o.Name, Claim: o.ClaimUID, Pod: o.PodUID, Error: o.Error + o.Quarantine,
+			Releasing: o.Releasing}
 		if o.Attachment != nil {
 			row.Sandbox = o.Attachment.SandboxID
 		}
@@ -213,10 +215,10 @@ func (r *Reader) Table(ctx context.Context, table string) ([]Row, error) {
 	return rows, nil
 }
 
-// Difference says what of a snapshot is not as it was before, empty for nothing.
+// Difference returns a diff of two snapshots, or an empty string if they are equal.
 func Difference(before, now Snapshot) string { return cmp.Diff(before, now) }
 
-// WithoutAddresses is the snapshot without the addresses of the VFs: those that are made anew have others.
+// WithoutAddresses returns a copy of the snapshot without the VFs' MAC addresses, which change when VFs are recreated.
 func (s Snapshot) WithoutAddresses() Snapshot {
 	out := s
 	out.Network = Network{Links: maps.Clone(s.Network.Links), VFs: slices.Clone(s.Network.VFs)}

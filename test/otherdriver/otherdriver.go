@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package otherdriver is somebody else's DRA driver on a node of the lab, for tests of pods that have its devices beside ours. The devices
-// are names and attributes, and nothing else.
+// Package otherdriver is a second DRA driver for a lab node, for tests of pods that claim devices from two drivers. Its
+// devices consist only of names and attributes.
 package otherdriver
 
 import (
@@ -22,18 +22,19 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// Driver publishes devices, and tells kubelet that it has prepared them.
+// Driver publishes devices and reports them to kubelet as prepared.
 type Driver struct {
 	Name    string
 	Devices []resourceapi.Device
-	// Ready, unless it is empty, is a file without which Prepare fails.
+	// Ready is an optional path. Prepare fails while that file does not exist.
 	Ready string
 }
 
 var _ kubeletplugin.DRAPlugin = Driver{}
 
 // PrepareResourceClaims implements [kubeletplugin.DRAPlugin].
-func (d Driver) PrepareResourceClaims(_ context.Context, claims []*resourceapi.ResourceClaim) (map[kubetypes.UID]kubeletplugin.PrepareResult, error) {
+func (d Driver) PrepareResourceClaims(_ context.Context,
+	claims []*resourceapi.ResourceClaim) (map[kubetypes.UID]kubeletplugin.PrepareResult, error) {
 	results := map[kubetypes.UID]kubeletplugin.PrepareResult{}
 	for _, claim := range claims {
 		if _, err := os.Stat(d.Ready); d.Ready != "" && err != nil {
@@ -43,7 +44,8 @@ func (d Driver) PrepareResourceClaims(_ context.Context, claims []*resourceapi.R
 		var devices []kubeletplugin.Device
 		for _, r := range claim.Status.Allocation.Devices.Results {
 			if r.Driver == d.Name {
-				devices = append(devices, kubeletplugin.Device{Requests: []string{r.Request}, PoolName: r.Pool, DeviceName: r.Device})
+				devices = append(devices, kubeletplugin.Device{Requests: []string{r.Request}, PoolName: r.Pool,
+					DeviceName: r.Device})
 			}
 		}
 		results[claim.UID] = kubeletplugin.PrepareResult{Devices: devices}
@@ -52,7 +54,8 @@ func (d Driver) PrepareResourceClaims(_ context.Context, claims []*resourceapi.R
 }
 
 // UnprepareResourceClaims implements [kubeletplugin.DRAPlugin].
-func (Driver) UnprepareResourceClaims(_ context.Context, claims []kubeletplugin.NamespacedObject) (map[kubetypes.UID]error, error) {
+func (Driver) UnprepareResourceClaims(_ context.Context,
+	claims []kubeletplugin.NamespacedObject) (map[kubetypes.UID]error, error) {
 	results := map[kubetypes.UID]error{}
 	for _, claim := range claims {
 		results[claim.UID] = nil
@@ -70,7 +73,7 @@ func (Driver) WatchHealthStatus(context.Context, chan<- kubeletplugin.DeviceHeal
 	return kubeletplugin.ErrHealthNotSupported
 }
 
-// Run is the driver on a node, until the context ends.
+// Run runs the driver on a node until the context is canceled.
 func (d Driver) Run(ctx context.Context, node string) error {
 	config, err := clientcmd.BuildConfigFromFlags("", lab.AdminKubeconfig)
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// images are the project's images. An image has its main program, and those of the others that there are.
+// images lists the project's images. Each contains its main program, and its additional programs if they were built.
 var images = []image{
 	{
 		name: "cilium/network-driver-agent", program: "cilium-agent",
@@ -40,24 +40,24 @@ var images = []image{
 // binDir is where programs are in an image.
 const binDir = "usr/bin"
 
-// links are the symbolic links in an image. Runtimes name a pod's network namespace by either of the paths.
+// links are the symbolic links in an image. A runtime may refer to a pod's network namespace through either path.
 var links = map[string]string{"var/run": "/run"}
 
-// directories are those that are mounted over or written to, parents first.
+// directories lists the mount points and writable directories, parents first.
 var directories = []string{"etc", "run", "tmp", "usr", binDir, "var"}
 
-// epoch is the time of all files, so that the digest depends on nothing but the content.
+// epoch is the modification time of all files, so that the digest depends only on their content.
 var epoch = time.Unix(0, 0).UTC()
 
 // image is what goes into an image for one architecture.
 type image struct {
 	name        string // without tag
-	program     string // that the image runs
+	program     string // the image's entry point
 	others      []string
 	user        string // empty: root
 	description string
 
-	dir                 string // with the programs
+	dir                 string // directory that holds the programs
 	arch, tag, revision string
 }
 
@@ -74,8 +74,9 @@ func (i image) build() (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil },
-		tarball.WithMediaType(types.OCILayer))
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
+		return io.NopCloser(bytes.NewReader(raw)), nil
+	}, tarball.WithMediaType(types.OCILayer))
 	if err != nil {
 		return nil, err
 	}
@@ -114,12 +115,14 @@ func (i image) layer() ([]byte, error) {
 		if dir == "tmp" {
 			mode = 0o1777
 		}
-		if err := out.WriteHeader(&tar.Header{Name: dir + "/", Typeflag: tar.TypeDir, Mode: mode, ModTime: epoch}); err != nil {
+		if err := out.WriteHeader(&tar.Header{Name: dir + "/", Typeflag: tar.TypeDir, Mode: mode,
+			ModTime: epoch}); err != nil {
 			return nil, err
 		}
 	}
 	for name, target := range links {
-		if err := out.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: target, Mode: 0o777, ModTime: epoch}); err != nil {
+		if err := out.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: target, Mode: 0o777,
+			ModTime: epoch}); err != nil {
 			return nil, err
 		}
 	}
@@ -141,7 +144,7 @@ func (i image) layer() ([]byte, error) {
 	return buf.Bytes(), nil
 }
 
-// writeFile writes the image in place of what is there, and returns its digest.
+// writeFile writes the image, replacing any existing file, and returns its digest.
 func (i image) writeFile(file string) (v1.Hash, error) {
 	built, err := i.build()
 	if err != nil {
@@ -162,10 +165,10 @@ func (i image) writeFile(file string) (v1.Hash, error) {
 	return digest, os.Rename(f.Name(), file)
 }
 
-// writeArchive writes an OCI image layout with the file that Docker's own format has besides, manifest.json: the
-// runtimes' importers read the one, docker load the other.
+// writeArchive writes an OCI image layout, which container runtimes import. It adds the manifest.json of Docker's
+// format, which `docker load` reads.
 func writeArchive(w io.Writer, built v1.Image, ref string) error {
-	// The runtime's importer takes the name as it is, and the kubelet asks for it in full.
+	// The runtime's importer does not normalize the name, and kubelet asks for the fully qualified name.
 	full, err := reference.ParseDockerRef(ref)
 	if err != nil {
 		return err
@@ -218,7 +221,11 @@ func writeArchive(w io.Writer, built v1.Image, ref string) error {
 	for _, f := range []struct {
 		name string
 		data []byte
-	}{{"oci-layout", []byte(`{"imageLayoutVersion":"1.0.0"}`)}, {"index.json", rawIndex}, {"manifest.json", rawLegacy}} {
+	}{
+		{"oci-layout", []byte(`{"imageLayoutVersion":"1.0.0"}`)},
+		{"index.json", rawIndex},
+		{"manifest.json", rawLegacy},
+	} {
 		if err := writeEntry(out, f.name, 0o644, f.data); err != nil {
 			return err
 		}
@@ -248,7 +255,8 @@ func compressed(layer v1.Layer) ([]byte, error) {
 }
 
 func writeEntry(out *tar.Writer, name string, mode int64, data []byte) error {
-	if err := out.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: mode, Size: int64(len(data)), ModTime: epoch}); err != nil {
+	if err := out.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: mode, Size: int64(len(data)),
+		ModTime: epoch}); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if _, err := out.Write(data); err != nil {

@@ -57,9 +57,9 @@ func TestImage(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(&out, dir, "v1", "0123abc", []string{"amd64"}))
 	file := filepath.Join(dir, "cilium-agent-linux-amd64.tar")
-	require.Equal(t, 1, strings.Count(out.String(), "\n"), "there is no operator: %s", &out)
+	require.Equal(t, 1, strings.Count(out.String(), "\n"), "the operator was not built and gets no image: %s", &out)
 
-	// As docker load reads it.
+	// Read the archive as `docker load` does.
 	built, err := tarball.ImageFromPath(file, nil)
 	require.NoError(t, err)
 	require.NoError(t, validate.Image(built))
@@ -80,7 +80,7 @@ func TestImage(t *testing.T) {
 	require.Contains(t, found, "tmp/")
 	require.NotContains(t, found, "usr/bin/unrelated")
 
-	// As a runtime's importer reads it: the index leads to a manifest whose blobs are there.
+	// Read the archive as a runtime does: the index must lead to a manifest whose blobs exist.
 	f, err := os.Open(file)
 	require.NoError(t, err)
 	defer f.Close()
@@ -88,7 +88,8 @@ func TestImage(t *testing.T) {
 	var index v1.IndexManifest
 	require.NoError(t, json.Unmarshal([]byte(archive["index.json"]), &index))
 	require.Len(t, index.Manifests, 1)
-	require.True(t, strings.HasSuffix(index.Manifests[0].Annotations["io.containerd.image.name"], "/cilium/network-driver-agent:v1"))
+	require.True(t, strings.HasSuffix(index.Manifests[0].Annotations["io.containerd.image.name"],
+		"/cilium/network-driver-agent:v1"))
 	require.Contains(t, out.String(), index.Manifests[0].Digest.String())
 	var manifest v1.Manifest
 	require.NoError(t, json.Unmarshal([]byte(archive[blobName(index.Manifests[0].Digest)]), &manifest))
@@ -115,5 +116,6 @@ func TestNothingBuilt(t *testing.T) {
 	err := run(io.Discard, programs(t, "cilium-dbg"), "v1", "", []string{"amd64"})
 	require.ErrorContains(t, err, "linux-amd64 has none of the programs: build them first")
 	require.ErrorContains(t, run(io.Discard, programs(t, "cilium-agent"), "v1", "", []string{"arm64"}), "linux-arm64")
-	require.ErrorContains(t, run(io.Discard, programs(t, "cilium-agent"), "not a tag", "", []string{"amd64"}), "cilium/network-driver-agent:not a tag")
+	require.ErrorContains(t, run(io.Discard, programs(t, "cilium-agent"), "not a tag", "", []string{"amd64"}),
+		"cilium/network-driver-agent:not a tag")
 }

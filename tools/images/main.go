@@ -18,10 +18,10 @@ import (
 )
 
 func main() {
-	dir := flag.String("dir", "_out/images", "directory with the programs, which gets the images")
+	dir := flag.String("dir", "_out/images", "directory that holds the programs and receives the images")
 	tag := flag.String("tag", "dev", "tag of the images")
 	revision := flag.String("revision", "", "commit that the programs were built from")
-	archs := flag.String("arch", "amd64 arm64", "architectures, with blanks between them")
+	archs := flag.String("arch", "amd64 arm64", "space-separated architectures")
 	flag.Parse()
 	if err := run(os.Stdout, *dir, *tag, *revision, strings.Fields(*archs)); err != nil {
 		fmt.Fprintln(os.Stderr, "images:", err)

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Lint is staticcheck with the analyzers of go vet and our own. Each of the first two derives facts of all that a package imports, which is
-// most of their work; in one program that is done once. Flags, exit codes and staticcheck.conf are staticcheck's.
+// Lint runs staticcheck together with the analyzers of go vet and of this project. Staticcheck and go vet spend most of
+// their time deriving facts about imported packages, and a single program does that only once. Flags, exit codes and
+// staticcheck.conf work as in staticcheck.
 package main
 
 import (
@@ -21,7 +22,7 @@ import (
 
 func main() {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(400) // what it allocates it keeps
+		debug.SetGCPercent(400) // most allocations stay live, so frequent collection gains little
 	}
 	cmd := lintcmd.NewCommand("lint")
 	cmd.ParseFlags(os.Args[1:])

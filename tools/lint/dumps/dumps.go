@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package dumps is an analyzer: nothing but pkg/rtlink lists links, addresses, routes or anything else of the kernel by
-// itself, or subscribes to them. The kernel marks a dump that a change has interrupted, which is then asked for again; with
-// one package that does it, nobody forgets.
+// Package dumps is an analyzer that allows only pkg/rtlink to dump or subscribe to kernel objects such as links,
+// addresses and routes. A concurrent change can interrupt a netlink dump, which must then be retried. Keeping all dumps
+// in one package ensures that every dump is retried.
 package dumps
 
 import (
@@ -15,7 +15,7 @@ import (
 	"golang.org/x/tools/go/analysis"
 )
 
-// Analyzer reports dumps in the programs' packages. Tests may dump: they look at the kernel independently.
+// Analyzer reports dumps in product packages. Tests may dump, because they inspect the kernel independently.
 var Analyzer = &analysis.Analyzer{
 	Name: "dumps",
 	Doc:  "report dumps of the kernel's tables outside pkg/rtlink",
@@ -28,7 +28,7 @@ const (
 	library = "github.com/vishvananda/netlink"
 )
 
-// product matches the paths of packages that the programs are made of.
+// product matches the import paths of the packages that make up the driver's binaries.
 var product = regexp.MustCompile(`^` + regexp.QuoteMeta(module) + `(pkg|cmd|operator|internal)/`)
 
 // listing matches the library's functions and methods that ask for more than one object, or subscribe. LinkByName and
@@ -45,7 +45,8 @@ func run(pass *analysis.Pass) (any, error) {
 		}
 		ast.Inspect(file, func(node ast.Node) bool {
 			if name, ok := node.(*ast.Ident); ok && dumping(pass.TypesInfo.Uses[name]) {
-				pass.Reportf(name.Pos(), "%s: nothing but pkg/rtlink dumps from the kernel, which asks again when a dump was interrupted", name.Name)
+				pass.Reportf(name.Pos(),
+					"%s: nothing but pkg/rtlink may dump kernel tables, because it retries interrupted dumps", name.Name)
 			}
 			return true
 		})
@@ -53,7 +54,8 @@ func run(pass *analysis.Pass) (any, error) {
 	return nil, nil
 }
 
-// dumping is true for the flag of a dump, the library's listing functions, and what sends any request of the library's.
+// dumping reports whether an object is the netlink dump flag, a listing function of the library, or a library function
+// that sends arbitrary requests.
 func dumping(object types.Object) bool {
 	if object == nil || object.Pkg() == nil {
 		return false

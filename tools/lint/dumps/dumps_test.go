@@ -20,10 +20,10 @@ func TestAnalyzer(t *testing.T) {
 	analysistest.Run(t, analysistest.TestData(), Analyzer, module+"...")
 }
 
-// TestListing says that the analyzer knows each function of the library that dumps by itself.
+// TestListing checks that the analyzer knows every function of the netlink library that dumps.
 func TestListing(t *testing.T) {
 	list := exec.CommandContext(t.Context(), "go", "list", "-f", "{{.Dir}}", library)
-	list.Dir = "../../.." // the driver's module requires it
+	list.Dir = "../../.." // the driver's module depends on the library
 	dir, err := list.Output()
 	require.NoError(t, err)
 	files, err := filepath.Glob(filepath.Join(strings.TrimSpace(string(dir)), "*_linux.go"))

@@ -65,8 +65,8 @@ type server struct {
 	health guest.Health
 }
 
-// boot starts the configured daemons. The images are imported at the same
-// time as those after the first one start: that is containerd.
+// boot starts the configured daemons. After the first daemon, containerd, has started, the images are imported in
+// parallel with the start of the others.
 func (s *server) boot(cfg *guest.Config) {
 	imported := make(chan error, 1)
 	err := func() error {
@@ -100,7 +100,7 @@ func untilListening(d guest.Daemon) error {
 		return nil
 	}
 	for end := time.Now().Add(listenTimeout); ; time.Sleep(50 * time.Millisecond) {
-		// A socket that an earlier process left behind refuses.
+		// A stale socket from an earlier process refuses the connection.
 		conn, err := net.Dial("unix", d.Socket)
 		if err == nil {
 			return conn.Close()
@@ -111,7 +111,7 @@ func untilListening(d guest.Daemon) error {
 	}
 }
 
-// importImages gives the node's images to containerd, when it is new.
+// importImages imports the node's images into containerd on the first boot.
 func importImages() error {
 	const done = "/var/lib/lab/images-imported"
 	if _, err := os.Stat(done); err == nil {
@@ -122,7 +122,8 @@ func importImages() error {
 		return err
 	}
 	for _, image := range images {
-		out, err := shell(context.Background(), "ctr --namespace k8s.io images import --local "+image, nil).CombinedOutput()
+		out, err := shell(context.Background(), "ctr --namespace k8s.io images import --local "+image,
+			nil).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("importing %s: %w: %s", image, err, out)
 		}
@@ -133,14 +134,13 @@ func importImages() error {
 	return os.WriteFile(done, nil, 0o644)
 }
 
-// shell returns a command for a script, in a session of its own that ends with
-// the context.
+// shell returns a command that runs a script in its own session. Canceling the context kills the session.
 func shell(ctx context.Context, script string, env []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", script)
 	cmd.Env = append(environment, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }
-	// A background process of the script may keep the output open: not waited for.
+	// Do not wait for background processes of the script, which may keep its output open.
 	cmd.WaitDelay = time.Second
 	return cmd
 }
@@ -151,7 +151,7 @@ func (s *server) getHealth(w http.ResponseWriter, _ *http.Request) {
 	_ = json.NewEncoder(w).Encode(s.health)
 }
 
-// exec runs a script and streams its output. It ends with the connection.
+// exec runs a script and streams its output. Closing the connection kills the script.
 func (s *server) exec(w http.ResponseWriter, r *http.Request) {
 	var req guest.ExecRequest
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
@@ -172,7 +172,7 @@ func (s *server) exec(w http.ResponseWriter, r *http.Request) {
 	frames.send(guest.Frame{Exit: &code})
 }
 
-// frameWriter writes the frames of an answer.
+// frameWriter writes the frames of a response.
 type frameWriter struct {
 	mu      sync.Mutex // guards encoder: both outputs write at once
 	encoder *json.Encoder
@@ -215,12 +215,13 @@ func (s *server) getFile(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(w, f)
 }
 
-// getSocket passes on what an HTTP server on a unix socket answers.
+// getSocket proxies a GET request to an HTTP server on a Unix socket.
 func (s *server) getSocket(w http.ResponseWriter, r *http.Request) {
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		var d net.Dialer
-		return d.DialContext(ctx, "unix", r.URL.Query().Get("socket"))
-	}}}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			var d net.Dialer
+			return d.DialContext(ctx, "unix", r.URL.Query().Get("socket"))
+		}}}
 	req, err := http.NewRequestWithContext(r.Context(), http.MethodGet, "http://node"+r.URL.Query().Get("path"), nil)
 	if err != nil {
 		fail(w, err)
@@ -236,7 +237,7 @@ func (s *server) getSocket(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(w, resp.Body)
 }
 
-// putFile replaces a file at once: a running program can be replaced too.
+// putFile replaces a file atomically, which also works for a running program.
 func (s *server) putFile(w http.ResponseWriter, r *http.Request) {
 	path := r.URL.Query().Get("path")
 	mode, err := strconv.ParseUint(r.URL.Query().Get("mode"), 8, 32)
@@ -264,11 +265,10 @@ func (s *server) putFile(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// answerTime is what the answer to a reboot request gets to leave the node.
+// answerTime is how long a reboot is delayed, so that the response can leave the node.
 const answerTime = 50 * time.Millisecond
 
-// reboot restarts the machine: cleanly after writing out its files, or at once
-// as if its power were cut.
+// reboot restarts the machine, either cleanly after syncing its files, or immediately as in a power failure.
 func (s *server) reboot(w http.ResponseWriter, r *http.Request) {
 	hard := r.URL.Query().Get("hard") != ""
 	w.WriteHeader(http.StatusAccepted)

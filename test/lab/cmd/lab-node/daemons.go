@@ -31,7 +31,7 @@ type daemons struct {
 type daemon struct {
 	spec guest.Daemon
 	cmd  *exec.Cmd
-	done chan struct{} // closed when it ended
+	done chan struct{} // closed when the process has exited
 	exit int           // valid once done is closed
 }
 
@@ -39,15 +39,14 @@ func newDaemons(logDir string) *daemons {
 	return &daemons{logDir: logDir, running: map[string]*daemon{}}
 }
 
-// start starts a daemon that does not run. Its output is appended to its log,
-// in a directory that the host sees. A spec without arguments is that of the
-// last start.
+// start starts a daemon that is not running. Its output is appended to its log, in a directory that is shared with the
+// host. If the spec has no arguments, start reuses the previous spec.
 func (ds *daemons) start(spec guest.Daemon) (*daemon, error) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	old := ds.running[spec.Name]
 	if old != nil && !old.ended() {
-		return nil, fmt.Errorf("daemon %s runs already, as process %d", spec.Name, old.cmd.Process.Pid)
+		return nil, fmt.Errorf("daemon %s is already running as process %d", spec.Name, old.cmd.Process.Pid)
 	}
 	if len(spec.Args) == 0 {
 		if old == nil {
@@ -103,7 +102,7 @@ func (ds *daemons) get(name string) (*daemon, error) {
 	return nil, fmt.Errorf("daemon %s was never started: %w", name, os.ErrNotExist)
 }
 
-// stopAll ends all daemons before a clean reboot.
+// stopAll stops all daemons before a clean reboot.
 func (ds *daemons) stopAll() {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
@@ -122,8 +121,7 @@ func (ds *daemons) stopAll() {
 	}
 }
 
-// getDaemon answers with the daemon's state; with ?wait=SECONDS, once it has
-// ended or the time is over.
+// getDaemon responds with the daemon's state. With ?wait=SECONDS, it first waits that long for the daemon to exit.
 func (s *server) getDaemon(w http.ResponseWriter, r *http.Request) {
 	d, err := s.daemons.get(r.PathValue("name"))
 	if err != nil {

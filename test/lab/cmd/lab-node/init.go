@@ -19,9 +19,8 @@ import (
 	"github.com/cilium/networkdriver/test/lab/internal/guest"
 )
 
-// initProcess makes a node of the root file system and then reaps orphans.
-// Containers' shims and whatever daemons leave behind become its children; the
-// agent's own children are not, so the agent can wait for them itself.
+// initProcess sets up the node and then reaps orphans, such as container shims and processes that daemons leave behind.
+// The agent's children are not orphans, so the agent can wait for them itself.
 func initProcess() error {
 	cfg, err := prepareNode()
 	if err != nil {
@@ -63,7 +62,7 @@ func prepareNode() (*guest.Config, error) {
 	// program that the host replaced is never run from stale pages.
 	share := mount{guest.ShareTag, guest.ShareDir, "9p", unix.MS_RDONLY, p9 + ",cache=readahead"}
 	if share.do() != nil {
-		share.data = p9 + ",cache=mmap" // the nearest that kernels before 6.4 have
+		share.data = p9 + ",cache=mmap" // the closest mode in kernels before 6.4
 		if err := share.do(); err != nil {
 			return nil, err
 		}
@@ -90,7 +89,7 @@ func prepareNode() (*guest.Config, error) {
 			return nil, err
 		}
 	}
-	if err := switchSeldom(); err != nil {
+	if err := reduceContextSwitches(); err != nil {
 		return nil, fmt.Errorf("scheduler: %w", err)
 	}
 	if err := loadModules(); err != nil {
@@ -105,8 +104,9 @@ func prepareNode() (*guest.Config, error) {
 	return cfg, placeFiles(cfg)
 }
 
-// switchSeldom lets processes run for longer at a time. With each change of them the emulator forgets where pages and their translated code are.
-func switchSeldom() error {
+// reduceContextSwitches lengthens the scheduler's time slices. Context switches are expensive in emulation, because
+// each one flushes QEMU's TLB and its lookup cache of translated code.
+func reduceContextSwitches() error {
 	const debugfs = "/sys/kernel/debug"
 	if err := (mount{"debugfs", debugfs, "debugfs", 0, ""}).do(); err != nil {
 		return err
@@ -116,7 +116,8 @@ func switchSeldom() error {
 	if err != nil { // before kernel 6.6
 		err = os.WriteFile(debugfs+"/sched/min_granularity_ns", []byte(slice), 0)
 	}
-	return errors.Join(err, os.WriteFile(debugfs+"/sched/features", []byte("NO_WAKEUP_PREEMPTION"), 0), unix.Unmount(debugfs, 0))
+	return errors.Join(err, os.WriteFile(debugfs+"/sched/features", []byte("NO_WAKEUP_PREEMPTION"), 0),
+		unix.Unmount(debugfs, 0))
 }
 
 func loadModules() error {
@@ -132,8 +133,8 @@ func loadModules() error {
 	return nil
 }
 
-// setupNetwork names the NICs by their MAC address and brings them up, the PF
-// too: VFs that are made while it is down do not work.
+// setupNetwork names the NICs by MAC address and brings them up. That includes the PF, because VFs that are created
+// while it is down do not work.
 func setupNetwork(cfg *guest.Config) error {
 	handle, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -195,7 +196,7 @@ func nameLink(handle *netlink.Handle, mac, name string) (netlink.Link, error) {
 func placeFiles(cfg *guest.Config) error {
 	for from, to := range cfg.Files {
 		if _, err := os.Stat(to); err == nil {
-			continue // kept over a reboot, perhaps changed by a test
+			continue // the file survived a reboot, and a test may have changed it
 		}
 		data, err := os.ReadFile(filepath.Join(guest.ConfigDir, from))
 		if err != nil {

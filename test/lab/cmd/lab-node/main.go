@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command lab-node is the first program of an emulated node, in three roles.
-// As /init of the initial RAM disk it loads the modules for the disk and
-// switches to the root file system on it. As process 1 there it mounts and
-// names what a node needs and reaps orphans. As its child it is the agent:
-// it runs the node's daemons and whatever the lab asks for.
+// Command lab-node is the first program of an emulated node. It has three roles.
+//
+// As /init of the initial RAM disk, it loads the disk's kernel modules and switches to the root file system. As process
+// 1 of that file system, it mounts file systems, names the NICs and reaps orphans. As a child of process 1, it is the
+// lab's agent, which runs the node's daemons and serves the lab's requests.
 package main
 
 import (
@@ -53,7 +53,7 @@ func powerOff() {
 	select {}
 }
 
-// initrd gets from the initial RAM disk to the root file system.
+// initrd switches from the initial RAM disk to the root file system.
 func initrd() error {
 	for _, m := range []mount{
 		{"proc", "/proc", "proc", 0, ""},
@@ -70,7 +70,7 @@ func initrd() error {
 	}
 	if strings.Contains(string(cmdline), guest.ProbeArg) {
 		fmt.Println(guest.ProbeAnswer)
-		return nil // and power off
+		return nil // the caller powers off
 	}
 	// The directory lists the modules in the order of their dependencies.
 	modules, err := os.ReadDir("/modules")
@@ -121,7 +121,8 @@ func initrd() error {
 	return unix.Exec(self, []string{self, "init"}, environment)
 }
 
-var environment = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "TERM=linux"}
+var environment = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root",
+	"TERM=linux"}
 
 func insertModule(path string) error {
 	f, err := os.Open(path)

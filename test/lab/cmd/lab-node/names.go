@@ -14,9 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nameNICs gives new VFs the names that systemd's udev gives them, PF v NUMBER,
-// as it does: after the kernel's notice that the link is there. PFs that are
-// plugged in get theirs, by MAC address, and are brought up as at boot.
+// nameNICs listens for uevents and names new VFs as systemd's udev would, for example ens1f0v3. It names hot-plugged
+// PFs by MAC address and brings them up, as at boot.
 func nameNICs(pfs map[string]string) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_KOBJECT_UEVENT)
 	if err != nil {
@@ -46,7 +45,7 @@ func nameNICs(pfs map[string]string) {
 	}
 }
 
-// addedLink returns the link that a uevent says was added.
+// addedLink returns the name of the interface that a uevent reports as added.
 func addedLink(event []byte) (string, bool) {
 	fields := map[string]string{}
 	for pair := range bytes.SplitSeq(event, []byte{0}) {
@@ -60,8 +59,9 @@ func addedLink(event []byte) (string, bool) {
 func nameNIC(sysfs, link string, pfs map[string]string) error {
 	dir := filepath.Join(sysfs, "class", "net", link)
 	const byKernel = "1" // NET_NAME_ENUM of linux/netdevice.h
-	if assigned, err := os.ReadFile(filepath.Join(dir, "name_assign_type")); err != nil || strings.TrimSpace(string(assigned)) != byKernel {
-		return nil // gone, or somebody named it already
+	if assigned, err := os.ReadFile(filepath.Join(dir, "name_assign_type")); err != nil ||
+		strings.TrimSpace(string(assigned)) != byKernel {
+		return nil // the interface is gone or was already renamed
 	}
 	handle, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -87,7 +87,7 @@ func nameNIC(sysfs, link string, pfs map[string]string) error {
 	return handle.LinkSetName(l, name)
 }
 
-// vfName returns the name for a link, or nothing if it is no VF.
+// vfName returns the name for an interface, or an empty string if the interface is not a VF.
 func vfName(sysfs, link string) (string, error) {
 	vf, err := filepath.EvalSymlinks(filepath.Join(sysfs, "class", "net", link, "device"))
 	if err != nil {
@@ -99,7 +99,7 @@ func vfName(sysfs, link string) (string, error) {
 	}
 	pfLinks, err := os.ReadDir(filepath.Join(pf, "net"))
 	if err != nil || len(pfLinks) == 0 {
-		return "", fmt.Errorf("its PF has no link: %v", err)
+		return "", fmt.Errorf("the VF's PF has no interface: %v", err)
 	}
 	virtfns, err := filepath.Glob(filepath.Join(pf, "virtfn*"))
 	if err != nil {
@@ -110,5 +110,5 @@ func vfName(sysfs, link string) (string, error) {
 			return pfLinks[0].Name() + "v" + strings.TrimPrefix(filepath.Base(v), "virtfn"), nil
 		}
 	}
-	return "", fmt.Errorf("its PF does not know it")
+	return "", fmt.Errorf("the PF does not list the VF")
 }

@@ -28,7 +28,8 @@ func TestAddedLink(t *testing.T) {
 func TestVFName(t *testing.T) {
 	sysfs := t.TempDir()
 	pf, vf := filepath.Join(sysfs, "devices", "pf"), filepath.Join(sysfs, "devices", "vf")
-	for _, d := range []string{filepath.Join(pf, "net", "ens1f0"), filepath.Join(vf, "net", "eth0"), filepath.Join(sysfs, "class", "net")} {
+	for _, d := range []string{filepath.Join(pf, "net", "ens1f0"), filepath.Join(vf, "net", "eth0"),
+		filepath.Join(sysfs, "class", "net")} {
 		require.NoError(t, os.MkdirAll(d, 0o755))
 	}
 	require.NoError(t, os.Symlink("../vf", filepath.Join(pf, "virtfn3")))
@@ -44,10 +45,10 @@ func TestVFName(t *testing.T) {
 
 	name, err = vfName(sysfs, "ens1f0")
 	require.NoError(t, err)
-	require.Empty(t, name, "a PF is left alone")
+	require.Empty(t, name, "a PF gets no VF name")
 }
 
-// A link that somebody named is left alone, whatever it is: nothing of it is looked at, so no error is made of what is missing.
+// An interface that was already renamed is not inspected further, so missing sysfs files cause no error.
 func TestNamedNIC(t *testing.T) {
 	sysfs := t.TempDir()
 	dir := filepath.Join(sysfs, "class", "net", "foo")

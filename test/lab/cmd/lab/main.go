@@ -44,12 +44,20 @@ func newCommand() *cobra.Command {
 		SilenceErrors: true,
 	}
 	flags := root.PersistentFlags()
-	flags.StringVar(&opts.State, "state", "", "directory of the lab's data and logs (default: in the cache)")
-	flags.StringVar(&opts.Cache, "cache", "", "directory of what is built (default $"+lab.CacheEnv+", or .cache/lab in the repository)")
-	flags.StringVar(&opts.Kubernetes, "kubernetes", "", "Kubernetes version, such as 1.34.4 (default $"+lab.KubernetesEnv+", or "+lab.DefaultKubernetes+")")
-	flags.StringVar(&opts.Containerd, "containerd", "", "containerd version, such as 1.7.35 (default $"+lab.ContainerdEnv+", or "+lab.DefaultContainerd+")")
-	flags.StringVar(&opts.Arch, "arch", "", "the nodes' processor, "+lab.AMD64+" or "+lab.ARM64+" (default $"+lab.ArchEnv+", or the former)")
-	flags.StringVar(&opts.Kernel, "kernel", "", "Debian's "+lab.KernelNewest+" kernel or that of its "+lab.KernelRelease+" (default $"+lab.KernelEnv+", or the former)")
+	flags.StringVar(&opts.State, "state", "",
+		"directory for the lab's data and logs (default: _out/lab in the checkout)")
+	flags.StringVar(&opts.Cache, "cache", "",
+		"directory for built and downloaded artifacts (default $"+lab.CacheEnv+
+			", or cilium-network-driver/lab in the user's cache directory)")
+	flags.StringVar(&opts.Kubernetes, "kubernetes", "",
+		"Kubernetes version, such as 1.34.4 (default $"+lab.KubernetesEnv+", or "+lab.DefaultKubernetes+")")
+	flags.StringVar(&opts.Containerd, "containerd", "",
+		"containerd version, such as 1.7.35 (default $"+lab.ContainerdEnv+", or "+lab.DefaultContainerd+")")
+	flags.StringVar(&opts.Arch, "arch", "",
+		"CPU architecture of the nodes, "+lab.AMD64+" or "+lab.ARM64+" (default $"+lab.ArchEnv+", or "+lab.AMD64+")")
+	flags.StringVar(&opts.Kernel, "kernel", "",
+		"Debian kernel for the nodes, "+lab.KernelNewest+" or "+lab.KernelRelease+
+			" (default $"+lab.KernelEnv+", or "+lab.KernelNewest+")")
 	root.AddCommand(
 		buildCommand(&opts), binDirCommand(&opts), upCommand(&opts), downCommand(&opts), execCommand(&opts),
 		envCommand(&opts), logsCommand(&opts), statusCommand(&opts), versionsCommand(), pinCommand(),
@@ -60,21 +68,21 @@ func newCommand() *cobra.Command {
 func buildCommand(opts *lab.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "build",
-		Short: "Build and fetch what the lab runs",
+		Short: "Build and download the programs that the lab runs",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := lab.Build(cmd.Context(), opts.BuildOptions)
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&opts.ControlPlaneOnly, "control-plane", false, "only what the control plane needs")
+	cmd.Flags().BoolVar(&opts.ControlPlaneOnly, "control-plane", false, "build only the control plane")
 	return cmd
 }
 
 func upCommand(opts *lab.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Start the cluster and leave it up",
+		Short: "Start the cluster and leave it running",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			opts.Detach = true
@@ -86,11 +94,14 @@ func upCommand(opts *lab.Options) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&opts.Nodes, "nodes", 1, "how many nodes")
-	flags.IntVar(&opts.PFs, "pfs", 0, "SR-IOV NICs of a node, 1 or 2 (default $"+lab.PFsEnv+", or 1)")
-	flags.BoolVar(&opts.Virtio, "virtio", false, "give nodes a virtio NIC beside these (also if $"+lab.VirtioEnv+" is set)")
-	flags.IntVar(&opts.CPUs, "cpus", 0, "processors of a node (default $"+lab.CPUsEnv+", or 1 in emulation and 2 with KVM)")
-	flags.StringVar(&opts.CDI, "cdi", "", "CDI on or off in containerd's configuration (default $"+lab.CDIEnv+", or as containerd has it)")
+	flags.IntVar(&opts.Nodes, "nodes", 1, "number of nodes")
+	flags.IntVar(&opts.PFs, "pfs", 0, "number of SR-IOV NICs in each node, 1 or 2 (default $"+lab.PFsEnv+", or 1)")
+	flags.BoolVar(&opts.Virtio, "virtio", false,
+		"add a virtio NIC to each node (also enabled if $"+lab.VirtioEnv+" is set)")
+	flags.IntVar(&opts.CPUs, "cpus", 0,
+		"number of CPUs in each node (default $"+lab.CPUsEnv+", or 1 in emulation and 2 with KVM)")
+	flags.StringVar(&opts.CDI, "cdi", "",
+		"set CDI to on or off in containerd (default $"+lab.CDIEnv+", or containerd's default)")
 	return cmd
 }
 
@@ -113,7 +124,7 @@ func versionsCommand() *cobra.Command {
 func pinCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "pin kubernetes|containerd VERSION",
-		Short: "Pin one more version, in components/",
+		Short: "Pin an additional version in test/lab/components",
 		Args:  cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return lab.Pin(cmd.Context(), args[0], args[1])
@@ -140,7 +151,7 @@ func binDirCommand(opts *lab.Options) *cobra.Command {
 func downCommand(opts *lab.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "down",
-		Short: "Stop the cluster; its logs stay",
+		Short: "Stop the cluster and keep its logs",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			l, err := lab.Open(*opts)
@@ -191,7 +202,7 @@ func execCommand(opts *lab.Options) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVarP(&useStdin, "stdin", "i", false, "read standard input to its end and pass it on")
+	cmd.Flags().BoolVarP(&useStdin, "stdin", "i", false, "read all of standard input and pass it to the command")
 	return cmd
 }
 
@@ -213,7 +224,7 @@ func envCommand(opts *lab.Options) *cobra.Command {
 func logsCommand(opts *lab.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "logs [NAME]",
-		Short: "List the logs, or print one: of a program, NODE/console or NODE/DAEMON",
+		Short: "List the logs, or print the log named PROGRAM, NODE/console or NODE/DAEMON",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			logs, err := lab.Logs(*opts)
@@ -228,7 +239,8 @@ func logsCommand(opts *lab.Options) *cobra.Command {
 			}
 			path, ok := logs[args[0]]
 			if !ok {
-				return fmt.Errorf("no log %s: want one of %s", args[0], strings.Join(slices.Sorted(maps.Keys(logs)), ", "))
+				return fmt.Errorf("no log %s: want one of %s", args[0],
+					strings.Join(slices.Sorted(maps.Keys(logs)), ", "))
 			}
 			f, err := os.Open(path)
 			if err != nil {
@@ -244,7 +256,7 @@ func logsCommand(opts *lab.Options) *cobra.Command {
 func statusCommand(opts *lab.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Say what runs",
+		Short: "Show the running processes and nodes",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := lab.Open(*opts)

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package cache keeps what the lab builds and fetches: each artifact in a
-// directory named by a key of its inputs. Other inputs give another directory,
-// so nothing is ever stale and nothing is made twice.
+// Package cache stores what the lab builds and downloads. Each artifact has a directory that is named after a hash of
+// its inputs. Changed inputs lead to a new directory, so an artifact is never stale and never built twice.
 package cache
 
 import (
@@ -22,13 +21,13 @@ type Cache struct {
 	Dir string
 }
 
-// Artifact names something made from inputs.
+// Artifact identifies a build result by its name and inputs.
 type Artifact struct {
 	Name   string
-	Inputs []string // whatever the result depends on, in a fixed order
+	Inputs []string // everything that the result depends on, in a fixed order
 }
 
-// Path returns where the artifact is once it is made.
+// Path returns the artifact's directory, whether or not it exists yet.
 func (c Cache) Path(a Artifact) string {
 	h := sha256.New()
 	for _, in := range a.Inputs {
@@ -37,16 +36,17 @@ func (c Cache) Path(a Artifact) string {
 	return filepath.Join(c.Dir, a.Name, hex.EncodeToString(h.Sum(nil))[:16])
 }
 
-// Has reports whether the artifact is made.
+// Has reports whether the artifact exists.
 func (c Cache) Has(a Artifact) bool {
 	_, err := os.Stat(c.Path(a))
 	return err == nil
 }
 
-// Ensure returns the artifact's directory. If it is missing, fill makes its
-// content in a new directory, which is renamed into place when that succeeded.
-// Another process that makes an artifact of this name is waited for.
-func (c Cache) Ensure(ctx context.Context, a Artifact, fill func(ctx context.Context, dir string) error) (string, error) {
+// Ensure returns the artifact's directory. If the artifact is missing, Ensure calls fill on a temporary directory and
+// renames that into place on success. It waits for any other process that is building an artifact of the same name.
+func (c Cache) Ensure(
+	ctx context.Context, a Artifact, fill func(ctx context.Context, dir string) error,
+) (string, error) {
 	path := c.Path(a)
 	if c.Has(a) {
 		return path, nil
@@ -59,7 +59,7 @@ func (c Cache) Ensure(ctx context.Context, a Artifact, fill func(ctx context.Con
 		return "", fmt.Errorf("%s: %w", a.Name, err)
 	}
 	defer unlock()
-	if c.Has(a) { // made by whoever held the lock
+	if c.Has(a) { // the previous holder of the lock built it
 		return path, nil
 	}
 	partial := path + ".partial"

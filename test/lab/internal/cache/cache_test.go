@@ -39,7 +39,7 @@ func TestEnsure(t *testing.T) {
 	require.FileExists(t, filepath.Join(c.Path(a), "f"))
 }
 
-func TestEnsureThatFails(t *testing.T) {
+func TestEnsureFailure(t *testing.T) {
 	c := Cache{Dir: t.TempDir()}
 	a := Artifact{Name: "a"}
 	failure := errors.New("no")
@@ -54,7 +54,7 @@ func TestEnsureThatFails(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(dir, "half"))
 }
 
-func TestKeyTellsInputsApart(t *testing.T) {
+func TestKeyDependsOnInputs(t *testing.T) {
 	c := Cache{Dir: "d"}
 	seen := map[string]bool{}
 	for _, inputs := range [][]string{nil, {""}, {"ab"}, {"a", "b"}, {"b", "a"}, {"a", "b", ""}} {

@@ -28,10 +28,10 @@ const (
 // Dir adds a directory. Its parents must have been added.
 func (w *Writer) Dir(name string) { w.entry(name, directory|0o755, nil) }
 
-// File adds a file that all may execute.
+// File adds a world-executable file.
 func (w *Writer) File(name string, data []byte) { w.entry(name, regular|0o755, data) }
 
-// Close ends the archive and returns the first error.
+// Close finishes the archive and returns the first error.
 func (w *Writer) Close() error {
 	w.entry("TRAILER!!!", 0, nil)
 	return w.err
@@ -48,7 +48,7 @@ func (w *Writer) entry(name string, mode int, data []byte) {
 	w.padded(data)
 }
 
-// padded writes data and fills up to a multiple of four bytes.
+// padded writes data and pads it to a multiple of four bytes.
 func (w *Writer) padded(data []byte) {
 	if w.err != nil {
 		return

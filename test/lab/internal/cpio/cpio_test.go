@@ -27,7 +27,7 @@ func TestWriter(t *testing.T) {
 
 	program, err := exec.LookPath("cpio")
 	if err != nil {
-		t.Skip("cpio is not installed: its reading of the archive is not tested")
+		t.Skip("cpio is not installed, so the test cannot check that it reads the archive")
 	}
 	dir := t.TempDir()
 	cmd := exec.Command(program, "-i", "--quiet")

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package debian fetches and unpacks Debian packages without installing them:
-// with apt's own programs, but with a configuration, package lists and a
-// status of its own, so that neither the machine's sources nor what is
-// installed on it matter, and nothing of it changes.
+// Package debian downloads and unpacks Debian packages without installing them. It runs apt with a private
+// configuration, package lists and status file. The result therefore does not depend on what is installed on the
+// machine, and the machine is not changed.
 package debian
 
 import (
@@ -30,7 +29,7 @@ type Archive struct {
 	// Arch is the packages' architecture, such as amd64.
 	Arch string
 
-	dir string // of apt's files
+	dir string // holds apt's private files
 }
 
 // Open prepares apt for the release of this machine. Its files are below dir.
@@ -42,7 +41,8 @@ func Open(dir, arch string) (*Archive, error) {
 	}
 	codename := osRelease(string(release), "VERSION_CODENAME")
 	if id := osRelease(string(release), "ID"); id != "debian" || codename == "" {
-		return nil, fmt.Errorf("this is %q %q: the lab needs a Debian release for its packages", id, codename)
+		return nil, fmt.Errorf("this machine runs %q %q, but the lab needs Debian to download its packages", id,
+			codename)
 	}
 	sources, err := readSources("/etc/apt")
 	if err != nil {
@@ -63,8 +63,7 @@ func Open(dir, arch string) (*Archive, error) {
 			return nil, err
 		}
 	}
-	// An empty status: to apt nothing is installed, so it names every package
-	// that is needed.
+	// With an empty status file, apt assumes that nothing is installed and lists every dependency.
 	if err := os.WriteFile(filepath.Join(dir, "status"), nil, 0o644); err != nil {
 		return nil, err
 	}
@@ -77,10 +76,11 @@ func (a *Archive) Update(ctx context.Context) error {
 	return err
 }
 
-// Closure returns the packages that the named ones need, themselves included,
-// as name=version. They come from the given suite where it has them.
+// Closure returns the named packages and all their dependencies, as name=version. It prefers versions from the given
+// suite.
 func (a *Archive) Closure(ctx context.Context, suite string, names ...string) ([]string, error) {
-	out, err := a.apt(ctx, a.dir, "apt-get", append([]string{"install", "--simulate", "--no-install-recommends", "--target-release=" + suite}, names...)...)
+	out, err := a.apt(ctx, a.dir, "apt-get", append([]string{"install", "--simulate", "--no-install-recommends",
+		"--target-release=" + suite}, names...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (a *Archive) Dependency(ctx context.Context, suite, meta string) (string, e
 			return name + "=" + strings.TrimSuffix(version, ")"), nil
 		}
 	}
-	return "", fmt.Errorf("package %s in %s depends on nothing", meta, suite)
+	return "", fmt.Errorf("package %s in %s has no dependencies", meta, suite)
 }
 
 // Fetch downloads packages, named with their versions, to a directory.
@@ -141,7 +141,7 @@ func (a *Archive) apt(ctx context.Context, dir, program string, args ...string) 
 		"Dir::Cache=" + filepath.Join(a.dir, "cache"),
 		"APT::Architecture=" + a.Arch,
 		"APT::Architectures=" + a.Arch,
-		"APT::Sandbox::User=root", // apt's own user may not enter the cache
+		"APT::Sandbox::User=root", // the _apt user cannot access the cache
 		"APT::Update::Error-Mode=any",
 		"Acquire::Languages=none",
 		"Acquire::Retries=3",
@@ -160,8 +160,8 @@ func (a *Archive) apt(ctx context.Context, dir, program string, args ...string) 
 	return stdout.String(), nil
 }
 
-// Unpack unpacks the packages in a directory into a root file system in which
-// /bin, /sbin, /lib and /lib64 are links into /usr, and removes them.
+// Unpack extracts the packages in a directory and then deletes them. In the resulting root file system, /bin, /sbin,
+// /lib and /lib64 are symbolic links into /usr.
 func Unpack(ctx context.Context, dir, root string) error {
 	for _, d := range []string{"bin", "sbin", "lib", "lib64"} {
 		if err := os.MkdirAll(filepath.Join(root, "usr", d), 0o755); err != nil {

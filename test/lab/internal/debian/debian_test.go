@@ -45,7 +45,8 @@ Enabled: no
 	m, err := mirror(sources, "bookworm")
 	require.NoError(t, err)
 	require.Equal(t, []string{"http://stanza.example/debian"}, m.uris)
-	require.Equal(t, "deb [signed-by=/keys/stanza.gpg] http://stanza.example/debian bookworm-backports main\n", m.list("bookworm-backports"))
+	require.Equal(t, "deb [signed-by=/keys/stanza.gpg] http://stanza.example/debian bookworm-backports main\n",
+		m.list("bookworm-backports"))
 
 	m, err = mirror(sources, "trixie")
 	require.NoError(t, err)

@@ -18,8 +18,7 @@ type source struct {
 	signedBy                 string
 }
 
-// readSources returns what apt is configured with below a directory, which is
-// /etc/apt on a real machine.
+// readSources returns the apt sources that are configured in a directory, normally /etc/apt.
 func readSources(dir string) ([]source, error) {
 	var all []source
 	for pattern, parse := range map[string]func(string) []source{
@@ -75,8 +74,8 @@ func parseList(text string) []source {
 	return out
 }
 
-// parseDeb822 reads the format of stanzas with one field a line. Keys that are
-// inlined over several lines are not understood and left out.
+// parseDeb822 reads the deb822 format, with one field on each line. It ignores signing keys that are inlined over
+// several lines.
 func parseDeb822(text string) []source {
 	var out []source
 	fields := map[string]string{}

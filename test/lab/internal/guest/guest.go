@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package guest is what an emulated node and the lab agree on: the node's
-// configuration, which the lab hands over in a shared directory, and the HTTP
-// interface through which the lab acts on the node.
+// Package guest defines the interface between the lab and an emulated node: the node's configuration, which the lab
+// passes in a shared directory, and the HTTP API through which the lab controls the node.
 package guest
 
 import (
@@ -12,8 +11,7 @@ import (
 )
 
 const (
-	// ConfigTag is the 9p mount tag of the node's own directory: its
-	// configuration in, its logs out.
+	// ConfigTag is the 9p mount tag of the node's own directory, which holds its configuration and its logs.
 	ConfigTag = "lab"
 	// ConfigDir is where the node mounts it.
 	ConfigDir = "/lab"
@@ -21,14 +19,14 @@ const (
 	ShareTag = "share"
 	// ShareDir is where a node mounts it, read-only.
 	ShareDir = "/share"
-	// ImageDir holds the container images that a node imports when it is new.
+	// ImageDir holds the container images that a node imports on its first boot.
 	ImageDir = "/usr/share/lab/images"
 	// ModulesFile lists the kernel modules that a node loads.
 	ModulesFile = "/etc/lab/modules"
 	// Port is where the node's agent serves, on the management address.
 	Port = 7000
-	// ProbeArg on the kernel's command line makes the node say ProbeAnswer on
-	// its console and power off: a test whether guests boot at all.
+	// ProbeArg on the kernel command line makes the node print ProbeAnswer on its console and power off. The lab uses
+	// it to test whether guests can boot.
 	ProbeArg    = "lab.probe"
 	ProbeAnswer = "lab: guest boots"
 )
@@ -42,8 +40,7 @@ type Config struct {
 	Gateway       string
 	Uplinks       map[string]string // the SR-IOV PFs' names by MAC address
 
-	// Files are put in place at each boot if they are missing, from files of the
-	// node's directory to paths in the node.
+	// Files maps files in the node's directory to paths on the node. Each boot copies the files that are missing.
 	Files map[string]string
 	// Daemons are started in this order at each boot.
 	Daemons []Daemon
@@ -54,8 +51,7 @@ type Daemon struct {
 	Name string
 	Args []string
 	Env  []string
-	// Socket is a Unix socket: the daemon counts as started once it listens
-	// there. Empty means at once.
+	// Socket is a Unix socket. The daemon counts as started once it listens there, or immediately if Socket is empty.
 	Socket string
 }
 
@@ -63,8 +59,7 @@ type Daemon struct {
 type Process struct {
 	PID     int
 	Running bool
-	// Exit is the exit status of a daemon that ended, 128 + N if signal N
-	// ended it.
+	// Exit is the exit status of a daemon that has exited, or 128 + N if signal N killed it.
 	Exit int
 }
 
@@ -75,8 +70,8 @@ type ExecRequest struct {
 	Env    []string
 }
 
-// Frame is one line of the answer to /exec: output as it comes, and at the end
-// the exit status.
+// Frame is one line of the response to /exec. Frames carry output as it is produced, and the last one carries the exit
+// status.
 type Frame struct {
 	Stdout []byte `json:",omitempty"`
 	Stderr []byte `json:",omitempty"`
@@ -84,7 +79,7 @@ type Frame struct {
 	Error  string `json:",omitempty"`
 }
 
-// Health is the answer to GET /health.
+// Health is the response to GET /health.
 type Health struct {
 	BootID string
 	Booted bool   // all daemons of the configuration are started

@@ -83,13 +83,14 @@ func (i Image) layer() ([]byte, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(i.Links)) {
 		t.dir(path.Dir(name))
-		t.do(t.out.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: i.Links[name], Mode: 0o777}))
+		t.do(t.out.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: i.Links[name],
+			Mode: 0o777}))
 	}
 	t.do(t.out.Close())
 	return buf.Bytes(), t.err
 }
 
-// layerWriter makes directories once and keeps the first error.
+// layerWriter creates each directory only once, and keeps the first error.
 type layerWriter struct {
 	out  *tar.Writer
 	made map[string]bool
@@ -116,7 +117,8 @@ func (t *layerWriter) dir(name string) {
 }
 
 func file(out *tar.Writer, name string, data []byte) error {
-	if err := out.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len(data))}); err != nil {
+	if err := out.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: 0o755,
+		Size: int64(len(data))}); err != nil {
 		return err
 	}
 	_, err := out.Write(data)
@@ -128,8 +130,8 @@ func sum(data []byte) string {
 	return hex.EncodeToString(s[:])
 }
 
-// Libraries returns the shared libraries, the loader among them, that programs
-// below a root file system need, as paths relative to that root.
+// Libraries returns the shared libraries, including the dynamic loader, that programs in a root file system need. The
+// paths are relative to that root.
 func Libraries(root string, programs ...string) ([]string, error) {
 	seen := map[string]bool{}
 	var out []string
@@ -168,8 +170,8 @@ func Libraries(root string, programs ...string) ([]string, error) {
 	return out, nil
 }
 
-// Loader returns the path that programs of the architecture have for the loader
-// of shared libraries, and where it is.
+// Loader returns the path by which programs of the architecture refer to the dynamic loader, and the loader's actual
+// path.
 func Loader(arch string) (link, target string) {
 	if arch == "arm64" {
 		return "lib/ld-linux-aarch64.so.1", "/usr/lib/aarch64-linux-gnu/ld-linux-aarch64.so.1"
@@ -180,7 +182,7 @@ func Loader(arch string) (link, target string) {
 func findLibrary(root, name string) (string, error) {
 	found, err := fs.Glob(os.DirFS(root), path.Join("usr/lib/*-linux-gnu", name))
 	if err != nil || len(found) != 1 {
-		return "", fmt.Errorf("library %s: want one, found %v", name, found)
+		return "", fmt.Errorf("library %s: expected exactly one file, found %v", name, found)
 	}
 	return found[0], nil
 }

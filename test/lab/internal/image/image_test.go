@@ -70,7 +70,7 @@ func TestWrite(t *testing.T) {
 	seen := map[string]bool{".": true}
 	for _, n := range names {
 		require.True(t, seen[filepath.Dir(n)], "the directory of %s comes before it", n)
-		require.False(t, seen[n], "%s is there once", n)
+		require.False(t, seen[n], "%s appears twice", n)
 		seen[n] = true
 	}
 

@@ -17,9 +17,9 @@ import (
 	"strings"
 )
 
-// Tree is the modules of one kernel.
+// Tree holds the modules of one kernel.
 type Tree struct {
-	busybox string            // decompresses
+	busybox string            // program that decompresses modules
 	paths   map[string]string // module name to file
 	builtin map[string]bool
 }
@@ -51,8 +51,7 @@ func Open(dir, busybox string) (*Tree, error) {
 	return t, nil
 }
 
-// moduleName returns the name of the module in a file, with underscores as
-// the kernel has it.
+// moduleName returns the name of the module in a file, with underscores as in the kernel.
 func moduleName(path string) (string, bool) {
 	base, _, ok := strings.Cut(filepath.Base(path), ".ko")
 	return strings.ReplaceAll(base, "-", "_"), ok
@@ -65,8 +64,8 @@ type Module struct {
 	Data []byte
 }
 
-// Closure returns the named modules and what they depend on, each after its
-// dependencies, without those that the kernel has built in.
+// Closure returns the named modules and their dependencies in load order. It omits modules that are built into the
+// kernel.
 func (t *Tree) Closure(ctx context.Context, names ...string) ([]Module, error) {
 	var out []Module
 	seen := map[string]bool{}

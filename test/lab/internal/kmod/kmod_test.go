@@ -23,7 +23,8 @@ func TestModuleName(t *testing.T) {
 }
 
 func TestParseDepends(t *testing.T) {
-	require.Equal(t, []string{"i2c-algo-bit", "dca"}, parseDepends([]byte("license=GPL\x00depends=i2c-algo-bit,dca\x00name=igb\x00")))
+	require.Equal(t, []string{"i2c-algo-bit", "dca"},
+		parseDepends([]byte("license=GPL\x00depends=i2c-algo-bit,dca\x00name=igb\x00")))
 	require.Empty(t, parseDepends([]byte("depends=\x00name=dummy\x00")))
 	require.Empty(t, parseDepends([]byte("name=dummy\x00")))
 }

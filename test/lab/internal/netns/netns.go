@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package netns makes and enters named network namespaces.
+// Package netns creates and enters named network namespaces.
 package netns
 
 import (
@@ -17,15 +17,13 @@ import (
 	"github.com/cilium/networkdriver/internal/osthread"
 )
 
-// dir is where iproute2 keeps named namespaces too, so that `ip netns` shows
-// the lab's.
+// dir is where iproute2 keeps named namespaces, so `ip netns` also lists those of the lab.
 const dir = "/run/netns"
 
 // Path returns where the namespace of a name is mounted.
 func Path(name string) string { return filepath.Join(dir, name) }
 
-// Create makes a named namespace. It lives until Delete, or until the machine
-// goes down.
+// Create creates a named namespace. It exists until Delete is called or the machine shuts down.
 func Create(name string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -47,10 +45,10 @@ func Create(name string) error {
 	return nil
 }
 
-// Delete removes a named namespace, if it is there. The links in it go with
-// the last process that uses it.
+// Delete removes a named namespace if it exists. Its interfaces disappear when the last process in it exits.
 func Delete(name string) error {
-	if err := unix.Unmount(Path(name), unix.MNT_DETACH); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {
+	if err := unix.Unmount(Path(name), unix.MNT_DETACH); err != nil && !errors.Is(err, unix.ENOENT) &&
+		!errors.Is(err, unix.EINVAL) {
 		return fmt.Errorf("unmounting network namespace %s: %w", name, err)
 	}
 	if err := os.Remove(Path(name)); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -69,8 +67,7 @@ func Do(path string, fn func() error) error {
 	})
 }
 
-// Enter moves the calling thread into the namespace at a path. The caller has
-// locked the thread.
+// Enter moves the calling thread into the namespace at a path. The caller must have locked the thread.
 func Enter(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -83,8 +80,8 @@ func Enter(path string) error {
 	return nil
 }
 
-// DialContext connects from within the namespace at a path to a literal
-// address: resolving a name would use other threads.
+// DialContext connects from inside the namespace at a path. The address must be a literal IP address, because name
+// resolution would run on other threads.
 func DialContext(ctx context.Context, path, network, address string) (net.Conn, error) {
 	var conn net.Conn
 	err := Do(path, func() (err error) {

@@ -26,7 +26,7 @@ import (
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 )
 
-// validity is how long certificates are good for: longer than any lab lives.
+// validity is the lifetime of certificates, which is longer than that of any lab.
 const validity = 10 * 365 * 24 * time.Hour
 
 // CA is a certificate authority.
@@ -119,8 +119,7 @@ func (ca *CA) Kubeconfig(server, user string, groups ...string) ([]byte, error) 
 	return clientcmd.Write(*cfg)
 }
 
-// WriteSigningKey writes name.key to dir: a key without a certificate, as
-// service account tokens are signed with.
+// WriteSigningKey writes name.key to dir. The key has no certificate and is used to sign service account tokens.
 func WriteSigningKey(dir, name string) error {
 	_, keyPEM, err := newKey()
 	if err != nil {

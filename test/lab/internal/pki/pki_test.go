@@ -34,7 +34,7 @@ func TestCertificates(t *testing.T) {
 	_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: pool, DNSName: "10.88.0.2"})
 	require.Error(t, err)
 
-	// Another program that loads the CA makes users that the first one's cluster trusts.
+	// The cluster also trusts users that another process creates from the loaded CA.
 	loaded, err := Load(dir)
 	require.NoError(t, err)
 	data, err := loaded.Kubeconfig("https://10.88.0.1:6443", "system:node:node1", "system:nodes")
@@ -47,13 +47,15 @@ func TestCertificates(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "system:node:node1", pair.Leaf.Subject.CommonName)
 	require.Equal(t, []string{"system:nodes"}, pair.Leaf.Subject.Organization)
-	_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: pool,
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	require.NoError(t, err)
-	_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
-	require.Error(t, err, "a user is no server")
+	_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: pool,
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
+	require.Error(t, err, "a client certificate must not be valid for a server")
 }
 
-func TestLoadWhatIsNoCA(t *testing.T) {
+func TestLoadInvalidCA(t *testing.T) {
 	_, err := Load(t.TempDir())
 	require.ErrorIs(t, err, os.ErrNotExist)
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package proc starts and ends the lab's own processes: in a network
-// namespace where wanted, with a log file each, and identified by pid and
-// start time, so that a process that reused a pid is never mistaken for ours.
+// Package proc starts and stops the lab's processes, optionally in a network namespace. Each process has a log file. A
+// process is identified by its PID and start time, so an unrelated process that reuses the PID is never signaled.
 package proc
 
 import (
@@ -24,7 +23,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab/internal/netns"
 )
 
-// Command says what to run.
+// Command describes a process to start.
 type Command struct {
 	Name string   // for messages and the log's file name
 	Args []string // program and arguments
@@ -49,15 +48,14 @@ type Spawner struct {
 	done   chan struct{}
 }
 
-// NewSpawner returns a Spawner for the network namespace at path, or for the
-// present one if it is empty. Processes outlive this program only with
-// detach; without, the kernel kills them when this program ends in any way.
+// NewSpawner returns a Spawner for the network namespace at path, or for the current namespace if path is empty. With
+// detach, processes outlive this program. Otherwise the kernel kills them when this program exits for any reason.
 func NewSpawner(path string, detach bool) (*Spawner, error) {
 	s := &Spawner{detach: detach, jobs: make(chan func()), done: make(chan struct{})}
 	ready := make(chan error)
 	go func() {
-		// The thread may be in another namespace, and the kernel sends a parent-death signal when the thread that
-		// started the child ends, not the process.
+		// The Spawner needs a dedicated thread, because the thread may be in another namespace, and because the kernel
+		// sends the parent-death signal when the thread that started the child exits.
 		_ = osthread.Run(func() error { s.loop(path, ready); return nil })
 	}()
 	if err := <-ready; err != nil {
@@ -66,7 +64,7 @@ func NewSpawner(path string, detach bool) (*Spawner, error) {
 	return s, nil
 }
 
-// loop runs jobs until Close, on the thread that it is called on.
+// loop runs jobs on the calling thread until Close.
 func (s *Spawner) loop(path string, ready chan<- error) {
 	if path != "" {
 		if err := netns.Enter(path); err != nil {
@@ -85,8 +83,7 @@ func (s *Spawner) loop(path string, ready chan<- error) {
 	}
 }
 
-// Close ends the Spawner's thread, and with it the processes that are not
-// detached.
+// Close stops the Spawner's thread, which kills the processes that are not detached.
 func (s *Spawner) Close() { close(s.done) }
 
 // Start starts a process.
@@ -112,7 +109,7 @@ func (s *Spawner) Start(c Command) (*Process, error) {
 		return nil, fmt.Errorf("starting %s: %w", c.Name, err)
 	}
 	start, err := startTime(cmd.Process.Pid)
-	go func() { _ = cmd.Wait() }() // reaps; how it ended is in its log
+	go func() { _ = cmd.Wait() }() // reap the process; its log shows why it exited
 	if err != nil {
 		return nil, fmt.Errorf("starting %s: %w", c.Name, err)
 	}
@@ -125,7 +122,7 @@ func (p *Process) Alive() bool {
 	return err == nil && start == p.StartTime
 }
 
-// Signal sends a signal to the process, unless it has ended.
+// Signal sends a signal to the process, unless it has exited.
 func (p *Process) Signal(sig unix.Signal) error {
 	fd, err := unix.PidfdOpen(p.PID, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -135,7 +132,7 @@ func (p *Process) Signal(sig unix.Signal) error {
 		return fmt.Errorf("%s (pid %d): %w", p.Name, p.PID, err)
 	}
 	defer unix.Close(fd)
-	if !p.Alive() { // the pidfd pins whatever has the pid now: look who it is
+	if !p.Alive() { // the pidfd refers to the PID's current owner, so check its identity
 		return nil
 	}
 	if err := unix.PidfdSendSignal(fd, sig, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
@@ -144,22 +141,21 @@ func (p *Process) Signal(sig unix.Signal) error {
 	return nil
 }
 
-// Wait returns when the process has ended or the context is done.
+// Wait returns when the process has exited or the context is done.
 func (p *Process) Wait(ctx context.Context) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for p.Alive() {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s (pid %d) still runs: %w", p.Name, p.PID, ctx.Err())
+			return fmt.Errorf("%s (pid %d) is still running: %w", p.Name, p.PID, ctx.Err())
 		case <-tick.C:
 		}
 	}
 	return nil
 }
 
-// Stop asks the process to end, and kills it when it has not within the grace
-// time.
+// Stop sends SIGTERM, and kills the process if it has not exited within the grace period.
 func (p *Process) Stop(grace time.Duration) error {
 	if grace > 0 {
 		if err := p.Signal(unix.SIGTERM); err != nil {
@@ -189,8 +185,7 @@ func (p *Process) Tail(n int) string {
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// startTime returns when the process started; an error if there is none with
-// this pid, or only its unreaped remains.
+// startTime returns when the process started. It returns an error if the process does not exist or is a zombie.
 func startTime(pid int) (uint64, error) {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -200,8 +195,8 @@ func startTime(pid int) (uint64, error) {
 }
 
 func parseStartTime(stat string) (uint64, error) {
-	// The second field is the program's name in parentheses and may hold anything:
-	// the fields are counted from the third.
+	// The second field is the program's name in parentheses and may contain any character, so count the fields from the
+	// third.
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
 	const state, start = 0, 22 - 3
 	if len(fields) <= start {

@@ -33,17 +33,17 @@ func TestStop(t *testing.T) {
 	require.True(t, p.Alive())
 	require.NoError(t, p.Stop(10*time.Second))
 	require.False(t, p.Alive())
-	require.NoError(t, p.Stop(10*time.Second), "of one that ended")
+	require.NoError(t, p.Stop(10*time.Second), "stopping an exited process succeeds")
 }
 
-func TestStopKillsOneThatDoesNotEnd(t *testing.T) {
+func TestStopKillsProcessThatIgnoresSIGTERM(t *testing.T) {
 	p := start(t, "trap '' TERM; echo ready; while :; do sleep 1000; done")
 	require.Eventually(t, func() bool { return p.Tail(1) == "ready" }, 10*time.Second, 10*time.Millisecond)
 	require.NoError(t, p.Stop(50*time.Millisecond))
 	require.False(t, p.Alive())
 }
 
-// A process that has our child's pid but is another must not be touched.
+// An unrelated process that reuses the child's PID must not be signaled.
 func TestReusedPID(t *testing.T) {
 	p := start(t, "exec sleep 1000")
 	other := *p
@@ -55,10 +55,11 @@ func TestReusedPID(t *testing.T) {
 	require.NoError(t, p.Stop(0))
 }
 
-func TestCloseEndsChildren(t *testing.T) {
+func TestCloseKillsChildren(t *testing.T) {
 	s, err := NewSpawner("", false)
 	require.NoError(t, err)
-	p, err := s.Start(Command{Name: "test", Args: []string{"/bin/sleep", "1000"}, Log: filepath.Join(t.TempDir(), "log")})
+	p, err := s.Start(Command{Name: "test", Args: []string{"/bin/sleep", "1000"},
+		Log: filepath.Join(t.TempDir(), "log")})
 	require.NoError(t, err)
 	s.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -66,11 +67,12 @@ func TestCloseEndsChildren(t *testing.T) {
 	require.NoError(t, p.Wait(ctx))
 }
 
-func TestStartThatFails(t *testing.T) {
+func TestStartFailure(t *testing.T) {
 	s, err := NewSpawner("", false)
 	require.NoError(t, err)
 	defer s.Close()
-	_, err = s.Start(Command{Name: "nothing", Args: []string{"/no/such/program"}, Log: filepath.Join(t.TempDir(), "log")})
+	_, err = s.Start(Command{Name: "nothing", Args: []string{"/no/such/program"},
+		Log: filepath.Join(t.TempDir(), "log")})
 	require.ErrorContains(t, err, "nothing")
 	require.ErrorIs(t, err, os.ErrNotExist)
 	_, err = NewSpawner("/no/such/namespace", false)

@@ -9,26 +9,26 @@ import (
 	"sync"
 )
 
-// Table is running processes by name. Its JSON is an object of them.
+// Table holds running processes by name. It is marshaled as a JSON object.
 type Table struct {
 	mu        sync.Mutex // guards processes
 	processes map[string]*Process
 }
 
-// Get returns the process of a name, or nil.
+// Get returns the named process, or nil.
 func (t *Table) Get(name string) *Process {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.processes[name]
 }
 
-// Alive reports whether a process of a name runs.
+// Alive reports whether the named process is running.
 func (t *Table) Alive(name string) bool {
 	p := t.Get(name)
 	return p != nil && p.Alive()
 }
 
-// Set notes a process, or with nil that there is none of the name.
+// Set stores a process under a name, or removes the name if the process is nil.
 func (t *Table) Set(name string, p *Process) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -42,7 +42,7 @@ func (t *Table) Set(name string, p *Process) {
 	t.processes[name] = p
 }
 
-// All returns the processes there are.
+// All returns all processes in the table.
 func (t *Table) All() map[string]*Process {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/osthread"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+// bareFlag makes this program run on a node and measure only the kernel's share of attaching and detaching a VF.
+const bareFlag = "bare"
+
+// kernelTimes holds how long the kernel took to move a VF into a namespace and out again, in seconds.
+type kernelTimes struct{ In, Out float64 }
+
+// measureKernel repeatedly sets a VF's VLAN, moves the VF into a new network namespace, renames it, brings it up and
+// then undoes all that. These are the kernel requests that any driver needs for a pod with a VF. measureKernel writes
+// the times as JSON.
+func measureKernel(w io.Writer, name string, times int) error {
+	host, err := netnamespace.Open("/proc/self/ns/net")
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	hostConn, err := rtlink.Dial(slog.New(slog.DiscardHandler), host)
+	if err != nil {
+		return err
+	}
+	defer hostConn.Close()
+	pf, err := hostConn.ByName(lab.Uplink)
+	if err != nil {
+		return err
+	}
+	number, err := vfNumber(name)
+	if err != nil {
+		return err
+	}
+	var took []kernelTimes
+	for range times {
+		pod, err := newNamespace()
+		if err != nil {
+			return err
+		}
+		t, err := attachAndDetach(hostConn, host, pod, pf.Attrs().Index, number, name)
+		pod.Close()
+		if err != nil {
+			return err
+		}
+		took = append(took, t)
+	}
+	return json.NewEncoder(w).Encode(took)
+}
+
+func attachAndDetach(hostConn *rtlink.Conn, host, pod *netnamespace.Namespace, pf, number int,
+	name string) (kernelTimes, error) {
+	podConn, err := rtlink.Dial(slog.New(slog.DiscardHandler), pod)
+	if err != nil {
+		return kernelTimes{}, err
+	}
+	defer podConn.Close()
+	vf, err := hostConn.ByName(name)
+	if err != nil {
+		return kernelTimes{}, err
+	}
+	start := time.Now()
+	if err := hostConn.SetVFVLAN(pf, number, vlan, 0, unix.ETH_P_8021Q); err != nil {
+		return kernelTimes{}, err
+	}
+	if err := hostConn.Change(vf.Attrs().Index,
+		rtlink.Change{To: pod, Name: podIfName, Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
+		return kernelTimes{}, err
+	}
+	in := time.Since(start)
+	inPod, err := podConn.ByName(podIfName)
+	if err != nil {
+		return kernelTimes{}, err
+	}
+	start = time.Now()
+	// Restore the original up or down state on the host.
+	if err := podConn.Change(inPod.Attrs().Index,
+		rtlink.Change{To: host, Name: name, Flags: vf.Attrs().RawFlags & unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
+		return kernelTimes{}, err
+	}
+	if err := hostConn.SetVFVLAN(pf, number, 0, 0, unix.ETH_P_8021Q); err != nil {
+		return kernelTimes{}, err
+	}
+	return kernelTimes{In: in.Seconds(), Out: time.Since(start).Seconds()}, nil
+}
+
+// vfNumber returns the index of a VF from the interface name that the lab gave it.
+func vfNumber(name string) (number int, err error) {
+	if _, err := fmt.Sscanf(name, lab.Uplink+"v%d", &number); err != nil {
+		return 0, fmt.Errorf("%q is not the name of a VF: %w", name, err)
+	}
+	return number, nil
+}
+
+// newNamespace creates a network namespace that exists until it is closed.
+func newNamespace() (ns *netnamespace.Namespace, err error) {
+	err = osthread.Run(func() error {
+		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+			return err
+		}
+		ns, err = netnamespace.Open("/proc/thread-self/ns/net")
+		return err
+	})
+	return ns, err
+}
