@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package osthread runs functions that change their thread for good, such as by entering a network namespace.
+// Package osthread runs functions that change their thread permanently, for example by entering a network namespace.
 package osthread
 
 import (
@@ -10,15 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Run calls fn on a thread of its own, which ends after it: nothing else ever runs on it, and what it alone held, such as
-// a namespace, is let go of. That is never the main thread, which Go keeps until the program ends.
-// fn has to return: Run would wait for one that ends its goroutine, as t.FailNow does.
+// Run calls fn on a dedicated thread that exits afterwards. No other code runs on that thread, and whatever only the
+// thread held, such as a namespace, is released. The thread is never the main thread, which Go keeps until the program
+// exits. fn must return: Run blocks indefinitely if fn exits its goroutine, as t.FailNow does.
 func Run(fn func() error) error {
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // and never unlocked, which ends the thread with the goroutine
+		runtime.LockOSThread() // the thread stays locked, so it exits with the goroutine
 		if unix.Gettid() == unix.Getpid() {
-			err := Run(fn) // on another one, since this one is taken
+			err := Run(fn) // the main thread is locked here, so this runs on another thread
 			runtime.UnlockOSThread()
 			done <- err
 			return

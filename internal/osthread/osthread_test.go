@@ -23,6 +23,6 @@ func TestRun(t *testing.T) {
 		require.Eventually(t, func() bool {
 			_, err := os.Stat(fmt.Sprintf("/proc/self/task/%d", thread))
 			return errors.Is(err, os.ErrNotExist)
-		}, 30*time.Second, 100*time.Microsecond, "the thread has not ended")
+		}, 30*time.Second, 100*time.Microsecond, "the thread has not exited")
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 
-// add moves the NIC into the container. When it fails, the NIC is home again, or the error says where it is.
+// add moves the NIC into the container. On failure, the NIC is back on the host, or the error reports where it is.
 func (c *call) add(ctx context.Context) (types.Result, error) {
 	started := time.Now()
 	host, err := c.openHost()
@@ -35,23 +35,25 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 	selector := selector{host: host, sysfs: c.sysfs}
 	chosen, err := c.choose(selector)
 	if err != nil {
-		found, endErr := c.finishRenewals(ctx, host)
+		found, releaseErr := c.finishRebinds(ctx, host)
 		if found {
 			chosen, err = c.choose(selector)
 		}
 		if err != nil {
-			return nil, errors.Join(err, endErr)
+			return nil, errors.Join(err, releaseErr)
 		}
 	}
 	if chosen.link == nil {
 		if err := c.refuseOwned(c.conf.deviceID); err != nil {
 			return nil, err
 		}
-		c.log.Info("The device has no network interface, only its configuration is passed on", "driver", chosen.driver)
+		c.log.Info("The device has no network interface; passing its configuration to the sub-plugin",
+			"driver", chosen.driver)
 		result, err := c.delegateAdd(ctx, "", nil, nil)
 		if err != nil {
-			// The sub-plugin has a list of userspace drivers of its own.
-			return nil, fmt.Errorf("device %s, which is bound to %s and has no network interface: %w", c.conf.deviceID, chosen.driver, err)
+			// The sub-plugin has its own list of userspace drivers, which may lack this one.
+			return nil, fmt.Errorf("device %s, which is bound to %s and has no network interface: %w",
+				c.conf.deviceID, chosen.driver, err)
 		}
 		return result, nil
 	}
@@ -61,16 +63,17 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 		return nil, err
 	}
 	defer lock.Close()
-	if err := c.settle(ctx, host, host.Identify(chosen.link)); err != nil {
+	if err := c.releaseStale(ctx, host, host.Identify(chosen.link)); err != nil {
 		return nil, err
 	}
-	// While the lock was waited for, the NIC may have gone or come back.
+	// The NIC may have left or returned while this call waited for the lock.
 	if chosen, err = c.choose(selector); err != nil {
 		return nil, err
 	}
 	link := chosen.link
 	if link == nil || host.Identify(link).Key() != key {
-		return nil, errorf(types.ErrTryAgainLater, "NIC %s became another one while it was waited for", key)
+		return nil, errorf(types.ErrTryAgainLater,
+			"NIC %s was replaced by another NIC while this call waited for its lock", key)
 	}
 	if !c.conf.allowNodeNetwork {
 		if err := refuseNodeNetwork(host, link, c.node); err != nil {
@@ -80,7 +83,8 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 	if taken, err := pod.ByName(c.args.IfName); err != nil {
 		return nil, err
 	} else if taken != nil {
-		return nil, errorf(types.ErrInvalidEnvironmentVariables, "interface name %s is taken in the container", c.args.IfName)
+		return nil, errorf(types.ErrInvalidEnvironmentVariables, "interface name %s is taken in the container",
+			c.args.IfName)
 	}
 
 	state, err := readState(host, link)
@@ -91,13 +95,14 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	// What could not come back does not leave.
+	// Do not move a NIC that could not be found and restored later.
 	id := host.Identify(link)
 	if err = state.validate(); err == nil {
 		_, err = host.Find(id, nil)
 	}
 	if err != nil {
-		return nil, errorf(types.ErrInvalidNetworkConfig, "NIC %q could not be brought home: %w", link.Attrs().Name, err)
+		return nil, errorf(types.ErrInvalidNetworkConfig,
+			"NIC %q is not moved, because it could not be returned to the host later: %w", link.Attrs().Name, err)
 	}
 	ipam, routes := c.addressing(state)
 	rec := &record{
@@ -106,11 +111,11 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 		Settings: settings,
 	}
 	rec.setNIC(id, link)
-	if rec.Renewal, err = c.renewalAfter(host, pod); err != nil {
+	if rec.Rebind, err = c.rebindAfter(host, pod); err != nil {
 		return nil, err
 	}
-	if rec.Renewal != nil {
-		if err := c.checkRenewable(host, link, rec); err != nil {
+	if rec.Rebind != nil {
+		if err := c.checkRebindable(host, link, rec); err != nil {
 			return nil, errorf(types.ErrInvalidNetworkConfig, "%w", err)
 		}
 	}
@@ -130,29 +135,30 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 		err = c.verify(pod, rec)
 	}
 	if err != nil {
-		rec.Renewal = nil // no container has run
-		if homeErr := c.end(ctx, host, rec); homeErr != nil {
-			return nil, fmt.Errorf("%w; undoing it failed too: %w", err, homeErr)
+		rec.Rebind = nil // no container has used the NIC
+		if releaseErr := c.release(ctx, host, rec); releaseErr != nil {
+			return nil, fmt.Errorf("%w; undoing it failed too: %w", err, releaseErr)
 		}
 		return nil, err
 	}
-	c.log.Info("The NIC is in the container", "nic", rec.NIC.String(), "addresses", len(state.Addresses),
+	c.log.Info("Moved the NIC into the container", "nic", rec.NIC.String(), "addresses", len(state.Addresses),
 		"routes", len(routes), "took", time.Since(started), "subPluginTook", subPluginTook)
 	return result, nil
 }
 
-// choose finds the NIC; if it is not on the host, the error says which container has it.
+// choose finds the NIC. If the NIC is not on the host, the error names the container that has it.
 func (c *call) choose(s selector) (choice, error) {
 	chosen, err := s.choose(c.conf)
 	if err == nil {
 		return chosen, nil
 	}
 	if c.conf.deviceID != "" {
-		// The driver may have moved it into a pod.
+		// The network driver may have moved the NIC into a pod.
 		err = errors.Join(err, c.refuseOwned(c.conf.deviceID))
 	}
 	holder, listErr := c.holder(func(id nic.Identity) bool {
-		return (c.conf.deviceID != "" && id.Device == c.conf.deviceID) || (c.conf.device != "" && id.Name == c.conf.device) ||
+		return (c.conf.deviceID != "" && id.Device == c.conf.deviceID) ||
+			(c.conf.device != "" && id.Name == c.conf.device) ||
 			(c.conf.hwAddr != nil && id.MAC == c.conf.hwAddr.String())
 	})
 	if listErr == nil && holder != nil && holder.BootID == c.boot {
@@ -161,9 +167,9 @@ func (c *call) choose(s selector) (choice, error) {
 	return choice{}, err
 }
 
-// settle ends attachments of the NIC that nobody has ended: it is on the host, so none of them is at work. That way
-// what is recorded next is the NIC's own state, and not what an interrupted call has left. The caller holds the lock.
-func (c *call) settle(ctx context.Context, host *nic.Place, id nic.Identity) error {
+// releaseStale releases leftover attachments of the NIC. The NIC is on the host, so none of them is in use. Afterwards
+// the NIC has its original state, and not one that an interrupted call left behind. The caller holds the NIC's lock.
+func (c *call) releaseStale(ctx context.Context, host *nic.Place, id nic.Identity) error {
 	records, _, err := c.store.list()
 	if err != nil {
 		return err
@@ -179,9 +185,9 @@ func (c *call) settle(ctx context.Context, host *nic.Place, id nic.Identity) err
 		}
 		switch {
 		case same && link != nil:
-			c.log.Info("An attachment that was not ended is ended first", "nic", id.String(),
+			c.log.Info("Releasing a leftover attachment of the NIC first", "nic", id.String(),
 				"oldContainerID", r.ContainerID, "oldInterface", r.IfName)
-			if err := c.end(ctx, host, r); err != nil {
+			if err := c.release(ctx, host, r); err != nil {
 				return err
 			}
 		case own:
@@ -192,15 +198,16 @@ func (c *call) settle(ctx context.Context, host *nic.Place, id nic.Identity) err
 	return nil
 }
 
-// addressing decides what the NIC gets in the container. Nil leaves the configuration as it is.
+// addressing returns the IPAM configuration and the policy routes for the NIC in the container. A nil IPAM
+// configuration leaves the network configuration unchanged.
 func (c *call) addressing(state hostState) (*ipamConfig, []policyroute.Route) {
 	if c.conf.alone != "" {
-		c.log.Warn("No policy routes: one of the two fields alone has no effect", "given", c.conf.alone,
+		c.log.Warn("No policy routes: one of the two fields alone has no effect; set both", "given", c.conf.alone,
 			"needed", []string{fieldOffset, fieldPrefixLen})
 	}
 	if c.conf.ipamType != "" {
 		if c.conf.routes != nil {
-			c.log.Warn("No policy routes: the configuration has an IPAM plugin of its own, whose routes count",
+			c.log.Warn("No policy routes: the configuration names an IPAM plugin of its own, which provides the routes",
 				"ipam", c.conf.ipamType)
 		}
 		return nil, nil
@@ -216,7 +223,7 @@ func (c *call) addressing(state hostState) (*ipamConfig, []policyroute.Route) {
 		var skips []policyroute.Skip
 		routes, skips = policyroute.Derive(*c.conf.routes, nic.ForRoutes(kept))
 		for _, s := range skips {
-			c.log.Warn("No policy route for an address", "address", s.Address.String(), "reason", s.Reason)
+			c.log.Warn("Cannot derive a policy route for an address", "address", s.Address.String(), "reason", s.Reason)
 		}
 		if len(routes)+len(skips) == 0 {
 			c.log.Warn("No policy routes: the NIC has no IPv4 address", "nic", state.Name)
@@ -233,7 +240,7 @@ func (c *call) addressing(state hostState) (*ipamConfig, []policyroute.Route) {
 		}
 	}
 	if c.conf.useInterfaceNetwork {
-		kept = nil // the sub-plugin keeps them itself
+		kept = nil // the sub-plugin copies the addresses itself
 	}
 	return staticConfig(kept, routes), routes
 }
@@ -256,17 +263,19 @@ func (c *call) delegateAdd(ctx context.Context, device string, ipam *ipamConfig,
 	return result, nil
 }
 
-// verify says whether the NIC is in the container under its name, and records as what.
+// verify checks that the NIC is in the container under the requested name. For a virtual NIC, it also records the index
+// there.
 func (c *call) verify(pod *nic.Place, rec *record) error {
 	link, err := pod.ByName(c.args.IfName)
 	if err != nil {
 		return err
 	}
 	if link == nil || !rec.NIC.Matches(link) {
-		return fmt.Errorf("sub-plugin %s said that it moved NIC %s, but the container has no such NIC as %s", subPlugin, rec.NIC, c.args.IfName)
+		return fmt.Errorf("sub-plugin %s reported that it moved NIC %s, but the container does not have that NIC as %s",
+			subPlugin, rec.NIC, c.args.IfName)
 	}
 	if rec.NIC.Physical() {
-		return nil // its hardware tells it
+		return nil // a hardware NIC is identified by its device
 	}
 	rec.PodIndex = link.Attrs().Index
 	if err := c.store.save(rec); err != nil {

@@ -19,10 +19,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Both families are kept; the policy routes are of IPv4 alone, and what sbr does with IPv6 is seen too.
+// The NIC keeps its addresses of both families. Policy routes are derived only for IPv4. The test also checks what sbr
+// does with IPv6.
 func TestDualStack(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25", "2001:db8::5/64")
 	b.leaf.address(port, "10.1.2.129/25", "2001:db8::1/64")
 	b.leaf.address("lo", "10.1.20.1/32")
@@ -34,23 +35,25 @@ func TestDualStack(t *testing.T) {
 	require.ElementsMatch(t, []string{"10.1.2.130/25", "2001:db8::5/64"}, prefixes(result))
 	require.Len(t, result.Routes, 1)
 	require.Equal(t, []string{"from 10.1.2.130 lookup 100"}, b.pod.rules(netlink.FAMILY_V4))
-	require.Equal(t, []string{"from 2001:db8::5 lookup 101"}, b.pod.rules(netlink.FAMILY_V6), "one address, not its network")
+	require.Equal(t, []string{"from 2001:db8::5 lookup 101"}, b.pod.rules(netlink.FAMILY_V6),
+		"the rule matches one address, not its subnet")
 	require.NoError(t, b.pod.ping("10.1.2.130", "10.1.20.1"))
-	// The kernel proves the address to be unique first.
-	require.Eventually(t, func() bool { return b.pod.ping("2001:db8::5", "2001:db8::1") == nil }, patience, pollInterval)
+	// The kernel runs duplicate address detection first.
+	require.Eventually(t, func() bool { return b.pod.ping("2001:db8::5", "2001:db8::1") == nil }, waitTimeout,
+		pollInterval)
 	b.del(list)
-	b.requireHome(before)
+	b.requireRestored(before)
 }
 
-// sbr moves the connected route out of the main table. Without a source address, a neighbour on the NIC is then reached
-// by the pod's default route only, unless sbr is told to leave hints.
+// sbr moves the connected route out of the main table. Traffic without a source address then reaches a neighbour on the
+// NIC only through the pod's default route, unless sbr is configured to add source hints.
 func TestUnboundTraffic(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		sbr     string
 		reaches bool
 	}{{sbr, false}, {`{"type": "sbr", "addSourceHints": true}`, true}} {
-		b := newBed(t)
+		b := newTestbed(t)
 		b.host.address(nicName, "10.1.2.130/25")
 		b.leaf.address(port, "10.1.2.129/25")
 		b.leaf.serve("10.1.2.129")
@@ -65,7 +68,8 @@ func TestUnboundTraffic(t *testing.T) {
 	}
 }
 
-// Without both fields there is no route, on a /31 neither, where earlier versions had an implicit gateway.
+// Routes are derived only if both fields are set. That also holds for a /31, where earlier versions had an implicit
+// gateway.
 func TestNoRoutesUnlessAskedFor(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -81,7 +85,7 @@ func TestNoRoutesUnlessAskedFor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
+			b := newTestbed(t)
 			b.host.address(nicName, "10.1.2.5/31")
 			before := b.host.snapshot()
 			log := b.must("ADD", b.single(tt.fields...))
@@ -97,15 +101,15 @@ func TestNoRoutesUnlessAskedFor(t *testing.T) {
 			}
 			require.Equal(t, want, b.pod.routes(254))
 			b.must("DEL", b.single(tt.fields...))
-			b.requireHome(before)
+			b.requireRestored(before)
 		})
 	}
 }
 
-// A NIC without addresses is moved and up; a request for routes is no error then.
+// A NIC without addresses is moved and brought up. Requesting routes for it is not an error.
 func TestNoAddresses(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	before := b.host.snapshot()
 	list := b.list("1.0.0", b.plugin(routeFields(1, 19)))
 	result := b.add(list)
@@ -117,13 +121,13 @@ func TestNoAddresses(t *testing.T) {
 	require.True(t, isUp(b.pod.mustLink("net1")))
 	require.NoError(t, b.check(list))
 	b.del(list)
-	b.requireHome(before)
+	b.requireRestored(before)
 }
 
 // The container has a link with the name that the NIC has on the host.
 func TestContainerHasTheHostsName(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	b.pod.veth(nicName, b.leaf, "other")
 	index := b.pod.mustLink(nicName).Attrs().Index
@@ -133,15 +137,15 @@ func TestContainerHasTheHostsName(t *testing.T) {
 	require.NotNil(t, b.pod.link("net1"))
 	require.Equal(t, index, b.pod.mustLink(nicName).Attrs().Index)
 	b.del(list)
-	b.requireHome(before)
+	b.requireRestored(before)
 	require.NotNil(t, b.pod.link(nicName), "the container's own link stays")
 }
 
-// The peer of a /31 is the next hop also in another network, by a route of its own; without sbr, which cannot copy such
-// a route.
+// The peer of a /31 is the next hop even if it is in another subnet, which gets a route of its own. The test runs
+// without sbr, which cannot copy such a route.
 func TestPeerInAnotherNetwork(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.5 peer 10.9.0.1/31")
 	b.leaf.address(port, "10.9.0.1 peer 10.1.2.5/32")
 	b.leaf.address("lo", "10.1.20.1/32")
@@ -152,17 +156,19 @@ func TestPeerInAnotherNetwork(t *testing.T) {
 	require.Equal(t, []string{"10.1.0.0/16 via 10.9.0.1 dev net1", "10.9.0.0/31 dev net1"}, b.pod.routes(254))
 	require.NoError(t, b.pod.ping("10.1.2.5", "10.1.20.1"))
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 }
 
-// What is not for this plugin reaches the next one as it came, large numbers too.
+// Fields that are not this plugin's reach the sub-plugin unchanged, including large numbers.
 func TestRestOfTheConfigurationIsPassedOn(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	bin := t.TempDir()
-	// A sub-plugin that shows what it gets.
-	require.NoError(t, os.WriteFile(filepath.Join(bin, subPlugin), []byte("#!/bin/sh\ncat > "+bin+"/stdin\necho '{\"code\": 102, \"msg\": \"seen\"}'\nexit 1\n"), 0o755))
+	// This fake sub-plugin saves its input.
+	require.NoError(t,
+		os.WriteFile(filepath.Join(bin, subPlugin),
+			[]byte("#!/bin/sh\ncat > "+bin+"/stdin\necho '{\"code\": 102, \"msg\": \"seen\"}'\nexit 1\n"), 0o755))
 	conf := strings.Replace(b.single(routeFields(1, 19)), "{", `{"mtu": 18446744073709551616, "dns": {"nameservers": ["192.0.2.53"]}, "runtimeConfig": {"mac": "02:00:00:00:00:01", "x": 1.50}, "allowNodeNetwork": false, "stateDir": "`+b.stateDir+`", `, 1)
 	before := b.host.snapshot()
 	call := b.call("ADD", conf)
@@ -171,7 +177,7 @@ func TestRestOfTheConfigurationIsPassedOn(t *testing.T) {
 	require.NotNil(t, failure)
 	require.Equal(t, uint(102), failure.Code, "the sub-plugin's code")
 	require.Contains(t, failure.Msg, "seen")
-	b.requireHome(before)
+	b.requireRestored(before)
 
 	raw, err := os.ReadFile(filepath.Join(bin, "stdin"))
 	require.NoError(t, err)
@@ -189,10 +195,10 @@ func TestRestOfTheConfigurationIsPassedOn(t *testing.T) {
 	}, got)
 }
 
-// An IPAM plugin of the user's own gives addresses and gets them back.
+// The user's own IPAM plugin allocates and releases the addresses.
 func TestUsersIPAM(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	dir := t.TempDir()
@@ -208,26 +214,26 @@ func TestUsersIPAM(t *testing.T) {
 	require.NoError(t, b.check(list))
 	b.del(list)
 	require.Empty(t, leases())
-	b.requireHome(before)
+	b.requireRestored(before)
 }
 
-// The sub-plugin can keep the addresses itself; routes are added to them.
+// The sub-plugin can copy the addresses itself. The derived routes are added to them.
 func TestUseInterfaceNetwork(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	list := b.list("1.0.0", b.plugin(routeFields(1, 19), `"useInterfaceNetwork": true`), sbr)
 	require.Equal(t, []string{"10.1.2.130/25"}, prefixes(b.add(list)))
 	require.Contains(t, b.pod.routes(100), "10.1.0.0/19 via 10.1.2.129 dev net1")
 	b.del(list)
-	b.requireHome(before)
+	b.requireRestored(before)
 }
 
-// Whatever fails after the NIC has moved, it is home again, and nothing is recorded.
+// After any failure that follows the move, the NIC is back on the host and no record remains.
 func TestFailedAddLeavesNothing(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25", "2001:db8::5/64")
 	before := b.host.snapshot()
 	for name, ipam := range map[string]string{
@@ -239,26 +245,28 @@ func TestFailedAddLeavesNothing(t *testing.T) {
 		_, _, failure := b.run(b.call("ADD", b.single(ipam)))
 		require.NotNil(t, failure, name)
 		require.Contains(t, failure.Msg, subPlugin, name)
-		b.requireHome(before)
+		b.requireRestored(before)
 		require.Nil(t, b.pod.link("net1"), name)
-		// The runtime's DEL after a failed ADD.
+		// The runtime calls DEL after a failed ADD.
 		_, _, failure = b.run(b.call("DEL", b.single()))
 		require.Nil(t, failure, name)
-		b.requireHome(before)
+		b.requireRestored(before)
 	}
 }
 
-// Errors before anything is touched: code, field, and what is allowed.
+// Invalid requests fail before any change, with an error that has the right code and names the field and its valid
+// values.
 func TestAddRefuses(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	b.host.veth("eth2", b.leaf, "port2")
 	b.host.veth("eth3", b.leaf, "port4")
-	// Two links of one address.
-	require.NoError(t, b.host.LinkSetHardwareAddr(b.host.mustLink(nicName), b.host.mustLink("eth2").Attrs().HardwareAddr))
+	// Give two links the same MAC address.
+	require.NoError(t,
+		b.host.LinkSetHardwareAddr(b.host.mustLink(nicName), b.host.mustLink("eth2").Attrs().HardwareAddr))
 	mac := b.host.mustLink(nicName).Attrs().HardwareAddr.String()
-	// The kernel takes names that no text of JSON can hold.
+	// The kernel accepts names that JSON cannot represent.
 	b.host.veth("e\xff", b.leaf, "port5")
 	b.pod.veth("taken", b.leaf, "port3")
 	before := b.host.snapshot()
@@ -278,7 +286,7 @@ func TestAddRefuses(t *testing.T) {
 		"length as text":        {conf: b.single(`"routeDstPrefixLen": "19"`), code: types.ErrInvalidNetworkConfig, msg: []string{"routeDstPrefixLen"}},
 		"misspelt field":        {conf: b.single(`"NextHopNetAddrOffset": 1, "routeDstPrefixLen": 19`), code: types.ErrInvalidNetworkConfig, msg: []string{"NextHopNetAddrOffset", "nexthopNetAddrOffset"}},
 		"no NIC chosen":         {conf: without(b.single()), code: types.ErrInvalidNetworkConfig, msg: []string{"deviceID", "hwaddr", "kernelpath"}},
-		"empty device":          {conf: strings.Replace(b.single(), `"eth1"`, `""`, 1), code: types.ErrInvalidNetworkConfig, msg: []string{"chooses no NIC"}},
+		"empty device":          {conf: strings.Replace(b.single(), `"eth1"`, `""`, 1), code: types.ErrInvalidNetworkConfig, msg: []string{"selects no NIC"}},
 		"device as number":      {conf: strings.Replace(b.single(), `"eth1"`, `1`, 1), code: types.ErrInvalidNetworkConfig, msg: []string{"device", "string"}},
 		"deviceID as number":    {conf: b.single(`"deviceID": 3`), code: types.ErrInvalidNetworkConfig, msg: []string{"deviceID"}},
 		"runtimeConfig as text": {conf: b.single(`"runtimeConfig": "x"`), code: types.ErrInvalidNetworkConfig, msg: []string{"runtimeConfig"}},
@@ -289,10 +297,10 @@ func TestAddRefuses(t *testing.T) {
 		"hwaddr of two NICs":    {conf: without(b.single(`"hwaddr": "` + mac + `"`)), code: types.ErrInvalidNetworkConfig, msg: []string{"several NICs", "eth1", "eth2", "device"}},
 		"two NICs chosen":       {conf: b.single(`"hwaddr": "` + b.host.mustLink("eth3").Attrs().HardwareAddr.String() + `"`), code: types.ErrInvalidNetworkConfig, msg: []string{"hwaddr", "same NIC"}},
 		"missing NIC":           {conf: strings.Replace(b.single(), `"eth1"`, `"eth9"`, 1), code: types.ErrInvalidNetworkConfig, msg: []string{"eth9", "no such NIC"}},
-		"name that is no text":  {conf: without(b.single(`"hwaddr": "` + b.host.mustLink("e\xff").Attrs().HardwareAddr.String() + `"`)), code: types.ErrInvalidNetworkConfig, msg: []string{`NIC "e\xff" could not be brought home`, "UTF-8"}},
+		"name is not UTF-8":     {conf: without(b.single(`"hwaddr": "` + b.host.mustLink("e\xff").Attrs().HardwareAddr.String() + `"`)), code: types.ErrInvalidNetworkConfig, msg: []string{`NIC "e\xff" is not moved, because it could not be returned to the host`, "UTF-8"}},
 		"loopback":              {conf: strings.Replace(b.single(), `"eth1"`, `"lo"`, 1), code: types.ErrInvalidNetworkConfig, msg: []string{"loopback"}},
 		"ipam as text":          {conf: b.single(`"ipam": "static"`), code: types.ErrInvalidNetworkConfig, msg: []string{"ipam"}},
-		"another state folder":  {conf: b.single(`"stateDir": "/srv/cni"`), code: types.ErrInvalidNetworkConfig, msg: []string{"stateDir", b.stateDir, "node.json"}},
+		"other state directory": {conf: b.single(`"stateDir": "/srv/cni"`), code: types.ErrInvalidNetworkConfig, msg: []string{"stateDir", b.stateDir, "node.json"}},
 		"log file anywhere":     {conf: b.single(`"logFile": "/etc/cron.d/x"`), code: types.ErrInvalidNetworkConfig, msg: []string{"logFile", ".log"}},
 		"log level":             {conf: b.single(`"logLevel": "loud"`), code: types.ErrInvalidNetworkConfig, msg: []string{"logLevel", "warn"}},
 		"missing namespace":     {conf: b.single(), netns: "/run/netns/none", code: types.ErrInvalidNetNS, msg: []string{"/run/netns/none"}},
@@ -318,15 +326,15 @@ func TestAddRefuses(t *testing.T) {
 				require.Contains(t, failure.Msg, m)
 			}
 			require.NotContains(t, stderr, "panic")
-			b.requireHome(before)
+			b.requireRestored(before)
 		})
 	}
 }
 
-// The NIC that the node itself needs stays.
+// A NIC that the node itself needs stays on the host.
 func TestNodesOwnNetwork(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	index := b.host.mustLink(nicName).Attrs().Index
 	refused := func(reason string, fields ...string) {
@@ -337,7 +345,7 @@ func TestNodesOwnNetwork(t *testing.T) {
 		require.Equal(t, int(types.ErrInvalidNetworkConfig), int(failure.Code))
 		require.Contains(t, failure.Msg, reason)
 		require.Contains(t, failure.Msg, "allowNodeNetwork")
-		b.requireHome(before)
+		b.requireRestored(before)
 	}
 	uplink := &netlink.Route{Gw: net.IPv4(10, 1, 2, 129), LinkIndex: index}
 	require.NoError(t, b.host.RouteAdd(uplink))
@@ -352,27 +360,27 @@ func TestNodesOwnNetwork(t *testing.T) {
 	refused("upper device br0")
 	require.NoError(t, b.host.LinkDel(bridge))
 
-	// A default route of the fabric's in a policy table is none of the node's.
+	// The node does not depend on a fabric's default route in a policy table.
 	require.NoError(t, b.host.RouteAdd(&netlink.Route{Gw: net.IPv4(10, 1, 2, 129), LinkIndex: index, Table: 77}))
 	b.must("ADD", b.single())
 	b.must("DEL", b.single())
 
 	require.NoError(t, b.host.RouteAdd(uplink))
 	const asked = `"allowNodeNetwork": true`
-	refused("here and in "+filepath.Join(b.bin, "node.json"), asked)
+	refused("in the network configuration and in "+filepath.Join(b.bin, "node.json"), asked)
 	b.node(asked)
 	refused("default route")
 	b.must("ADD", b.single(asked))
 	b.must("DEL", b.single())
 }
 
-// One NIC is given once: the second is told who has it, and leaves it alone.
+// Only one container gets the NIC. The other gets an error that names the holder, and does not touch the NIC.
 func TestOneNICTwoContainers(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
-	other := newSpace(t)
+	other := newTestNS(t)
 	calls := []rawCall{b.call("ADD", b.single()), b.call("ADD", b.single())}
 	calls[1].containerID, calls[1].netns = "c2", other.path
 	failures := make([]*types.Error, 2)
@@ -399,13 +407,13 @@ func TestOneNICTwoContainers(t *testing.T) {
 			require.Nil(t, b.host.link(nicName))
 		}
 	}
-	b.requireHome(before)
+	b.requireRestored(before)
 }
 
-// Adding what is there is refused and changes nothing.
+// A repeated ADD is refused and changes nothing.
 func TestAddTwice(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	b.must("ADD", b.single())
@@ -415,13 +423,13 @@ func TestAddTwice(t *testing.T) {
 	require.Contains(t, failure.Msg, "container c1 has it as net1")
 	require.Equal(t, pod, b.pod.snapshot())
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 }
 
-// The log goes to a file too if that is asked for.
+// The log also goes to a file if one is configured.
 func TestLogFile(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	file := filepath.Join(t.TempDir(), "made", "x.log")
 	b.node(`"logFiles": ["` + filepath.Dir(file) + `/*.log"]`)

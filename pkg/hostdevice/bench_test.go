@@ -15,11 +15,11 @@ import (
 
 var subPluginTook = regexp.MustCompile(`subPluginTook=(\S+)`)
 
-// BenchmarkAddDel attaches and gives back a NIC, each as a runtime does, by starting the plugin. own-ms is ADD without
-// the sub-plugins, del-ms is DEL, which has none, and own-% is the plugin's part of both. start-ms is what it costs here
-// to start the plugin for nothing (VERSION), which is in all of them.
+// BenchmarkAddDel attaches and releases a NIC by starting the plugin, as a runtime does. own-ms is ADD without the
+// sub-plugins, del-ms is DEL, which calls none, and own-% is the plugin's share of both. start-ms is the cost of merely
+// starting the plugin (VERSION), which all the other figures include.
 func BenchmarkAddDel(bench *testing.B) {
-	b := newBed(bench)
+	b := newTestbed(bench)
 	b.host.address(nicName, "10.1.2.130/25", "2001:db8::5/64")
 	conf := b.single(routeFields(1, 19))
 	var add, sub, del, start time.Duration

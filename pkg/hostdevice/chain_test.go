@@ -15,13 +15,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// routeFields are the two that ask for policy routes.
+// routeFields returns the two fields that request policy routes.
 func routeFields(offset, prefixLen int) string {
 	return fmt.Sprintf(`"nexthopNetAddrOffset": %d, "routeDstPrefixLen": %d`, offset, prefixLen)
 }
 
-// The specification's examples, by what the kernel has afterwards, with packets that take the policy route to a host
-// behind the leaf and come back.
+// The test runs the specification's examples and checks the kernel's state. It also sends packets along the policy
+// route to a host behind the leaf switch and back.
 func TestChain(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -83,7 +83,7 @@ func TestChain(t *testing.T) {
 			far:    "10.1.200.1",
 		},
 		{
-			name: "a negative offset does not count on a /31", nic: []string{"10.1.2.5/31"}, port: []string{"10.1.2.4/31"}, offset: -1, prefixLen: 16,
+			name: "a negative offset is ignored on a /31", nic: []string{"10.1.2.5/31"}, port: []string{"10.1.2.4/31"}, offset: -1, prefixLen: 16,
 			rules:  []string{"from 10.1.2.5 lookup 100"},
 			tables: map[int][]string{100: {"10.1.0.0/16 via 10.1.2.4 dev net1", "10.1.2.4/31 dev net1"}},
 			far:    "10.1.200.1",
@@ -138,15 +138,17 @@ func TestChain(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
+			b := newTestbed(t)
 			b.host.address(nicName, tt.nic...)
 			b.leaf.address(port, tt.port...)
 			b.leaf.address("lo", tt.far+"/32")
 			b.leaf.serve(tt.far)
-			// The pod's primary network, whose default route has to stay the only one.
+			// This is the pod's primary network, whose default route must stay the only one.
 			b.pod.veth("eth0", b.leaf, "uplink")
 			b.pod.address("eth0", "192.0.2.2/24")
-			require.NoError(t, b.pod.RouteAdd(&netlink.Route{Gw: net.IPv4(192, 0, 2, 1), LinkIndex: b.pod.mustLink("eth0").Attrs().Index}))
+			require.NoError(t,
+				b.pod.RouteAdd(&netlink.Route{Gw: net.IPv4(192, 0, 2, 1),
+					LinkIndex: b.pod.mustLink("eth0").Attrs().Index}))
 			before, mainBefore := b.host.snapshot(), b.pod.routes(254)
 
 			list := b.list("1.0.0", b.plugin(routeFields(tt.offset, tt.prefixLen)), sbr)
@@ -164,17 +166,18 @@ func TestChain(t *testing.T) {
 			require.NoError(t, b.check(list))
 
 			b.del(list)
-			b.requireHome(before)
+			b.requireRestored(before)
 			require.Empty(t, b.pod.rules(netlink.FAMILY_V4))
 			require.Nil(t, b.pod.link("net1"))
 		})
 	}
 }
 
-// Why a route that two addresses have is passed on once: a second one, added as host-device does, is refused.
-func TestKernelHasARouteOnce(t *testing.T) {
+// The kernel refuses a duplicate route that is added the way host-device adds it. That is why the plugin lists a route
+// once even if two addresses yield it.
+func TestKernelRefusesDuplicateRoute(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25", "10.1.2.131/25")
 	_, dst, err := net.ParseCIDR("10.1.0.0/19")
 	require.NoError(t, err)
@@ -184,8 +187,8 @@ func TestKernelHasARouteOnce(t *testing.T) {
 	require.ErrorIs(t, b.host.RouteAddEcmp(route), unix.EEXIST)
 }
 
-// mustAddress is the n-th IPv4 address of the NIC in the pod.
-func (b *bed) mustAddress(n int) netlink.Addr {
+// mustAddress returns the n-th IPv4 address of the NIC in the pod.
+func (b *testbed) mustAddress(n int) netlink.Addr {
 	b.t.Helper()
 	addrs, err := b.pod.AddrList(b.pod.mustLink(b.ifName), netlink.FAMILY_V4)
 	require.NoError(b.t, err)

@@ -16,8 +16,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// check says what an attachment lacks. The sub-plugin's own CHECK is not asked: it looks for routes in the main table,
-// from where sbr has taken them.
+// check returns an error for each thing that an attachment lacks. It does not call the sub-plugin's CHECK, which looks
+// for the routes in the main table, from which sbr has removed them.
 func (c *call) check(ctx context.Context) error {
 	if c.conf.prevResult == nil {
 		return errorf(types.ErrInvalidNetworkConfig, "network %q: prevResult is missing", c.conf.name)
@@ -62,7 +62,7 @@ func (c *call) check(ctx context.Context) error {
 	}
 	var expected []netip.Addr
 	for _, ip := range result.IPs {
-		// Without an index, an address belongs to the one interface there is.
+		// An address without an interface index belongs to the only interface.
 		if i := ip.Interface; i != nil && (*i < 0 || *i >= len(result.Interfaces) || result.Interfaces[*i].Name != c.args.IfName) {
 			continue
 		}
@@ -77,7 +77,8 @@ func (c *call) check(ctx context.Context) error {
 	)
 }
 
-// checkUnrecorded is right for a device without a network interface, of which there is nothing to record.
+// checkUnrecorded checks an attachment without a record. That is valid only for a device without a network interface,
+// for which nothing is recorded.
 func (c *call) checkUnrecorded() error {
 	host, err := c.openHost()
 	if err != nil {
@@ -88,10 +89,11 @@ func (c *call) checkUnrecorded() error {
 	if err == nil && chosen.link == nil {
 		return nil
 	}
-	return errorf(types.ErrUnknownContainer, "interface %s of container %s is not recorded as attached", c.args.IfName, c.args.ContainerID)
+	return errorf(types.ErrUnknownContainer, "interface %s of container %s is not recorded as attached",
+		c.args.IfName, c.args.ContainerID)
 }
 
-// checkAddresses says which addresses a link lacks.
+// checkAddresses returns an error for each expected address that a link lacks.
 func checkAddresses(in *nic.Place, link netlink.Link, expected []netip.Addr) error {
 	addrs, err := in.Addresses(link.Attrs().Index)
 	if err != nil {
@@ -104,14 +106,15 @@ func checkAddresses(in *nic.Place, link netlink.Link, expected []netip.Addr) err
 	var errs []error
 	for _, addr := range expected {
 		if !have[addr] {
-			errs = append(errs, fmt.Errorf("interface %s of the container has lost its address %s", link.Attrs().Name, addr))
+			errs = append(errs,
+				fmt.Errorf("interface %s of the container has lost its address %s", link.Attrs().Name, addr))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// checkRoutes says which policy routes are missing. A route in the main table is there for all; where sbr has put it
-// into another, a rule must lead from the address to that table.
+// checkRoutes returns an error for each missing policy route. A route in the main table applies to all traffic. If sbr
+// has moved the route to another table, a rule must select that table for the source address.
 func checkRoutes(in *nic.Place, link netlink.Link, routes []recordedRoute) error {
 	if len(routes) == 0 {
 		return nil
@@ -141,13 +144,15 @@ func checkRoutes(in *nic.Place, link netlink.Link, routes []recordedRoute) error
 		case len(tables) == 0:
 			errs = append(errs, fmt.Errorf("the container has lost the route %s via %s", want.Dst, want.Via))
 		case !led:
-			errs = append(errs, fmt.Errorf("the container has no rule that leads from %s to its route %s via %s", want.From, want.Dst, want.Via))
+			errs = append(errs,
+				fmt.Errorf("the container has no rule that leads from %s to its route %s via %s",
+					want.From, want.Dst, want.Via))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// samePrefix compares the library's form of a prefix, in which nil is everything.
+// samePrefix compares p with a prefix of the netlink library, in which nil means the default route.
 func samePrefix(n *net.IPNet, p netip.Prefix) bool {
 	if n == nil {
 		return p.Bits() == 0

@@ -30,7 +30,7 @@ const (
 	defaultStateDir = "/var/lib/cni/amd-host-device"
 )
 
-// The fields that are this plugin's own. All others are for the sub-plugin, and reach it as they came.
+// These are the plugin's own fields. All other fields are passed to the sub-plugin unchanged.
 const (
 	fieldOffset      = "nexthopNetAddrOffset"
 	fieldPrefixLen   = "routeDstPrefixLen"
@@ -41,11 +41,11 @@ const (
 	fieldAttachments = "cni.dev/valid-attachments"
 )
 
-// ownFields do not reach the sub-plugin.
+// ownFields are not passed to the sub-plugin.
 var ownFields = []string{fieldOffset, fieldPrefixLen, fieldAllow, fieldStateDir, fieldLogFile, fieldLogLevel}
 
-// readFields are the sub-plugin's that this plugin reads as well. The sub-plugin takes them in any spelling of upper and
-// lower case, so that it could be made to take another NIC than the one that was chosen and looked at here.
+// readFields are the sub-plugin's fields that this plugin also reads. The sub-plugin matches field names
+// case-insensitively, so another spelling could make it move a different NIC than the one that this plugin checked.
 var readFields = []string{"cniVersion", "name", "type", "device", "hwaddr", "kernelpath", "deviceID", "pciBusID",
 	"runtimeConfig", "ipam", "useInterfaceNetwork", "prevResult", fieldAttachments}
 
@@ -54,36 +54,37 @@ type config struct {
 	cniVersion string
 	name       string
 
-	// routes says which policy routes are wanted, nil for none.
+	// routes specifies the policy routes to derive, or is nil for none.
 	routes *policyroute.Config
-	// alone is the name of the one field of the two that came without the other.
+	// alone names the route field that is set when the other of the two is missing.
 	alone string
-	// allowNodeNetwork lets a NIC go into a pod that the node itself needs: the node allows it too.
+	// allowNodeNetwork allows moving a NIC that the node itself needs. It is true only if the node configuration allows
+	// that too.
 	allowNodeNetwork bool
-	logFile          string // empty: none
+	logFile          string // empty for no log file
 	logLevel         slog.Level
 
-	// What the NIC is chosen by, as the sub-plugin takes it.
+	// These fields select the NIC, with the same meaning as in the sub-plugin.
 	device     string // interface name on the host
 	hwAddr     net.HardwareAddr
 	kernelPath string // below /sys/devices
 	deviceID   string // PCI address or name on the auxiliary bus
-	// deviceField is the field that deviceID is from.
+	// deviceField names the field that deviceID came from.
 	deviceField string
 
-	ipamType            string // empty: none given
+	ipamType            string // empty if no IPAM plugin is configured
 	useInterfaceNetwork bool
 	prevResult          json.RawMessage
 	validAttachments    []types.GCAttachment
 	hasAttachments      bool
 
-	// raw is everything that was passed.
+	// raw holds all fields as they were passed.
 	raw map[string]json.RawMessage
 }
 
-// parseConfig reads the configuration. Without an error in the first place, the second is about fields that break a
-// rule; each of them has its default then, so that an attachment can be ended whatever has become of its
-// configuration.
+// parseConfig parses the network configuration. The first error means that the input is not a JSON object. The second
+// error lists invalid fields, which keep their defaults, so that an attachment can be released even if its
+// configuration has become invalid.
 func parseConfig(stdin []byte, node *nodeConfig) (*config, error, error) {
 	c := &config{}
 	if err := json.Unmarshal(stdin, &c.raw); err != nil {
@@ -108,7 +109,8 @@ func parseConfig(stdin []byte, node *nodeConfig) (*config, error, error) {
 		c.prevResult = raw
 	}
 	if raw, ok := c.raw[fieldAttachments]; ok {
-		c.hasAttachments = f.decode(fieldAttachments, &c.validAttachments, "a list of objects with containerID and ifname") || isNull(raw)
+		c.hasAttachments = f.decode(fieldAttachments, &c.validAttachments,
+			"a list of objects with containerID and ifname") || isNull(raw)
 	}
 	if len(f.errs) > 0 {
 		return c, nil, errorf(types.ErrInvalidNetworkConfig, "network %q: %w", c.name, errors.Join(f.errs...))
@@ -116,21 +118,21 @@ func parseConfig(stdin []byte, node *nodeConfig) (*config, error, error) {
 	return c, nil, nil
 }
 
-// parseOwn reads the fields that are not the sub-plugin's.
+// parseOwn parses the plugin's own fields.
 func (c *config) parseOwn(f *fields, node *nodeConfig) {
 	for _, name := range slices.Sorted(maps.Keys(c.raw)) {
 		for _, known := range slices.Concat(ownFields, readFields) {
 			if name != known && strings.EqualFold(name, known) {
-				f.fail("%.64q is not a field: it is written %s", name, known)
+				f.fail("%.64q is not a field: spell it %s", name, known)
 			}
 		}
 	}
 	var routes policyroute.Config
-	hasOffset := f.decode(fieldOffset, &routes.NexthopOffset, "an integer of 64 bits")
+	hasOffset := f.decode(fieldOffset, &routes.NexthopOffset, "a 64-bit integer")
 	hasPrefixLen := f.decode(fieldPrefixLen, &routes.DstPrefixLen, "an integer from 0 to 32")
 	if hasPrefixLen && (routes.DstPrefixLen < 0 || routes.DstPrefixLen > 32) {
 		hasPrefixLen = false
-		f.fail("%s is %d: allowed is an integer from 0 to 32", fieldPrefixLen, routes.DstPrefixLen)
+		f.fail("%s is %d: it must be an integer from 0 to 32", fieldPrefixLen, routes.DstPrefixLen)
 	}
 	switch {
 	case hasOffset && hasPrefixLen:
@@ -143,12 +145,14 @@ func (c *config) parseOwn(f *fields, node *nodeConfig) {
 	f.decode(fieldAllow, &c.allowNodeNetwork, "true or false")
 	c.allowNodeNetwork = c.allowNodeNetwork && node.AllowNodeNetwork
 	if dir := f.string(fieldStateDir); dir != "" && dir != node.StateDir {
-		f.fail("%s is %q, but the node says where attachments are recorded: %s; leave the field out, or put the directory into %s on each node",
+		f.fail("%s is %q, but the node configuration sets the state directory to %s; remove the field, "+
+			"or set the directory in %s on each node",
 			fieldStateDir, dir, node.StateDir, node.file)
 	}
 	if file := f.string(fieldLogFile); file != "" {
 		if path.Clean(file) != file || !node.allowsLog(file) {
-			f.fail("%s is %q, which the node does not allow: allowed are regular files that match %s; %s on each node can allow others (logFiles)",
+			f.fail("%s is %q, which the node does not allow: it must be a regular file that matches %s; "+
+				"to allow other files, set logFiles in %s on each node",
 				fieldLogFile, file, strings.Join(node.LogFiles, ", "), node.file)
 		} else {
 			c.logFile = file
@@ -156,12 +160,12 @@ func (c *config) parseOwn(f *fields, node *nodeConfig) {
 	}
 	if level := f.string(fieldLogLevel); level != "" {
 		if err := c.logLevel.UnmarshalText([]byte(level)); err != nil {
-			f.fail("%s is %.64q: allowed are debug, info, warn and error", fieldLogLevel, level)
+			f.fail("%s is %.64q: it must be debug, info, warn or error", fieldLogLevel, level)
 		}
 	}
 }
 
-// parseSelectors reads what the NIC is chosen by.
+// parseSelectors parses the fields that select the NIC.
 func (c *config) parseSelectors(f *fields) {
 	if c.device = f.string("device"); c.device != "" {
 		if err := nic.ValidateName(c.device); err != nil {
@@ -172,12 +176,12 @@ func (c *config) parseSelectors(f *fields) {
 	if hwAddr := f.string("hwaddr"); hwAddr != "" {
 		var err error
 		if c.hwAddr, err = net.ParseMAC(hwAddr); err != nil {
-			f.fail("hwaddr is %.64q: allowed is a hardware address such as 02:00:5e:10:00:01", hwAddr)
+			f.fail("hwaddr is %.64q: it must be a hardware address such as 02:00:5e:10:00:01", hwAddr)
 		}
 	}
 	if c.kernelPath = f.string("kernelpath"); c.kernelPath != "" {
 		if !strings.HasPrefix(c.kernelPath, "/sys/devices/") || path.Clean(c.kernelPath) != c.kernelPath {
-			f.fail("kernelpath is %.256q: allowed is a path below /sys/devices without . and ..", c.kernelPath)
+			f.fail("kernelpath is %.256q: it must be a path below /sys/devices without . and ..", c.kernelPath)
 			c.kernelPath = ""
 		}
 	}
@@ -185,7 +189,7 @@ func (c *config) parseSelectors(f *fields) {
 		DeviceID string `json:"deviceID"`
 	}
 	f.decode("runtimeConfig", &runtime, "an object whose deviceID is a string")
-	// The runtime's choice comes first, as the sub-plugin has it.
+	// The runtime's choice takes precedence, as it does in the sub-plugin.
 	for _, from := range []struct{ field, value string }{
 		{"runtimeConfig.deviceID", runtime.DeviceID},
 		{"deviceID", f.string("deviceID")},
@@ -194,20 +198,22 @@ func (c *config) parseSelectors(f *fields) {
 		switch {
 		case from.value == "":
 		case !nic.IsDeviceName(from.value):
-			f.fail("%s is %.64q: allowed is a PCI address such as 0000:03:00.1, or a name on the auxiliary bus", from.field, from.value)
+			f.fail("%s is %.64q: it must be a PCI address such as 0000:03:00.1, or a name on the auxiliary bus",
+				from.field, from.value)
 		case c.deviceID == "":
 			c.deviceID, c.deviceField = from.value, from.field
 		}
 	}
 }
 
-// hasSelector says whether the configuration chooses a NIC at all.
+// hasSelector reports whether the configuration selects a NIC at all.
 func (c *config) hasSelector() bool {
 	return c.device != "" || c.hwAddr != nil || c.kernelPath != "" || c.deviceID != ""
 }
 
-// forSubPlugin is the configuration for the sub-plugin: without the fields that are this plugin's own, with the NIC's
-// name (empty for a device that has none) and IPAM configuration (nil: as given). All else is as it was passed.
+// forSubPlugin returns the configuration for the sub-plugin. It removes this plugin's own fields and sets the NIC's
+// name and the IPAM configuration. device is empty for a device without an interface, and a nil ipam keeps the IPAM
+// configuration as given. All other fields stay unchanged.
 func (c *config) forSubPlugin(device string, ipam *ipamConfig) ([]byte, error) {
 	out := maps.Clone(c.raw)
 	for _, own := range ownFields {
@@ -215,7 +221,7 @@ func (c *config) forSubPlugin(device string, ipam *ipamConfig) ([]byte, error) {
 	}
 	set := map[string]any{"type": subPlugin}
 	if device != "" {
-		// So that both plugins take the same NIC.
+		// The name makes sure that both plugins use the same NIC.
 		set["device"] = device
 	} else if c.deviceID != "" {
 		set["pciBusID"] = c.deviceID
@@ -233,7 +239,7 @@ func (c *config) forSubPlugin(device string, ipam *ipamConfig) ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// fields reads single fields of an object and collects what is wrong with them.
+// fields decodes the fields of a JSON object one by one and collects the errors.
 type fields struct {
 	raw  map[string]json.RawMessage
 	errs []error
@@ -243,14 +249,14 @@ func (f *fields) fail(format string, args ...any) {
 	f.errs = append(f.errs, fmt.Errorf(format, args...))
 }
 
-// decode reads a field and says whether it is there and right. Null is as good as not there.
+// decode decodes a field and reports whether it is present and valid. A null value counts as absent.
 func (f *fields) decode(name string, into any, allowed string) bool {
 	raw := f.raw[name]
 	if isNull(raw) {
 		return false
 	}
 	if err := json.Unmarshal(raw, into); err != nil {
-		f.fail("%s is %.64s: allowed is %s", name, raw, allowed)
+		f.fail("%s is %.64s: it must be %s", name, raw, allowed)
 		return false
 	}
 	return true

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 
-// nodeDefaults is what a node without a file has.
+// nodeDefaults returns the configuration of a node without a configuration file.
 func nodeDefaults(t *testing.T) *nodeConfig {
 	t.Helper()
 	node, err := readNodeConfig("/nowhere/amd-host-device.json")
@@ -34,12 +34,12 @@ func TestParseConfig(t *testing.T) {
 	c := parse(t, `{"cniVersion": "0.3.1", "name": "n", "type": "amd-host-device", "nexthopNetAddrOffset": 1, "routeDstPrefixLen": 19,
 		"deviceID": "0000:03:00.1", "pciBusID": "0000:03:00.2", "runtimeConfig": {"deviceID": "0000:03:00.3"}}`)
 	require.Equal(t, &policyroute.Config{NexthopOffset: 1, DstPrefixLen: 19}, c.routes)
-	require.Equal(t, "0000:03:00.3", c.deviceID, "the runtime's choice comes first")
+	require.Equal(t, "0000:03:00.3", c.deviceID, "the runtime's choice takes precedence")
 	require.Equal(t, "runtimeConfig.deviceID", c.deviceField)
 
 	c = parse(t, `{"deviceID": "mlx5_core.sf.2", "pciBusID": "0000:03:00.2", "nexthopNetAddrOffset": 0, "routeDstPrefixLen": 0}`)
 	require.Equal(t, "mlx5_core.sf.2", c.deviceID)
-	require.Equal(t, &policyroute.Config{}, c.routes, "zeros are there")
+	require.Equal(t, &policyroute.Config{}, c.routes, "zero values count as set")
 	require.Equal(t, "0000:03:00.2", parse(t, `{"deviceID": "", "pciBusID": "0000:03:00.2"}`).deviceID)
 	require.Equal(t, int64(1)<<32, parse(t, `{"nexthopNetAddrOffset": 4294967296, "routeDstPrefixLen": 0}`).routes.NexthopOffset)
 
@@ -49,25 +49,25 @@ func TestParseConfig(t *testing.T) {
 	require.Equal(t, fieldOffset, parse(t, `{"nexthopNetAddrOffset": 0}`).alone)
 	require.Equal(t, fieldPrefixLen, parse(t, `{"routeDstPrefixLen": 0}`).alone)
 	require.Empty(t, parse(t, `{}`).alone)
-	require.False(t, parse(t, `{}`).hasSelector(), "no deviceID is no panic")
+	require.False(t, parse(t, `{}`).hasSelector(), "a missing deviceID does not panic")
 }
 
 func TestParseConfigRefuses(t *testing.T) {
 	for text, want := range map[string]string{
-		`{"routeDstPrefixLen": 1e1}`:                     "routeDstPrefixLen is 1e1: allowed is an integer from 0 to 32",
+		`{"routeDstPrefixLen": 1e1}`:                     "routeDstPrefixLen is 1e1: it must be an integer from 0 to 32",
 		`{"routeDstPrefixLen": 19.0}`:                    "routeDstPrefixLen is 19.0",
 		`{"routeDstPrefixLen": true}`:                    "routeDstPrefixLen is true",
 		`{"routeDstPrefixLen": [19]}`:                    "routeDstPrefixLen is [19]",
 		`{"nexthopNetAddrOffset": -0.0}`:                 "nexthopNetAddrOffset",
 		`{"nexthopNetAddrOffset": 1e400}`:                "nexthopNetAddrOffset",
-		`{"nexthopNetAddrOffset": "01"}`:                 `nexthopNetAddrOffset is "01": allowed is an integer of 64 bits`,
+		`{"nexthopNetAddrOffset": "01"}`:                 `nexthopNetAddrOffset is "01": it must be a 64-bit integer`,
 		`{"nexthopNetAddrOffset": 1.5}`:                  "nexthopNetAddrOffset is 1.5",
 		`{"nexthopNetAddrOffset": 9223372036854775808}`:  "nexthopNetAddrOffset is 9223372036854775808",
 		`{"nexthopNetAddrOffset": -9223372036854775809}`: "nexthopNetAddrOffset is -9223372036854775809",
-		`{"routeDstPrefixLen": 33}`:                      "routeDstPrefixLen is 33: allowed is an integer from 0 to 32",
-		`{"routeDstPrefixLen": -1}`:                      "routeDstPrefixLen is -1: allowed is an integer from 0 to 32",
-		`{"NEXTHOPNETADDROFFSET": 1}`:                    "it is written nexthopNetAddrOffset",
-		`{"device": "eth1", "pcibusid": "0000:00:03.0"}`: `"pcibusid" is not a field: it is written pciBusID`,
+		`{"routeDstPrefixLen": 33}`:                      "routeDstPrefixLen is 33: it must be an integer from 0 to 32",
+		`{"routeDstPrefixLen": -1}`:                      "routeDstPrefixLen is -1: it must be an integer from 0 to 32",
+		`{"NEXTHOPNETADDROFFSET": 1}`:                    "spell it nexthopNetAddrOffset",
+		`{"device": "eth1", "pcibusid": "0000:00:03.0"}`: `"pcibusid" is not a field: spell it pciBusID`,
 		`{"runtimeConfig": {}, "runtimeconfig": {}}`:     `"runtimeconfig" is not a field`,
 		`{"deviceID": ".."}`:                             "deviceID",
 		`{"deviceID": "0000:03:00.1/../../class"}`:       "deviceID",
@@ -77,8 +77,8 @@ func TestParseConfigRefuses(t *testing.T) {
 		`{"ipam": {"type": 1}}`:                          "ipam",
 		`{"allowNodeNetwork": "yes"}`:                    "allowNodeNetwork",
 		`{"stateDir": "/var/../etc"}`:                    "stateDir",
-		`{"stateDir": "/srv/cni"}`:                       "the node says where attachments are recorded: /var/lib/cni/amd-host-device",
-		`{"logFile": "/etc/x.log"}`:                      "allowed are regular files that match /var/log/amd-host-device*.log",
+		`{"stateDir": "/srv/cni"}`:                       "the node configuration sets the state directory to /var/lib/cni/amd-host-device",
+		`{"logFile": "/etc/x.log"}`:                      "it must be a regular file that matches /var/log/amd-host-device*.log",
 		`{"logFile": "/var/log/kern.log"}`:               "logFile",
 		`{"logFile": "/var/log/amd-host-device/x.log"}`:  "logFile",
 		`{"cni.dev/valid-attachments": {}}`:              "cni.dev/valid-attachments",
@@ -88,7 +88,7 @@ func TestParseConfigRefuses(t *testing.T) {
 		require.ErrorContains(t, invalid, want, text)
 		require.Equal(t, int(types.ErrInvalidNetworkConfig), int(asCNI(invalid).(*types.Error).Code))
 		require.NotNil(t, c)
-		require.Nil(t, c.routes, "what is wrong has its default")
+		require.Nil(t, c.routes, "an invalid field keeps its default")
 		require.Empty(t, c.logFile)
 		require.False(t, c.allowNodeNetwork)
 		require.Empty(t, c.deviceID)
@@ -98,7 +98,7 @@ func TestParseConfigRefuses(t *testing.T) {
 		require.Error(t, err, text)
 		require.Equal(t, int(types.ErrDecodingFailure), int(asCNI(err).(*types.Error).Code), text)
 	}
-	// All that is wrong is said at once.
+	// One error reports all invalid fields.
 	_, _, invalid := parseConfig([]byte(`{"name": "n", "routeDstPrefixLen": -1, "device": 1, "logLevel": "x"}`), nodeDefaults(t))
 	for _, part := range []string{`network "n"`, "routeDstPrefixLen", "device", "logLevel"} {
 		require.ErrorContains(t, invalid, part)
@@ -120,7 +120,7 @@ func configSeeds() [][]byte {
 	return seeds
 }
 
-// requireConfigSound checks what holds for whatever a runtime passes.
+// requireConfigSound checks the properties that hold for any input from a runtime.
 func requireConfigSound(t *testing.T, data []byte) {
 	t.Helper()
 	c, err, invalid := parseConfig(data, nodeDefaults(t))
@@ -130,7 +130,9 @@ func requireConfigSound(t *testing.T, data []byte) {
 	require.True(t, c.routes == nil || c.routes.DstPrefixLen >= 0 && c.routes.DstPrefixLen <= 32)
 	require.NotContains(t, c.deviceID, "/")
 	require.NotEqual(t, "..", c.deviceID)
-	require.True(t, c.logFile == "" || strings.HasPrefix(c.logFile, "/var/log/amd-host-device") && strings.HasSuffix(c.logFile, ".log"))
+	require.True(t,
+		c.logFile == "" || strings.HasPrefix(c.logFile, "/var/log/amd-host-device") && strings.HasSuffix(c.logFile,
+			".log"))
 	require.NotContains(t, strings.TrimPrefix(c.logFile, "/var/log/"), "/")
 	require.False(t, c.allowNodeNetwork)
 	out, err := c.forSubPlugin("eth1", staticConfig(nil, nil))

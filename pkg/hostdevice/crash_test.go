@@ -22,29 +22,29 @@ import (
 // crashEnv sets the size of TestKilledAnywhere as NICs x rounds, such as 50x20.
 const crashEnv = "NETWORKDRIVER_CRASH"
 
-// station is one NIC with its pod, which are used again in each round.
-type station struct {
-	*bed
-	pod  *space
+// slot is one NIC and its pod, which every round reuses.
+type slot struct {
+	*testbed
+	pod  *testNS
 	conf string
 	id   string
 }
 
-func (s *station) call(verb string) rawCall {
+func (s *slot) call(verb string) rawCall {
 	return rawCall{verb: verb, containerID: s.id, ifName: "net1", netns: s.pod.path, conf: s.conf}
 }
 
-// tally counts what kills have hit.
+// tally counts the calls that were killed and times those that were not.
 type tally struct {
 	mu     sync.Mutex // guards what follows
 	killed map[string]int
-	moved  int // NICs that were away from home when ADD was killed
+	moved  int // killed ADDs that left the NIC outside the host's namespace
 	took   map[string][]time.Duration
 }
 
 func newTally() *tally { return &tally{killed: map[string]int{}, took: map[string][]time.Duration{}} }
 
-// usual is how long a call takes that is not killed.
+// usual returns the median duration of a call that is not killed.
 func (c *tally) usual(verb string) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,8 +55,8 @@ func (c *tally) usual(verb string) time.Duration {
 	return sorted[len(sorted)/2]
 }
 
-// run calls the plugin, kills it at some moment if told to, and says whether it ended well.
-func (s *station) run(t *testing.T, verb string, kill bool, c *tally) (ok bool, output string) {
+// run calls the plugin, kills it at a random moment if kill is set, and reports whether the call succeeded.
+func (s *slot) run(t *testing.T, verb string, kill bool, c *tally) (ok bool, output string) {
 	t.Helper()
 	var out bytes.Buffer
 	var cmd *exec.Cmd
@@ -82,8 +82,8 @@ func (s *station) run(t *testing.T, verb string, kill bool, c *tally) (ok bool, 
 	return err == nil, out.String()
 }
 
-// Pods come and go on many NICs at once while the plugin is killed at any moment; its sub-plugins go on. Whatever DEL
-// or GC find then, the host is as it was in the end, each time.
+// Pods start and stop on many NICs at once, while the plugin is killed at random moments and its sub-plugins keep
+// running. Whatever state DEL or GC find, the host has its original state after each round.
 func TestKilledAnywhere(t *testing.T) {
 	t.Parallel()
 	nics, rounds := 6, 3
@@ -91,23 +91,23 @@ func TestKilledAnywhere(t *testing.T) {
 		_, err := fmt.Sscanf(size, "%dx%d", &nics, &rounds)
 		require.NoError(t, err, "%s is NICs x rounds, such as 50x20", crashEnv)
 	}
-	b := newBed(t)
-	stations := make([]*station, nics)
-	for i := range stations {
+	b := newTestbed(t)
+	slots := make([]*slot, nics)
+	for i := range slots {
 		name := fmt.Sprintf("fab%d", i)
 		b.host.veth(name, b.leaf, "p"+name)
 		b.host.address(name, fmt.Sprintf("10.1.%d.130/25", i), fmt.Sprintf("10.2.%d.5/31", i), fmt.Sprintf("2001:db8:%d::5/64", i))
-		s := &station{bed: b, pod: newSpace(t), id: fmt.Sprintf("pod%d", i)}
+		s := &slot{testbed: b, pod: newTestNS(t), id: fmt.Sprintf("pod%d", i)}
 		s.conf = strings.Replace(b.single(routeFields(1, 16)), `"eth1"`, fmt.Sprintf("%q", name), 1)
-		stations[i] = s
+		slots[i] = s
 	}
 	before := b.host.snapshot()
 	counts := newTally()
 	for round := range rounds {
 		var wg sync.WaitGroup
-		for i, s := range stations {
+		for i, s := range slots {
 			wg.Go(func() {
-				// Most are killed; some live through a round, and are killed when they end.
+				// Most ADDs are killed. The others complete, and their DEL is killed instead.
 				killAdd := round > 0 && rand.IntN(4) > 0
 				ok, out := s.run(t, "ADD", killAdd, counts)
 				if !killAdd && !ok {
@@ -125,7 +125,7 @@ func TestKilledAnywhere(t *testing.T) {
 						t.Errorf("round %d: DEL of %s: %s", round, s.id, out)
 					}
 					if rand.IntN(3) == 0 {
-						break // GC finds it
+						break // leave the attachment for GC
 					}
 				}
 			})
@@ -134,7 +134,7 @@ func TestKilledAnywhere(t *testing.T) {
 		_, stderr, failure := b.run(rawCall{verb: "GC", conf: b.single(`"cni.dev/valid-attachments": []`)})
 		require.Nil(t, failure, "round %d: GC: %v\n%s", round, failure, stderr)
 		require.Equal(t, before, b.host.snapshot(), "round %d", round)
-		for _, s := range stations {
+		for _, s := range slots {
 			links, err := s.pod.LinkList()
 			require.NoError(t, err)
 			require.Len(t, links, 1, "round %d: %s has more than lo", round, s.id)
@@ -146,31 +146,31 @@ func TestKilledAnywhere(t *testing.T) {
 			return
 		}
 	}
-	t.Logf("%d NICs, %d rounds: killed %v, with the NIC away from home %d times; ADD takes %v, DEL %v", nics, rounds, counts.killed,
+	t.Logf("%d NICs, %d rounds: killed %v, with the NIC outside the host %d times; ADD takes %v, DEL %v", nics, rounds, counts.killed,
 		counts.moved, counts.usual("ADD"), counts.usual("DEL"))
 	require.NotZero(t, counts.killed["ADD"]+counts.killed["DEL"])
 }
 
-// linkExists is asked while others work.
-func (s *space) linkExists(name string) bool {
+// linkExists reports whether the link exists. It is safe to call while other goroutines move links.
+func (s *testNS) linkExists(name string) bool {
 	_, err := s.LinkByName(name)
 	return err == nil
 }
 
-// Many calls for few NICs at once: each NIC has one owner at a time, none is lost, and no record either.
-func TestManyForFew(t *testing.T) {
+// Many concurrent calls compete for few NICs. Each NIC has one owner at a time, and no NIC or record is lost.
+func TestContentionForNICs(t *testing.T) {
 	t.Parallel()
 	const nics, pods, turns = 3, 8, 2
-	b := newBed(t)
+	b := newTestbed(t)
 	for i := range nics {
 		name := fmt.Sprintf("fab%d", i)
 		b.host.veth(name, b.leaf, "p"+name)
 		b.host.address(name, fmt.Sprintf("10.1.%d.130/25", i))
 	}
 	before := b.host.snapshot()
-	var spaces []*space
+	var namespaces []*testNS
 	for range pods {
-		spaces = append(spaces, newSpace(t))
+		namespaces = append(namespaces, newTestNS(t))
 	}
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards wins
@@ -178,7 +178,7 @@ func TestManyForFew(t *testing.T) {
 	for i := range pods {
 		wg.Go(func() {
 			for range turns {
-				s := &station{bed: b, pod: spaces[i], id: fmt.Sprintf("pod%d", i)}
+				s := &slot{testbed: b, pod: namespaces[i], id: fmt.Sprintf("pod%d", i)}
 				s.conf = strings.Replace(b.single(), `"eth1"`, fmt.Sprintf("%q", fmt.Sprintf("fab%d", i%nics)), 1)
 				counts := newTally()
 				if ok, out := s.run(t, "ADD", false, counts); ok {
@@ -196,5 +196,5 @@ func TestManyForFew(t *testing.T) {
 	}
 	wg.Wait()
 	require.NotZero(t, wins)
-	b.requireHome(before)
+	b.requireRestored(before)
 }

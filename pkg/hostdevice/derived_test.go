@@ -24,7 +24,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// driverNIC is the NIC as a device of the network driver, of which moving it asks no more.
+// driverNIC presents the NIC as a device of the network driver, with only the methods that moving it needs.
 type driverNIC struct {
 	drivertypes.Device
 	id   nic.Identity
@@ -52,9 +52,9 @@ func (o oneNetwork) NamespaceLabels(context.Context, string) (labels.Set, error)
 
 func (o oneNetwork) Create(context.Context, *v2alpha1.CiliumNetworkDriverAddress) error { return nil }
 
-// tableOf returns the rules for what is sent from the address, and all that the table has that they lead to, but for the table's number
-// and the rules' priority, which are for each program to choose.
-func (s *space) tableOf(addr netip.Addr) (rules, routes []string) {
+// tableOf returns the rules for traffic from the address and all routes in the table that they select. It omits the
+// table number and the rule priority, which each program chooses for itself.
+func (s *testNS) tableOf(addr netip.Addr) (rules, routes []string) {
 	s.t.Helper()
 	list, err := s.RuleList(netlink.FAMILY_V4)
 	require.NoError(s.t, err)
@@ -77,26 +77,26 @@ func (s *space) tableOf(addr netip.Addr) (rules, routes []string) {
 	return rules, routes
 }
 
-// A NIC that joins a network of the driver with derived routes gets the table that sbr makes of this plugin's result for the same NIC
-// with the same address, route for route, and the same rule.
-func TestDerivedAsByTheDriver(t *testing.T) {
+// A NIC that joins a network of the driver with derived routes gets the same rule and the same routes that sbr creates
+// from this plugin's result for the same NIC and address.
+func TestDerivedRoutesMatchTheDriver(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		addr      string
 		offset    int
 		prefixLen int
-		routes    int // of the table
+		routes    int // the number of routes in the table
 	}{
 		{"10.1.2.130/25", 1, 19, 2},
 		{"10.1.2.130/25", 126, 0, 2},
 		{"10.1.2.5/31", 1, 16, 2},
 		{"10.1.2.4/31", 0, 30, 2},
-		{"10.1.2.5/24", 255, 16, 1}, // beyond the subnet
-		{"10.1.2.5/24", 1, 24, 1},   // not shorter
+		{"10.1.2.5/24", 255, 16, 1}, // the offset is outside the subnet
+		{"10.1.2.5/24", 1, 24, 1},   // the destination prefix is not shorter than the address's
 	} {
 		t.Run(fmt.Sprintf("%s+%d to %d", tt.addr, tt.offset, tt.prefixLen), func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
+			b := newTestbed(t)
 			prefix := netip.MustParsePrefix(tt.addr)
 			b.host.address(nicName, tt.addr)
 			list := b.list("1.0.0", b.plugin(routeFields(tt.offset, tt.prefixLen)), sbr)
@@ -132,7 +132,7 @@ func TestDerivedAsByTheDriver(t *testing.T) {
 			link, err := host.ByName(nicName)
 			require.NoError(t, err)
 			dev := driverNIC{id: nic.Identity{Kind: "veth", Index: link.Attrs().Index}, host: nic.Read(link)}
-			b.pod = newSpace(t)
+			b.pod = newTestNS(t)
 			mover := podnet.New(log, podnet.Config{HostNetNS: b.host.path})
 			_, err = mover.Attach(t.Context(), b.pod.path, dev, link.Attrs().Index, row.Config)
 			require.NoError(t, err)

@@ -10,7 +10,7 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 )
 
-// codedError is an error with the code that a CNI error object is to have.
+// codedError is an error with a code for the CNI error object.
 type codedError struct {
 	code uint
 	err  error
@@ -24,7 +24,8 @@ func errorf(code uint, format string, args ...any) error {
 	return &codedError{code: code, err: fmt.Errorf(format, args...)}
 }
 
-// asCNI makes the CNI error object of an error: its whole text, and the code of the innermost error that has one.
+// asCNI converts an error to a CNI error object with the error's full text. The code is that of a wrapped [codedError],
+// or else that of a sub-plugin's error.
 func asCNI(err error) error {
 	if err == nil {
 		return nil

@@ -16,15 +16,15 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 )
 
-// executor runs sub-plugins with the environment that the runtime gave. They inherit the file of a lock: as long as one
-// of them lives, the lock is held. The library's own way of running them brings an HTTP stack into a program that
-// starts and ends all the time, and lets nothing be inherited.
+// executor runs sub-plugins with the environment that the runtime passed. They inherit a lock file, so the lock stays
+// held while any of them runs. The CNI library's executor cannot pass on a file, and it would link an HTTP stack into a
+// program that is started for every pod.
 type executor struct {
 	path string   // CNI_PATH
-	file *os.File // nil: nothing to inherit
+	file *os.File // the lock file to inherit, or nil
 }
 
-// find returns where a plugin is.
+// find returns the path of a plugin's executable.
 func (e executor) find(plugin string) (string, error) {
 	if plugin == "" || strings.ContainsRune(plugin, filepath.Separator) {
 		return "", errorf(types.ErrInvalidNetworkConfig, "%.64q is not the name of a plugin", plugin)
@@ -46,7 +46,7 @@ func (e executor) run(ctx context.Context, verb, plugin string, conf []byte) ([]
 	}
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, path)
-	cmd.Env = append(os.Environ(), "CNI_COMMAND="+verb) // the last value counts
+	cmd.Env = append(os.Environ(), "CNI_COMMAND="+verb) // the last value of a variable wins
 	cmd.Stdin = bytes.NewReader(conf)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if e.file != nil {
@@ -59,6 +59,6 @@ func (e executor) run(ctx context.Context, verb, plugin string, conf []byte) ([]
 		}
 		return nil, fmt.Errorf("%s of plugin %s: %w (%w)", verb, path, failure, err)
 	}
-	_, _ = stderr.WriteTo(os.Stderr) // for people only
+	_, _ = stderr.WriteTo(os.Stderr) // the output is only a log, so a failure does not matter
 	return stdout.Bytes(), nil
 }

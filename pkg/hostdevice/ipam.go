@@ -26,13 +26,13 @@ type ipamAddress struct {
 	Address netip.Prefix `json:"address"`
 }
 
-// staticConfig has the addresses that a NIC keeps, and the routes. It is nil if there is neither.
+// staticConfig returns the static IPAM configuration for the addresses and routes, or nil if there are none.
 func staticConfig(addrs []nic.Address, routes []policyroute.Route) *ipamConfig {
 	c := &ipamConfig{Type: staticIPAM}
 	seen := map[string]bool{}
 	add := func(route *types.Route) {
-		// Two addresses of one network have the same route. The kernel has a table's routes once, and an ADD that repeats
-		// one fails; sbr copies it into the table of each address.
+		// Two addresses in one subnet yield the same route. The kernel refuses a duplicate route, which would fail the
+		// ADD, so list the route once. sbr copies it into the table of each address.
 		if key := fmt.Sprint(route.Dst.String(), route.GW); !seen[key] {
 			seen[key] = true
 			c.Routes = append(c.Routes, route)
@@ -42,7 +42,7 @@ func staticConfig(addrs []nic.Address, routes []policyroute.Route) *ipamConfig {
 		prefix, onLink := inPod(a)
 		c.Addresses = append(c.Addresses, ipamAddress{Address: prefix})
 		if onLink.IsValid() {
-			// The link's own network comes before what is routed through it.
+			// The directly connected route must come before the routes whose next hop depends on it.
 			scope := int(unix.RT_SCOPE_LINK)
 			add(&types.Route{Dst: ipNet(onLink), Scope: &scope})
 		}
@@ -56,8 +56,8 @@ func staticConfig(addrs []nic.Address, routes []policyroute.Route) *ipamConfig {
 	return c
 }
 
-// inPod is the address as static IPAM can express it: without a peer. A network of the peer that the address is not in
-// needs a route of its own.
+// inPod converts an address to a form that static IPAM can express, which has no peer. If the peer's subnet does not
+// contain the address, onLink is that subnet, which needs a route of its own.
 func inPod(a nic.Address) (prefix, onLink netip.Prefix) {
 	own := netip.PrefixFrom(a.Local, a.PrefixLen)
 	if !a.Peer.IsValid() {
@@ -72,7 +72,7 @@ func inPod(a nic.Address) (prefix, onLink netip.Prefix) {
 		return pair, netip.Prefix{}
 	}
 	if a.PrefixLen == host-1 {
-		own = netip.PrefixFrom(a.Local, host) // the peer is the other end, and not the pair's other address
+		own = netip.PrefixFrom(a.Local, host) // the other end of the link is the peer, not the other address of the /31
 	}
 	return own, onLink
 }

@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// lockTimeout is how long another call for the same NIC is waited for: longer than an attachment takes on a busy
-	// node, and shorter than the runtime's patience.
+	// lockTimeout is how long to wait for another call for the same NIC. It is longer than an attachment takes on a
+	// busy node, and shorter than the runtime's timeout.
 	lockTimeout  = 30 * time.Second
 	lockInterval = 5 * time.Millisecond
 )
 
-// lock waits until no other process works on the NIC with the key. The lock ends when the file is closed everywhere:
-// a sub-plugin inherits it, so that one whose parent was killed is waited for as well. Files of locks stay, one for each
-// NIC, because removing one that another process has just opened would give the lock twice.
+// lock waits until no other process works on the NIC with the key. The lock is held until every process has closed the
+// file. A sub-plugin inherits the file, so lock also waits for a sub-plugin whose parent was killed. Lock files are
+// never removed, because removing one that another process has just opened would grant the lock twice.
 func (s *store) lock(ctx context.Context, key string) (*os.File, error) {
 	name := strings.Map(func(r rune) rune {
 		if r == '/' || r == 0 {
@@ -54,7 +54,8 @@ func (s *store) lock(ctx context.Context, key string) (*os.File, error) {
 		case <-tick.C:
 		case <-ctx.Done():
 			_ = f.Close()
-			return nil, errorf(types.ErrTryAgainLater, "lock NIC %s: another call for it has not ended: %w", key, ctx.Err())
+			return nil, errorf(types.ErrTryAgainLater, "lock NIC %s: another call for the NIC has not finished: %w",
+				key, ctx.Err())
 		}
 	}
 }

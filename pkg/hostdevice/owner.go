@@ -14,7 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
 
-// own makes the plugin the owner of an attachment's NIC, before the attachment is recorded. The caller holds the NIC's lock.
+// own makes the plugin the owner of an attachment's NIC. Call it before the record is saved. The caller holds the NIC's
+// lock.
 func (c *call) own(r *record) error {
 	_, err := c.owners.Claim(r.NIC.Key(), nicowner.Owner{
 		Program: Name, For: "interface " + r.IfName + " of container " + r.ContainerID + ", network " + r.Network,
@@ -29,8 +30,8 @@ func (c *call) own(r *record) error {
 	return nil
 }
 
-// disown lets go of a NIC by its key, unless an attachment of such a NIC is recorded: the NICs of a device that has several
-// have one key. The caller holds the NIC's lock.
+// disown releases the ownership of the NIC with the key, unless another record has the same key: all NICs of one device
+// share a key. The caller holds the NIC's lock.
 func (c *call) disown(key string) error {
 	recorded, err := c.isRecorded(key)
 	if err != nil || recorded {
@@ -47,8 +48,8 @@ func (c *call) isRecorded(key string) (bool, error) {
 	return slices.ContainsFunc(records, func(r *record) bool { return r.BootID == c.boot && r.NIC.Key() == key }), err
 }
 
-// disownUnrecorded lets go of what calls that were killed have left: a NIC is owned from before its attachment is
-// recorded until after.
+// disownUnrecorded releases the ownership of NICs that have no record. A killed call can leave such NICs, because
+// ownership begins before the record is saved and ends after it is deleted.
 func (c *call) disownUnrecorded(ctx context.Context) error {
 	keys, err := c.owners.Owned(Name)
 	if err != nil {
@@ -71,7 +72,7 @@ func (c *call) disownUnrecorded(ctx context.Context) error {
 	return nil
 }
 
-// forget ends the record of an attachment whose NIC is home, and the ownership of the NIC.
+// forget deletes the record of an attachment whose NIC is back on the host, and releases the ownership of the NIC.
 func (c *call) forget(r *record) error {
 	if err := c.store.remove(r.attachment()); err != nil {
 		return err
@@ -79,7 +80,7 @@ func (c *call) forget(r *record) error {
 	return c.disown(r.NIC.Key())
 }
 
-// refuseOwned says which other program has the NIC of a device, if one has.
+// refuseOwned returns an error if another program owns the device's NIC.
 func (c *call) refuseOwned(device string) error {
 	key := nic.PCI(device).Key()
 	owner, err := c.owners.Owner(key)

@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
 
-// claim makes a program the owner.
+// claim makes a program the owner of a NIC.
 func claim(in nicowner.Dir, key string, by nicowner.Owner) error {
 	_, err := in.Claim(key, by)
 	return err
@@ -26,10 +26,10 @@ func claim(in nicowner.Dir, key string, by nicowner.Owner) error {
 
 var driver = nicowner.Owner{Program: "cilium-agent", For: "a claim that has device 0000-03-00-3"}
 
-// A NIC that another program has is left alone, and while a container has one no other program gets it.
+// The plugin does not touch a NIC that another program owns, and no other program gets a NIC while a container has it.
 func TestOwnerOfNIC(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	key := nic.Identity{MAC: b.host.mustLink(nicName).Attrs().HardwareAddr.String()}.Key()
@@ -38,37 +38,38 @@ func TestOwnerOfNIC(t *testing.T) {
 	require.NotNil(t, failure)
 	require.Equal(t, int(types.ErrTryAgainLater), int(failure.Code))
 	require.Contains(t, failure.Msg, "cilium-agent has it for a claim that has device 0000-03-00-3")
-	b.requireHome(before)
+	b.requireRestored(before)
 	require.NoError(t, b.owners().Release(key, driver.Program))
 
 	b.must("ADD", b.single())
 	require.Equal(t, []string{key}, b.owned())
-	require.ErrorContains(t, claim(b.owners(), key, driver), "amd-host-device has it for interface net1 of container c1, network fabric")
+	require.ErrorContains(t, claim(b.owners(), key, driver),
+		"amd-host-device has it for interface net1 of container c1, network fabric")
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 }
 
-// What a call that was killed has left is let go by the end of its attachment, which need not be recorded, and by GC.
-func TestOwnedByNobody(t *testing.T) {
+// Ownership that a killed call left behind is released by DEL, even without a record, and by GC.
+func TestLeftoverOwnershipIsReleased(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	left := nicowner.Owner{Program: Name, For: "a call that was killed"}
 	require.NoError(t, claim(b.owners(), "pci-0000:03:00.7", left))
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 
 	b.must("ADD", b.single())
 	owned := b.owned()
 	require.NoError(t, claim(b.owners(), "pci-0000:03:00.7", left))
 	b.must("GC", b.single(`"cni.dev/valid-attachments": [{"containerID": "c1", "ifname": "net1"}]`))
-	require.Equal(t, owned, b.owned(), "what is recorded stays owned")
+	require.Equal(t, owned, b.owned(), "a NIC with a record stays owned")
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 }
 
-// The NICs of a device that has several are owned together, until the last one is home.
+// All NICs of one device are owned together, until the last one is back on the host.
 func TestOwnerOfDeviceWithSeveralNICs(t *testing.T) {
 	dir := t.TempDir()
 	s, err := openStore(filepath.Join(dir, "state"))
@@ -90,11 +91,12 @@ func TestOwnerOfDeviceWithSeveralNICs(t *testing.T) {
 	require.NoError(t, claim(c.owners, first.NIC.Key(), driver))
 }
 
-// A device that the driver has is refused also where the plugin would just pass it on, and where it is in the driver's pod.
+// A device that the network driver owns is refused, both when it has a userspace driver and when its link is in one of
+// the driver's pods.
 func TestDeviceOfTheDriver(t *testing.T) {
 	t.Parallel()
 	testenv.Privileged(t)
-	host, pod := newSpace(t), newSpace(t)
+	host, pod := newTestNS(t), newTestNS(t)
 	tree := fakeSysfs{t, t.TempDir()}
 	tree.device("pci", "0000:03:00.3", "vfio-pci")
 	tree.device("pci", "0000:03:00.4", "igbvf")

@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package hostdevice is the CNI plugin amd-host-device: it gives a pod a NIC of the host together with the addresses
-// that the NIC has there, and takes it back.
+// Package hostdevice implements the CNI plugin amd-host-device. The plugin moves a NIC of the host into a pod together
+// with the NIC's addresses, and later returns it.
 //
-// ADD records what the NIC has, turns its addresses into a configuration of the static IPAM plugin, derives policy
-// routes from them if the configuration asks for some ([policyroute]), and leaves the move to the host-device plugin. A
-// chained sbr plugin finds the routes in the result. DEL and GC go by the record and by what the NIC is, never by the
-// name that an interface has in a pod: they find it wherever it is, bring it home with one request, and restore it.
+// ADD records the NIC's state, turns its addresses into a configuration for the static IPAM plugin, derives policy
+// routes from them if requested ([policyroute]), and delegates the move to the host-device plugin. A chained sbr plugin
+// finds the routes in the result. DEL and GC rely on the record and on the NIC's identity, never on its name in the
+// pod. They find the NIC in any namespace, move it to the host with one request, and restore it.
 //
-// Every step can be repeated, and the process may be killed at any of them: the record is on disk before the NIC moves
-// and goes after the NIC is home, and calls for one NIC wait for each other, for orphaned sub-plugins too.
+// Every step is idempotent, and the process may be killed at any point. The record is on disk before the NIC moves and
+// is deleted after the NIC is back on the host. Calls for one NIC wait for each other and for orphaned sub-plugins.
 package hostdevice
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -30,16 +29,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
 
-// hostNetNS is the namespace that NICs come from and return to: the one that the runtime starts the plugin in.
+// hostNetNS is the namespace that NICs come from and return to. The runtime starts the plugin in it.
 const hostNetNS = "/proc/thread-self/ns/net"
 
 // Name is the plugin's type in network configurations.
 const Name = "amd-host-device"
 
-// Versions are the versions of the CNI specification that the plugin speaks.
+// Versions are the versions of the CNI specification that the plugin supports.
 var Versions = version.PluginSupports("0.3.1", "0.4.0", "1.0.0", "1.1.0")
 
-// The log file is replaced when it is this large, and old ones go.
+// These limits control the rotation of the log file.
 const (
 	logMaxMegabytes = 10
 	logMaxBackups   = 3
@@ -50,20 +49,20 @@ const (
 type Plugin struct {
 	// Sysfs is the mount point of a sysfs that shows the host's namespace.
 	Sysfs string
-	// NodeConfig is the path of the file in which the node's administrator says what network configurations may do.
+	// NodeConfig is the path of the file in which the node's administrator limits what network configurations may do.
 	NodeConfig string
-	// Owners is where the node's programs say which NIC they have.
+	// Owners is the directory in which the node's programs record the NICs that they own.
 	Owners nicowner.Dir
-	// Stderr gets the log.
+	// Stderr receives the log.
 	Stderr io.Writer
 }
 
-// New returns the plugin as runtimes call it.
+// New returns the plugin with its default paths.
 func New() *Plugin {
 	return &Plugin{Sysfs: "/sys", NodeConfig: DefaultNodeConfig, Owners: nicowner.Default, Stderr: os.Stderr}
 }
 
-// Funcs are the plugin's verbs. Their errors are CNI error objects.
+// Funcs returns the handlers of the CNI verbs. Their errors are CNI error objects.
 func (p *Plugin) Funcs() skel.CNIFuncs {
 	return skel.CNIFuncs{
 		Add: p.verb("ADD", strict, func(ctx context.Context, c *call) error {
@@ -73,7 +72,7 @@ func (p *Plugin) Funcs() skel.CNIFuncs {
 			}
 			return types.PrintResult(result, c.conf.cniVersion)
 		}),
-		// An attachment must be possible to end whatever has become of its configuration.
+		// DEL and GC must release an attachment even if its configuration has become invalid.
 		Del:    p.verb("DEL", lenient, func(ctx context.Context, c *call) error { return c.del(ctx) }),
 		Check:  p.verb("CHECK", strict, func(ctx context.Context, c *call) error { return c.check(ctx) }),
 		GC:     p.verb("GC", lenient, func(ctx context.Context, c *call) error { return c.gc(ctx) }),
@@ -86,7 +85,7 @@ const (
 	lenient = false
 )
 
-// call is one call of the runtime.
+// call holds the state of one invocation by the runtime.
 type call struct {
 	args  *skel.CmdArgs
 	conf  *config
@@ -94,7 +93,7 @@ type call struct {
 	sysfs string
 	log   *slog.Logger
 	store *store
-	// owners keeps other programs of the node from the NICs that are recorded.
+	// owners keeps other programs on the node from using the NICs that have a record.
 	owners nicowner.Dir
 	boot   string
 }
@@ -113,9 +112,9 @@ func (p *Plugin) verb(name string, strict bool, do func(context.Context, *call) 
 	}
 }
 
-// newCall reads what a call is about. done is to be called at its end.
+// newCall parses the configuration and opens the store. The caller must call done when the call is finished.
 func (p *Plugin) newCall(verb string, strict bool, args *skel.CmdArgs) (c *call, done func(), err error) {
-	// code is for what keeps the plugin from working at all, which is what STATUS is asked for.
+	// code is the CNI code for errors that keep the plugin from working at all. STATUS has a dedicated code for them.
 	code := types.ErrIOFailure
 	if verb == "STATUS" {
 		code = types.ErrPluginNotAvailable
@@ -137,12 +136,13 @@ func (p *Plugin) newCall(verb string, strict bool, args *skel.CmdArgs) (c *call,
 		file := &lumberjack.Logger{Filename: conf.logFile, MaxSize: logMaxMegabytes, MaxBackups: logMaxBackups}
 		out, done = io.MultiWriter(out, file), func() { _ = file.Close() }
 	}
-	log := slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: conf.logLevel})).With("verb", verb, "network", conf.name)
+	log := slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: conf.logLevel})).With("verb",
+		verb, "network", conf.name)
 	if args.ContainerID != "" {
 		log = log.With("containerID", args.ContainerID, "interface", args.IfName)
 	}
 	if invalid != nil {
-		log.Warn("Parts of the configuration are ignored", "error", invalid)
+		log.Warn("Ignoring invalid parts of the configuration", "error", invalid)
 	}
 	c = &call{args: args, conf: conf, node: node, sysfs: p.Sysfs, log: log, owners: p.Owners}
 	if c.boot, err = bootID(); err == nil {
@@ -155,7 +155,7 @@ func (p *Plugin) newCall(verb string, strict bool, args *skel.CmdArgs) (c *call,
 	return c, done, nil
 }
 
-// attachment is the one that the call is about.
+// attachment returns the attachment that the call refers to.
 func (c *call) attachment() attachment { return attachment{c.args.ContainerID, c.args.IfName} }
 
 func (c *call) openHost() (*nic.Place, error) {
@@ -179,17 +179,17 @@ func (c *call) openPod(host *nic.Place) (*nic.Place, error) {
 	return pod, nil
 }
 
-// exec runs sub-plugins, which inherit the file of a lock if one is given.
+// exec returns an executor whose sub-plugins inherit the lock file, if it is not nil.
 func (c *call) exec(lock *os.File) executor { return executor{path: c.args.Path, file: lock} }
 
-// holder returns the record of the attachment that a NIC was recorded for last, nil if there is none.
+// holder returns the newest record of a NIC that matches, or nil if there is none.
 func (c *call) holder(is func(nic.Identity) bool) (*record, error) {
 	records, broken, err := c.store.list()
 	if err != nil {
 		return nil, err
 	}
 	for _, err := range broken {
-		c.log.Warn("A record cannot be read", "error", err)
+		c.log.Warn("Cannot read an attachment record", "error", err)
 	}
 	var newest *record
 	for _, r := range records {
@@ -200,7 +200,8 @@ func (c *call) holder(is func(nic.Identity) bool) (*record, error) {
 	return newest, nil
 }
 
-// ipam calls the IPAM plugin of the user, if there is one; the plugin's own needs no calls but ADD.
+// ipam calls the user's IPAM plugin, if one is configured. The static IPAM plugin that is used otherwise needs only
+// ADD.
 func (c *call) ipam(ctx context.Context, verb string) error {
 	if c.conf.ipamType == "" {
 		return nil
@@ -209,31 +210,5 @@ func (c *call) ipam(ctx context.Context, verb string) error {
 	if err == nil {
 		_, err = c.exec(nil).run(ctx, verb, c.conf.ipamType, conf)
 	}
-	return err
-}
-
-// status says what keeps the plugin from serving.
-func (c *call) status(ctx context.Context) error {
-	var errs []error
-	if err := c.store.writable(); err != nil {
-		errs = append(errs, fmt.Errorf("the state directory %s is not writable: %w", c.node.StateDir, err))
-	}
-	plugins := []string{subPlugin, staticIPAM}
-	if c.conf.ipamType != "" {
-		plugins[1] = c.conf.ipamType
-	}
-	for _, plugin := range plugins {
-		if _, err := c.exec(nil).find(plugin); err != nil {
-			errs = append(errs, err)
-		}
-	}
-	if err := errors.Join(errs...); err != nil {
-		return errorf(types.ErrPluginNotAvailable, "%w", err)
-	}
-	conf, err := c.conf.forSubPlugin("", nil)
-	if err != nil {
-		return err
-	}
-	_, err = c.exec(nil).run(ctx, "STATUS", subPlugin, conf)
 	return err
 }

@@ -73,24 +73,24 @@ func TestStore(t *testing.T) {
 		require.Equal(t, fs.FileMode(0o700), info.Mode().Perm(), dir)
 	}
 
-	// An end that was put off is recorded in the same place.
+	// A postponed release updates the same file.
 	want.Refusals = 2
 	require.NoError(t, s.save(want))
 	require.NoError(t, s.save(newRecord("c2")))
-	// A writer was killed.
+	// A killed writer has left a temporary file.
 	require.NoError(t, os.WriteFile(statedir.Temp(s.path(want.attachment())), []byte("{"), 0o600))
 	records, broken, err := s.list()
 	require.NoError(t, err)
 	require.Empty(t, broken)
 	require.Equal(t, []*record{want, newRecord("c2")}, records)
 	require.NoError(t, s.remove(want.attachment()))
-	require.NoError(t, s.remove(want.attachment()), "again")
+	require.NoError(t, s.remove(want.attachment()), "remove is idempotent")
 	entries, err := os.ReadDir(s.records())
 	require.NoError(t, err)
 	require.Len(t, entries, 1)
 }
 
-// A record that is damaged harms only itself, and is no record.
+// A damaged record is reported as broken and does not affect other records.
 func TestDamagedRecords(t *testing.T) {
 	s := newStore(t)
 	require.NoError(t, s.save(newRecord("good")))
@@ -134,15 +134,15 @@ func TestDamagedRecords(t *testing.T) {
 	}
 }
 
-// What others have put into the directory leads to no other file, and blocks nothing.
-func TestStoreOfStrangeFiles(t *testing.T) {
+// Symbolic links and pipes in the state directory are not followed and do not block.
+func TestStoreWithSpecialFiles(t *testing.T) {
 	s := newStore(t)
 	r := newRecord("c1")
 	precious := filepath.Join(t.TempDir(), "precious")
 	require.NoError(t, os.WriteFile(precious, []byte("kept"), 0o600))
 	require.NoError(t, os.Symlink(precious, statedir.Temp(s.path(r.attachment()))))
 	require.ErrorIs(t, s.save(r), unix.ELOOP)
-	require.NoError(t, s.save(r), "the link has been removed")
+	require.NoError(t, s.save(r), "the failed save has removed the symbolic link")
 	data, err := os.ReadFile(precious)
 	require.NoError(t, err)
 	require.Equal(t, "kept", string(data))
@@ -172,7 +172,7 @@ func TestStoreOfStrangeFiles(t *testing.T) {
 	require.ErrorContains(t, err, "needed is a directory")
 }
 
-// Nothing is left of a record that cannot be written as a whole.
+// A record that cannot be written completely leaves nothing behind.
 func TestStoreWithoutSpace(t *testing.T) {
 	testenv.Privileged(t)
 	dir := t.TempDir()
@@ -194,7 +194,7 @@ func TestStoreWithoutSpace(t *testing.T) {
 	require.ErrorIs(t, s.save(big), unix.ENOSPC)
 	got, err := s.load(big.attachment())
 	require.NoError(t, err)
-	require.Equal(t, newRecord("c1"), got, "the old one")
+	require.Equal(t, newRecord("c1"), got, "the previous record is intact")
 	require.ErrorIs(t, s.save(newRecord("c2")), unix.ENOSPC)
 	records, broken, err := s.list()
 	require.NoError(t, err)
@@ -232,7 +232,7 @@ func TestSweep(t *testing.T) {
 	for _, path := range []string{old, fresh} {
 		require.NoError(t, os.WriteFile(path, nil, 0o600))
 	}
-	then := time.Now().Add(-2 * abandoned)
+	then := time.Now().Add(-2 * abandonedAfter)
 	require.NoError(t, os.Chtimes(old, then, then))
 	require.NoError(t, s.save(newRecord("c1")))
 	require.NoError(t, os.Chtimes(s.path(attachment{"c1", "net1"}), then, then))
@@ -247,7 +247,7 @@ func TestLock(t *testing.T) {
 	first, err := s.lock(t.Context(), "pci-0000:03:00.1")
 	require.NoError(t, err)
 	other, err := s.lock(t.Context(), "pci-0000:03:00.2")
-	require.NoError(t, err, "another NIC does not wait")
+	require.NoError(t, err, "the lock of another NIC is independent")
 	require.NoError(t, other.Close())
 
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
@@ -279,7 +279,7 @@ func TestLock(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(s.dir, "x"))
 }
 
-// requireRecordSound checks what holds for whatever is in a record's file.
+// requireRecordSound checks the properties that hold for any content of a record file.
 func requireRecordSound(t *testing.T, data []byte) {
 	t.Helper()
 	r, err := decodeRecord(data)
@@ -298,7 +298,7 @@ func requireRecordSound(t *testing.T, data []byte) {
 		require.True(t, prefix.IsValid(), "%+v", a)
 	}
 	_ = staticConfig(r.State.Addresses, nil)
-	// What is read is written and read again.
+	// A decoded record survives a round trip through JSON.
 	text, err := json.Marshal(r)
 	require.NoError(t, err)
 	same, err := decodeRecord(text)
@@ -311,7 +311,7 @@ func requireRecordSound(t *testing.T, data []byte) {
 func recordSeeds() [][]byte {
 	seed, err := json.Marshal(newRecord("c1"))
 	if err != nil {
-		panic(err) // it is a constant
+		panic(err) // marshalling a constant cannot fail
 	}
 	return [][]byte{
 		seed, seed[:len(seed)/2],
@@ -326,10 +326,10 @@ func FuzzDecodeRecord(f *testing.F) {
 	f.Fuzz(requireRecordSound)
 }
 
-// A run without the fuzzing engine, which anyone can repeat: the inputs are the same each time.
+// This test runs without the fuzzing engine, so its inputs are the same each time.
 func TestRecordsOfAnyContent(t *testing.T) { mutate(t, recordSeeds(), requireRecordSound) }
 
-// mutate calls a check with changed seeds: bytes changed, removed, repeated, and put in from other seeds.
+// mutate calls check with mutated seeds, in which bytes are inserted, removed, repeated or copied from other seeds.
 func mutate(t *testing.T, seeds [][]byte, check func(*testing.T, []byte)) {
 	t.Helper()
 	const rounds = 20000

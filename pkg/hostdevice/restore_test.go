@@ -29,8 +29,8 @@ import (
 // longName is an alternative name that is too long for an interface name.
 const longName = "fabric-port-of-rack-7"
 
-// adorn gives the NIC everything that it has to get back.
-func (b *bed) adorn() {
+// customize sets every property of the NIC that a release must restore.
+func (b *testbed) customize() {
 	b.t.Helper()
 	link := b.host.mustLink(nicName)
 	require.NoError(b.t, b.host.LinkSetMTU(link, 1400))
@@ -51,13 +51,13 @@ func (b *bed) adorn() {
 	}
 }
 
-// withoutLifetimes makes snapshots of different seconds comparable.
+// withoutLifetimes normalizes address lifetimes, so that snapshots taken at different times are comparable.
 func withoutLifetimes(snapshot []string) []string {
 	out := make([]string, len(snapshot))
 	for i, s := range snapshot {
 		var st hostState
 		if err := json.Unmarshal([]byte(s), &st); err != nil {
-			panic(err) // it was made by this test
+			panic(err) // this test has produced the JSON itself
 		}
 		for j, a := range st.Addresses {
 			if a.Valid != nic.Forever {
@@ -70,8 +70,8 @@ func withoutLifetimes(snapshot []string) []string {
 	return out
 }
 
-// vandalise does to the interface what a pod with the right to can do.
-func (b *bed) vandalise() {
+// changeEverything makes the changes to the interface that a pod with NET_ADMIN can make.
+func (b *testbed) changeEverything() {
 	b.t.Helper()
 	link := b.pod.mustLink(b.ifName)
 	require.NoError(b.t, b.pod.LinkSetDown(link))
@@ -84,14 +84,14 @@ func (b *bed) vandalise() {
 	require.NoError(b.t, b.pod.LinkSetAllmulticastOn(link))
 	require.NoError(b.t, b.pod.LinkSetARPOff(link))
 	require.NoError(b.t, b.pod.LinkDelAltName(link, "enp3s0f0"))
-	// A name of the host's must not keep the NIC in the pod.
+	// An alternative name that exists on the host must not keep the NIC in the pod.
 	for _, alt := range []string{"uplink0", "uplink-of-the-whole-node", nicName, "pods-own"} {
 		require.NoError(b.t, b.pod.LinkAddAltName(link, alt))
 	}
 	addrs, err := b.pod.AddrList(link, netlink.FAMILY_ALL)
 	require.NoError(b.t, err)
 	for _, a := range addrs {
-		// A primary address takes its secondary ones with it.
+		// Deleting a primary address also deletes its secondary addresses.
 		if err := b.pod.AddrDel(link, &a); !errors.Is(err, unix.EADDRNOTAVAIL) {
 			require.NoError(b.t, err)
 		}
@@ -100,8 +100,8 @@ func (b *bed) vandalise() {
 	require.NoError(b.t, b.pod.LinkSetUp(link))
 }
 
-// retune does what a pod can do to an interface and earlier versions did not record.
-func (b *bed) retune(name string) {
+// retune changes the properties of an interface that earlier versions did not record.
+func (b *testbed) retune(name string) {
 	b.t.Helper()
 	link := b.pod.mustLink(name)
 	require.NoError(b.t, b.pod.LinkSetGSOMaxSize(link, 10000))
@@ -112,11 +112,12 @@ func (b *bed) retune(name string) {
 	for i := 1; i < len(settings["features"]); i += 2 {
 		settings["features"][i] = 0
 	}
-	require.NoError(b.t, b.pod.inPlace(func(p *nic.Place) error { return p.RestoreSettings(b.pod.mustLink(name), settings) }))
+	require.NoError(b.t,
+		b.pod.inPlace(func(p *nic.Place) error { return p.RestoreSettings(b.pod.mustLink(name), settings) }))
 }
 
-// inPlace runs a function with the namespace as a place.
-func (s *space) inPlace(f func(*nic.Place) error) error {
+// inPlace opens the namespace as a [nic.Place] and calls f with it.
+func (s *testNS) inPlace(f func(*nic.Place) error) error {
 	s.t.Helper()
 	place, err := nic.Open(slog.New(slog.DiscardHandler), s.path, "")
 	require.NoError(s.t, err)
@@ -124,8 +125,8 @@ func (s *space) inPlace(f func(*nic.Place) error) error {
 	return f(place)
 }
 
-// settings are what ethtool sets of a link.
-func (s *space) settings(name string) (settings nic.Settings) {
+// settings returns a link's ethtool settings.
+func (s *testNS) settings(name string) (settings nic.Settings) {
 	s.t.Helper()
 	require.NoError(s.t, s.inPlace(func(p *nic.Place) (err error) {
 		settings, err = p.Settings(s.mustLink(name))
@@ -134,19 +135,19 @@ func (s *space) settings(name string) (settings nic.Settings) {
 	return settings
 }
 
-// Everything that the NIC had comes back, whatever the pod did to it, also if the runtime calls twice.
+// The NIC's whole state is restored, whatever the pod changed, even if the runtime calls DEL twice.
 func TestEverythingIsRestored(t *testing.T) {
 	t.Parallel()
-	for _, sabotage := range []bool{false, true} {
-		b := newBed(t)
-		b.adorn()
+	for _, podChanges := range []bool{false, true} {
+		b := newTestbed(t)
+		b.customize()
 		b.host.veth("uplink0", b.leaf, "port2")
 		require.NoError(t, b.host.LinkAddAltName(b.host.mustLink("uplink0"), "uplink-of-the-whole-node"))
 		before, settings := withoutLifetimes(b.host.snapshot()), b.host.settings(nicName)
 		log := b.must("ADD", b.single(routeFields(1, 19)))
 		require.Contains(t, log, "level=INFO")
-		if sabotage {
-			b.vandalise()
+		if podChanges {
+			b.changeEverything()
 			b.retune("stolen")
 		}
 		b.must("DEL", b.single())
@@ -164,10 +165,10 @@ func TestEverythingIsRestored(t *testing.T) {
 	}
 }
 
-// What an earlier version has recorded has no settings, and a setting that the driver refuses is told of.
+// A record of an earlier version has no settings, which is not an error. A setting that the driver refuses is reported.
 func TestRecordsWithoutSettings(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	file := filepath.Join(b.stateDir, "attachments", attachment{"c1", "net1"}.file())
@@ -188,7 +189,7 @@ func TestRecordsWithoutSettings(t *testing.T) {
 		return nil
 	})
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 
 	b.must("ADD", b.single())
 	change(func(s nic.Settings) nic.Settings {
@@ -199,45 +200,46 @@ func TestRecordsWithoutSettings(t *testing.T) {
 		_, _, failure := b.run(b.call("DEL", b.single()))
 		require.NotNil(t, failure)
 		require.Equal(t, int(types.ErrTryAgainLater), int(failure.Code))
-		require.Contains(t, failure.Msg, "put back the flow rules")
+		require.Contains(t, failure.Msg, "restore the flow rules")
 	}
-	require.Contains(t, b.must("DEL", b.single()), "put back the flow rules")
-	b.requireHome(before)
+	require.Contains(t, b.must("DEL", b.single()), "restore the flow rules")
+	b.requireRestored(before)
 }
 
-// The modes that take frames which are not the NIC's own are the host's to choose, and come back as they were.
-func TestModesAreTheHosts(t *testing.T) {
+// Promiscuous and all-multicast mode are restored to the host's values, whether those were on or off.
+func TestCaptureModesAreRestored(t *testing.T) {
 	t.Parallel()
-	set := map[bool]func(*space, netlink.Link) error{
-		true: func(s *space, link netlink.Link) error {
+	set := map[bool]func(*testNS, netlink.Link) error{
+		true: func(s *testNS, link netlink.Link) error {
 			return errors.Join(s.SetPromiscOn(link), s.LinkSetAllmulticastOn(link))
 		},
-		false: func(s *space, link netlink.Link) error {
+		false: func(s *testNS, link netlink.Link) error {
 			return errors.Join(s.SetPromiscOff(link), s.LinkSetAllmulticastOff(link))
 		},
 	}
 	for _, on := range []bool{true, false} {
-		b := newBed(t)
+		b := newTestbed(t)
 		require.NoError(t, set[on](b.host, b.host.mustLink(nicName)))
 		before := b.host.snapshot()
 		b.must("ADD", b.single())
 		require.NoError(t, set[!on](b.pod, b.pod.mustLink("net1")))
 		require.NoError(t, b.pod.LinkSetAlias(b.pod.mustLink("net1"), "the pod's"))
 		b.must("DEL", b.single())
-		b.requireHome(before)
+		b.requireRestored(before)
 		state := mustState(t, b.host, nicName)
 		require.Equal(t, on, state.Promisc)
 		require.Equal(t, on, state.AllMulti)
 	}
 }
 
-// The kernel has put the NIC on the host under the pod's name, and another link has its own. It does not keep the pod's.
-func TestThrownHomeWithoutItsName(t *testing.T) {
+// The kernel has returned the NIC to the host under the pod's name, and another link has its original name. The NIC
+// gets a temporary name instead of keeping the pod's.
+func TestKernelReturnWithNameTaken(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	b.must("ADD", b.single())
-	b.throwHome()
+	b.simulateKernelReturn()
 	b.host.veth(nicName, b.leaf, "port2")
 	_, _, failure := b.run(b.call("DEL", b.single()))
 	require.NotNil(t, failure)
@@ -246,7 +248,7 @@ func TestThrownHomeWithoutItsName(t *testing.T) {
 	require.NotEmpty(t, mustState(t, b.host, "netdrv0").Addresses)
 }
 
-func mustState(t *testing.T, s *space, name string) hostState {
+func mustState(t *testing.T, s *testNS, name string) hostState {
 	t.Helper()
 	place, err := nic.Open(slog.New(slog.DiscardHandler), s.path, "")
 	require.NoError(t, err)
@@ -258,12 +260,12 @@ func mustState(t *testing.T, s *space, name string) hostState {
 	return st
 }
 
-// A pod's XDP program does not come home with the NIC, and the host's own is not taken off by an ADD that failed.
+// A pod's XDP program is detached when the NIC returns. A failed ADD does not detach the host's own program.
 func TestXDP(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	prog := testenv.XDP(t)
-	attach := func(s *space, name string, prog int) {
+	attach := func(s *testNS, name string, prog int) {
 		t.Helper()
 		link := s.mustLink(name)
 		s.do(func() error { return netlink.LinkSetXdpFdWithFlags(link, prog, nl.XDP_FLAGS_SKB_MODE) })
@@ -273,7 +275,7 @@ func TestXDP(t *testing.T) {
 	attach(b.pod, "net1", prog)
 	require.True(t, b.pod.mustLink("net1").Attrs().Xdp.Attached)
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 	require.False(t, b.host.mustLink(nicName).Attrs().Xdp.Attached)
 
 	attach(b.host, nicName, prog)
@@ -286,10 +288,10 @@ func TestXDP(t *testing.T) {
 	require.Empty(t, b.recorded())
 }
 
-// A program that a process of the pod's holds cannot be taken off. That is said and keeps nothing.
-func TestXDPThatIsHeld(t *testing.T) {
+// A program that a process of the pod holds cannot be detached. DEL logs that and still succeeds.
+func TestXDPHeldByBPFLink(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	prog := testenv.XDP(t)
 	before := b.host.snapshot()
 	b.must("ADD", b.single())
@@ -308,29 +310,31 @@ func TestXDPThatIsHeld(t *testing.T) {
 	require.Empty(t, b.recorded())
 	require.True(t, b.host.mustLink(nicName).Attrs().Xdp.Attached)
 	require.NoError(t, unix.Close(int(held)))
-	require.Eventually(t, func() bool { return !b.host.mustLink(nicName).Attrs().Xdp.Attached }, patience, pollInterval)
-	b.requireHome(before)
+	require.Eventually(t, func() bool { return !b.host.mustLink(nicName).Attrs().Xdp.Attached }, waitTimeout,
+		pollInterval)
+	b.requireRestored(before)
 }
 
-// A NIC that was down is down again.
+// A NIC that was down before ADD is down after DEL.
 func TestDownStaysDown(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	require.NoError(t, b.host.LinkSetDown(b.host.mustLink(nicName)))
 	before := b.host.snapshot()
 	b.must("ADD", b.single())
 	require.True(t, isUp(b.pod.mustLink("net1")))
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 	require.False(t, isUp(b.host.mustLink(nicName)))
 }
 
-// Another link has the NIC's name. The end fails, says so, goes on from there, and does not fail again and again.
+// Another link has the NIC's name. DEL fails and explains why. A later DEL resumes the release, and DEL gives up after
+// a few attempts.
 func TestDelWhenNameIsTaken(t *testing.T) {
 	t.Parallel()
 	for _, removed := range []bool{true, false} {
-		b := newBed(t)
+		b := newTestbed(t)
 		b.host.address(nicName, "10.1.2.130/25")
 		before := b.host.snapshot()
 		b.must("ADD", b.single())
@@ -339,30 +343,31 @@ func TestDelWhenNameIsTaken(t *testing.T) {
 		_, _, failure := b.run(b.call("DEL", b.single()))
 		require.NotNil(t, failure)
 		require.Equal(t, int(types.ErrTryAgainLater), int(failure.Code))
-		require.Contains(t, failure.Msg, "is on the host as netdrv0, but not as it was: another link is called eth1")
-		require.NotEmpty(t, mustState(t, b.host, "netdrv0").Addresses, "home in everything else")
+		require.Contains(t, failure.Msg,
+			"is on the host as netdrv0, but is not fully restored: another link is called eth1")
+		require.NotEmpty(t, mustState(t, b.host, "netdrv0").Addresses, "everything but the name is restored")
 		require.Len(t, b.recorded(), 1)
 
 		if removed {
 			require.NoError(t, b.host.LinkDel(b.host.mustLink(nicName)))
 			b.must("DEL", b.single())
 			b.must("DEL", b.single())
-			b.requireHome(before)
+			b.requireRestored(before)
 			continue
 		}
 		_, _, failure = b.run(b.call("DEL", b.single()))
 		require.NotNil(t, failure)
 		log := b.must("DEL", b.single())
-		require.Contains(t, log, "The NIC is home and stays as it is")
+		require.Contains(t, log, "Giving up on restoring the NIC")
 		require.Empty(t, b.recorded())
 		require.NotEmpty(t, mustState(t, b.host, "netdrv0").Addresses)
 	}
 }
 
-// The kernel does not take back what was recorded. That too is said, and not again and again.
+// The kernel refuses a recorded value. DEL reports that, and gives up after a few attempts.
 func TestDelWhenStateIsRefused(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	b.must("ADD", b.single())
@@ -377,8 +382,8 @@ func TestDelWhenStateIsRefused(t *testing.T) {
 		require.NotNil(t, failure)
 		require.Equal(t, int(types.ErrTryAgainLater), int(failure.Code))
 		require.Contains(t, failure.Msg, "set MTU 1000000")
-		require.Equal(t, before, b.host.snapshot(), "all else is as it was")
+		require.Equal(t, before, b.host.snapshot(), "everything else is restored")
 	}
 	require.Contains(t, b.must("DEL", b.single()), "set MTU 1000000")
-	b.requireHome(before)
+	b.requireRestored(before)
 }

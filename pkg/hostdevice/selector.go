@@ -19,25 +19,27 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// selector finds the NIC that a configuration chooses.
+// selector finds the NIC that a configuration selects.
 type selector struct {
 	host  *nic.Place
 	sysfs string
 }
 
-// choice is what a configuration chooses.
+// choice is the device that a configuration selects.
 type choice struct {
-	// link is the NIC, nil for a PCI device without a network interface.
+	// link is the NIC's link, or nil for a PCI device without a network interface.
 	link netlink.Link
 	// driver is the userspace driver of such a device.
 	driver string
 }
 
-// choose finds the NIC on the host. If the configuration names several things, they must be one NIC: which of two is
-// meant is not for the plugin to guess.
+// choose finds the NIC on the host. If the configuration has several selectors, all must select the same NIC, because
+// the plugin does not guess.
 func (s selector) choose(c *config) (choice, error) {
 	if !c.hasSelector() {
-		return choice{}, errorf(types.ErrInvalidNetworkConfig, "network %q chooses no NIC: give one of runtimeConfig.deviceID, deviceID, pciBusID, device, hwaddr and kernelpath", c.name)
+		return choice{}, errorf(types.ErrInvalidNetworkConfig,
+			"network %q selects no NIC: set one of runtimeConfig.deviceID, deviceID, pciBusID, device, "+
+				"hwaddr and kernelpath", c.name)
 	}
 	var chosen choice
 	var chosenBy string
@@ -46,7 +48,8 @@ func (s selector) choose(c *config) (choice, error) {
 		given bool
 		find  func() (choice, error)
 	}{
-		{fmt.Sprintf("%s %s", c.deviceField, c.deviceID), c.deviceID != "", func() (choice, error) { return s.byDeviceID(c.deviceID) }},
+		{fmt.Sprintf("%s %s",
+			c.deviceField, c.deviceID), c.deviceID != "", func() (choice, error) { return s.byDeviceID(c.deviceID) }},
 		{"device " + c.device, c.device != "", func() (choice, error) { return s.byName(c.device) }},
 		{"hwaddr " + c.hwAddr.String(), c.hwAddr != nil, func() (choice, error) { return s.byMAC(c.hwAddr) }},
 		{"kernelpath " + c.kernelPath, c.kernelPath != "", func() (choice, error) {
@@ -64,7 +67,8 @@ func (s selector) choose(c *config) (choice, error) {
 		case chosenBy == "":
 			chosen, chosenBy = found, by.field
 		case chosen.link == nil || found.link == nil || chosen.link.Attrs().Index != found.link.Attrs().Index:
-			return choice{}, errorf(types.ErrInvalidNetworkConfig, "network %q: %s and %s are not the same NIC", c.name, chosenBy, by.field)
+			return choice{}, errorf(types.ErrInvalidNetworkConfig, "network %q: %s and %s are not the same NIC",
+				c.name, chosenBy, by.field)
 		}
 	}
 	return chosen, nil
@@ -116,7 +120,7 @@ func (s selector) byDeviceID(id string) (choice, error) {
 	}
 	dir := filepath.Join(pci, "net")
 	if _, err := os.Stat(dir); err != nil {
-		// The network interface of a virtio device is below its virtio device.
+		// The network interface of a virtio PCI device is listed under its virtio child device.
 		if virtio, err := filepath.Glob(filepath.Join(pci, "virtio*", "net")); err == nil && len(virtio) == 1 {
 			dir = virtio[0]
 		}
@@ -124,7 +128,7 @@ func (s selector) byDeviceID(id string) (choice, error) {
 	return s.inDirectory(dir)
 }
 
-// inDirectory returns the NIC that a directory of sysfs is about.
+// inDirectory returns the NIC that a net directory in sysfs lists.
 func (s selector) inDirectory(dir string) (choice, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -143,7 +147,8 @@ func (s selector) inDirectory(dir string) (choice, error) {
 	return onlyOne(found)
 }
 
-// onlyOne refuses to choose among several: the first by chance may be a port's representor.
+// onlyOne returns the single link in the list. It refuses to pick among several, because the first could be a port
+// representor.
 func onlyOne(links []netlink.Link) (choice, error) {
 	switch len(links) {
 	case 0:
@@ -155,14 +160,15 @@ func onlyOne(links []netlink.Link) (choice, error) {
 	for _, link := range links {
 		names = append(names, link.Attrs().Name)
 	}
-	return choice{}, fmt.Errorf("it has several NICs, %s: choose one by device", strings.Join(names, ", "))
+	return choice{}, fmt.Errorf("it matches several NICs, %s: select one with the field device",
+		strings.Join(names, ", "))
 }
 
-// refuseNodeNetwork says why a NIC must not leave the host: the node's own traffic needs it.
+// refuseNodeNetwork returns an error if the node's own traffic needs the NIC.
 func refuseNodeNetwork(host *nic.Place, link netlink.Link, node *nodeConfig) error {
 	view, err := hostnet.Scan(hostnet.Kernel{Conn: host.Conn}, nil)
 	if err != nil {
-		return fmt.Errorf("see whether the node itself needs NIC %s: %w", link.Attrs().Name, err)
+		return fmt.Errorf("check whether the node itself needs NIC %s: %w", link.Attrs().Name, err)
 	}
 	reason := view.Need(link.Attrs().Index)
 	if link.Type() == "loopback" || link.Attrs().Name == "lo" {
@@ -171,6 +177,8 @@ func refuseNodeNetwork(host *nic.Place, link netlink.Link, node *nodeConfig) err
 	if reason == "" {
 		return nil
 	}
-	return errorf(types.ErrInvalidNetworkConfig, "NIC %s is part of the node's own network: it %s. It is not moved into a pod unless %s is true, here and in %s on the node",
+	return errorf(types.ErrInvalidNetworkConfig,
+		"NIC %s is part of the node's own network: it %s. To move it into a pod, "+
+			"set %s to true in the network configuration and in %s on the node",
 		link.Attrs().Name, reason, fieldAllow, node.file)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
 
-// fakeSysfs is a tree of devices that links of the namespace stand for.
+// fakeSysfs is a sysfs tree whose devices refer to links in the test's namespace.
 type fakeSysfs struct {
 	t    *testing.T
 	root string
@@ -40,7 +40,7 @@ func (s fakeSysfs) device(bus, id, driver string, netdevs ...string) {
 func TestSelector(t *testing.T) {
 	t.Parallel()
 	testenv.Privileged(t)
-	host, leaf := newSpace(t), newSpace(t)
+	host, leaf := newTestNS(t), newTestNS(t)
 	for _, name := range []string{"eth1", "eth2", "eth3"} {
 		host.veth(name, leaf, "p"+name)
 	}
@@ -96,12 +96,11 @@ func TestSelector(t *testing.T) {
 	}
 }
 
-// A device that a userspace driver has goes to the sub-plugin as it is. There is nothing to record, nothing to bring
-// home, and nothing to check.
+// A device with a userspace driver is passed to the sub-plugin unchanged. There is nothing to record, restore or check.
 func TestUserspaceDriver(t *testing.T) {
 	t.Parallel()
 	testenv.Privileged(t)
-	host, pod := newSpace(t), newSpace(t)
+	host, pod := newTestNS(t), newTestNS(t)
 	tree := fakeSysfs{t, t.TempDir()}
 	tree.device("pci", "0000:03:00.3", "vfio-pci")
 	bin := t.TempDir()
@@ -132,10 +131,10 @@ func TestUserspaceDriver(t *testing.T) {
 	require.NotContains(t, string(passed), "ipam")
 }
 
-// The sub-plugin may not know the driver, and fails then with what it looked for.
+// The sub-plugin may not know the driver. The error then names the device and its driver.
 func TestUserspaceDriverThatTheSubPluginRefuses(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	tree := fakeSysfs{t, t.TempDir()}
 	tree.device("pci", "0000:ff:1f.7", "mlx5_vfio_pci")
 	b.host.do(func() error {
@@ -146,7 +145,8 @@ func TestUserspaceDriverThatTheSubPluginRefuses(t *testing.T) {
 		require.NoError(t, err)
 		defer done()
 		_, err = c.add(t.Context())
-		require.ErrorContains(t, err, "device 0000:ff:1f.7, which is bound to mlx5_vfio_pci and has no network interface: ADD of plugin")
+		require.ErrorContains(t, err,
+			"device 0000:ff:1f.7, which is bound to mlx5_vfio_pci and has no network interface: ADD of plugin")
 		return nil
 	})
 	require.Empty(t, b.recorded())

@@ -37,16 +37,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
 
-// patience is how long something may take that takes a second at most on an idle machine.
+// waitTimeout is the time limit for something that takes at most a second on an idle machine.
 const (
-	patience     = 30 * time.Second
+	waitTimeout  = 30 * time.Second
 	pollInterval = 20 * time.Millisecond
 )
 
-// built is the directory that plugins has made.
+// built is the directory that plugins created.
 var built string
 
-// plugins builds the plugin and those that it is used with, and returns their directory.
+// plugins builds this plugin and the plugins that it works with, and returns their directory.
 var plugins = sync.OnceValues(func() (string, error) {
 	dir, err := os.MkdirTemp("", "cni-bin-")
 	if err != nil {
@@ -79,29 +79,29 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// space is a network namespace of a test, with a handle of the library in it.
-type space struct {
+// testNS is a network namespace of a test, with a handle of the netlink library in it.
+type testNS struct {
 	*netlink.Handle
 	t    testing.TB
 	path string
 }
 
-func newSpace(t testing.TB) *space {
+func newTestNS(t testing.TB) *testNS {
 	t.Helper()
-	s := &space{t: t, path: testenv.NetNS(t)}
+	s := &testNS{t: t, path: testenv.NetNS(t)}
 	ns, err := netns.GetFromPath(s.path)
 	require.NoError(t, err)
 	defer ns.Close()
 	s.Handle, err = netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
 	require.NoError(t, err)
-	t.Cleanup(s.die)
+	t.Cleanup(s.destroy)
 	s.do(func() error { return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o600) })
 	s.up("lo")
 	return s
 }
 
-// die lets go of the namespace, which ends it.
-func (s *space) die() {
+// destroy releases the namespace, so that the kernel destroys it.
+func (s *testNS) destroy() {
 	if s.Handle != nil {
 		s.Handle.Close()
 		s.Handle = nil
@@ -111,13 +111,13 @@ func (s *space) die() {
 	}
 }
 
-// do runs a function in the namespace, with whatever it starts.
-func (s *space) do(f func() error) {
+// do runs a function in the namespace. Processes that the function starts run there too.
+func (s *testNS) do(f func() error) {
 	s.t.Helper()
 	require.NoError(s.t, s.try(f))
 }
 
-func (s *space) try(f func() error) error {
+func (s *testNS) try(f func() error) error {
 	return osthread.Run(func() error {
 		ns, err := netns.GetFromPath(s.path)
 		if err == nil {
@@ -131,7 +131,7 @@ func (s *space) try(f func() error) error {
 }
 
 // link returns a link by name, nil if there is none.
-func (s *space) link(name string) netlink.Link {
+func (s *testNS) link(name string) netlink.Link {
 	s.t.Helper()
 	link, err := s.LinkByName(name)
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
@@ -141,7 +141,7 @@ func (s *space) link(name string) netlink.Link {
 	return link
 }
 
-func (s *space) mustLink(name string) netlink.Link {
+func (s *testNS) mustLink(name string) netlink.Link {
 	s.t.Helper()
 	link := s.link(name)
 	require.NotNil(s.t, link, "link %s in %s", name, s.path)
@@ -150,13 +150,13 @@ func (s *space) mustLink(name string) netlink.Link {
 
 func isUp(link netlink.Link) bool { return link.Attrs().RawFlags&unix.IFF_UP != 0 }
 
-func (s *space) up(name string) {
+func (s *testNS) up(name string) {
 	s.t.Helper()
 	require.NoError(s.t, s.LinkSetUp(s.mustLink(name)))
 }
 
 // address adds addresses such as "10.1.2.5/31" and "10.1.2.5 peer 10.1.2.4/31".
-func (s *space) address(name string, addrs ...string) {
+func (s *testNS) address(name string, addrs ...string) {
 	s.t.Helper()
 	for _, a := range addrs {
 		local, peer, pointToPoint := strings.Cut(a, " peer ")
@@ -176,8 +176,8 @@ func (s *space) address(name string, addrs ...string) {
 	}
 }
 
-// veth makes a pair of links, one of them in another namespace, both up.
-func (s *space) veth(name string, other *space, peer string) {
+// veth creates a veth pair with one end in another namespace, and brings both ends up.
+func (s *testNS) veth(name string, other *testNS, peer string) {
 	s.t.Helper()
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
@@ -190,7 +190,7 @@ func (s *space) veth(name string, other *space, peer string) {
 }
 
 // routes returns the IPv4 routes of a table in the style of ip route, sorted.
-func (s *space) routes(table int) []string {
+func (s *testNS) routes(table int) []string {
 	s.t.Helper()
 	list, err := s.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: table}, netlink.RT_FILTER_TABLE)
 	require.NoError(s.t, err)
@@ -213,7 +213,7 @@ func (s *space) routes(table int) []string {
 }
 
 // rules returns the rules of a family that are not the kernel's own.
-func (s *space) rules(family int) []string {
+func (s *testNS) rules(family int) []string {
 	s.t.Helper()
 	list, err := s.RuleList(family)
 	require.NoError(s.t, err)
@@ -227,8 +227,8 @@ func (s *space) rules(family int) []string {
 	return out
 }
 
-// snapshot is everything about a namespace's links that is to be as before, in words.
-func (s *space) snapshot() []string {
+// snapshot returns the state of the namespace's links that must be restored, as comparable text.
+func (s *testNS) snapshot() []string {
 	s.t.Helper()
 	place, err := nic.Open(slog.New(slog.DiscardHandler), s.path, "")
 	require.NoError(s.t, err)
@@ -239,8 +239,8 @@ func (s *space) snapshot() []string {
 	for _, l := range links {
 		st, err := readState(place, l)
 		require.NoError(s.t, err)
-		slices.Sort(st.AltNames) // the kernel lists them as they were added
-		// Addresses that the kernel makes by itself come a moment after a link is up.
+		slices.Sort(st.AltNames) // the kernel lists them in the order of adding
+		// The kernel adds link-local addresses a moment after a link comes up, so ignore them.
 		st.Addresses = slices.DeleteFunc(st.Addresses, func(a nic.Address) bool { return a.Local.Is6() && a.Local.IsLinkLocalUnicast() })
 		text, err := json.Marshal(st)
 		require.NoError(s.t, err)
@@ -250,8 +250,8 @@ func (s *space) snapshot() []string {
 	return out
 }
 
-// serve answers on an address: whatever is sent comes back.
-func (s *space) serve(addr string) {
+// serve runs a TCP echo server on an address.
+func (s *testNS) serve(addr string) {
 	s.t.Helper()
 	var listener net.Listener
 	s.do(func() (err error) {
@@ -273,8 +273,8 @@ func (s *space) serve(addr string) {
 	}()
 }
 
-// ping sends something from an address (any, if empty) to one that serves, and waits for it to come back.
-func (s *space) ping(from, to string) error {
+// ping sends data to an echo server and waits for the reply. An empty from lets the kernel choose the source address.
+func (s *testNS) ping(from, to string) error {
 	return s.try(func() error {
 		dialer := net.Dialer{Timeout: 5 * time.Second}
 		if from != "" {
@@ -300,10 +300,10 @@ func (s *space) ping(from, to string) error {
 	})
 }
 
-// bed is a host with a NIC, eth1, whose other end is a port of a leaf switch, and a pod.
-type bed struct {
+// testbed consists of a pod and a host whose NIC eth1 is connected to a port of a leaf switch.
+type testbed struct {
 	t               testing.TB
-	host, leaf, pod *space
+	host, leaf, pod *testNS
 	bin             string // directory of the plugins
 	stateDir        string
 	cacheDir        string
@@ -313,13 +313,13 @@ type bed struct {
 
 const nicName, port = "eth1", "port"
 
-func newBed(t testing.TB) *bed {
+func newTestbed(t testing.TB) *testbed {
 	t.Helper()
 	testenv.Privileged(t)
 	bin, err := plugins()
 	require.NoError(t, err)
-	b := &bed{
-		t: t, host: newSpace(t), leaf: newSpace(t), pod: newSpace(t), bin: t.TempDir(),
+	b := &testbed{
+		t: t, host: newTestNS(t), leaf: newTestNS(t), pod: newTestNS(t), bin: t.TempDir(),
 		stateDir: filepath.Join(t.TempDir(), "state"), cacheDir: t.TempDir(), containerID: "c1", ifName: "net1",
 	}
 	built, err := os.ReadDir(bin)
@@ -332,22 +332,22 @@ func newBed(t testing.TB) *bed {
 	return b
 }
 
-// node writes the node's file with the bed's state directory; fields come last.
-func (b *bed) node(fields ...string) {
+// node writes the node configuration with the testbed's state directory, followed by the given fields.
+func (b *testbed) node(fields ...string) {
 	b.t.Helper()
 	content := fmt.Sprintf(`{"stateDir": %q%s}`, b.stateDir, join(fields))
 	require.NoError(b.t, os.WriteFile(filepath.Join(b.bin, "node.json"), []byte(content), 0o600))
 }
 
-// in is the bed for a subtest.
-func (b *bed) in(t *testing.T) *bed {
+// in returns a copy of the testbed for a subtest.
+func (b *testbed) in(t *testing.T) *testbed {
 	sub, host := *b, *b.host
 	host.t, sub.t, sub.host = t, t, &host
 	return &sub
 }
 
-// plugin is the configuration of the plugin under test; fields come last.
-func (b *bed) plugin(fields ...string) string {
+// plugin returns the configuration of the plugin under test, followed by the given fields.
+func (b *testbed) plugin(fields ...string) string {
 	return fmt.Sprintf(`{"type": %q, "device": %q, "logLevel": "debug"%s}`, Name, nicName, join(fields))
 }
 
@@ -361,8 +361,8 @@ func join(fields []string) string {
 
 const sbr = `{"type": "sbr"}`
 
-// list is a network of plugins.
-func (b *bed) list(version string, plugins ...string) *libcni.NetworkConfigList {
+// list returns a network configuration that chains the plugins.
+func (b *testbed) list(version string, plugins ...string) *libcni.NetworkConfigList {
 	b.t.Helper()
 	list, err := libcni.NetworkConfFromBytes([]byte(fmt.Sprintf(`{"cniVersion": %q, "name": "fabric", "plugins": [%s]}`,
 		version, strings.Join(plugins, ", "))))
@@ -370,18 +370,18 @@ func (b *bed) list(version string, plugins ...string) *libcni.NetworkConfigList 
 	return list
 }
 
-// runtime is what calls the plugins, as a container runtime does.
-func (b *bed) runtime() *libcni.CNIConfig {
-	// Plugins' logs are seen where they are called without it.
+// runtime returns a client that calls the plugins as a container runtime does.
+func (b *testbed) runtime() *libcni.CNIConfig {
+	// Discard the plugins' logs. Tests that need a log call the plugin directly.
 	quiet := &invoke.DefaultExec{RawExec: &invoke.RawExec{Stderr: io.Discard}}
 	return libcni.NewCNIConfigWithCacheDir([]string{b.bin}, b.cacheDir, quiet)
 }
 
-func (b *bed) conf() *libcni.RuntimeConf {
+func (b *testbed) conf() *libcni.RuntimeConf {
 	return &libcni.RuntimeConf{ContainerID: b.containerID, NetNS: b.pod.path, IfName: b.ifName}
 }
 
-func (b *bed) tryAdd(list *libcni.NetworkConfigList) (result *current.Result, err error) {
+func (b *testbed) tryAdd(list *libcni.NetworkConfigList) (result *current.Result, err error) {
 	err = b.host.try(func() error {
 		raw, err := b.runtime().AddNetworkList(b.t.Context(), list, b.conf())
 		if err != nil {
@@ -396,46 +396,46 @@ func (b *bed) tryAdd(list *libcni.NetworkConfigList) (result *current.Result, er
 	return result, err
 }
 
-func (b *bed) add(list *libcni.NetworkConfigList) *current.Result {
+func (b *testbed) add(list *libcni.NetworkConfigList) *current.Result {
 	b.t.Helper()
 	result, err := b.tryAdd(list)
 	require.NoError(b.t, err)
 	return result
 }
 
-func (b *bed) tryDel(list *libcni.NetworkConfigList) error {
+func (b *testbed) tryDel(list *libcni.NetworkConfigList) error {
 	return b.host.try(func() error { return b.runtime().DelNetworkList(context.Background(), list, b.conf()) })
 }
 
-func (b *bed) del(list *libcni.NetworkConfigList) {
+func (b *testbed) del(list *libcni.NetworkConfigList) {
 	b.t.Helper()
 	require.NoError(b.t, b.tryDel(list))
 }
 
-func (b *bed) check(list *libcni.NetworkConfigList) error {
+func (b *testbed) check(list *libcni.NetworkConfigList) error {
 	return b.host.try(func() error { return b.runtime().CheckNetworkList(b.t.Context(), list, b.conf()) })
 }
 
-// requireHome waits until the host is as before, and checks that nothing is recorded.
-func (b *bed) requireHome(before []string) {
+// requireRestored checks that the host has its earlier state and that no record or ownership remains.
+func (b *testbed) requireRestored(before []string) {
 	b.t.Helper()
 	require.Equal(b.t, before, b.host.snapshot())
 	require.Empty(b.t, b.recorded())
 	require.Empty(b.t, b.owned())
 }
 
-// owned are the keys of the NICs that the plugin has, by what other programs are told.
-func (b *bed) owned() []string {
+// owned returns the keys of the NICs that the plugin owns, as other programs see them.
+func (b *testbed) owned() []string {
 	b.t.Helper()
 	keys, err := b.owners().Owned(Name)
 	require.NoError(b.t, err)
 	return keys
 }
 
-func (b *bed) owners() nicowner.Dir { return nicowner.Dir(filepath.Join(b.bin, "owners")) }
+func (b *testbed) owners() nicowner.Dir { return nicowner.Dir(filepath.Join(b.bin, "owners")) }
 
 // recorded returns the names of the files in the directory of records.
-func (b *bed) recorded() []string {
+func (b *testbed) recorded() []string {
 	b.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(b.stateDir, "attachments"))
 	if !errors.Is(err, os.ErrNotExist) {
@@ -448,14 +448,14 @@ func (b *bed) recorded() []string {
 	return names
 }
 
-// raw calls the plugin alone, as libcni does.
+// rawCall describes a direct call of the plugin, with the environment that libcni would pass.
 type rawCall struct {
 	verb, containerID, ifName, netns string
 	conf                             string
-	path                             string // CNI_PATH, the bed's if empty
+	path                             string // CNI_PATH; the default is the testbed's directory
 }
 
-func (b *bed) command(c rawCall) *exec.Cmd {
+func (b *testbed) command(c rawCall) *exec.Cmd {
 	cmd := exec.Command(filepath.Join(b.bin, Name))
 	if c.path == "" {
 		c.path = b.bin
@@ -469,7 +469,7 @@ func (b *bed) command(c rawCall) *exec.Cmd {
 }
 
 // run calls the plugin and returns its output and error object.
-func (b *bed) run(c rawCall) (stdout, stderr string, failure *types.Error) {
+func (b *testbed) run(c rawCall) (stdout, stderr string, failure *types.Error) {
 	b.t.Helper()
 	var out, errs bytes.Buffer
 	err := b.host.try(func() error {
@@ -485,17 +485,17 @@ func (b *bed) run(c rawCall) (stdout, stderr string, failure *types.Error) {
 	return out.String(), errs.String(), failure
 }
 
-// single is a configuration for the plugin alone.
-func (b *bed) single(fields ...string) string {
+// single returns a configuration for calling the plugin without a chain.
+func (b *testbed) single(fields ...string) string {
 	return strings.Replace(b.plugin(fields...), "{", `{"cniVersion": "1.1.0", "name": "fabric", `, 1)
 }
 
-func (b *bed) call(verb, conf string) rawCall {
+func (b *testbed) call(verb, conf string) rawCall {
 	return rawCall{verb: verb, containerID: b.containerID, ifName: b.ifName, netns: b.pod.path, conf: conf}
 }
 
 // must calls the plugin, which must succeed, and returns what it logged.
-func (b *bed) must(verb, conf string) string {
+func (b *testbed) must(verb, conf string) string {
 	b.t.Helper()
 	_, stderr, failure := b.run(b.call(verb, conf))
 	require.Nil(b.t, failure, "%s: %v\n%s", verb, failure, stderr)

@@ -16,7 +16,8 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// The record is gone or damaged: the NIC comes home with what it has in the pod and what the runtime remembers.
+// If the record is missing or damaged, the NIC returns with its addresses in the pod and those in the runtime's cached
+// result.
 func TestDelWithoutRecord(t *testing.T) {
 	t.Parallel()
 	for name, spoil := range map[string]func(file string) error{
@@ -29,19 +30,19 @@ func TestDelWithoutRecord(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBed(t)
+			b := newTestbed(t)
 			b.host.address(nicName, "10.1.2.130/25", "10.1.2.131/25", "2001:db8::5/64")
 			before := b.host.snapshot()
 			list := b.list("1.0.0", b.plugin())
 			b.add(list)
 			file := filepath.Join(b.stateDir, "attachments", attachment{"c1", "net1"}.file())
 			require.NoError(t, spoil(file))
-			// The pod has removed an address, which is in the runtime's result.
+			// The pod removes an address that is still in the runtime's result.
 			addr, err := netlink.ParseAddr("10.1.2.131/25")
 			require.NoError(t, err)
 			require.NoError(t, b.pod.AddrDel(b.pod.mustLink("net1"), addr))
 			b.del(list)
-			// Labels and flags are not known to anybody any more.
+			// Address labels and flags cannot be recovered.
 			require.Equal(t, stripped(before), stripped(b.host.snapshot()))
 			require.Empty(t, b.recorded())
 			b.del(list)
@@ -49,13 +50,13 @@ func TestDelWithoutRecord(t *testing.T) {
 	}
 }
 
-// stripped is a snapshot without what a result of CNI cannot say.
+// stripped removes from a snapshot what a CNI result cannot express.
 func stripped(snapshot []string) []string {
 	out := make([]string, len(snapshot))
 	for i, s := range snapshot {
 		var st hostState
 		if err := json.Unmarshal([]byte(s), &st); err != nil {
-			panic(err) // it was made by this test
+			panic(err) // this test has produced the JSON itself
 		}
 		for j := range st.Addresses {
 			st.Addresses[j].Label, st.Addresses[j].Flags = "", 0
@@ -66,10 +67,10 @@ func stripped(snapshot []string) []string {
 	return out
 }
 
-// The NIC of a pod that an earlier version made is in it under its host name, and there is no record.
+// An earlier version left the NIC in the pod under its host name and wrote no record.
 func TestDelOfEarlierVersion(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	mac := b.host.mustLink(nicName).Attrs().HardwareAddr.String()
@@ -82,7 +83,7 @@ func TestDelOfEarlierVersion(t *testing.T) {
 	b.must("DEL", strings.Replace(b.single(), `"device": "eth1"`, fmt.Sprintf(`"hwaddr": %q`, mac), 1))
 	require.Equal(t, stripped(before), stripped(b.host.snapshot()))
 
-	// By name alone, a virtual link of the pod is not taken for the NIC.
+	// A virtual link of the pod is not mistaken for the NIC just because it has the same name.
 	b.pod.veth("eth9", b.leaf, "port2")
 	b.must("DEL", strings.Replace(b.single(), `"eth1"`, `"eth9"`, 1))
 	require.NotNil(t, b.pod.link("eth9"))
@@ -91,14 +92,14 @@ func TestDelOfEarlierVersion(t *testing.T) {
 // The kernel left the NIC on the host under the pod's name, and the record is gone.
 func TestDelWithoutRecordAndNamespace(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	list := b.list("1.0.0", b.plugin())
 	b.add(list)
 	require.NoError(t, os.RemoveAll(b.stateDir))
-	b.throwHome()
-	b.pod.die()
+	b.simulateKernelReturn()
+	b.pod.destroy()
 	b.del(list)
 	require.Equal(t, stripped(before), stripped(b.host.snapshot()))
 }

@@ -18,7 +18,7 @@ import (
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	for _, chained := range []bool{false, true} {
-		b := newBed(t)
+		b := newTestbed(t)
 		b.host.address(nicName, "10.1.2.130/25", "10.1.4.130/25")
 		plugins := []string{b.plugin(routeFields(1, 19))}
 		if chained {
@@ -72,11 +72,11 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// Results and verbs in each version of the specification.
+// The verbs and results work in each version of the CNI specification.
 func TestVersions(t *testing.T) {
 	t.Parallel()
 	for _, v := range Versions.SupportedVersions() {
-		b := newBed(t)
+		b := newTestbed(t)
 		b.host.address(nicName, "10.1.2.130/25")
 		before := b.host.snapshot()
 		list := b.list(v, b.plugin(routeFields(1, 19)), sbr)
@@ -88,9 +88,9 @@ func TestVersions(t *testing.T) {
 			require.Equal(t, int(types.ErrIncompatibleCNIVersion), int(failure.Code))
 		}
 		b.del(list)
-		b.requireHome(before)
+		b.requireRestored(before)
 	}
-	b := newBed(t)
+	b := newTestbed(t)
 	out, _, failure := b.run(rawCall{verb: "VERSION"})
 	require.Nil(t, failure)
 	require.JSONEq(t, `{"cniVersion": "1.1.0", "supportedVersions": ["0.3.1", "0.4.0", "1.0.0", "1.1.0"]}`, out)
@@ -98,7 +98,7 @@ func TestVersions(t *testing.T) {
 
 func TestStatus(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	status := func(path string, fields ...string) *types.Error {
 		_, _, failure := b.run(rawCall{verb: "STATUS", conf: b.single(fields...), path: path})
 		return failure
@@ -121,10 +121,11 @@ func TestStatus(t *testing.T) {
 	refused(status(b.bin), "/proc/amd-host-device")
 }
 
-// GC frees what the runtime does not know, of its own network, and nothing without the runtime's list.
+// GC releases only those attachments of its own network that the runtime does not list. Without the list, it releases
+// nothing.
 func TestGC(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	b.host.veth("eth2", b.leaf, "port2")
 	b.host.address("eth2", "10.1.3.1/24")
@@ -152,7 +153,7 @@ func TestGC(t *testing.T) {
 	require.NotNil(t, b.host.link(nicName))
 	require.Nil(t, b.host.link("eth2"))
 	require.Len(t, b.recorded(), 1)
-	// A broken record harms only itself.
+	// A broken record does not affect the others.
 	require.NoError(t, os.WriteFile(filepath.Join(b.stateDir, "attachments", "x@y.json"), []byte("{"), 0o600))
 	require.Nil(t, gc(b.single(`"cni.dev/valid-attachments": null`)))
 	require.Equal(t, before, b.host.snapshot())

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package netnamespace opens network namespaces, tells them apart, and finds all that are in use on the node.
+// Package netnamespace opens and identifies network namespaces, and finds all that are in use on the node.
 package netnamespace
 
 import (
@@ -11,32 +11,33 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNone says that a path leads to no network namespace (any more).
+// ErrNone reports that a path does not refer to a network namespace, or no longer does.
 var ErrNone = errors.New("is not a network namespace")
 
-// Namespace is an open network namespace. The kernel keeps it as long as it is open, so keep it for one operation only.
+// Namespace is an open network namespace. The kernel keeps a namespace alive while it is open, so close it after each
+// operation.
 type Namespace struct {
-	// Path is what it was opened by.
+	// Path is the path that the namespace was opened with.
 	Path string
-	// FD is a descriptor of it, until it is closed.
+	// FD is the namespace's file descriptor. It is valid until Close.
 	FD int
 	// ID identifies the namespace.
 	ID ID
 }
 
-// ID tells namespaces apart whatever path they were opened by (ioctl_ns(2), st_dev and st_ino). The kernel may use the
-// ID of a dead namespace again.
+// ID identifies a namespace regardless of the path that it was opened with (st_dev and st_ino, see ioctl_ns(2)). The
+// kernel may reuse the ID of a destroyed namespace.
 type ID struct {
 	Dev uint64 `json:"dev"`
 	Ino uint64 `json:"ino"`
 }
 
-// Open opens the network namespace that the path leads to. The error is or wraps [ErrNone] when it leads to none.
+// Open opens the network namespace at the path. The error wraps [ErrNone] if the path does not refer to one.
 func Open(path string) (*Namespace, error) {
-	// Paths come from the runtime; not blocking keeps one that leads to a named pipe from hanging the caller.
+	// The path comes from the runtime. O_NONBLOCK keeps a path to a named pipe from blocking the caller.
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
-		// The path was removed, or was one of a process that has ended.
+		// The path was removed, or it belonged to a process that has exited.
 		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) {
 			return nil, fmt.Errorf("%q %w: %w", path, ErrNone, err)
 		}
@@ -47,9 +48,9 @@ func Open(path string) (*Namespace, error) {
 	var st unix.Stat_t
 	if err := errors.Join(unix.Fstatfs(fd, &fs), unix.Fstat(fd, &st)); err != nil {
 		ns.Close()
-		return nil, fmt.Errorf("look at network namespace %q: %w", path, err)
+		return nil, fmt.Errorf("stat network namespace %q: %w", path, err)
 	}
-	// The file that a named namespace was mounted on remains when the namespace was unmounted.
+	// The mount point of a named namespace remains as a regular file after the namespace is unmounted.
 	kind, err := unix.IoctlRetInt(fd, unix.NS_GET_NSTYPE)
 	if fs.Type != unix.NSFS_MAGIC || err != nil || kind != unix.CLONE_NEWNET {
 		ns.Close()
@@ -59,7 +60,7 @@ func Open(path string) (*Namespace, error) {
 	return ns, nil
 }
 
-// Owner returns the ID of the user namespace whose capabilities count in the namespace (NS_GET_USERNS).
+// Owner returns the ID of the user namespace that owns the network namespace (NS_GET_USERNS).
 func (ns *Namespace) Owner() (ID, error) {
 	var st unix.Stat_t
 	fd, err := unix.IoctlRetInt(ns.FD, unix.NS_GET_USERNS)
@@ -67,7 +68,7 @@ func (ns *Namespace) Owner() (ID, error) {
 		err = errors.Join(unix.Fstat(fd, &st), unix.Close(fd))
 	}
 	if err != nil {
-		return ID{}, fmt.Errorf("ask for the user namespace of network namespace %q: %w", ns.Path, err)
+		return ID{}, fmt.Errorf("get the user namespace of network namespace %q: %w", ns.Path, err)
 	}
 	return ID{Dev: st.Dev, Ino: st.Ino}, nil
 }

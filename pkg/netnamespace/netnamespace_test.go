@@ -39,11 +39,11 @@ func TestOpen(t *testing.T) {
 	require.NoError(t, unix.Mkfifo(pipe, 0o600))
 	before := openFDs(t)
 	for name, path := range map[string]string{
-		"the file it was mounted on": path,
-		"missing":                    filepath.Join(t.TempDir(), "missing"),
-		"an ended process":           "/proc/4194304/ns/net",
-		"another kind":               "/proc/thread-self/ns/mnt",
-		"a pipe":                     pipe,
+		"unmounted mount point": path,
+		"missing":               filepath.Join(t.TempDir(), "missing"),
+		"exited process":        "/proc/4194304/ns/net",
+		"mount namespace":       "/proc/thread-self/ns/mnt",
+		"a pipe":                pipe,
 	} {
 		_, err := Open(path)
 		require.ErrorIs(t, err, ErrNone, name)

@@ -15,8 +15,8 @@ import (
 	"github.com/cilium/networkdriver/internal/testenv"
 )
 
-// TestNamespaceOfAnotherUsersProcess is about a pod that does not run as root, and whose namespace has lost its name: it
-// is the process that leads there, which takes CAP_SYS_PTRACE.
+// A pod runs as a user other than root, and its namespace has been unmounted. The namespace is reachable only through
+// the pod's process, which requires CAP_SYS_PTRACE.
 func TestNamespaceOfAnotherUsersProcess(t *testing.T) {
 	testenv.Privileged(t)
 	cmd := exec.CommandContext(t.Context(), "cat")
@@ -26,13 +26,14 @@ func TestNamespaceOfAnotherUsersProcess(t *testing.T) {
 	input, err := cmd.StdinPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
-	// It ends with its input: to kill it would take a capability of its own.
+	// Closing its input makes the process exit. Killing it would require another capability.
 	defer func() {
 		require.NoError(t, input.Close())
 		require.NoError(t, cmd.Wait())
 	}()
 	var st unix.Stat_t
 	path := fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid)
-	require.NoError(t, unix.Stat(path, &st), "look at the namespace of the process")
-	require.Contains(t, all(t, Reachable(t.Context(), idOf(t, "/proc/thread-self/ns/net"))), ID{Dev: st.Dev, Ino: st.Ino})
+	require.NoError(t, unix.Stat(path, &st), "stat the namespace of the process")
+	require.Contains(t, all(t, Reachable(t.Context(), idOf(t, "/proc/thread-self/ns/net"))), ID{Dev: st.Dev,
+		Ino: st.Ino})
 }

@@ -17,16 +17,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxDescriptors is how many descriptors a search looks at, in fair shares the first ones of each process. Any pod can have millions.
+// maxDescriptors limits how many file descriptors a search examines, because any pod can open millions. Each process
+// gets an equal share, which covers its first descriptors.
 const maxDescriptors = 1 << 18
 
-// Search opens network namespaces, except the one to skip. Each is closed after it was yielded. An error in the place of one says that
-// one may be left out for want of descriptors or memory. It is never a pod's doing: what is gone, is not for this process to see, or is kept from
-// it by a lease (fcntl(2)), is passed over.
+// Search yields open network namespaces, except the one to skip, and closes each after yielding it. A yielded error
+// means that a namespace may have been missed for lack of file descriptors or memory. A pod cannot cause an error: the
+// search silently skips namespaces that no longer exist, that this process may not see, or that a lease (fcntl(2))
+// blocks.
 type Search func(ctx context.Context, skip ID) iter.Seq2[*Namespace, error]
 
-// Reachable is the [Search] of all that are in use on the node: named ones, then those of processes, then those that a process merely has open,
-// each once. The latter two kinds need the host's PID namespace.
+// Reachable is the [Search] of all namespaces in use on the node. It yields each once: first the named ones, then those
+// that processes run in, then those that a process only holds open. The last two kinds require the host's PID
+// namespace.
 func Reachable(ctx context.Context, skip ID) iter.Seq2[*Namespace, error] {
 	return func(yield func(*Namespace, error) bool) {
 		w := newWalk(ctx, skip, yield)
@@ -35,7 +38,8 @@ func Reachable(ctx context.Context, skip ID) iter.Seq2[*Namespace, error] {
 	}
 }
 
-// Twice is [Reachable] and then the named ones again: of a link that is moved into a pod meanwhile, one of them tells.
+// Twice runs [Reachable] and then yields the named namespaces again. If a link moves into a pod during the search, one
+// of the two passes sees it.
 func Twice(ctx context.Context, skip ID) iter.Seq2[*Namespace, error] {
 	return func(yield func(*Namespace, error) bool) {
 		for _, search := range []Search{Reachable, NamedSince(nil)} {
@@ -48,14 +52,15 @@ func Twice(ctx context.Context, skip ID) iter.Seq2[*Namespace, error] {
 	}
 }
 
-// NamedSince is the [Search] of the named namespaces, which the sandboxes of pods are, without those that [NamedIDs] has told of before.
+// NamedSince returns the [Search] of the named namespaces, such as pod sandboxes, that are not in an earlier result of
+// [NamedIDs].
 func NamedSince(before []ID) Search {
 	return func(ctx context.Context, skip ID) iter.Seq2[*Namespace, error] {
 		return func(yield func(*Namespace, error) bool) { newWalk(ctx, skip, yield).named(before) }
 	}
 }
 
-// NamedIDs tells which namespaces have a name now. It opens none.
+// NamedIDs returns the IDs of the namespaces that have a name now, without opening them.
 func NamedIDs() ([]ID, error) {
 	paths, err := names()
 	var ids []ID
@@ -77,7 +82,7 @@ func statID(path string) (ID, error) {
 	return ID{Dev: st.Dev, Ino: st.Ino}, nil
 }
 
-// shortage returns the error if it is for want of descriptors or memory, and nil for any other.
+// shortage returns err if it reports a lack of file descriptors or memory, and nil otherwise.
 func shortage(err error) error {
 	if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM) {
 		return err
@@ -85,7 +90,8 @@ func shortage(err error) error {
 	return nil
 }
 
-// list returns the paths of the first entries of a directory, of all if limit is 0. The error is a [shortage].
+// list returns the paths of the first limit entries of a directory, or of all entries if limit is 0. It returns only
+// errors that are a [shortage].
 func list(dir string, limit int) ([]string, error) {
 	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
@@ -101,7 +107,7 @@ func list(dir string, limit int) ([]string, error) {
 
 // names returns the paths of the named namespaces.
 func names() ([]string, error) {
-	const dir, older = "/run/netns", "/var/run/netns" // one and the same on most nodes
+	const dir, older = "/run/netns", "/var/run/netns" // the same directory on most nodes
 	paths, err := list(dir, 0)
 	id, _ := statID(dir)
 	if other, _ := statID(older); other == id || err != nil {
@@ -115,7 +121,7 @@ func names() ([]string, error) {
 type walk struct {
 	ctx   context.Context
 	yield func(*Namespace, error) bool
-	// seen has the namespaces that need no other look, as the links in /proc spell them.
+	// seen holds the namespaces that were visited already, in the form of the symbolic links in /proc.
 	seen    map[string]bool
 	stopped bool
 }
@@ -163,7 +169,8 @@ func (w *walk) unnamed() {
 	w.held(w.held(processes, maxDescriptors))
 }
 
-// held follows an equal share of so many descriptors in each process. It returns those that may have more, and what the others have left for them.
+// held divides a budget of descriptors equally among the processes and follows that many in each. It returns the
+// processes that may have more descriptors, and the budget that the other processes did not use.
 func (w *walk) held(processes []string, descriptors int) (crowded []string, left int) {
 	left = descriptors
 	for _, process := range processes {
@@ -185,14 +192,15 @@ func (w *walk) held(processes []string, descriptors int) (crowded []string, left
 	return crowded, left
 }
 
-// follow visits a link of /proc that may lead to another namespace. To read it touches no file system that might not answer.
+// follow visits a symbolic link in /proc if it may refer to a new namespace. Reading the link does not access the
+// target's file system, which might hang.
 func (w *walk) follow(path string) {
 	if w.over() {
 		return
 	}
 	target, err := os.Readlink(path)
 	w.report(shortage(err))
-	// A namespace that was opened by its name and has lost it since shows as "/".
+	// A namespace that was opened by its name and has been unmounted since shows as "/".
 	if !w.seen[target] && (strings.HasPrefix(target, "net:[") || strings.Contains(target, "/netns/") || target == "/") {
 		w.visit(path)
 	}
@@ -202,7 +210,7 @@ func (w *walk) visit(path string) {
 	if w.over() {
 		return
 	}
-	ns, err := openForeign(path)
+	ns, err := openUntrusted(path)
 	w.report(err)
 	if ns == nil {
 		return
@@ -214,9 +222,10 @@ func (w *walk) visit(path string) {
 	}
 }
 
-// openForeign is [Open] for a path that a pod may have chosen, and returns nil if it leads to no network namespace. Nothing else is opened or
-// asked: it may be a device, or a file that the pod serves itself and keeps the caller waiting for.
-func openForeign(path string) (*Namespace, error) {
+// openUntrusted is [Open] for a path that a pod may have chosen. It returns nil if the path does not refer to a network
+// namespace. It never opens or queries any other file, because that could be a device, or a file on a file system that
+// the pod serves and can block.
+func openUntrusted(path string) (*Namespace, error) {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, shortage(&os.PathError{Op: "open", Path: path, Err: err})
@@ -228,7 +237,7 @@ func openForeign(path string) (*Namespace, error) {
 	}
 	own, err := statID("/proc/self/ns/net")
 	if err != nil {
-		return nil, fmt.Errorf("look at the own network namespace: %w", err)
+		return nil, fmt.Errorf("stat the network namespace of this process: %w", err)
 	}
 	if unix.Mkdev(st.Dev_major, st.Dev_minor) != own.Dev {
 		return nil, nil
@@ -237,7 +246,8 @@ func openForeign(path string) (*Namespace, error) {
 	if err != nil {
 		return nil, shortage(fmt.Errorf("%s: %w", path, err))
 	}
-	// One of a user namespace above this process's own cannot be entered, nor given a link.
+	// If an ancestor of this process's user namespace owns the namespace, this process can neither enter it nor move a
+	// link into it.
 	if owner, err := unix.IoctlRetInt(ns.FD, unix.NS_GET_USERNS); err == nil {
 		_ = unix.Close(owner)
 	} else if errors.Is(err, unix.EPERM) {

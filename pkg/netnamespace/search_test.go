@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -30,12 +31,12 @@ func all(t *testing.T, search iter.Seq2[*Namespace, error]) (ids []ID) {
 func TestReachable(t *testing.T) {
 	held, named := testenv.NetNS(t), testenv.NetNS(t)
 	ids := map[string]ID{"held": idOf(t, held), "named": idOf(t, named)}
-	// One that nothing leads to but a descriptor of a process, after it was unmounted.
+	// The first namespace is unmounted, so only a descriptor of this process refers to it.
 	fd, err := unix.Open(held, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	require.NoError(t, err)
 	defer unix.Close(fd)
 	require.NoError(t, unix.Unmount(held, unix.MNT_DETACH))
-	// One in the runtimes' directory.
+	// The second namespace is mounted in the directory that runtimes use.
 	require.NoError(t, os.MkdirAll("/run/netns", 0o755))
 	name := filepath.Join("/run/netns", "netnamespace-test-"+filepath.Base(filepath.Dir(t.TempDir())))
 	require.NoError(t, os.WriteFile(name, nil, 0o600))
@@ -78,7 +79,7 @@ func TestNamedSince(t *testing.T) {
 	require.Len(t, again, 2)
 }
 
-// withDescriptors calls do while the process can open no more than these.
+// withDescriptors calls do while the process can open only spare more descriptors.
 func withDescriptors(t *testing.T, spare int, do func()) {
 	var before unix.Rlimit
 	require.NoError(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &before))
@@ -97,7 +98,7 @@ func withDescriptors(t *testing.T, spare int, do func()) {
 	}
 }
 
-// However few descriptors are left, a search finds the namespace or says that it may have left one out.
+// However few descriptors are left, a search finds the namespace or reports that it may have missed one.
 func TestSearchWithoutDescriptors(t *testing.T) {
 	want := idOf(t, fmt.Sprint("/proc/self/fd/", testenv.HeldNetNS(t)))
 	for spare := range 4 {
@@ -113,8 +114,9 @@ func TestSearchWithoutDescriptors(t *testing.T) {
 	}
 }
 
-// A pod names its files as it likes. To open one is an act for a device, and may never end on a file system that the pod serves.
-func TestSearchOpensNoFileOfAPod(t *testing.T) {
+// A pod can give its files any name. The search must not open them: opening a device has side effects, and opening a
+// file on a file system that the pod serves may block indefinitely.
+func TestSearchDoesNotOpenPodFiles(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "netns", "pipe")
 	require.NoError(t, os.Mkdir(filepath.Dir(path), 0o700))
 	require.NoError(t, unix.Mkfifo(path, 0o600))
@@ -122,7 +124,7 @@ func TestSearchOpensNoFileOfAPod(t *testing.T) {
 	require.NoError(t, err)
 	defer unix.Close(bait)
 	opened := make(chan struct{})
-	go func() { // a writer waits for the pipe's first reader
+	go func() { // the writer blocks until the pipe has a reader
 		defer close(opened)
 		if fd, err := unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC, 0); err == nil {
 			_ = unix.Close(fd)
@@ -142,15 +144,49 @@ func TestSearchOpensNoFileOfAPod(t *testing.T) {
 	<-opened
 }
 
-// A pod's root can take a lease on its namespace, so that nobody else opens it. That must not fail the search for everybody.
-func TestSearchPassesOverALease(t *testing.T) {
+// A pod's root user can take a write lease on its namespace, so that nobody else can open it. The search must then skip
+// that namespace without an error. Newer kernels refuse leases on namespaces, and there the search must find it.
+func TestSearchSkipsLeasedNamespace(t *testing.T) {
 	held := testenv.HeldNetNS(t)
-	// Newer kernels refuse it, as all do while another search has the namespace open. That of the lab's nodes, where this runs too, grants it.
-	_, _ = unix.FcntlInt(uintptr(held), unix.F_SETLEASE, unix.F_WRLCK)
-	all(t, Reachable(t.Context(), ID{}))
+	path := fmt.Sprint("/proc/self/fd/", held)
+	id := idOf(t, path)
+	err := takeLease(t, held)
+	if errors.Is(err, unix.EINVAL) {
+		t.Log("This kernel refuses leases on namespaces")
+		require.Contains(t, all(t, Reachable(t.Context(), ID{})), id)
+		return
+	}
+	require.NoError(t, err)
+	_, err = Open(path)
+	require.ErrorIs(t, err, unix.EWOULDBLOCK, "the lease blocks other opens")
+	require.NotContains(t, all(t, Reachable(t.Context(), ID{})), id)
 }
 
-func TestDescriptorsAreSharedOut(t *testing.T) {
+// The error of an open that a lease blocks is not one that a search reports. A regular file yields the same error as a
+// namespace, and it accepts a lease on every kernel.
+func TestLeaseIsNoShortage(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "leased")
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CREAT|unix.O_CLOEXEC, 0o600)
+	require.NoError(t, err)
+	defer unix.Close(fd)
+	require.NoError(t, takeLease(t, fd))
+	_, err = Open(path)
+	require.ErrorIs(t, err, unix.EWOULDBLOCK)
+	require.NoError(t, shortage(err))
+}
+
+// takeLease takes a write lease. It retries while the kernel refuses that because the file is open elsewhere, as it is
+// for a moment when another process searches the namespaces.
+func takeLease(t *testing.T, fd int) (err error) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		_, err = unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_WRLCK)
+		return !errors.Is(err, unix.EAGAIN)
+	}, 30*time.Second, 10*time.Millisecond, "the file stays open elsewhere")
+	return err
+}
+
+func TestDescriptorBudgetIsShared(t *testing.T) {
 	want := idOf(t, fmt.Sprint("/proc/self/fd/", testenv.HeldNetNS(t)))
 	processes := append(slices.Repeat([]string{t.TempDir()}, 999), "/proc/self")
 	finds := func(descriptors int) bool {
@@ -159,7 +195,7 @@ func TestDescriptorsAreSharedOut(t *testing.T) {
 			w.held(w.held(processes, descriptors))
 		}), want)
 	}
-	require.True(t, finds(1000), "with what the others have left")
+	require.True(t, finds(1000), "the last process gets the budget that the others did not use")
 	require.False(t, finds(1))
 }
 

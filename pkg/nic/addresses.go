@@ -16,42 +16,42 @@ import (
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 
-// Address is an address as the kernel has it.
+// Address is an IP address of a link, as the kernel reports it.
 type Address struct {
 	// Local is the NIC's own address.
 	Local netip.Addr `json:"local"`
 	// Peer is the other end of a point-to-point link, if there is one.
 	Peer netip.Addr `json:"peer,omitzero"`
-	// PrefixLen belongs to Peer if there is one.
+	// PrefixLen is the prefix length of Peer if that is set, and of Local otherwise.
 	PrefixLen int        `json:"prefixLen"`
 	Broadcast netip.Addr `json:"broadcast,omitzero"`
 	Label     string     `json:"label,omitempty"`
-	// Scope is one of rtnetlink(7): 0 is global, 253 the link.
+	// Scope is a scope of rtnetlink(7): 0 is global, 253 is link.
 	Scope int `json:"scope"`
-	// Flags are those of if_addr.h that whoever adds an address may set.
+	// Flags holds those flags of if_addr.h that can be set when an address is added.
 	Flags int `json:"flags,omitempty"`
-	// Temporary marks an IPv6 address that the kernel makes and replaces by itself (RFC 8981).
+	// Temporary marks an IPv6 address that the kernel creates and replaces by itself (RFC 8981).
 	Temporary bool `json:"temporary,omitempty"`
-	// Valid and Preferred are seconds that were left when the address was read, Forever for one that does not end.
+	// Valid and Preferred are the lifetimes in seconds that remained when the address was read, or [Forever].
 	Valid     uint32 `json:"validLifetime"`
 	Preferred uint32 `json:"preferredLifetime"`
 }
 
 const (
-	// Forever is the lifetime of an address that does not end (INFINITY_LIFE_TIME of linux/if_addr.h).
+	// Forever is the lifetime of an address that never expires (INFINITY_LIFE_TIME of linux/if_addr.h).
 	Forever = ^uint32(0)
-	// settableFlags are those that the kernel does not derive by itself.
+	// settableFlags are the address flags that the kernel does not derive by itself.
 	settableFlags = unix.IFA_F_NODAD | unix.IFA_F_HOMEADDRESS | unix.IFA_F_MANAGETEMPADDR | unix.IFA_F_NOPREFIXROUTE |
 		unix.IFA_F_MCAUTOJOIN
 )
 
-// ForPod says whether the pod keeps the address. An IPv6 address that is not global is the kernel's business, and a
-// temporary one would not be renewed.
+// ForPod reports whether the address is copied into a pod. The kernel manages IPv6 addresses that are not global, and
+// it would not renew a copied temporary address.
 func (a Address) ForPod() bool {
 	return a.Local.Is4() || (a.Scope == unix.RT_SCOPE_UNIVERSE && !a.Temporary)
 }
 
-// Subnet is what the address reaches on the link.
+// Subnet returns the prefix that is directly reachable from the address.
 func (a Address) Subnet() netip.Prefix {
 	if a.Peer.IsValid() {
 		return netip.PrefixFrom(a.Peer, a.PrefixLen).Masked()
@@ -59,12 +59,12 @@ func (a Address) Subnet() netip.Prefix {
 	return netip.PrefixFrom(a.Local, a.PrefixLen).Masked()
 }
 
-// Same says whether two addresses are one to the kernel: it has each once.
+// Same reports whether the kernel treats the two addresses as one, so that a link cannot have both.
 func (a Address) Same(b Address) bool {
 	return a.Local == b.Local && a.Peer == b.Peer && a.PrefixLen == b.PrefixLen
 }
 
-// AddressOf returns an address of the library's as it is kept; false for one that is none.
+// AddressOf converts an address of the netlink library. It returns false if the IP address is invalid.
 func AddressOf(a netlink.Addr) (Address, bool) {
 	local, ok := netip.AddrFromSlice(a.IP)
 	if !ok {
@@ -88,7 +88,8 @@ func AddressOf(a netlink.Addr) (Address, bool) {
 	return out, true
 }
 
-// ToKernel is the address with the lifetimes that are left after some seconds; false when it has ended by then.
+// ToKernel converts the address for the netlink library and subtracts the elapsed seconds from its lifetimes. It
+// returns false if the address has expired.
 func (a Address) ToKernel(elapsed uint32) (netlink.Addr, bool) {
 	bits := a.Local.BitLen()
 	out := netlink.Addr{
@@ -100,7 +101,7 @@ func (a Address) ToKernel(elapsed uint32) (netlink.Addr, bool) {
 		out.Peer = &net.IPNet{IP: a.Peer.AsSlice(), Mask: net.CIDRMask(a.PrefixLen, bits)}
 	}
 	if a.Local.Is4() {
-		// The library makes up a broadcast address unless it is told that there is none.
+		// The library computes a broadcast address unless it is given the zero address.
 		out.Broadcast = net.IPv4zero
 		if a.Broadcast.IsValid() {
 			out.Broadcast = a.Broadcast.AsSlice()
@@ -131,7 +132,7 @@ func (p *Place) Addresses(index int) ([]Address, error) {
 	return addrs, nil
 }
 
-// Validate refuses what the kernel could not have reported.
+// Validate rejects values that the kernel could not have reported.
 func (a Address) Validate() error {
 	switch {
 	case !a.Local.IsValid() || a.Local.Is4In6() || a.Local.Zone() != "":
@@ -148,8 +149,8 @@ func (a Address) Validate() error {
 	return nil
 }
 
-// RestoreAddresses adds those addresses that a link lacks, with the lifetimes that are left after some seconds. It goes
-// on after a failure. Addresses that were added since stay.
+// RestoreAddresses adds the addresses that a link lacks, with their lifetimes reduced by the elapsed seconds. It
+// continues after a failure, and it removes no address.
 func (p *Place) RestoreAddresses(index int, want []Address, elapsed uint32) error {
 	have, err := p.Addresses(index)
 	if err != nil {
@@ -164,7 +165,7 @@ func (p *Place) RestoreAddresses(index int, want []Address, elapsed uint32) erro
 		if !alive {
 			continue
 		}
-		// A link that is down has no link-local address of the kernel's own making; one that comes up makes it meanwhile.
+		// EEXIST is expected: a link that has just come up may have generated its link-local address since it was read.
 		if err := p.AddAddr(index, &out); err != nil && !errors.Is(err, unix.EEXIST) {
 			errs = append(errs, fmt.Errorf("add address %s/%d: %w", a.Local, a.PrefixLen, err))
 		}
@@ -172,8 +173,8 @@ func (p *Place) RestoreAddresses(index int, want []Address, elapsed uint32) erro
 	return errors.Join(errs...)
 }
 
-// inOrderOfAdding orders addresses so that the kernel lists them as they are: it lists the IPv4 address first that came
-// first, which is its network's primary one, but the IPv6 address first that came last.
+// inOrderOfAdding returns the order in which to add addresses so that the kernel lists them as given. The kernel lists
+// IPv4 addresses oldest first, and the oldest is its subnet's primary address. It lists IPv6 addresses newest first.
 func inOrderOfAdding(addrs []Address) []Address {
 	var four, six []Address
 	for _, a := range addrs {
@@ -187,7 +188,7 @@ func inOrderOfAdding(addrs []Address) []Address {
 	return append(four, six...)
 }
 
-// ForRoutes is what of the addresses policy routes are derived from.
+// ForRoutes converts addresses to the input of [policyroute.Derive].
 func ForRoutes(addrs []Address) []policyroute.Address {
 	out := make([]policyroute.Address, 0, len(addrs))
 	for _, a := range addrs {
@@ -196,13 +197,13 @@ func ForRoutes(addrs []Address) []policyroute.Address {
 	return out
 }
 
-// SinceBoot returns the seconds since the machine was booted, suspension included: addresses' lifetimes go on for as long as a NIC is
-// in a pod.
+// SinceBoot returns the seconds since boot, including time in suspend. Address lifetimes keep running on this clock
+// while a NIC is in a pod.
 func SinceBoot() int64 {
 	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // fails for unknown clocks only
+	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // fails only for unknown clocks
 	return now.Sec
 }
 
-// Elapsed is how many seconds have gone by from one time to another, as lifetimes count them.
+// Elapsed returns the seconds between two results of [SinceBoot], clamped to the range of a finite lifetime.
 func Elapsed(from, to int64) uint32 { return uint32(min(max(to-from, 0), int64(Forever-1))) }

@@ -12,12 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The structures are those of linux/ethtool.h: numbers of 32 bits in the machine's order, the first of which is the request.
+// The structures in this file are those of linux/ethtool.h. They consist of 32-bit numbers in native byte order, and
+// the first number is the command.
 
-// request is an ethtool request's structure.
+// request is the structure of an ethtool request.
 type request []byte
 
-// newRequest makes one of so many bytes.
+// newRequest returns a request of size bytes.
 func newRequest(command uint32, size int) request {
 	r := make(request, size)
 	r.put(0, command)
@@ -27,7 +28,8 @@ func newRequest(command uint32, size int) request {
 func (r request) put(offset int, number uint32) { binary.NativeEndian.PutUint32(r[offset:], number) }
 func (r request) get(offset int) uint32         { return binary.NativeEndian.Uint32(r[offset:]) }
 
-// words is a setting whose structure is so many numbers after the request, some of which can be set.
+// words returns a setting whose structure holds count numbers after the command. settable lists the indexes of the
+// numbers that can be set.
 func words(name string, get, set uint32, count int, settable ...int) setting {
 	ask := func(d driver) (request, error) {
 		r := newRequest(get, 4+4*count)
@@ -48,7 +50,8 @@ func words(name string, get, set uint32, count int, settable ...int) setting {
 		},
 		write: func(d driver, want, _ []uint32) error {
 			if len(want) != len(settable) {
-				return fmt.Errorf("%d numbers were noted, and it has %d", len(want), len(settable))
+				return fmt.Errorf("the recorded setting has %d numbers, but the driver's has %d",
+					len(want), len(settable))
 			}
 			r, err := ask(d)
 			if err != nil {
@@ -63,8 +66,8 @@ func words(name string, get, set uint32, count int, settable ...int) setting {
 	}
 }
 
-// channels are the numbers of queues. The kernel refuses fewer of them than the table of receive queues leads to; a table
-// that a pod has made goes then.
+// channels is the setting for the numbers of queues. The kernel refuses fewer queues than the RSS indirection table
+// refers to, so a table that a pod has set is reset after a refusal.
 var channels = func() setting {
 	k := words("channels", unix.ETHTOOL_GCHANNELS, unix.ETHTOOL_SCHANNELS, 8, 4, 5, 6, 7)
 	write := k.write
@@ -81,8 +84,8 @@ var channels = func() setting {
 	return k
 }()
 
-// coalescing is when the NIC interrupts. Where the driver adapts the delay and the number of frames to the traffic, they
-// are what they were last, and nobody has set them.
+// coalescing is the setting for interrupt coalescing. With adaptive coalescing, the driver itself adjusts the delay and
+// the frame count to the traffic, so those values are not restored.
 var coalescing = func() setting {
 	const adaptiveRx, adaptiveTx = 9, 10
 	all := make([]int, 22)
@@ -102,7 +105,8 @@ var coalescing = func() setting {
 	return k
 }()
 
-// flowControl is pause frames. Where it is negotiated, some drivers tell what came of that.
+// flowControl is the setting for pause frames. With autonegotiation, some drivers report the negotiated values, so
+// those are not restored.
 var flowControl = func() setting {
 	k := words("flow control", unix.ETHTOOL_GPAUSEPARAM, unix.ETHTOOL_SPAUSEPARAM, 3, 0, 1, 2)
 	k.live = func(want, now []uint32) []uint32 {
@@ -124,9 +128,9 @@ const (
 	rxnfcSize     = 192
 )
 
-// flowRules are the locations of rules that drop frames or lead them to a queue (ntuple). What the pod has added is deleted;
-// what it has deleted of the host's cannot be made again, and one that it has put in the place of a host's is not
-// told from that.
+// flowRules is the setting that lists the locations of ntuple rules, which drop frames or steer them to a queue.
+// Restoring deletes the rules that a pod added. It cannot recreate a host rule that the pod deleted, and it does not
+// detect a rule that the pod put at the location of a host rule.
 var flowRules = setting{
 	name: "flow rules", essential: true,
 	read: func(d driver) ([]uint32, error) {
@@ -139,7 +143,7 @@ var flowRules = setting{
 			return []uint32{}, nil
 		}
 		if n > 1<<20 {
-			return nil, fmt.Errorf("the driver tells of %d", n)
+			return nil, fmt.Errorf("the driver reports an implausible number of rules: %d", n)
 		}
 		all := newRequest(unix.ETHTOOL_GRXCLSRLALL, rxnfcSize+4*int(n))
 		all.put(rxnfcCount, n)
@@ -162,12 +166,14 @@ var flowRules = setting{
 			r := newRequest(unix.ETHTOOL_SRXCLSRLDEL, rxnfcSize)
 			r.put(rxnfcLocation, location)
 			if err := d(r); err != nil {
-				errs = append(errs, fmt.Errorf("delete rule %d, which a pod has left: %w", location, err))
+				errs = append(errs, fmt.Errorf("delete rule %d, which a pod left behind: %w", location, err))
 			}
 		}
 		for _, location := range want {
 			if !slices.Contains(now, location) {
-				errs = append(errs, fmt.Errorf("rule %d, which the host had, is gone; add it again with ethtool --config-ntuple", location))
+				errs = append(errs,
+					fmt.Errorf("rule %d, which the host had, is gone; add it again with ethtool --config-ntuple",
+						location))
 			}
 		}
 		return errors.Join(errs...)
@@ -175,187 +181,13 @@ var flowRules = setting{
 }
 
 const (
-	// Offsets of struct ethtool_rxfh, which the table and the key follow.
-	rxfhTableSize = 8
-	rxfhKeySize   = 12
-	rxfhFunction  = 16
-	rxfhTransform = 17
-	rxfhTable     = 24
-	// tableUnchanged is ETH_RXFH_INDIR_NO_CHANGE.
-	tableUnchanged = 0xffffffff
-	// hashingHead is how many numbers precede the key and the table in the setting.
-	hashingHead = 4
-)
-
-// hashing is how receive queues are chosen: function, transformation of its input, size of the key, size of the table, the
-// key's bytes, and the table.
-var hashing = setting{
-	name: "receive hashing", read: readHashing, write: writeHashing,
-}
-
-func readHashing(d driver) ([]uint32, error) {
-	sizes := newRequest(unix.ETHTOOL_GRSSH, rxfhTable)
-	if err := d(sizes); err != nil {
-		return nil, err
-	}
-	table, key := sizes.get(rxfhTableSize), sizes.get(rxfhKeySize)
-	if table > 1<<20 || key > 1<<20 {
-		return nil, fmt.Errorf("the driver tells of a table of %d and a key of %d", table, key)
-	}
-	r := newRequest(unix.ETHTOOL_GRSSH, rxfhTable+4*int(table)+int(key))
-	r.put(rxfhTableSize, table)
-	r.put(rxfhKeySize, key)
-	if err := d(r); err != nil {
-		return nil, err
-	}
-	numbers := []uint32{uint32(r[rxfhFunction]), uint32(r[rxfhTransform]), key, table}
-	for _, b := range r[rxfhTable+4*int(table):] {
-		numbers = append(numbers, uint32(b))
-	}
-	for i := range int(table) {
-		numbers = append(numbers, r.get(rxfhTable+4*i))
-	}
-	return numbers, nil
-}
-
-func writeHashing(d driver, want, now []uint32) error {
-	w, wantOK := parseHash(want)
-	n, nowOK := parseHash(now)
-	if !wantOK || !nowOK || len(w.key) != len(n.key) || len(w.table) != len(n.table) {
-		return errors.New("the sizes of key and table are not what they were")
-	}
-	if !slices.Equal(w.table, n.table) && w.isSpread() {
-		// A table that is not the driver's own would keep the number of queues from being changed.
-		if err := resetTable(d); err == nil {
-			if now, err = readHashing(d); err != nil {
-				return err
-			}
-			n, _ = parseHash(now)
-		}
-	}
-	// A driver that cannot set one of them refuses a request that has it, were it the same.
-	table, key := w.table, w.key
-	size := uint32(len(table))
-	if slices.Equal(table, n.table) {
-		table, size = nil, tableUnchanged
-	}
-	if slices.Equal(key, n.key) {
-		key = nil
-	}
-	function := w.function
-	if function == n.function {
-		function = 0 // no change
-	}
-	if size == tableUnchanged && len(key) == 0 && function == 0 && w.transform == n.transform {
-		return nil
-	}
-	r := newRequest(unix.ETHTOOL_SRSSH, rxfhTable+4*len(table)+len(key))
-	r.put(rxfhTableSize, size)
-	r.put(rxfhKeySize, uint32(len(key)))
-	r[rxfhFunction], r[rxfhTransform] = byte(function), byte(w.transform)
-	for i, queue := range table {
-		r.put(rxfhTable+4*i, queue)
-	}
-	for i, b := range key {
-		r[rxfhTable+4*len(table)+i] = byte(b)
-	}
-	return d(r)
-}
-
-// hash is the setting of [hashing].
-type hash struct {
-	function, transform uint32
-	key, table          []uint32
-}
-
-func parseHash(numbers []uint32) (h hash, ok bool) {
-	if len(numbers) < hashingHead {
-		return h, false
-	}
-	key, table := uint64(numbers[2]), uint64(numbers[3])
-	if uint64(len(numbers)) != hashingHead+key+table {
-		return h, false
-	}
-	rest := numbers[hashingHead:]
-	return hash{function: numbers[0], transform: numbers[1], key: rest[:key], table: rest[key:]}, true
-}
-
-// isSpread says whether the table leads to all queues in turn, as drivers make it.
-func (h hash) isSpread() bool {
-	if len(h.table) == 0 {
-		return false
-	}
-	queues := slices.Max(h.table) + 1
-	for i, queue := range h.table {
-		if queues == 0 || queue != uint32(i)%queues {
-			return false
-		}
-	}
-	return true
-}
-
-// resetTable has the driver make the table of receive queues as it likes.
-func resetTable(d driver) error { return d(newRequest(unix.ETHTOOL_SRSSH, rxfhTable)) }
-
-// hashedFlows are the kinds of flows (TCP_V4_FLOW and so on) that have a choice of fields to be hashed.
-const hashedFlows = 18
-
-// noFields stands for a kind of flow that the driver does not have.
-const noFields = 0xffffffff
-
-// hashFields are which fields of a frame are hashed, two numbers for each kind of flow.
-var hashFields = setting{
-	name: "hashed fields",
-	read: func(d driver) ([]uint32, error) {
-		numbers := make([]uint32, 0, 2*hashedFlows)
-		some := false
-		for kind := range hashedFlows {
-			r := newRequest(unix.ETHTOOL_GRXFH, rxnfcSize)
-			r.put(rxnfcFlowType, uint32(kind+1))
-			switch err := d(r); {
-			case err == nil:
-				some = true
-				numbers = append(numbers, r.get(rxnfcData), r.get(rxnfcData+4))
-			case errors.Is(err, unix.EOPNOTSUPP) && kind == 0:
-				return nil, err // not even of TCP: the driver has none
-			case isUnsupported(err):
-				numbers = append(numbers, noFields, noFields)
-			default:
-				return nil, err
-			}
-		}
-		if !some {
-			return nil, unix.EOPNOTSUPP
-		}
-		return numbers, nil
-	},
-	write: func(d driver, want, now []uint32) error {
-		if len(want) != len(now) {
-			return fmt.Errorf("%d numbers were noted, and it has %d", len(want), len(now))
-		}
-		var errs []error
-		for i := 0; i+1 < len(want); i += 2 {
-			if want[i] == now[i] && want[i+1] == now[i+1] || want[i] == noFields {
-				continue
-			}
-			r := newRequest(unix.ETHTOOL_SRXFH, rxnfcSize)
-			r.put(rxnfcFlowType, uint32(i/2+1))
-			r.put(rxnfcData, want[i])
-			r.put(rxnfcData+4, want[i+1])
-			errs = append(errs, d(r))
-		}
-		return errors.Join(errs...)
-	},
-}
-
-const (
-	// featureBlocks is more than any kernel has blocks of 32 features.
+	// featureBlocks is an upper bound on the number of 32-feature blocks in any kernel.
 	featureBlocks = 16
 	featureHead   = 8
 )
 
-// features are the offloads: for each block of 32 which can be changed, and which are wanted, whether or not the driver does
-// them just now.
+// features is the setting for offloads. For each block of 32 features, it holds a mask of those that can be changed and
+// a mask of those that are requested, whether or not they are active.
 var features = setting{
 	name: "features",
 	read: func(d driver) ([]uint32, error) {
@@ -374,7 +206,7 @@ var features = setting{
 	},
 	write: func(d driver, want, now []uint32) error {
 		if len(want) != len(now) {
-			return fmt.Errorf("%d numbers were noted, and it has %d", len(want), len(now))
+			return fmt.Errorf("the recorded setting has %d numbers, but the driver's has %d", len(want), len(now))
 		}
 		r := newRequest(unix.ETHTOOL_SFEATURES, featureHead+4*len(want))
 		r.put(4, uint32(len(want)/2))

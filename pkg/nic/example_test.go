@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// The host's NIC is up, has a large MTU and captures all frames. A pod has changed that.
+// On the host, the NIC is up, has a large MTU and captures all frames. A pod has changed that.
 func ExampleDifference() {
 	host := nic.Read(&netlink.Device{LinkAttrs: netlink.LinkAttrs{
 		Name: "eth1", MTU: 9000, HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}, RawFlags: unix.IFF_UP | unix.IFF_PROMISC,
@@ -35,7 +35,7 @@ func ExampleDifference() {
 	// up: false
 }
 
-// Each NIC of hardware is known by its PCI function, whatever a pod calls it.
+// A hardware NIC is identified by its PCI function, whatever name a pod gives it.
 func ExampleIdentity_Matches() {
 	id := nic.PCI("0000:03:00.1")
 	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "net1", ParentDevBus: "pci", ParentDev: "0000:03:00.1"}}
@@ -53,7 +53,7 @@ func ExampleValidateName() {
 	// "a/b" contains '/', which an interface name must not
 }
 
-func ExampleIsStandIn() {
+func ExampleIsTempName() {
 	fmt.Println(nic.IsTempName("netdrv0"), nic.IsTempName("eth1"))
 	// Output: true false
 }

@@ -21,11 +21,11 @@ const (
 	MaxAliasLen = 255
 )
 
-// ValidateName checks an interface name: what the kernel takes (dev_valid_name in net/core/dev.c), no character that only
-// confuses, and no %, which the kernel takes for a pattern.
+// ValidateName checks an interface name against the kernel's rules (dev_valid_name in net/core/dev.c). It also rejects
+// unprintable characters, and %, which the kernel treats as a pattern.
 func ValidateName(name string) error { return validateName(name, MaxNameLen) }
 
-// ValidateAltName checks an alternative name, which may be longer, and in which % is no pattern.
+// ValidateAltName checks an alternative name, which may be longer than an interface name and may contain %.
 func ValidateAltName(name string) error { return validateName(name, MaxAltNameLen) }
 
 func validateName(name string, maxLen int) error {
@@ -40,39 +40,42 @@ func validateName(name string, maxLen int) error {
 		return fmt.Errorf("%q is not valid UTF-8", name)
 	}
 	for _, r := range name {
-		// RuneError is what is left of bytes that were no UTF-8 in a JSON string.
-		if r == '/' || r == ':' || r == '%' && maxLen == MaxNameLen || r == utf8.RuneError || unicode.IsSpace(r) || !unicode.IsPrint(r) {
+		// Decoding JSON replaces invalid UTF-8 with RuneError.
+		if r == '/' || r == ':' || r == '%' && maxLen == MaxNameLen ||
+			r == utf8.RuneError || unicode.IsSpace(r) || !unicode.IsPrint(r) {
 			return fmt.Errorf("%q contains %q, which an interface name must not", name, r)
 		}
 	}
 	return nil
 }
 
-// pciAddrFormat is a PCI address as the kernel writes it; a domain has more than four digits only beyond 0xffff.
+// pciAddrFormat matches a PCI address in the kernel's format. A domain has more than four digits only above 0xffff.
 var pciAddrFormat = regexp.MustCompile(`^[0-9a-f]{4,8}:[0-9a-f]{2}:[01][0-9a-f]\.[0-7]$`)
 
-// IsPCIAddr says whether a text is a PCI address as the kernel writes it, such as 0000:03:00.1.
+// IsPCIAddr reports whether addr is a PCI address in the kernel's format, such as 0000:03:00.1.
 func IsPCIAddr(addr string) bool { return pciAddrFormat.MatchString(addr) }
 
 var deviceFormat = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9_.:-]*$`)
 
-// IsDeviceName says whether a text is the name of a bus or of a device on one. It cannot lead elsewhere in sysfs.
+// IsDeviceName reports whether name is a valid name of a bus or of a device on a bus. Such a name is safe to use as an
+// element of a sysfs path.
 func IsDeviceName(name string) bool { return deviceFormat.MatchString(name) }
 
-// IsUserspaceDriver is true for a driver that hands a PCI device to a process instead of making an interface. The vendors'
-// variants of vfio-pci have vfio in their names (drivers/vfio/pci).
+// IsUserspaceDriver reports whether the driver exposes a PCI device to a process instead of creating an interface. The
+// vendors' variants of vfio-pci have vfio in their names (drivers/vfio/pci).
 func IsUserspaceDriver(driver string) bool {
 	return strings.Contains(driver, "vfio") || driver == "uio_pci_generic" || driver == "igb_uio"
 }
 
 const (
-	// TempNamePattern names NICs whose own name another link of the host has; the kernel puts the lowest free number in.
-	TempNamePattern = standInPrefix + "%d"
-	standInPrefix   = "netdrv"
+	// TempNamePattern names a NIC whose own name another link on the host has taken. The kernel replaces %d with the
+	// lowest free number.
+	TempNamePattern = tempNamePrefix + "%d"
+	tempNamePrefix  = "netdrv"
 )
 
-// IsTempName says whether a name was made from [TempNamePattern].
+// IsTempName reports whether the name was generated from [TempNamePattern].
 func IsTempName(name string) bool {
-	number, ok := strings.CutPrefix(name, standInPrefix)
+	number, ok := strings.CutPrefix(name, tempNamePrefix)
 	return ok && number != "" && strings.Trim(number, "0123456789") == ""
 }

@@ -10,35 +10,35 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// busPCI is the name of the bus that most hardware is on (IFLA_PARENT_DEV_BUS_NAME).
+// busPCI is the name of the PCI bus in IFLA_PARENT_DEV_BUS_NAME.
 const busPCI = "pci"
 
-// Identity recognises a NIC in any namespace. It is comparable.
+// Identity recognizes a NIC in any namespace. It is comparable.
 type Identity struct {
-	// Bus and Device are the bus of the NIC's parent device and the parent's name there, such as pci and 0000:03:00.1. The
+	// Bus and Device are the bus of the NIC's parent device and that device's name, such as pci and 0000:03:00.1. The
 	// kernel reports them in every namespace.
 	Bus    string `json:"bus,omitempty"`
 	Device string `json:"device,omitempty"`
-	// PermMAC is the hardware address that a NIC of hardware was made with. It tells the links of a device apart that has
-	// several; empty, the device's only link is meant, whatever its address.
+	// PermMAC is the permanent MAC address of a hardware NIC. It distinguishes the links of a device that has several.
+	// If it is empty, the identity refers to the device's only link, whatever its address.
 	PermMAC string `json:"permanentMAC,omitempty"`
-	// Kind is the rtnl link kind of a NIC without hardware, such as dummy.
+	// Kind is the rtnetlink kind of a virtual NIC, such as dummy.
 	Kind string `json:"kind,omitempty"`
-	// Alias is the text (IFLA_IFALIAS) that marks a NIC without hardware. It travels with the link.
+	// Alias is the text (IFLA_IFALIAS) that marks a virtual NIC. A link keeps its alias when it moves.
 	Alias string `json:"alias,omitempty"`
-	// MAC and Name are the hardware address and the name that it had on the host. They count, together, for a NIC without
-	// hardware and mark, whose name was kept in the alias while it was away.
+	// MAC and Name are the NIC's MAC address and name on the host. Together they identify a virtual NIC that has no
+	// Alias to mark it, and whose host name is stored in its alias while it is in a pod.
 	MAC  string `json:"mac,omitempty"`
 	Name string `json:"name,omitempty"`
-	// Index is the interface index that it had on the host. The kernel keeps it across a move unless the index is taken in
+	// Index is the NIC's interface index on the host. The kernel keeps the index across a move unless it is taken in
 	// the other namespace.
 	Index int `json:"index,omitempty"`
 }
 
-// PCI is the identity of the only link of a PCI function.
+// PCI returns the identity of the only link of a PCI function.
 func PCI(addr string) Identity { return Identity{Bus: busPCI, Device: addr} }
 
-// identify returns the identity of a link with all that may tell it from others.
+// identify returns the identity of a link with every property that can distinguish it from other links.
 func identify(link netlink.Link) Identity {
 	attrs := link.Attrs()
 	id := Identity{Name: attrs.Name, Index: attrs.Index, MAC: attrs.HardwareAddr.String()}
@@ -49,7 +49,7 @@ func identify(link netlink.Link) Identity {
 	return id
 }
 
-// kindOf returns a link's kind. A link of hardware has none; the library calls it device.
+// kindOf returns a link's kind, or "" for a hardware link, whose type the library reports as "device".
 func kindOf(link netlink.Link) string {
 	if kind := link.Type(); kind != "device" {
 		return kind
@@ -57,8 +57,8 @@ func kindOf(link netlink.Link) string {
 	return ""
 }
 
-// permMAC returns the permanent address of a link of hardware. The kernel reports one for links without hardware too: all
-// ipvlan links of a NIC have that NIC's.
+// permMAC returns the permanent address of a hardware link. It ignores the one that the kernel reports for a virtual
+// link, which is not unique: all ipvlan links of a NIC report that NIC's address.
 func permMAC(link netlink.Link) string {
 	if mac := link.Attrs().PermHWAddr; kindOf(link) == "" && len(bytes.Trim(mac, "\x00")) != 0 {
 		return mac.String()
@@ -66,20 +66,21 @@ func permMAC(link netlink.Link) string {
 	return ""
 }
 
-// IsZero is true for a device without a link, such as a VF bound to a userspace driver.
+// IsZero reports whether the device has no link, as with a VF that is bound to a userspace driver.
 func (id Identity) IsZero() bool { return id == Identity{} }
 
-// Physical says whether the kernel keeps the NIC when the namespace dies that it is in.
+// Physical reports whether the NIC is hardware, which the kernel keeps when the NIC's namespace is destroyed.
 func (id Identity) Physical() bool { return id.Kind == "" }
 
-// Matches says whether a link of any namespace is the NIC.
+// Matches reports whether a link in any namespace is this NIC.
 func (id Identity) Matches(link netlink.Link) bool {
 	attrs := link.Attrs()
 	switch {
 	case id.Kind != kindOf(link):
 		return false
 	case id.Device != "":
-		return id.Bus == attrs.ParentDevBus && id.Device == attrs.ParentDev && (id.PermMAC == "" || id.PermMAC == permMAC(link))
+		return id.Bus == attrs.ParentDevBus && id.Device == attrs.ParentDev &&
+			(id.PermMAC == "" || id.PermMAC == permMAC(link))
 	case id.Alias != "":
 		return id.Alias == attrs.Alias
 	case attrs.ParentDev != "" || id.PermMAC != permMAC(link):
@@ -89,11 +90,13 @@ func (id Identity) Matches(link netlink.Link) bool {
 	case id.MAC == "":
 		return id.Index == attrs.Index
 	}
-	return id.MAC == attrs.HardwareAddr.String() && (id.Name == attrs.Alias || id.Name == attrs.Name || id.Index == attrs.Index)
+	return id.MAC == attrs.HardwareAddr.String() &&
+		(id.Name == attrs.Alias || id.Name == attrs.Name || id.Index == attrs.Index)
 }
 
-// MatchesInKnownNamespace says whether a link is the NIC that is known to be on the host or in the namespace that it was moved to:
-// a NIC without hardware can have another MAC there by now. Elsewhere that would be no more than a resemblance.
+// MatchesInKnownNamespace is like [Identity.Matches], but accepts a virtual NIC whose MAC address has changed. It is
+// reliable only on the host and in the namespace that the NIC was moved to. Elsewhere, another link could match by
+// chance.
 func (id Identity) MatchesInKnownNamespace(link netlink.Link) bool {
 	if id.Matches(link) {
 		return true
@@ -103,7 +106,7 @@ func (id Identity) MatchesInKnownNamespace(link netlink.Link) bool {
 		id.Name == attrs.Alias && id.Index == attrs.Index
 }
 
-// Key names the NIC for a lock: whoever sees it on the host computes the same.
+// Key returns a name for locking the NIC. Every program that sees the NIC on the host computes the same key.
 func (id Identity) Key() string {
 	switch {
 	case id.Device != "":
@@ -116,7 +119,7 @@ func (id Identity) Key() string {
 	return fmt.Sprint("index-", id.Index)
 }
 
-// String is for people.
+// String describes the NIC for messages.
 func (id Identity) String() string {
 	switch {
 	case id.Device != "" && id.Name != "":

@@ -29,23 +29,23 @@ func TestIdentity(t *testing.T) {
 		return &netlink.IPVlan{LinkAttrs: netlink.LinkAttrs{Name: name, Index: index, PermHWAddr: mac(1), HardwareAddr: mac(1)}}
 	}
 	for name, tt := range map[string]struct {
-		nic, link    netlink.Link
-		is, isAtHome bool
+		nic, link              netlink.Link
+		is, isInKnownNamespace bool
 	}{
-		"PCI address, whatever else changed":     {pci("0000:03:00.1", 1, 1, "eth1"), pci("0000:03:00.1", 1, 9, "net1"), true, true},
-		"another PCI address, MAC the same":      {pci("0000:03:00.1", 1, 1, "eth1"), pci("0000:03:00.2", 1, 1, "eth1"), false, false},
-		"the PCI device's other NIC":             {pci("0000:03:00.1", 1, 1, "eth1"), pci("0000:03:00.1", 2, 1, "eth1"), false, false},
-		"virtual link under another name":        {veth(1, "eth1", "", 7), veth(1, "net1", "eth1", 9), true, true},
-		"virtual link, MAC changed":              {veth(1, "eth1", "", 7), veth(2, "net1", "eth1", 7), false, true},
-		"a link that resembles it":               {veth(1, "eth1", "", 7), veth(2, "net1", "eth1", 9), false, false},
-		"the MAC alone":                          {veth(1, "eth1", "", 7), veth(1, "net1", "", 9), false, false},
-		"another kind":                           {veth(1, "eth1", "", 7), &netlink.Dummy{LinkAttrs: *veth(1, "eth1", "", 7).Attrs()}, false, false},
-		"two ipvlan links of one NIC":            {ipvlan("ipvl0", 7), ipvlan("ipvl1", 8), false, false},
-		"virtual link with the MAC of a PCI NIC": {pci("0000:03:00.1", 1, 1, "eth1"), veth(1, "eth1", "eth1", 7), false, false},
+		"same PCI address, other properties changed": {pci("0000:03:00.1", 1, 1, "eth1"), pci("0000:03:00.1", 1, 9, "net1"), true, true},
+		"other PCI address, same MAC":                {pci("0000:03:00.1", 1, 1, "eth1"), pci("0000:03:00.2", 1, 1, "eth1"), false, false},
+		"the PCI device's other NIC":                 {pci("0000:03:00.1", 1, 1, "eth1"), pci("0000:03:00.1", 2, 1, "eth1"), false, false},
+		"virtual link under another name":            {veth(1, "eth1", "", 7), veth(1, "net1", "eth1", 9), true, true},
+		"virtual link, MAC changed":                  {veth(1, "eth1", "", 7), veth(2, "net1", "eth1", 7), false, true},
+		"similar link with another index":            {veth(1, "eth1", "", 7), veth(2, "net1", "eth1", 9), false, false},
+		"only the MAC matches":                       {veth(1, "eth1", "", 7), veth(1, "net1", "", 9), false, false},
+		"another kind":                               {veth(1, "eth1", "", 7), &netlink.Dummy{LinkAttrs: *veth(1, "eth1", "", 7).Attrs()}, false, false},
+		"two ipvlan links of one NIC":                {ipvlan("ipvl0", 7), ipvlan("ipvl1", 8), false, false},
+		"virtual link with the MAC of a PCI NIC":     {pci("0000:03:00.1", 1, 1, "eth1"), veth(1, "eth1", "eth1", 7), false, false},
 	} {
 		id := identify(tt.nic)
 		require.Equal(t, tt.is, id.Matches(tt.link), name)
-		require.Equal(t, tt.isAtHome, id.MatchesInKnownNamespace(tt.link), name)
+		require.Equal(t, tt.isInKnownNamespace, id.MatchesInKnownNamespace(tt.link), name)
 		require.True(t, id.Matches(tt.nic), name)
 	}
 	require.Equal(t, "pci-0000:03:00.1", identify(pci("0000:03:00.1", 1, 1, "eth1")).Key())
@@ -54,7 +54,7 @@ func TestIdentity(t *testing.T) {
 	require.False(t, identify(veth(1, "eth1", "", 7)).Physical())
 }
 
-// What the network driver knows its devices by: a PCI function's only link, or an alias, or an index.
+// The network driver identifies a device as the only link of a PCI function, by an alias, or by an index.
 func TestIdentityOfDriversDevices(t *testing.T) {
 	pci := func(bus, addr string, perm byte) netlink.Link {
 		return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 7, ParentDev: addr, ParentDevBus: bus, PermHWAddr: mac(perm)}}
@@ -87,7 +87,7 @@ func TestIdentityOfDriversDevices(t *testing.T) {
 	}
 }
 
-// A device can have several links, which only their permanent addresses tell apart. Without them, none is taken.
+// A device can have several links that differ only in their permanent addresses. Without that address, none is picked.
 func TestSeveralLinksOfOneDevice(t *testing.T) {
 	port := func(index int, perm byte) netlink.Link {
 		return &netlink.Device{LinkAttrs: netlink.LinkAttrs{
@@ -104,7 +104,7 @@ func TestSeveralLinksOfOneDevice(t *testing.T) {
 	require.NoError(t, err)
 	require.Nil(t, none)
 	_, err = PCI("0000:03:00.0").pick(links, nil)
-	require.EqualError(t, err, "pci 0000:03:00.0 has several links, p1 and p2, and it is not known which is meant")
+	require.EqualError(t, err, "pci 0000:03:00.0 has several links, p1 and p2, so the link to use is ambiguous")
 	found, err := PCI("0000:03:00.0").pick(links, func(l netlink.Link) bool { return l.Attrs().Index == 2 })
 	require.NoError(t, err)
 	require.Equal(t, links[1], found)
@@ -113,7 +113,7 @@ func TestSeveralLinksOfOneDevice(t *testing.T) {
 	require.Equal(t, links[0], found)
 }
 
-// The permanent address of a VF may change, and counts only where it is needed to tell links apart.
+// The permanent address of a VF can change, so the identity includes it only where it is needed to distinguish links.
 func TestIdentify(t *testing.T) {
 	const addr = "0000:03:00.1"
 	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{
@@ -121,7 +121,7 @@ func TestIdentify(t *testing.T) {
 	}}
 	full := Identity{Bus: "pci", Device: addr, PermMAC: mac(1).String(), MAC: mac(2).String(), Name: "p1", Index: 1}
 	place := &Place{sysfs: t.TempDir()}
-	require.Equal(t, full, (&Place{}).Identify(link), "without sysfs nothing is known of the device")
+	require.Equal(t, full, (&Place{}).Identify(link), "without sysfs, nothing is known about the device")
 	dir := filepath.Join(place.sysfs, "bus/pci/devices", addr)
 	netdev := func(name, index string) {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, "net", name), 0o755))
@@ -134,5 +134,5 @@ func TestIdentify(t *testing.T) {
 	sole.PermMAC = ""
 	require.Equal(t, sole, place.Identify(link), "a VF with one link")
 	netdev("p2", "2")
-	require.Equal(t, full, place.Identify(link), "a VF with several")
+	require.Equal(t, full, place.Identify(link), "a VF with several links")
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/internal/testenv"
 )
 
-// Linux's own igb has all kinds of settings. Of the emulated card it offers no flow rules, and one queue only.
+// Linux's igb driver supports all kinds of settings. On the emulated card, it has no flow rules and only one queue.
 func TestLabSettings(t *testing.T) {
 	pf := testenv.LabPF(t)
 	host, err := OpenOwn(slog.New(slog.DiscardHandler), "/sys")
@@ -29,7 +29,7 @@ func TestLabSettings(t *testing.T) {
 		require.NoError(t, err)
 		return all
 	}
-	// What is negotiated of flow control comes a while after a card was reset.
+	// The negotiated flow control values appear only some time after a reset of the card, so the test ignores them.
 	steady := func(s Settings) Settings {
 		s = maps.Clone(s)
 		s[flowControl.name] = s[flowControl.name][:1]

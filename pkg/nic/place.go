@@ -19,7 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// Place is a network namespace with a socket in it.
+// Place is an open network namespace with an rtnetlink socket in it.
 type Place struct {
 	*rtlink.Conn
 	NS *netnamespace.Namespace
@@ -28,20 +28,22 @@ type Place struct {
 	sysfs string
 }
 
-// Open opens the namespace that the path leads to. sysfs is the mount point of a sysfs that shows it, empty for none. The
-// error is or wraps [netnamespace.ErrNone] when the path leads to no namespace.
+// Open opens the network namespace at the path. sysfs is the mount point of a sysfs that shows the namespace, or "" if
+// there is none. The error wraps [netnamespace.ErrNone] if the path does not refer to a namespace.
 func Open(log *slog.Logger, path, sysfs string) (*Place, error) {
 	return openBy(log, path, sysfs, rtlink.Dial)
 }
 
-// OpenOwn opens the calling thread's namespace, which needs no right to enter namespaces.
+// OpenOwn opens the calling thread's namespace. It does not need the capability to enter namespaces.
 func OpenOwn(log *slog.Logger, sysfs string) (*Place, error) {
 	return openBy(log, "/proc/thread-self/ns/net", sysfs, func(log *slog.Logger, _ *netnamespace.Namespace) (*rtlink.Conn, error) {
 		return rtlink.DialPath(log, "")
 	})
 }
 
-func openBy(log *slog.Logger, path, sysfs string, dial func(*slog.Logger, *netnamespace.Namespace) (*rtlink.Conn, error)) (*Place, error) {
+func openBy(
+	log *slog.Logger, path, sysfs string, dial func(*slog.Logger, *netnamespace.Namespace) (*rtlink.Conn, error),
+) (*Place, error) {
 	ns, err := netnamespace.Open(path)
 	if err != nil {
 		return nil, err
@@ -54,13 +56,13 @@ func openBy(log *slog.Logger, path, sysfs string, dial func(*slog.Logger, *netna
 	return &Place{Conn: conn, NS: ns, log: log, sysfs: sysfs}, nil
 }
 
-// Close lets go of the namespace.
+// Close closes the socket and releases the namespace.
 func (p *Place) Close() {
 	p.Conn.Close()
 	p.NS.Close()
 }
 
-// Find returns the NIC's link, nil if it is not in the namespace. accept, which may be nil, has to take the link too.
+// Find returns the NIC's link, or nil if it is not in the namespace. accept, if not nil, must also approve the link.
 func (p *Place) Find(id Identity, accept func(netlink.Link) bool) (netlink.Link, error) {
 	link, err := p.FindHinted(id, accept)
 	if link != nil || err != nil {
@@ -73,9 +75,8 @@ func (p *Place) Find(id Identity, accept func(netlink.Link) bool) (netlink.Link,
 	return id.pick(links, accept)
 }
 
-// FindHinted is [Place.Find] without a list of all links of the namespace: the link may be missed. Where it leads is a
-// hint: sysfs gives the index by a name that may change while it is read, so that the kernel is asked whether the index
-// is the NIC's.
+// FindHinted is like [Place.Find] but does not list all links of the namespace, so it may miss the link. It takes
+// candidate indexes from sysfs and verifies each with the kernel, because a link can be renamed while sysfs is read.
 func (p *Place) FindHinted(id Identity, accept func(netlink.Link) bool) (netlink.Link, error) {
 	indexes := p.indexesOf(id)
 	if id.Device == "" && id.Index > 0 {
@@ -94,15 +95,16 @@ func (p *Place) FindHinted(id Identity, accept func(netlink.Link) bool) (netlink
 	return id.pick(links, accept)
 }
 
-// pick returns the link that is the NIC, nil for none. A device of which several links may be meant is an error: which of
-// them is lent is not to be guessed.
+// pick returns the link that is this NIC, or nil. It returns an error if several links of a device match, because the
+// link to give to a pod must not be guessed.
 func (id Identity) pick(links []netlink.Link, accept func(netlink.Link) bool) (found netlink.Link, err error) {
 	for _, link := range links {
-		if !id.isIt(link, accept) {
+		if !id.matchesAccepted(link, accept) {
 			continue
 		}
 		if found != nil && id.Device != "" {
-			return nil, fmt.Errorf("%s has several links, %s and %s, and it is not known which is meant", id, found.Attrs().Name, link.Attrs().Name)
+			return nil, fmt.Errorf("%s has several links, %s and %s, so the link to use is ambiguous",
+				id, found.Attrs().Name, link.Attrs().Name)
 		}
 		if found == nil {
 			found = link
@@ -111,12 +113,13 @@ func (id Identity) pick(links []netlink.Link, accept func(netlink.Link) bool) (f
 	return found, nil
 }
 
-func (id Identity) isIt(link netlink.Link, accept func(netlink.Link) bool) bool {
+func (id Identity) matchesAccepted(link netlink.Link, accept func(netlink.Link) bool) bool {
 	return id.MatchesInKnownNamespace(link) && (accept == nil || accept(link))
 }
 
-// Identify returns the identity of a link of the host. The permanent address counts for a device that can have several
-// links. A VF has one, unless several are there, and may get another permanent address from its PF.
+// Identify returns the identity of a link on the host. The identity includes the permanent MAC address, because a
+// device can have several links. The exception is a VF with a single link, whose PF may assign it another permanent
+// address.
 func (p *Place) Identify(link netlink.Link) Identity {
 	id := identify(link)
 	dir := p.deviceDir(id)
@@ -129,7 +132,7 @@ func (p *Place) Identify(link netlink.Link) Identity {
 	return id
 }
 
-// indexesOf returns the indexes that sysfs has of the links of the NIC's device.
+// indexesOf returns the interface indexes that sysfs lists for the NIC's device.
 func (p *Place) indexesOf(id Identity) (indexes []int) {
 	dir := p.deviceDir(id)
 	if dir == "" {
@@ -148,13 +151,14 @@ func (p *Place) indexesOf(id Identity) (indexes []int) {
 	return indexes
 }
 
-// deviceDir returns the directory of the NIC's device in sysfs, empty if it has none there.
+// deviceDir returns the sysfs directory of the NIC's device, or "" if there is none.
 func (p *Place) deviceDir(id Identity) string {
 	if p.sysfs == "" || !IsDeviceName(id.Bus) || !IsDeviceName(id.Device) {
 		return ""
 	}
 	if id.Bus == "virtio" {
-		// Not every node has that bus, so that it cannot be mounted for an agent. Its container's own sysfs has it.
+		// Not every node has the virtio bus, so it cannot be mounted into the agent's container. The container's own
+		// sysfs shows it.
 		if _, err := os.Stat(filepath.Join(p.sysfs, "bus", id.Bus)); err != nil {
 			return sysfs.DeviceDir("/sys", id.Bus, id.Device)
 		}
@@ -162,8 +166,8 @@ func (p *Place) deviceDir(id Identity) string {
 	return sysfs.DeviceDir(p.sysfs, id.Bus, id.Device)
 }
 
-// Elsewhere says whether a NIC that is not in this namespace has a link in another one, and why it has none if not. With an
-// error it is not known.
+// Elsewhere reports whether a NIC that is not in this namespace has a link in another one. If it has none, why gives
+// the reason. With an error, the answer is unknown.
 func (p *Place) Elsewhere(ctx context.Context, id Identity) (found bool, why string, err error) {
 	if id.Physical() {
 		why := p.linkless(id)
@@ -177,10 +181,11 @@ func (p *Place) Elsewhere(ctx context.Context, id Identity) (found bool, why str
 			return true, "", nil
 		}
 	}
-	return false, "it ended with the network namespace that it was in, or was deleted there", errors.Join(unsearched, ctx.Err())
+	return false, "it was destroyed with its network namespace, or was deleted there", errors.Join(unsearched,
+		ctx.Err())
 }
 
-// has says whether the NIC's link is in the namespace.
+// has reports whether the NIC's link is in the namespace.
 func (p *Place) has(ns *netnamespace.Namespace, id Identity) (bool, error) {
 	conn, err := rtlink.Dial(p.log, ns)
 	if err != nil {
@@ -191,7 +196,7 @@ func (p *Place) has(ns *netnamespace.Namespace, id Identity) (bool, error) {
 	return link != nil, err
 }
 
-// linkless is [sysfs.Linkless] of the NIC's device. It is empty for a NIC without one.
+// linkless returns [sysfs.Linkless] for the NIC's device, or "" for a NIC without a device.
 func (p *Place) linkless(id Identity) string {
 	if dir := p.deviceDir(id); dir != "" {
 		return sysfs.Linkless(dir)

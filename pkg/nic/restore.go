@@ -14,20 +14,22 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// Restore makes a link of the namespace what the state says, and sends nothing if it is that. It goes on after a failure
-// with what else there is to restore. taken are names of the state that other links have by now: that is no error, since
-// it is those links' good right. The link has a stand-in for its name then, and Restore can be repeated.
+// Restore sets a link in this namespace to the wanted state, and sends no change if the link has that state already.
+// After a failure, it continues with the remaining properties. taken lists the wanted names that other links use now,
+// which is not an error. If its own name is taken, the link gets a temporary name, and Restore can be called again
+// later.
 func (p *Place) Restore(link netlink.Link, want State) (taken []string, err error) {
 	attrs := link.Attrs()
 	todo := Difference(link, want)
 	var errs []error
 	if err := p.removeXDP(link, want); errors.Is(err, unix.EBUSY) {
-		p.log.Warn("An XDP program stays on the link until the process that holds it ends", "interface", attrs.Name, "error", err)
+		p.log.Warn("An XDP program stays on the link until the process that holds it exits",
+			"interface", attrs.Name, "error", err)
 	} else {
 		errs = append(errs, err)
 	}
 	for _, alt := range attrs.AltNames {
-		// One that is the name to be restored would keep the link from getting it.
+		// This also removes an alternative name that equals the name to restore, which would block the rename.
 		if !slices.Contains(want.AltNames, alt) {
 			errs = append(errs, p.RemoveAltName(attrs.Index, alt))
 		}
@@ -42,7 +44,7 @@ func (p *Place) Restore(link netlink.Link, want State) (taken []string, err erro
 	}
 	for _, err := range p.applyAll(link, todo) {
 		if todo.Name == want.Name && errors.Is(err, unix.EEXIST) {
-			// Somebody has taken the name since nameFor looked.
+			// Another link has taken the name since nameFor checked.
 			taken = append(taken, want.Name)
 			err = nil
 			if !IsTempName(attrs.Name) {
@@ -68,7 +70,7 @@ func (p *Place) Restore(link netlink.Link, want State) (taken []string, err erro
 	return taken, nil
 }
 
-// removeXDP takes a program off that is not the host's. The error wraps EBUSY for one that stays since a process holds it.
+// removeXDP detaches an XDP program other than the host's. The error wraps EBUSY if a process holds the program.
 func (p *Place) removeXDP(link netlink.Link, want State) error {
 	xdp := link.Attrs().Xdp
 	if xdp == nil || !xdp.Attached || xdp.ProgId == want.XDP {
@@ -77,8 +79,8 @@ func (p *Place) removeXDP(link netlink.Link, want State) error {
 	return p.RemoveXDP(link)
 }
 
-// nameFor returns the name that a link of the namespace is to get: the wanted one, or if another link has that, a stand-in,
-// or none if it has one already.
+// nameFor returns the new name for a link in this namespace. That is the wanted name if it is free. Otherwise it is
+// [TempNamePattern], or "" if the link already has a temporary name.
 func (p *Place) nameFor(link netlink.Link, want string) (string, error) {
 	other, err := p.ByName(want)
 	switch {
@@ -92,7 +94,8 @@ func (p *Place) nameFor(link netlink.Link, want string) (string, error) {
 	return TempNamePattern, nil
 }
 
-// ChangeInPlace makes a change that some kernels and drivers refuse while the link is up.
+// ChangeInPlace applies a change that some kernels and drivers refuse while the link is up. After a refusal, it sets
+// the link down and tries again.
 func (p *Place) ChangeInPlace(index int, ch rtlink.Change) error {
 	err := p.Change(index, ch)
 	if !errors.Is(err, unix.EBUSY) {
@@ -105,13 +108,13 @@ func (p *Place) ChangeInPlace(index int, ch rtlink.Change) error {
 	return p.Change(index, ch)
 }
 
-// applyAll makes a change as one, or if the kernel does not take that, as much of it as it takes.
+// applyAll applies a change with one request. If the kernel refuses that, applyAll applies each part separately.
 func (p *Place) applyAll(link netlink.Link, ch rtlink.Change) []error {
 	if ch.IsZero() {
 		return nil
 	}
 	index := link.Attrs().Index
-	// A name is changed and other things are done to a link that is down, and the state is what it ends with.
+	// ChangeInPlace may set the link down, so the flags must say whether the link is up afterwards.
 	ch.Flags |= link.Attrs().RawFlags & unix.IFF_UP &^ ch.Mask
 	if p.ChangeInPlace(index, ch) == nil {
 		return nil
@@ -126,8 +129,8 @@ func (p *Place) applyAll(link netlink.Link, ch rtlink.Change) []error {
 		{"name " + ch.Name, rtlink.Change{Name: ch.Name}},
 		{"alias", rtlink.Change{Alias: ch.Alias}},
 		{"group", rtlink.Change{Group: ch.Group}},
-		{"length of the transmit queue", rtlink.Change{TxQLen: ch.TxQLen}},
-		{"sizes of large packets", rtlink.Change{Sizes: ch.Sizes}},
+		{"transmit queue length", rtlink.Change{TxQLen: ch.TxQLen}},
+		{"GSO and GRO sizes", rtlink.Change{Sizes: ch.Sizes}},
 		{"flags", rtlink.Change{Flags: ch.Flags, Mask: ch.Mask}},
 	} {
 		if part.IsZero() {

@@ -14,34 +14,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Route is a route that leaves by a NIC, as the kernel has it.
+// ErrRouteExists is wrapped by the error for a route that cannot be added because another link has it.
+var ErrRouteExists = errors.New("already exists")
+
+// Route is a route through a NIC, as the kernel reports it.
 type Route struct {
 	// To is the destination, with no bit set beyond its prefix length.
 	To netip.Prefix `json:"to"`
-	// Via is the next hop, the zero value for a destination on the link.
+	// Via is the next hop, or the zero value for a directly connected destination.
 	Via netip.Addr `json:"via,omitzero"`
-	// OnLink says that the next hop is taken to be on the link, whatever the addresses.
+	// OnLink makes the kernel treat the next hop as directly connected, regardless of the link's addresses.
 	OnLink bool `json:"onLink,omitempty"`
-	// Src is the address that the route prefers to send from, the zero value for none.
+	// Src is the route's preferred source address, or the zero value.
 	Src netip.Addr `json:"src,omitzero"`
 	// Table, Metric, Protocol and Scope are the numbers of rtnetlink(7).
 	Table    int `json:"table"`
 	Metric   int `json:"metric,omitempty"`
 	Protocol int `json:"protocol,omitempty"`
 	Scope    int `json:"scope,omitempty"`
-	// MTU is that of the route in bytes, 0 for the NIC's.
+	// MTU is the route's MTU in bytes, or 0 to use the NIC's.
 	MTU int `json:"mtu,omitempty"`
 }
 
-// InMain says whether the route is in the main table.
+// InMain reports whether the route is in the main table.
 func (r Route) InMain() bool { return r.Table == unix.RT_TABLE_MAIN }
 
-// keptProtocols are the origins of routes that nobody sets again when a NIC is back: people, their tools and DHCP. The kernel
-// makes its own with the addresses, and routing daemons follow the links.
+// keptProtocols are the origins of routes that nobody adds again when a NIC returns: administrators, their tools and
+// DHCP. The kernel recreates its own routes with the addresses, and routing daemons react to link changes.
 var keptProtocols = []netlink.RouteProtocol{unix.RTPROT_UNSPEC, unix.RTPROT_BOOT, unix.RTPROT_STATIC, unix.RTPROT_DHCP}
 
-// OwnRoutes returns the unicast routes of all tables that leave by a link and that nobody would set again. One over several links,
-// with a tunnel's header or with a next hop of the other family is none of them.
+// OwnRoutes returns the unicast routes through a link, from all tables, that nobody would add again after a move. It
+// omits multipath routes, routes with an encapsulation, and routes with a next hop of the other address family.
 func (p *Place) OwnRoutes(index int) ([]Route, error) {
 	found, err := p.keptRoutes()
 	var routes []Route
@@ -53,8 +56,8 @@ func (p *Place) OwnRoutes(index int) ([]Route, error) {
 	return routes, err
 }
 
-// SharedRoutes returns, by the links' indexes, the destination of a route with several next hops that goes by them and that nobody would set
-// again. The kernel deletes such an IPv4 route as a whole when one of its links leaves.
+// SharedRoutes maps a link's index to the destination of a multipath route through that link that nobody would add
+// again. The kernel deletes such an IPv4 route entirely when one of its links leaves.
 func (p *Place) SharedRoutes() (map[int]netip.Prefix, error) {
 	found, err := p.keptRoutes()
 	shared := map[int]netip.Prefix{}
@@ -66,14 +69,14 @@ func (p *Place) SharedRoutes() (map[int]netip.Prefix, error) {
 	return shared, err
 }
 
-// keptRoutes returns the unicast routes of all tables that are of keptProtocols.
+// keptRoutes returns the unicast routes of all tables whose protocol is in keptProtocols.
 func (p *Place) keptRoutes() ([]netlink.Route, error) {
 	var routes []netlink.Route
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		// The table 0 is every table.
+		// Table 0 selects all tables.
 		found, err := p.Routes(family, &netlink.Route{}, netlink.RT_FILTER_TABLE)
 		if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
-			continue // a kernel without the family
+			continue // the kernel lacks this address family
 		}
 		if err != nil {
 			return nil, err
@@ -89,7 +92,8 @@ func (p *Place) keptRoutes() ([]netlink.Route, error) {
 
 func routeOf(r netlink.Route) Route {
 	out := Route{
-		OnLink: r.Flags&int(netlink.FLAG_ONLINK) != 0, Table: r.Table, Metric: r.Priority, Protocol: int(r.Protocol), Scope: int(r.Scope), MTU: r.MTU,
+		OnLink: r.Flags&int(netlink.FLAG_ONLINK) != 0, Table: r.Table, Metric: r.Priority,
+		Protocol: int(r.Protocol), Scope: int(r.Scope), MTU: r.MTU,
 	}
 	out.To = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 	if r.Family == netlink.FAMILY_V6 {
@@ -109,20 +113,22 @@ func routeOf(r netlink.Route) Route {
 	return out
 }
 
-// AddOwnRoutes adds the routes to a link that is up and has its addresses. One that it has already is no error, one that another link has
-// is. It goes on after a failure.
+// AddOwnRoutes adds the routes to a link that is up and has its addresses. It is not an error if the link has a route
+// already, but it is if another link has it. AddOwnRoutes continues after a failure.
 func (p *Place) AddOwnRoutes(index int, routes []Route) error {
 	return p.addRoutes(index, routes, p.AddRoute)
 }
 
-// RestoreRoutes is [Place.AddOwnRoutes] for a link that had the routes here. An IPv4 route comes behind those that other links have to its
-// destination, as the NICs of one fabric have. Of IPv6 the kernel would make one route over all of them.
+// RestoreRoutes is like [Place.AddOwnRoutes] for a link that had the routes in this namespace before. It appends an
+// IPv4 route after other links' routes to the same destination, which the NICs of one fabric usually have. It does not
+// append an IPv6 route, because the kernel would merge the routes into one multipath route.
 func (p *Place) RestoreRoutes(index int, routes []Route) error {
 	have, err := p.OwnRoutes(index)
 	if err != nil {
 		return err
 	}
-	// What the node's tools have set again may differ in what is not kept, and would be there twice.
+	// Skip routes that the node's tools have added again. They may differ in an attribute that is not recorded, and
+	// would then exist twice.
 	routes = slices.DeleteFunc(slices.Clone(routes), func(r Route) bool {
 		return slices.ContainsFunc(have, func(o Route) bool {
 			return o.To == r.To && o.Table == r.Table && o.Via == r.Via && o.Metric == r.Metric
@@ -139,7 +145,7 @@ func (p *Place) RestoreRoutes(index int, routes []Route) error {
 func (p *Place) addRoutes(index int, routes []Route, add func(*netlink.Route) error) error {
 	var errs []error
 	var there []Route
-	// A next hop has to be reached by a route that is there already.
+	// Add directly connected routes first, because a next hop must be reachable when its route is added.
 	for _, onLink := range []bool{true, false} {
 		for _, r := range routes {
 			if r.Via.IsValid() == onLink {
@@ -159,7 +165,7 @@ func (p *Place) addRoutes(index int, routes []Route, add func(*netlink.Route) er
 	return errors.Join(errs...)
 }
 
-// checkOwn says which of the routes are not the link's.
+// checkOwn returns an error for each of the routes that the link does not have.
 func (p *Place) checkOwn(index int, routes []Route) error {
 	own, err := p.OwnRoutes(index)
 	if err != nil {
@@ -168,7 +174,7 @@ func (p *Place) checkOwn(index int, routes []Route) error {
 	var errs []error
 	for _, r := range routes {
 		if !slices.ContainsFunc(own, func(o Route) bool { return o.To == r.To && o.Table == r.Table && o.Via == r.Via }) {
-			errs = append(errs, fmt.Errorf("add route %s: there is another one to %s already", r, r.To))
+			errs = append(errs, fmt.Errorf("add route %s: another route to %s %w", r, r.To, ErrRouteExists))
 		}
 	}
 	return errors.Join(errs...)
@@ -176,7 +182,8 @@ func (p *Place) checkOwn(index int, routes []Route) error {
 
 func (r Route) toKernel(index int) *netlink.Route {
 	out := &netlink.Route{
-		LinkIndex: index, Dst: netipx.PrefixIPNet(r.To), Gw: r.Via.AsSlice(), Src: r.Src.AsSlice(), Table: r.Table, Priority: r.Metric,
+		LinkIndex: index, Dst: netipx.PrefixIPNet(r.To), Gw: r.Via.AsSlice(), Src: r.Src.AsSlice(),
+		Table: r.Table, Priority: r.Metric,
 		Protocol: netlink.RouteProtocol(r.Protocol), Scope: netlink.Scope(r.Scope), MTU: r.MTU,
 	}
 	if r.OnLink {
@@ -194,52 +201,4 @@ func (r Route) String() string {
 		text += fmt.Sprint(" in table ", r.Table)
 	}
 	return text
-}
-
-// Addressing is what a NIC has on the host of addresses and routes. It goes with a move.
-type Addressing struct {
-	Addresses []Address `json:"addresses,omitempty"`
-	Routes    []Route   `json:"routes,omitempty"`
-	// Read is when that was read, by [SinceBoot].
-	Read int64 `json:"read,omitempty"`
-}
-
-// Age is how many seconds ago it was read.
-func (a Addressing) Age() uint32 { return Elapsed(a.Read, SinceBoot()) }
-
-// ForRestore returns the addresses so that the routes can follow at once. The kernel takes no IPv6 address for a route's source before it has
-// looked for a duplicate, which takes a carrier and a second.
-func (a Addressing) ForRestore() []Address {
-	addrs := slices.Clone(a.Addresses)
-	for i, addr := range addrs {
-		if addr.Local.Is6() && slices.ContainsFunc(a.Routes, func(r Route) bool { return r.Src == addr.Local }) {
-			addrs[i].Flags |= unix.IFA_F_NODAD
-		}
-	}
-	return addrs
-}
-
-// Validate refuses what the kernel could not have reported of addresses.
-func (a Addressing) Validate() error {
-	for _, addr := range a.Addresses {
-		if err := addr.Validate(); err != nil {
-			return err
-		}
-	}
-	for _, r := range a.Routes {
-		if !r.To.IsValid() || r.To != r.To.Masked() || r.Via.IsValid() && r.Via.Is4() != r.To.Addr().Is4() {
-			return fmt.Errorf("route %s", r)
-		}
-	}
-	return nil
-}
-
-// Addressing reads what a link has.
-func (p *Place) Addressing(index int) (Addressing, error) {
-	addrs, err := p.Addresses(index)
-	if err != nil {
-		return Addressing{}, err
-	}
-	routes, err := p.OwnRoutes(index)
-	return Addressing{Addresses: addrs, Routes: routes, Read: SinceBoot()}, err
 }

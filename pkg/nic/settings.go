@@ -14,21 +14,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Settings are what ethtool(8) sets of a NIC: by the name of each setting, the numbers that the driver has it as. A setting
-// that is missing is not known, and stays as it is. The numbers mean something to the kernel that gave them only, so that
-// they do not outlive a boot; and who could forge them could have a pod's settings last, so that they are kept where
-// nobody but root writes.
+// Settings holds a NIC's ethtool(8) settings: the driver's raw numbers, keyed by the name of the setting. A missing
+// setting is unknown and stays unchanged. The numbers are meaningful only to the kernel that reported them, so they
+// must not be kept across a reboot. Store them where only root can write, because forged numbers could make a pod's
+// settings permanent.
 type Settings map[string][]uint32
 
 const (
-	// maxNumbers bounds a setting. The largest, the table of receive queues, has 2,048 entries with the largest cards, and a
-	// key.
+	// maxNumbers limits the size of a setting. The largest setting is the RSS indirection table, which has 2,048
+	// entries on the largest cards, plus a key.
 	maxNumbers = 2200
-	// maxSettings bounds how many there are.
+	// maxSettings limits the number of settings.
 	maxSettings = 64
 )
 
-// Validate refuses what was not read of a NIC. Settings that only other versions know are no error.
+// Validate rejects settings that cannot have been read from a NIC. It accepts settings that only other versions know.
 func (s Settings) Validate() error {
 	if len(s) > maxSettings {
 		return fmt.Errorf("%d settings are more than %d", len(s), maxSettings)
@@ -41,14 +41,15 @@ func (s Settings) Validate() error {
 	return nil
 }
 
-// Settings reads a link's settings. One that the driver does not have is left out, and so is one that cannot be read, which
-// is logged. Flow rules are not: a pod's could not be told from the host's.
+// Settings reads a link's settings. It omits a setting that the driver does not support, and it logs and omits one that
+// cannot be read. Unreadable flow rules are an error, because a pod's rules could then not be distinguished from the
+// host's.
 func (p *Place) Settings(link netlink.Link) (Settings, error) {
 	all, err := read(p.driverOf(link), link.Attrs().Name, p.log)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.stillThere(link); err != nil {
+	if err := p.checkSameLink(link); err != nil {
 		return nil, fmt.Errorf("%w while its settings were read", err)
 	}
 	return all, nil
@@ -62,22 +63,23 @@ func read(d driver, name string, log *slog.Logger) (Settings, error) {
 		case err == nil && len(numbers) <= maxNumbers:
 			all[k.name] = numbers
 		case isUnsupported(err) && k.essential:
-			all[k.name] = []uint32{} // a pod may switch on what the driver does not have now
+			all[k.name] = []uint32{} // a pod may enable what the driver does not support now
 		case isUnsupported(err):
 		case k.essential && err != nil:
 			return nil, fmt.Errorf("read the %s of link %q: %w", k.name, name, err)
 		case k.essential:
-			return nil, fmt.Errorf("link %q has %d %s; at most %d can be told from what a pod adds", name, len(numbers), k.name, maxNumbers)
+			return nil, fmt.Errorf("link %q has %d %s; at most %d can be recorded and restored",
+				name, len(numbers), k.name, maxNumbers)
 		default:
-			log.Warn("A setting of a NIC cannot be read, and stays as a pod leaves it", "interface", name,
+			log.Warn("Cannot read a NIC setting; a pod's changes to it will not be reverted", "interface", name,
 				"setting", k.name, "numbers", len(numbers), "error", err)
 		}
 	}
 	return all, nil
 }
 
-// stillThere makes sure that the link's name, by which the driver was asked, leads to it.
-func (p *Place) stillThere(link netlink.Link) error {
+// checkSameLink verifies that the link still has its name, by which ethtool requests address it.
+func (p *Place) checkSameLink(link netlink.Link) error {
 	attrs := link.Attrs()
 	now, err := p.ByIndex(attrs.Index)
 	if err == nil && (now == nil || now.Attrs().Name != attrs.Name) {
@@ -86,25 +88,25 @@ func (p *Place) stillThere(link netlink.Link) error {
 	return err
 }
 
-// RestoreSettings gives a link that is home the settings that it had. It goes on after a failure with what else there is, and
-// believes what the driver says afterwards. It can be repeated.
+// RestoreSettings restores the settings of a link that is back on the host. It continues after a failure, and it
+// verifies each change by reading the setting again. It is idempotent.
 func (p *Place) RestoreSettings(link netlink.Link, want Settings) error {
-	if err := p.stillThere(link); err != nil {
+	if err := p.checkSameLink(link); err != nil {
 		return err
 	}
 	driver := p.driverOf(link)
 	var errs []error
 	for _, k := range settings {
 		if want, known := want[k.name]; known {
-			if err := k.putBack(driver, want); err != nil {
-				errs = append(errs, fmt.Errorf("put back the %s of link %q: %w", k.name, link.Attrs().Name, err))
+			if err := k.restore(driver, want); err != nil {
+				errs = append(errs, fmt.Errorf("restore the %s of link %q: %w", k.name, link.Attrs().Name, err))
 			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// driver makes an ethtool request of the driver of one link.
+// driver sends an ethtool request to the driver of one link.
 type driver func(data []byte) error
 
 func (p *Place) driverOf(link netlink.Link) driver {
@@ -112,35 +114,36 @@ func (p *Place) driverOf(link netlink.Link) driver {
 	return func(data []byte) error { return p.Ethtool(name, data) }
 }
 
-// isUnsupported says whether a driver does not have what it was asked for. Some say that the request is invalid.
+// isUnsupported reports whether the error means that the driver does not support a request. Some drivers return EINVAL
+// for that.
 func isUnsupported(err error) bool {
 	return errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL)
 }
 
-// setting is one kind of setting.
+// setting reads and writes one kind of ethtool setting.
 type setting struct {
 	name string
-	// essential is a setting without which a NIC is not lent.
+	// essential marks a setting that must be readable before a NIC is given to a pod.
 	essential bool
 	read      func(driver) ([]uint32, error)
-	// write makes the setting, which is now that, what it was.
+	// write changes the setting from now to want.
 	write func(d driver, want, now []uint32) error
-	// live, which may be nil, takes over from now what in want changes by itself, or cannot be changed.
+	// live, if not nil, copies from now into want the values that change by themselves or cannot be changed.
 	live func(want, now []uint32) []uint32
 }
 
-func (k setting) putBack(d driver, noted []uint32) error {
+func (k setting) restore(d driver, recorded []uint32) error {
 	now, err := k.read(d)
 	if isUnsupported(err) {
-		if k.essential && len(noted) > 0 {
-			return fmt.Errorf("the driver has none any more, and the host had %s: %w", shorten(noted), err)
+		if k.essential && len(recorded) > 0 {
+			return fmt.Errorf("the driver no longer supports them, but the host had %s: %w", shorten(recorded), err)
 		}
-		return nil // another driver, in which no pod can have left anything
+		return nil // the NIC has a different driver now, which holds no settings of the pod
 	}
 	if err != nil {
 		return err
 	}
-	want := k.wantedNow(noted, now)
+	want := k.wantedNow(recorded, now)
 	if slices.Equal(want, now) {
 		return nil
 	}
@@ -148,30 +151,30 @@ func (k setting) putBack(d driver, noted []uint32) error {
 	if now, err = k.read(d); err != nil {
 		return err
 	}
-	if want = k.wantedNow(noted, now); slices.Equal(want, now) {
+	if want = k.wantedNow(recorded, now); slices.Equal(want, now) {
 		return nil
 	}
 	if errors.Is(setErr, unix.EOPNOTSUPP) && !k.essential {
-		return nil // nobody can set it, so that no pod has
+		return nil // the setting is read-only, so no pod has changed it
 	}
 	return errors.Join(setErr, &differentError{want, now})
 }
 
-func (k setting) wantedNow(noted, now []uint32) []uint32 {
-	if k.live == nil || len(noted) != len(now) {
-		return noted
+func (k setting) wantedNow(recorded, now []uint32) []uint32 {
+	if k.live == nil || len(recorded) != len(now) {
+		return recorded
 	}
-	return k.live(slices.Clone(noted), now)
+	return k.live(slices.Clone(recorded), now)
 }
 
-// differentError says that a setting is not what it was.
+// differentError reports that a setting differs from its recorded value.
 type differentError struct{ want, now []uint32 }
 
 func (e *differentError) Error() string {
 	return fmt.Sprintf("it is %s instead of %s", shorten(e.now), shorten(e.want))
 }
 
-// shorten is for people, who do not read thousands of numbers.
+// shorten formats numbers for a message and truncates a long list.
 func shorten(numbers []uint32) string {
 	const most = 24
 	if len(numbers) <= most {
@@ -180,8 +183,8 @@ func shorten(numbers []uint32) string {
 	return fmt.Sprintf("%v and %d more", numbers[:most], len(numbers)-most)
 }
 
-// settings are in the order in which they are put back: what harms the next pod most comes first, and what another setting
-// depends on comes before it.
+// settings lists the settings in the order of restoring. Those that can harm the next pod most come first, and each
+// setting comes before those that depend on it.
 var settings = []setting{
 	flowRules,
 	words("private flags", unix.ETHTOOL_GPFLAGS, unix.ETHTOOL_SPFLAGS, 1, 0),

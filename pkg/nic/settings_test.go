@@ -19,21 +19,21 @@ import (
 	"github.com/cilium/networkdriver/internal/testenv"
 )
 
-// card answers ethtool requests as a driver with everything does, by the rules that the kernel has before it asks one
-// (net/ethtool/ioctl.c). No hardware with flow rules was at hand: the lab's igb offers none, and its igbvf has rings,
-// coalescing and features only.
+// card answers ethtool requests like a driver that supports every setting, and applies the checks that the kernel makes
+// before it calls a driver (net/ethtool/ioctl.c). The test cluster cannot cover flow rules: its igb has none, and its
+// igbvf supports only rings, coalescing and features.
 type card struct {
 	rules map[uint32]bool
-	// words are the structures without their first number, by the request that reads them.
+	// words holds the structures without their command, keyed by the command that reads them.
 	words     map[uint32][]uint32
 	key       []byte
 	table     []uint32
-	ownTable  bool // it was set, and so is not spread anew with the channels
+	ownTable  bool // the table was set explicitly, so a change of channels does not reset it
 	function  byte
 	fields    map[uint32]uint32
 	available uint32
 	requested uint32
-	// refuse has an error for requests, and changed counts those that change something.
+	// refuse holds the error to return for a command. changed counts the requests that changed something.
 	refuse  map[uint32]error
 	changed int
 }
@@ -161,7 +161,7 @@ func (c *card) ask(data []byte) error {
 	case unix.ETHTOOL_GFEATURES:
 		r.put(4, 2)
 		r.put(8, c.available)
-		r.put(12, c.requested|1) // one that cannot be changed is on
+		r.put(12, c.requested|1) // feature 0 is always on and cannot be changed
 	case unix.ETHTOOL_SFEATURES:
 		if r.get(4) != 2 {
 			return unix.EINVAL
@@ -175,7 +175,7 @@ func (c *card) ask(data []byte) error {
 	return nil
 }
 
-// read returns all that the card has.
+// read returns all settings of the card.
 func (c *card) read(t *testing.T) Settings {
 	t.Helper()
 	all := Settings{}
@@ -186,7 +186,7 @@ func (c *card) read(t *testing.T) Settings {
 			all[k.name] = numbers
 		}
 	}
-	// As it is when it comes back from a file.
+	// Pass the settings through JSON, as storing them in a file does.
 	raw, err := json.Marshal(all)
 	require.NoError(t, err)
 	var back Settings
@@ -195,10 +195,10 @@ func (c *card) read(t *testing.T) Settings {
 	return back
 }
 
-func (c *card) putBack(want Settings) (errs []string) {
+func (c *card) restore(want Settings) (errs []string) {
 	for _, k := range settings {
 		if want, known := want[k.name]; known {
-			if err := k.putBack(c.ask, want); err != nil {
+			if err := k.restore(c.ask, want); err != nil {
 				errs = append(errs, k.name+": "+err.Error())
 			}
 		}
@@ -206,7 +206,7 @@ func (c *card) putBack(want Settings) (errs []string) {
 	return errs
 }
 
-func TestSettingsComeBack(t *testing.T) {
+func TestSettingsAreRestored(t *testing.T) {
 	for name, change := range map[string]func(*card){
 		"nothing":       func(*card) {},
 		"flow rules":    func(c *card) { c.rules[0], c.rules[700] = true, true },
@@ -235,34 +235,34 @@ func TestSettingsComeBack(t *testing.T) {
 			after := c.read(t)
 			require.Equal(t, name == "nothing", before.equal(after), "%v", after)
 			c.changed = 0
-			require.Empty(t, c.putBack(before))
+			require.Empty(t, c.restore(before))
 			require.True(t, before.equal(c.read(t)), "%v", c.read(t))
-			require.False(t, c.ownTable, "the driver spreads the table again")
+			require.False(t, c.ownTable, "the table is the driver's default again")
 			changed := c.changed
 			if name == "nothing" {
 				require.Zero(t, changed)
 			}
-			require.Empty(t, c.putBack(before))
-			require.Equal(t, changed, c.changed, "what is as it was is not set")
+			require.Empty(t, c.restore(before))
+			require.Equal(t, changed, c.changed, "a setting that already has its original value is not written")
 		})
 	}
 }
 
 func (s Settings) equal(other Settings) bool { return maps.EqualFunc(s, other, slices.Equal[[]uint32]) }
 
-// A table that the host has set comes back as it was.
-func TestTableOfTheHost(t *testing.T) {
+// An indirection table that the host has set is restored.
+func TestHostIndirectionTableIsRestored(t *testing.T) {
 	c := newCard()
 	c.table[3], c.ownTable = 3, true
 	c.table[4] = 3
 	before := c.read(t)
 	c.spread()
-	require.Empty(t, c.putBack(before))
+	require.Empty(t, c.restore(before))
 	require.True(t, before.equal(c.read(t)))
 }
 
-// Where the driver adapts to the traffic, what it came to is nobody's setting.
-func TestAdaptedIsNotPutBack(t *testing.T) {
+// Values that the driver adapts to the traffic or negotiates are not restored.
+func TestAdaptiveValuesAreNotRestored(t *testing.T) {
 	c := newCard()
 	c.words[unix.ETHTOOL_GCOALESCE][9] = 1
 	c.words[unix.ETHTOOL_GPAUSEPARAM][0] = 1
@@ -270,31 +270,31 @@ func TestAdaptedIsNotPutBack(t *testing.T) {
 	c.words[unix.ETHTOOL_GCOALESCE][0] = 50
 	c.words[unix.ETHTOOL_GPAUSEPARAM][2] = 0
 	c.changed = 0
-	require.Empty(t, c.putBack(before))
+	require.Empty(t, c.restore(before))
 	require.Zero(t, c.changed)
 }
 
-// What cannot be put back is an error that says what is the matter; the rest is put back all the same.
-func TestSettingsThatStay(t *testing.T) {
+// A setting that cannot be restored yields an error that explains why. The other settings are still restored.
+func TestSettingsThatCannotBeRestored(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*card)
 		errs   []string
 	}{
-		"rule that stays": {
+		"rule is busy": {
 			func(c *card) { c.rules[9] = true; c.refuse[unix.ETHTOOL_SRXCLSRLDEL] = unix.EBUSY },
-			[]string{"flow rules: delete rule 9, which a pod has left: device or resource busy\nit is [3 9] instead of [3]"},
+			[]string{"flow rules: delete rule 9, which a pod left behind: device or resource busy\nit is [3 9] instead of [3]"},
 		},
 		"rule that cannot be deleted": {
 			func(c *card) { c.rules[9] = true; c.refuse[unix.ETHTOOL_SRXCLSRLDEL] = unix.EOPNOTSUPP },
-			[]string{"flow rules: delete rule 9, which a pod has left: operation not supported\nit is [3 9] instead of [3]"},
+			[]string{"flow rules: delete rule 9, which a pod left behind: operation not supported\nit is [3 9] instead of [3]"},
 		},
-		"rule of the host": {
+		"host rule was deleted": {
 			func(c *card) { delete(c.rules, 3) },
 			[]string{"flow rules: rule 3, which the host had, is gone; add it again with ethtool --config-ntuple\nit is [] instead of [3]"},
 		},
-		"rules at all": {
+		"rules are no longer supported": {
 			func(c *card) { c.refuse[unix.ETHTOOL_GRXCLSRLCNT] = unix.EOPNOTSUPP },
-			[]string{"flow rules: the driver has none any more, and the host had [3]: operation not supported"},
+			[]string{"flow rules: the driver no longer supports them, but the host had [3]: operation not supported"},
 		},
 		"rings": {
 			func(c *card) {
@@ -303,45 +303,45 @@ func TestSettingsThatStay(t *testing.T) {
 			},
 			[]string{"ring sizes: cannot allocate memory\nit is [64 0 0 256] instead of [512 0 0 256]"},
 		},
-		"reading": {
+		"setting is unreadable": {
 			func(c *card) { c.refuse[unix.ETHTOOL_GRINGPARAM] = unix.EIO },
 			[]string{"ring sizes: input/output error"},
 		},
-		"unable":         {func(c *card) { c.words[unix.ETHTOOL_GMSGLVL][0] = 1; c.refuse[unix.ETHTOOL_SMSGLVL] = unix.EOPNOTSUPP }, nil},
-		"another driver": {func(c *card) { c.refuse[unix.ETHTOOL_GRSSH] = unix.EOPNOTSUPP }, nil},
-		"another table":  {func(c *card) { c.table = c.table[:64] }, []string{"receive hashing: the sizes of key and table are not what they were\n"}},
+		"setting is read-only": {func(c *card) { c.words[unix.ETHTOOL_GMSGLVL][0] = 1; c.refuse[unix.ETHTOOL_SMSGLVL] = unix.EOPNOTSUPP }, nil},
+		"another driver":       {func(c *card) { c.refuse[unix.ETHTOOL_GRSSH] = unix.EOPNOTSUPP }, nil},
+		"another table":        {func(c *card) { c.table = c.table[:64] }, []string{"receive hashing: the sizes of the hash key and the indirection table have changed\n"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCard()
 			before := c.read(t)
 			tt.change(c)
 			c.words[unix.ETHTOOL_GPAUSEPARAM][1] = 0
-			got := c.putBack(before)
+			got := c.restore(before)
 			if name == "another table" {
 				require.Len(t, got, 1)
 				require.Contains(t, got[0], tt.errs[0])
 			} else {
 				require.Equal(t, tt.errs, got)
 			}
-			require.EqualValues(t, 1, c.words[unix.ETHTOOL_GPAUSEPARAM][1], "what comes later is put back")
+			require.EqualValues(t, 1, c.words[unix.ETHTOOL_GPAUSEPARAM][1], "later settings are still restored")
 		})
 	}
 }
 
-// Some drivers have flow rules only while a feature is on, which a pod may switch on.
+// Some drivers support flow rules only while a feature is enabled, and a pod can enable it.
 func TestRulesOfAFeatureThatWasOff(t *testing.T) {
 	c := newCard()
 	c.refuse[unix.ETHTOOL_GRXCLSRLCNT] = unix.EOPNOTSUPP
 	before, err := read(c.ask, "c0", slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	require.Equal(t, []uint32{}, before[flowRules.name])
-	require.Empty(t, c.putBack(before))
+	require.Empty(t, c.restore(before))
 	delete(c.refuse, unix.ETHTOOL_GRXCLSRLCNT)
-	require.Empty(t, c.putBack(before))
+	require.Empty(t, c.restore(before))
 	require.Empty(t, c.rules)
 }
 
-// Without its flow rules a NIC is not lent; another setting that cannot be read stays, and is told of.
+// Unreadable flow rules are an error. Any other unreadable setting is logged and omitted.
 func TestSettingsThatCannotBeRead(t *testing.T) {
 	log := &testenv.LogBuffer{}
 	logger := slog.New(slog.NewTextHandler(log, nil))
@@ -361,7 +361,7 @@ func TestSettingsThatCannotBeRead(t *testing.T) {
 		c.rules[i] = true
 	}
 	_, err = read(c.ask, "c0", logger)
-	require.EqualError(t, err, `link "c0" has 2201 flow rules; at most 2200 can be told from what a pod adds`)
+	require.EqualError(t, err, `link "c0" has 2201 flow rules; at most 2200 can be recorded and restored`)
 }
 
 func TestSettingsValidate(t *testing.T) {
@@ -374,8 +374,8 @@ func TestSettingsValidate(t *testing.T) {
 	require.EqualError(t, many.Validate(), "65 settings are more than 64")
 }
 
-// Whatever a file has, putting it back ends, and no setting but those that the driver has are made.
-func FuzzPutBack(f *testing.F) {
+// Restoring terminates for any file content, and it writes only settings that the driver supports.
+func FuzzRestoreSettings(f *testing.F) {
 	f.Add([]byte(`{"flow rules":[1,2],"ring sizes":[1,2,3,4],"receive hashing":[1,0,40,128]}`))
 	f.Add([]byte(`{"receive hashing":[1,0,4294967295,4294967295],"features":[1],"hashed fields":[7],"coalescing":[]}`))
 	c := newCard()
@@ -392,12 +392,12 @@ func FuzzPutBack(f *testing.F) {
 			return
 		}
 		c := newCard()
-		c.putBack(s)
+		c.restore(s)
 		c.read(t)
 	})
 }
 
-// veth has features, and as many channels as it was made with queues.
+// A veth link has features, and one channel for each queue that it was created with.
 func TestSettingsOfVeth(t *testing.T) {
 	host, pod := open(t, testenv.NetNS(t)), open(t, testenv.NetNS(t))
 	ns, err := netns.GetFromPath(host.NS.Path)
@@ -408,7 +408,8 @@ func TestSettingsOfVeth(t *testing.T) {
 	defer handle.Close()
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.NumRxQueues, attrs.NumTxQueues = "v0", 4, 4
-	require.NoError(t, handle.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "v1", PeerNumRxQueues: 4, PeerNumTxQueues: 4}))
+	require.NoError(t,
+		handle.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "v1", PeerNumRxQueues: 4, PeerNumTxQueues: 4}))
 	link, err := host.ByName("v0")
 	require.NoError(t, err)
 	id := Identity{Kind: "veth", MAC: link.Attrs().HardwareAddr.String(), Index: link.Attrs().Index, Name: "v0"}
@@ -417,7 +418,7 @@ func TestSettingsOfVeth(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, before, features.name)
 	require.Contains(t, before, channels.name)
-	require.Empty(t, before[flowRules.name], "veth has none")
+	require.Empty(t, before[flowRules.name], "veth has no flow rules")
 
 	send(t, host, pod, id, "net1")
 	inPod, err := pod.Find(id, nil)
@@ -428,19 +429,19 @@ func TestSettingsOfVeth(t *testing.T) {
 	for i := 1; i < len(changed[features.name]); i += 2 {
 		changed[features.name][i] = 0
 	}
-	require.NoError(t, pod.RestoreSettings(inPod, changed), "as a pod does")
+	require.NoError(t, pod.RestoreSettings(inPod, changed), "change the settings as a pod would")
 
-	home, err := host.Fetch(t.Context(), Search{ID: id, Want: Read(link), Named: []string{pod.NS.Path}})
+	onHost, err := host.Fetch(t.Context(), Search{ID: id, Want: Read(link), Named: []string{pod.NS.Path}})
 	require.NoError(t, err)
-	left, err := host.Settings(home)
+	left, err := host.Settings(onHost)
 	require.NoError(t, err)
 	require.False(t, before.equal(left), "the kernel does not reset them")
-	require.NoError(t, host.RestoreSettings(home, before))
-	after, err := host.Settings(home)
+	require.NoError(t, host.RestoreSettings(onHost, before))
+	after, err := host.Settings(onHost)
 	require.NoError(t, err)
 	require.Equal(t, before, after)
 
-	// A request goes by the name, and that may be another link's by now.
+	// An ethtool request addresses a link by name, which may belong to another link by now.
 	other := &netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "v0", Index: 4711}}
 	_, err = host.Settings(other)
 	require.EqualError(t, err, `link "v0" was renamed or moved while its settings were read`)

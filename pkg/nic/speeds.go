@@ -5,14 +5,14 @@ package nic
 
 import "sync"
 
-// Speeds remember how fast links were at most since the program was started, by what the caller knows them by: the speed of a link that is
-// down for a moment, or slower than it should be, is still what the NIC is for.
+// Speeds remembers the highest speed of each link since the program started, under a key that the caller chooses. That
+// speed describes the NIC even while its link is briefly down or slower than it should be.
 type Speeds struct {
 	mu      sync.Mutex // guards fastest
 	fastest map[string]int
 }
 
-// Observe notes the present speed in Mbit/s, 0 for an unknown one, and returns the highest.
+// Observe records the current speed in Mbit/s, or 0 if it is unknown, and returns the highest speed so far.
 func (s *Speeds) Observe(key string, mbit int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

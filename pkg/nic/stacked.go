@@ -17,14 +17,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// stackedKinds are the links that live on another one, whose frames they send and receive. A peer of a veth does not.
+// stackedKinds are the kinds of links that send and receive frames through a lower link. A veth peer is not one of
+// them.
 var stackedKinds = []string{"vlan", "macvlan", "macvtap", "ipvlan", "ipvtap", "macsec"}
 
-// errUnlisted is the one failure of a search that a pod can bring about, by what it does with its links.
-var errUnlisted = errors.New("a network namespace was left out")
+// errUnlisted is the only search failure that a pod can cause, by changing its links while they are listed.
+var errUnlisted = errors.New("cannot list the links of a network namespace")
 
-// removeStacked deletes what the pod has stacked on a link. It would stay in the pod's namespace, for as long as that is
-// held by anybody, and go on sending and receiving through the NIC, whoever has that by then.
+// removeStacked deletes the links that the pod stacked on a link. They would otherwise stay in the pod's namespace for
+// as long as anything holds it, and keep sending and receiving through the NIC after it has a new user.
 func (p *Place) removeStacked(index int) error {
 	links, err := p.List()
 	if err != nil {
@@ -38,28 +39,32 @@ func (p *Place) removeStacked(index int) error {
 		if err := p.Delete(attrs.Index); err != nil {
 			return fmt.Errorf("delete link %q, which is stacked on the NIC in %s: %w", attrs.Name, p.NS.Path, err)
 		}
-		p.log.Info("A link that the pod had stacked on the NIC is deleted", "interface", attrs.Name, "kind", link.Type())
+		p.log.Info("Deleted a link that the pod had stacked on the NIC", "interface", attrs.Name, "kind", link.Type())
 	}
 	return nil
 }
 
-// CheckUnshared returns an error that names a link of another namespace which is stacked on this one, as CNI plugins make them in pods.
-// Who gets the NIC would read that link's frames, and could cut it off. It is an error, too, that a namespace could not be entered.
+// CheckUnshared returns an error if a link in another namespace is stacked on lower, as CNI plugins do for pods. A pod
+// that got the NIC could read that link's frames and disconnect it. CheckUnshared also fails if it cannot enter a
+// namespace.
 func (p *Place) CheckUnshared(ctx context.Context, lower netlink.Link, namespaces netnamespace.Search) error {
 	shared, err := p.Shared(ctx, namespaces)
 	if upper, found := shared[lower.Attrs().Index]; found {
-		return fmt.Errorf("its interface %s carries %s: end that pod, or keep the interface out of the pool", lower.Attrs().Name, upper)
+		return fmt.Errorf("its interface %s carries %s: delete that pod, or keep the interface out of the pool",
+			lower.Attrs().Name, upper)
 	}
-	if errors.Is(err, errUnlisted) { // a pod that changes its links all the time must not keep all NICs from the others
-		p.log.Warn("Cannot tell whether a network namespace has links on a NIC", "interface", lower.Attrs().Name, "error", err)
+	if errors.Is(err, errUnlisted) { // a pod that constantly changes its links must not block all NICs for other pods
+		p.log.Warn("Cannot tell whether a network namespace has links on a NIC",
+			"interface", lower.Attrs().Name, "error", err)
 	} else if err != nil {
 		return fmt.Errorf("cannot tell whether pods have links on its interface %s: %w", lower.Attrs().Name, err)
 	}
 	return nil
 }
 
-// Shared returns the indexes of the links here that one of another namespace is stacked on, each with words for that one. With an error there
-// may be more. The kernel shows such a link only where it is, so that the namespaces are looked into: this is not for the runtime's hooks.
+// Shared finds the links in this namespace that a link in another namespace is stacked on. It maps each index to a
+// description of the stacked link. With an error, the result may be incomplete. The kernel shows a stacked link only in
+// its own namespace, so Shared enters every namespace. That is too slow for the container runtime's hooks.
 func (p *Place) Shared(ctx context.Context, namespaces netnamespace.Search) (map[int]string, error) {
 	shared := map[int]string{}
 	var unlisted error
@@ -74,13 +79,14 @@ func (p *Place) Shared(ctx context.Context, namespaces netnamespace.Search) (map
 			return shared, err
 		}
 		for _, link := range links {
-			shared[link.Attrs().ParentIndex] = fmt.Sprintf("the %s link %q of the network namespace %s", link.Type(), link.Attrs().Name, ns.Path)
+			shared[link.Attrs().ParentIndex] = fmt.Sprintf("the %s link %q of the network namespace %s",
+				link.Type(), link.Attrs().Name, ns.Path)
 		}
 	}
 	return shared, cmp.Or(ctx.Err(), unlisted)
 }
 
-// stackedIn returns the links of the namespace that are stacked on links here.
+// stackedIn returns the links in ns that are stacked on links in this namespace.
 func (p *Place) stackedIn(ns *netnamespace.Namespace) ([]netlink.Link, error) {
 	conn, err := rtlink.Dial(p.log, ns)
 	if err != nil {
@@ -93,7 +99,8 @@ func (p *Place) stackedIn(ns *netnamespace.Namespace) ([]netlink.Link, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnlisted, err)
 	}
-	links = slices.DeleteFunc(links, func(l netlink.Link) bool { return l.Attrs().NetNsID < 0 || !slices.Contains(stackedKinds, l.Type()) })
+	links = slices.DeleteFunc(links,
+		func(l netlink.Link) bool { return l.Attrs().NetNsID < 0 || !slices.Contains(stackedKinds, l.Type()) })
 	if len(links) == 0 {
 		return nil, nil
 	}

@@ -17,9 +17,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
-// What a pod stacks on its NIC does not use it any more when the NIC has left. Without that, the kernel leaves it at work
-// for as long as the pod's namespace lives.
-func TestStackedLinksDoNotOutliveTheStay(t *testing.T) {
+// Links that a pod stacked on its NIC are deleted when the NIC leaves. The kernel would otherwise keep them running for
+// as long as the pod's namespace exists.
+func TestStackedLinksAreDeletedOnReturn(t *testing.T) {
 	host, pod := open(t, testenv.NetNS(t)), open(t, testenv.NetNS(t))
 	id, want := makeNIC(t, host, "d0")
 	send(t, host, pod, id, "net1")
@@ -46,10 +46,10 @@ func TestStackedLinksDoNotOutliveTheStay(t *testing.T) {
 	require.Nil(t, stacked)
 	other, err := pod.ByName("beside")
 	require.NoError(t, err)
-	require.NotNil(t, other, "what is not on the NIC stays")
+	require.NotNil(t, other, "a link that is not stacked on the NIC stays")
 }
 
-func TestNICIsRefusedWhileANamespaceIsLeftOut(t *testing.T) {
+func TestCheckUnsharedFailsOnIncompleteSearch(t *testing.T) {
 	host := open(t, testenv.NetNS(t))
 	id, _ := makeNIC(t, host, "rail0")
 	link, err := host.Find(id, nil)
@@ -64,6 +64,7 @@ func TestNICIsRefusedWhileANamespaceIsLeftOut(t *testing.T) {
 		search := func(context.Context, netnamespace.ID) iter.Seq2[*netnamespace.Namespace, error] {
 			return func(yield func(*netnamespace.Namespace, error) bool) { yield(result.ns, result.err) }
 		}
-		require.ErrorContains(t, host.CheckUnshared(t.Context(), link, search), "cannot tell whether pods have links on its interface rail0", name)
+		require.ErrorContains(t, host.CheckUnshared(t.Context(), link, search),
+			"cannot tell whether pods have links on its interface rail0", name)
 	}
 }

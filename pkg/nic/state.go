@@ -15,40 +15,41 @@ import (
 )
 
 const (
-	// maxMTU is far above every card and keeps sums of it in range.
+	// maxMTU is far above the MTU of any card, and low enough that arithmetic on it cannot overflow.
 	maxMTU = 1 << 24
-	// maxAltNames is more than any tool gives.
+	// maxAltNames is more alternative names than any tool assigns.
 	maxAltNames = 64
 )
 
-// State is what of a NIC a pod may change and the host gets back. Its JSON form is kept in claims' statuses and in files
-// of the CNI plugin, so that fields may be added, and what is missing is not known and stays as it is.
+// State holds the properties of a NIC that a pod can change and that are restored on the host. Its JSON form is stored
+// in claim statuses and in the CNI plugin's files. Fields can be added: a missing field is unknown, and the property
+// stays unchanged.
 type State struct {
 	// Name is the interface name on the host.
 	Name string `json:"name,omitempty"`
-	// AltNames are the alternative names, which travel with the link.
+	// AltNames are the alternative names, which a link keeps when it moves.
 	AltNames []string `json:"altNames,omitempty"`
-	// Alias is a text for people (IFLA_IFALIAS), Group the number that links are grouped by.
+	// Alias is the link's free-form description (IFLA_IFALIAS), and Group is its link group.
 	Alias *string `json:"alias,omitempty"`
 	Group *uint32 `json:"group,omitempty"`
-	// MTU in bytes, 0 for unknown.
+	// MTU is in bytes, or 0 if unknown.
 	MTU int `json:"mtu,omitempty"`
-	// MAC is the hardware address in colon notation, empty for unknown.
+	// MAC is the hardware address in colon notation, or empty if unknown.
 	MAC string `json:"mac,omitempty"`
 	// TxQLen is the length of the transmit queue in packets.
 	TxQLen *uint32 `json:"txQueueLen,omitempty"`
-	// Sizes are those of large packets.
+	// Sizes are the GSO and GRO limits.
 	Sizes rtlink.Sizes `json:"sizes,omitzero"`
-	// Up, Promisc, AllMulti and NoARP are what the administrator has set of the flags, whatever the carrier.
+	// Up, Promisc, AllMulti and NoARP are the administrative flags. They do not depend on the carrier.
 	Up       bool `json:"up,omitempty"`
 	Promisc  bool `json:"promisc,omitempty"`
 	AllMulti bool `json:"allMulticast,omitempty"`
 	NoARP    bool `json:"noARP,omitempty"`
-	// XDP is the ID of the XDP program that the host runs on it, 0 for none.
+	// XDP is the ID of the XDP program that the host runs on the link, or 0.
 	XDP uint32 `json:"xdpProgram,omitempty"`
 }
 
-// Read returns the state that a link has.
+// Read returns the current state of a link.
 func Read(link netlink.Link) State {
 	attrs := link.Attrs()
 	alias, group, txQLen := attrs.Alias, attrs.Group, uint32(attrs.TxQLen)
@@ -70,8 +71,8 @@ func Read(link netlink.Link) State {
 	return s
 }
 
-// Validate refuses what the kernel could not have reported: a state may come from a file or a claim that others have
-// written. A state without a name is complete for a device without a link. The error names the field.
+// Validate rejects values that the kernel could not have reported, because a state may come from a file or a claim that
+// others can write. An empty name is valid, for a device without a link. The error names the field.
 func (s State) Validate() error {
 	if s.Name != "" {
 		if err := ValidateName(s.Name); err != nil {
@@ -99,7 +100,7 @@ func (s State) Validate() error {
 	return nil
 }
 
-// stateFlags are the flags of a NIC that it gets back.
+// stateFlags are the link flags that are restored.
 const stateFlags = unix.IFF_UP | unix.IFF_PROMISC | unix.IFF_ALLMULTI | unix.IFF_NOARP
 
 func (s State) flags() (flags uint32) {
@@ -114,7 +115,7 @@ func (s State) flags() (flags uint32) {
 	return flags
 }
 
-// Difference is what has to be changed of a link to give it the state, but for its names and XDP program.
+// Difference returns the change that gives a link the wanted state, except for its names and its XDP program.
 func Difference(link netlink.Link, want State) rtlink.Change {
 	attrs := link.Attrs()
 	var ch rtlink.Change

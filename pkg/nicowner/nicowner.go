@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package nicowner says which of the project's programs on a node has a NIC, so that the network driver and the CNI plugin
-// do not both give it away. A file says it, and not a lock of the kernel's, because a NIC is owned for longer than the
-// process lives that took it. The files are below /run: after a reboot no NIC is owned.
+// Package nicowner records which program on a node owns a NIC, so that the network driver and the CNI plugin do not
+// both give it to a pod. Ownership is a file and not a kernel lock, because it outlasts the process that took it. The
+// files are under /run, so no NIC is owned after a reboot.
 package nicowner
 
 import (
@@ -18,31 +18,32 @@ import (
 	"github.com/cilium/networkdriver/internal/util/statedir"
 )
 
-// Default is the directory of the node's owners.
+// Default is the node's directory of owner files.
 const Default Dir = "/run/cilium/networkdriver/nics"
 
 const (
 	suffix = ".json"
-	// maxSize is far beyond what an owner needs.
+	// maxSize is far more than an owner file needs.
 	maxSize = 64 << 10
 )
 
-// Dir is a directory with a file for each NIC that has an owner. NICs go by a key that all programs have for them.
+// Dir is a directory with one file for each NIC that has an owner. A NIC is identified by a key that all programs
+// compute alike.
 //
-// A program makes its calls for one NIC one after the other; what programs do at the same time does not matter.
+// A program must serialize its own calls for one NIC. Different programs can call concurrently.
 type Dir string
 
-// Owner is who has a NIC.
+// Owner describes who owns a NIC.
 type Owner struct {
-	// Program is what has to release the NIC.
+	// Program is the program that must release the NIC.
 	Program string `json:"program"`
-	// For is for people: what the program has it for.
+	// For describes, for messages, what the program uses the NIC for.
 	For string `json:"for"`
 }
 
 func (o Owner) String() string { return o.Program + " has it for " + o.For }
 
-// TakenError says that another program has the NIC.
+// TakenError reports that another program owns the NIC.
 type TakenError struct {
 	Key   string
 	Owner Owner
@@ -50,8 +51,8 @@ type TakenError struct {
 
 func (e *TakenError) Error() string { return fmt.Sprintf("NIC %s is taken: %s", e.Key, e.Owner) }
 
-// Claim makes the program the NIC's owner, or says again what it has the NIC for; first is false if it was the owner
-// already. If another program is, the error is a [TakenError].
+// Claim makes the program the NIC's owner. If the program owns the NIC already, Claim updates the description and first
+// is false. If another program owns the NIC, the error wraps a [TakenError].
 func (d Dir) Claim(key string, by Owner) (first bool, err error) {
 	data, err := json.Marshal(by)
 	if err == nil {
@@ -67,7 +68,7 @@ func (d Dir) claim(key string, by Owner, data []byte) (first bool, err error) {
 	if err := statedir.Make(string(d)); err != nil {
 		return false, err
 	}
-	// A file gets its name when it is complete.
+	// The file gets its final name only when it is complete.
 	tmp, err := os.CreateTemp(string(d), ".*.tmp")
 	if err != nil {
 		return false, err
@@ -86,7 +87,7 @@ func (d Dir) claim(key string, by Owner, data []byte) (first bool, err error) {
 		switch {
 		case err != nil:
 			return false, err
-		case owner == nil: // released since
+		case owner == nil: // the owner has released the NIC in the meantime
 		case owner.Program != by.Program:
 			return false, &TakenError{Key: key, Owner: *owner}
 		default:
@@ -95,7 +96,7 @@ func (d Dir) claim(key string, by Owner, data []byte) (first bool, err error) {
 	}
 }
 
-// Release ends the program's ownership of a NIC. A NIC that it does not have stays as it is.
+// Release ends the program's ownership of a NIC. It does nothing if the program does not own the NIC.
 func (d Dir) Release(key, program string) error {
 	owner, err := d.Owner(key)
 	if err == nil && owner != nil && owner.Program == program {
@@ -107,7 +108,7 @@ func (d Dir) Release(key, program string) error {
 	return nil
 }
 
-// Owner returns who has a NIC, nil if nobody has.
+// Owner returns the owner of a NIC, or nil if it has none.
 func (d Dir) Owner(key string) (*Owner, error) {
 	data, err := statedir.Read(d.path(key), maxSize)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -118,16 +119,16 @@ func (d Dir) Owner(key string) (*Owner, error) {
 		err = json.Unmarshal(data, owner)
 	}
 	if err == nil && owner.Program == "" {
-		err = errors.New("the program is missing")
+		err = errors.New("the field program is missing")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s, which is to say who has the NIC: %w; remove the file if no pod has it", d.path(key), err)
+		return nil, fmt.Errorf("read the NIC's owner from %s: %w; remove the file if no pod has the NIC",
+			d.path(key), err)
 	}
 	return owner, nil
 }
 
-// Owned returns the keys of the NICs that a program has. Files that cannot be read are left out: nothing tells whose they
-// are.
+// Owned returns the keys of the NICs that a program owns. It skips unreadable files, because their owner is unknown.
 func (d Dir) Owned(program string) (keys []string, err error) {
 	entries, err := os.ReadDir(string(d))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -145,7 +146,7 @@ func (d Dir) Owned(program string) (keys []string, err error) {
 	return keys, nil
 }
 
-// path is the file of a NIC. Keys are from names of the kernel's, which may have a slash at most.
+// path returns the owner file of a NIC. Keys consist of kernel names, in which a slash is the only unsafe character.
 func (d Dir) path(key string) string {
 	return filepath.Join(string(d), strings.ReplaceAll(key, "/", "_")+suffix)
 }

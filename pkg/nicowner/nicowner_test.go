@@ -29,14 +29,14 @@ func TestClaimAndRelease(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, first)
 	first, err = dir.Claim(key, Owner{"a", "pod y"})
-	require.NoError(t, err, "the owner may say it again")
+	require.NoError(t, err, "the owner may claim the NIC again")
 	require.False(t, first)
 	_, err = dir.Claim(key, Owner{"b", "pod z"})
 	var taken *TakenError
 	require.ErrorAs(t, err, &taken)
 	require.Equal(t, Owner{"a", "pod y"}, taken.Owner)
 	require.EqualError(t, err, "take NIC pci-0000:03:00.1 for b: NIC pci-0000:03:00.1 is taken: a has it for pod y")
-	require.NoError(t, dir.Release(key, "b"), "not its own")
+	require.NoError(t, dir.Release(key, "b"), "releasing another program's NIC does nothing")
 	keys, err = dir.Owned("a")
 	require.NoError(t, err)
 	require.Equal(t, []string{key}, keys)
@@ -45,21 +45,21 @@ func TestClaimAndRelease(t *testing.T) {
 	require.Empty(t, keys)
 
 	require.NoError(t, dir.Release(key, "a"))
-	require.NoError(t, dir.Release(key, "a"), "it can be repeated")
+	require.NoError(t, dir.Release(key, "a"), "Release is idempotent")
 	first, err = dir.Claim(key, Owner{"b", "pod z"})
 	require.NoError(t, err)
 	require.True(t, first)
 	entries, err := os.ReadDir(string(dir))
 	require.NoError(t, err)
-	require.Len(t, entries, 1, "nothing else is left")
+	require.Len(t, entries, 1, "no temporary file is left")
 }
 
-func TestBrokenFileIsNobodys(t *testing.T) {
+func TestBrokenOwnerFile(t *testing.T) {
 	dir := Dir(t.TempDir())
 	for _, content := range []string{``, `{`, `{}`, `[]`} {
 		require.NoError(t, os.WriteFile(dir.path(key), []byte(content), 0o600))
 		_, err := dir.Claim(key, Owner{"a", "x"})
-		require.ErrorContains(t, err, "remove the file if no pod has it", content)
+		require.ErrorContains(t, err, "remove the file if no pod has the NIC", content)
 		require.ErrorContains(t, dir.Release(key, "a"), dir.path(key), content)
 		keys, err := dir.Owned("a")
 		require.NoError(t, err)
@@ -67,7 +67,7 @@ func TestBrokenFileIsNobodys(t *testing.T) {
 	}
 }
 
-func TestOnlyOneProgramGetsIt(t *testing.T) {
+func TestConcurrentClaimsHaveOneWinner(t *testing.T) {
 	dir := Dir(t.TempDir())
 	for range 100 {
 		var got atomic.Int32

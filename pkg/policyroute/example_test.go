@@ -10,8 +10,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 
-// A NIC on a leaf switch with a /25, another one on a /31, and an address that no route can be derived from. The fabric
-// that both links reach is a /19.
+// The addresses are a /25 on a leaf switch, a /31, and a /32 from which no route can be derived. Both links reach a
+// fabric that is a /19.
 func ExampleDerive() {
 	routes, skips := policyroute.Derive(policyroute.Config{NexthopOffset: 1, DstPrefixLen: 19}, []policyroute.Address{
 		{Local: netip.MustParseAddr("10.1.2.130"), PrefixLen: 25},

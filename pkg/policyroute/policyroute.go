@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package policyroute derives, from the IPv4 addresses of a network interface, the routes by which traffic from each
-// address reaches a wider network through the router next to the interface. It is arithmetic only: nothing is read from
-// or written to the kernel.
+// Package policyroute derives routes from the IPv4 addresses of a network interface. Each route sends traffic from one
+// address to a wider network through the router next to the interface. The package only computes routes and does not
+// access the kernel.
 //
-// The destination is the interface's own address cut to a shorter prefix. The next hop is the other end of a /31 link,
-// or the host with a given number in the address's network otherwise:
+// The destination is the interface's own address truncated to a shorter prefix. The next hop is the other end of a /31
+// link, or otherwise the host with a given number in the address's network:
 //
 //	10.1.2.130/25, offset 1, destination /19  ->  10.1.0.0/19 via 10.1.2.129
 //	10.1.2.5/31,             destination /16  ->  10.1.0.0/16 via 10.1.2.4
@@ -18,23 +18,23 @@ import (
 	"net/netip"
 )
 
-// Config says which routes are wanted.
+// Config specifies the routes to derive.
 type Config struct {
-	// NexthopOffset is the number of the next hop in the address's network: 1 is the first host. Any value is allowed;
-	// an address in whose network it is no host gives no route. It does not count for addresses of /31 links.
+	// NexthopOffset is the host number of the next hop in the address's network: 1 is the first host. Any value is
+	// allowed, but an address gets no route if its network has no such host. The offset is ignored for /31 addresses.
 	NexthopOffset int64 `json:"nexthopOffset"`
 	// DstPrefixLen is the prefix length of the destination, 0 to 32. 0 is the default route.
 	DstPrefixLen int `json:"dstPrefixLen"`
 }
 
-// Address is an address that an interface has.
+// Address is an IP address of an interface.
 type Address struct {
 	// Local is the interface's own address (IFA_LOCAL).
 	Local netip.Addr
 	// Peer is the other end of a point-to-point link (IFA_ADDRESS where it differs from IFA_LOCAL), and otherwise zero.
 	Peer netip.Addr
-	// PrefixLen is the address's prefix length, 0 to 32. With a peer it is the one that the kernel has for the peer's
-	// network (IFA_ADDRESS).
+	// PrefixLen is the address's prefix length, 0 to 32. With a peer, it is the prefix length that the kernel reports
+	// for the peer's network (IFA_ADDRESS).
 	PrefixLen int
 }
 
@@ -57,15 +57,15 @@ type Route struct {
 
 func (r Route) String() string { return fmt.Sprintf("%s via %s", r.Dst, r.NextHop) }
 
-// Skip is an IPv4 address that no route comes from.
+// Skip is an IPv4 address from which no route can be derived.
 type Skip struct {
 	Address Address
-	// Reason says why, in words for people.
+	// Reason explains why, for log messages.
 	Reason string
 }
 
-// Derive returns one route for each IPv4 address that has one, in the order of the addresses, and the IPv4 addresses
-// that have none. IPv6 addresses give neither. A destination length beyond 0 to 32 gives no routes.
+// Derive returns at most one route for each IPv4 address, in the order of the addresses, and a Skip for each IPv4
+// address without a route. It ignores IPv6 addresses. A destination prefix length outside 0 to 32 yields no routes.
 func Derive(cfg Config, addrs []Address) (routes []Route, skips []Skip) {
 	for _, a := range addrs {
 		if !a.Local.Is4() {
@@ -117,8 +117,8 @@ func nextHop(cfg Config, a Address, network netip.Prefix) (netip.Addr, string) {
 	case a.PrefixLen == 31:
 		return fromUint32(toUint32(a.Local) ^ 1), ""
 	}
-	// The first and the last number of a network are its own and its broadcast address, which the kernel refuses as
-	// next hops. In 64 bits nothing can overflow.
+	// The first and last addresses of a network are its network and broadcast addresses, which the kernel refuses as
+	// next hops. The computation cannot overflow in 64 bits.
 	last := int64(1)<<(32-a.PrefixLen) - 2
 	if cfg.NexthopOffset < 1 || cfg.NexthopOffset > last {
 		return netip.Addr{}, fmt.Sprintf("the next hop's offset %d is not within 1 to %d, the hosts of %s",

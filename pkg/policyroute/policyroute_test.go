@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// addr reads "10.1.2.5/31" or "10.1.2.5 peer 10.1.2.4/31".
+// addr parses "10.1.2.5/31" or "10.1.2.5 peer 10.1.2.4/31".
 func addr(t testing.TB, s string) Address {
 	t.Helper()
 	local, peer, pointToPoint := strings.Cut(s, " peer ")
@@ -42,12 +42,12 @@ func TestDerive(t *testing.T) {
 		{name: "supernet, lower end of a /31", cfg: Config{0, 16}, addr: "10.1.2.4/31", want: "10.1.0.0/16 via 10.1.2.5"},
 		{name: "default route, /31", cfg: Config{0, 0}, addr: "10.1.2.5/31", want: "0.0.0.0/0 via 10.1.2.4"},
 
-		{name: "offset does not count on a /31", cfg: Config{math.MaxInt64, 16}, addr: "10.1.2.5/31", want: "10.1.0.0/16 via 10.1.2.4"},
-		{name: "negative offset does not count on a /31", cfg: Config{-1, 16}, addr: "10.1.2.5/31", want: "10.1.0.0/16 via 10.1.2.4"},
-		{name: "nor beside the kernel's peer", cfg: Config{-1, 16}, addr: "10.1.2.5 peer 10.9.0.7/31", want: "10.1.0.0/16 via 10.9.0.7"},
+		{name: "offset is ignored on a /31", cfg: Config{math.MaxInt64, 16}, addr: "10.1.2.5/31", want: "10.1.0.0/16 via 10.1.2.4"},
+		{name: "negative offset is ignored on a /31", cfg: Config{-1, 16}, addr: "10.1.2.5/31", want: "10.1.0.0/16 via 10.1.2.4"},
+		{name: "negative offset is ignored on a /31 with a peer", cfg: Config{-1, 16}, addr: "10.1.2.5 peer 10.9.0.7/31", want: "10.1.0.0/16 via 10.9.0.7"},
 		{name: "kernel's peer on a /31", cfg: Config{0, 16}, addr: "10.1.2.5 peer 10.1.2.4/31", want: "10.1.0.0/16 via 10.1.2.4"},
 		{name: "kernel's peer elsewhere on a /31", cfg: Config{0, 16}, addr: "10.1.2.5 peer 10.9.0.7/31", want: "10.1.0.0/16 via 10.9.0.7"},
-		{name: "a peer that is the address itself is none", cfg: Config{0, 16}, addr: "10.1.2.5 peer 10.1.2.5/31", want: "10.1.0.0/16 via 10.1.2.4"},
+		{name: "a peer that equals the address is ignored", cfg: Config{0, 16}, addr: "10.1.2.5 peer 10.1.2.5/31", want: "10.1.0.0/16 via 10.1.2.4"},
 		{name: "/31 at the lowest address", cfg: Config{0, 8}, addr: "0.0.0.0/31", want: "0.0.0.0/8 via 0.0.0.1"},
 		{name: "/31 at the highest address", cfg: Config{0, 8}, addr: "255.255.255.255/31", want: "255.0.0.0/8 via 255.255.255.254"},
 		{name: "/31, destination just shorter", cfg: Config{0, 30}, addr: "10.1.2.5/31", want: "10.1.2.4/30 via 10.1.2.4"},
@@ -106,7 +106,7 @@ func TestDerive(t *testing.T) {
 	}
 }
 
-// Addresses stand for themselves: those without a route do not keep others from theirs, and IPv6 is not looked at.
+// Each address is handled separately: one without a route does not affect the others, and IPv6 addresses are ignored.
 func TestDeriveSeveral(t *testing.T) {
 	var addrs []Address
 	for _, s := range []string{
@@ -145,7 +145,7 @@ func TestDeriveRefusesNonsense(t *testing.T) {
 	require.Empty(t, skips)
 }
 
-// requireSound checks what holds for every input.
+// requireSound checks the properties that hold for every input.
 func requireSound(t *testing.T, cfg Config, a Address) {
 	t.Helper()
 	routes, skips := Derive(cfg, []Address{a})

@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// socket is for RDMA devices in one network namespace, as [rtlink.RDMA] is.
+// socket manages RDMA devices in one network namespace, as [rtlink.RDMA] does.
 type socket interface {
 	Exclusive() (bool, error)
 	Find(name string) (*netlink.RdmaLink, error)
@@ -23,7 +23,7 @@ type socket interface {
 	Close()
 }
 
-// Follower has RDMA devices follow their interfaces.
+// Follower moves RDMA devices along with their interfaces.
 type Follower struct {
 	dial func(*netnamespace.Namespace) (socket, error)
 }
@@ -33,8 +33,8 @@ func NewFollower() *Follower {
 	return &Follower{func(ns *netnamespace.Namespace) (socket, error) { return rtlink.DialRDMA(ns) }}
 }
 
-// Leave is called before the interface of the device is moved out of the host's namespace. Soft-RoCE would end with that, some time
-// later.
+// Leave must be called before the device's interface leaves the host's namespace. It removes a Soft-RoCE device, which
+// the kernel would otherwise remove at some time after the move.
 func (f *Follower) Leave(d Device, host *netnamespace.Namespace) error {
 	if !d.Soft {
 		return nil
@@ -47,14 +47,15 @@ func (f *Follower) Leave(d Device, host *netnamespace.Namespace) error {
 	})
 }
 
-// Enter has the device in a pod's namespace, where its interface is by now, by the name ifName. It may be repeated. Soft-RoCE is not
-// for nodes whose namespaces do not share devices: the kernel makes it in the first one, and does not move it.
+// Enter makes the device available in a pod's namespace, after its interface has moved there under the name ifName. It
+// is idempotent. Soft-RoCE does not work in exclusive mode, because the kernel creates such a device in the initial
+// namespace and does not move it.
 func (f *Follower) Enter(d Device, host, pod *netnamespace.Namespace, ifName string) error {
 	return f.in(pod, func(inPod socket) error {
 		found, err := inPod.Find(d.Name)
 		switch {
 		case found != nil || err != nil:
-			return err // where devices are shared it is seen from everywhere
+			return err // in shared mode, every namespace sees the device
 		case d.Soft:
 			return inPod.MakeSoft(d.Name, ifName)
 		}
@@ -71,8 +72,9 @@ func (f *Follower) Enter(d Device, host, pod *netnamespace.Namespace, ifName str
 	})
 }
 
-// Return has the device on the host, where its interface is by now, by the name ifName. pod is the namespace that they were in, nil if
-// that has ended. It may be repeated. A device that is nowhere, as its NIC's driver for RDMA was unloaded, is no error.
+// Return makes the device available on the host, after its interface has returned there under the name ifName. pod is
+// the namespace that both were in, or nil if it no longer exists. Return is idempotent. It is not an error if the
+// device is nowhere, as after the NIC's RDMA driver was unloaded.
 func (f *Follower) Return(d Device, host, pod *netnamespace.Namespace, ifName string) error {
 	return f.in(host, func(onHost socket) error {
 		found, err := onHost.Find(d.Name)
@@ -82,7 +84,7 @@ func (f *Follower) Return(d Device, host, pod *netnamespace.Namespace, ifName st
 		case d.Soft:
 			return onHost.MakeSoft(d.Name, ifName)
 		case pod == nil:
-			return nil // the kernel gives it back by itself
+			return nil // the kernel returns the device by itself
 		}
 		return f.in(pod, func(inPod socket) error {
 			found, err := inPod.Find(d.Name)
@@ -103,10 +105,10 @@ func (f *Follower) in(ns *netnamespace.Namespace, do func(socket) error) error {
 	return do(s)
 }
 
-// Mode says whether the network namespaces of the node share RDMA devices (shared) or not (exclusive). It is empty where the kernel
-// has none.
+// Mode returns [ModeShared] if the node's network namespaces share RDMA devices, and [ModeExclusive] if they do not. It
+// returns "" if the kernel's RDMA support is not loaded.
 func Mode() (string, error) {
-	// To ask would load the module. Every sysfs has its class, a container's too.
+	// A netlink query would load the RDMA module, so check sysfs first. A container's sysfs shows the class too.
 	if _, err := os.Stat("/sys/class/infiniband"); err != nil {
 		return "", nil
 	}

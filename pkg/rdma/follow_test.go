@@ -14,11 +14,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
-// fakeKernel has RDMA devices and records what is done to them. Its rules are those of drivers/infiniband/core: shared devices are seen
-// from everywhere and cannot be moved, others are seen where they are, and one of a namespace that ends is in the first one again.
+// fakeKernel holds RDMA devices and records changes to them. It follows drivers/infiniband/core: shared devices are
+// visible everywhere and cannot be moved, exclusive devices are visible only in their namespace, and the devices of a
+// destroyed namespace return to the initial one.
 type fakeKernel struct {
 	exclusive bool
-	// devices are the namespaces that devices are in, by name.
+	// devices maps a device's name to the namespace that contains it.
 	devices map[string]*netnamespace.Namespace
 	changes []string
 	refuse  error
@@ -78,7 +79,7 @@ var (
 	pod  = &netnamespace.Namespace{Path: "pod"}
 )
 
-// Where namespaces share devices a NIC's stays where it is.
+// In shared mode, a NIC's RDMA device does not move.
 func TestSharedStays(t *testing.T) {
 	k := &fakeKernel{devices: map[string]*netnamespace.Namespace{"mlx5_3": host}}
 	f, d := k.follower(), Device{Name: "mlx5_3"}
@@ -88,7 +89,7 @@ func TestSharedStays(t *testing.T) {
 	require.Empty(t, k.took())
 }
 
-// Where they do not, it goes with its interface and comes back with it; each may be repeated.
+// In exclusive mode, the device leaves and returns with its interface. Both steps are idempotent.
 func TestExclusiveMoves(t *testing.T) {
 	k := &fakeKernel{exclusive: true, devices: map[string]*netnamespace.Namespace{"mlx5_3": host}}
 	f, d := k.follower(), Device{Name: "mlx5_3"}
@@ -101,22 +102,23 @@ func TestExclusiveMoves(t *testing.T) {
 		require.NoError(t, f.Return(d, host, pod, "ens1f0v0"))
 		require.Equal(t, want, k.took())
 	}
-	// A namespace that has ended has given it back.
+	// If the namespace was destroyed, the kernel has already returned the device.
 	require.NoError(t, f.Return(d, host, nil, "ens1f0v0"))
 
 	k.refuse = errors.New("refused")
 	require.ErrorIs(t, f.Enter(d, host, pod, "net1"), k.refuse)
 	require.Same(t, host, k.devices["mlx5_3"])
 
-	// It may be in a third one, which a privileged pod has made, or gone with its NIC's module.
+	// The device may be in a third namespace that a privileged pod created, or it may have disappeared with its NIC's
+	// module.
 	k.devices["mlx5_3"] = &netnamespace.Namespace{Path: "third"}
 	require.EqualError(t, f.Enter(d, host, pod, "net1"), "RDMA device mlx5_3 is not in the host's network namespace")
 	require.NoError(t, f.Return(d, host, pod, "ens1f0v0"))
 }
 
-// Soft-RoCE does not outlive the move of its interface: it is made anew in the pod for a claim that asks for it, and on the host
-// whether or not one did.
-func TestSoftIsMadeAnew(t *testing.T) {
+// A Soft-RoCE device does not survive the move of its interface. It is recreated in the pod if the claim requests RDMA,
+// and always recreated on the host.
+func TestSoftRoCEIsRecreated(t *testing.T) {
 	k := &fakeKernel{devices: map[string]*netnamespace.Namespace{"rxe0": host}}
 	f, d := k.follower(), Device{Name: "rxe0", Soft: true}
 	for _, want := range [][]string{{"remove rxe0"}, nil} {

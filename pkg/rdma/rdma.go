@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package rdma finds the RDMA device of a network interface (InfiniBand, RoCE, iWARP) and the device nodes by which programs open it,
-// and has it follow its interface between network namespaces.
+// Package rdma finds the RDMA device (InfiniBand, RoCE, iWARP) of a network interface and the device files through
+// which programs open it. It also moves the device along with its interface between network namespaces.
 //
-// A NIC's RDMA device stays where it is when the interface moves. Where RDMA devices are shared, which is the kernel's default, every
-// namespace sees it. Where they are exclusive (rdma-system(8)), only the namespace that it is in can open it, and it has to be
-// moved as well; the kernel gives it back to the first namespace when the one that has it ends. Soft-RoCE, which is made of an
-// interface in software, ends with the interface's move, and has to be made anew.
+// The kernel does not move a NIC's RDMA device when the interface moves. In shared mode, which is the default, every
+// namespace sees the device. In exclusive mode (rdma-system(8)), only the namespace that contains the device can open
+// it, so it must be moved too. The kernel returns it to the initial namespace when its namespace is destroyed. A
+// Soft-RoCE device, which is emulated on top of an interface, is destroyed when the interface moves and must be
+// recreated.
 package rdma
 
 import (
@@ -21,24 +22,24 @@ import (
 	"strings"
 )
 
-// Device is an RDMA device. It is zero for none.
+// Device is an RDMA device. The zero value means no device.
 type Device struct {
-	// Name is the kernel's, such as mlx5_3.
+	// Name is the kernel's name for the device, such as mlx5_3.
 	Name string `json:"name"`
 	// Soft is true for Soft-RoCE.
 	Soft bool `json:"soft,omitempty"`
 }
 
-// What [Mode] returns.
+// The results of [Mode].
 const (
 	ModeShared    = "shared"
 	ModeExclusive = "exclusive"
 )
 
-// nameFormat is what devices are called by drivers and by udev.
+// nameFormat matches the device names that drivers and udev assign.
 var nameFormat = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 
-// Check refuses what is not the name of a device.
+// Check returns an error if the device's name is invalid.
 func (d Device) Check() error {
 	if !nameFormat.MatchString(d.Name) {
 		return fmt.Errorf("%.64q is not the name of an RDMA device such as mlx5_3", d.Name)
@@ -52,21 +53,22 @@ const (
 	virtual         = "devices/virtual"
 )
 
-// Sysfs is where the node's sysfs is mounted: devices and bus/pci of it are enough.
+// Sysfs is the mount point of the node's sysfs. Only its directories devices and bus/pci are needed.
 type Sysfs string
 
 func (s Sysfs) path(elem ...string) string {
 	return filepath.Join(append([]string{string(s)}, elem...)...)
 }
 
-// Of returns the RDMA device of a PCI device, or the one that is made of its interface, whose name may be empty.
+// Of returns the RDMA device of a PCI device, or else the Soft-RoCE device on its interface. ifName may be empty.
 func (s Sysfs) Of(pciAddr, ifName string) (Device, error) {
 	names, err := s.hardware(pciAddr)
 	switch {
 	case err != nil:
 		return Device{}, err
 	case len(names) > 1:
-		return Device{}, fmt.Errorf("it is not known which of the RDMA devices %s of %s is meant", strings.Join(names, ", "), pciAddr)
+		return Device{}, fmt.Errorf("the RDMA devices %s all belong to %s, so the one to use is ambiguous",
+			strings.Join(names, ", "), pciAddr)
 	case len(names) == 1:
 		return Device{Name: names[0]}, nil
 	case ifName == "":
@@ -84,7 +86,8 @@ func (s Sysfs) Of(pciAddr, ifName string) (Device, error) {
 	return Device{}, nil
 }
 
-// hardware lists the RDMA devices of a PCI device. Those in another network namespace are seen by their verbs alone.
+// hardware lists the RDMA devices of a PCI device. A device in another network namespace is visible only through its
+// verbs device.
 func (s Sysfs) hardware(pciAddr string) ([]string, error) {
 	base := s.base(Device{}, pciAddr)
 	names, err := entries(filepath.Join(base, "infiniband"))
@@ -101,7 +104,7 @@ func (s Sysfs) hardware(pciAddr string) ([]string, error) {
 	return slices.Compact(names), err
 }
 
-// base is where the kernel has the classes of a device.
+// base returns the directory that contains the class directories of a device.
 func (s Sysfs) base(d Device, pciAddr string) string {
 	if d.Soft {
 		return s.path(virtual)
@@ -109,36 +112,41 @@ func (s Sysfs) base(d Device, pciAddr string) string {
 	return s.path("bus/pci/devices", pciAddr)
 }
 
-// DeviceFiles returns the device nodes of the RDMA device of a PCI device: that of its verbs, that of the connection manager, which all
-// devices share, and those for management datagrams where the kernel has them. They may have other numbers after a move.
+// DeviceFiles returns the device files of a PCI device's RDMA device: the verbs file, the files for management
+// datagrams if the kernel has them, and the connection manager's file, which all devices share. Their numbers can
+// change after a move.
 func (s Sysfs) DeviceFiles(d Device, pciAddr string) ([]string, error) {
-	nodes, err := s.nodesIn(d, pciAddr, verbsClass)
+	files, err := s.filesIn(d, pciAddr, verbsClass)
 	switch {
 	case err != nil:
 		return nil, err
-	case len(nodes) == 0:
-		return nil, fmt.Errorf("RDMA device %s has no device node for verbs: load the module ib_uverbs (modprobe ib_uverbs), and at every boot", d.Name)
+	case len(files) == 0:
+		return nil, fmt.Errorf("RDMA device %s has no device node for verbs: "+
+			"load the module ib_uverbs (modprobe ib_uverbs), and configure the node to load it at boot", d.Name)
 	}
 	if _, err := os.Stat(s.path(virtual, "misc/rdma_cm")); err != nil {
-		return nil, fmt.Errorf("the node has no connection manager for RDMA: load the module rdma_ucm (modprobe rdma_ucm), and at every boot: %w", err)
+		return nil, fmt.Errorf("the node has no connection manager for RDMA: "+
+			"load the module rdma_ucm (modprobe rdma_ucm), and configure the node to load it at boot: %w", err)
 	}
-	management, err := s.nodesIn(d, pciAddr, managementClass)
-	return append(append(nodes, management...), "/dev/infiniband/rdma_cm"), err
+	management, err := s.filesIn(d, pciAddr, managementClass)
+	return append(append(files, management...), "/dev/infiniband/rdma_cm"), err
 }
 
-// nodesIn returns the device nodes of a class. Those by which a subnet manager is announced (issm) are nobody's.
-func (s Sysfs) nodesIn(d Device, pciAddr, class string) (nodes []string, err error) {
+// filesIn returns the device files of one class. It omits the issm files, through which a process could announce itself
+// as a subnet manager.
+func (s Sysfs) filesIn(d Device, pciAddr, class string) (files []string, err error) {
 	dir := filepath.Join(s.base(d, pciAddr), class)
 	names, err := entries(dir)
 	for _, name := range names {
-		if of, err := read(filepath.Join(dir, name, "ibdev")); err == nil && of == d.Name && !strings.HasPrefix(name, "issm") {
-			nodes = append(nodes, "/dev/infiniband/"+name)
+		of, err := read(filepath.Join(dir, name, "ibdev"))
+		if err == nil && of == d.Name && !strings.HasPrefix(name, "issm") {
+			files = append(files, "/dev/infiniband/"+name)
 		}
 	}
-	return nodes, err
+	return files, err
 }
 
-// entries lists a directory, which need not be there.
+// entries lists a directory. A missing directory counts as empty.
 func entries(dir string) (names []string, err error) {
 	found, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

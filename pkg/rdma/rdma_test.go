@@ -13,7 +13,7 @@ import (
 
 const addr = "0000:03:10.0"
 
-// write makes a file of a sysfs.
+// write creates a file in a fake sysfs.
 func write(t *testing.T, root Sysfs, path, content string) {
 	t.Helper()
 	file := root.path(path)
@@ -21,7 +21,8 @@ func write(t *testing.T, root Sysfs, path, content string) {
 	require.NoError(t, os.WriteFile(file, []byte(content+"\n"), 0o644))
 }
 
-// A NIC's RDMA device is below its PCI device, with its nodes. Where it is in another namespace its verbs alone are seen.
+// A NIC's RDMA device and its device files are listed under its PCI device. If the RDMA device is in another namespace,
+// only its verbs device is visible.
 func TestHardware(t *testing.T) {
 	root := Sysfs(t.TempDir())
 	d, err := root.Of(addr, "ens1f0v0")
@@ -35,20 +36,23 @@ func TestHardware(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, want, d)
 	_, err = root.DeviceFiles(d, addr)
-	require.EqualError(t, err, "RDMA device mlx5_3 has no device node for verbs: load the module ib_uverbs (modprobe ib_uverbs), and at every boot")
+	require.EqualError(t, err,
+		"RDMA device mlx5_3 has no device node for verbs: load the module ib_uverbs (modprobe ib_uverbs), "+
+			"and configure the node to load it at boot")
 
 	write(t, root, pci+"infiniband_verbs/uverbs7/ibdev", "mlx5_3")
 	_, err = root.DeviceFiles(d, addr)
 	require.ErrorContains(t, err, "load the module rdma_ucm")
 	write(t, root, "devices/virtual/misc/rdma_cm/dev", "10:62")
-	nodes, err := root.DeviceFiles(d, addr)
+	files, err := root.DeviceFiles(d, addr)
 	require.NoError(t, err)
-	require.Equal(t, []string{"/dev/infiniband/uverbs7", "/dev/infiniband/rdma_cm"}, nodes)
+	require.Equal(t, []string{"/dev/infiniband/uverbs7", "/dev/infiniband/rdma_cm"}, files)
 	write(t, root, pci+"infiniband_mad/umad7/ibdev", "mlx5_3")
 	write(t, root, pci+"infiniband_mad/issm7/ibdev", "mlx5_3")
-	nodes, err = root.DeviceFiles(d, addr)
+	files, err = root.DeviceFiles(d, addr)
 	require.NoError(t, err)
-	require.Equal(t, []string{"/dev/infiniband/uverbs7", "/dev/infiniband/umad7", "/dev/infiniband/rdma_cm"}, nodes, "a subnet manager is nobody's to play")
+	require.Equal(t, []string{"/dev/infiniband/uverbs7",
+		"/dev/infiniband/umad7", "/dev/infiniband/rdma_cm"}, files, "no pod may act as a subnet manager")
 
 	require.NoError(t, os.RemoveAll(root.path(pci+"infiniband")))
 	d, err = root.Of(addr, "")
@@ -57,10 +61,11 @@ func TestHardware(t *testing.T) {
 
 	write(t, root, pci+"infiniband_verbs/uverbs8/ibdev", "mlx5_4")
 	_, err = root.Of(addr, "")
-	require.EqualError(t, err, "it is not known which of the RDMA devices mlx5_3, mlx5_4 of 0000:03:10.0 is meant")
+	require.EqualError(t, err,
+		"the RDMA devices mlx5_3, mlx5_4 all belong to 0000:03:10.0, so the one to use is ambiguous")
 }
 
-// Soft-RoCE is found by the interface that it is made of, and its nodes are its own.
+// A Soft-RoCE device is found by its interface, and only its own device files are returned.
 func TestSoft(t *testing.T) {
 	root := Sysfs(t.TempDir())
 	for name, ifName := range map[string]string{"rxe0": "ens1f0v1", "rxe1": "ens1f0v0"} {
@@ -73,9 +78,9 @@ func TestSoft(t *testing.T) {
 	d, err := root.Of(addr, "ens1f0v0")
 	require.NoError(t, err)
 	require.Equal(t, Device{Name: "rxe1", Soft: true}, d)
-	nodes, err := root.DeviceFiles(d, addr)
+	files, err := root.DeviceFiles(d, addr)
 	require.NoError(t, err)
-	require.Equal(t, []string{"/dev/infiniband/uverbs1", "/dev/infiniband/rdma_cm"}, nodes)
+	require.Equal(t, []string{"/dev/infiniband/uverbs1", "/dev/infiniband/rdma_cm"}, files)
 	for _, ifName := range []string{"", "other"} {
 		d, err = root.Of(addr, ifName)
 		require.NoError(t, err)
@@ -83,7 +88,7 @@ func TestSoft(t *testing.T) {
 	}
 }
 
-// A name from a file must be one.
+// Check rejects invalid device names, which may come from a file.
 func TestCheck(t *testing.T) {
 	for _, name := range []string{"mlx5_3", "rocep3s0f0v1", "rxe0"} {
 		require.NoError(t, Device{Name: name}.Check())
@@ -93,10 +98,10 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// A kernel without RDMA has no mode, and is not asked for one, which would load the module.
+// On a kernel without RDMA, Mode returns "" without a netlink query, which would load the module.
 func TestMode(t *testing.T) {
 	_, unloaded := os.Stat("/sys/module/ib_core")
 	mode, err := Mode()
 	require.NoError(t, err)
-	require.Equal(t, unloaded != nil, mode == "", "asking loads no module")
+	require.Equal(t, unloaded != nil, mode == "", "Mode loads no module")
 }

@@ -15,11 +15,12 @@ import (
 // attrTypeMask is NLA_TYPE_MASK of linux/netlink.h.
 const attrTypeMask = 0x3fff
 
-// Attributes decodes attributes, which the kernel pads to a multiple of four bytes, nested ones included (netlink(7)). Their types are
-// without the flags that a kernel may set in them. The library's function, which is called here, panics at a last one that is not padded.
+// Attributes decodes netlink attributes and clears the flags that the kernel may set in their types. The kernel pads
+// all attributes, including nested ones, to a multiple of four bytes (netlink(7)). Attributes checks the padding first,
+// because the library's parser panics on an unpadded last attribute.
 func Attributes(b []byte) ([]syscall.NetlinkRouteAttr, error) {
 	if len(b)%unix.RTA_ALIGNTO != 0 {
-		return nil, fmt.Errorf("attributes of %d bytes, which is no multiple of %d", len(b), unix.RTA_ALIGNTO)
+		return nil, fmt.Errorf("the attributes have %d bytes, which is not a multiple of %d", len(b), unix.RTA_ALIGNTO)
 	}
 	attrs, err := nl.ParseRouteAttr(b)
 	for i := range attrs {
@@ -28,8 +29,8 @@ func Attributes(b []byte) ([]syscall.NetlinkRouteAttr, error) {
 	return attrs, err
 }
 
-// Walk yields types and values of attributes as [Attributes] returns them, without taking memory, for lists that are long and read often. It
-// ends before one that is not whole.
+// Walk yields the same types and values as [Attributes] without allocating, for long lists that are read often. It
+// stops before a truncated attribute.
 func Walk(b []byte) iter.Seq2[uint16, []byte] {
 	return func(yield func(uint16, []byte) bool) {
 		order := nl.NativeEndian()

@@ -17,11 +17,11 @@ func TestAttributes(t *testing.T) {
 	attrs, err := Attributes(padded)
 	require.NoError(t, err)
 	require.Len(t, attrs, 1)
-	require.EqualValues(t, 7, attrs[0].Attr.Type, "without its flag")
+	require.EqualValues(t, 7, attrs[0].Attr.Type, "the flag is cleared")
 	require.Equal(t, []byte("value"), attrs[0].Value)
 
 	_, err = Attributes(padded[:9])
-	require.EqualError(t, err, "attributes of 9 bytes, which is no multiple of 4")
+	require.EqualError(t, err, "the attributes have 9 bytes, which is not a multiple of 4")
 	_, err = Attributes(padded[:8])
 	require.ErrorIs(t, err, unix.EINVAL)
 }

@@ -16,13 +16,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
-// Counters are what has gone through an interface or VF since it was made, as it sees it itself: what its pod receives is Rx.
+// Counters holds the traffic of an interface or VF since it was created, from its own point of view: Rx is what its pod
+// receives.
 type Counters struct {
 	RxBytes, RxPackets, RxDropped uint64
 	TxBytes, TxPackets, TxDropped uint64
 }
 
-// Attributes in IFLA_VF_STATS by linux/if_link.h, in which the library's constants leave one out (IFLA_VF_STATS_PAD).
+// These are the attributes in IFLA_VF_STATS according to linux/if_link.h. The library's constants are wrong, because
+// they omit IFLA_VF_STATS_PAD.
 const (
 	vfRxPackets = 0
 	vfTxPackets = 1
@@ -32,8 +34,8 @@ const (
 	vfTxDropped = 8
 )
 
-// NamespaceID returns the number under which the socket's namespace knows another one (ip-netns(8), list-id), and gives it one if it
-// has none. The kernel does that by itself when a link moves from the one into the other.
+// NamespaceID returns the ID by which the socket's namespace refers to another one (list-id in ip-netns(8)), and
+// assigns an ID if there is none. The kernel also assigns one when a link moves between the two.
 func (c *Conn) NamespaceID(other *netnamespace.Namespace) (int, error) {
 	h, err := c.library()
 	if err != nil {
@@ -46,16 +48,16 @@ func (c *Conn) NamespaceID(other *netnamespace.Namespace) (int, error) {
 		}
 	}
 	if err == nil && id < 0 {
-		err = errors.New("the kernel gives it none")
+		err = errors.New("the kernel did not assign one")
 	}
 	if err != nil {
-		return 0, fmt.Errorf("number of %s in %s: %w", other.Path, c.netns, err)
+		return 0, fmt.Errorf("get the ID of network namespace %s in %s: %w", other.Path, c.netns, err)
 	}
 	return id, nil
 }
 
-// Counters returns the link with the index in the namespace of the number, which nobody enters for it, and its counters; nil if there
-// is none.
+// Counters returns a link and its counters from the namespace with the given ID, without entering that namespace. The
+// link is nil if it does not exist.
 func (c *Conn) Counters(namespaceID, index int) (netlink.Link, Counters, error) {
 	req, _ := linkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK, index)
 	req.AddData(nl.NewRtAttr(unix.IFLA_TARGET_NETNSID, nl.Uint32Attr(uint32(namespaceID))))
@@ -66,7 +68,8 @@ func (c *Conn) Counters(namespaceID, index int) (netlink.Link, Counters, error) 
 	case err != nil:
 		return nil, Counters{}, fmt.Errorf("read the counters of link %d in namespace %d: %w", index, namespaceID, err)
 	case len(msgs) != 1:
-		return nil, Counters{}, fmt.Errorf("read the counters of link %d in namespace %d: %d answers", index, namespaceID, len(msgs))
+		return nil, Counters{}, fmt.Errorf("read the counters of link %d in namespace %d: got %d replies, expected 1",
+			index, namespaceID, len(msgs))
 	}
 	link, err := netlink.LinkDeserialize(nil, msgs[0])
 	if err != nil {
@@ -74,12 +77,14 @@ func (c *Conn) Counters(namespaceID, index int) (netlink.Link, Counters, error) 
 	}
 	s := link.Attrs().Statistics
 	if s == nil {
-		return nil, Counters{}, fmt.Errorf("read the counters of link %d in namespace %d: it has none", index, namespaceID)
+		return nil, Counters{}, fmt.Errorf("read the counters of link %d in namespace %d: the kernel reports none",
+			index, namespaceID)
 	}
 	return link, Counters{s.RxBytes, s.RxPackets, s.RxDropped, s.TxBytes, s.TxPackets, s.TxDropped}, nil
 }
 
-// InNamespace is [Conn.Counters] for the namespace at a path; nil also if that is gone, as when its pod ends.
+// InNamespace is [Conn.Counters] for the namespace at a path. The link is also nil if the namespace no longer exists,
+// as after its pod has terminated.
 func (c *Conn) InNamespace(path string, index int) (netlink.Link, Counters, error) {
 	ns, err := netnamespace.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -96,8 +101,8 @@ func (c *Conn) InNamespace(path string, index int) (netlink.Link, Counters, erro
 	return c.Counters(id, index)
 }
 
-// VFCounters returns what a PF tells of its VFs, by their index, in one question. A PF whose driver keeps no counters tells zeros, which
-// the kernel does not tell from VFs without traffic.
+// VFCounters returns the counters of all VFs of a PF, by VF index, with one request. If the PF's driver keeps no
+// counters, the kernel reports zeros, just as for VFs without traffic.
 func (c *Conn) VFCounters(pfIndex int) (map[int]Counters, error) {
 	req, _ := linkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK, pfIndex)
 	req.AddData(nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(extVF)))
@@ -106,7 +111,7 @@ func (c *Conn) VFCounters(pfIndex int) (map[int]Counters, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read the VFs' counters of link %d: %w", pfIndex, err)
 	case len(msgs) != 1:
-		return nil, fmt.Errorf("read the VFs' counters of link %d: %d answers", pfIndex, len(msgs))
+		return nil, fmt.Errorf("read the VFs' counters of link %d: got %d replies, expected 1", pfIndex, len(msgs))
 	}
 	return parseVFCounters(msgs[0])
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
-// The counters of a link in another namespace are read without entering it, and count what went through.
+// The counters of a link in another namespace are read without entering that namespace, and they count the link's
+// traffic.
 func TestCountersElsewhere(t *testing.T) {
 	testenv.Privileged(t)
 	here := dial(t)
@@ -75,7 +76,7 @@ func TestCountersElsewhere(t *testing.T) {
 	require.Nil(t, none)
 }
 
-// A PF's answer as mlx5_core gives it: padding, counters of 64 bits, an attribute that nobody asked for.
+// The message imitates a reply of mlx5_core, with padding, 64-bit counters and attributes that the parser does not use.
 func TestParseVFCounters(t *testing.T) {
 	u64 := func(n uint64) []byte { return binary.NativeEndian.AppendUint64(nil, n) }
 	info := func(list *nl.RtAttr, vf uint32, first uint64) {

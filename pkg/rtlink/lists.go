@@ -11,30 +11,33 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Addrs returns the addresses of the link with the index, or with 0 of all links, in the kernel's order: the first IPv4
-// address of a network is its primary one.
+// Addrs returns the addresses of the link with the index, or of all links if the index is 0. They are in the kernel's
+// order, in which the first IPv4 address of a subnet is its primary address.
 func (c *Conn) Addrs(index int) ([]netlink.Addr, error) {
 	var link netlink.Link
 	if index != 0 {
 		link = byIndex(index)
 	}
-	return list(c, "addresses", func(h *netlink.Handle) ([]netlink.Addr, error) { return h.AddrList(link, netlink.FAMILY_ALL) })
+	return list(c, "addresses",
+		func(h *netlink.Handle) ([]netlink.Addr, error) { return h.AddrList(link, netlink.FAMILY_ALL) })
 }
 
-// Routes returns the routes of a family (netlink.FAMILY_V4 and so on) that the filter's fields in the mask fit. Without a
-// table in the mask they are those of the main table.
+// Routes returns the routes of a family (netlink.FAMILY_V4 and so on) that match the filter in the fields that the mask
+// selects. If the mask does not select the table, Routes lists the main table.
 func (c *Conn) Routes(family int, filter *netlink.Route, mask uint64) ([]netlink.Route, error) {
-	return list(c, "routes", func(h *netlink.Handle) ([]netlink.Route, error) { return h.RouteListFiltered(family, filter, mask) })
+	return list(c, "routes",
+		func(h *netlink.Handle) ([]netlink.Route, error) { return h.RouteListFiltered(family, filter, mask) })
 }
 
-// Rules returns the rules of a family that choose a routing table.
+// Rules returns the routing rules of a family.
 func (c *Conn) Rules(family int) ([]netlink.Rule, error) {
 	return list(c, "rules", func(h *netlink.Handle) ([]netlink.Rule, error) { return h.RuleList(family) })
 }
 
-// Filters returns the filters of tc(8) that a link has at a parent, such as netlink.HANDLE_MIN_INGRESS.
+// Filters returns the tc(8) filters of a link under a parent, such as netlink.HANDLE_MIN_INGRESS.
 func (c *Conn) Filters(index int, parent uint32) ([]netlink.Filter, error) {
-	return list(c, "filters", func(h *netlink.Handle) ([]netlink.Filter, error) { return h.FilterList(byIndex(index), parent) })
+	return list(c, "filters",
+		func(h *netlink.Handle) ([]netlink.Filter, error) { return h.FilterList(byIndex(index), parent) })
 }
 
 func list[T any](c *Conn, what string, once func(*netlink.Handle) ([]T, error)) ([]T, error) {
@@ -49,7 +52,7 @@ func list[T any](c *Conn, what string, once func(*netlink.Handle) ([]T, error)) 
 	return found, nil
 }
 
-// AddLink makes a link without hardware that has settings of its kind. The error is or wraps the kernel's answer.
+// AddLink creates a virtual link with settings that are specific to its kind. The error is or wraps the kernel's error.
 func (c *Conn) AddLink(link netlink.Link) error {
 	h, err := c.library()
 	if err != nil {
@@ -58,7 +61,7 @@ func (c *Conn) AddLink(link netlink.Link) error {
 	return h.LinkAdd(link)
 }
 
-// AddAddr gives a link an address. The error wraps EEXIST when it has that.
+// AddAddr adds an address to a link. The error wraps EEXIST if the link has the address already.
 func (c *Conn) AddAddr(index int, addr *netlink.Addr) error {
 	h, err := c.library()
 	if err != nil {
@@ -67,7 +70,7 @@ func (c *Conn) AddAddr(index int, addr *netlink.Addr) error {
 	return h.AddrAdd(byIndex(index), addr)
 }
 
-// AddRoute adds a route. The error wraps EEXIST when there is one to its destination of its metric in its table.
+// AddRoute adds a route. The error wraps EEXIST if the table has a route with the same destination and metric.
 func (c *Conn) AddRoute(route *netlink.Route) error {
 	h, err := c.library()
 	if err != nil {
@@ -76,7 +79,8 @@ func (c *Conn) AddRoute(route *netlink.Route) error {
 	return h.RouteAdd(route)
 }
 
-// AppendRoute adds an IPv4 route behind those to its destination of its metric in its table. The error wraps EEXIST when it is there itself.
+// AppendRoute adds an IPv4 route after the routes in its table that have the same destination and metric. The error
+// wraps EEXIST if the identical route exists.
 func (c *Conn) AppendRoute(route *netlink.Route) error {
 	h, err := c.library()
 	if err != nil {
@@ -85,7 +89,7 @@ func (c *Conn) AppendRoute(route *netlink.Route) error {
 	return h.RouteAppend(route)
 }
 
-// AddRule adds a rule that chooses a routing table. The error wraps EEXIST when it is there.
+// AddRule adds a routing rule. The error wraps EEXIST if the rule exists.
 func (c *Conn) AddRule(rule *netlink.Rule) error {
 	h, err := c.library()
 	if err != nil {
@@ -94,7 +98,7 @@ func (c *Conn) AddRule(rule *netlink.Rule) error {
 	return h.RuleAdd(rule)
 }
 
-// DeleteRule removes a rule. One that is gone is no error.
+// DeleteRule deletes a routing rule. It is not an error if the rule does not exist.
 func (c *Conn) DeleteRule(rule *netlink.Rule) error {
 	h, err := c.library()
 	if err != nil {
@@ -106,7 +110,7 @@ func (c *Conn) DeleteRule(rule *netlink.Rule) error {
 	return nil
 }
 
-// byIndex is what the library takes for a link whose index is known.
+// byIndex returns a value that identifies a link to the library by its index.
 func byIndex(index int) netlink.Link {
 	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: index}}
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/internal/testenv"
 )
 
-// A list that the kernel marks as interrupted is asked for again, any other failure is not.
+// A dump that the kernel marks as interrupted is repeated. Any other failure is not.
 func TestRetry(t *testing.T) {
 	interrupted := fmt.Errorf("list: %w", netlink.ErrDumpInterrupted)
 	for _, c := range []struct {
@@ -41,14 +41,14 @@ func TestRetry(t *testing.T) {
 	}
 }
 
-func TestDumpEndsWithWhatCannotBeRead(t *testing.T) {
+func TestDumpStopsAtDecodeError(t *testing.T) {
 	c := dial(t)
 	broken := errors.New("cannot be read")
 	_, err := Dump(c, unix.RTM_GETLINK, unix.RTM_NEWLINK, func([]byte) ([]int, error) { return nil, broken },
 		nl.NewIfInfomsg(unix.AF_UNSPEC))
 	require.ErrorIs(t, err, broken)
 	links, err := c.List()
-	require.NoError(t, err, "the socket is still of use")
+	require.NoError(t, err, "the socket is still usable")
 	require.Len(t, links, 1)
 }
 
@@ -115,7 +115,8 @@ func TestAddrsRoutesRules(t *testing.T) {
 	require.NoError(t, err)
 	_, network, err := net.ParseCIDR("192.0.2.0/24")
 	require.NoError(t, err)
-	require.True(t, slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Dst.String() == network.String() }))
+	require.True(t,
+		slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Dst.String() == network.String() }))
 	rules, err := c.Rules(netlink.FAMILY_V4)
 	require.NoError(t, err)
 	require.NotEmpty(t, rules)
@@ -128,11 +129,12 @@ func TestLibraryAfterClose(t *testing.T) {
 	require.ErrorIs(t, err, net.ErrClosed)
 }
 
-// A socket in the own namespace needs no right to enter one: an agent without it still sees the host.
-func TestOwnNamespaceWithoutRights(t *testing.T) {
+// A socket in the current namespace does not need the capability to enter namespaces, so an agent without it still sees
+// the host.
+func TestOwnNamespaceWithoutCapabilities(t *testing.T) {
 	testenv.Privileged(t)
 	require.NoError(t, osthread.Run(func() error {
-		var caps [2]unix.CapUserData // all capabilities of this thread go
+		var caps [2]unix.CapUserData // drop all capabilities of this thread
 		if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0]); err != nil {
 			return err
 		}
@@ -161,7 +163,7 @@ func TestSubscribe(t *testing.T) {
 	}()
 	<-ready
 	require.NoError(t, c.Add("veth", "d0", 0))
-	for <-seen != "d0" { // the peer comes too
+	for <-seen != "d0" { // the peer causes an event too
 	}
 	cancel()
 	require.ErrorIs(t, <-ended, context.Canceled)

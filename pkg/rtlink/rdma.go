@@ -13,17 +13,17 @@ import (
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
-// softRoCE is the kernel's name for RDMA devices that are made of an interface in software.
+// softRoCE is the kernel's link type for RDMA devices that are emulated on top of an interface.
 const softRoCE = "rxe"
 
-// RDMA is a socket for RDMA devices in one network namespace: for what rdma(8) does. To open one has the kernel load its module for
-// RDMA.
+// RDMA is a netlink socket that manages the RDMA devices of one network namespace, as rdma(8) does. Opening one makes
+// the kernel load its RDMA module.
 type RDMA struct {
 	handle *netlink.Handle
 	netns  string
 }
 
-// DialRDMA opens a socket in the namespace, which may be closed afterwards.
+// DialRDMA opens a socket in the namespace. The caller may close the namespace afterwards.
 func DialRDMA(ns *netnamespace.Namespace) (*RDMA, error) {
 	handle, err := netlink.NewHandleAt(netns.NsHandle(ns.FD), unix.NETLINK_RDMA)
 	if err != nil {
@@ -35,7 +35,7 @@ func DialRDMA(ns *netnamespace.Namespace) (*RDMA, error) {
 // Close closes the socket.
 func (r *RDMA) Close() { r.handle.Close() }
 
-// Exclusive says whether an RDMA device is in one network namespace only, instead of being shared by all.
+// Exclusive reports whether each RDMA device belongs to one network namespace, instead of being shared by all.
 func (r *RDMA) Exclusive() (bool, error) {
 	mode, err := r.handle.RdmaSystemGetNetnsMode()
 	if err != nil {
@@ -44,7 +44,7 @@ func (r *RDMA) Exclusive() (bool, error) {
 	return mode == "exclusive", nil
 }
 
-// Find returns the RDMA device with the name that is seen in the namespace, nil if there is none.
+// Find returns the named RDMA device, or nil if it is not visible in the namespace.
 func (r *RDMA) Find(name string) (found *netlink.RdmaLink, err error) {
 	err = retry(func() error {
 		devices, err := r.handle.RdmaLinkList()
@@ -61,7 +61,7 @@ func (r *RDMA) Find(name string) (found *netlink.RdmaLink, err error) {
 	return found, nil
 }
 
-// Move moves the device out of the namespace. Where devices are shared the kernel refuses that.
+// Move moves the device to another namespace. The kernel refuses that in shared mode.
 func (r *RDMA) Move(device *netlink.RdmaLink, to *netnamespace.Namespace) error {
 	if err := r.handle.RdmaLinkSetNsFd(device, uint32(to.FD)); err != nil {
 		return fmt.Errorf("move RDMA device %s from %s to %s: %w", device.Attrs.Name, r.netns, to.Path, err)
@@ -69,10 +69,10 @@ func (r *RDMA) Move(device *netlink.RdmaLink, to *netnamespace.Namespace) error 
 	return nil
 }
 
-// MakeSoft makes a Soft-RoCE device of an interface of the namespace.
+// MakeSoft creates a Soft-RoCE device on an interface in the namespace.
 func (r *RDMA) MakeSoft(name, ifName string) error {
 	if err := r.handle.RdmaLinkAdd(name, softRoCE, ifName); err != nil {
-		return fmt.Errorf("make Soft-RoCE device %s of interface %s in %s: %w", name, ifName, r.netns, err)
+		return fmt.Errorf("create Soft-RoCE device %s on interface %s in %s: %w", name, ifName, r.netns, err)
 	}
 	return nil
 }

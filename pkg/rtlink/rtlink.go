@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package rtlink is the one place that asks the kernel for lists of links, addresses, routes and rules (rtnetlink(7)), and
-// makes those requests about links that the netlink library does not have: one that moves, renames and brings up a link
-// at once, so that nobody sees it half-way, and lookups that neither fetch counters nor a PF's table of VFs.
+// Package rtlink is the only place that lists links, addresses, routes and rules through rtnetlink(7). It also provides
+// link requests that the netlink library lacks: a request that moves, renames and brings up a link at once, so that
+// nobody sees an intermediate state, and lookups that fetch neither counters nor a PF's VF table.
 //
-// The kernel marks a list during which something changed. Such a list may lack what was there all the time, and what is
-// missing in it would count as gone; so it is asked for again, here and nowhere else ([Conn.Dump]).
+// The kernel marks a dump as interrupted if something changed while it ran. Such a dump may omit objects that existed
+// all along, and callers would treat them as deleted. This package therefore repeats interrupted dumps ([Dump]), so
+// that no caller has to.
 package rtlink
 
 import (
@@ -26,31 +27,32 @@ import (
 )
 
 const (
-	// extVF asks for a PF's table of VFs (RTEXT_FILTER_VF of linux/rtnetlink.h), which can exceed the size of a message and
-	// costs a question to the card's firmware for each VF with some drivers.
+	// extVF requests a PF's VF table (RTEXT_FILTER_VF of linux/rtnetlink.h). The table can exceed the size of a
+	// message, and some drivers query the card's firmware for each VF.
 	extVF = 1 << 0
-	// extSkipStats asks the kernel to leave the counters out (RTEXT_FILTER_SKIP_STATS). With them, the data of 256 VFs do
-	// not fit into an attribute, whose length has 16 bits.
+	// extSkipStats asks the kernel to omit the counters (RTEXT_FILTER_SKIP_STATS). With counters, the data of 256 VFs
+	// does not fit into an attribute, whose length field has 16 bits.
 	extSkipStats = 1 << 3
-	// dumpAttempts is how often a dump is tried that something interfered with.
+	// dumpAttempts is how many times an interrupted dump is tried.
 	dumpAttempts = 10
 )
 
-// Conn is an rtnetlink socket in one network namespace. The thread is in that namespace only while the socket is made.
-// It may be used by several goroutines.
+// Conn is an rtnetlink socket in one network namespace. The calling thread enters that namespace only to create the
+// socket. A Conn is safe for concurrent use.
 type Conn struct {
 	log    *slog.Logger
-	netns  string // the namespace's path, for people
+	netns  string // the namespace's path, for messages
 	socket *nl.SocketHandle
 
-	// once guards the library's handle, which is opened when something needs it.
+	// once guards the library's handle, which is opened on first use.
 	once      sync.Once
 	ns        netns.NsHandle
 	handle    *netlink.Handle
 	handleErr error
 }
 
-// Dial opens a socket in the namespace, which may be closed afterwards. Each request is logged at debug level.
+// Dial opens a socket in the namespace. The caller may close the namespace afterwards. Each request is logged at debug
+// level.
 func Dial(log *slog.Logger, ns *netnamespace.Namespace) (*Conn, error) {
 	own, err := unix.FcntlInt(uintptr(ns.FD), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
@@ -59,11 +61,11 @@ func Dial(log *slog.Logger, ns *netnamespace.Namespace) (*Conn, error) {
 	return dialIn(log, ns.Path, netns.NsHandle(own))
 }
 
-// DialPath is [Dial] for the namespace that a path leads to. An empty path is the calling thread's, where a socket needs
-// no right to enter namespaces.
+// DialPath is [Dial] for the namespace at a path. An empty path means the calling thread's namespace, which does not
+// need the capability to enter namespaces.
 func DialPath(log *slog.Logger, path string) (*Conn, error) {
 	if path == "" {
-		return dialIn(log, "the own network namespace", netns.None())
+		return dialIn(log, "the current network namespace", netns.None())
 	}
 	ns, err := netnamespace.Open(path)
 	if err != nil {
@@ -73,7 +75,7 @@ func DialPath(log *slog.Logger, path string) (*Conn, error) {
 	return Dial(log, ns)
 }
 
-// dialIn takes over the namespace, which is none for the calling thread's.
+// dialIn takes ownership of ns. netns.None() means the calling thread's namespace.
 func dialIn(log *slog.Logger, name string, ns netns.NsHandle) (*Conn, error) {
 	socket, err := nl.GetNetlinkSocketAt(ns, netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
@@ -82,7 +84,7 @@ func dialIn(log *slog.Logger, name string, ns netns.NsHandle) (*Conn, error) {
 		}
 		return nil, fmt.Errorf("open an rtnetlink socket in %s: %w", name, err)
 	}
-	// Without extended acknowledgements errors only say less, so that a kernel that refuses them is no problem.
+	// Extended acknowledgements only add detail to errors, so a kernel that refuses them is acceptable.
 	_ = socket.SetExtAck(true)
 	return &Conn{log: log.With("netns", name), netns: name, socket: &nl.SocketHandle{Socket: socket}, ns: ns}, nil
 }
@@ -117,7 +119,7 @@ var requestNames = map[uint16]string{
 	unix.RTM_GETROUTE:    "RTM_GETROUTE",
 }
 
-// execute sends a request and returns the answers of a type.
+// execute sends a request and returns the replies of the given type.
 func (c *Conn) execute(req *nl.NetlinkRequest, answer uint16) ([][]byte, error) {
 	c.prepare(req)
 	return req.Execute(unix.NETLINK_ROUTE, answer)
@@ -128,9 +130,11 @@ func (c *Conn) prepare(req *nl.NetlinkRequest) {
 	req.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: c.socket}
 }
 
-// Dump makes a request of a type, such as RTM_GETROUTE, with its header and attributes, for a list, and returns what take
-// makes of each answer. An answer that take cannot read ends the list with take's error.
-func Dump[T any](c *Conn, request, answer uint16, take func(msg []byte) ([]T, error), data ...nl.NetlinkRequestData) ([]T, error) {
+// Dump sends a dump request of a type such as RTM_GETROUTE, with data as its header and attributes. It decodes each
+// reply with take and returns the results. If take fails, Dump stops and returns that error.
+func Dump[T any](
+	c *Conn, request, answer uint16, take func(msg []byte) ([]T, error), data ...nl.NetlinkRequestData,
+) ([]T, error) {
 	var list []T
 	err := retry(func() error {
 		list = nil
@@ -154,7 +158,7 @@ func Dump[T any](c *Conn, request, answer uint16, take func(msg []byte) ([]T, er
 	return list, nil
 }
 
-// retry asks for a list again while something interferes with it.
+// retry repeats a dump while the kernel reports it as interrupted.
 func retry(once func() error) error {
 	var err error
 	for range dumpAttempts {
@@ -173,18 +177,18 @@ func linkRequest(msgType, flags, index int) (*nl.NetlinkRequest, *nl.IfInfomsg) 
 	return req, info
 }
 
-// ByIndex returns the link with the index, nil if there is none.
+// ByIndex returns the link with the index, or nil if there is none.
 func (c *Conn) ByIndex(index int) (netlink.Link, error) {
 	req, _ := linkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK, index)
 	return c.get(req, fmt.Sprintf("link with index %d", index))
 }
 
-// ByName returns the link that has the name as its interface name or as an alternative name, nil if there is none.
+// ByName returns the link that has the name as its interface name or as an alternative name, or nil if there is none.
 func (c *Conn) ByName(name string) (netlink.Link, error) {
 	req, _ := linkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK, 0)
-	attr := unix.IFLA_IFNAME // alternative names are found by it too
+	attr := unix.IFLA_IFNAME // this attribute finds alternative names too
 	if len(name) >= unix.IFNAMSIZ {
-		attr = unix.IFLA_ALT_IFNAME // the kernel refuses it as an interface name
+		attr = unix.IFLA_ALT_IFNAME // the name is too long for IFLA_IFNAME
 	}
 	req.AddData(nl.NewRtAttr(attr, nl.ZeroTerminated(name)))
 	return c.get(req, fmt.Sprintf("link %q", name))
@@ -199,7 +203,7 @@ func (c *Conn) get(req *nl.NetlinkRequest, what string) (netlink.Link, error) {
 	case err != nil:
 		return nil, fmt.Errorf("look up %s in %s: %w", what, c.netns, err)
 	case len(msgs) != 1:
-		return nil, fmt.Errorf("look up %s in %s: %d answers", what, c.netns, len(msgs))
+		return nil, fmt.Errorf("look up %s in %s: got %d replies, expected 1", what, c.netns, len(msgs))
 	}
 	return netlink.LinkDeserialize(nil, msgs[0])
 }
@@ -209,7 +213,7 @@ func (c *Conn) List() ([]netlink.Link, error) {
 	return Links(c, func(msg []byte) (netlink.Link, error) { return netlink.LinkDeserialize(nil, msg) })
 }
 
-// Links returns what decode makes of the message about each link of the namespace.
+// Links lists all links of the namespace and decodes the message of each with decode.
 func Links[T any](c *Conn, decode func(msg []byte) (T, error)) ([]T, error) {
 	links, err := Dump(c, unix.RTM_GETLINK, unix.RTM_NEWLINK, func(msg []byte) ([]T, error) {
 		link, err := decode(msg)
@@ -221,7 +225,7 @@ func Links[T any](c *Conn, decode func(msg []byte) (T, error)) ([]T, error) {
 	return links, nil
 }
 
-// VFTable returns the message about a PF with its table of VFs (IFLA_VFINFO_LIST), undecoded.
+// VFTable returns the raw link message of a PF, including its VF table (IFLA_VFINFO_LIST).
 func (c *Conn) VFTable(pfIndex int) ([]byte, error) {
 	req, _ := linkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK, pfIndex)
 	req.AddData(nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(extVF|extSkipStats)))
@@ -230,7 +234,7 @@ func (c *Conn) VFTable(pfIndex int) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read the VFs of link %d: %w", pfIndex, err)
 	case len(msgs) != 1:
-		return nil, fmt.Errorf("read the VFs of link %d: %d answers", pfIndex, len(msgs))
+		return nil, fmt.Errorf("read the VFs of link %d: got %d replies, expected 1", pfIndex, len(msgs))
 	}
 	return msgs[0], nil
 }

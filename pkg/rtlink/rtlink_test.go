@@ -26,7 +26,7 @@ func dial(t *testing.T) *Conn {
 	return c
 }
 
-// The kernel takes names of links in two attributes, by their length.
+// The kernel takes a link's name in one of two attributes, depending on its length.
 func TestByName(t *testing.T) {
 	c := dial(t)
 	lo, err := c.ByName("lo")
@@ -64,7 +64,8 @@ func TestChange(t *testing.T) {
 	c := dial(t)
 	lo, err := c.ByName("lo")
 	require.NoError(t, err)
-	require.NoError(t, c.Change(lo.Attrs().Index, Change{MTU: 9000, Flags: unix.IFF_UP | unix.IFF_PROMISC, Mask: unix.IFF_UP}))
+	require.NoError(t,
+		c.Change(lo.Attrs().Index, Change{MTU: 9000, Flags: unix.IFF_UP | unix.IFF_PROMISC, Mask: unix.IFF_UP}))
 	lo, err = c.ByName("lo")
 	require.NoError(t, err)
 	require.Equal(t, 9000, lo.Attrs().MTU)

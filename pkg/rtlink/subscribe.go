@@ -12,11 +12,11 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// Subscribe calls changed for every link of a namespace that comes, changes or goes, until the context ends or the kernel
-// has dropped events, when it returns why. An empty path is the calling thread's namespace. ready is called once events
-// are received: what is listed after that misses nothing.
+// Subscribe calls changed for every link in a namespace that is added, changed or removed. It returns an error when the
+// context is cancelled or the kernel has dropped events. An empty path means the calling thread's namespace. Subscribe
+// calls ready once it receives events, so a caller that lists the links after that misses no change.
 func Subscribe(ctx context.Context, path string, ready func(), changed func(netlink.Link)) error {
-	// lost holds the last error; the library's receiver ends after a failed receive and closes updates.
+	// lost holds the library's error. After a failed receive, the library stops and closes updates.
 	lost := make(chan error, 1)
 	opts := netlink.LinkSubscribeOptions{ErrorCallback: func(err error) {
 		select {

@@ -5,8 +5,7 @@ package rtlink
 
 import "net"
 
-// SetVFVLAN gives a PF's VF a VLAN, 0 for none, with a priority and the EtherType of the tag, 0 for 802.1Q's. The error is
-// the kernel's answer.
+// SetVFVLAN sets a VF's VLAN ID (0 for none), priority and tag EtherType (0 for 802.1Q). It returns the kernel's error.
 func (c *Conn) SetVFVLAN(pfIndex, vf, vlan, qos, proto int) error {
 	h, err := c.library()
 	if err != nil {
@@ -18,8 +17,8 @@ func (c *Conn) SetVFVLAN(pfIndex, vf, vlan, qos, proto int) error {
 	return h.LinkSetVfVlanQos(byIndex(pfIndex), vf, vlan, qos)
 }
 
-// SetVFMAC sets the hardware address that a PF has on record for a VF; one of zeros clears it. The error is the kernel's
-// answer.
+// SetVFMAC sets the administrative MAC address that a PF stores for a VF. An all-zero address clears it. It returns the
+// kernel's error.
 func (c *Conn) SetVFMAC(pfIndex, vf int, mac net.HardwareAddr) error {
 	h, err := c.library()
 	if err != nil {
@@ -28,8 +27,8 @@ func (c *Conn) SetVFMAC(pfIndex, vf int, mac net.HardwareAddr) error {
 	return h.LinkSetVfHardwareAddr(byIndex(pfIndex), vf, mac)
 }
 
-// SetVFTrust lets a PF's VF change what else only the host may, such as its hardware address, or not. The error is the
-// kernel's answer.
+// SetVFTrust sets whether a VF may make privileged changes, such as changing its MAC address. It returns the kernel's
+// error.
 func (c *Conn) SetVFTrust(pfIndex, vf int, trust bool) error {
 	h, err := c.library()
 	if err != nil {
@@ -38,8 +37,8 @@ func (c *Conn) SetVFTrust(pfIndex, vf int, trust bool) error {
 	return h.LinkSetVfTrust(byIndex(pfIndex), vf, trust)
 }
 
-// SetVFSpoofCheck has a PF drop frames of its VF that come from another hardware address than the VF's, or not. The error
-// is the kernel's answer.
+// SetVFSpoofCheck sets whether a PF drops frames that a VF sends with a source MAC address other than its own. It
+// returns the kernel's error.
 func (c *Conn) SetVFSpoofCheck(pfIndex, vf int, check bool) error {
 	h, err := c.library()
 	if err != nil {
@@ -48,7 +47,7 @@ func (c *Conn) SetVFSpoofCheck(pfIndex, vf int, check bool) error {
 	return h.LinkSetVfSpoofchk(byIndex(pfIndex), vf, check)
 }
 
-// SetVFLinkState sets the carrier that a PF's VF sees (IFLA_VF_LINK_STATE_AUTO and so on). The error is the kernel's answer.
+// SetVFLinkState sets the link state that a VF sees (IFLA_VF_LINK_STATE_AUTO and so on). It returns the kernel's error.
 func (c *Conn) SetVFLinkState(pfIndex, vf int, state uint32) error {
 	h, err := c.library()
 	if err != nil {
@@ -57,8 +56,8 @@ func (c *Conn) SetVFLinkState(pfIndex, vf int, state uint32) error {
 	return h.LinkSetVfState(byIndex(pfIndex), vf, state)
 }
 
-// SetVFRates sets the lowest and the highest rate that a PF's VF sends at, in Mbit/s, 0 for none. The error is the kernel's
-// answer.
+// SetVFRates sets a VF's minimum and maximum transmit rates in Mbit/s, where 0 means no limit. It returns the kernel's
+// error.
 func (c *Conn) SetVFRates(pfIndex, vf, minTx, maxTx int) error {
 	h, err := c.library()
 	if err != nil {

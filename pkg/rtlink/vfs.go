@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ParseVFs returns what decode makes of each VF's attributes (IFLA_VF_INFO) in the message about a PF, by the VF's index; nothing where
-// the PF's driver tells of none. Older kernels cut off a list that does not fit (IFLA_VFINFO_LIST), which is an error.
+// ParseVFs decodes the attributes of each VF (IFLA_VF_INFO) in a PF's link message, and returns the results by VF
+// index. The result is empty if the PF's driver reports no VFs. Older kernels truncate a list (IFLA_VFINFO_LIST) that
+// does not fit into the message, which ParseVFs reports as an error.
 func ParseVFs[T any](msg []byte, decode func(attrs []syscall.NetlinkRouteAttr) (T, error)) (map[int]T, error) {
 	if len(msg) < unix.SizeofIfInfomsg {
 		return nil, fmt.Errorf("link message of %d bytes", len(msg))
@@ -62,7 +63,8 @@ func parseVFList[T any](list []byte, vfs map[int]T, decode func([]syscall.Netlin
 	return nil
 }
 
-// vfIndex finds the VF's index beside its hardware address, which the kernel tells of every VF, be it of zeros.
+// vfIndex reads the VF's index from its MAC address attribute, which the kernel reports for every VF, even if the
+// address is all zeros.
 func vfIndex(attrs []syscall.NetlinkRouteAttr) (int, error) {
 	for _, a := range attrs {
 		if a.Attr.Type == nl.IFLA_VF_MAC && len(a.Value) >= nl.SizeofVfMac {

@@ -14,8 +14,8 @@ import (
 // xdpHW is XDP_FLAGS_HW_MODE of linux/if_link.h, which the nl package lacks.
 const xdpHW = 1 << 3
 
-// RemoveXDP detaches a link's XDP programs of every mode. A program attached by a BPF link stays until whoever holds that
-// lets go of it; the error wraps EBUSY then.
+// RemoveXDP detaches a link's XDP programs in every mode. A program that is attached through a BPF link stays until its
+// holder closes that link, in which case the error wraps EBUSY.
 func (c *Conn) RemoveXDP(l netlink.Link) error {
 	xdp := l.Attrs().Xdp
 	if xdp == nil || !xdp.Attached {
@@ -26,7 +26,7 @@ func (c *Conn) RemoveXDP(l netlink.Link) error {
 		nl.XDP_ATTACHED_SKB: {nl.XDP_FLAGS_SKB_MODE},
 		nl.XDP_ATTACHED_HW:  {xdpHW},
 	}[xdp.AttachMode]
-	if modes == nil { // several at once, of which the kernel does not say which
+	if modes == nil { // programs are attached in several modes, and the kernel does not report which
 		modes = []uint32{nl.XDP_FLAGS_SKB_MODE, nl.XDP_FLAGS_DRV_MODE, xdpHW}
 	}
 	for _, mode := range modes {

@@ -4,6 +4,7 @@
 package podnet
 
 import (
+	"errors"
 	"net"
 	"net/netip"
 	"os"
@@ -21,7 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// sysctl reads a network setting of the namespace.
+// sysctl reads a network sysctl in the namespace.
 func (ns *testNS) sysctl(file string) string {
 	ns.tb.Helper()
 	opened, err := netnamespace.Open(ns.path)
@@ -37,7 +38,7 @@ func (ns *testNS) sysctl(file string) string {
 	return strings.TrimSpace(string(value))
 }
 
-// disableIPv6 has interfaces of the namespace have no IPv6, those named all or default.
+// disableIPv6 disables IPv6 in the namespace. which is "all" or "default".
 func (ns *testNS) disableIPv6(which string) {
 	ns.tb.Helper()
 	opened, err := netnamespace.Open(ns.path)
@@ -62,7 +63,7 @@ func route(to, via string, metric int) types.Route {
 	return types.Route{To: netip.MustParsePrefix(to), Via: netip.MustParseAddr(via), Metric: metric}
 }
 
-// routesOf returns what the pod's table has for the link with the index, but what the kernel makes by itself.
+// routesOf returns a link's routes in a table, without the link-local and multicast routes that the kernel adds.
 func (ns *testNS) routesOf(index, table int) []string {
 	ns.tb.Helper()
 	var found []string
@@ -99,8 +100,8 @@ func (ns *testNS) rules() []string {
 	return found
 }
 
-// TestAddresses gives a link its network's addresses, which are usable at once, and routes, and no router of the network may
-// install another one.
+// An attached link gets its network's routes and addresses, which are usable at once. Router advertisements cannot add
+// further routes.
 func TestAddresses(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
@@ -123,7 +124,7 @@ func TestAddresses(t *testing.T) {
 	require.Equal(t, want, f.pod.routesOf(index, unix.RT_TABLE_MAIN))
 	require.Equal(t, "0", f.pod.sysctl("ipv6/conf/net1/accept_ra"))
 
-	// An agent that ended half-way makes up for what is missing, and for nothing else.
+	// After an interrupted attach, the next attach adds only what is missing.
 	require.NoError(t, f.pod.AddrDel(link, &netlink.Addr{IPNet: netipx.PrefixIPNet(config.Joined.Addresses[0])}))
 	again, err := f.Attach(f.ctx, f.pod.path, dev, config)
 	require.NoError(t, err)
@@ -131,13 +132,13 @@ func TestAddresses(t *testing.T) {
 	require.Equal(t, want, f.pod.routesOf(index, unix.RT_TABLE_MAIN))
 
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 	addrs, err = f.host.AddrList(f.host.link("v0"), netlink.FAMILY_V4)
 	require.NoError(t, err)
-	require.Empty(t, addrs, "none comes home")
+	require.Empty(t, addrs, "no address of the pod returns to the host")
 }
 
-// TestInterfaceSettings writes what a network says of the interface, and nothing else but that no advertisement is taken.
+// Attach writes the sysctls that the network specifies. Its only default is to ignore router advertisements.
 func TestInterfaceSettings(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
@@ -155,8 +156,9 @@ func TestInterfaceSettings(t *testing.T) {
 		require.Equal(t, want, f.pod.sysctl(file), file)
 	}
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-	f.host.requireHome(dev)
-	require.Equal(t, f.host.sysctl("ipv4/conf/default/forwarding"), f.host.sysctl("ipv4/conf/v0/forwarding"), "nothing of it comes home")
+	f.host.requireRestored(dev)
+	require.Equal(t, f.host.sysctl("ipv4/conf/default/forwarding"), f.host.sysctl("ipv4/conf/v0/forwarding"),
+		"the pod's sysctls do not return to the host")
 
 	_, err = f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1", Network: "plain", Joined: &types.Network{}})
 	require.NoError(t, err)
@@ -165,19 +167,21 @@ func TestInterfaceSettings(t *testing.T) {
 
 	_, err = f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
-	require.Equal(t, f.pod.sysctl("ipv6/conf/default/accept_ra"), f.pod.sysctl("ipv6/conf/net1/accept_ra"), "without a network it is the pod's own")
+	require.Equal(t, f.pod.sysctl("ipv6/conf/default/accept_ra"), f.pod.sysctl("ipv6/conf/net1/accept_ra"),
+		"without a network, the pod's default applies")
 	f.cfg.NetSysctls = t.TempDir()
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 	_, err = f.Attach(f.ctx, f.pod.path, dev, config)
-	require.ErrorContains(t, err, "set interface net1: ")
-	f.host.requireHome(dev)
+	require.ErrorContains(t, err, "set the sysctls of interface net1: ")
+	require.NotErrorIs(t, err, ErrPodConflict)
+	f.host.requireRestored(dev)
 }
 
-// TestPolicyRouting has two links in one subnet, and what is sent from an address leaves by the link that has it.
+// With two links in one subnet, traffic from an address leaves through the link that has the address.
 func TestPolicyRouting(t *testing.T) {
 	f := setup(t)
 	one, two := f.host.addLink("v0"), f.host.addLink("v1")
-	for _, d := range []device{one, two} {
+	for _, d := range []fakeDevice{one, two} {
 		require.NoError(t, f.host.LinkSetUp(f.host.link(d.peer)))
 	}
 	first := withAddresses(true, route("0.0.0.0/0", "192.0.2.1", 0))
@@ -187,7 +191,7 @@ func TestPolicyRouting(t *testing.T) {
 	_, err := f.Attach(f.ctx, f.pod.path, one, first)
 	require.NoError(t, err)
 	_, err = f.Attach(f.ctx, f.pod.path, two, second)
-	require.NoError(t, err, "the route of the other one is in another table")
+	require.NoError(t, err, "the other link's route is in another table")
 	for name, from := range map[string]string{"net1": "192.0.2.10", "net2": "192.0.2.11"} {
 		index := f.pod.link(name).Attrs().Index
 		for _, to := range []string{"192.0.2.99", "203.0.113.9"} {
@@ -201,21 +205,39 @@ func TestPolicyRouting(t *testing.T) {
 
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, one))
 	require.NoError(t, f.RemoveRules(f.pod.path, one, first))
-	require.ElementsMatch(t, []string{"192.0.2.11/32", "2001:db8::11/128"}, f.pod.rules(), "those of the other link stay")
+	require.ElementsMatch(t, []string{"192.0.2.11/32",
+		"2001:db8::11/128"}, f.pod.rules(), "the other link's rules stay")
 	for _, path := range []string{"", f.pod.path, "/no/such/path"} {
 		require.NoError(t, f.RemoveRules(path, one, first))
 		require.NoError(t, f.RemoveRules(path, one, types.DeviceConfig{}))
 	}
 }
 
-// TestAddressesFail brings the link home, and leaves no rule, when something of its configuration cannot be done.
+// If part of the configuration fails, the link returns to the host and no rule is left behind.
 func TestAddressesFail(t *testing.T) {
+	inline := func(to, via string) types.DeviceConfig {
+		config, err := types.ParseDeviceConfig([]byte(`{"podIfName": "net1",
+			"addresses": ["192.0.2.10/24", "2001:db8::10/64"], "routes": [{"to": "` + to + `", "via": "` + via + `"}]}`))
+		require.NoError(t, err)
+		return config
+	}
 	for name, tt := range map[string]struct {
-		config types.DeviceConfig
-		err    string
+		config   types.DeviceConfig
+		err      string
+		conflict bool // the pod or its claim is the cause
 	}{
-		"a route that the pod has": {withAddresses(false, route("10.0.0.0/8", "192.0.2.1", 0)), "route to 10.0.0.0/8: the pod has one already"},
-		"a router out of reach":    {withAddresses(true, route("10.0.0.0/8", "198.51.100.1", 0)), "add route to 10.0.0.0/8 via 198.51.100.1: "},
+		"route already exists": {
+			withAddresses(false, route("10.0.0.0/8", "192.0.2.1", 0)), "route to 10.0.0.0/8: the pod has one already", true,
+		},
+		"unreachable router of a network": {
+			withAddresses(true, route("10.0.0.0/8", "198.51.100.1", 0)), "add route to 10.0.0.0/8 via 198.51.100.1: ", false,
+		},
+		"unreachable inline IPv4 router": {
+			inline("172.16.0.0/12", "198.51.100.1"), "add route to 172.16.0.0/12 via 198.51.100.1: ", true,
+		},
+		"unreachable inline IPv6 router": {
+			inline("2001:db8:1::/48", "2001:db8:2::1"), "add route to 2001:db8:1::/48 via 2001:db8:2::1: ", true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := setup(t)
@@ -225,14 +247,15 @@ func TestAddressesFail(t *testing.T) {
 				Dst: netipx.PrefixIPNet(netip.MustParsePrefix("10.0.0.0/8"))}))
 			_, err := f.Attach(f.ctx, f.pod.path, dev, tt.config)
 			require.ErrorContains(t, err, tt.err)
-			f.host.requireHome(dev)
+			require.Equal(t, tt.conflict, errors.Is(err, ErrPodConflict), "%v", err)
+			f.host.requireRestored(dev)
 			require.Equal(t, []string{"eth0"}, f.pod.names())
 			require.Empty(t, f.pod.rules())
 		})
 	}
 }
 
-// TestAddressesWithoutIPv6 brings the link home, and leaves no rule, where the pod cannot have an address of one family.
+// If the pod cannot have IPv6 addresses, the link returns to the host and no rule is left behind.
 func TestAddressesWithoutIPv6(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
@@ -240,13 +263,13 @@ func TestAddressesWithoutIPv6(t *testing.T) {
 	f.pod.disableIPv6("all")
 	_, err := f.Attach(f.ctx, f.pod.path, dev, withAddresses(true))
 	require.ErrorContains(t, err, "add address 2001:db8::10/64: ")
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 	require.Empty(t, f.pod.names())
 	require.Empty(t, f.pod.rules())
 }
 
-// TestAddressesByHand gives a link what a claim says of itself, and takes it all back when something of it cannot be done.
-func TestAddressesByHand(t *testing.T) {
+// A link gets the claim's inline IP configuration. If part of it fails, all of it is undone.
+func TestInlineAddresses(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
 	require.NoError(t, f.host.LinkSetUp(f.host.link(dev.peer)))
@@ -260,11 +283,12 @@ func TestAddressesByHand(t *testing.T) {
 	index := f.pod.link("net1").Attrs().Index
 	want := []string{"10.0.0.0/8 via 192.0.2.1", "192.0.2.0/24", "2001:db8:1::/48 via fe80::1", "2001:db8::/64"}
 	require.Equal(t, want, f.pod.routesOf(index, unix.RT_TABLE_MAIN))
-	require.Equal(t, "0", f.pod.sysctl("ipv6/conf/net1/accept_ra"), "no router of the wire may add to it")
-	require.NoError(t, f.pod.AddrDel(f.pod.link("net1"), &netlink.Addr{IPNet: netipx.PrefixIPNet(config.Addresses[2].Prefix())}))
+	require.Equal(t, "0", f.pod.sysctl("ipv6/conf/net1/accept_ra"), "no router on the L2 segment may add routes")
+	require.NoError(t,
+		f.pod.AddrDel(f.pod.link("net1"), &netlink.Addr{IPNet: netipx.PrefixIPNet(config.Addresses[2].Prefix())}))
 	again, err := f.Attach(f.ctx, f.pod.path, dev, config)
 	require.NoError(t, err)
-	require.ElementsMatch(t, att.IPs, again.IPs, "what an agent that ended did not come to")
+	require.ElementsMatch(t, att.IPs, again.IPs, "the attach adds what an interrupted attach left out")
 	require.Equal(t, want, f.pod.routesOf(index, unix.RT_TABLE_MAIN))
 
 	second := f.host.addLink("v1")
@@ -272,7 +296,7 @@ func TestAddressesByHand(t *testing.T) {
 	config.PodIfName, config.Addresses = "net2", config.Addresses[1:2]
 	_, err = f.Attach(f.ctx, f.pod.path, second, config)
 	require.ErrorContains(t, err, "route to 10.0.0.0/8: the pod has one already")
-	f.host.requireHome(second)
+	f.host.requireRestored(second)
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 }

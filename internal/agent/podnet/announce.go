@@ -22,50 +22,51 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// announceAgain are the times between two announcements of a link's addresses: neighbours may have another link's hardware address for
-// one that is given out again, and a single frame may be lost.
-var announceAgain = []time.Duration{time.Second, 2 * time.Second}
+// announceIntervals are the delays between repeated announcements of a link's addresses. Neighbours may still map a
+// reused address to another link's MAC address, and a single frame can be lost.
+var announceIntervals = []time.Duration{time.Second, 2 * time.Second}
 
-// A link that was just moved may have no carrier yet, and the kernel drops what is sent by one that has none. It is looked at
-// every carrierPause, for carrierPatience.
+// A link that was just moved may have no carrier yet, and the kernel drops frames sent on such a link. The announcer
+// checks for a carrier every carrierPollInterval, for at most carrierTimeout.
 const (
-	carrierPause    = 200 * time.Millisecond
-	carrierPatience = time.Minute
+	carrierPollInterval = 200 * time.Millisecond
+	carrierTimeout      = time.Minute
 )
 
 var errNoCarrier = errors.New("the link has no carrier")
 
-// maxAnnouncements is how many links may wait to be announced. What comes beyond is left out: neighbours find out in
-// the end.
+// maxAnnouncements is how many links can wait in the queue. Further links are not announced; their neighbours learn the
+// new MAC address when their cache entries expire.
 const maxAnnouncements = 1024
 
-// announcement is one link whose addresses are announced.
+// announcement holds the addresses to announce for one link.
 type announcement struct {
 	netns string
 	index int
 	mac   net.HardwareAddr
 	addrs []netip.Prefix
-	// due is when it is announced next, the sent-th time again.
+	// due is the time of the next announcement. sent counts the announcements so far.
 	due  time.Time
 	sent int
-	// end is when a carrier is not waited for any more.
-	end time.Time
+	// carrierDeadline is when the announcer stops waiting for a carrier.
+	carrierDeadline time.Time
 }
 
-// Announcer tells a link's neighbours which hardware address its addresses have now: by gratuitous ARP (RFC 5227) and unsolicited
-// neighbour advertisements (RFC 4861, 7.2.6). That is no part of the attach, which does not wait for it.
+// Announcer informs a link's neighbours of the MAC address behind its IP addresses. It sends gratuitous ARP (RFC 5227)
+// and unsolicited neighbour advertisements (RFC 4861, 7.2.6) in the background, so attaching a link does not wait for
+// them.
 type Announcer struct {
 	log     *slog.Logger
 	queue   chan *announcement
 	failing logonce.Problems[string]
 }
 
-// NewAnnouncer returns an announcer, which announces while [Announcer.Run] runs.
+// NewAnnouncer returns an Announcer. It sends nothing until [Announcer.Run] is called.
 func NewAnnouncer(log *slog.Logger) *Announcer {
 	return &Announcer{log: log, queue: make(chan *announcement, maxAnnouncements)}
 }
 
-// Announce has the addresses announced that the attached link got. It does not wait.
+// Announce queues the announcement of an attached link's addresses. It does not block.
 func (a *Announcer) Announce(attachment *types.Attachment, config types.DeviceConfig) {
 	n := config.InPod()
 	if n == nil || len(n.Addresses) == 0 {
@@ -73,17 +74,21 @@ func (a *Announcer) Announce(attachment *types.Attachment, config types.DeviceCo
 	}
 	mac, err := net.ParseMAC(attachment.MAC)
 	if err != nil || len(mac) != 6 {
-		return // a link without Ethernet has no such neighbours
+		return // only Ethernet links are announced
 	}
 	now := time.Now()
 	select {
-	case a.queue <- &announcement{netns: attachment.NetNS, index: attachment.IfIndex, mac: mac, addrs: n.Addresses, due: now, end: now.Add(carrierPatience)}:
+	case a.queue <- &announcement{
+		netns: attachment.NetNS, index: attachment.IfIndex, mac: mac, addrs: n.Addresses,
+		due: now, carrierDeadline: now.Add(carrierTimeout),
+	}:
 	default:
-		a.log.Warn("Too many links wait for their addresses to be announced, one is left out", "interface", attachment.IfName)
+		a.log.Warn("The announcement queue is full; the interface's addresses are not announced to its neighbours",
+			"interface", attachment.IfName)
 	}
 }
 
-// Run announces until the context ends.
+// Run sends announcements until the context is cancelled.
 func (a *Announcer) Run(ctx context.Context) error {
 	var pending []*announcement
 	for {
@@ -106,7 +111,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 	}
 }
 
-// send announces what is due, and returns what is to be announced again.
+// send sends the announcements that are due, and returns those that must be sent again later.
 func (a *Announcer) send(pending []*announcement) (rest []*announcement) {
 	for _, p := range pending {
 		now := time.Now()
@@ -116,18 +121,19 @@ func (a *Announcer) send(pending []*announcement) (rest []*announcement) {
 		}
 		switch err := p.send(a.log); {
 		case errors.Is(err, errNoCarrier):
-			if now.Before(p.end) {
-				p.due = now.Add(carrierPause)
+			if now.Before(p.carrierDeadline) {
+				p.due = now.Add(carrierPollInterval)
 				rest = append(rest, p)
 			}
 			continue
 		case errors.Is(err, netnamespace.ErrNone) || errors.Is(err, unix.ENODEV) || errors.Is(err, unix.ENXIO):
-			continue // it has left
+			continue // the link has left the pod
 		case err != nil:
-			a.log.Log(context.Background(), a.failing.Level(err.Error(), slog.LevelWarn), "Addresses of a link are not announced to its neighbours", "netns", p.netns, "error", err)
+			a.log.Log(context.Background(), a.failing.Level(err.Error(), slog.LevelWarn),
+				"Cannot announce an interface's addresses to its neighbours", "netns", p.netns, "error", err)
 		}
-		if p.sent < len(announceAgain) {
-			p.due = now.Add(announceAgain[p.sent])
+		if p.sent < len(announceIntervals) {
+			p.due = now.Add(announceIntervals[p.sent])
 			p.sent++
 			rest = append(rest, p)
 		}
@@ -142,14 +148,15 @@ func (p *announcement) send(log *slog.Logger) error {
 		return err
 	}
 	defer ns.Close()
-	if err := p.hasCarrier(log, ns); err != nil {
+	if err := p.checkCarrier(log, ns); err != nil {
 		return err
 	}
 	return osthread.Run(func() error {
 		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
 		}
-		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0) // one that receives nothing
+		// Protocol 0: the socket receives nothing.
+		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return fmt.Errorf("open a packet socket: %w", err)
 		}
@@ -165,8 +172,8 @@ func (p *announcement) send(log *slog.Logger) error {
 	})
 }
 
-// hasCarrier says why nothing that is sent would leave the link.
-func (p *announcement) hasCarrier(log *slog.Logger, ns *netnamespace.Namespace) error {
+// checkCarrier returns an error if the link cannot send frames now.
+func (p *announcement) checkCarrier(log *slog.Logger, ns *netnamespace.Namespace) error {
 	conn, err := rtlink.Dial(log, ns)
 	if err != nil {
 		return err
@@ -178,13 +185,14 @@ func (p *announcement) hasCarrier(log *slog.Logger, ns *netnamespace.Namespace) 
 		return err
 	case link == nil:
 		return unix.ENODEV
-	case link.Attrs().RawFlags&(unix.IFF_RUNNING|unix.IFF_LOWER_UP) != unix.IFF_RUNNING|unix.IFF_LOWER_UP: // in kernel 6.1 the first lags behind
+	// In kernel 6.1, IFF_RUNNING lags behind.
+	case link.Attrs().RawFlags&(unix.IFF_RUNNING|unix.IFF_LOWER_UP) != unix.IFF_RUNNING|unix.IFF_LOWER_UP:
 		return errNoCarrier
 	}
 	return nil
 }
 
-// frame is what is sent for an address, and whom to.
+// frame returns the packet that announces an address, and its link-layer destination.
 func (p *announcement) frame(addr netip.Addr) ([]byte, *unix.SockaddrLinklayer) {
 	to := &unix.SockaddrLinklayer{Ifindex: p.index, Halen: 6}
 	if addr.Is4() {
@@ -208,7 +216,8 @@ func arpAnnouncement(mac net.HardwareAddr, addr netip.Addr) []byte {
 	return append(frame, addr.AsSlice()...)
 }
 
-// neighbourAdvertisement is one to all nodes that replaces what they know of the address (RFC 4861, 4.4: flag O).
+// neighbourAdvertisement builds an advertisement to all nodes that overrides their cached entry for the address (RFC
+// 4861, 4.4: flag O).
 func neighbourAdvertisement(mac net.HardwareAddr, addr netip.Addr) []byte {
 	all := netip.MustParseAddr("ff02::1").As16()
 	src := addr.As16()
@@ -218,7 +227,7 @@ func neighbourAdvertisement(mac net.HardwareAddr, addr netip.Addr) []byte {
 	message[24], message[25] = 2, 1 // target's hardware address, in units of 8 bytes
 	copy(message[26:], mac)
 
-	// The checksum has a pseudo-header of addresses, length and protocol (RFC 8200, 8.1).
+	// The checksum covers a pseudo-header of addresses, length and protocol (RFC 8200, 8.1).
 	sum := uint32(len(message)) + unix.IPPROTO_ICMPV6
 	for _, part := range [][]byte{src[:], all[:], message} {
 		for i := 0; i < len(part); i += 2 {

@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// neighbour returns the hardware address that a namespace has for an address on a link.
+// neighbour returns the MAC address that the namespace has cached for an IP address on a link.
 func (ns *testNS) neighbour(index int, addr string) string {
 	ns.tb.Helper()
 	list, err := ns.NeighList(index, netlink.FAMILY_ALL)
@@ -31,8 +31,7 @@ func (ns *testNS) neighbour(index int, addr string) string {
 	return ""
 }
 
-// TestAnnounce corrects what a neighbour knows of addresses that another link had before, by frames that the kernel there
-// understands.
+// A neighbour's kernel accepts the announcements and replaces the MAC address that it cached for a previous link.
 func TestAnnounce(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
@@ -49,7 +48,9 @@ func TestAnnounce(t *testing.T) {
 	stale := net.HardwareAddr{2, 0, 0, 0, 0, 9}
 	makeStale := func() {
 		for _, a := range config.InPod().Addresses {
-			require.NoError(t, f.host.NeighSet(&netlink.Neigh{LinkIndex: index, IP: a.Addr().AsSlice(), HardwareAddr: stale, State: netlink.NUD_STALE}))
+			require.NoError(t,
+				f.host.NeighSet(&netlink.Neigh{LinkIndex: index, IP: a.Addr().AsSlice(), HardwareAddr: stale,
+					State: netlink.NUD_STALE}))
 		}
 	}
 
@@ -60,9 +61,10 @@ func TestAnnounce(t *testing.T) {
 	go func() { done <- a.Run(ctx) }()
 	a.Announce(att, types.DeviceConfig{})
 	a.Announce(att, config)
-	for range 1 + len(announceAgain) {
+	for range 1 + len(announceIntervals) {
 		for _, addr := range config.InPod().Addresses {
-			require.Eventually(t, func() bool { return f.host.neighbour(index, addr.Addr().String()) == att.MAC }, 10*time.Second, 10*time.Millisecond, "%s", addr)
+			require.Eventually(t, func() bool { return f.host.neighbour(index, addr.Addr().String()) == att.MAC },
+				10*time.Second, 10*time.Millisecond, "%s", addr)
 		}
 		makeStale()
 	}
@@ -74,10 +76,12 @@ func TestAnnounce(t *testing.T) {
 	a.Announce(&gone, config)
 	cancel()
 	require.NoError(t, <-done)
-	require.Empty(t, a.send([]*announcement{{netns: "/no/such/path"}, {netns: f.pod.path, index: att.IfIndex, mac: stale, addrs: config.InPod().Addresses}}))
+	require.Empty(t,
+		a.send([]*announcement{{netns: "/no/such/path"}, {netns: f.pod.path, index: att.IfIndex, mac: stale,
+			addrs: config.InPod().Addresses}}))
 }
 
-// TestSendAnnouncement is what takes a capability that nothing else does.
+// Sending an announcement needs a capability that nothing else in the agent needs.
 func TestSendAnnouncement(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
@@ -87,10 +91,12 @@ func TestSendAnnouncement(t *testing.T) {
 	require.NoError(t, err)
 	mac, err := net.ParseMAC(att.MAC)
 	require.NoError(t, err)
-	require.NoError(t, (&announcement{netns: f.pod.path, index: att.IfIndex, mac: mac, addrs: config.InPod().Addresses}).send(slog.New(slog.DiscardHandler)))
+	require.NoError(t,
+		(&announcement{netns: f.pod.path, index: att.IfIndex, mac: mac,
+			addrs: config.InPod().Addresses}).send(slog.New(slog.DiscardHandler)))
 }
 
-// TestAnnounceWaitsForCarrier: nothing would leave a link that has no carrier yet. One that gets none is given up.
+// The announcer waits for a carrier, because frames sent without one are lost. It gives up at the deadline.
 func TestAnnounceWaitsForCarrier(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
@@ -100,9 +106,9 @@ func TestAnnounceWaitsForCarrier(t *testing.T) {
 	require.NoError(t, err)
 	a := NewAnnouncer(slog.New(slog.DiscardHandler))
 	now := time.Now()
-	waits := &announcement{netns: f.pod.path, index: att.IfIndex, mac: mac, addrs: withAddresses(false).InPod().Addresses, due: now, end: now.Add(time.Hour)}
+	waits := &announcement{netns: f.pod.path, index: att.IfIndex, mac: mac, addrs: withAddresses(false).InPod().Addresses, due: now, carrierDeadline: now.Add(time.Hour)}
 	givenUp := *waits
-	givenUp.end = now
+	givenUp.carrierDeadline = now
 	require.Equal(t, []*announcement{waits}, a.send([]*announcement{waits, &givenUp}))
 	require.Zero(t, waits.sent)
 	require.True(t, waits.due.After(now))

@@ -16,9 +16,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// BenchmarkAttachDetach moves a link into a pod and back, each time followed by the same two moves by bare requests on
-// sockets that are open already. One run gives both times and their ratio; most of either is the kernel's waiting for
-// its readers (synchronize_net), which varies from run to run.
+// BenchmarkAttachDetach moves a link into a pod and back, and then makes the same two moves with bare requests on open
+// sockets. It reports both times and their ratio. Most of each is the kernel waiting for RCU readers (synchronize_net),
+// which varies from run to run.
 func BenchmarkAttachDetach(b *testing.B) {
 	f := setup(b)
 	f.Mover = New(slog.New(slog.DiscardHandler), f.cfg)
@@ -42,8 +42,8 @@ func BenchmarkAttachDetach(b *testing.B) {
 	b.ReportMetric(float64(ours)/float64(theirs), "ratio")
 }
 
-// BenchmarkAddresses attaches a link with two addresses, four routes and two rules, each time followed by one without. One run
-// gives both times and their ratio.
+// BenchmarkAddresses alternately attaches a link with two addresses, four routes and two rules, and a link without
+// them. It reports both times and their ratio.
 func BenchmarkAddresses(b *testing.B) {
 	f := setup(b)
 	f.Mover = New(slog.New(slog.DiscardHandler), f.cfg)
@@ -74,7 +74,7 @@ func BenchmarkAddresses(b *testing.B) {
 	b.ReportMetric(float64(ours)/float64(plain), "ratio")
 }
 
-// BenchmarkBareNetlink is the two moves alone.
+// BenchmarkBareNetlink measures the two moves alone.
 func BenchmarkBareNetlink(b *testing.B) {
 	f := setup(b)
 	dev := f.host.addLink("v0")
@@ -84,7 +84,7 @@ func BenchmarkBareNetlink(b *testing.B) {
 	}
 }
 
-// bare returns a function that moves the link in and back by two requests.
+// bare returns a function that moves the link into the pod and back with two requests.
 func (f *fixture) bare(b *testing.B) func(index int) {
 	b.Helper()
 	host, pod := f.host.dial(), f.pod.dial()

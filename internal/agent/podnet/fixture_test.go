@@ -29,41 +29,41 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// device is a prepared device that podnet is asked to move. Of a device it looks at identity and host state only.
-type device struct {
+// fakeDevice is a prepared device for podnet to move. podnet uses only a device's identity and host state.
+type fakeDevice struct {
 	name string
-	peer string // the other end of the link, which stays
+	peer string // the other end of the veth pair, which stays on the host
 	id   nic.Identity
 	host nic.State
 }
 
-func (d device) IfName() string                                                   { return d.name }
-func (d device) KernelIfName() string                                             { return d.host.Name }
-func (d device) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute { return nil }
-func (d device) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool             { return false }
-func (d device) Link() nic.Identity                                               { return d.id }
-func (d device) HostState() nic.State                                             { return d.host }
-func (d device) Validate(types.DeviceConfig) error                                { return nil }
-func (d device) Setup(context.Context, types.DeviceConfig) (types.Device, error)  { return d, nil }
-func (d device) Free(context.Context, types.DeviceConfig) error                   { return nil }
-func (d device) Merge(types.Device) types.Device                                  { return d }
-func (d device) MarshalJSON() ([]byte, error)                                     { return json.Marshal(d.name) }
+func (d fakeDevice) IfName() string                                                   { return d.name }
+func (d fakeDevice) KernelIfName() string                                             { return d.host.Name }
+func (d fakeDevice) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute { return nil }
+func (d fakeDevice) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool             { return false }
+func (d fakeDevice) Link() nic.Identity                                               { return d.id }
+func (d fakeDevice) HostState() nic.State                                             { return d.host }
+func (d fakeDevice) Validate(types.DeviceConfig) error                                { return nil }
+func (d fakeDevice) Setup(context.Context, types.DeviceConfig) (types.Device, error)  { return d, nil }
+func (d fakeDevice) Free(context.Context, types.DeviceConfig) error                   { return nil }
+func (d fakeDevice) Merge(types.Device) types.Device                                  { return d }
+func (d fakeDevice) MarshalJSON() ([]byte, error)                                     { return json.Marshal(d.name) }
 
-// testNS is a network namespace made for a test, with a netlink handle of the library, so that what podnet did is seen
-// by other means than its own.
+// testNS is a network namespace for one test. It has a handle of the netlink library, so that tests check podnet's work
+// independently of podnet's code.
 type testNS struct {
 	*netlink.Handle
 	tb    testing.TB
 	path  string
-	links int // made so far
+	links int // the number of links created so far
 }
 
-// newNS makes a namespace that its path alone keeps alive.
+// newNS creates a namespace that only its bind mount keeps alive.
 func newNS(tb testing.TB) *testNS {
 	tb.Helper()
 	path := testenv.NetNS(tb)
 	ns := &testNS{tb: tb, path: path}
-	tb.Cleanup(func() { ns.die() })
+	tb.Cleanup(func() { ns.destroy() })
 	handle, err := netns.GetFromPath(path)
 	require.NoError(tb, err)
 	defer func() { require.NoError(tb, handle.Close()) }()
@@ -72,8 +72,8 @@ func newNS(tb testing.TB) *testNS {
 	return ns
 }
 
-// die lets go of the namespace. What a socket in it keeps alive is closed too.
-func (ns *testNS) die() {
+// destroy unmounts the namespace and closes the socket that would keep it alive.
+func (ns *testNS) destroy() {
 	if ns.Handle != nil {
 		ns.Close()
 		ns.Handle = nil
@@ -83,7 +83,7 @@ func (ns *testNS) die() {
 	}
 }
 
-// dial opens a socket for requests that the library does not make in another namespace.
+// dial opens a socket in the namespace, for requests that the library cannot send to another namespace.
 func (ns *testNS) dial() *rtlink.Conn {
 	ns.tb.Helper()
 	opened, err := netnamespace.Open(ns.path)
@@ -94,8 +94,8 @@ func (ns *testNS) dial() *rtlink.Conn {
 	return c
 }
 
-// addLink makes a link that exists once, with an alias by which it is recognised.
-func (ns *testNS) addLink(name string) device {
+// addLink creates a link with a unique alias that identifies it.
+func (ns *testNS) addLink(name string) fakeDevice {
 	ns.tb.Helper()
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
@@ -104,12 +104,12 @@ func (ns *testNS) addLink(name string) device {
 	require.NoError(ns.tb, ns.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: peer}))
 	alias := peer + " of " + ns.path
 	require.NoError(ns.tb, ns.LinkSetAlias(ns.link(name), alias))
-	d := device{name: name, peer: peer, id: nic.Identity{Kind: "veth", Index: ns.link(name).Attrs().Index, Alias: alias}}
+	d := fakeDevice{name: name, peer: peer, id: nic.Identity{Kind: "veth", Index: ns.link(name).Attrs().Index, Alias: alias}}
 	return ns.prepared(d, name)
 }
 
-// prepared returns the device with the state its link has now.
-func (ns *testNS) prepared(d device, name string) device {
+// prepared returns the device with its link's current state as the host state.
+func (ns *testNS) prepared(d fakeDevice, name string) fakeDevice {
 	ns.tb.Helper()
 	d.host = nic.Read(ns.link(name))
 	return d
@@ -122,7 +122,7 @@ func (ns *testNS) link(name string) netlink.Link {
 	return link
 }
 
-// names returns all links but lo and the peers of the test's own links.
+// names returns the names of all links except lo and the peers of the test's own links.
 func (ns *testNS) names() []string {
 	ns.tb.Helper()
 	links, err := ns.LinkList()
@@ -136,16 +136,16 @@ func (ns *testNS) names() []string {
 	return names
 }
 
-// standIn returns the name of the link that could not have its own.
-func (ns *testNS) standIn() string {
+// tempName returns the name of the link that has a temporary name.
+func (ns *testNS) tempName() string {
 	ns.tb.Helper()
 	i := slices.IndexFunc(ns.names(), nic.IsTempName)
-	require.GreaterOrEqual(ns.tb, i, 0, "no stand-in among %q", ns.names())
+	require.GreaterOrEqual(ns.tb, i, 0, "no temporary name among %q", ns.names())
 	return ns.names()[i]
 }
 
-// requireHome checks that a device's link is on the host as it was.
-func (ns *testNS) requireHome(d device) {
+// requireRestored checks that a device's link is on the host in its original state.
+func (ns *testNS) requireRestored(d fakeDevice) {
 	ns.tb.Helper()
 	link := ns.link(d.host.Name)
 	require.True(ns.tb, d.id.Matches(link), "%s is another link", d.host.Name)
@@ -155,7 +155,7 @@ func (ns *testNS) requireHome(d device) {
 	require.Equal(ns.tb, d.host, now)
 }
 
-// requests counts what a Mover sends to the kernel, as it says in its debug log.
+// requests collects the requests that a Mover sends to the kernel, from its debug log.
 type requests struct {
 	slog.Handler
 	mu   *sync.Mutex // guards sent
@@ -180,7 +180,7 @@ func (r requests) Handle(_ context.Context, rec slog.Record) error {
 
 func (r requests) WithAttrs([]slog.Attr) slog.Handler { return r }
 
-// changes returns the requests since the last call that changed something.
+// changes returns the modifying requests since the previous call.
 func (r requests) changes() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -209,7 +209,7 @@ func setup(tb testing.TB) *fixture {
 	return f
 }
 
-// Attach moves the link that the device has now.
+// Attach moves the device's current link, whatever its index.
 func (f *fixture) Attach(ctx context.Context, netns string, dev types.Device, config types.DeviceConfig) (*types.Attachment, error) {
 	index, err := f.HostIndex(ctx, dev)
 	if err != nil {

@@ -21,11 +21,11 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// These tests move VFs of a real PF. The kernel returns physical links of a dead namespace to the initial one, so the
-// host's side is the namespace that the test runs in.
+// These tests move VFs of a real PF. The kernel returns the physical links of a destroyed namespace to the initial
+// namespace, so the namespace that the test runs in serves as the host.
 
-// labVFs returns the VFs of the PF that have a link on the host. It makes some if the PF has none.
-func labVFs(t *testing.T) (*fixture, []device) {
+// labVFs returns the PF's VFs that have a link on the host. It creates VFs if the PF has none.
+func labVFs(t *testing.T) (*fixture, []fakeDevice) {
 	t.Helper()
 	pf := testenv.LabPF(t)
 	dir := filepath.Join("/sys/class/net", pf, "device")
@@ -45,7 +45,7 @@ func labVFs(t *testing.T) (*fixture, []device) {
 	f.host = &testNS{Handle: host, tb: t, path: "/proc/thread-self/ns/net"}
 	f.Mover = New(slog.New(slog.DiscardHandler), Config{})
 
-	var devs []device
+	var devs []fakeDevice
 	require.Eventually(t, func() bool {
 		devs = devs[:0]
 		links, err := host.LinkList()
@@ -58,12 +58,12 @@ func labVFs(t *testing.T) (*fixture, []device) {
 			id := nic.PCI(filepath.Base(path))
 			for _, l := range links {
 				if id.Matches(l) {
-					devs = append(devs, device{name: id.Device, id: id, host: nic.Read(l)})
+					devs = append(devs, fakeDevice{name: id.Device, id: id, host: nic.Read(l)})
 				}
 			}
 		}
-		// The node gives each the name of its PF and a number, some time after the kernel has made it.
-		named := !slices.ContainsFunc(devs, func(d device) bool { return !strings.HasPrefix(d.host.Name, pf+"v") })
+		// Shortly after the kernel creates a VF, the node renames it to its PF's name plus a number.
+		named := !slices.ContainsFunc(devs, func(d fakeDevice) bool { return !strings.HasPrefix(d.host.Name, pf+"v") })
 		return named && len(devs) >= 3
 	}, wait, poll, "the VFs of %s get no links", pf)
 	return f, devs
@@ -81,18 +81,18 @@ func TestLabVFInAndOut(t *testing.T) {
 			link := f.pod.link("net1")
 			require.True(t, dev.id.Matches(link))
 			require.NoError(t, f.pod.LinkSetMTU(link, 1400))
-			require.NoError(t, f.pod.LinkSetDown(link)) // kernels before 6.2 rename no other
+			require.NoError(t, f.pod.LinkSetDown(link)) // kernels before 6.2 cannot rename a link that is up
 			require.NoError(t, f.pod.LinkSetName(link, "foo"))
 			require.NoError(t, f.pod.LinkSetUp(link))
 			require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-			f.host.requireHome(dev)
+			f.host.requireRestored(dev)
 		}
 		require.NoError(t, f.host.LinkDelAltName(f.host.link(dev.host.Name), fmt.Sprint("vf-alt", i)))
 	}
 }
 
-// A VF that was made anew is not moved in the place of the former one.
-func TestLabVFMadeAnew(t *testing.T) {
+// Attach does not move a recreated VF in place of the former one.
+func TestLabRecreatedVF(t *testing.T) {
 	f, devs := labVFs(t)
 	dev := devs[0]
 	former, err := f.HostIndex(f.ctx, dev)
@@ -115,12 +115,12 @@ func TestLabVFMadeAnew(t *testing.T) {
 	_, err = f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 }
 
-func TestLabVFOfADeadNamespace(t *testing.T) {
+func TestLabVFOfDestroyedNamespace(t *testing.T) {
 	f, devs := labVFs(t)
-	// One comes back under the name it had in the pod, one whose name is taken on the host as devN.
+	// One VF returns under its name in the pod. Another returns as devN, because that name is taken on the host.
 	renamed, fallback, held := devs[0], devs[1], devs[2]
 	for i, dev := range devs[:3] {
 		_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: numbered("podnet-t", i)})
@@ -132,20 +132,20 @@ func TestLabVFOfADeadNamespace(t *testing.T) {
 	require.NoError(t, f.host.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}))
 	defer func() { require.NoError(t, f.host.LinkDel(&netlink.Bridge{LinkAttrs: attrs})) }()
 
-	// As long as a process holds the namespace, the VF is taken from there.
+	// While a process holds the namespace open, Detach takes the VF from there.
 	fd, err := unix.Open(f.pod.path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	require.NoError(t, err)
-	f.pod.die()
+	f.pod.destroy()
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, held))
-	f.host.requireHome(held)
+	f.host.requireRestored(held)
 	require.NoError(t, unix.Close(fd))
 
-	for _, dev := range []device{renamed, fallback} {
+	for _, dev := range []fakeDevice{renamed, fallback} {
 		require.NoError(t, f.Detach(f.ctx, "", dev))
-		f.host.requireHome(dev)
+		f.host.requireRestored(dev)
 	}
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, renamed))
-	f.host.requireHome(renamed)
+	f.host.requireRestored(renamed)
 }
 
 func TestLabRenamesDuringAttach(t *testing.T) {
@@ -153,11 +153,11 @@ func TestLabRenamesDuringAttach(t *testing.T) {
 	dev, other := devs[0], devs[1]
 	stop, stopped := make(chan struct{}), make(chan error, 1)
 	go func() {
-		rename := func(d device, name string) {
+		rename := func(d fakeDevice, name string) {
 			links, _ := f.host.LinkList()
 			for _, l := range links {
 				if d.id.Matches(l) {
-					_ = f.host.LinkSetName(l, name) // refused while the link is away
+					_ = f.host.LinkSetName(l, name) // fails while the link is in the pod
 				}
 			}
 		}
@@ -182,11 +182,11 @@ func TestLabRenamesDuringAttach(t *testing.T) {
 	}
 	close(stop)
 	require.NoError(t, <-stopped)
-	for _, d := range []device{dev, other} {
+	for _, d := range []fakeDevice{dev, other} {
 		require.NoError(t, f.Detach(f.ctx, "", d))
 	}
-	for _, d := range []device{dev, other} {
+	for _, d := range []fakeDevice{dev, other} {
 		require.NoError(t, f.Repair(f.ctx))
-		f.host.requireHome(d)
+		f.host.requireRestored(d)
 	}
 }

@@ -38,7 +38,7 @@ func TestAttachAndDetachAreOneChangeEach(t *testing.T) {
 
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 	require.Equal(t, []string{"RTM_NEWLINK"}, f.requests.changes())
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 	require.Empty(t, f.pod.names())
 }
 
@@ -66,11 +66,11 @@ func TestRepeatedAttachAndDetachChangeNothing(t *testing.T) {
 	for _, path := range []string{f.pod.path, "", f.host.path, filepath.Join(t.TempDir(), "gone")} {
 		require.NoError(t, f.Detach(f.ctx, path, dev), "path %q", path)
 		require.Empty(t, f.requests.changes(), "path %q", path)
-		f.host.requireHome(dev)
+		f.host.requireRestored(dev)
 	}
 }
 
-func TestAttachWithoutNameKeepsTheHosts(t *testing.T) {
+func TestAttachWithoutNameKeepsHostName(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
 	att, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: ""})
@@ -81,13 +81,14 @@ func TestAttachWithoutNameKeepsTheHosts(t *testing.T) {
 	other := f.host.addLink("v0")
 	_, err = f.Attach(f.ctx, f.pod.path, other, types.DeviceConfig{PodIfName: ""})
 	require.ErrorContains(t, err, `interface name "v0" is taken`)
-	f.host.requireHome(other)
+	f.host.requireRestored(other)
 }
 
-// Of hardware the very link is moved that was asked for. lo is the one link without a kind that every namespace has.
-func TestAttachRefusesAnotherLink(t *testing.T) {
+// For hardware, Attach moves only the link with the requested index. The test uses lo, the only link without a kind
+// that every namespace has.
+func TestAttachRefusesReplacedLink(t *testing.T) {
 	f := setup(t)
-	dev := device{name: "nic", id: nic.Identity{Index: 1}, host: nic.Read(f.host.link("lo"))}
+	dev := fakeDevice{name: "nic", id: nic.Identity{Index: 1}, host: nic.Read(f.host.link("lo"))}
 	index, err := f.HostIndex(f.ctx, dev)
 	require.NoError(t, err)
 	require.Equal(t, 1, index)
@@ -96,7 +97,7 @@ func TestAttachRefusesAnotherLink(t *testing.T) {
 		require.ErrorIs(t, err, ErrLinkReplaced)
 	}
 	require.Empty(t, f.requests.changes())
-	index, err = f.HostIndex(f.ctx, device{name: "gone", id: nic.Identity{Index: 9}})
+	index, err = f.HostIndex(f.ctx, fakeDevice{name: "gone", id: nic.Identity{Index: 9}})
 	require.NoError(t, err)
 	require.Zero(t, index)
 }
@@ -104,7 +105,7 @@ func TestAttachRefusesAnotherLink(t *testing.T) {
 func TestAttachRefusesTheHostsNamespace(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
-	// The same namespace by another path is no other namespace.
+	// The host's namespace is also refused under another path.
 	fd, err := unix.Open(f.host.path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	require.NoError(t, err)
 	defer unix.Close(fd)
@@ -115,11 +116,11 @@ func TestAttachRefusesTheHostsNamespace(t *testing.T) {
 		_, err = f.Locate(f.ctx, path, dev)
 		require.ErrorIs(t, err, ErrHostNamespace)
 	}
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 	require.Empty(t, f.requests.changes())
 }
 
-func TestAttachRefusesWhatIsNoNamespace(t *testing.T) {
+func TestAttachRefusesInvalidNamespace(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
 	file := filepath.Join(t.TempDir(), "file")
@@ -133,7 +134,7 @@ func TestAttachRefusesWhatIsNoNamespace(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, OnHost, seen.Place)
 	}
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 }
 
 func TestAttachRefusesBadNames(t *testing.T) {
@@ -143,14 +144,14 @@ func TestAttachRefusesBadNames(t *testing.T) {
 		_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: name})
 		require.Error(t, err, name)
 	}
-	_, err := f.Attach(f.ctx, f.pod.path, device{name: "vfio"}, types.DeviceConfig{PodIfName: "net1"})
+	_, err := f.Attach(f.ctx, f.pod.path, fakeDevice{name: "vfio"}, types.DeviceConfig{PodIfName: "net1"})
 	require.ErrorContains(t, err, "it has no link")
-	require.NoError(t, f.Detach(f.ctx, f.pod.path, device{name: "vfio"}))
-	f.host.requireHome(dev)
+	require.NoError(t, f.Detach(f.ctx, f.pod.path, fakeDevice{name: "vfio"}))
+	f.host.requireRestored(dev)
 	require.Empty(t, f.requests.changes())
 }
 
-func TestAttachSaysWhenTheLinkIsGone(t *testing.T) {
+func TestAttachReportsMissingLink(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
 	require.NoError(t, f.host.LinkDel(f.host.link("v0")))
@@ -159,7 +160,7 @@ func TestAttachSaysWhenTheLinkIsGone(t *testing.T) {
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 }
 
-func TestAttachEndsWithItsContext(t *testing.T) {
+func TestAttachHonorsCancellation(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
 	ctx, cancel := context.WithCancel(f.ctx)
@@ -167,7 +168,7 @@ func TestAttachEndsWithItsContext(t *testing.T) {
 	_, err := f.Attach(ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.ErrorIs(t, err, context.Canceled)
 	require.ErrorIs(t, f.Detach(ctx, f.pod.path, dev), context.Canceled)
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 }
 
 func TestNameTakenInPod(t *testing.T) {
@@ -182,11 +183,13 @@ func TestNameTakenInPod(t *testing.T) {
 	_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	var taken *NameTakenError
 	require.ErrorAs(t, err, &taken)
+	require.ErrorIs(t, err, ErrPodConflict)
 	require.ErrorContains(t, err, `attach device v0: interface name "net1" is taken`)
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 	require.Equal(t, []string{"net1"}, f.pod.names())
 
-	// The same when the name is taken after it was looked up: the kernel moves the link before it refuses the name.
+	// The result is the same if the name is taken after the check. The kernel then moves the link before it refuses the
+	// name.
 	host, err := f.openHost()
 	require.NoError(t, err)
 	defer host.Close()
@@ -197,15 +200,15 @@ func TestNameTakenInPod(t *testing.T) {
 	require.NoError(t, err)
 	require.ErrorAs(t, f.moveIn(host, pod, link, "net1", types.DeviceConfig{}), &taken)
 	require.ElementsMatch(t, []string{"net1", "v0"}, f.pod.names(), "the kernel does not behave as expected")
-	require.NoError(t, f.undo(host, pod, home{device: "v0", id: dev.id, want: nic.Read(link)}, nil))
-	f.host.requireHome(dev)
+	require.NoError(t, f.undo(host, pod, restoreTarget{device: "v0", id: dev.id, want: nic.Read(link)}, nil))
+	f.host.requireRestored(dev)
 	require.Equal(t, []string{"net1"}, f.pod.names())
 
 	require.NoError(t, f.pod.LinkDel(f.pod.link("net1")))
 	_, err = f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 }
 
 func TestAltNamesThatClashInThePod(t *testing.T) {
@@ -230,7 +233,7 @@ func TestAltNamesThatClashInThePod(t *testing.T) {
 		require.Equal(t, []string{long}, f.pod.link("other").Attrs().AltNames)
 
 		require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-		f.host.requireHome(dev)
+		f.host.requireRestored(dev)
 	}
 }
 
@@ -251,10 +254,10 @@ func TestIndexTakenInThePod(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Location{Place: InPod, Attachment: att}, seen)
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 }
 
-func TestWhere(t *testing.T) {
+func TestLocate(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
 	seen, err := f.Locate(f.ctx, f.pod.path, dev)
@@ -274,19 +277,19 @@ func TestWhere(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Location{Place: InPod, Attachment: want}, seen)
 
-	// Addresses do not come home, and are not there for the next pod.
+	// The pod's addresses do not return to the host, so the next pod does not get them.
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 	att, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	require.Empty(t, att.IPs)
 	f.requests.changes()
 
-	// A pod makes a namespace of its own, as one that routes does.
+	// The pod creates a namespace of its own, as router pods do.
 	nested := newNS(t)
 	into, err := netns.GetFromPath(nested.path)
 	require.NoError(t, err)
 	defer into.Close()
-	require.NoError(t, unix.Unmount(nested.path, unix.MNT_DETACH), "held by a descriptor, as one that has lost its name")
+	require.NoError(t, unix.Unmount(nested.path, unix.MNT_DETACH), "only a descriptor holds the namespace now")
 	require.NoError(t, f.pod.LinkSetNsFd(f.pod.link("net1"), int(into)))
 	for _, path := range []string{f.pod.path, ""} {
 		seen, err = f.Locate(f.ctx, path, dev)
@@ -303,27 +306,27 @@ func TestWhere(t *testing.T) {
 	require.Contains(t, seen.Why, "was deleted")
 }
 
-// Of a PCI device sysfs tells whether it has a link at all: the directory net is there, and empty, while that is in a
-// namespace which this sysfs does not show.
-func TestWherePCIDeviceIs(t *testing.T) {
+// sysfs shows whether a PCI device has a link at all. While the link is in a namespace that this sysfs does not show,
+// the net directory exists and is empty.
+func TestLocatePCIDevice(t *testing.T) {
 	f := setup(t)
 	const addr = "0000:03:00.1"
-	dev := device{name: "vf", id: nic.PCI(addr)}
+	dev := fakeDevice{name: "vf", id: nic.PCI(addr)}
 	dir := filepath.Join(f.cfg.Sysfs, "bus/pci/devices", addr)
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "net"), 0o755))
-	where := func() Location {
+	locate := func() Location {
 		t.Helper()
 		seen, err := f.Locate(f.ctx, f.pod.path, dev)
 		require.NoError(t, err)
 		return seen
 	}
-	require.Equal(t, Location{Place: Elsewhere}, where())
+	require.Equal(t, Location{Place: Elsewhere}, locate())
 	require.NoError(t, os.Remove(filepath.Join(dir, "net")))
-	require.Equal(t, Location{Why: "the device has no driver"}, where())
+	require.Equal(t, Location{Why: "the device has no driver"}, locate())
 	require.NoError(t, os.Symlink("../../drivers/vfio-pci", filepath.Join(dir, "driver")))
-	require.Contains(t, where().Why, "bound to vfio-pci")
+	require.Contains(t, locate().Why, "bound to vfio-pci")
 	require.NoError(t, os.RemoveAll(dir))
-	require.Contains(t, where().Why, "not on the pci bus any more")
+	require.Contains(t, locate().Why, "not on the pci bus any more")
 }
 
 func TestNoDescriptorIsLeftOpen(t *testing.T) {
@@ -346,20 +349,20 @@ func TestNoDescriptorIsLeftOpen(t *testing.T) {
 	}
 	require.Equal(t, before, openFDs(t))
 
-	// And so the namespace can die, and a link in it with it.
+	// With no descriptor left open, the namespace can be destroyed together with its links.
 	_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
-	f.pod.die()
+	f.pod.destroy()
 	require.Eventually(t, func() bool {
 		_, err := f.host.LinkByName(dev.peer)
 		return err != nil
 	}, wait, poll, "something keeps the pod's namespace alive")
 }
 
-func TestManyAtOnce(t *testing.T) {
+func TestConcurrentMoves(t *testing.T) {
 	f := setup(t)
 	const n = 50
-	devs := make([]device, n)
+	devs := make([]fakeDevice, n)
 	for i := range devs {
 		devs[i] = f.host.addLink(numbered("v", i))
 	}
@@ -380,6 +383,6 @@ func TestManyAtOnce(t *testing.T) {
 	}
 	require.NoError(t, detach.Wait())
 	for _, dev := range devs {
-		f.host.requireHome(dev)
+		f.host.requireRestored(dev)
 	}
 }

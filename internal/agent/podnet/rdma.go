@@ -4,38 +4,40 @@
 package podnet
 
 import (
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
-// Follower has RDMA devices follow their links, as [rdma.Follower] does.
+// Follower moves RDMA devices along with their links, as [rdma.Follower] does.
 type Follower interface {
 	Leave(d rdma.Device, host *netnamespace.Namespace) error
 	Enter(d rdma.Device, host, pod *netnamespace.Namespace, ifName string) error
 	Return(d rdma.Device, host, pod *netnamespace.Namespace, ifName string) error
 }
 
-// leaveRDMA is for a link that is on the host, before it moves.
+// leaveRDMA prepares the RDMA device of a link that is about to leave the host.
 func (m *Mover) leaveRDMA(host *nic.Place, dev types.Device) error {
-	if d := types.RDMADeviceOf(dev); d.Name != "" {
+	if d := device.InfoOf(dev).RDMADevice(); d.Name != "" {
 		return m.cfg.RDMA.Leave(d, host.NS)
 	}
 	return nil
 }
 
-// enterRDMA is for a link that has moved into the pod. Programs whose claim asks for no RDMA device get none there.
+// enterRDMA makes the RDMA device available in the pod after its link has moved there, if the claim requests RDMA.
 func (m *Mover) enterRDMA(host, pod *nic.Place, dev types.Device, ifName string, config types.DeviceConfig) error {
 	if !config.RDMA {
 		return nil
 	}
-	return m.cfg.RDMA.Enter(types.RDMADeviceOf(dev), host.NS, pod.NS, ifName)
+	return m.cfg.RDMA.Enter(device.InfoOf(dev).RDMADevice(), host.NS, pod.NS, ifName)
 }
 
-// returnRDMA is for a link that is on the host again, by whatever name. pod is nil for a namespace that has ended.
+// returnRDMA returns the RDMA device after its link is back on the host, under any name. pod is nil if the pod's
+// namespace no longer exists.
 func (m *Mover) returnRDMA(host, pod *nic.Place, dev types.Device) error {
-	d := types.RDMADeviceOf(dev)
+	d := device.InfoOf(dev).RDMADevice()
 	if d.Name == "" {
 		return nil
 	}

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package driverbind binds drivers to devices and takes them off, by sysfs (Documentation/ABI/testing/sysfs-bus-pci of the kernel).
+// Package driverbind binds and unbinds device drivers through sysfs. See Documentation/ABI/testing/sysfs-bus-pci in the
+// kernel's source.
 package driverbind
 
 import (
@@ -23,26 +24,26 @@ import (
 )
 
 const (
-	// NoOverride is what the kernel says of a device whose driver_override is not set.
+	// NoOverride is the content of driver_override when it is not set.
 	NoOverride = "(null)"
 
-	// InterfaceTimeout is how long a driver may take to make the interface of a device that was bound to it.
-	InterfaceTimeout = 10 * time.Second
-	comebackInterval = 20 * time.Millisecond
+	// InterfaceTimeout is how long a driver may take to create the interface of a device after binding.
+	InterfaceTimeout      = 10 * time.Second
+	interfacePollInterval = 20 * time.Millisecond
 )
 
 var nameFormat = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-// IsName says whether a driver may have the name.
+// IsName reports whether the name is a valid driver name.
 func IsName(name string) bool { return nameFormat.MatchString(name) }
 
-// Bus is a bus of the node. Devices are known by their addresses there, such as 0000:03:00.1.
+// Bus is a device bus of the node. Devices are identified by their bus address, such as 0000:03:00.1.
 type Bus struct {
-	// Name is its name in sysfs, such as pci.
+	// Name is the bus's name in sysfs, such as pci.
 	Name string
 	// Root is where the node's sysfs is mounted.
 	Root string
-	// Write writes an attribute.
+	// Write writes a sysfs attribute.
 	Write func(path, value string) error
 }
 
@@ -50,23 +51,24 @@ func (b Bus) path(addr, name string) string {
 	return filepath.Join(sysfs.DeviceDir(b.Root, b.Name, addr), name)
 }
 
-// Dir is a driver's directory.
+// Dir returns a driver's directory in sysfs.
 func (b Bus) Dir(driver string) string {
 	return filepath.Join(b.Root, "bus", b.Name, "drivers", driver)
 }
 
-// Driver returns the driver that is bound to the device, empty for none.
+// Driver returns the driver that is bound to the device, or "" if there is none.
 func (b Bus) Driver(addr string) (string, error) {
 	target, err := os.Readlink(b.path(addr, "driver"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	} else if err != nil {
-		return "", fmt.Errorf("read which driver it has: %w", err)
+		return "", fmt.Errorf("read the device's driver: %w", err)
 	}
 	return filepath.Base(target), nil
 }
 
-// Override returns which driver alone may be bound to the device, empty for any that fits. The error of one that is gone is [fs.ErrNotExist].
+// Override returns the only driver that may bind to the device, or "" if any matching driver may. If the device does
+// not exist, the error wraps [fs.ErrNotExist].
 func (b Bus) Override(addr string) (string, error) {
 	name, err := sysfs.Attribute(b.path(addr, "driver_override"))
 	if err != nil {
@@ -78,23 +80,23 @@ func (b Bus) Override(addr string) (string, error) {
 	return name, nil
 }
 
-// unwritable tells people what keeps a program from writing.
-func unwritable(err error) string {
+// readOnlyHint returns advice to append to an error that a read-only sysfs caused.
+func readOnlyHint(err error) string {
 	if errors.Is(err, unix.EROFS) || errors.Is(err, unix.EACCES) {
 		return "; sysfs has to be mounted writable, bus/pci too"
 	}
 	return ""
 }
 
-// SetOverride has only the driver fit, or with an empty name any that does.
+// SetOverride allows only the given driver to bind to the device. An empty name allows any matching driver.
 func (b Bus) SetOverride(addr, driver string) error {
 	if err := b.Write(b.path(addr, "driver_override"), driver+"\n"); err != nil {
-		return fmt.Errorf("set driver_override to %q: %w%s", driver, err, unwritable(err))
+		return fmt.Errorf("set driver_override to %q: %w%s", driver, err, readOnlyHint(err))
 	}
 	return nil
 }
 
-// Unbind takes the driver off the device, if it has one.
+// Unbind unbinds the device's driver, if it has one.
 func (b Bus) Unbind(addr string) error {
 	driver, err := b.Driver(addr)
 	if driver == "" || err != nil {
@@ -102,15 +104,15 @@ func (b Bus) Unbind(addr string) error {
 	}
 	err = b.Write(b.path(addr, "driver/unbind"), addr)
 	if errors.Is(err, unix.ENODEV) {
-		err = nil // somebody else was faster
+		err = nil // another process has unbound the driver first
 	}
 	if err != nil {
-		return fmt.Errorf("unbind the driver %s: %w%s", driver, err, unwritable(err))
+		return fmt.Errorf("unbind the driver %s: %w%s", driver, err, readOnlyHint(err))
 	}
 	return nil
 }
 
-// Bind binds the driver to the device, which has none.
+// Bind binds the driver to a device that has none.
 func (b Bus) Bind(addr, driver string) error {
 	err := b.Write(filepath.Join(b.Dir(driver), "bind"), addr)
 	if now, lookErr := b.Driver(addr); lookErr == nil && now == driver {
@@ -120,31 +122,33 @@ func (b Bus) Bind(addr, driver string) error {
 		return err
 	}
 	if err == nil {
-		err = errors.New("it does not take it")
+		err = errors.New("the driver did not accept the device")
 	}
-	return fmt.Errorf("bind the driver %s: %w%s", driver, err, unwritable(err))
+	return fmt.Errorf("bind the driver %s: %w%s", driver, err, readOnlyHint(err))
 }
 
-// CheckLoaded says what to do about a driver that the kernel does not have.
+// CheckLoaded returns an error that explains how to load the driver if the kernel has not loaded it.
 func (b Bus) CheckLoaded(driver string) error {
 	switch _, err := os.Stat(b.Dir(driver)); {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("the driver %s is not loaded on the node: load it (modprobe %s), and at every boot", driver, driver)
+		return fmt.Errorf("the driver %s is not loaded on the node: load it (modprobe %s), "+
+			"and configure the node to load it at boot", driver, driver)
 	case err != nil:
 		return fmt.Errorf("look for the driver %s: %w", driver, err)
 	}
 	return nil
 }
 
-// Rebind takes the driver off the device, unless that has begun, and binds it again. bound is false for a device that is gone, or for which somebody
-// has chosen another driver while it had none.
+// Rebind unbinds the device's driver and binds it again. With begun, Rebind resumes an interrupted rebind and does not
+// unbind a second time. bound is false if the device no longer exists, or if somebody chose another driver for the
+// device while it had none.
 func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
 	if _, err := os.Stat(b.path(addr, "")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	override, err := b.Override(addr)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = nil // not every bus has that
+		err = nil // not every bus has driver_override
 	}
 	now, driverErr := b.Driver(addr)
 	if err := errors.Join(err, driverErr); err != nil {
@@ -155,14 +159,15 @@ func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
 		return now == driver, nil
 	case now != "":
 		driver = now
-	case !IsName(driver): // it may be of a claim's record
+	case !IsName(driver): // the name may come from untrusted claim status data
 		return false, fmt.Errorf("%.64q is not the name of a driver", driver)
 	}
 	if override != "" && override != driver {
 		if now == "" {
 			return false, nil
 		}
-		return false, fmt.Errorf("its driver_override says %.64q, so that %s would not take it again: clear it (echo > /sys/bus/%s/devices/%s/driver_override)",
+		return false, fmt.Errorf("its driver_override says %.64q, so %s could not bind to it again: "+
+			"clear it (echo > /sys/bus/%s/devices/%s/driver_override)",
 			override, driver, b.Name, addr)
 	}
 	crashpoint.Here(crashpoint.DriverCleared)
@@ -175,7 +180,7 @@ func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
 	return err == nil, err
 }
 
-// AwaitInterface waits until the driver that was bound has made an interface, which made tells.
+// AwaitInterface polls made until it reports that the newly bound driver has created an interface.
 func AwaitInterface(ctx context.Context, driver string, made func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, InterfaceTimeout)
 	defer cancel()
@@ -184,21 +189,21 @@ func AwaitInterface(ctx context.Context, driver string, made func() (bool, error
 		if err == nil && there {
 			return nil
 		}
-		if !pause.For(ctx, comebackInterval) {
-			return errors.Join(fmt.Errorf("the driver %s has made no interface: %w", driver, ctx.Err()), err)
+		if !pause.For(ctx, interfacePollInterval) {
+			return errors.Join(fmt.Errorf("the driver %s did not create an interface: %w", driver, ctx.Err()), err)
 		}
 	}
 }
 
-// Changes puts changes of drivers in order, by the devices' addresses. Its zero value is ready for use.
+// Changes serializes driver changes for each device address. The zero value is ready for use.
 type Changes struct{ keylock.Locks[string] }
 
-// Do does what may keep its caller waiting for as long as a process has the device open: that goes on when the context has ended, and the next
-// change waits for it.
+// Do runs a driver change, which can block for as long as a process has the device open. If the context is cancelled,
+// Do returns but the change continues, and the next change of the device waits for it.
 func (c *Changes) Do(ctx context.Context, addr string, do func() error) error {
 	unlock, err := c.Lock(ctx, addr)
 	if err != nil {
-		return fmt.Errorf("wait until its driver is changed: %w", err)
+		return fmt.Errorf("wait for an earlier change of its driver: %w", err)
 	}
 	result := make(chan error, 1)
 	go func() {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package hostnet answers one question: is this link part of the node's own network? Such a link is never offered to
-// a pod, because taking it cuts the node off. It is one that carries a default route or an address of the node, or that
-// has an upper device (bond, bridge, team, VLAN, macvlan), whatever that is used for.
+// Package hostnet decides whether a link is part of the node's own network. Such a link is never published for pods,
+// because moving it would disconnect the node. A link is part of that network if it carries a default route or a node
+// address, or if it has an upper device (bond, bridge, team, VLAN, macvlan), whatever the upper device is used for.
 package hostnet
 
 import (
@@ -12,19 +12,19 @@ import (
 	"slices"
 )
 
-// Link is what of a network interface matters here.
+// Link holds the properties of a network interface that this package needs.
 type Link struct {
 	// Index is the interface index.
 	Index int
 	// Name is the interface name.
 	Name string
-	// Master is the index of the device that this link is a port of, 0 for none.
+	// Master is the index of the device that this link is a port of, or 0.
 	Master int
-	// Lower is the index of the link in the same namespace that this one is stacked on, 0 for none.
+	// Lower is the index of the link in the same namespace that this link is stacked on, or 0.
 	Lower int
 }
 
-// Address is an address that an interface has.
+// Address is an IP address of an interface.
 type Address struct {
 	// Index is the interface's index.
 	Index int
@@ -32,35 +32,37 @@ type Address struct {
 	Addr netip.Addr
 }
 
-// DefaultRoute is an interface that a default route leaves by.
+// DefaultRoute names an outgoing interface of a default route.
 type DefaultRoute struct {
 	// Index is the interface's index.
 	Index int
-	// Policy is true for a route in a table that the kernel looks at only where a rule of the node says so, unlike main and default.
+	// Policy is true for a route in a table other than main and default. The kernel uses such a table only if a routing
+	// rule selects it.
 	Policy bool
-	// Learned is true for one of a router advertisement or of DHCP, which whoever is on the wire can bring about.
+	// Learned is true for a route from a router advertisement or DHCP. Any host on the L2 segment can cause such a
+	// route.
 	Learned bool
 }
 
 // Source reads the network configuration of one namespace.
 type Source interface {
 	Links() ([]Link, error)
-	// DefaultRoutes returns what IPv4 and IPv6 default routes of any table leave by.
+	// DefaultRoutes returns the outgoing interfaces of the IPv4 and IPv6 default routes of all tables.
 	DefaultRoutes() ([]DefaultRoute, error)
 	Addresses() ([]Address, error)
 }
 
-// View is the node's own network at one moment.
+// View is a snapshot of the node's own network.
 type View struct {
 	reasons map[int]string
-	// policy are the links that carry default routes of policy tables.
+	// policy holds the links that carry a default route in a policy table.
 	policy map[int]bool
-	// learned are those that carry other default routes, which they have learned.
+	// learned holds the links that carry a learned default route in the main or default table.
 	learned map[int]bool
 }
 
-// Scan reads the network configuration once, so that one reading serves a whole discovery. nodeIPs are the addresses
-// that the cluster knows the node by.
+// Scan reads the network configuration once, so that one snapshot serves a whole device discovery. nodeIPs are the
+// node's addresses as the cluster knows them.
 func Scan(src Source, nodeIPs []netip.Addr) (*View, error) {
 	links, err := src.Links()
 	if err != nil {
@@ -110,7 +112,7 @@ func Scan(src Source, nodeIPs []netip.Addr) (*View, error) {
 	return v, nil
 }
 
-// Add says what else the node needs a link for. The first reason is kept, so that the order of adding is the order of weight.
+// Add records a reason why the node needs a link. Only the first reason is kept, so add the most important one first.
 func (v *View) Add(index int, reason string) {
 	if _, ok := v.reasons[index]; !ok {
 		v.reasons[index] = reason
@@ -119,8 +121,8 @@ func (v *View) Add(index int, reason string) {
 
 const carriesDefault = "carries a default route"
 
-// Reason says for people why the link with this index is part of the node's own network, such as "has the upper
-// device br0". It is empty for a link that is not.
+// Reason explains why the link with this index is part of the node's own network, for example "has the upper device
+// br0". It returns "" for any other link.
 func (v *View) Reason(index int) string {
 	if reason := v.Need(index); reason != "" || !v.policy[index] {
 		return reason
@@ -128,8 +130,8 @@ func (v *View) Reason(index int) string {
 	return carriesDefault
 }
 
-// Need is [View.Reason] without default routes of policy tables: a fabric's NIC has one of its own often enough, and the node does
-// not depend on that.
+// Need is like [View.Reason] but ignores default routes in policy tables. A fabric NIC often has such a route of its
+// own, and the node does not depend on it.
 func (v *View) Need(index int) string {
 	if v.learned[index] {
 		return carriesDefault
@@ -137,5 +139,6 @@ func (v *View) Need(index int) string {
 	return v.Configured(index)
 }
 
-// Configured is [View.Need] without default routes that were learned: a link that is back from a pod is still on its tenant's wire.
+// Configured is like [View.Need] but also ignores learned default routes, because a link that has just returned from a
+// pod is still on its tenant's L2 segment.
 func (v *View) Configured(index int) string { return v.reasons[index] }

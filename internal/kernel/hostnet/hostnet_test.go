@@ -65,11 +65,11 @@ func TestReason(t *testing.T) {
 	} {
 		require.Equal(t, want, view.Reason(index), "index %d", index)
 	}
-	require.Empty(t, view.Need(9), "a default route of a policy table is not one that the node depends on")
+	require.Empty(t, view.Need(9), "the node does not depend on a default route in a policy table")
 	require.Equal(t, "carries a default route", view.Need(10))
 }
 
-// A guard that cannot see must say so: an empty view would offer the node's uplink.
+// Scan must fail if it cannot read everything, because an empty view would let the driver publish the node's uplink.
 func TestScanErrors(t *testing.T) {
 	boom := errors.New("boom")
 	for name, src := range map[string]fakeSource{

@@ -14,19 +14,21 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// Kernel is the [Source] that reads the network namespace of a connection.
+// Kernel is the [Source] that reads the network namespace of an rtnetlink connection.
 type Kernel struct{ *rtlink.Conn }
 
 // Links implements [Source].
 func (k Kernel) Links() ([]Link, error) { return rtlink.Links(k.Conn, linkOf) }
 
-// linkOf decodes what matters here alone: a node has a link for each pod, and all are read while a claim waits.
+// linkOf decodes only the attributes of [Link], for speed: a node has a link for each pod, and a claim waits while all
+// of them are read.
 func linkOf(msg []byte) (Link, error) {
 	if len(msg) < unix.SizeofIfInfomsg {
 		return Link{}, fmt.Errorf("link message of %d bytes", len(msg))
 	}
 	l := Link{Index: int(nl.DeserializeIfInfomsg(msg).Index)}
-	// IFLA_LINK of a veth or netkit device is its peer, not a lower device; with a namespace id it is an index of another namespace.
+	// IFLA_LINK of a veth or netkit device is its peer, not a lower device. With a namespace ID, IFLA_LINK is an index
+	// in another namespace.
 	below := true
 	for attr, value := range rtlink.Walk(msg[unix.SizeofIfInfomsg:]) {
 		switch {
@@ -72,8 +74,8 @@ func (k Kernel) DefaultRoutes() ([]DefaultRoute, error) {
 	return routes, nil
 }
 
-// defaultRoutes returns the interfaces that a route leaves by when it is a default route. Other routes are told by
-// their header alone, since a node may have very many.
+// defaultRoutes returns the outgoing interfaces of a route if it is a default route. It rejects other routes by their
+// header alone, because a node may have very many.
 func defaultRoutes(msg []byte) ([]DefaultRoute, error) {
 	if len(msg) < unix.SizeofRtMsg {
 		return nil, fmt.Errorf("route message of %d bytes", len(msg))
@@ -90,7 +92,7 @@ func defaultRoutes(msg []byte) ([]DefaultRoute, error) {
 	table := uint32(route.Table)
 	for _, a := range attrs {
 		switch a.Attr.Type {
-		case unix.RTA_TABLE: // the number does not fit into the header
+		case unix.RTA_TABLE: // a large table number does not fit into the header
 			if len(a.Value) >= 4 {
 				table = nl.NativeEndian().Uint32(a.Value)
 			}

@@ -74,13 +74,14 @@ func TestKernel(t *testing.T) {
 	attrs.Name = "br0"
 	bridge := &netlink.Bridge{LinkAttrs: attrs}
 	require.NoError(t, netlink.LinkAdd(bridge))
-	require.NoError(t, netlink.LinkSetMasterByIndex(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: port}}, bridge.Index))
+	require.NoError(t,
+		netlink.LinkSetMasterByIndex(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: port}}, bridge.Index))
 	require.Equal(t, "has the upper device br0", reason(port))
 
 	addAddr(t, uplink, "198.51.100.1/24")
 	addAddr(t, multi, "203.0.113.1/24")
 	addAddr(t, plain, "203.0.112.1/24")
-	require.Empty(t, reason(plain), "an address that is not the node's does not matter")
+	require.Empty(t, reason(plain), "an address other than the node's is irrelevant")
 	addAddr(t, node, "192.0.2.77/24")
 	require.Equal(t, "has the node's address 192.0.2.77", reason(node))
 
@@ -89,9 +90,9 @@ func TestKernel(t *testing.T) {
 	_, tenNet, err := net.ParseCIDR("10.0.0.0/8")
 	require.NoError(t, err)
 	require.NoError(t, netlink.RouteAdd(&netlink.Route{LinkIndex: plain, Dst: tenNet}))
-	require.Empty(t, reason(plain), "another route does not matter")
+	require.Empty(t, reason(plain), "a route other than a default route is irrelevant")
 
-	// A default route over several links, in a table of its own.
+	// Add a multipath default route in a policy table.
 	_, any4, err := net.ParseCIDR("0.0.0.0/0")
 	require.NoError(t, err)
 	require.NoError(t, netlink.RouteAdd(&netlink.Route{Dst: any4, Table: 100, MultiPath: []*netlink.NexthopInfo{
@@ -101,8 +102,8 @@ func TestKernel(t *testing.T) {
 	require.Equal(t, "carries a default route", reason(multi))
 	view, err := Scan(Kernel{conn}, nil)
 	require.NoError(t, err)
-	require.Empty(t, view.Need(multi), "the route is in a table of its own")
-	require.Equal(t, "carries a default route", view.Need(uplink), "it has one in the main table too")
+	require.Empty(t, view.Need(multi), "the route is in a policy table")
+	require.Equal(t, "carries a default route", view.Need(uplink), "the link has a default route in the main table too")
 
 	addAddr(t, uplink6, "2001:db8::2/64")
 	_, any6, err := net.ParseCIDR("::/0")
@@ -117,13 +118,13 @@ func TestStacked(t *testing.T) {
 		lower, want int
 		elsewhere   bool
 	}{
-		"vlan":                 {kind: "vlan", lower: 2, want: 2},
-		"macvlan":              {kind: "macvlan", lower: 2, want: 2},
-		"of another namespace": {kind: "macvlan", lower: 2, elsewhere: true},
-		"veth's peer":          {kind: "veth", lower: 2},
-		"netkit's peer":        {kind: "netkit", lower: 2},
-		"nothing below":        {kind: "dummy"},
-		"itself":               {kind: "dummy", lower: 5},
+		"vlan":                            {kind: "vlan", lower: 2, want: 2},
+		"macvlan":                         {kind: "macvlan", lower: 2, want: 2},
+		"lower link in another namespace": {kind: "macvlan", lower: 2, elsewhere: true},
+		"veth's peer":                     {kind: "veth", lower: 2},
+		"netkit's peer":                   {kind: "netkit", lower: 2},
+		"no lower link":                   {kind: "dummy"},
+		"lower link is the link itself":   {kind: "dummy", lower: 5},
 	} {
 		header := nl.NewIfInfomsg(unix.AF_UNSPEC)
 		header.Index = 5

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package sysfs tells from a mounted sysfs which links a device of a bus has. It imports next to nothing, since a program that is
-// waited for at each start of a container uses it.
+// Package sysfs reads from sysfs which links a device has. It has almost no imports, because the gate hook uses it and
+// every container start waits for that program.
 package sysfs
 
 import (
@@ -15,16 +15,17 @@ import (
 	"syscall"
 )
 
-// DeviceDir returns the directory of a device of a bus, such as pci, in the sysfs that is mounted at root.
+// DeviceDir returns the directory of a device on a bus, such as pci, in the sysfs that is mounted at root.
 func DeviceDir(root, bus, device string) string {
 	return filepath.Join(root, "bus", bus, "devices", device)
 }
 
-// Linkless says why the device of the directory has no link in any network namespace, empty if it may have one. Its directory net
-// is there as long as it has a link, be it in a namespace that this sysfs does not show.
+// Linkless explains why the device in dir has no link in any network namespace. It returns "" if the device may have
+// one. A device has a net directory as long as it has a link, even if the link is in a namespace that this sysfs does
+// not show.
 func Linkless(dir string) string {
 	if _, err := os.Stat(filepath.Dir(dir)); err != nil {
-		return "" // sysfs cannot be read, so that nothing is known
+		return "" // sysfs cannot be read, so the answer is unknown
 	}
 	if _, err := os.Stat(dir); os.IsNotExist(err) {
 		return fmt.Sprintf("the device is not on the %s bus any more", filepath.Base(filepath.Dir(filepath.Dir(dir))))
@@ -52,14 +53,15 @@ func Links(dir string) ([]string, error) {
 	return net.Readdirnames(-1)
 }
 
-// Attribute reads an attribute, without the space around it. It keeps the file from package os, which takes as many system calls again.
+// Attribute reads an attribute and trims the white space around it. It bypasses package os, which would double the
+// number of system calls.
 func Attribute(path string) (string, error) {
 	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return "", &fs.PathError{Op: "open", Path: path, Err: err}
 	}
 	defer syscall.Close(fd)
-	var page [4096]byte // sysfs gives all of an attribute to one read
+	var page [4096]byte // sysfs returns a whole attribute in one read
 	for {
 		n, err := syscall.Read(fd, page[:])
 		if err == nil {
@@ -71,7 +73,8 @@ func Attribute(path string) (string, error) {
 	}
 }
 
-// SetAttribute writes an attribute. It keeps the file from Go's poller, which would take it, at the cost of as many system calls again.
+// SetAttribute writes an attribute. It keeps the file out of Go's poller, which would double the number of system
+// calls.
 func SetAttribute(path, value string) error {
 	fd, err := syscall.Open(path, syscall.O_WRONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command amd-host-device is the plugin with its files in the directory that it is called from.
+// Command amd-host-device is a test build of the plugin that keeps its files in the directory of its executable.
 package main
 
 import (

@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// formerRecord is a record as the former version wrote it, with every field that it had.
+// formerRecord is a record as the previous version wrote it, with every field of that version.
 const formerRecord = `{"version":1,"network":"fabric","containerID":"c1","ifName":"net1","bootID":"b","recorded":7,"netns":"/run/netns/x",` +
 	`"netnsID":{"dev":4,"ino":4026532001},` +
 	`"nic":{"bus":"pci","device":"0000:03:00.1","permanentMAC":"02:00:00:00:00:01","kind":"veth","mac":"02:00:00:00:00:02","name":"eth1","index":7},` +
@@ -49,17 +49,18 @@ func TestFormerRecordIsRead(t *testing.T) {
 		Routes:   []recordedRoute{{From: netip.MustParseAddr("10.1.2.5"), Dst: netip.MustParsePrefix("10.1.0.0/16"), Via: netip.MustParseAddr("10.1.2.4")}},
 		Refusals: 1,
 	}, r)
-	// All of it is written again, for a version that comes back.
+	// All fields are written again, in case of a downgrade.
 	written, err := r.encode()
 	require.NoError(t, err)
 	require.JSONEq(t, formerRecord, string(written))
 
 	r, err = decodeRecord([]byte(`{"version":1,"containerID":"c1","ifName":"net1","bootID":"b","nic":{"name":"eth1","index":7},"state":{"name":"eth1","mtu":0,"up":false}}`))
 	require.NoError(t, err)
-	require.Equal(t, hostState{State: nic.State{Name: "eth1", Alias: new("")}}, r.State, "a NIC without an alias had an empty one")
+	require.Equal(t, hostState{State: nic.State{Name: "eth1",
+		Alias: new("")}}, r.State, "a missing alias means an empty alias")
 }
 
-// The former version took the values of its keys as these types.
+// The previous version decoded the record into these types.
 func TestFormerVersionReadsRecords(t *testing.T) {
 	var former struct {
 		NIC struct {
@@ -101,7 +102,7 @@ func TestFormerVersionReadsRecords(t *testing.T) {
 	}})
 }
 
-// The permanent MAC of a VF does not count any more, but the former version looks for the NIC by it.
+// The permanent MAC address is not part of a VF's identity, but the previous version finds the NIC by it.
 func TestPermanentMACOfVF(t *testing.T) {
 	link := &netlink.Device{LinkAttrs: netlink.LinkAttrs{
 		Name: "eth1", Index: 7, ParentDevBus: "pci", ParentDev: "0000:03:00.1", PermHWAddr: []byte{2, 0, 0, 0, 0, 1},
@@ -110,7 +111,7 @@ func TestPermanentMACOfVF(t *testing.T) {
 	r := newRecord("c1")
 	r.setNIC(vf, link)
 	s := newStore(t)
-	for range 2 { // what was read is written again
+	for range 2 { // the second pass saves the record that the first pass loaded
 		require.NoError(t, s.save(r))
 		data, err := os.ReadFile(s.path(r.attachment()))
 		require.NoError(t, err)
@@ -129,12 +130,12 @@ func TestPermanentMACOfVF(t *testing.T) {
 	require.Equal(t, pf, r.NIC)
 }
 
-// The pod was made by the former version, and ends under this one.
+// The previous version attached the NIC, and this version releases it.
 func TestFormerRecordIsRestored(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
-	b.adorn()
-	require.NoError(t, b.host.LinkSetAlias(b.host.mustLink(nicName), "")) // left out by the former version
+	b := newTestbed(t)
+	b.customize()
+	require.NoError(t, b.host.LinkSetAlias(b.host.mustLink(nicName), "")) // the previous version omitted an empty alias
 	before := mustState(t, b.host, nicName)
 	b.must("ADD", b.single())
 	file := filepath.Join(b.stateDir, "attachments", attachment{"c1", "net1"}.file())
@@ -149,11 +150,11 @@ func TestFormerRecordIsRestored(t *testing.T) {
 		`"state":{"name":"eth1","altNames":["enp3s0f0",%q],"mtu":1400,"mac":%q,"up":true,"promisc":true,"addresses":%s}}`,
 		r.BootID, r.Recorded, r.NetNS, r.NetNSID.Dev, r.NetNSID.Ino, before.MAC, r.NIC.Index, longName, before.MAC, addrs)
 	require.NoError(t, os.WriteFile(file, []byte(former), 0o600))
-	b.vandalise()
+	b.changeEverything()
 	b.must("DEL", b.single())
 	require.Empty(t, b.recorded())
 	after := mustState(t, b.host, nicName)
-	require.EqualValues(t, 8, *after.Group, "not recorded: as the pod left it")
+	require.EqualValues(t, 8, *after.Group, "the group was not recorded, so it keeps the pod's value")
 	require.EqualValues(t, 3, *after.TxQLen)
 	before.Group, before.TxQLen = after.Group, after.TxQLen
 	require.ElementsMatch(t, before.AltNames, after.AltNames)

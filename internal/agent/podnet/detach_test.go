@@ -68,14 +68,14 @@ func TestEverythingAPodChangesIsRestored(t *testing.T) {
 		require.NoError(t, f.pod.LinkDelAltName(link, "alt1"))
 		require.NoError(t, f.pod.LinkAddAltName(link, "v0"))
 		require.NoError(t, f.pod.LinkAddAltName(link, "pods-own"))
-		require.NoError(t, f.pod.LinkSetDown(link)) // kernels before 6.2 rename no other
+		require.NoError(t, f.pod.LinkSetDown(link)) // kernels before 6.2 cannot rename a link that is up
 		require.NoError(t, f.pod.LinkSetName(link, "foo"))
 		require.NoError(t, f.pod.LinkSetUp(link))
-		// Whoever has the name now must not be taken for the device.
+		// Another link that now has the name must not be mistaken for the device.
 		decoy := f.pod.addLink("net1")
 
 		require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-		f.host.requireHome(dev)
+		f.host.requireRestored(dev)
 		require.Equal(t, up, f.host.link("v0").Attrs().RawFlags&unix.IFF_PROMISC != 0)
 		require.Equal(t, up, f.host.link("v0").Attrs().RawFlags&unix.IFF_ALLMULTI != 0)
 		require.Equal(t, []string{"net1"}, f.pod.names())
@@ -85,7 +85,8 @@ func TestEverythingAPodChangesIsRestored(t *testing.T) {
 }
 
 func TestLinkOnTheHostIsRepaired(t *testing.T) {
-	// So it looks after the death of a namespace: home under the pod's name, with what the pod did to it.
+	// This is the state after a namespace is destroyed: the link is on the host with the pod's name and the pod's
+	// changes.
 	f := setup(t)
 	dev := f.host.addLink("v0")
 	link := f.host.link("v0")
@@ -99,24 +100,24 @@ func TestLinkOnTheHostIsRepaired(t *testing.T) {
 	require.NoError(t, f.host.LinkSetUp(link))
 
 	require.NoError(t, f.Detach(f.ctx, "", dev))
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 }
 
-func TestLinkThatDiedWithItsNamespace(t *testing.T) {
+func TestLinkDestroyedWithItsNamespace(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
 	_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
-	f.pod.die()
+	f.pod.destroy()
 	require.Eventually(t, func() bool {
 		_, err := f.host.LinkByName(dev.peer)
 		return err != nil
 	}, wait, poll)
-	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev), "the file that was the namespace is still there")
+	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev), "the namespace's mount point still exists")
 	require.NoError(t, f.Detach(f.ctx, "", dev))
 	require.Empty(t, f.host.names())
 
-	// A namespace may be made anew at the path.
+	// The pod's sandbox may be recreated with a new namespace.
 	other := newNS(t)
 	_, err = f.Attach(f.ctx, other.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.ErrorIs(t, err, ErrLinkGone)
@@ -131,57 +132,58 @@ func TestNamesTakenOnTheHost(t *testing.T) {
 	_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	other := f.host.addLink("v0")
-	third := f.host.addLink("net1") // the pod's name for it is no refuge
+	third := f.host.addLink("net1") // the link cannot fall back to its name in the pod either
 	require.NoError(t, f.host.LinkAddAltName(f.host.link("v0"), "alt0"))
 
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 	require.Empty(t, f.pod.names())
-	standIn := f.host.standIn()
-	require.True(t, dev.id.Matches(f.host.link(standIn)))
-	require.Equal(t, []string{"alt1"}, f.host.link(standIn).Attrs().AltNames)
+	tempName := f.host.tempName()
+	require.True(t, dev.id.Matches(f.host.link(tempName)))
+	require.Equal(t, []string{"alt1"}, f.host.link(tempName).Attrs().AltNames)
 	require.True(t, other.id.Matches(f.host.link("v0")))
 	require.True(t, third.id.Matches(f.host.link("net1")))
-	require.Len(t, f.owed(), 1)
-	require.Equal(t, "v0", f.owed()[0].device)
+	require.Len(t, f.pendingTargets(), 1)
+	require.Equal(t, "v0", f.pendingTargets()[0].device)
 
-	// As long as the names are taken nothing changes.
+	// Nothing changes while the names are taken.
 	f.requests.changes()
 	require.NoError(t, f.Repair(f.ctx))
 	require.NoError(t, f.Detach(f.ctx, "", dev))
-	require.True(t, dev.id.Matches(f.host.link(standIn)))
-	require.Len(t, f.owed(), 1)
-	require.Equal(t, "v0", f.owed()[0].device)
+	require.True(t, dev.id.Matches(f.host.link(tempName)))
+	require.Len(t, f.pendingTargets(), 1)
+	require.Equal(t, "v0", f.pendingTargets()[0].device)
 	require.NotContains(t, f.requests.changes(), "RTM_NEWLINK")
 
-	// The device is claimed again under the stand-in, is in a pod when the name gets free, and still gets its own.
-	second := f.host.prepared(dev, standIn)
+	// The device is claimed again under its temporary name and is in a pod when its original name becomes free. It
+	// still gets the original name.
+	second := f.host.prepared(dev, tempName)
 	_, err = f.Attach(f.ctx, f.pod.path, second, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	require.NoError(t, f.host.LinkDel(f.host.link("v0")))
 	require.NoError(t, f.Repair(f.ctx))
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, second))
-	f.host.requireHome(dev)
-	require.Empty(t, f.owed())
+	f.host.requireRestored(dev)
+	require.Empty(t, f.pendingTargets())
 
-	require.NoError(t, f.Detach(f.ctx, "", second), "the stand-in is not restored")
-	f.host.requireHome(dev)
+	require.NoError(t, f.Detach(f.ctx, "", second), "the temporary name is not restored")
+	f.host.requireRestored(dev)
 }
 
-// kept are the debts that outlive the agent, by device.
-type kept map[string]PendingRename
+// memoryStore is a RenameStore that keeps pending renames by device name.
+type memoryStore map[string]PendingRename
 
-func (k kept) SavePendingRename(d PendingRename) error {
+func (k memoryStore) SavePendingRename(d PendingRename) error {
 	k[d.Device] = d
 	return nil
 }
 
-// A link is owed its names by the next life of the agent too, which knows the device by its stand-in.
-func TestNamesAreOwedAfterARestart(t *testing.T) {
-	for _, freed := range []string{"while the agent is away", "before"} {
+// A pending rename survives a restart of the agent, which then knows the device only by its temporary name.
+func TestPendingRenameSurvivesRestart(t *testing.T) {
+	for _, freed := range []string{"while the agent is down", "before"} {
 		t.Run(freed, func(t *testing.T) {
 			f := setup(t)
-			debts := kept{}
-			f.cfg.Renames = debts
+			store := memoryStore{}
+			f.cfg.Renames = store
 			dev := f.host.addLink("v0")
 			require.NoError(t, f.host.LinkAddAltName(f.host.link("v0"), "alt0"))
 			dev = f.host.prepared(dev, "v0")
@@ -189,40 +191,41 @@ func TestNamesAreOwedAfterARestart(t *testing.T) {
 			require.NoError(t, err)
 			f.host.addLink("v0")
 			require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-			require.Equal(t, PendingRename{Device: dev.IfName(), Link: dev.Link(), Name: "v0", AltNames: []string{"alt0"}}, debts[dev.IfName()])
+			require.Equal(t, PendingRename{Device: dev.IfName(), Link: dev.Link(), Name: "v0",
+				AltNames: []string{"alt0"}}, store[dev.IfName()])
 
-			second := f.host.prepared(dev, f.host.standIn())
+			second := f.host.prepared(dev, f.host.tempName())
 			_, err = f.Attach(f.ctx, f.pod.path, second, types.DeviceConfig{PodIfName: "net1"})
 			require.NoError(t, err)
 			require.NoError(t, f.host.LinkDel(f.host.link("v0")))
 			if freed == "before" {
 				require.NoError(t, f.Repair(f.ctx))
-				require.True(t, debts[dev.IfName()].Settled, "it is in a pod")
+				require.True(t, store[dev.IfName()].Settled, "the link is in a pod")
 			}
-			f.misnamed = map[nic.Identity]debt{}
-			f.LoadPendingRenames([]PendingRename{debts[dev.IfName()]})
+			f.renames = map[nic.Identity]renameState{}
+			f.LoadPendingRenames([]PendingRename{store[dev.IfName()]})
 			require.NoError(t, f.Detach(f.ctx, f.pod.path, second))
-			f.host.requireHome(dev)
-			require.True(t, debts[dev.IfName()].Settled)
+			f.host.requireRestored(dev)
+			require.True(t, store[dev.IfName()].Settled)
 		})
 	}
 }
 
-func TestRepairGivesNamesBack(t *testing.T) {
+func TestRepairRestoresNames(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
 	_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	f.host.addLink("v0")
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-	require.NoError(t, f.host.LinkSetMTU(f.host.link(f.host.standIn()), 1300)) // such as for the next claim
+	require.NoError(t, f.host.LinkSetMTU(f.host.link(f.host.tempName()), 1300)) // as the setup for the next claim might
 	require.NoError(t, f.host.LinkDel(f.host.link("v0")))
 
 	require.NoError(t, f.Repair(f.ctx))
 	require.Equal(t, 1300, f.host.link("v0").Attrs().MTU)
-	require.Empty(t, f.owed())
+	require.Empty(t, f.pendingTargets())
 	require.NoError(t, f.Detach(f.ctx, "", dev))
-	f.host.requireHome(dev)
+	f.host.requireRestored(dev)
 }
 
 func TestFailedAttachRestoresEverything(t *testing.T) {
@@ -242,13 +245,13 @@ func TestFailedAttachRestoresEverything(t *testing.T) {
 	link, err = host.Find(dev.id, nil)
 	require.NoError(t, err)
 	require.NoError(t, f.moveIn(host, pod, link, "net1", types.DeviceConfig{}))
-	require.NoError(t, f.undo(host, pod, home{device: "v0", id: dev.id, want: nic.Read(link)}, nil))
-	f.host.requireHome(dev)
+	require.NoError(t, f.undo(host, pod, restoreTarget{device: "v0", id: dev.id, want: nic.Read(link)}, nil))
+	f.host.requireRestored(dev)
 
-	// Or if it never left.
+	// The undo also works if the link never left the host.
 	require.NoError(t, f.host.LinkDelAltName(f.host.link("v0"), "net1"))
-	require.NoError(t, f.undo(host, pod, home{device: "v0", id: dev.id, want: nic.Read(link)}, nil))
-	f.host.requireHome(dev)
+	require.NoError(t, f.undo(host, pod, restoreTarget{device: "v0", id: dev.id, want: nic.Read(link)}, nil))
+	f.host.requireRestored(dev)
 }
 
 func TestForgedHostNames(t *testing.T) {
@@ -259,8 +262,8 @@ func TestForgedHostNames(t *testing.T) {
 		require.NoError(t, err)
 		dev.host.Name = name
 		require.NoError(t, f.Detach(f.ctx, f.pod.path, dev), name)
-		require.True(t, dev.id.Matches(f.host.link(f.host.standIn())), name)
-		require.NoError(t, f.host.LinkDel(f.host.link(f.host.standIn())))
+		require.True(t, dev.id.Matches(f.host.link(f.host.tempName())), name)
+		require.NoError(t, f.host.LinkDel(f.host.link(f.host.tempName())))
 	}
 }
 
@@ -281,11 +284,11 @@ func TestXDPDoesNotCrossTheBoundary(t *testing.T) {
 
 	require.NoError(t, attachXDP(f.host, "v0", prog, nl.XDP_FLAGS_DRV_MODE))
 	require.NoError(t, f.Detach(f.ctx, "", dev))
-	require.False(t, f.host.link("v0").Attrs().Xdp.Attached, "left from a namespace that died")
+	require.False(t, f.host.link("v0").Attrs().Xdp.Attached, "a program left from a destroyed namespace is detached")
 }
 
-// A program that a process holds by a BPF link stays, which is said once.
-func TestXDPThatIsHeld(t *testing.T) {
+// A program that a process holds through a BPF link stays attached, which is logged once.
+func TestXDPHeldByBPFLink(t *testing.T) {
 	f := setup(t)
 	var log bytes.Buffer
 	f.Mover = New(slog.New(slog.NewTextHandler(&log, nil)), Config{HostNetNS: f.host.path, Sysfs: t.TempDir()})
@@ -298,7 +301,7 @@ func TestXDPThatIsHeld(t *testing.T) {
 	require.Equal(t, 1, strings.Count(log.String(), "An XDP program stays on the link"), log.String())
 }
 
-// linkXDP attaches the program by a BPF link, which is held until the test ends.
+// linkXDP attaches the program through a BPF link, which stays open until the test ends.
 func linkXDP(ns *testNS, name string, prog int) {
 	ns.tb.Helper()
 	attr := struct {
@@ -347,8 +350,8 @@ func attachXDP(ns *testNS, name string, prog, mode int) error {
 	return err
 }
 
-func TestWhatSysfsSaysIsVerified(t *testing.T) {
-	// A name read in sysfs may belong to another link a moment later. PCI devices are not to be had here: none matches.
+func TestSysfsHintsAreVerified(t *testing.T) {
+	// A name in sysfs may belong to another link a moment later. The test has no real PCI device, so no link matches.
 	f := setup(t)
 	f.host.addLink("v0")
 	addr := "0000:03:00.1"
@@ -357,13 +360,13 @@ func TestWhatSysfsSaysIsVerified(t *testing.T) {
 	require.NoError(t, os.MkdirAll(dir, 0o755))
 	index := f.host.link("v0").Attrs().Index
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "ifindex"), []byte(numbered("", index)+"\n"), 0o600))
-	vf := device{name: "0000-03-00-1", id: nic.PCI(addr), host: nic.State{Name: "vf0"}}
+	vf := fakeDevice{name: "0000-03-00-1", id: nic.PCI(addr), host: nic.State{Name: "vf0"}}
 
 	_, err := f.Attach(f.ctx, f.pod.path, vf, types.DeviceConfig{PodIfName: "net1"})
 	require.ErrorIs(t, err, ErrLinkGone)
 	require.Empty(t, f.requests.changes())
 
-	// It has a link that is not found, whatever driver made it.
+	// sysfs shows that the device has a link, so not finding it is an error with any driver.
 	for _, driver := range []string{"", "igbvf", "mlx5_vfio_pci"} {
 		_ = os.Remove(filepath.Join(pci, "driver"))
 		if driver != "" {
@@ -377,7 +380,7 @@ func TestWhatSysfsSaysIsVerified(t *testing.T) {
 	}
 	require.Equal(t, []string{"v0"}, f.host.names())
 
-	// Without a link there is none to wait for.
+	// Detach does not wait for a device that has no link.
 	require.NoError(t, os.RemoveAll(filepath.Join(pci, "net")))
 	for _, driver := range []string{"mlx5_vfio_pci", "vfio-pci", "pci-stub", ""} {
 		_ = os.Remove(filepath.Join(pci, "driver"))
@@ -387,9 +390,9 @@ func TestWhatSysfsSaysIsVerified(t *testing.T) {
 		require.NoError(t, f.Detach(f.ctx, f.pod.path, vf), driver)
 	}
 	require.NoError(t, os.RemoveAll(pci))
-	require.NoError(t, f.Detach(f.ctx, f.pod.path, vf), "nor off the bus")
+	require.NoError(t, f.Detach(f.ctx, f.pod.path, vf), "the device is no longer on the bus")
 
-	// Whatever a record says, it does not lead elsewhere in sysfs.
+	// A forged device name cannot escape to another directory in sysfs.
 	require.NoError(t, os.MkdirAll(filepath.Join(f.cfg.Sysfs, "class/net/v0"), 0o755))
 	vf.id.Device = "../../../class"
 	ctx, cancel := context.WithTimeout(f.ctx, 100*time.Millisecond)

@@ -22,14 +22,14 @@ import (
 
 // addressed is a device with addresses of its own on the host.
 type addressed struct {
-	device
+	fakeDevice
 	own nic.Addressing
 }
 
 func (a addressed) Addressing() nic.Addressing { return a.own }
 
-// own gives a link on the host addresses and routes, and returns them as they are read.
-func (f *fixture) own(dev device, addrs []string, routes ...netlink.Route) addressed {
+// own adds addresses and routes to a link on the host, and returns the device with them as the kernel reports them.
+func (f *fixture) own(dev fakeDevice, addrs []string, routes ...netlink.Route) addressed {
 	f.host.tb.Helper()
 	link := f.host.link(dev.name)
 	require.NoError(f.host.tb, f.host.LinkSetUp(link))
@@ -57,7 +57,7 @@ func (f *fixture) addressing(name string) nic.Addressing {
 	return own
 }
 
-// viaOf returns the routes of a table that go by a router.
+// viaOf returns the routes of a table that have a next hop.
 func (ns *testNS) viaOf(index, table int) []string {
 	ns.tb.Helper()
 	return slices.DeleteFunc(ns.routesOf(index, table), func(r string) bool { return !strings.Contains(r, " via ") })
@@ -68,8 +68,8 @@ func hostRoute(to, via string, table int) netlink.Route {
 	return netlink.Route{Dst: netipx.PrefixIPNet(r.To), Gw: r.Via.AsSlice(), Table: table}
 }
 
-// TestKeepAddresses has a NIC of a fabric keep in the pod what it has on the host: the routes of the main table there, and those of a
-// policy table, with those that the network derives, in a table of its own.
+// A fabric NIC keeps its host addresses and routes in the pod. Routes of the main table stay in the main table. Policy
+// routes and derived routes go into the link's own table.
 func TestKeepAddresses(t *testing.T) {
 	f := setup(t)
 	dev := f.own(f.host.addLink("v0"), []string{"10.1.2.5/31", "2001:db8::5/64"},
@@ -78,36 +78,41 @@ func TestKeepAddresses(t *testing.T) {
 		PodIfName: "net1", KeepAddresses: true, Network: "rail",
 		Joined: &types.Network{Derive: &policyroute.Config{DstPrefixLen: 16}},
 	}
-	for range 2 { // the second time it is there
+	for range 2 { // the second time, the link is already in the pod
 		att, err := f.Attach(f.ctx, f.pod.path, dev, config)
 		require.NoError(t, err)
 		require.ElementsMatch(t, []string{"10.1.2.5/31", "2001:db8::5/64"}, att.IPs)
 		require.Equal(t, []string{"192.0.2.0/24 via 10.1.2.4"}, f.pod.viaOf(att.IfIndex, unix.RT_TABLE_MAIN))
-		require.Equal(t, []string{"0.0.0.0/0 via 10.1.2.4", "10.1.0.0/16 via 10.1.2.4"}, f.pod.viaOf(att.IfIndex, firstTable+att.IfIndex))
+		require.Equal(t, []string{"0.0.0.0/0 via 10.1.2.4",
+			"10.1.0.0/16 via 10.1.2.4"}, f.pod.viaOf(att.IfIndex, firstTable+att.IfIndex))
 		require.Equal(t, []string{"10.1.2.5/32", "2001:db8::5/128"}, f.pod.rules())
 	}
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 	require.NoError(t, f.RemoveRules(f.pod.path, dev, config))
 	require.Empty(t, f.pod.rules())
-	require.Empty(t, f.addressing("v0").Routes, "a move takes them")
+	require.Empty(t, f.addressing("v0").Routes, "the kernel drops routes on a move")
 
-	// Without the parameter the pod gets nothing of it.
+	// Without keepAddresses, the pod gets none of the host's addresses and routes.
 	att, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	require.Empty(t, att.IPs)
 	require.Empty(t, f.pod.viaOf(att.IfIndex, unix.RT_TABLE_MAIN))
 }
 
-// A route that the pod has by another interface is not taken from it, and the NIC stays out.
+// If the pod has the same route through another interface, that route stays and the attach fails.
 func TestKeepAddressesFails(t *testing.T) {
 	f := setup(t)
 	dev := f.own(f.host.addLink("v0"), []string{"10.1.2.5/31"}, hostRoute("192.0.2.0/24", "10.1.2.4", 0), hostRoute("0.0.0.0/0", "10.1.2.4", 101))
 	f.pod.addLink("eth0")
 	eth0 := f.pod.link("eth0")
 	require.NoError(t, f.pod.LinkSetUp(eth0))
-	require.NoError(t, f.pod.RouteAdd(&netlink.Route{LinkIndex: eth0.Attrs().Index, Dst: netipx.PrefixIPNet(netip.MustParsePrefix("192.0.2.0/24"))}))
+	require.NoError(t,
+		f.pod.RouteAdd(&netlink.Route{LinkIndex: eth0.Attrs().Index,
+			Dst: netipx.PrefixIPNet(netip.MustParsePrefix("192.0.2.0/24"))}))
 	_, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{PodIfName: "net1", KeepAddresses: true})
-	require.ErrorContains(t, err, "add route to 192.0.2.0/24 via 10.1.2.4: there is another one to 192.0.2.0/24 already")
-	f.host.requireHome(dev.device)
+	require.ErrorContains(t, err,
+		"add route to 192.0.2.0/24 via 10.1.2.4: another route to 192.0.2.0/24 already exists")
+	require.ErrorIs(t, err, ErrPodConflict)
+	f.host.requireRestored(dev.fakeDevice)
 	require.Empty(t, f.pod.rules())
 }

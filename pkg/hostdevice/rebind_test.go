@@ -33,10 +33,10 @@ func userNetNS(t *testing.T) string {
 	return fmt.Sprintf("/proc/%d/ns/net", holder.Process.Pid)
 }
 
-// A NIC that has no driver to bind is not given to a pod after which its interface would have to be made anew.
-func TestWhatCannotBeRenewed(t *testing.T) {
+// A NIC without a driver to rebind is not given to a pod after which its interface would have to be recreated.
+func TestAddRefusesNICThatCannotBeRebound(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before, own := b.host.snapshot(), userNetNS(t)
 	for _, c := range []struct {
@@ -55,7 +55,7 @@ func TestWhatCannotBeRenewed(t *testing.T) {
 		if c.refused {
 			require.NotNil(t, failure, c)
 			require.Equal(t, int(types.ErrInvalidNetworkConfig), int(failure.Code))
-			require.Contains(t, failure.Msg, "it is no PCI or virtio device")
+			require.Contains(t, failure.Msg, "it is not a PCI or virtio device")
 			require.Contains(t, failure.Msg, "renewInterfaces: never in "+b.bin)
 		} else {
 			require.Nil(t, failure, c)
@@ -63,14 +63,14 @@ func TestWhatCannotBeRenewed(t *testing.T) {
 			_, _, failure = b.run(call)
 			require.Nil(t, failure, c)
 		}
-		b.requireHome(before)
+		b.requireRestored(before)
 	}
 }
 
-// The driver of a device stays that has more than this one interface, or that the node needs.
-func TestKeepsDriver(t *testing.T) {
+// The driver stays bound if a rebind would affect other interfaces or the node's own network, or could not succeed.
+func TestRebindObstacle(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	const device = "0000:03:00.0"
 	tree := fakeSysfs{t, t.TempDir()}
 	tree.device("pci", device, "igb", "net/"+nicName)
@@ -89,7 +89,7 @@ func TestKeepsDriver(t *testing.T) {
 	}
 	own := recordOf("own")
 	why := func() string {
-		why, err := c.keepsDriver(host, b.host.mustLink(nicName), own)
+		why, err := c.rebindObstacle(host, b.host.mustLink(nicName), own)
 		require.NoError(t, err)
 		return why
 	}
@@ -100,7 +100,7 @@ func TestKeepsDriver(t *testing.T) {
 	require.NoError(t, os.WriteFile(dir+"/sriov_numvfs", []byte("0\n"), 0o600))
 
 	require.NoError(t, os.WriteFile(dir+"/driver_override", []byte("vfio-pci\n"), 0o600))
-	require.Contains(t, why(), "so that igb would not take it again")
+	require.Contains(t, why(), "so igb could not bind to it again")
 	require.NoError(t, os.WriteFile(dir+"/driver_override", []byte("igb\n"), 0o600))
 
 	tree.device("pci", device, "", "physfn/net/pf")
@@ -113,7 +113,7 @@ func TestKeepsDriver(t *testing.T) {
 	require.Contains(t, why(), "other interfaces")
 	require.NoError(t, os.Remove(dir+"/net/eth2"))
 
-	other := recordOf("other") // whose interface the host's sysfs does not show
+	other := recordOf("other") // this interface is in a pod, so the host's sysfs does not show it
 	require.Contains(t, why(), "other interfaces")
 	require.NoError(t, store.remove(other.attachment()))
 	require.Empty(t, why())

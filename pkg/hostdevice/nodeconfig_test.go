@@ -20,22 +20,24 @@ func TestNodeConfig(t *testing.T) {
 	}
 	absent, err := readNodeConfig(file)
 	require.NoError(t, err)
-	require.Equal(t, &nodeConfig{StateDir: "/var/lib/cni/amd-host-device", LogFiles: []string{"/var/log/amd-host-device*.log"}, RenewInterfaces: "auto", file: file}, absent)
+	require.Equal(t, &nodeConfig{StateDir: "/var/lib/cni/amd-host-device",
+		LogFiles: []string{"/var/log/amd-host-device*.log"}, RenewInterfaces: "auto", file: file}, absent)
 	empty, err := read(`{}`)
 	require.NoError(t, err)
 	require.Equal(t, absent, empty)
 	full, err := read(`{"allowNodeNetwork": true, "stateDir": "/srv/cni", "logFiles": ["/var/log/cni/*.log"], "renewInterfaces": "never"}`)
 	require.NoError(t, err)
-	require.Equal(t, &nodeConfig{AllowNodeNetwork: true, StateDir: "/srv/cni", LogFiles: []string{"/var/log/cni/*.log"}, RenewInterfaces: "never", file: file}, full)
+	require.Equal(t, &nodeConfig{AllowNodeNetwork: true, StateDir: "/srv/cni",
+		LogFiles: []string{"/var/log/cni/*.log"}, RenewInterfaces: "never", file: file}, full)
 
 	for content, want := range map[string]string{
 		``:                                "EOF",
 		`{"stateDir": 1}`:                 "stateDir",
 		`{"stateDir": ""}`:                "stateDir is \"\"",
-		`{"stateDir": "srv"}`:             "allowed is an absolute path",
-		`{"stateDir": "/a/../b"}`:         "allowed is an absolute path",
-		`{"logDir": "/var/log"}`:          "allowed are the fields allowNodeNetwork, stateDir, logFiles and renewInterfaces",
-		`{"renewInterfaces": "Always"}`:   "allowed are auto, always and never",
+		`{"stateDir": "srv"}`:             "it must be an absolute path",
+		`{"stateDir": "/a/../b"}`:         "it must be an absolute path",
+		`{"logDir": "/var/log"}`:          "the valid fields are allowNodeNetwork, stateDir, logFiles and renewInterfaces",
+		`{"renewInterfaces": "Always"}`:   "it must be auto, always or never",
 		`{"allowNodeNetwork": "true"}`:    "allowNodeNetwork",
 		`{"logFiles": ["*.log"]}`:         "logFiles",
 		`{"logFiles": ["/var/log/*"]}`:    "logFiles",
@@ -44,7 +46,7 @@ func TestNodeConfig(t *testing.T) {
 		`{"allowNodeNetwork": true} true`: "something follows",
 	} {
 		_, err := read(content)
-		require.ErrorContains(t, err, "the node's file "+file, content)
+		require.ErrorContains(t, err, "node configuration "+file, content)
 		require.ErrorContains(t, err, want, content)
 	}
 
@@ -55,8 +57,8 @@ func TestNodeConfig(t *testing.T) {
 	require.ErrorContains(t, err, "a regular file")
 }
 
-// A pattern allows files, not ways to others.
-func TestLogFileIsNoLink(t *testing.T) {
+// A log file pattern allows regular files, but not symbolic links.
+func TestLogFileMustNotBeSymlink(t *testing.T) {
 	dir := t.TempDir()
 	node := &nodeConfig{LogFiles: []string{dir + "/*.log"}}
 	require.True(t, node.allowsLog(dir+"/x.log"))
@@ -67,11 +69,11 @@ func TestLogFileIsNoLink(t *testing.T) {
 	require.False(t, node.allowsLog(dir+"/z/x.log"))
 }
 
-// What a network configuration asks for and the node does not allow is refused by ADD and does not keep DEL from ending
-// the attachment.
-func TestNodeDecides(t *testing.T) {
+// If a network configuration requests something that the node does not allow, ADD fails, but DEL still releases the
+// attachment.
+func TestNodeConfigLimitsNetworkConfig(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	elsewhere := filepath.Join(t.TempDir(), "x.log")
@@ -82,14 +84,15 @@ func TestNodeDecides(t *testing.T) {
 	for _, part := range []string{"stateDir", b.stateDir, "logFile", "/var/log/amd-host-device*.log", filepath.Join(b.bin, "node.json")} {
 		require.Contains(t, failure.Msg, part)
 	}
-	b.requireHome(before)
+	b.requireRestored(before)
 
 	b.must("ADD", b.single())
-	require.Contains(t, b.must("DEL", greedy), "Parts of the configuration are ignored")
-	b.requireHome(before)
+	require.Contains(t, b.must("DEL", greedy), "Ignoring invalid parts of the configuration")
+	b.requireRestored(before)
 	require.NoFileExists(t, elsewhere)
 
-	// A file that cannot be trusted decides nothing, and nothing goes on without it: the records may be elsewhere.
+	// An untrusted node configuration fails every call. The defaults are no fallback, because the records may be in
+	// another directory.
 	b.must("ADD", b.single())
 	require.NoError(t, os.Chmod(filepath.Join(b.bin, "node.json"), 0o666))
 	for verb, code := range map[string]uint{"ADD": types.ErrIOFailure, "DEL": types.ErrIOFailure, "STATUS": types.ErrPluginNotAvailable} {
@@ -101,5 +104,5 @@ func TestNodeDecides(t *testing.T) {
 	b.node()
 	require.NoError(t, os.Chmod(filepath.Join(b.bin, "node.json"), 0o600))
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// disguise changes all of the NIC in the pod that tells it from other links of its kind, and puts one beside it.
-func (b *bed) disguise() {
+// changeIdentity changes every property that distinguishes the NIC in the pod from other links of its kind, and adds a
+// similar link under its former name.
+func (b *testbed) changeIdentity() {
 	b.t.Helper()
 	link := b.pod.mustLink("net1")
 	require.NoError(b.t, b.pod.LinkSetDown(link))
@@ -22,24 +23,24 @@ func (b *bed) disguise() {
 	b.pod.veth("net1", b.leaf, "port9")
 }
 
-// A NIC without hardware comes home although the pod has changed its MAC, its alias and its name: it would end with the
-// namespace.
-func TestDisguisedNIC(t *testing.T) {
+// A virtual NIC returns to the host even if the pod has changed its MAC address, alias and name. Otherwise it would be
+// destroyed with the namespace.
+func TestVirtualNICWithChangedIdentity(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	before := b.host.snapshot()
 	b.must("ADD", b.single())
-	b.disguise()
+	b.changeIdentity()
 	b.must("DEL", b.single())
-	b.requireHome(before)
+	b.requireRestored(before)
 	require.NotNil(t, b.pod.link("net1"), "the pod's own link stays")
 }
 
-// Where the index is another link's by now, of another kind, that link is not taken.
+// If a link of another kind now has the NIC's index, DEL does not take that link.
 func TestIndexOfAnotherLink(t *testing.T) {
 	t.Parallel()
-	b := newBed(t)
+	b := newTestbed(t)
 	b.host.address(nicName, "10.1.2.130/25")
 	b.must("ADD", b.single())
 	index := b.pod.mustLink("net1").Attrs().Index

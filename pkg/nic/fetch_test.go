@@ -27,7 +27,7 @@ func open(t *testing.T, path string) *Place {
 	return p
 }
 
-// makeNIC makes a link of the host that is known by its alias, and returns what it is and has.
+// makeNIC creates a link on the host that its alias identifies, and returns its identity and state.
 func makeNIC(t *testing.T, host *Place, name string) (Identity, State) {
 	t.Helper()
 	alias := "mark of " + name
@@ -49,14 +49,15 @@ func send(t *testing.T, from, to *Place, id Identity, name string) {
 
 func TestFetch(t *testing.T) {
 	host, pod, nested := open(t, testenv.NetNS(t)), open(t, testenv.NetNS(t)), open(t, testenv.NetNS(t))
-	require.NoError(t, unix.Unmount(nested.NS.Path, unix.MNT_DETACH), "nothing but this process's descriptor leads to it")
+	require.NoError(t, unix.Unmount(nested.NS.Path, unix.MNT_DETACH),
+		"only this process's descriptor refers to the namespace")
 	id, want := makeNIC(t, host, "d0")
 	fetch := func(named ...string) {
 		t.Helper()
 		link, err := host.Fetch(t.Context(), Search{ID: id, Want: want, Named: named})
 		require.NoError(t, err)
 		require.True(t, id.Matches(link))
-		require.Equal(t, "d0", link.Attrs().Name, "the move gives the name")
+		require.Equal(t, "d0", link.Attrs().Name, "the move restores the name")
 		taken, err := host.Restore(link, want)
 		require.NoError(t, err)
 		require.Empty(t, taken)
@@ -64,17 +65,17 @@ func TestFetch(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, Read(link))
 	}
-	fetch() // it is home
+	fetch() // the NIC is already on the host
 
 	send(t, host, pod, id, "net1")
 	fetch("", host.NS.Path, pod.NS.Path+"-gone", pod.NS.Path)
 
-	// A pod may move it into a namespace of its own.
+	// A pod may move the NIC into a namespace of its own.
 	send(t, host, pod, id, "net1")
 	send(t, pod, nested, id, "net2")
 	fetch(pod.NS.Path)
 
-	// What is not accepted is left where it is, and is not taken for gone or lost.
+	// A link that Accept rejects stays where it is, and a later Fetch still finds it.
 	send(t, host, nested, id, "net1")
 	link, err := host.Fetch(t.Context(), Search{ID: id, Want: want, Accept: func(ns netnamespace.ID, _ netlink.Link) bool {
 		return ns != nested.NS.ID
@@ -84,8 +85,8 @@ func TestFetch(t *testing.T) {
 	fetch()
 }
 
-// Who has no time left has not looked everywhere: that is not to be taken for a link that is gone.
-func TestFetchWithoutTime(t *testing.T) {
+// A cancelled Fetch has not searched everywhere, so it must not report the link as gone.
+func TestFetchCancelled(t *testing.T) {
 	host, pod := open(t, testenv.NetNS(t)), open(t, testenv.NetNS(t))
 	id, want := makeNIC(t, host, "d0")
 	send(t, host, pod, id, "net1")
@@ -96,7 +97,7 @@ func TestFetchWithoutTime(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func TestFetchOfALinkThatDied(t *testing.T) {
+func TestFetchDeletedLink(t *testing.T) {
 	host := open(t, testenv.NetNS(t))
 	id, want := makeNIC(t, host, "d0")
 	link, err := host.Find(id, nil)
@@ -114,7 +115,7 @@ func TestRestoreNames(t *testing.T) {
 	link, err := host.Find(id, nil)
 	require.NoError(t, err)
 	require.NoError(t, host.Change(link.Attrs().Index, rtlink.Change{Name: "net1"}))
-	require.NoError(t, host.AddAltName(link.Attrs().Index, "d0"), "its own name as an alternative one")
+	require.NoError(t, host.AddAltName(link.Attrs().Index, "d0"), "add the original name as an alternative name")
 	_, _ = makeNIC(t, host, "other")
 	other, err := host.ByName("other")
 	require.NoError(t, err)
@@ -150,8 +151,8 @@ func TestRestoreNames(t *testing.T) {
 	}
 }
 
-// What was not known when the state was recorded stays as it is.
-func TestRestoreLeavesWhatIsNotKnown(t *testing.T) {
+// A property that is missing from the recorded state stays unchanged.
+func TestRestoreKeepsUnrecordedProperties(t *testing.T) {
 	host := open(t, testenv.NetNS(t))
 	id, _ := makeNIC(t, host, "d0")
 	link, err := host.Find(id, nil)
@@ -170,7 +171,7 @@ func TestRestoreLeavesWhatIsNotKnown(t *testing.T) {
 	require.Equal(t, before, Read(link))
 }
 
-// sysfs says whether a device has a link in any namespace, whichever driver it is bound to.
+// sysfs shows whether a device has a link in any namespace, whichever driver it is bound to.
 func TestLinkless(t *testing.T) {
 	root := t.TempDir()
 	p := &Place{sysfs: root}
@@ -181,7 +182,7 @@ func TestLinkless(t *testing.T) {
 	require.Equal(t, "the device is not on the pci bus any more", p.linkless(id))
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "net"), 0o755))
 	require.NoError(t, os.Symlink("../../../bus/pci/drivers/mlx5_vfio_pci", filepath.Join(dir, "driver")))
-	require.Empty(t, p.linkless(id), "a link in another namespace")
+	require.Empty(t, p.linkless(id), "the link is in another namespace")
 	require.NoError(t, os.Remove(filepath.Join(dir, "net")))
 	require.Equal(t, "the device is bound to mlx5_vfio_pci and has no interface", p.linkless(id))
 	require.NoError(t, os.Remove(filepath.Join(dir, "driver")))

@@ -19,26 +19,27 @@ import (
 )
 
 const (
-	// HostReturnTimeout is how long the kernel has to put the hardware of a dead namespace on the host. It takes some
-	// tens of milliseconds, or seconds on a node that takes many namespaces apart.
-	HostReturnTimeout  = 5 * time.Second
-	homecomingInterval = 10 * time.Millisecond
+	// HostReturnTimeout is how long to wait for the kernel to move the hardware links of a destroyed namespace to the
+	// host. That takes tens of milliseconds, or seconds on a node that is cleaning up many namespaces.
+	HostReturnTimeout      = 5 * time.Second
+	hostReturnPollInterval = 10 * time.Millisecond
 )
 
-// ErrUnreachable is returned by [Place.Fetch] when the link of a device that has one is not to be found.
+// ErrUnreachable is returned by [Place.Fetch] when a device has a link but the link cannot be found.
 var ErrUnreachable = errors.New("its link is in no namespace that can be reached")
 
-// Search is what is looked for by [Place.Fetch], and where.
+// Search specifies which NIC [Place.Fetch] looks for, and where.
 type Search struct {
 	ID Identity
-	// Want is what the NIC is to be on the host.
+	// Want is the state that the NIC should have on the host.
 	Want State
-	// Named are paths of namespaces where it is looked for first. One that is gone, or the host's own, is passed over.
+	// Named lists the paths of the namespaces to search first. A namespace that no longer exists, or that is the
+	// host's, is skipped.
 	Named []string
-	// Accept, which may be nil, has to take a link of a namespace other than the host's too.
+	// Accept, if not nil, must also approve a matching link that is found outside the host's namespace.
 	Accept func(netnamespace.ID, netlink.Link) bool
-	// Left is where a NIC without hardware was left, zero if that is not known. It is known again there by its index and kind,
-	// whatever else it was made to look like.
+	// Left is where a virtual NIC was last known to be, or zero if that is unknown. At that spot, the NIC is recognized
+	// by its index and kind alone, whatever else the pod has changed.
 	Left Spot
 }
 
@@ -48,14 +49,14 @@ type Spot struct {
 	Index int
 }
 
-// Fetch brings a NIC home and returns its link on the host. Its names and state are for [Place.Restore] to complete; what
-// one request can do together with the move is done. A link that is home already is left alone. It returns nil, without
-// an error, for a link that does not exist any more, which is logged.
+// Fetch moves a NIC to the host and returns its link there. The move restores as much state as one request can; call
+// [Place.Restore] for the rest. Fetch does not change a link that is already on the host. If the link no longer exists,
+// Fetch logs that and returns nil without an error.
 func (p *Place) Fetch(ctx context.Context, s Search) (netlink.Link, error) {
 	if link, err := p.FindHinted(s.ID, nil); link != nil || err != nil {
 		return link, err
 	}
-	// What keeps a namespace from being searched is an error only if the NIC is nowhere else.
+	// A failure to search a namespace is an error only if the NIC is found nowhere else.
 	var unsearched error
 	search := func(ns *netnamespace.Namespace) (netlink.Link, error) {
 		link, searched, err := p.takeFrom(ns, s)
@@ -89,7 +90,7 @@ func (p *Place) Fetch(ctx context.Context, s Search) (netlink.Link, error) {
 	}
 	if s.ID.Physical() {
 		if why := p.linkless(s.ID); why != "" {
-			p.log.Warn("There is no link to bring home", "nic", s.ID.String(), "reason", why)
+			p.log.Warn("The device has no link to return to the host", "nic", s.ID.String(), "reason", why)
 			return nil, nil
 		}
 	}
@@ -109,25 +110,26 @@ func (p *Place) Fetch(ctx context.Context, s Search) (netlink.Link, error) {
 		p.log.Info("The link is gone with the network namespace that it was in", "nic", s.ID.String())
 		return nil, nil
 	}
-	return p.awaitHomecoming(ctx, s.ID)
+	return p.awaitReturn(ctx, s.ID)
 }
 
-// awaitHomecoming waits for the kernel to put the link of a dead namespace on the host.
-func (p *Place) awaitHomecoming(ctx context.Context, id Identity) (netlink.Link, error) {
+// awaitReturn waits for the kernel to move the link of a destroyed namespace to the host.
+func (p *Place) awaitReturn(ctx context.Context, id Identity) (netlink.Link, error) {
 	ctx, cancel := context.WithTimeout(ctx, HostReturnTimeout)
 	defer cancel()
 	for {
 		if link, err := p.Find(id, nil); link != nil || err != nil {
 			return link, err
 		}
-		if !pause.For(ctx, homecomingInterval) {
+		if !pause.For(ctx, hostReturnPollInterval) {
 			return nil, ErrUnreachable
 		}
 	}
 }
 
-// takeFrom moves the NIC from another namespace to the host, nil if it is not there. searched says whether that is known.
-func (p *Place) takeFrom(ns *netnamespace.Namespace, s Search) (home netlink.Link, searched bool, err error) {
+// takeFrom moves the NIC from another namespace to the host. It returns nil if the NIC is not in that namespace.
+// searched is false if the namespace could not be searched.
+func (p *Place) takeFrom(ns *netnamespace.Namespace, s Search) (onHost netlink.Link, searched bool, err error) {
 	conn, err := rtlink.Dial(p.log, ns)
 	if err != nil {
 		return nil, false, err
@@ -141,11 +143,11 @@ func (p *Place) takeFrom(ns *netnamespace.Namespace, s Search) (home netlink.Lin
 	if err != nil || link == nil {
 		return nil, err == nil, err
 	}
-	home, err = p.MoveToHost(from, link, s.ID, s.Want)
-	return home, true, err
+	onHost, err = p.MoveToHost(from, link, s.ID, s.Want)
+	return onHost, true, err
 }
 
-// findLeft returns the link at the spot where a NIC without hardware was left.
+// findLeft returns the link at the spot where a virtual NIC was last known to be.
 func (p *Place) findLeft(s Search) (netlink.Link, error) {
 	if s.Left.Index <= 0 || s.ID.Physical() || s.ID.Device != "" {
 		return nil, nil
@@ -157,14 +159,14 @@ func (p *Place) findLeft(s Search) (netlink.Link, error) {
 	return link, nil
 }
 
-// MoveToHost moves a link of another namespace to the host with one request, and as much of the state as that can do. What
-// the request did not do is for [Place.Restore].
+// MoveToHost moves a link from another namespace to the host with one request, which also restores as much state as it
+// can. Call [Place.Restore] for the rest.
 func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want State) (netlink.Link, error) {
 	attrs := link.Attrs()
 	if err := from.removeStacked(attrs.Index); err != nil {
 		return nil, err
 	}
-	// Names that the pod gave must neither stop the move nor arrive on the host.
+	// Alternative names that the pod added must neither block the move nor appear on the host.
 	for _, alt := range attrs.AltNames {
 		if !slices.Contains(want.AltNames, alt) {
 			if err := from.RemoveAltName(attrs.Index, alt); err != nil {
@@ -172,16 +174,17 @@ func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want Sta
 			}
 		}
 	}
-	if err := from.removeXDP(link, want); err != nil && !errors.Is(err, unix.EBUSY) { // Restore says that it stays
+	// Restore logs a program that stays.
+	if err := from.removeXDP(link, want); err != nil && !errors.Is(err, unix.EBUSY) {
 		return nil, err
 	}
 	move := Difference(link, want)
 	var err error
-	if move.Name, err = p.nameForArrival(want.Name); err != nil {
+	if move.Name, err = p.nameAfterMove(want.Name); err != nil {
 		return nil, err
 	}
 	move.To = p.NS
-	move.Mask |= unix.IFF_UP // the kernel takes a link down that moves
+	move.Mask |= unix.IFF_UP // the kernel sets a link down when it moves
 	err = from.Change(attrs.Index, move)
 	if errors.Is(err, unix.EEXIST) {
 		if _, altErr := from.RemoveTakenAltNames(p, link); altErr != nil {
@@ -189,22 +192,24 @@ func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want Sta
 		}
 	}
 	if err != nil {
-		// The kernel stops at what it does not take. What remains to be done is done on the host, the move is not left.
-		if here, lookErr := from.ByIndex(attrs.Index); lookErr == nil && here != nil && id.MatchesInKnownNamespace(here) {
+		// The kernel stops at the first attribute that it refuses. If the link has not moved, move it without the other
+		// changes, which Restore makes on the host.
+		here, lookErr := from.ByIndex(attrs.Index)
+		if lookErr == nil && here != nil && id.MatchesInKnownNamespace(here) {
 			if err := from.Change(attrs.Index, rtlink.Change{To: p.NS, Name: TempNamePattern}); err != nil {
 				return nil, fmt.Errorf("move link %q from %s to the host: %w", attrs.Name, from.NS.Path, err)
 			}
 		}
 	}
-	home, err := p.Find(id, nil)
-	if err == nil && home == nil {
+	onHost, err := p.Find(id, nil)
+	if err == nil && onHost == nil {
 		err = fmt.Errorf("link %q is not on the host after its move from %s", attrs.Name, from.NS.Path)
 	}
-	return home, err
+	return onHost, err
 }
 
-// nameForArrival returns the name or pattern that a link is given that comes from elsewhere.
-func (p *Place) nameForArrival(want string) (string, error) {
+// nameAfterMove returns the name, or the name pattern, for a link that moves into this namespace.
+func (p *Place) nameAfterMove(want string) (string, error) {
 	if ValidateName(want) != nil {
 		return TempNamePattern, nil
 	}
@@ -218,11 +223,12 @@ func (p *Place) nameForArrival(want string) (string, error) {
 	return want, nil
 }
 
-// RemoveTakenAltNames removes those alternative names of a link here that another link has there.
+// RemoveTakenAltNames removes those alternative names of a link in this namespace that another link uses in the
+// namespace there.
 func (p *Place) RemoveTakenAltNames(there *Place, link netlink.Link) (removed bool, err error) {
 	index := link.Attrs().Index
 	if here, err := p.ByIndex(index); err != nil || here == nil || here.Attrs().Name != link.Attrs().Name {
-		return false, err // it has moved: what is found there would be the link itself
+		return false, err // the link has moved, so a lookup there would find the link itself
 	}
 	for _, alt := range link.Attrs().AltNames {
 		other, err := there.ByName(alt)

@@ -1,0 +1,293 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+)
+
+// HostIndex returns the index of the device's link on the host, or 0 if the link is not there. The kernel does not
+// reuse an index for another link until the node reboots.
+func (m *Mover) HostIndex(ctx context.Context, dev types.Device) (int, error) {
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	host, err := m.openHost()
+	if err != nil {
+		return 0, err
+	}
+	defer host.Close()
+	link, err := host.Find(dev.Link(), nil)
+	if err != nil || link == nil {
+		return 0, err
+	}
+	return link.Attrs().Index, nil
+}
+
+// Attach moves the device's link from the host into the network namespace at netnsPath, sets the configured name and
+// MTU, and brings the link up. Without a configured name, the link keeps its name. Attach is idempotent: a link that is
+// already in the pod gets its name and state again, but keeps the MTU that the pod may have set. The caller fills in
+// the attachment's SandboxID.
+//
+// For a hardware device, Attach moves the link only if it still has the given index, as returned by [Mover.HostIndex].
+//
+// Attach removes alternative names that conflict with names in the pod, and [Mover.Detach] restores them. When Attach
+// fails, the link is back on the host with its original name, MTU, MAC address, alternative names and state. The error
+// is or wraps [*NameTakenError], [ErrLinkGone], [ErrLinkReplaced], [ErrHostNamespace] or the kernel's error.
+// See also [ErrPodConflict].
+func (m *Mover) Attach(
+	ctx context.Context, netnsPath string, dev types.Device, index int, config types.DeviceConfig,
+) (*types.Attachment, error) {
+	att, err := m.attach(ctx, netnsPath, dev, index, config)
+	if err != nil {
+		return nil, fmt.Errorf("attach device %s: %w", dev.IfName(), err)
+	}
+	return att, nil
+}
+
+func (m *Mover) attach(
+	ctx context.Context, netnsPath string, dev types.Device, index int, config types.DeviceConfig,
+) (*types.Attachment, error) {
+	podIfName := config.PodIfName
+	id := dev.Link()
+	if id.IsZero() {
+		return nil, errors.New("it has no link")
+	}
+	if podIfName != "" {
+		if err := types.ValidatePodIfName(podIfName); err != nil {
+			return nil, err
+		}
+	}
+	host, err := m.openHost()
+	if err != nil {
+		return nil, err
+	}
+	defer host.Close()
+	pod, err := m.openPod(netnsPath, host.NS.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer pod.Close()
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+
+	link, err := host.Find(id, nil)
+	if err != nil {
+		return nil, err
+	}
+	if link == nil {
+		att, err := m.configureInPod(pod, dev, config)
+		if err == nil {
+			err = m.enterRDMA(host, pod, dev, att.IfName, config)
+		}
+		return att, err
+	}
+	if id.Physical() && link.Attrs().Index != index {
+		return nil, ErrLinkReplaced
+	}
+	name := podIfName
+	if name == "" {
+		name = link.Attrs().Name
+	}
+	if taken, err := pod.ByName(name); err != nil {
+		return nil, err
+	} else if taken != nil {
+		return nil, &NameTakenError{Name: name}
+	}
+
+	before := m.targetFor(dev.IfName(), id, nic.Read(link))
+	var att *types.Attachment
+	err = m.leaveRDMA(host, dev)
+	if err == nil {
+		att, err = m.moveAndConfigure(host, pod, link, name, dev, config)
+	}
+	if err == nil {
+		err = m.enterRDMA(host, pod, dev, name, config)
+	}
+	if err == nil {
+		return att, nil
+	}
+	before.index = link.Attrs().Index
+	undoErr := m.undo(host, pod, before, ruleSources(dev, config))
+	if undoErr == nil {
+		undoErr = m.returnRDMA(host, pod, dev)
+	}
+	if undoErr != nil {
+		// Only undoErr is wrapped: this is a problem of the node, even if the pod caused the first failure.
+		return nil, fmt.Errorf("%v; returning the link to the host failed too: %w", err, undoErr)
+	}
+	return nil, err
+}
+
+// moveAndConfigure moves the link into the pod and configures it there.
+func (m *Mover) moveAndConfigure(
+	host, pod *nic.Place, link netlink.Link, name string, dev types.Device, config types.DeviceConfig,
+) (*types.Attachment, error) {
+	if err := m.moveIn(host, pod, link, name, config); err != nil {
+		return nil, err
+	}
+	// The name was free and the kernel accepted it, so the name identifies the link even if its index has changed.
+	link, err := pod.ByName(name)
+	if err == nil && link == nil {
+		err = fmt.Errorf("link %q disappeared after it was moved into the pod", name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if config.InPod() == nil {
+		return attachment(pod.NS.Path, link, nil), nil
+	}
+	if err := m.bringUp(pod, link, dev, config, false); err != nil {
+		return nil, err
+	}
+	return m.describeAttachment(pod, link)
+}
+
+// bringUp brings a link up in the pod and configures it. See [configure] for resuming.
+func (m *Mover) bringUp(
+	pod *nic.Place, link netlink.Link, dev types.Device, config types.DeviceConfig, resuming bool,
+) error {
+	attrs, n := link.Attrs(), config.InPod()
+	if err := m.writeSysctls(pod.NS, attrs.Name, n.Interface); err != nil {
+		return err
+	}
+	if err := pod.Change(attrs.Index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
+		return fmt.Errorf("bring link %q up in %s: %w", attrs.Name, pod.NS.Path, err)
+	}
+	if err := configure(pod, attrs.Index, config, resuming); err != nil {
+		return err
+	}
+	return m.copyHostAddressing(pod, attrs.Index, dev, config, resuming)
+}
+
+// describeAttachment returns the attachment of a link, including its current addresses.
+func (m *Mover) describeAttachment(pod *nic.Place, link netlink.Link) (*types.Attachment, error) {
+	ips, err := addresses(pod, link.Attrs().Index)
+	if err != nil {
+		return nil, err
+	}
+	return attachment(pod.NS.Path, link, ips), nil
+}
+
+// moveIn moves the link with one request, which also brings the link up unless it must be configured first. The kernel
+// checks names late: it refuses the move if an alternative name exists in the target namespace, but it refuses a rename
+// only after it has moved the link.
+func (m *Mover) moveIn(host, pod *nic.Place, link netlink.Link, name string, config types.DeviceConfig) error {
+	attrs := link.Attrs()
+	if slices.Contains(attrs.AltNames, name) {
+		if err := host.RemoveAltName(attrs.Index, name); err != nil {
+			return err
+		}
+	}
+	if err := host.RemoveXDP(link); err != nil {
+		m.log.Warn("Cannot detach the host's XDP program; it stays on the interface in the pod",
+			"interface", attrs.Name, "error", err)
+	}
+	into := rtlink.Change{To: pod.NS, MTU: config.MTU(), Name: name, Flags: unix.IFF_UP, Mask: unix.IFF_UP}
+	if config.InPod() != nil {
+		into.Flags = 0
+	}
+	crashpoint.Here(crashpoint.AttachBefore)
+	err := host.Change(attrs.Index, into)
+	crashpoint.Here(crashpoint.AttachMoved)
+	if errors.Is(err, unix.EEXIST) {
+		removed, altErr := host.RemoveTakenAltNames(pod, link)
+		if altErr != nil {
+			return altErr
+		}
+		if removed {
+			err = host.Change(attrs.Index, into)
+		}
+	}
+	switch {
+	case errors.Is(err, unix.EEXIST):
+		return &NameTakenError{Name: name}
+	case err != nil:
+		return fmt.Errorf("move link %q into %s as %q and bring it up: %w", attrs.Name, pod.NS.Path, name, err)
+	}
+	return nil
+}
+
+// undo reverts a failed Attach. A rule that cannot be removed selects an empty table, so that failure does not stop the
+// link from returning to the host.
+func (m *Mover) undo(host, pod *nic.Place, to restoreTarget, sources []netip.Addr) error {
+	return errors.Join(m.moveBack(host, pod, to), removeRules(pod, sources))
+}
+
+// moveBack returns a link to the host from the pod, or restores it if it has not left yet. A new link that has replaced
+// it in the meantime is left unchanged.
+func (m *Mover) moveBack(host, pod *nic.Place, to restoreTarget) error {
+	link, err := pod.Find(to.id, nil)
+	if err != nil {
+		return err
+	}
+	if link != nil {
+		link, err = host.MoveToHost(pod, link, to.id, to.want)
+	} else {
+		link, err = host.Find(to.id, nil)
+		if link != nil && to.id.Physical() && to.index != 0 && link.Attrs().Index != to.index {
+			return ErrLinkReplaced
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if link == nil {
+		return ErrLinkGone
+	}
+	return m.restore(host, link, to)
+}
+
+// configureInPod names a link that is already in the pod, brings it up and adds the configuration that it lacks.
+func (m *Mover) configureInPod(pod *nic.Place, dev types.Device, config types.DeviceConfig) (*types.Attachment, error) {
+	name := config.PodIfName
+	link, err := pod.Find(dev.Link(), nil)
+	if err != nil {
+		return nil, err
+	}
+	if link == nil {
+		return nil, ErrLinkGone
+	}
+	attrs := link.Attrs()
+	want := rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}
+	if name != "" && attrs.Name != name {
+		taken, err := pod.ByName(name)
+		if err != nil {
+			return nil, err
+		}
+		if taken != nil && taken.Attrs().Index != attrs.Index {
+			return nil, &NameTakenError{Name: name}
+		}
+		if slices.Contains(attrs.AltNames, name) {
+			if err := pod.RemoveAltName(attrs.Index, name); err != nil {
+				return nil, err
+			}
+		}
+		want.Name, attrs.Name = name, name
+	}
+	if want.Name != "" || attrs.RawFlags&unix.IFF_UP == 0 {
+		if err := pod.ChangeInPlace(attrs.Index, want); err != nil {
+			return nil, fmt.Errorf("name link %q and bring it up in %s: %w", attrs.Name, pod.NS.Path, err)
+		}
+	}
+	if config.InPod() != nil {
+		if err := m.bringUp(pod, link, dev, config, true); err != nil {
+			return nil, err
+		}
+	}
+	return m.describeAttachment(pod, link)
+}

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// Detach returns the device's link to the host and restores [types.Device.HostState], as [nic.Place.Restore] does.
+// Detach is idempotent: it does not change a link that is already on the host in the right state.
+//
+// Detach looks for the link in the namespace at netnsPath first, and then everywhere else ([nic.Place.Fetch]). The path
+// may be empty or no longer exist. Detach succeeds if the link no longer exists, and returns [ErrUnreachable] if the
+// link exists but cannot be found.
+//
+// It is not an error if another link on the host has taken the name or an alternative name, because the pod cannot fix
+// that. The link gets a temporary name such as netdrv0 and a warning is logged. [Mover.Repair] or a later Detach
+// renames the link when its name is free.
+func (m *Mover) Detach(ctx context.Context, netnsPath string, dev types.Device) error {
+	if dev.Link().IsZero() {
+		return nil
+	}
+	if err := m.detach(ctx, netnsPath, dev); err != nil {
+		return fmt.Errorf("detach device %s: %w", dev.IfName(), err)
+	}
+	return nil
+}
+
+func (m *Mover) detach(ctx context.Context, netnsPath string, dev types.Device) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	host, err := m.openHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	want := dev.HostState()
+	if want.Name == "" {
+		want.Name = dev.KernelIfName()
+	}
+	to := m.targetFor(dev.IfName(), dev.Link(), want)
+	crashpoint.Here(crashpoint.DetachBefore)
+	link, err := host.Fetch(ctx, nic.Search{ID: to.id, Want: to.want, Named: []string{netnsPath}})
+	crashpoint.Here(crashpoint.DetachMoved)
+	if err != nil || link == nil {
+		return err
+	}
+	err = m.restore(host, link, to)
+	crashpoint.Here(crashpoint.DetachRestored)
+	if err != nil || device.InfoOf(dev).RDMADevice().Name == "" {
+		return err
+	}
+	pod, err := m.openPod(netnsPath, host.NS.ID)
+	switch {
+	case err == nil:
+		defer pod.Close()
+	case !errors.Is(err, netnamespace.ErrNone) && !errors.Is(err, ErrHostNamespace):
+		return err
+	}
+	return m.returnRDMA(host, pod, dev)
+}
+
+// RemoveRules removes the routing rules that the device's link left behind in a pod's network namespace. It is not an
+// error if the path is empty or the namespace no longer exists.
+func (m *Mover) RemoveRules(netnsPath string, dev types.Device, config types.DeviceConfig) error {
+	sources := ruleSources(dev, config)
+	if netnsPath == "" || len(sources) == 0 {
+		return nil
+	}
+	host, err := m.openHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	pod, err := m.openPod(netnsPath, host.NS.ID)
+	if errors.Is(err, netnamespace.ErrNone) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer pod.Close()
+	return removeRules(pod, sources)
+}
+
+// restore restores the original state of a link on the host.
+func (m *Mover) restore(host *nic.Place, link netlink.Link, to restoreTarget) error {
+	taken, err := host.Restore(link, to.want)
+	if err != nil {
+		return err
+	}
+	m.trackTakenNames(to, taken)
+	return nil
+}

@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+)
+
+// ErrPodConflict matches, with [errors.Is], an error of [Mover.Attach] that the pod or its claim caused, and not the
+// node: the pod already has the interface name or a route, or the gateway of an inline route is unreachable.
+// It does not match if the link could not be returned to the host afterwards.
+var ErrPodConflict = errors.New("the device's configuration conflicts with the pod's network")
+
+// podConflict makes an error match [ErrPodConflict] without changing its message.
+type podConflict struct{ error }
+
+func (e podConflict) Unwrap() []error { return []error{e.error, ErrPodConflict} }
+
+// Is makes a NameTakenError match [ErrPodConflict].
+func (e *NameTakenError) Is(target error) bool { return target == ErrPodConflict }
+
+// isUnreachableGateway reports whether the kernel refused a route because of its next hop. IPv4 reports ENETUNREACH and
+// IPv6 reports EHOSTUNREACH. EINVAL means that the address cannot be a next hop, such as a broadcast address.
+func isUnreachableGateway(err error) bool {
+	return errors.Is(err, unix.ENETUNREACH) || errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.EINVAL)
+}

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/osthread"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// sysctls returns the values to write for an interface, keyed by path below /proc/sys/net. The files are used instead
+// of netlink because accept_ra has no netlink request, and because the kernel does more on a write to a file than on
+// the equivalent request.
+func sysctls(name string, s types.InterfaceSettings) map[string]string {
+	files := map[string]string{"ipv6/conf/" + name + "/accept_ra": "0"}
+	set := func(file string, value *int) {
+		if value != nil {
+			files[file] = strconv.Itoa(*value)
+		}
+	}
+	set("ipv4/conf/"+name+"/arp_ignore", s.ARPIgnore)
+	set("ipv4/conf/"+name+"/arp_announce", s.ARPAnnounce)
+	set("ipv4/conf/"+name+"/rp_filter", s.RPFilter)
+	set("ipv6/conf/"+name+"/accept_ra", s.AcceptRA)
+	if s.Forwarding != nil {
+		value := "0"
+		if *s.Forwarding {
+			value = "1"
+		}
+		files["ipv4/conf/"+name+"/forwarding"], files["ipv6/conf/"+name+"/forwarding"] = value, value
+	}
+	return files
+}
+
+// writeSysctls writes the sysctls of an interface in a network namespace. The files show the namespace of the thread
+// that opens them, so the writing thread enters the namespace first.
+func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, s types.InterfaceSettings) error {
+	files := sysctls(name, s)
+	err := osthread.Run(func() error {
+		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
+			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
+		}
+		for _, file := range slices.Sorted(maps.Keys(files)) {
+			err := os.WriteFile(filepath.Join(m.cfg.NetSysctls, file), []byte(files[file]), 0)
+			if errors.Is(err, os.ErrNotExist) && strings.HasPrefix(file, "ipv6/") {
+				continue // the kernel or the namespace has no IPv6
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("set the sysctls of interface %s: %w", name, err)
+	}
+	return nil
+}
