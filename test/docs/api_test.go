@@ -20,7 +20,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// yamlBlocks returns the YAML blocks with a mark.
+// yamlBlocks returns the YAML blocks that have the given mark.
 func yamlBlocks(t *testing.T, mark string) []Block {
 	t.Helper()
 	all, err := Blocks(root)
@@ -35,14 +35,14 @@ func yamlBlocks(t *testing.T, mark string) []Block {
 	return found
 }
 
-// TestParts says that what is no whole object is at least a mapping.
+// TestParts checks that each YAML fragment is a valid mapping.
 func TestParts(t *testing.T) {
 	for _, b := range yamlBlocks(t, Part) {
 		require.NoError(t, yaml.UnmarshalStrict([]byte(b.Text), &map[string]any{}), b)
 	}
 }
 
-// TestAPIDocs has a real API server check all objects on the pages and in the examples, as kubectl does for a user.
+// TestAPIDocs validates all objects of the pages and examples against a real API server.
 func TestAPIDocs(t *testing.T) {
 	bin := testenv.KubeBin(t)
 	server, err := lab.StartControlPlane(t.Context(), lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{bin}})
@@ -60,17 +60,17 @@ func TestAPIDocs(t *testing.T) {
 	}
 	require.NoError(t, kubectl("", "apply", "--server-side", "-f", "api/crds"))
 	require.NoError(t, kubectl("", "wait", "--for=condition=Established", "--timeout=30s", "-f", "api/crds"))
-	for _, namespace := range []string{"default", "tenant-red", "tenant-blue"} { // the examples'
+	for _, namespace := range []string{"default", "tenant-red", "tenant-blue"} { // used by the examples
 		if namespace != "default" {
 			require.NoError(t, kubectl("", "create", "namespace", namespace))
 		}
-		require.NoError(t, kubectl("", "create", "serviceaccount", "default", "-n", namespace), "pods need it, and no controller makes it here")
+		require.NoError(t, kubectl("", "create", "serviceaccount", "default", "-n", namespace), "pods need this account, and no controller runs here")
 	}
 	check := func(objects string) error {
 		return kubectl(objects, "apply", "--server-side", "--dry-run=server", "--validate=strict", "-f", "-")
 	}
 	require.ErrorContains(t, check("apiVersion: resource.k8s.io/v1\nkind: DeviceClass\nmetadata: {name: x}\nspec: {selektors: []}\n"),
-		"selektors", "an unknown field is found")
+		"selektors", "the server must reject an unknown field")
 
 	for _, b := range yamlBlocks(t, "") {
 		require.NoError(t, check(b.Text), b)
@@ -81,7 +81,7 @@ func TestAPIDocs(t *testing.T) {
 		objects, err := os.ReadFile(file)
 		require.NoError(t, err)
 		if strings.Contains(string(objects), "kind: NetworkAttachmentDefinition") {
-			continue // its CRD is Multus'
+			continue // this CRD belongs to Multus
 		}
 		require.NoError(t, check(string(objects)), file)
 	}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package docs reads the documentation's pages, so that tests can hold it to what it says.
+// Package docs parses the pages of the manual, so that tests can run their commands and compare them with the code.
 package docs
 
 import (
@@ -12,32 +12,33 @@ import (
 	"strings"
 )
 
-// Languages of blocks.
+// Languages of fenced blocks.
 const (
 	Shell = "sh"
 	YAML  = "yaml"
 )
 
-// Marks of Shell blocks say where the commands run. Without a mark they run anywhere with kubectl, helm and the
-// repository as the working directory, on a cluster whose nodes are as the lab's. The blocks of a page run in their order.
+// The mark of a Shell block selects where its commands run. An unmarked block runs in the repository's root directory,
+// with kubectl and helm pointing at the test cluster. The blocks of a page run from top to bottom.
 const (
-	// OnNode is for commands of root on node1.
+	// OnNode marks commands that run as root on node1.
 	OnNode = "node"
-	// OnRepository is for commands that build or test the repository, which targets of the Makefile or CI cover.
+	// OnRepository marks commands that build or test the repository. The end-to-end tests skip them.
 	OnRepository = "repo"
-	// OwnCluster is for commands that need a cluster of the reader's: with Cilium, a registry or hardware. The page says so.
+	// OwnCluster marks commands that need what the test cluster lacks, such as Cilium, a registry or hardware.
+	// The end-to-end tests skip them, and the text above the block must contain the words "your own".
 	OwnCluster = "own-cluster"
 )
 
-// Marks of YAML blocks. Without a mark a block is whole objects.
+// Marks of YAML blocks. An unmarked block holds complete Kubernetes objects.
 const (
-	// Values is for values of the Helm chart.
+	// Values marks values of the Helm chart.
 	Values = "values"
-	// Part is for a part of an object, or one of a kind that is not part of this project.
+	// Part marks a fragment of an object, or an object whose CRD belongs to another project.
 	Part = "part"
 )
 
-// marks are all marks by language. Blocks in languages without marks are for reading alone.
+// marks lists the allowed marks for each allowed language.
 var marks = map[string][]string{
 	Shell:  {"", OnNode, OnRepository, OwnCluster},
 	YAML:   {"", Values, Part},
@@ -46,26 +47,26 @@ var marks = map[string][]string{
 	"text": {""},
 }
 
-// pages are the pages' files.
-var pages = []string{"*.md", "Documentation/*.md", "examples/README.md", "test/lab/README.md"}
+// pages holds the glob patterns of all pages, in the order in which their blocks run.
+var pages = []string{"*.md", "Documentation/*.md", "Documentation/*/*.md", "examples/README.md", "test/lab/README.md"}
 
 // Block is a fenced block of a page.
 type Block struct {
-	// File is the page's path below the repository's root.
+	// File is the path of the page, relative to the repository's root.
 	File string
-	// Line is that of the opening fence, from 1.
+	// Line is the line number of the opening fence, starting at 1.
 	Line int
 	// Lang and Mark are the first and the second word after the fence.
 	Lang, Mark string
-	// Text is what is between the fences.
+	// Text is the content between the fences.
 	Text string
 }
 
-// String tells where the block is.
+// String returns the file and line of the block.
 func (b Block) String() string { return fmt.Sprintf("%s:%d", b.File, b.Line) }
 
-// Blocks returns the fenced blocks of all pages of a repository page by page, and of each page from top to bottom. A block
-// of code without fences is an error, and so is one that does not end.
+// Blocks returns the fenced blocks of all pages in a repository, page by page and from top to bottom. It returns an
+// error for an indented code block and for a block without a closing fence.
 func Blocks(root string) ([]Block, error) {
 	all, err := readPages(root)
 	if err != nil {
@@ -78,12 +79,12 @@ func Blocks(root string) ([]Block, error) {
 	return blocks, nil
 }
 
-// page is a page that has been read.
+// page is a parsed Markdown file.
 type page struct {
 	file   string
 	source string
 	blocks []Block
-	// prose has the page's lines, from line 1 at index 0; those of blocks are empty.
+	// prose holds the lines of the page, with line 1 at index 0. Lines inside fenced blocks are empty.
 	prose []string
 }
 
@@ -116,18 +117,18 @@ func readPages(root string) ([]page, error) {
 	return all, nil
 }
 
-// fence matches a line that opens a block: its indentation, the fence and what the block is.
+// fence matches a line that opens a block: its indentation, the fence, and the language with its mark.
 var fence = regexp.MustCompile("^( *)(```+|~~~+)([^`]*)$")
 
-// readPage tells the blocks of a page from its prose. The pages use of Markdown what this understands: a line that is
-// indented by four blanks after an empty one is code also in a list.
+// readPage splits a page into blocks and prose. It supports only a subset of Markdown: a line that is indented by four
+// spaces after an empty line counts as code even inside a list.
 func readPage(file, source string) (page, error) {
 	p := page{file: file, source: source}
 	var (
-		open   *Block // the block that the line is in
-		indent string // of its fence
-		marker string // its fence
-		before string // the line above, without blanks around
+		open   *Block // the block that contains the current line
+		indent string // the indentation of that block's fence
+		marker string // that block's fence
+		before string // the previous line, trimmed
 	)
 	for line := range strings.Lines(source) {
 		text := strings.TrimSpace(line)
@@ -140,7 +141,7 @@ func readPage(file, source string) (page, error) {
 		case open != nil:
 			open.Text += strings.TrimPrefix(line, indent)
 		case before == "" && text != "" && strings.HasPrefix(line, "    "):
-			return page{}, fmt.Errorf("%s:%d: a block without fences and language", file, len(p.prose)+1)
+			return page{}, fmt.Errorf("%s:%d: indented code block: use a fenced block with a language", file, len(p.prose)+1)
 		case opening != nil:
 			indent, marker = opening[1], opening[2]
 			open = &Block{File: file, Line: len(p.prose) + 1}
@@ -153,7 +154,7 @@ func readPage(file, source string) (page, error) {
 		before = text
 	}
 	if open != nil {
-		return page{}, fmt.Errorf("%s: a block that does not end", *open)
+		return page{}, fmt.Errorf("%s: the block has no closing fence", *open)
 	}
 	return p, nil
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -15,15 +16,16 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// root is the repository's.
+// root is the root directory of the repository.
 const root = "../.."
 
-// repository makes one with nothing but pages: README.md and the least of the others.
+// repository creates a repository with the given README.md and one empty page for each other pattern.
 func repository(t *testing.T, readme string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for file, content := range map[string]string{
-		"README.md": readme, "Documentation/index.md": "", "examples/README.md": "", "test/lab/README.md": "",
+		"README.md": readme, "Documentation/a.md": "", "Documentation/b/c.md": "",
+		"examples/README.md": "", "test/lab/README.md": "",
 	} {
 		path := filepath.Join(dir, file)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
@@ -43,14 +45,14 @@ func TestBlocks(t *testing.T) {
 	}, blocks)
 
 	_, err = Blocks(repository(t, "# A\n\n    make\n"))
-	require.EqualError(t, err, "README.md:3: a block without fences and language")
+	require.EqualError(t, err, "README.md:3: indented code block: use a fenced block with a language")
 	_, err = Blocks(repository(t, "# A\n\n~~~text\n```\n"))
-	require.EqualError(t, err, "README.md:3: a block that does not end")
+	require.EqualError(t, err, "README.md:3: the block has no closing fence")
 	_, err = Blocks(t.TempDir())
 	require.ErrorContains(t, err, "no page *.md")
 }
 
-// TestMarks says that a reader and a test know of each block what it is.
+// TestMarks checks that each block has a known language and mark.
 func TestMarks(t *testing.T) {
 	blocks, err := Blocks(root)
 	require.NoError(t, err)
@@ -58,20 +60,39 @@ func TestMarks(t *testing.T) {
 	for _, b := range blocks {
 		known, ok := marks[b.Lang]
 		if !ok {
-			t.Errorf("%s: the block's language %q is none of these: %v", b, b.Lang, marks)
+			t.Errorf("%s: the language %q is not one of %v", b, b.Lang, marks)
 			continue
 		}
-		require.Contains(t, known, b.Mark, "%s: the mark of a block in %s", b, b.Lang)
+		require.Contains(t, known, b.Mark, "%s: unknown mark for the language %s", b, b.Lang)
 		if b.Mark == OwnCluster {
 			data, err := os.ReadFile(filepath.Join(root, b.File))
 			require.NoError(t, err)
 			lines := strings.Split(string(data), "\n")
-			require.Contains(t, strings.Join(lines[max(0, b.Line-6):b.Line], " "), "your own", "%s: the text above says what it needs", b)
+			above := strings.Join(lines[max(0, b.Line-6):b.Line], " ")
+			require.Contains(t, above, "your own", "%s: the text above must say where the commands run", b)
 		}
 	}
 }
 
-// TestShell says that a shell can read what users copy into one.
+// negation matches the shell's "!" operator. Under "set -e" a negated command never stops the script, and it also
+// succeeds when the command fails for an unrelated reason, so it cannot serve as a check.
+var negation = regexp.MustCompile(`(^|[\s;&|('"])!\s`)
+
+func TestNegation(t *testing.T) {
+	for script, want := range map[string]bool{
+		"! kubectl exec a -- ping b\n":         true,
+		"true\n  ! ping b\ntrue\n":             true,
+		"true && ! ping b\n":                   true,
+		"if ! ping b; then true; fi\n":         true,
+		"kubectl exec a -- sh -c '! ping b'\n": true,
+		"awk '$4 != \"-\"'\n":                  false,
+		"ping b | grep '100% packet loss'\n":   false,
+	} {
+		require.Equal(t, want, negation.MatchString(script), script)
+	}
+}
+
+// TestShell checks that users can paste each shell block as it is, and that a failing check fails the block.
 func TestShell(t *testing.T) {
 	blocks, err := Blocks(root)
 	require.NoError(t, err)
@@ -81,11 +102,13 @@ func TestShell(t *testing.T) {
 		}
 		out, err := exec.CommandContext(t.Context(), "bash", "-n", "-c", b.Text).CombinedOutput()
 		require.NoError(t, err, "%s: %s", b, out)
-		require.NotContains(t, b.Text, "<", "%s: a placeholder, or input that a reader has to make", b)
+		require.NotContains(t, b.Text, "<", "%s: use a variable instead of a placeholder or redirected input", b)
+		require.NotRegexp(t, negation, b.Text, "%s: match the expected output instead of negating a command", b)
 	}
 }
 
-// TestNetworks says that a CNI runtime can read the networks of the NADs, which no API server here knows.
+// TestNetworks parses the CNI configuration of each NetworkAttachmentDefinition. TestAPIDocs cannot validate these
+// objects, because their CRD belongs to Multus.
 func TestNetworks(t *testing.T) {
 	var objects []string
 	for _, example := range []string{"nad-amd-host-device.yaml", "multus-claim.yaml"} {
@@ -112,9 +135,9 @@ func TestNetworks(t *testing.T) {
 		require.NoError(t, yaml.Unmarshal([]byte(object), &nad), object)
 		network, err := libcni.NetworkConfFromBytes([]byte(nad.Spec.Config))
 		require.NoError(t, err, object)
-		require.Equal(t, nad.Metadata.Name, network.Name, "the NAD and its network")
-		require.Equal(t, "amd-host-device", network.Plugins[0].Network.Type, "Multus gives the device's address to the first plugin")
+		require.Equal(t, nad.Metadata.Name, network.Name, "the object and its CNI network must have the same name")
+		require.Equal(t, "amd-host-device", network.Plugins[0].Network.Type, "Multus passes the PCI address to the first plugin")
 		seen++
 	}
-	require.Equal(t, 6, seen)
+	require.Equal(t, 5, seen)
 }

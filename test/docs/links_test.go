@@ -16,19 +16,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// link is a link of a page.
+// link is a Markdown link and the line that it is on.
 type link struct {
 	line   int
 	target string
 }
 
 var (
-	code     = regexp.MustCompile("`(?:[^`\n]|\n[^`\n])*`") // in one paragraph
+	code     = regexp.MustCompile("`(?:[^`\n]|\n[^`\n])*`") // a code span, within one paragraph
 	linked   = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
 	headline = regexp.MustCompile(`^#+ +(.*)$`)
 )
 
-// links returns the page's links. The text of one may be over two lines, and code in it have brackets.
+// links returns the page's links. A link's text may span two lines, and code spans may contain brackets.
 func (p page) links() []link {
 	var found []link
 	prose := code.ReplaceAllStringFunc(strings.Join(p.prose, "\n"), func(span string) string {
@@ -40,7 +40,7 @@ func (p page) links() []link {
 	return found
 }
 
-// anchors are the names of a page's headings, as hosts of Git repositories make them.
+// anchors returns the anchors that GitHub generates for the page's headings.
 func (p page) anchors() map[string]bool {
 	found := map[string]bool{}
 	for _, line := range p.prose {
@@ -84,7 +84,7 @@ func TestReadPage(t *testing.T) {
 	require.Equal(t, map[string]bool{"a": true, "a-1": true}, p.anchors())
 }
 
-// TestLinks follows each link within the repository.
+// TestLinks checks the target of each link within the repository.
 func TestLinks(t *testing.T) {
 	all, err := readPages(root)
 	require.NoError(t, err)
@@ -106,17 +106,17 @@ func TestLinks(t *testing.T) {
 				target = path.Join(path.Dir(p.file), file)
 			}
 			_, err := os.Stat(filepath.Join(root, target))
-			require.NoError(t, err, where)
-			if named {
-				require.Contains(t, anchors, target, "%s: an anchor in what is no page", where)
-				require.True(t, anchors[target][name], "%s: no such heading", where)
+			if err != nil {
+				t.Errorf("%s: %v", where, err)
+			} else if named && !anchors[target][name] {
+				t.Errorf("%s: the target has no such heading", where)
 			}
 		}
 	}
-	require.Greater(t, seen, 50, "links are found")
+	require.Greater(t, seen, 50, "the test found too few links")
 }
 
-// TestTables says that no table breaks off at a blank line: what follows it would be shown with its bars.
+// TestTables checks that no blank line splits a table, because the rows after it would render as plain text.
 func TestTables(t *testing.T) {
 	all, err := readPages(root)
 	require.NoError(t, err)
@@ -137,7 +137,7 @@ func TestTables(t *testing.T) {
 	require.NotZero(t, tables)
 }
 
-// TestPagesAreLinked says that a reader can get to each page.
+// TestPagesAreLinked checks that some page links to each page.
 func TestPagesAreLinked(t *testing.T) {
 	all, err := readPages(root)
 	require.NoError(t, err)
@@ -155,7 +155,7 @@ func TestPagesAreLinked(t *testing.T) {
 
 var example = regexp.MustCompile(`examples/[\w.-]+\.yaml`)
 
-// TestExamples says that each example is on a page, and what a page names is there.
+// TestExamples checks that some page mentions each example, and that each mentioned example exists.
 func TestExamples(t *testing.T) {
 	all, err := readPages(root)
 	require.NoError(t, err)
@@ -174,6 +174,6 @@ func TestExamples(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
 	for _, file := range files {
-		require.True(t, named["examples/"+filepath.Base(file)], "%s is on no page", file)
+		require.True(t, named["examples/"+filepath.Base(file)], "no page mentions %s", file)
 	}
 }

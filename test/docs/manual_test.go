@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package docs
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestReferenceIsComplete checks that the reference page documents each flag, metric and reason of the programs.
+func TestReferenceIsComplete(t *testing.T) {
+	p := readProduct(t)
+	reference := readFile(t, "Documentation/reference.md")
+	for _, kind := range []struct {
+		name    string
+		defined map[string]string
+		// atLeast makes the test fail when the code changes its form and the parser no longer finds the definitions.
+		atLeast int
+	}{
+		{"flag", p.flags, 35},
+		{"metric", p.metrics, 35},
+		{"reason", p.reasons, 50},
+	} {
+		require.GreaterOrEqual(t, len(kind.defined), kind.atLeast, "too few definitions of a %s were found", kind.name)
+		for name, file := range kind.defined {
+			if !strings.Contains(reference, "`"+name+"`") {
+				t.Errorf("reference.md does not document the %s %s, which %s defines", kind.name, name, file)
+			}
+		}
+	}
+}
+
+// TestManualSize keeps the manual short enough to read. The limit includes the generated pages.
+func TestManualSize(t *testing.T) {
+	const limit = 200_000
+	all, err := readPages(root)
+	require.NoError(t, err)
+	size := 0
+	for _, p := range all {
+		if strings.HasPrefix(p.file, "Documentation/") {
+			size += len(p.source)
+		}
+	}
+	require.LessOrEqual(t, size, limit, "bytes in Documentation: shorten a page")
+}
+
+var imageField = regexp.MustCompile(`(?m)^ +image: (\S+)`)
+
+// TestExamplesArePortable checks that each example starts with a line that says what to adapt, and that its pods use
+// the one public image that the test cluster also provides.
+func TestExamplesArePortable(t *testing.T) {
+	walkFiles(t, []string{"examples"}, func(path string) {
+		if filepath.Ext(path) != ".yaml" {
+			return
+		}
+		example := readFile(t, path)
+		_, afterLicense, _ := strings.Cut(example, "\n\n")
+		require.True(t, strings.HasPrefix(afterLicense, "# Adapt: "), `%s must start with "# Adapt: "`, path)
+		for _, image := range imageField.FindAllStringSubmatch(example, -1) {
+			require.Equal(t, "docker.io/library/busybox:1.37", image[1], path)
+		}
+	})
+}
+
+// readFile returns the content of a file of the repository.
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(root, path))
+	require.NoError(t, err)
+	return string(data)
+}
