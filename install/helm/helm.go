@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package helm has the chart that installs the network driver.
+// Package helm embeds the chart that installs the network driver.
 package helm
 
 import "embed"

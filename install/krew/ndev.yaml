@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Krew's manifest of the plugin ndev. `make kubectl-ndev` fills in version and checksums.
+# The Krew manifest of the ndev plugin. `make kubectl-ndev` fills in the version and the checksums.
 apiVersion: krew.googlecontainertools.github.com/v1alpha2
 kind: Plugin
 metadata:
@@ -9,15 +9,15 @@ metadata:
 spec:
   version: VERSION
   homepage: https://github.com/cilium/networkdriver
-  shortDescription: Show SR-IOV and other network devices, and who has them
+  shortDescription: Show SR-IOV and other network devices and their pods
   description: |
-    Lists the devices of the Cilium Network Driver on all nodes with pool, claim,
-    pod, interface, network and health, and tells of one pod which devices it
-    asked for, what it was allotted, what is missing and what to do. It reads
-    the API server alone and needs no access to a node.
+    Lists the devices of the Cilium Network Driver on all nodes, with their
+    pool, claim, pod, interface, network and health. For a pod, it shows the
+    requested and allocated devices, what is missing, and how to fix it. It
+    reads only from the API server and needs no access to nodes.
   caveats: |
-    Whoever uses it for the whole cluster needs the rights of the ClusterRole
-    cilium-network-driver-viewer, which the driver's Helm chart makes.
+    Listing the whole cluster requires the ClusterRole
+    cilium-network-driver-viewer, which the driver's Helm chart creates.
   platforms:
   - selector:
       matchLabels: {os: linux, arch: amd64}

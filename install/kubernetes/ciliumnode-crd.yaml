@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Cilium's object for a node, for clusters without Cilium: the agents make their nodes' objects, and the operator reads
-# the labels. NOT for a cluster with Cilium, which has its own, larger definition by the same name.
+# A minimal CiliumNode CRD for clusters without Cilium. The agents create the objects, and the operator reads their
+# labels. Do NOT apply it to a cluster with Cilium, because it would replace Cilium's CRD of the same name.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# What the operator may do. It reads nothing of a CiliumNode but its metadata, and never deletes a cluster config.
+# The operator's permissions. It uses only the metadata of CiliumNodes and never deletes a ClusterConfig.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -25,12 +25,11 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [get, list, watch, create, patch, delete]
-# For nodes whose agent is gone, which cannot say so itself.
+# The operator reports AgentGone, because a missing agent cannot report that itself.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs/status]
   verbs: [patch]
-# Networks, whose status it writes, and their addresses, of which it gives back, or releases, those of nodes that are gone, and those
-# that were kept for long enough.
+# The operator writes the status of networks. It releases the addresses of removed nodes and expires retained ones.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]
   verbs: [list, watch]
@@ -43,7 +42,7 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# With its definition all objects of a kind are gone, which says nothing of the nodes.
+# Deleting a CRD deletes all its objects. The operator checks for that before it deletes any NodeConfig.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [ciliumnodes.cilium.io, ciliumnetworkdriverclusterconfigs.cilium.io]
@@ -62,7 +61,7 @@ subjects:
   name: cilium-network-driver-operator
   namespace: kube-system
 ---
-# Events about cluster configs and node configs, which have no namespace, are in the default one.
+# Events about cluster-scoped objects, such as ClusterConfigs and NodeConfigs, go to the default namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -87,7 +86,7 @@ subjects:
   name: cilium-network-driver-operator
   namespace: kube-system
 ---
-# The lease of the replica that leads, the events about it, and the agents' pods. A right to create cannot be limited to a name.
+# Leader election and its events. RBAC cannot limit the verb "create" to a name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -104,7 +103,7 @@ rules:
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# The agents' pods.
+# The operator watches the agent pods to detect nodes without an agent.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]

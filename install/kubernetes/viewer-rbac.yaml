@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# What those need who use the kubectl plugin ndev for the whole cluster. It reads only. Bind it to them:
+# Read-only permissions for using "kubectl ndev" across the cluster. Bind them to your users:
 #   kubectl create clusterrolebinding ndev --clusterrole=cilium-network-driver-viewer --group=GROUP
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: cilium-network-driver-viewer
 rules:
-# Which devices there are, and who has them.
+# The list of devices and their claims.
 - apiGroups: [resource.k8s.io]
   resources: [resourceslices]
   verbs: [list]
@@ -18,7 +18,7 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs, ciliumnetworkdrivernetworks, ciliumnetworkdriveraddresses]
   verbs: [get, list]
-# The story of a pod: what it asks for, and what was said of it.
+# The diagnosis of a pod: its requests and its events.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates, deviceclasses]
   verbs: [get]

@@ -1,206 +1,206 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# The comment above each value is its documentation; Documentation/helm-values.md is made from them.
+# `make golden` generates Documentation/helm-values.md from the comment above each value.
 
 networkDriver:
-  # Install the driver. Without it the chart makes no object at all.
+  # Install the driver. If false, the chart creates no objects.
   enabled: false
 
-# Names that `spec.driverName` of the cluster's NodeConfigs may have. The admission policies hold the agents to
-# ResourceSlices and claim statuses of these drivers, and check the parameters that claims have for them.
+# Every `spec.driverName` that the cluster's NodeConfigs use. The admission policies limit the agents to these drivers
+# and validate claim parameters for them.
 driverNames:
 - networkdriver.cilium.io
 
 image:
-  # Registry and path before the images' names, for example of a mirror. Empty: as they are named when they are built.
+  # Registry and path to put before the image names. If empty, each node must already have the images.
   registry: ""
-  # Tag of both images. Empty: the chart's appVersion.
+  # Tag of both images. If empty, the chart's appVersion.
   tag: ""
-  # When nodes pull the images: Always, IfNotPresent or Never.
+  # Image pull policy: Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
 
-# Names of Secrets in the release's namespace with the registry's credentials.
+# Secrets in the release's namespace that hold registry credentials.
 imagePullSecrets: []
 
-# Log debug messages too.
+# Enable debug logging.
 debug: false
 
-# Format of the logs: text or json.
+# Log format: text or json.
 logFormat: text
 
 crds:
-  # Install the CRDs of NodeConfigs and ClusterConfigs: true, false, or auto, which leaves them alone where something
-  # else than this release has installed them. They stay when the release is uninstalled.
+  # Install the four CRDs (NodeConfig, ClusterConfig, Network and Address): true, false, or auto, which skips CRDs that
+  # something else installed. Uninstalling the release keeps them.
   networkDriver: auto
 
-# The operator reads nodes' labels from their CiliumNodes, which Cilium makes.
+# The operator reads node labels from CiliumNode objects, which Cilium normally creates.
 ciliumNodes:
-  # Let the agents make CiliumNodes instead of Cilium, and make the CRD where there is none: true, false, or auto, which
-  # does so unless the cluster has Cilium's CRD. `helm template` cannot see the cluster, so that auto is false there.
+  # Let the agents create CiliumNodes, and install that CRD if it is missing: true, false, or auto, which means true
+  # unless Cilium's CRD exists. `helm template` cannot inspect the cluster and treats auto as false.
   create: auto
 
 admissionPolicies:
-  # Refuse writes of an agent to objects of other nodes.
+  # Reject an agent's writes to the objects of other nodes.
   agents: true
-  # Refuse claims, claim templates and device classes with parameters that the driver would refuse.
+  # Reject claims, claim templates and DeviceClasses that have invalid parameters.
   parameters: true
 
 agent:
   image:
-    # Name of the agent's image.
+    # Name of the agent image.
     repository: cilium/network-driver-agent
-    # Digest of the agent's image, such as sha256:..., which then counts and not the tag.
+    # Digest of the agent image (sha256:...). It overrides the tag.
     digest: ""
   # The agent's ServiceAccount.
   serviceAccount:
-    # Make the account. Without it there has to be one of that name.
+    # Create the ServiceAccount. If false, it must already exist.
     create: true
-    # Name of the account.
+    # Name of the ServiceAccount.
     name: cilium-network-driver
-    # Annotations of the account.
+    # Annotations of the ServiceAccount.
     annotations: {}
   # Kubelet's data directory on the nodes.
   kubeletRootDir: /var/lib/kubelet
-  # The runtime's NRI socket on the nodes.
+  # The container runtime's NRI socket on the nodes.
   nriSocketPath: /var/run/nri/nri.sock
-  # Directory on the nodes where the container runtime reads CDI spec files that a reboot removes.
+  # Directory from which the container runtime reads CDI spec files. A reboot must clear it.
   cdiSpecDir: /var/run/cdi
   gateHook:
-    # Install a small program on the nodes that the container runtime calls before a container starts that lists a claim. It keeps
-    # a second pod of a claim, and a pod whose sandbox is made anew, from running without the devices while the agent is away.
+    # Install the gate hook, which stops a container from starting in the wrong sandbox while the agent is down. Claims
+    # with `driver: vfio-pci` require it.
     enabled: true
-    # Directory on the nodes for it alone, on a file system that programs can be run from, as /run mostly is not.
+    # Dedicated directory for the gate hook on the nodes. It must not be mounted noexec, as /run often is.
     hostDir: /opt/cilium-network-driver
-  # Two digits that order the driver among the runtime's NRI plugins.
+  # Two digits that set the agent's order among the runtime's NRI plugins.
   nriPluginIndex: "10"
-  # Directory on the nodes where the container runtime keeps the pods' network namespaces.
+  # Directory in which the container runtime mounts the pods' network namespaces.
   netnsPath: /var/run/netns
-  # Limit of requests to the Kubernetes API.
+  # Rate limit for the agent's background API requests.
   k8sClient:
-    # Requests per second, on average.
+    # Average rate of the agent's background API requests, per second.
     qps: 10
-    # Requests in a burst.
+    # Burst size for the agent's background API requests.
     burst: 20
   prometheus:
-    # Serve metrics on the nodes' network.
+    # Serve the agent's metrics on the node's network.
     enabled: true
-    # Port on the node. Cilium's own agent has 9962.
+    # Host port for the agent's metrics. Cilium's own agent uses 9962.
     port: 9972
-  # Further flags, without the dashes: `{nri-plugin-index: "20"}`. They count more than the values above.
+  # Additional flags without the dashes, such as `{renew-interfaces: never}`. They override other values.
   extraConfig: {}
-  # Share the nodes' process ids, so that the agent finds devices in network namespaces that have lost their name and
-  # are held by a process.
+  # Share the host's process IDs, so that the agent finds devices in network namespaces that only a process holds.
   hostPID: true
-  # The container's capabilities. Each is explained in the template of the DaemonSet.
+  # Capabilities of the agent's container. SECURITY.md explains each one.
   capabilities: [NET_ADMIN, NET_RAW, SYS_ADMIN, SYS_PTRACE]
-  # AppArmor's profile. The runtime's default one forbids to look at other processes' network namespaces.
+  # AppArmor profile. The runtime's default profile blocks access to other processes' network namespaces.
   appArmorProfile:
     type: Unconfined
-  # SELinux labels. Confined containers may not use kubelet's and the runtime's sockets.
+  # SELinux labels. Confined containers cannot use the sockets of kubelet and the runtime.
   seLinuxOptions:
     type: spc_t
     level: s0
-  # How a new version is rolled out. Two agents cannot be on one node, so there is no surge.
+  # Update strategy of the DaemonSet. maxSurge must be 0, because a node can run only one agent.
   updateStrategy:
     type: RollingUpdate
     rollingUpdate:
       maxSurge: 0
       maxUnavailable: 1
-  # Seconds between the signal to end and the end by force.
+  # Termination grace period of the agent pods.
   terminationGracePeriodSeconds: 30
-  # Priority of the pods.
+  # Priority class of the agent pods.
   priorityClassName: system-node-critical
-  # Nodes that get an agent.
+  # Node selector of the agent pods.
   nodeSelector:
     kubernetes.io/os: linux
-  # Which nodes get an agent, in more detail.
+  # Affinity of the agent pods.
   affinity: {}
-  # Taints that do not keep the agent away.
+  # Tolerations of the agent pods.
   tolerations:
   - operator: Exists
-  # What the container asks for and may use.
+  # Resource requests and limits of the agent.
   resources:
     requests:
       cpu: 50m
       memory: 64Mi
-  # Annotations of the pods.
+  # Annotations of the agent pods.
   podAnnotations: {}
-  # Labels of the pods.
+  # Labels of the agent pods.
   podLabels: {}
-  # Environment variables of the container, such as KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT where nodes cannot
-  # reach the API server by its Service.
+  # Additional environment variables. Set KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT if nodes cannot reach the
+  # API server through its Service.
   extraEnv: []
 
 operator:
-  # Run the operator, which makes NodeConfigs from ClusterConfigs. Not needed where NodeConfigs are written by hand.
+  # Run the operator. ClusterConfigs and networks need it: without it, the addresses of deleted nodes leak, retained
+  # addresses never expire, and networks have no status.
   enabled: true
   image:
-    # Name of the operator's image.
+    # Name of the operator image.
     repository: cilium/network-driver-operator
-    # Digest of the operator's image, such as sha256:..., which then counts and not the tag.
+    # Digest of the operator image (sha256:...). It overrides the tag.
     digest: ""
   # The operator's ServiceAccount.
   serviceAccount:
-    # Make the account. Without it there has to be one of that name.
+    # Create the ServiceAccount. If false, it must already exist.
     create: true
-    # Name of the account.
+    # Name of the ServiceAccount.
     name: cilium-network-driver-operator
-    # Annotations of the account.
+    # Annotations of the ServiceAccount.
     annotations: {}
-  # Number of pods, of which one works.
+  # Number of operator pods. One of them is the leader.
   replicas: 2
-  # The operator's lease, by which one of the pods works.
+  # Leader election among the operator pods.
   leaderElection:
-    # Time after which another pod takes over from one that is silent.
+    # Time after which another pod replaces an unresponsive leader.
     leaseDuration: 15s
-    # Time for which the working pod tries to renew its lease, then it stops.
+    # Time after which a leader that cannot renew its lease stops writing.
     renewDeadline: 10s
-    # Time between attempts to get or renew the lease.
+    # Interval between attempts to acquire or renew the lease.
     retryPeriod: 2s
-  # How often all NodeConfigs are read, to find changes that no watch has told of.
+  # Interval for rereading all NodeConfigs, to find changes that a watch missed.
   refreshInterval: 5m
-  # Limit of writes to NodeConfigs and statuses.
+  # Rate limit for the operator's writes of NodeConfigs and statuses.
   writes:
-    # Writes per second, on average.
+    # Average rate of the operator's writes, per second.
     qps: 50
-    # Writes in a burst.
+    # Burst size for the operator's writes.
     burst: 100
   prometheus:
-    # Serve metrics.
+    # Serve the operator's metrics.
     enabled: true
-    # Port of the pod.
+    # Pod port for the operator's metrics.
     port: 9963
-  # Port of the pod for the kubelet's probes.
+  # Pod port for the operator's probes.
   healthPort: 9234
-  # A map of all devices and the pods that have them, for a browser by kubectl port-forward.
+  # A web page that shows all devices and their pods. Open it with kubectl port-forward.
   map:
-    # Serve it, and let the operator read what it shows: claims, and of a pod that somebody asks for all that is known.
+    # Serve the device map, and allow the operator to read the claims, pods and events that the map shows.
     enabled: false
-    # Port of 127.0.0.1 in the pod, where nobody but kubectl port-forward gets to.
+    # Port of the device map. It listens on the pod's 127.0.0.1, for kubectl port-forward.
     port: 12200
-    # Label of Nodes by which they are put together, such as that of the rack.
+    # Node label by which the device map groups nodes, such as a rack label.
     groupLabel: topology.kubernetes.io/zone
-  # Further flags, without the dashes. They count more than the values above.
+  # Additional flags without the dashes. They override other values.
   extraConfig: {}
-  # How a new version is rolled out.
+  # Update strategy of the Deployment.
   updateStrategy:
     type: RollingUpdate
     rollingUpdate:
       maxSurge: 25%
       maxUnavailable: 50%
-  # Keeps node drains from ending both pods at once.
+  # PodDisruptionBudget that stops node drains from evicting both operator pods at once.
   podDisruptionBudget:
     enabled: true
     maxUnavailable: 1
-  # Priority of the pods.
+  # Priority class of the operator pods.
   priorityClassName: system-cluster-critical
-  # Nodes that may run the operator.
+  # Node selector of the operator pods.
   nodeSelector:
     kubernetes.io/os: linux
-  # Where pods are placed. Empty: on different nodes where possible.
+  # Affinity of the operator pods. If empty, they prefer different nodes.
   affinity: {}
-  # Taints that do not keep the operator away.
+  # Tolerations of the operator pods.
   tolerations:
   - key: node-role.kubernetes.io/control-plane
     operator: Exists
@@ -208,54 +208,54 @@ operator:
   - key: node.kubernetes.io/not-ready
     operator: Exists
     effect: NoSchedule
-  # What the container asks for and may use.
+  # Resource requests and limits of the operator.
   resources:
     requests:
       cpu: 20m
       memory: 64Mi
-  # Annotations of the pods.
+  # Annotations of the operator pods.
   podAnnotations: {}
-  # Labels of the pods.
+  # Labels of the operator pods.
   podLabels: {}
-  # Environment variables of the container.
+  # Additional environment variables.
   extraEnv: []
 
-# The CNI plugin amd-host-device, for clusters that attach host NICs by NetworkAttachmentDefinitions.
+# The amd-host-device CNI plugin, for clusters that attach NICs through NetworkAttachmentDefinitions.
 amdHostDevice:
-  # Copy the plugin to all nodes that have an agent.
+  # Copy the amd-host-device CNI plugin to each node that has an agent.
   enabled: false
-  # Directory on the nodes where the container runtime looks for CNI plugins.
+  # Directory for CNI plugins on the nodes.
   cniBinDir: /opt/cni/bin
 
-# For clusters with the Prometheus operator; use one of the two.
+# Objects for the Prometheus Operator. Enable either ServiceMonitors or PodMonitors.
 prometheus:
   serviceMonitor:
-    # Make ServiceMonitors, with the Services that they need.
+    # Create ServiceMonitors and their Services.
     enabled: false
-    # Labels by which the Prometheus finds them.
+    # Labels by which Prometheus selects the ServiceMonitors.
     labels: {}
-    # Time between scrapes.
+    # Scrape interval.
     interval: 30s
   podMonitor:
-    # Make PodMonitors.
+    # Create PodMonitors.
     enabled: false
-    # Labels by which the Prometheus finds them.
+    # Labels by which Prometheus selects the PodMonitors.
     labels: {}
-    # Time between scrapes.
+    # Scrape interval.
     interval: 30s
   rules:
-    # Make a PrometheusRule with alerts, each of which has a section in Documentation/troubleshoot.md.
+    # Create a PrometheusRule with alerts. Documentation/troubleshoot.md has a runbook for each alert.
     enabled: false
-    # Labels by which the Prometheus finds it.
+    # Labels by which Prometheus selects the PrometheusRule.
     labels: {}
 
-# For clusters with Grafana and its sidecar.
+# Objects for Grafana's dashboard sidecar.
 grafana:
   dashboard:
-    # Make a ConfigMap with a dashboard.
+    # Create a ConfigMap with a Grafana dashboard.
     enabled: false
-    # Labels by which the sidecar finds it.
+    # Labels by which Grafana's sidecar selects the ConfigMap.
     labels:
       grafana_dashboard: "1"
-    # Annotations, such as the folder that the sidecar puts it into.
+    # Annotations of the ConfigMap, for example to choose where Grafana shows the dashboard.
     annotations: {}

@@ -48,7 +48,7 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.1.0
     app.kubernetes.io/component: operator
 ---
-# The agent's flags, one key for each.
+# The agent's flags, one key per flag.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -76,7 +76,7 @@ data:
   prometheus-serve-addr: :9972
   sysfs-path: /host/sys
 ---
-# The operator's flags, one key for each.
+# The operator's flags, one key per flag.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -104,8 +104,8 @@ data:
   operator-api-serve-addr: :9234
   prometheus-serve-addr: :9963
 ---
-# What the agent may do. It reads claims by the names its pods give it and has no right to list or watch them.
-# Where a rule is wider than a node, the admission policies hold the agent to its own node.
+# The agent's permissions. It gets claims by name and cannot list or watch them.
+# RBAC cannot distinguish nodes, so the admission policies limit the agent's writes to its own node.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -119,15 +119,15 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.1.0
     app.kubernetes.io/component: agent
 rules:
-# Its own Node, whose addresses and labels it follows, and which owns its ResourceSlices.
+# The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# The pods of its own node, for the claims that they have.
+# The agent watches its node's pods to find their claims.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]
-# What keeps a pod from its devices, said in the pod's events.
+# The agent reports in events why a pod does not have its devices.
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]
@@ -140,8 +140,8 @@ rules:
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaims/status]
   verbs: [patch, update]
-# Kubernetes 1.36 and later ask for this right as well, to write the driver's part of a claim's status. It holds for
-# claims allocated to the node that the agent's token is bound to.
+# Kubernetes 1.36 and later also require this permission to write device status. It applies only to claims that are
+# allocated on the node that the agent's token is bound to.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaims/driver]
   verbs: ["associated-node:patch", "associated-node:update"]
@@ -151,14 +151,15 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [list, watch]
-# The networks that claims name, and the labels of the claims' namespaces, which say who may join.
+# The agent lists networks to find the one that a claim names and to detect conflicts.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]
   verbs: [list]
-# The addresses that the node's devices have on networks; one that is reserved is released and taken over by updates.
+# The agent creates and deletes its devices' addresses. It releases and reuses retained addresses by updating them.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriveraddresses]
   verbs: [get, list, create, update, delete]
+# A namespace's labels decide which networks its claims may join.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
@@ -166,7 +167,7 @@ rules:
   resources: [ciliumnetworkdrivernodeconfigs/status]
   verbs: [patch]
 ---
-# What the operator may do. It reads nothing of a CiliumNode but its metadata, and never deletes a cluster config.
+# The operator's permissions. It uses only the metadata of CiliumNodes and never deletes a ClusterConfig.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -192,12 +193,11 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [get, list, watch, create, patch, delete]
-# For nodes whose agent is gone, which cannot say so itself.
+# The operator reports AgentGone, because a missing agent cannot report that itself.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs/status]
   verbs: [patch]
-# Networks, whose status it writes, and their addresses, of which it gives back, or releases, those of nodes that are gone, and those
-# that were kept for long enough.
+# The operator writes the status of networks. It releases the addresses of removed nodes and expires retained ones.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]
   verbs: [list, watch]
@@ -210,13 +210,13 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# With its definition all objects of a kind are gone, which says nothing of the nodes.
+# Deleting a CRD deletes all its objects. The operator checks for that before it deletes any NodeConfig.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [ciliumnodes.cilium.io, ciliumnetworkdriverclusterconfigs.cilium.io]
   verbs: [get]
 ---
-# What those need who use the kubectl plugin ndev for the whole cluster. It reads only. Bind it to them:
+# Read-only permissions for using "kubectl ndev" across the cluster. Bind them to your users:
 #   kubectl create clusterrolebinding ndev --clusterrole=cilium-network-driver-viewer --group=GROUP
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -231,7 +231,7 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.1.0
     app.kubernetes.io/component: viewer
 rules:
-# Which devices there are, and who has them.
+# The list of devices and their claims.
 - apiGroups: [resource.k8s.io]
   resources: [resourceslices]
   verbs: [list]
@@ -241,7 +241,7 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs, ciliumnetworkdrivernetworks, ciliumnetworkdriveraddresses]
   verbs: [get, list]
-# The story of a pod: what it asks for, and what was said of it.
+# The diagnosis of a pod: its requests and its events.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates, deviceclasses]
   verbs: [get]
@@ -294,7 +294,7 @@ subjects:
   name: "cilium-network-driver-operator"
   namespace: "kube-system"
 ---
-# Events about cluster configs and node configs, which have no namespace, are in the default one.
+# Events about cluster-scoped objects, such as ClusterConfigs and NodeConfigs, go to the default namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -313,7 +313,7 @@ rules:
   resources: [events]
   verbs: [create, patch]
 ---
-# The lease of the replica that leads, the events about it, and the agents' pods. A right to create cannot be limited to a name.
+# Leader election and its events. RBAC cannot limit the verb "create" to a name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -338,7 +338,7 @@ rules:
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# The agents' pods.
+# The operator watches the agent pods to detect nodes without an agent.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]
@@ -419,15 +419,15 @@ spec:
         app.kubernetes.io/component: agent
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
-        # Flags are read at the start: changed ones need new pods.
+        # The agent reads its flags only at startup, so a change must replace the pods.
         checksum/config: b93aeb09b1c60e510b1beccafdb71ddce4946a10b6b97a3e2ddefab8aa7050f8
     spec:
       serviceAccountName: "cilium-network-driver"
-      # The token is mounted below, into the one container that uses it.
+      # The token is mounted explicitly below, so that the init containers do not get it.
       automountServiceAccountToken: false
-      # The links that pods get are in the node's network namespace, and go back there.
+      # The devices start in the host network namespace and return to it.
       hostNetwork: true
-      # Network namespaces without a name are reached through /proc/<pid>/ns/net of the processes in them.
+      # The agent reaches unnamed network namespaces through /proc/<pid>/ns/net.
       hostPID: true
       priorityClassName: "system-node-critical"
       terminationGracePeriodSeconds: 30
@@ -436,8 +436,8 @@ spec:
       tolerations:
         - operator: Exists
       securityContext:
-        # Files below /sys, kubelet's directories and the runtime's socket belong to root, and no capability to pass
-        # over owners is asked for.
+        # Root owns sysfs, kubelet's directories and the runtime's socket, and the agent has no capability that
+        # bypasses file permissions.
         runAsUser: 0
         runAsGroup: 0
         seccompProfile:
@@ -487,30 +487,30 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            # NET_ADMIN  to change, move and rename links, and to set the VLANs of VFs
+            # NET_ADMIN  to change, move and rename interfaces, and to set the VLANs of VFs
             # NET_RAW    to announce the addresses that devices get from networks
             # SYS_ADMIN  to enter the network namespaces of pods (setns)
-            # SYS_PTRACE to look up the namespaces of processes that other users run, which only hostPID shows
+            # SYS_PTRACE to open the namespaces of other users' processes, which also needs hostPID
             add:
               - NET_ADMIN
               - NET_RAW
               - SYS_ADMIN
               - SYS_PTRACE
-        # The node's claims are restored before the first probe can succeed; a slow API server may take minutes.
+        # The agent restores its claims at startup, which can take minutes if the API server is slow.
         startupProbe:
           exec:
             command: [/usr/bin/cilium-dbg, status, --liveness]
           periodSeconds: 3
           timeoutSeconds: 5
           failureThreshold: 100
-        # Fails when work for the runtime hangs in the kernel, which only a restart cures.
+        # This probe fails when an operation hangs in the kernel and the agent needs a restart.
         livenessProbe:
           exec:
             command: [/usr/bin/cilium-dbg, status, --liveness]
           periodSeconds: 20
           timeoutSeconds: 10
           failureThreshold: 6
-        # Fails while the node cannot serve claims; the message says why.
+        # This probe fails while the node cannot serve claims. Its output gives the reason.
         readinessProbe:
           exec:
             command: [/usr/bin/cilium-dbg, status]
@@ -525,40 +525,40 @@ spec:
         - name: kube-api-access
           mountPath: /var/run/secrets/kubernetes.io/serviceaccount
           readOnly: true
-        # The flags.
+        # One file per flag.
         - name: config
           mountPath: /etc/cilium-network-driver
           readOnly: true
-        # The agent's own sockets, for cilium-dbg and the probes.
+        # The agent's sockets for cilium-dbg and the probes.
         - name: run
           mountPath: /var/run/cilium
-        # What the driver has changed on the node, so that the agent's next pod can undo it. Gone with a reboot. It is inside of
-        # the mount above, also by its path, so that it is mounted after it.
+        # The journal, which outlives the pod but not a reboot. Its path starts with the path of the mount above, so
+        # that the runtime mounts it second.
         - name: journal
           mountPath: /var/run/cilium/networkdriver
-        # The sockets by which kubelet registers the driver and calls it.
+        # The sockets through which kubelet registers the driver and calls it.
         - name: kubelet-plugins
           mountPath: /var/lib/kubelet/plugins
         - name: kubelet-registry
           mountPath: /var/lib/kubelet/plugins_registry
-        # The runtime's NRI socket, to which a read-only mount lets connect.
+        # The runtime's NRI socket. Connecting to a socket works through a read-only mount.
         - name: nri
           mountPath: /var/run/nri
           readOnly: true
         # The CDI spec files of claims whose devices are in their pods.
         - name: cdi
           mountPath: /var/run/cdi
-        # The program that the runtime calls, by its path on the node: containers are to wait for it only while it is there.
+        # The gate hook, at its host path. The agent adds the hook to containers only while the file exists.
         - name: gate-hook
           mountPath: /opt/cilium-network-driver
           readOnly: true
-        # The pods' network namespaces. Those of later pods have to appear here as well.
+        # The pods' network namespaces. Mount propagation makes those of later pods visible too.
         - name: netns
           mountPath: /var/run/netns
           mountPropagation: HostToContainer
           readOnly: true
-        # Of the node's sysfs just PCI devices and links. Written to are the devices, sriov_numvfs and driver_override, and
-        # bind and unbind of the drivers.
+        # The parts of the host's sysfs for PCI devices and interfaces. The agent writes sriov_numvfs, driver_override,
+        # and the drivers' bind and unbind files.
         - name: sys-devices
           mountPath: /host/sys/devices
         - name: sys-bus-pci
@@ -566,8 +566,8 @@ spec:
         - name: sys-class-net
           mountPath: /host/sys/class/net
           readOnly: true
-        # The network settings of the namespace that the agent is in as it writes: accept_ra of a pod's interface, for which
-        # there is no request.
+        # The sysctls of the network namespace that the writing thread is in. The agent needs them for settings such as
+        # accept_ra, which netlink cannot set.
         - name: proc-sys-net
           mountPath: /host/proc/sys/net
       volumes:
@@ -751,11 +751,11 @@ spec:
         - name: kube-api-access
           mountPath: /var/run/secrets/kubernetes.io/serviceaccount
           readOnly: true
-        # The flags.
+        # One file per flag.
         - name: config
           mountPath: /etc/cilium-network-driver
           readOnly: true
-        # The operator's own sockets, for cilium-dbg.
+        # The operator's sockets for cilium-dbg.
         - name: run
           mountPath: /var/run/cilium
       volumes:
@@ -784,8 +784,8 @@ spec:
           medium: Memory
           sizeLimit: 1Mi
 ---
-# RBAC cannot tell the objects of one node from those of another. These policies hold an agent's writes to those of the
-# node that its token is bound to, so that a stolen token is worth no more than the node it was stolen from.
+# RBAC cannot distinguish the objects of different nodes. These policies limit an agent's writes to the node that its
+# token is bound to, so that a stolen token cannot change the objects of other nodes.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -821,7 +821,7 @@ spec:
     message: the network driver's agent has to use a token that is bound to its node
   - expression: variables.node == '' || variables.sliceNode == variables.node
     messageExpression: '"spec.nodeName: the agent of node " + variables.node + " may not write the ResourceSlice of " + (variables.sliceNode == "" ? "no single node" : "node " + variables.sliceNode)'
-  # The scheduler knows devices by driver, pool and name: a slice in a pool of another node would take that node's away.
+  # The scheduler identifies devices by driver, pool and name. A slice in another node's pool would hide its devices.
   - expression: variables.node == '' || request.operation == 'DELETE' || object.spec.pool.name.startsWith(variables.node + '/')
     messageExpression: '"spec.pool.name: the agent of node " + variables.node + " may not write " + object.spec.pool.name + ", for the names of its pools begin with " + variables.node + "/"'
   - expression: variables.present.spec.driver in ['networkdriver.cilium.io']
@@ -896,7 +896,7 @@ spec:
   validations:
   - expression: variables.node != ''
     message: the network driver's agent has to use a token that is bound to its node
-  # An update may make another node's address this one's: the definition lets that only be done with one that is Released.
+  # An update may move an address from another node to this one. The CRD allows that only for a Released address.
   - expression: variables.node == '' || variables.present.spec.node == variables.node
     messageExpression: '"spec.node: the agent of node " + variables.node + " may not write an address of node " + variables.present.spec.node'
 ---
@@ -932,8 +932,8 @@ spec:
     expression: oldObject.?status.?devices.orValue([])
   - name: newDevices
     expression: object.?status.?devices.orValue([])
-  # The scheduler ties a claim with devices of a node to that node by its name.
-  - name: allotted
+  # The scheduler pins a claim with node-local devices to that node by name.
+  - name: allocated
     expression: >-
       oldObject.?status.?allocation.?nodeSelector.?nodeSelectorTerms.orValue([]).size() == 1 &&
       oldObject.status.allocation.nodeSelector.nodeSelectorTerms[0].?matchFields.orValue([]).exists(f,
@@ -941,8 +941,8 @@ spec:
   validations:
   - expression: variables.node != ''
     message: the network driver's agent has to use a token that is bound to its node
-  # An entry that went away with its allocation may be taken back once more.
-  - expression: variables.node == '' || variables.allotted || variables.newDevices == variables.oldDevices
+  # Removing an entry that already disappeared with the allocation changes nothing, so it is allowed.
+  - expression: variables.node == '' || variables.allocated || variables.newDevices == variables.oldDevices
     messageExpression: '"status.devices: the claim is not allotted to node " + variables.node + ", whose agent may not write its status"'
   - expression: >-
       object.?spec == oldObject.?spec && object.?status.?allocation == oldObject.?status.?allocation &&

@@ -1,5 +1,5 @@
 ---
-# The agent's flags, one key for each.
+# The agent's flags, one key per flag.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -25,8 +25,8 @@ data:
   nri-socket-path: /var/run/nri/nri.sock
   sysfs-path: /host/sys
 ---
-# What the agent may do. It reads claims by the names its pods give it and has no right to list or watch them.
-# Where a rule is wider than a node, the admission policies hold the agent to its own node.
+# The agent's permissions. It gets claims by name and cannot list or watch them.
+# RBAC cannot distinguish nodes, so the admission policies limit the agent's writes to its own node.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -40,15 +40,15 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.1.0
     app.kubernetes.io/component: agent
 rules:
-# Its own Node, whose addresses and labels it follows, and which owns its ResourceSlices.
+# The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# The pods of its own node, for the claims that they have.
+# The agent watches its node's pods to find their claims.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]
-# What keeps a pod from its devices, said in the pod's events.
+# The agent reports in events why a pod does not have its devices.
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]
@@ -61,8 +61,8 @@ rules:
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaims/status]
   verbs: [patch, update]
-# Kubernetes 1.36 and later ask for this right as well, to write the driver's part of a claim's status. It holds for
-# claims allocated to the node that the agent's token is bound to.
+# Kubernetes 1.36 and later also require this permission to write device status. It applies only to claims that are
+# allocated on the node that the agent's token is bound to.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaims/driver]
   verbs: ["associated-node:patch", "associated-node:update"]
@@ -72,14 +72,15 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [list, watch]
-# The networks that claims name, and the labels of the claims' namespaces, which say who may join.
+# The agent lists networks to find the one that a claim names and to detect conflicts.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]
   verbs: [list]
-# The addresses that the node's devices have on networks; one that is reserved is released and taken over by updates.
+# The agent creates and deletes its devices' addresses. It releases and reuses retained addresses by updating them.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriveraddresses]
   verbs: [get, list, create, update, delete]
+# A namespace's labels decide which networks its claims may join.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
@@ -87,7 +88,7 @@ rules:
   resources: [ciliumnetworkdrivernodeconfigs/status]
   verbs: [patch]
 ---
-# What those need who use the kubectl plugin ndev for the whole cluster. It reads only. Bind it to them:
+# Read-only permissions for using "kubectl ndev" across the cluster. Bind them to your users:
 #   kubectl create clusterrolebinding ndev --clusterrole=cilium-network-driver-viewer --group=GROUP
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -102,7 +103,7 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.1.0
     app.kubernetes.io/component: viewer
 rules:
-# Which devices there are, and who has them.
+# The list of devices and their claims.
 - apiGroups: [resource.k8s.io]
   resources: [resourceslices]
   verbs: [list]
@@ -112,7 +113,7 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs, ciliumnetworkdrivernetworks, ciliumnetworkdriveraddresses]
   verbs: [get, list]
-# The story of a pod: what it asks for, and what was said of it.
+# The diagnosis of a pod: its requests and its events.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates, deviceclasses]
   verbs: [get]
@@ -176,13 +177,13 @@ spec:
         app.kubernetes.io/component: agent
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
-        # Flags are read at the start: changed ones need new pods.
+        # The agent reads its flags only at startup, so a change must replace the pods.
         checksum/config: c3d8fec600f285e4cbc61b338a59ae96b0e7cf6c38d19116162602484acb6612
     spec:
       serviceAccountName: "nics"
-      # The token is mounted below, into the one container that uses it.
+      # The token is mounted explicitly below, so that the init containers do not get it.
       automountServiceAccountToken: false
-      # The links that pods get are in the node's network namespace, and go back there.
+      # The devices start in the host network namespace and return to it.
       hostNetwork: true
       priorityClassName: "system-node-critical"
       terminationGracePeriodSeconds: 30
@@ -191,8 +192,8 @@ spec:
       tolerations:
         - operator: Exists
       securityContext:
-        # Files below /sys, kubelet's directories and the runtime's socket belong to root, and no capability to pass
-        # over owners is asked for.
+        # Root owns sysfs, kubelet's directories and the runtime's socket, and the agent has no capability that
+        # bypasses file permissions.
         runAsUser: 0
         runAsGroup: 0
         seccompProfile:
@@ -214,28 +215,28 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            # NET_ADMIN  to change, move and rename links, and to set the VLANs of VFs
+            # NET_ADMIN  to change, move and rename interfaces, and to set the VLANs of VFs
             # NET_RAW    to announce the addresses that devices get from networks
             # SYS_ADMIN  to enter the network namespaces of pods (setns)
-            # SYS_PTRACE to look up the namespaces of processes that other users run, which only hostPID shows
+            # SYS_PTRACE to open the namespaces of other users' processes, which also needs hostPID
             add:
               - NET_ADMIN
               - SYS_ADMIN
-        # The node's claims are restored before the first probe can succeed; a slow API server may take minutes.
+        # The agent restores its claims at startup, which can take minutes if the API server is slow.
         startupProbe:
           exec:
             command: [/usr/bin/cilium-dbg, status, --liveness]
           periodSeconds: 3
           timeoutSeconds: 5
           failureThreshold: 100
-        # Fails when work for the runtime hangs in the kernel, which only a restart cures.
+        # This probe fails when an operation hangs in the kernel and the agent needs a restart.
         livenessProbe:
           exec:
             command: [/usr/bin/cilium-dbg, status, --liveness]
           periodSeconds: 20
           timeoutSeconds: 10
           failureThreshold: 6
-        # Fails while the node cannot serve claims; the message says why.
+        # This probe fails while the node cannot serve claims. Its output gives the reason.
         readinessProbe:
           exec:
             command: [/usr/bin/cilium-dbg, status]
@@ -250,36 +251,36 @@ spec:
         - name: kube-api-access
           mountPath: /var/run/secrets/kubernetes.io/serviceaccount
           readOnly: true
-        # The flags.
+        # One file per flag.
         - name: config
           mountPath: /etc/cilium-network-driver
           readOnly: true
-        # The agent's own sockets, for cilium-dbg and the probes.
+        # The agent's sockets for cilium-dbg and the probes.
         - name: run
           mountPath: /var/run/cilium
-        # What the driver has changed on the node, so that the agent's next pod can undo it. Gone with a reboot. It is inside of
-        # the mount above, also by its path, so that it is mounted after it.
+        # The journal, which outlives the pod but not a reboot. Its path starts with the path of the mount above, so
+        # that the runtime mounts it second.
         - name: journal
           mountPath: /var/run/cilium/networkdriver
-        # The sockets by which kubelet registers the driver and calls it.
+        # The sockets through which kubelet registers the driver and calls it.
         - name: kubelet-plugins
           mountPath: /var/lib/kubelet/plugins
         - name: kubelet-registry
           mountPath: /var/lib/kubelet/plugins_registry
-        # The runtime's NRI socket, to which a read-only mount lets connect.
+        # The runtime's NRI socket. Connecting to a socket works through a read-only mount.
         - name: nri
           mountPath: /var/run/nri
           readOnly: true
         # The CDI spec files of claims whose devices are in their pods.
         - name: cdi
           mountPath: /var/run/cdi
-        # The pods' network namespaces. Those of later pods have to appear here as well.
+        # The pods' network namespaces. Mount propagation makes those of later pods visible too.
         - name: netns
           mountPath: /var/run/netns
           mountPropagation: HostToContainer
           readOnly: true
-        # Of the node's sysfs just PCI devices and links. Written to are the devices, sriov_numvfs and driver_override, and
-        # bind and unbind of the drivers.
+        # The parts of the host's sysfs for PCI devices and interfaces. The agent writes sriov_numvfs, driver_override,
+        # and the drivers' bind and unbind files.
         - name: sys-devices
           mountPath: /host/sys/devices
         - name: sys-bus-pci
@@ -287,8 +288,8 @@ spec:
         - name: sys-class-net
           mountPath: /host/sys/class/net
           readOnly: true
-        # The network settings of the namespace that the agent is in as it writes: accept_ra of a pod's interface, for which
-        # there is no request.
+        # The sysctls of the network namespace that the writing thread is in. The agent needs them for settings such as
+        # accept_ra, which netlink cannot set.
         - name: proc-sys-net
           mountPath: /host/proc/sys/net
       volumes:

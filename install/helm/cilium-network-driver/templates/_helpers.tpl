@@ -1,15 +1,15 @@
 {{/* SPDX-License-Identifier: Apache-2.0 */}}
 {{/* Copyright Authors of Cilium */}}
 
-{{/* Whether this render makes objects. A release that must not be refuses here, before anything is made. */}}
+{{/* Returns "true" if the chart should create objects. It first fails for a release that would be unsafe. */}}
 {{- define "network-driver.enabled" -}}
 {{- include "network-driver.refuse" . -}}
 {{- if .Values.networkDriver.enabled -}}true{{- end -}}
 {{- end -}}
 
 {{/*
-Helm removes what a release had and the new chart lacks: over a release that holds Cilium, that would be the cluster's
-network. `lookup` finds nothing in `helm template`, so that Cilium's usual name is refused by itself.
+Helm deletes the objects that a release had and the new chart lacks. Upgrading Cilium's release with this chart would
+therefore remove Cilium. `lookup` finds nothing in `helm template`, so Cilium's usual release name is always refused.
 */}}
 {{- define "network-driver.refuse" -}}
 {{- $advice := "this chart is a release of its own: helm upgrade --install network-driver <chart> -n kube-system" -}}
@@ -35,8 +35,8 @@ network. `lookup` finds nothing in `helm template`, so that Cilium's usual name 
 {{- end -}}
 
 {{/*
-Whether agents make their nodes' CiliumNodes. Cilium's operator labels the CRD with the version of its schema. The
-namespace is found where `lookup` works at all.
+Returns "true" if the agents should create CiliumNodes. Cilium's own CRD has a label with its schema version. Looking up
+kube-system detects whether `lookup` can reach a cluster.
 */}}
 {{- define "network-driver.ciliumNodes" -}}
 {{- $create := toString .Values.ciliumNodes.create -}}
@@ -59,20 +59,20 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
-{{/* Labels that find the pods of a component; called with a dict of component and root. */}}
+{{/* Selector labels of a component's pods. The argument is a dict with the keys component and root. */}}
 {{- define "network-driver.selector" -}}
 app.kubernetes.io/name: cilium-network-driver
 app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
 app.kubernetes.io/component: {{ .component }}
 {{- end -}}
 
-{{/* Labels of an object of a component. */}}
+{{/* Labels of a component's objects. */}}
 {{- define "network-driver.componentLabels" -}}
 {{ include "network-driver.labels" .root }}
 app.kubernetes.io/component: {{ .component }}
 {{- end -}}
 
-{{/* Reference of a component's image; called with its values and root. */}}
+{{/* A component's image reference. The argument is a dict with the keys image and root. */}}
 {{- define "network-driver.image" -}}
 {{- $registry := .root.Values.image.registry -}}
 {{- $name := ternary .image.repository (printf "%s/%s" (trimSuffix "/" $registry) .image.repository) (empty $registry) -}}
@@ -109,7 +109,7 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 [{{ range $i, $name := .Values.driverNames }}{{ if $i }}, {{ end }}{{ squote $name }}{{ end }}]
 {{- end -}}
 
-{{/* A flag's value. Numbers from a file of values are floats, which would be written 1e+06. */}}
+{{/* A flag's value. Numbers from a values file are floats, which would otherwise be printed as 1e+06. */}}
 {{- define "network-driver.flag" -}}
 {{- if kindIs "float64" . -}}{{- if eq . (floor .) -}}{{- int64 . -}}{{- else -}}{{- toString . -}}{{- end -}}{{- else -}}{{- toString . -}}{{- end -}}
 {{- end -}}
@@ -172,8 +172,8 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- end -}}
 
 {{/*
-The account's token and the API server's certificate, as the API server would mount them into every container of the
-pod. Mounted by hand only the container that uses them has them.
+The service account token and the CA certificate. Kubernetes would mount them into every container of the pod. This
+volume gives them only to the container that needs them.
 */}}
 {{- define "network-driver.tokenVolume" -}}
 name: kube-api-access
@@ -201,7 +201,7 @@ mountPath: /var/run/secrets/kubernetes.io/serviceaccount
 readOnly: true
 {{- end -}}
 
-{{/* Parts that the policies on the agents' writes have in common. */}}
+{{/* Snippets that all policies for the agents' writes share. */}}
 {{- define "network-driver.agentCondition" }}
   matchConditions:
   - name: is-agent

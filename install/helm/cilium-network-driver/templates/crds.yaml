@@ -1,7 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if include "network-driver.enabled" . }}
-{{- /* The files are copies of api/crds, made by make generate. Uninstalling them would delete everybody's configuration. */}}
+{{- /* "make generate" copies these files from api/crds. Helm keeps them, because deleting a CRD deletes its objects. */}}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $crd := $.Files.Get $path | fromYaml }}
 {{- $existing := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" $crd.metadata.name }}
@@ -15,7 +15,7 @@
 {{ toYaml (merge (dict "metadata" $metadata) $crd) }}
 {{- end }}
 {{- end }}
-{{- /* Made once and never touched again: Cilium, when it comes, brings a larger one. */}}
+{{- /* This CRD is created once and never updated, because a later Cilium installation replaces it with its own. */}}
 {{- if and (include "network-driver.ciliumNodes" .) (not (lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "ciliumnodes.cilium.io")) }}
 {{- $crd := .Files.Get "files/ciliumnode-crd.yaml" | fromYaml }}
 {{- $annotations := merge (dict "helm.sh/resource-policy" "keep") (default dict $crd.metadata.annotations) }}

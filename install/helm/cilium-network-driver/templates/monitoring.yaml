@@ -44,7 +44,7 @@ spec:
   endpoints:
   - port: metrics
     interval: {{ .interval }}
-    honorLabels: true # namespace and pod of a device's metrics are those that have the device
+    honorLabels: true # keep the namespace and pod labels of the pod that has the device
     relabelings:
     - sourceLabels: [__meta_kubernetes_pod_node_name]
       targetLabel: node
@@ -70,7 +70,7 @@ spec:
   podMetricsEndpoints:
   - port: metrics
     interval: {{ .interval }}
-    honorLabels: true # namespace and pod of a device's metrics are those that have the device
+    honorLabels: true # keep the namespace and pod labels of the pod that has the device
     relabelings:
     - sourceLabels: [__meta_kubernetes_pod_node_name]
       targetLabel: node

@@ -1,8 +1,8 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if include "network-driver.enabled" . }}
-# What the agent may do. It reads claims by the names its pods give it and has no right to list or watch them.
-# Where a rule is wider than a node, the admission policies hold the agent to its own node.
+# The agent's permissions. It gets claims by name and cannot list or watch them.
+# RBAC cannot distinguish nodes, so the admission policies limit the agent's writes to its own node.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -10,21 +10,21 @@ metadata:
   labels:
     {{- include "network-driver.componentLabels" (dict "root" . "component" "agent") | nindent 4 }}
 rules:
-# Its own Node, whose addresses and labels it follows, and which owns its ResourceSlices.
+# The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
 {{- if include "network-driver.ciliumNodes" . }}
-# Its own node's CiliumNode, which it makes with those labels.
+# The agent creates its node's CiliumNode with the Node's labels.
 - apiGroups: [cilium.io]
   resources: [ciliumnodes]
   verbs: [list, watch, create, patch]
 {{- end }}
-# The pods of its own node, for the claims that they have.
+# The agent watches its node's pods to find their claims.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]
-# What keeps a pod from its devices, said in the pod's events.
+# The agent reports in events why a pod does not have its devices.
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]
@@ -37,8 +37,8 @@ rules:
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaims/status]
   verbs: [patch, update]
-# Kubernetes 1.36 and later ask for this right as well, to write the driver's part of a claim's status. It holds for
-# claims allocated to the node that the agent's token is bound to.
+# Kubernetes 1.36 and later also require this permission to write device status. It applies only to claims that are
+# allocated on the node that the agent's token is bound to.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaims/driver]
   verbs: ["associated-node:patch", "associated-node:update"]
@@ -48,14 +48,15 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [list, watch]
-# The networks that claims name, and the labels of the claims' namespaces, which say who may join.
+# The agent lists networks to find the one that a claim names and to detect conflicts.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]
   verbs: [list]
-# The addresses that the node's devices have on networks; one that is reserved is released and taken over by updates.
+# The agent creates and deletes its devices' addresses. It releases and reuses retained addresses by updating them.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriveraddresses]
   verbs: [get, list, create, update, delete]
+# A namespace's labels decide which networks its claims may join.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]

@@ -1,7 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if include "network-driver.enabled" . }}
-# The agent's flags, one key for each.
+# The agent's flags, one key per flag.
 apiVersion: v1
 kind: ConfigMap
 metadata:

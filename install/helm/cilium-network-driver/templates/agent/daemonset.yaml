@@ -23,19 +23,19 @@ spec:
         {{- end }}
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
-        # Flags are read at the start: changed ones need new pods.
+        # The agent reads its flags only at startup, so a change must replace the pods.
         checksum/config: {{ include "network-driver.agentConfig" . | sha256sum }}
         {{- with .Values.agent.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
       serviceAccountName: {{ .Values.agent.serviceAccount.name | quote }}
-      # The token is mounted below, into the one container that uses it.
+      # The token is mounted explicitly below, so that the init containers do not get it.
       automountServiceAccountToken: false
-      # The links that pods get are in the node's network namespace, and go back there.
+      # The devices start in the host network namespace and return to it.
       hostNetwork: true
       {{- if .Values.agent.hostPID }}
-      # Network namespaces without a name are reached through /proc/<pid>/ns/net of the processes in them.
+      # The agent reaches unnamed network namespaces through /proc/<pid>/ns/net.
       hostPID: true
       {{- end }}
       priorityClassName: {{ .Values.agent.priorityClassName | quote }}
@@ -57,8 +57,8 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       securityContext:
-        # Files below /sys, kubelet's directories and the runtime's socket belong to root, and no capability to pass
-        # over owners is asked for.
+        # Root owns sysfs, kubelet's directories and the runtime's socket, and the agent has no capability that
+        # bypasses file permissions.
         runAsUser: 0
         runAsGroup: 0
         seccompProfile:
@@ -117,27 +117,27 @@ spec:
           readOnlyRootFilesystem: true
           capabilities:
             drop: [ALL]
-            # NET_ADMIN  to change, move and rename links, and to set the VLANs of VFs
+            # NET_ADMIN  to change, move and rename interfaces, and to set the VLANs of VFs
             # NET_RAW    to announce the addresses that devices get from networks
             # SYS_ADMIN  to enter the network namespaces of pods (setns)
-            # SYS_PTRACE to look up the namespaces of processes that other users run, which only hostPID shows
+            # SYS_PTRACE to open the namespaces of other users' processes, which also needs hostPID
             add:
               {{- toYaml .Values.agent.capabilities | nindent 14 }}
-        # The node's claims are restored before the first probe can succeed; a slow API server may take minutes.
+        # The agent restores its claims at startup, which can take minutes if the API server is slow.
         startupProbe:
           exec:
             command: [/usr/bin/cilium-dbg, status, --liveness]
           periodSeconds: 3
           timeoutSeconds: 5
           failureThreshold: 100
-        # Fails when work for the runtime hangs in the kernel, which only a restart cures.
+        # This probe fails when an operation hangs in the kernel and the agent needs a restart.
         livenessProbe:
           exec:
             command: [/usr/bin/cilium-dbg, status, --liveness]
           periodSeconds: 20
           timeoutSeconds: 10
           failureThreshold: 6
-        # Fails while the node cannot serve claims; the message says why.
+        # This probe fails while the node cannot serve claims. Its output gives the reason.
         readinessProbe:
           exec:
             command: [/usr/bin/cilium-dbg, status]
@@ -150,23 +150,23 @@ spec:
         {{- end }}
         volumeMounts:
         - {{ include "network-driver.tokenMount" . | nindent 10 | trim }}
-        # The flags.
+        # One file per flag.
         - name: config
           mountPath: /etc/cilium-network-driver
           readOnly: true
-        # The agent's own sockets, for cilium-dbg and the probes.
+        # The agent's sockets for cilium-dbg and the probes.
         - name: run
           mountPath: /var/run/cilium
-        # What the driver has changed on the node, so that the agent's next pod can undo it. Gone with a reboot. It is inside of
-        # the mount above, also by its path, so that it is mounted after it.
+        # The journal, which outlives the pod but not a reboot. Its path starts with the path of the mount above, so
+        # that the runtime mounts it second.
         - name: journal
           mountPath: /var/run/cilium/networkdriver
-        # The sockets by which kubelet registers the driver and calls it.
+        # The sockets through which kubelet registers the driver and calls it.
         - name: kubelet-plugins
           mountPath: {{ .Values.agent.kubeletRootDir }}/plugins
         - name: kubelet-registry
           mountPath: {{ .Values.agent.kubeletRootDir }}/plugins_registry
-        # The runtime's NRI socket, to which a read-only mount lets connect.
+        # The runtime's NRI socket. Connecting to a socket works through a read-only mount.
         - name: nri
           mountPath: {{ dir .Values.agent.nriSocketPath }}
           readOnly: true
@@ -174,18 +174,18 @@ spec:
         - name: cdi
           mountPath: {{ .Values.agent.cdiSpecDir }}
         {{- if .Values.agent.gateHook.enabled }}
-        # The program that the runtime calls, by its path on the node: containers are to wait for it only while it is there.
+        # The gate hook, at its host path. The agent adds the hook to containers only while the file exists.
         - name: gate-hook
           mountPath: {{ .Values.agent.gateHook.hostDir }}
           readOnly: true
         {{- end }}
-        # The pods' network namespaces. Those of later pods have to appear here as well.
+        # The pods' network namespaces. Mount propagation makes those of later pods visible too.
         - name: netns
           mountPath: {{ .Values.agent.netnsPath }}
           mountPropagation: HostToContainer
           readOnly: true
-        # Of the node's sysfs just PCI devices and links. Written to are the devices, sriov_numvfs and driver_override, and
-        # bind and unbind of the drivers.
+        # The parts of the host's sysfs for PCI devices and interfaces. The agent writes sriov_numvfs, driver_override,
+        # and the drivers' bind and unbind files.
         - name: sys-devices
           mountPath: /host/sys/devices
         - name: sys-bus-pci
@@ -193,8 +193,8 @@ spec:
         - name: sys-class-net
           mountPath: /host/sys/class/net
           readOnly: true
-        # The network settings of the namespace that the agent is in as it writes: accept_ra of a pod's interface, for which
-        # there is no request.
+        # The sysctls of the network namespace that the writing thread is in. The agent needs them for settings such as
+        # accept_ra, which netlink cannot set.
         - name: proc-sys-net
           mountPath: /host/proc/sys/net
       volumes:

@@ -1,7 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled }}
-# The operator's flags, one key for each.
+# The operator's flags, one key per flag.
 apiVersion: v1
 kind: ConfigMap
 metadata:

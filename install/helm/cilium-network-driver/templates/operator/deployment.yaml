@@ -114,11 +114,11 @@ spec:
         {{- end }}
         volumeMounts:
         - {{ include "network-driver.tokenMount" . | nindent 10 | trim }}
-        # The flags.
+        # One file per flag.
         - name: config
           mountPath: /etc/cilium-network-driver
           readOnly: true
-        # The operator's own sockets, for cilium-dbg.
+        # The operator's sockets for cilium-dbg.
         - name: run
           mountPath: /var/run/cilium
       volumes:

@@ -1,7 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled .Values.operator.map.enabled }}
-# What the map of devices reads beside what the operator may anyway: what users of the kubectl plugin ndev may.
+# The device map needs the same permissions as "kubectl ndev".
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
@@ -17,7 +17,7 @@ subjects:
   name: {{ .Values.operator.serviceAccount.name | quote }}
   namespace: {{ .Release.Namespace | quote }}
 ---
-# What the map of devices follows while somebody looks at it.
+# The device map also watches these resources while someone views it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -1,7 +1,7 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled }}
-# What the operator may do. It reads nothing of a CiliumNode but its metadata, and never deletes a cluster config.
+# The operator's permissions. It uses only the metadata of CiliumNodes and never deletes a ClusterConfig.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -21,12 +21,11 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [get, list, watch, create, patch, delete]
-# For nodes whose agent is gone, which cannot say so itself.
+# The operator reports AgentGone, because a missing agent cannot report that itself.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs/status]
   verbs: [patch]
-# Networks, whose status it writes, and their addresses, of which it gives back, or releases, those of nodes that are gone, and those
-# that were kept for long enough.
+# The operator writes the status of networks. It releases the addresses of removed nodes and expires retained ones.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]
   verbs: [list, watch]
@@ -39,7 +38,7 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# With its definition all objects of a kind are gone, which says nothing of the nodes.
+# Deleting a CRD deletes all its objects. The operator checks for that before it deletes any NodeConfig.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [ciliumnodes.cilium.io, ciliumnetworkdriverclusterconfigs.cilium.io]
@@ -60,7 +59,7 @@ subjects:
   name: {{ .Values.operator.serviceAccount.name | quote }}
   namespace: {{ .Release.Namespace | quote }}
 ---
-# Events about cluster configs and node configs, which have no namespace, are in the default one.
+# Events about cluster-scoped objects, such as ClusterConfigs and NodeConfigs, go to the default namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -89,7 +88,7 @@ subjects:
   name: {{ .Values.operator.serviceAccount.name | quote }}
   namespace: {{ .Release.Namespace | quote }}
 ---
-# The lease of the replica that leads, the events about it, and the agents' pods. A right to create cannot be limited to a name.
+# Leader election and its events. RBAC cannot limit the verb "create" to a name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -108,7 +107,7 @@ rules:
 - apiGroups: ["", events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# The agents' pods.
+# The operator watches the agent pods to detect nodes without an agent.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch]

@@ -3,8 +3,8 @@
 {{- if and (include "network-driver.enabled" .) .Values.admissionPolicies.agents }}
 {{- $labels := include "network-driver.componentLabels" (dict "root" . "component" "agent") }}
 ---
-# RBAC cannot tell the objects of one node from those of another. These policies hold an agent's writes to those of the
-# node that its token is bound to, so that a stolen token is worth no more than the node it was stolen from.
+# RBAC cannot distinguish the objects of different nodes. These policies limit an agent's writes to the node that its
+# token is bound to, so that a stolen token cannot change the objects of other nodes.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -28,7 +28,7 @@ spec:
   {{- include "network-driver.agentBound" . }}
   - expression: variables.node == '' || variables.sliceNode == variables.node
     messageExpression: '"spec.nodeName: the agent of node " + variables.node + " may not write the ResourceSlice of " + (variables.sliceNode == "" ? "no single node" : "node " + variables.sliceNode)'
-  # The scheduler knows devices by driver, pool and name: a slice in a pool of another node would take that node's away.
+  # The scheduler identifies devices by driver, pool and name. A slice in another node's pool would hide its devices.
   - expression: variables.node == '' || request.operation == 'DELETE' || object.spec.pool.name.startsWith(variables.node + '/')
     messageExpression: '"spec.pool.name: the agent of node " + variables.node + " may not write " + object.spec.pool.name + ", for the names of its pools begin with " + variables.node + "/"'
   - expression: variables.present.spec.driver in {{ include "network-driver.celDriverNames" . }}
@@ -79,7 +79,7 @@ spec:
   {{- include "network-driver.agentNode" . }}
   validations:
   {{- include "network-driver.agentBound" . }}
-  # An update may make another node's address this one's: the definition lets that only be done with one that is Released.
+  # An update may move an address from another node to this one. The CRD allows that only for a Released address.
   - expression: variables.node == '' || variables.present.spec.node == variables.node
     messageExpression: '"spec.node: the agent of node " + variables.node + " may not write an address of node " + variables.present.spec.node'
 ---
@@ -104,16 +104,16 @@ spec:
     expression: oldObject.?status.?devices.orValue([])
   - name: newDevices
     expression: object.?status.?devices.orValue([])
-  # The scheduler ties a claim with devices of a node to that node by its name.
-  - name: allotted
+  # The scheduler pins a claim with node-local devices to that node by name.
+  - name: allocated
     expression: >-
       oldObject.?status.?allocation.?nodeSelector.?nodeSelectorTerms.orValue([]).size() == 1 &&
       oldObject.status.allocation.nodeSelector.nodeSelectorTerms[0].?matchFields.orValue([]).exists(f,
         f.key == 'metadata.name' && f.operator == 'In' && f.?values.orValue([]) == [variables.node])
   validations:
   {{- include "network-driver.agentBound" . }}
-  # An entry that went away with its allocation may be taken back once more.
-  - expression: variables.node == '' || variables.allotted || variables.newDevices == variables.oldDevices
+  # Removing an entry that already disappeared with the allocation changes nothing, so it is allowed.
+  - expression: variables.node == '' || variables.allocated || variables.newDevices == variables.oldDevices
     messageExpression: '"status.devices: the claim is not allotted to node " + variables.node + ", whose agent may not write its status"'
   - expression: >-
       object.?spec == oldObject.?spec && object.?status.?allocation == oldObject.?status.?allocation &&
