@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# A GPU and a VF below the same PCIe root. gpu.example.com stands for the class of the GPU's DRA driver; any driver that publishes
-# resource.kubernetes.io/pcieRoot will do.
+# Adapt: the VLAN, and gpu.example.com to the DeviceClass of your GPU driver.
+#
+# A GPU and a VF below the same PCIe root. The GPU's driver must publish resource.kubernetes.io/pcieRoot.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Each pod that refers to a template gets a claim of its own, and so a device of its own.
+# Adapt: the VLANs.
+#
+# Each pod that names a template gets its own claim, and therefore its own device.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
@@ -52,7 +54,7 @@ spec:
         exactly:
           deviceClassName: fast-net.networkdriver.cilium.io
       config:
-      # Without requests the parameters are for all requests of the claim.
+      # An entry without "requests" applies to all requests of the claim.
       - opaque:
           driver: networkdriver.cilium.io
           parameters:

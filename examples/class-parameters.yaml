@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# The class of deviceclasses.yaml says VLAN 1001 and net1; this claim keeps the VLAN and says another name.
+# Adapt: nothing.
+#
+# The class in deviceclasses.yaml sets VLAN 1001 and the name net1. This claim keeps the VLAN and overrides the name.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
@@ -30,7 +32,7 @@ spec:
     resourceClaimTemplateName: class-parameters
   containers:
   - name: app
-    image: networkdriver.test/busybox:1    # the lab's; elsewhere any that has ip and sleep
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sh, -c, "ip link show fast0 && exec sleep 1000000"]
     resources:

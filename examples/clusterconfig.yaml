@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Four VFs on ens1f0 of every node that is labelled node-role=sriov-worker. Needs the operator.
+# Adapt: the node label and the PF (ens1f0).
+#
+# Four VFs on every node that has the label node-role=sriov-worker. The operator creates the NodeConfigs.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverClusterConfig
 metadata:

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# What users ask for by name. The pool attribute is the name in the NodeConfig, without the node.
+# Adapt: the pool names, if your NodeConfig uses others, and the VLAN of the last class.
+#
+# Claims request devices by class. The attribute "pool" is the pool's name in the NodeConfig.
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
@@ -24,7 +26,7 @@ spec:
         device.driver == "networkdriver.cilium.io" &&
         device.attributes["networkdriver.cilium.io"].pool == "fast-net"
 ---
-# A class with parameters: whoever uses it gets VLAN 1001 and an interface named net1, unless the claim says otherwise.
+# A class with parameters. Its devices get VLAN 1001 and the name net1, unless the claim overrides them.
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:

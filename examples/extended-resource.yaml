@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# A VF for a pod that knows nothing of claims, as it would ask a device plugin for one. Kubernetes 1.37 or newer.
+# Adapt: the VLAN and the resource name (example.com/vf).
+#
+# A pod that requests a VF through a resource limit, as with a device plugin. This needs Kubernetes 1.37 or later.
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
@@ -28,7 +30,7 @@ spec:
   terminationGracePeriodSeconds: 0
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     command: [sleep, "1000000"]
     resources:
       limits:

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# A VF where one is free, else a dummy link. net1 is the name in both cases; the VLAN is for the VF only, which is why
-# it is said for net/vf: a vlan on a dummy link is an error.
+# Adapt: the VLAN.
+#
+# A VF if one is free, and otherwise a dummy interface. Both are named net1. The VLAN applies only to the subrequest
+# net/vf, because a dummy interface cannot have one.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
@@ -40,9 +42,9 @@ spec:
     resourceClaimTemplateName: vf-or-dummy
   containers:
   - name: app
-    image: networkdriver.test/busybox:1    # the lab's; elsewhere any that has ip and sleep
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
-    command: [sh, -c, "ip -d link show net1 && exec sleep 1000000"]
+    command: [sh, -c, "ip link show net1 && exec sleep 1000000"]
     resources:
       claims:
       - name: net

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# A VF that the scheduler allots by a claim, and that the CNI plugin amd-host-device brings into the pod, called by Multus 4.3.1 or newer.
-# It needs a pool multus-vfs in mode AllocateOnly. See Documentation/multus.md.
+# Adapt: the pool name (multus-vfs) and the CNI configuration.
+#
+# The scheduler allocates a VF, and Multus 4.3.1 or later calls amd-host-device to attach it. The pool must have the
+# mode AllocateOnly. See Documentation/multus.md.
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
@@ -14,7 +16,7 @@ spec:
         device.driver == "networkdriver.cilium.io" &&
         device.attributes["networkdriver.cilium.io"].pool == "multus-vfs"
 ---
-# The claim has no parameters: VLAN, addresses and the interface's name are Multus' and the plugin's.
+# The claim has no parameters: Multus and the CNI plugin set the VLAN, addresses and interface name.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
@@ -53,8 +55,8 @@ metadata:
 spec:
   containers:
   - name: app
-    image: docker.io/library/busybox:1.36
-    command: [sleep, infinity]
+    image: docker.io/library/busybox:1.37
+    command: [sleep, "1000000"]
     resources:
       claims:
       - name: vf

@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# NICs with their addresses for pods, for clusters with Multus and, but for the last NAD, a device plugin that hands out
-# NICs as amd.com/nic: Multus writes the PCI address of the pod's NIC into the first plugin's configuration, as deviceID.
-# See Documentation/amd-host-device.md.
+# Adapt: the resource name (amd.com/nic), the route settings, and the NIC (ens2f0).
+#
+# NetworkAttachmentDefinitions that give a pod a NIC with its addresses. All need Multus, and the first two need a
+# device plugin. See Documentation/amd-host-device.md.
 ---
-# A leaf switch with a /25: the switch is the network's first host, the fabric a /19.
+# A /25 subnet whose first host is the leaf switch, in a /19 fabric.
 apiVersion: k8s.cni.cncf.io/v1
 kind: NetworkAttachmentDefinition
 metadata:
@@ -23,7 +24,7 @@ spec:
       ]
     }
 ---
-# /31 links: the switch is the other end, and has a default route for what comes from the NIC.
+# /31 links. Traffic from the NIC's address gets a default route through the other end.
 apiVersion: k8s.cni.cncf.io/v1
 kind: NetworkAttachmentDefinition
 metadata:
@@ -41,8 +42,7 @@ spec:
       ]
     }
 ---
-# Without a device plugin: the NIC is the one that is called ens2f0 on the pod's node, for one pod at a time. The plugin
-# writes a log on the node.
+# Without a device plugin: one pod at a time gets the node's NIC ens2f0. The plugin also writes a log file on the node.
 apiVersion: k8s.cni.cncf.io/v1
 kind: NetworkAttachmentDefinition
 metadata:
@@ -70,8 +70,8 @@ metadata:
 spec:
   containers:
   - name: app
-    image: docker.io/library/busybox:1.36
-    command: [sleep, infinity]
+    image: docker.io/library/busybox:1.37
+    command: [sleep, "1000000"]
     resources:
       requests: {amd.com/nic: 1}
       limits: {amd.com/nic: 1}

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Two networks on the devices of sriov-pool. Claims of all namespaces may join storage, which gives each device an address of
-# both families; tenant-a is for namespaces with a label, and gives no addresses.
+# Adapt: the VLANs and subnets. Remove vlanPriority if your NIC does not support it.
+#
+# Two networks on the pool sriov-pool. All namespaces may join storage, which allocates an IPv4 and an IPv6 address.
+# Only labeled namespaces may join tenant-a, which allocates no addresses.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
 metadata:
@@ -19,8 +21,6 @@ spec:
   - cidr: 2001:db8:77:1::/64
   routes:
   - to: 10.77.0.0/16
-  vf:
-    spoofCheck: true
 ---
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork

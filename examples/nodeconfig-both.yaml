@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# VFs and dummy links on the same node. A node has one NodeConfig: applying another one replaces this one.
+# Adapt: the node's name (node1) and the PF (ens1f0).
+#
+# VFs and dummy interfaces on the same node.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNodeConfig
 metadata:

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Three dummy links on node1. A dummy goes nowhere: it is for trying the driver on a machine without SR-IOV.
+# Adapt: the node's name (node1).
+#
+# Three dummy interfaces. They carry no traffic, but let you try the driver without SR-IOV hardware.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNodeConfig
 metadata:

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Up to 20 pods share ens1f0 of node1 by macvlan links. The NIC stays on the host as it is.
+# Adapt: the node's name (node1) and the parent NIC (ens1f0).
+#
+# Up to 20 pods share one NIC through macvlan. The NIC stays on the host unchanged.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNodeConfig
 metadata:

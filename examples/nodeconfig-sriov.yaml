@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Four VFs on the PF ens1f0 of node1, made by the driver when the PF has none.
+# Adapt: the node's name (node1) and the PF (ens1f0).
+#
+# A pool of four VFs. The agent creates them if the PF has none.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNodeConfig
 metadata:

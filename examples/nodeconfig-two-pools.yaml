@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Four VFs on ens1f0 of node1, one of them in a pool of its own. The two filters share no VF.
+# Adapt: the node's name (node1), the PF (ens1f0) and the VFs' interface names.
+#
+# Four VFs, one of them in its own pool. The two filters do not overlap.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNodeConfig
 metadata:

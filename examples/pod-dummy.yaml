@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# A pod with a dummy link named net1. The image is the lab's; elsewhere take any that has ip and sleep.
+# Adapt: nothing.
+#
+# A pod with a dummy interface named net1.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -13,7 +15,7 @@ spec:
     resourceClaimTemplateName: dummy
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sh, -c, "ip link show net1; exec sleep 1000000"]
     resources:

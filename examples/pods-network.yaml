@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Three pods for networks.yaml. server and client ask for certain IPv4 addresses of the network storage, which chooses their IPv6
-# addresses, and reach each other by them. outsider joins no network: it has its VLAN and an address of the same subnet by hand, and reaches neither.
+# Adapt: the addresses and the VLAN, if you changed them in networks.yaml.
+#
+# server and client join the network storage with static IPv4 addresses and reach each other. outsider has an inline
+# address in the same subnet but another VLAN, so it reaches neither.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
@@ -75,7 +77,7 @@ spec:
     resourceClaimTemplateName: storage-server
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:
@@ -93,7 +95,7 @@ spec:
     resourceClaimTemplateName: storage-client
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:
@@ -111,7 +113,7 @@ spec:
     resourceClaimTemplateName: outsider
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Two pods with links on one NIC of the node. Addresses are each pod's own here; a network can give them too.
+# Adapt: the addresses, if 10.77.9.0/24 is in use on the parent's network.
+#
+# Two pods with macvlan subinterfaces on the same NIC. Their addresses are inline, but a network could allocate them.
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
@@ -40,7 +42,7 @@ spec:
     resourceClaimTemplateName: shared1
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:
@@ -74,7 +76,7 @@ spec:
     resourceClaimTemplateName: shared2
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:

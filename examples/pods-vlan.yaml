@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# app-a and app-b reach each other in VLAN 1001; app-c in VLAN 1002 reaches neither. The driver gives no addresses, so
-# each pod sets its own, for which it needs NET_ADMIN. The image is the lab's; elsewhere take any that has ip and sleep.
+# Adapt: nothing.
+#
+# app-a and app-b reach each other in VLAN 1001, and app-c in VLAN 1002 reaches neither. The claims have no addresses,
+# so each pod sets its own and needs NET_ADMIN for that.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -14,7 +16,7 @@ spec:
     resourceClaimTemplateName: sriov-vlan1001
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sh, -c, "ip address add 192.0.2.1/24 dev sriov0 && exec sleep 1000000"]
     securityContext:
@@ -35,7 +37,7 @@ spec:
     resourceClaimTemplateName: sriov-vlan1001
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sh, -c, "ip address add 192.0.2.2/24 dev sriov0 && exec sleep 1000000"]
     securityContext:
@@ -56,7 +58,7 @@ spec:
     resourceClaimTemplateName: sriov-vlan1002
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sh, -c, "ip address add 192.0.2.3/24 dev sriov0 && exec sleep 1000000"]
     securityContext:

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# A storage network with jumbo frames, and a pod with two NICs in its one subnet. Each NIC has a routing table of its own, so that
-# what is sent from its address leaves by it, and answers ARP for its own address only. The PF has to have the MTU.
+# Adapt: the VLAN and subnet. Raise the PF's MTU first: ip link set ens1f0 mtu 9000.
+#
+# A storage network with jumbo frames, and a pod with two VFs in the same subnet. Each VF has its own routing table and
+# answers ARP only for its own address, so replies leave through the interface that received the request.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
 metadata:
@@ -83,7 +85,7 @@ spec:
     resourceClaimTemplateName: storage-target
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:
@@ -101,7 +103,7 @@ spec:
     resourceClaimTemplateName: two-paths
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:

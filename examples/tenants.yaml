@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Two tenants, each with a namespace (tenant-red, tenant-blue) and a network that only namespaces with the tenant's label may join. The
-# networks have the same addresses, in different VLANs. The pool's claims field has to be NetworkOnly, or claims could ask for any VLAN.
+# Adapt: the VLANs and namespaces. Create and label the namespaces first (Documentation/multi-tenancy.md).
+#
+# Two tenants, each with a network that only its own namespace may join. Both networks use the same subnet in different
+# VLANs. Set "claims: NetworkOnly" on the pool, or claims can choose any VLAN.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
 metadata:
@@ -70,7 +72,7 @@ spec:
     resourceClaimTemplateName: server
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:
@@ -89,7 +91,7 @@ spec:
     resourceClaimTemplateName: client
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:
@@ -163,7 +165,7 @@ spec:
     resourceClaimTemplateName: server
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:
@@ -182,7 +184,7 @@ spec:
     resourceClaimTemplateName: client
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:

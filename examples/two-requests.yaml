@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Two VFs in one claim: the VLAN is the same for both, the interface name is said per request.
+# Adapt: the VLAN.
+#
+# Two VFs in one claim. They share the VLAN, and each request sets its own interface name.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
@@ -43,7 +45,7 @@ spec:
     resourceClaimTemplateName: two-vfs
   containers:
   - name: app
-    image: networkdriver.test/busybox:1    # the lab's; elsewhere any that has ip and sleep
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sh, -c, "ip link show left0 && ip link show right0 && exec sleep 1000000"]
     resources:

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Two VFs in one claim, each in a VLAN of its own: an entry that names a request is for that request's device alone.
+# Adapt: the VLANs.
+#
+# Two VFs in one claim, each in its own VLAN. An entry that names a request applies only to that request.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
@@ -41,7 +43,7 @@ spec:
     resourceClaimTemplateName: two-vlans
   containers:
   - name: app
-    image: networkdriver.test/busybox:1    # the lab's; elsewhere any that has ip and sleep
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sh, -c, "ip link show data0 && ip link show storage0 && exec sleep 1000000"]
     resources:

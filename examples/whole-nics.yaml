@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# A pod with a whole NIC of a fabric, such as 10.1.2.5/31 on rail0. The NIC keeps its address, and what is sent from it goes to
-# 10.1.0.0/16 by the other end of the link. The node's own network is never given away, whatever the pool selects.
+# Adapt: the node's name (node1), the NICs in the filter, and the prefix length of the derived route.
+#
+# A pod with a physical NIC that keeps its address. With 10.1.2.5/31, traffic from that address to 10.1.0.0/16 goes
+# through the other end of the link.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNodeConfig
 metadata:
@@ -16,7 +18,7 @@ spec:
     filter:
       deviceManagers: [netdev]
       ifNames: [rail0, rail1]
-      policyRouted: true       # they may carry a default route of a table of their own
+      policyRouted: true       # allow NICs that have a default route in a policy routing table
 ---
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
@@ -27,7 +29,7 @@ spec:
   pools: [rails]
   policyRouting:
     derive:
-      nexthopNetAddrOffset: 1  # does not count in a /31
+      nexthopNetAddrOffset: 1  # ignored for a /31
       routeDstPrefixLen: 16
 ---
 apiVersion: resource.k8s.io/v1
@@ -70,7 +72,7 @@ spec:
     resourceClaimTemplateName: rail
   containers:
   - name: app
-    image: networkdriver.test/busybox:1
+    image: docker.io/library/busybox:1.37
     imagePullPolicy: IfNotPresent
     command: [sleep, "1000000"]
     resources:
