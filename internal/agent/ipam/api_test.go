@@ -23,7 +23,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestAPIReuse has two nodes pass a pod's addresses on by the real API server, which decides who gets them.
+// Two nodes pass a pod's addresses to each other through a real API server, which decides who gets them.
 func TestAPIReuse(t *testing.T) {
 	server, err := lab.StartControlPlane(t.Context(), lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}})
 	require.NoError(t, err)
@@ -40,21 +40,21 @@ func TestAPIReuse(t *testing.T) {
 
 	one, two := newNode(objects, "node1"), newNode(objects, "node2")
 	subnets := []types.Subnet{subnet(t, "192.0.2.0/24", ""), subnet(t, "2001:db8::/64", "")}
-	first, err := one.Take(t.Context(), podRow("db-0", "first", subnets...), one.note)
+	first, err := one.Allocate(t.Context(), podRow("db-0", "first", subnets...), one.save)
 	require.NoError(t, err)
-	require.NoError(t, one.Holds(t.Context(), first))
-	_, err = two.Take(AtOnce(t.Context()), podRow("db-0", "second", subnets...), two.note)
+	require.NoError(t, one.CheckOwnership(t.Context(), first))
+	_, err = two.Allocate(t.Context(), podRow("db-0", "second", subnets...), two.save)
 	require.ErrorIs(t, err, errHeld)
 	one.release(t, first)
-	require.Error(t, one.Holds(t.Context(), first))
+	require.Error(t, one.CheckOwnership(t.Context(), first))
 
-	// Several take it over at once, and one gets it.
+	// Several claims try to take the addresses over concurrently, and at most one succeeds.
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var second *tables.DRAAllocation
 	for _, claim := range []string{"a", "b", "c", "d"} {
 		wg.Go(func() {
-			row, err := two.Take(AtOnce(t.Context()), podRow("db-0", claim, subnets...), two.note)
+			row, err := two.Allocate(t.Context(), podRow("db-0", claim, subnets...), two.save)
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
@@ -64,33 +64,33 @@ func TestAPIReuse(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if second != nil { // else each has had one of the two
+	if second != nil { // otherwise two claims each got one of the two addresses, and both rolled back
 		require.Equal(t, first.Config.Joined.Addresses, second.Config.Joined.Addresses)
-		require.NoError(t, two.Holds(t.Context(), second))
+		require.NoError(t, two.CheckOwnership(t.Context(), second))
 	}
 	clear(two.journal)
-	require.NoError(t, two.compare(t.Context()))
-	left, err := objects.OfNode(t.Context(), "node2")
+	require.NoError(t, two.reconcile(t.Context()))
+	retained, err := objects.OfNode(t.Context(), "node2")
 	require.NoError(t, err)
-	for _, object := range left {
+	for _, object := range retained {
 		require.Equal(t, v2alpha1.AddressReleased, object.Spec.State)
 	}
-	third, err := one.Take(t.Context(), podRow("db-0", "third", subnets...), one.note)
+	third, err := one.Allocate(t.Context(), podRow("db-0", "third", subnets...), one.save)
 	require.NoError(t, err)
 	require.Equal(t, first.Config.Joined.Addresses, third.Config.Joined.Addresses)
 
-	// Not by what was read before, and not what is in use.
+	// A release must not use a stale object, and must not affect an address that another device uses.
 	stale, err := objects.Get(t.Context(), v2alpha1.AddressName("storage", third.Config.Joined.Addresses[0].Addr()))
 	require.NoError(t, err)
 	one.release(t, third)
-	require.True(t, apierrors.IsConflict(one.give(t.Context(), stale)))
-	fourth, err := two.Take(t.Context(), podRow("db-0", "fourth", subnets...), two.note)
+	require.True(t, apierrors.IsConflict(one.releaseObject(t.Context(), stale)))
+	fourth, err := two.Allocate(t.Context(), podRow("db-0", "fourth", subnets...), two.save)
 	require.NoError(t, err)
-	one.Return(t.Context(), third)
-	require.NoError(t, two.Holds(t.Context(), fourth))
+	one.Release(t.Context(), third)
+	require.NoError(t, two.CheckOwnership(t.Context(), fourth))
 
-	// One that nothing is kept of goes.
-	plain, err := one.Take(t.Context(), rowFor("plain", subnets...), one.note)
+	// An address without a reservation is deleted on release.
+	plain, err := one.Allocate(t.Context(), rowFor("plain", subnets...), one.save)
 	require.NoError(t, err)
 	addr := plain.Config.Joined.Addresses[0].Addr()
 	require.Eventually(t, func() bool {
@@ -101,13 +101,13 @@ func TestAPIReuse(t *testing.T) {
 	require.NoError(t, err)
 	other.ResourceVersion = stale.ResourceVersion
 	require.True(t, apierrors.IsConflict(objects.Delete(t.Context(), other)))
-	again, err := one.Take(t.Context(), rowFor("plain", subnets...), one.note)
+	again, err := one.Allocate(t.Context(), rowFor("plain", subnets...), one.save)
 	require.NoError(t, err)
 	require.Equal(t, plain, again)
-	anew, err := objects.Get(t.Context(), v2alpha1.AddressName("storage", addr))
+	recreated, err := objects.Get(t.Context(), v2alpha1.AddressName("storage", addr))
 	require.NoError(t, err)
-	require.NotEqual(t, other.UID, anew.UID)
-	one.Return(t.Context(), plain)
+	require.NotEqual(t, other.UID, recreated.UID)
+	one.Release(t.Context(), plain)
 	_, err = objects.Get(t.Context(), v2alpha1.AddressName("storage", plain.Config.Joined.Addresses[0].Addr()))
 	require.True(t, apierrors.IsNotFound(err), "%v", err)
 }

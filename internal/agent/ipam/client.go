@@ -31,13 +31,13 @@ var (
 	_ Objects = (*Client)(nil)
 )
 
-// NewClient returns the client for the API server of the configuration. Its requests count together with those of core.
+// NewClient returns a client for the API server in config. It shares the rate limiter of core.
 func NewClient(config *rest.Config, core coreclient.CoreV1Interface) (*Client, error) {
 	config = rest.CopyConfig(config)
 	config.RateLimiter = core.RESTClient().GetRateLimiter()
 	custom, params, err := client.NewCustom(config)
 	if err != nil {
-		return nil, fmt.Errorf("networks: %w", err)
+		return nil, fmt.Errorf("create the client for networks and addresses: %w", err)
 	}
 	return &Client{core: core, custom: custom, params: params}, nil
 }
@@ -69,8 +69,9 @@ func (c *Client) Get(ctx context.Context, name string) (*v2alpha1.CiliumNetworkD
 	return address, c.custom.Get().Resource(v2alpha1.AddressResource).Name(name).Do(ctx).Into(address)
 }
 
-// InBlock implements [Objects]. An API server that is asked for no version looks into its cache at once. Else it asks etcd for the
-// present one, waits until its cache has that, and, where that takes seconds, reads all addresses from etcd.
+// InBlock implements [Objects]. With resource version "0" the API server answers from its cache immediately. Otherwise
+// it asks etcd for the current version and waits for its cache to catch up. If that takes seconds, it reads all
+// addresses from etcd.
 func (c *Client) InBlock(ctx context.Context, network, block string, fresh bool) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
 	selector := labels.Set{v2alpha1.LabelBlock: block}
 	if network != "" {
@@ -93,7 +94,7 @@ func (c *Client) Reserved(ctx context.Context, network, reservation string) ([]v
 func (c *Client) OfNode(ctx context.Context, node string) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
 	list, err := c.list(ctx, metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector("spec.node", node).String()})
 	if apierrors.IsNotFound(err) {
-		return nil, nil // a cluster without the definition has no addresses
+		return nil, nil // the CRD is not installed, so there are no addresses
 	}
 	return list, err
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// requireSound: a network that is valid can be joined, and no device gets an address that is not to be given out.
+// requireSound checks that a valid network can be joined, and that devices get only assignable addresses.
 func requireSound(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, claim string) {
 	network := &v2alpha1.CiliumNetworkDriverNetwork{Spec: *spec}
 	network.Name = "storage"
@@ -38,7 +38,7 @@ func requireSound(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, c
 	}
 	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"storage", claim, pool}})
 	if err != nil {
-		require.True(t, strings.Contains(err.Error(), "may not join it") || strings.Contains(err.Error(), "none of its subnets is for this node"), err)
+		require.True(t, strings.Contains(err.Error(), "may not join it") || strings.Contains(err.Error(), "no subnet selects this node"), err)
 		return
 	}
 	row := rowFor(claim)
@@ -48,14 +48,14 @@ func requireSound(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, c
 		return
 	}
 	for _, s := range found[0].Offer.Subnets {
-		requireGiven(t, spec, s.Prefix, addressAt(s.Addresses, v2alpha1.SizeOfRange(s.Addresses.Ranges()[0]).SetInt64(0)))
+		requireAssignable(t, spec, s.Prefix, addressAt(s.Addresses, v2alpha1.SizeOfRange(s.Addresses.Ranges()[0]).SetInt64(0)))
 		drawn := 0
 		for addr := range draws(s.Addresses, claim) {
-			requireGiven(t, spec, s.Prefix, addr)
+			requireAssignable(t, spec, s.Prefix, addr)
 			free := freeIn(s.Addresses, blockOf(addr), map[netip.Addr]bool{addr: true}, claim)
 			require.NotContains(t, free, addr)
 			for _, other := range free {
-				requireGiven(t, spec, s.Prefix, other)
+				requireAssignable(t, spec, s.Prefix, other)
 				require.Equal(t, blockOf(addr), blockOf(other))
 			}
 			if drawn++; drawn == 3 {
@@ -72,26 +72,26 @@ func requireSound(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, c
 		}
 	}
 
-	// Two claims, as long as there is something left.
+	// Allocate for two devices, if the network has enough addresses.
 	objects := newObjects()
 	n := newNode(objects, "node1")
 	seen := map[netip.Addr]bool{}
 	for i := range 2 {
 		one := row.With(func(r *tables.DRAAllocation) { r.DeviceName = fmt.Sprint("vf", i) })
-		taken, err := n.Take(AtOnce(t.Context()), one, n.note)
+		taken, err := n.Allocate(t.Context(), one, n.save)
 		if err != nil {
 			require.ErrorIs(t, err, errFull)
 			require.Positive(t, i, "a valid network has an address")
 			continue
 		}
-		require.NoError(t, taken.Config.Check(), "what is taken can be stored")
+		require.NoError(t, taken.Config.Check(), "the allocated configuration is valid for the journal")
 		for _, a := range taken.Config.Joined.Addresses {
 			require.False(t, seen[a.Addr()], "%s twice", a)
 			seen[a.Addr()] = true
 			requireNamed(t, objects, a.Addr())
 		}
 		for _, r := range taken.Config.Joined.Routes {
-			// In a /31 each of the two is the router of the other one.
+			// In a /31, each address is the other one's gateway.
 			pair := slices.ContainsFunc(spec.Subnets, func(s v2alpha1.NetworkSubnet) bool {
 				cidr := netip.MustParsePrefix(s.CIDR)
 				return cidr.Bits() == 31 && cidr.Contains(r.Via)
@@ -101,8 +101,8 @@ func requireSound(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, c
 	}
 }
 
-// requireGiven: the subnet gives the address out.
-func requireGiven(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, cidr netip.Prefix, addr netip.Addr) {
+// requireAssignable checks that the subnet's spec allows the address.
+func requireAssignable(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, cidr netip.Prefix, addr netip.Addr) {
 	i := slices.IndexFunc(spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return s.CIDR == cidr.String() })
 	s := &spec.Subnets[i]
 	require.True(t, cidr.Contains(addr), "%s is not in %s", addr, cidr)
@@ -122,11 +122,11 @@ func requireGiven(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, c
 		require.False(t, prefix.Contains(addr), "%s is excluded by %s", addr, excluded)
 	}
 	for _, r := range spec.Routes {
-		require.NotEqual(t, r.Via, addr.String(), "a router's")
+		require.NotEqual(t, r.Via, addr.String(), "a gateway's address is not assignable")
 	}
 }
 
-// requireNamed: the object of the address has a name and labels that the API server takes, and that nothing else has.
+// requireNamed checks that the address's object has a unique name, and that its name and labels are valid.
 func requireNamed(t *testing.T, objects *fakeObjects, addr netip.Addr) {
 	name := v2alpha1.AddressName("storage", addr)
 	require.Contains(t, objects.objects, name)
@@ -142,7 +142,7 @@ func requireNamed(t *testing.T, objects *fakeObjects, addr netip.Addr) {
 	require.Equal(t, v2alpha1.AddressBlock(blockOf(addr).Addr()), objects.objects[name].Labels[v2alpha1.LabelBlock])
 }
 
-// FuzzNetwork is what somebody may write into an API server whose schema is older than the agent.
+// FuzzNetwork covers any spec that a CRD older than the agent could accept.
 func FuzzNetwork(f *testing.F) {
 	for _, seed := range []string{
 		`{}`, `{"namespaceSelector":{}}`,
@@ -162,7 +162,7 @@ func FuzzNetwork(f *testing.F) {
 	})
 }
 
-// FuzzSubnet is a subnet of any size, with what its fields may say of addresses in it and around it.
+// FuzzSubnet covers subnets of any size, whose fields name addresses inside and outside the subnet.
 func FuzzSubnet(f *testing.F) {
 	f.Add([]byte{10, 0, 0, 0}, uint8(24), uint32(0), uint32(255), uint32(1), uint32(4), uint8(30), uint32(9), int64(3), uint8(16), "claim")
 	f.Add([]byte{192, 0, 2, 6}, uint8(31), uint32(0), uint32(1), uint32(0), uint32(1), uint8(32), uint32(0), int64(0), uint8(0), "claim")

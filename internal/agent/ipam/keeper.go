@@ -5,12 +5,9 @@ package ipam
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -18,149 +15,97 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 const (
-	// fullPatience is how long [Keeper.Take] waits for an address of a network that has none left.
-	fullPatience = 30 * time.Second
-	// firstWait and lastWait bound the pauses in that time.
-	firstWait, lastWait = time.Second, 4 * time.Second
-	// returnTimeout bounds one attempt to give an address back while a claim waits for it.
-	returnTimeout = 2 * time.Second
-	// firstRetry and lastRetry bound the pauses between attempts to give back what could not be given back at once.
-	firstRetry, lastRetry = time.Second, time.Minute
-	// checkInterval is how often the node's addresses are compared with its devices.
-	checkInterval = time.Hour
-	// maxDraws is how many blocks of a subnet are looked at by chance before they are looked at one after the other, and
-	// maxBlocks how many of those.
+	// releaseTimeout bounds one attempt to release an address while a claim waits for the result.
+	releaseTimeout = 2 * time.Second
+	// minRetry and maxRetry bound the delay between background attempts to release an address.
+	minRetry, maxRetry = time.Second, time.Minute
+	// reconcileInterval is how often the node's Address objects are compared with its devices.
+	reconcileInterval = time.Hour
+	// maxDraws is how many random blocks of a subnet are searched before the blocks are searched in order. maxBlocks
+	// limits that second search.
 	maxDraws, maxBlocks = 16, 4096
 )
 
-// Objects are the address objects of the API server.
+// Objects reads and writes CiliumNetworkDriverAddress objects on the API server.
 type Objects interface {
-	// Create makes the object; that one of the name exists is an error that [apierrors.IsAlreadyExists] knows.
+	// Create creates the object. If the name exists, the error satisfies [apierrors.IsAlreadyExists].
 	Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriverAddress) error
 	Get(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error)
-	// InBlock returns a network's addresses in the block, or, for an empty network, those of all networks, as the API server has them in
-	// its cache, which may be behind; fresh asks for an answer that is not.
+	// InBlock lists the addresses of a network in one block, or those of all networks if network is empty. Unless fresh
+	// is set, the answer comes from the API server's cache and may be stale.
 	InBlock(ctx context.Context, network, block string, fresh bool) ([]v2alpha1.CiliumNetworkDriverAddress, error)
-	// Reserved returns a network's addresses with the reservation, as their label has it.
+	// Reserved lists the addresses of a network that have the given reservation label.
 	Reserved(ctx context.Context, network, reservation string) ([]v2alpha1.CiliumNetworkDriverAddress, error)
-	// OfNode returns the addresses of the node, those that it has released too.
+	// OfNode lists the node's addresses, including released ones.
 	OfNode(ctx context.Context, node string) ([]v2alpha1.CiliumNetworkDriverAddress, error)
-	// Update changes the object if it is still that of the UID and the resource version; if not, that is an error that
-	// [apierrors.IsConflict] or [apierrors.IsNotFound] knows.
+	// Update updates the object if its UID and resource version still match. Otherwise the error satisfies
+	// [apierrors.IsConflict] or [apierrors.IsNotFound].
 	Update(ctx context.Context, address *v2alpha1.CiliumNetworkDriverAddress) error
-	// Delete removes the object if it is still that of the UID and the resource version; if not, that is an error that
-	// [apierrors.IsConflict] knows. One that is gone is no error.
+	// Delete deletes the object if its UID and resource version still match. Otherwise the error satisfies
+	// [apierrors.IsConflict]. A missing object is not an error.
 	Delete(ctx context.Context, address *v2alpha1.CiliumNetworkDriverAddress) error
 }
 
-// Keeper takes addresses for the node's devices, and gives them back: nobody else does while the node exists. The API server
-// decides who gets an address, by taking one object of a name.
+// Keeper allocates and releases the IP addresses of the node's devices. While the node exists, no other component
+// releases them. Each address is one object, so the API server decides who gets it: only one Create of a name succeeds.
 type Keeper struct {
-	// Metrics may be nil.
+	// Metrics is set from [Params.Metrics] and may be nil.
 	Metrics *Metrics
 
 	log     *slog.Logger
 	objects Objects
 	node    string
-	// held returns the devices of the node that are not free, as the journal and the allocation table have them. One of which the
-	// journal has nothing that can be read is without a claim, and one that is being set up or given back is releasing.
+	// held and waits are [Params.Held] and [Params.Waits].
 	held  func() []*tables.DRAAllocation
 	waits func(row *tables.DRAAllocation, message string)
 
 	mu sync.Mutex // guards the fields below
-	// left are the devices that were left to the pods of claims.
-	left map[claimDevice]bool
-	// unreturned are the devices whose addresses could not be given back. The journal may still have them as it does, when it could not
-	// be written either, and others later.
-	unreturned map[claimDevice]bool
-	// more is closed when there is more to return.
-	more chan struct{}
+	// retained lists the devices that stayed in a pod after their claim was dropped. See [Keeper.Retain].
+	retained map[claimDevice]bool
+	// pendingRelease lists the devices whose addresses could not be released. If the journal could not be written
+	// either, it may still list the address, so Run checks again until the object is gone.
+	pendingRelease map[claimDevice]bool
+
+	// wake tells Run to reconcile soon.
+	wake watchable.Signal
 }
 
-// claimDevice is a device as a claim has it.
+// claimDevice identifies a device of a claim.
 type claimDevice struct {
 	claim  kubetypes.UID
 	device string
 }
 
-// Params are what a [Keeper] works with.
+// Params are the dependencies of a [Keeper].
 type Params struct {
 	Logger  *slog.Logger
 	Objects Objects
 	// Node is the node's name.
 	Node string
-	// Held returns the devices of the node that are not free, as the journal and the allocation table have them. One of which the
-	// journal has nothing that can be read is without a claim, and one that is being set up or given back is releasing.
+	// Held returns the node's devices that are in use, according to the journal and the allocation table. A device
+	// whose journal entry is unreadable has no claim UID. A device that is being set up or released has Releasing set.
 	Held func() []*tables.DRAAllocation
-	// Waits tells the row's pod what its device waits for.
+	// Waits is called when the deprecated [Keeper.Take] begins to wait for an address. It may be nil.
 	Waits func(row *tables.DRAAllocation, message string)
+	// Metrics may be nil.
+	Metrics *Metrics
 }
 
-// NewKeeper returns the keeper of a node's addresses.
+// NewKeeper returns the Keeper of one node.
 func NewKeeper(p Params) *Keeper {
-	return &Keeper{log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held, waits: p.Waits,
-		left: map[claimDevice]bool{}, unreturned: map[claimDevice]bool{}, more: make(chan struct{})}
-}
-
-// inUse says whether a device of the node has the address of the object, or is about to take it. One that has tried to take it for
-// another claim or pod has found it taken.
-func (k *Keeper) inUse(object *v2alpha1.CiliumNetworkDriverAddress, addr netip.Addr) bool {
-	of := &object.Spec
-	return slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
-		return row.Config.Network == of.Network && string(row.ClaimUID) == of.Claim.UID && string(row.PodUID) == of.Pod.UID && row.DeviceName == of.Device &&
-			row.Config.Joined != nil && slices.ContainsFunc(row.Config.Joined.Addresses, func(a netip.Prefix) bool { return a.Addr() == addr })
-	})
-}
-
-// Leave keeps what addresses the claim's device has until [Keeper.ReturnLeft], or until the device is set up for another claim: it is
-// left to its pod, which may use them.
-func (k *Keeper) Leave(claim kubetypes.UID, device string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.left[claimDevice{claim, device}] = true
-}
-
-// ReturnLeft gives back, some time later, what was left to the pods of the claim, which have ended.
-func (k *Keeper) ReturnLeft(claim kubetypes.UID) {
-	k.mu.Lock()
-	before := len(k.left)
-	maps.DeleteFunc(k.left, func(d claimDevice, _ bool) bool { return d.claim == claim })
-	changed := len(k.left) < before
-	k.mu.Unlock()
-	if changed {
-		k.later()
+	return &Keeper{
+		Metrics: p.Metrics, log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held, waits: p.Waits,
+		retained: map[claimDevice]bool{}, pendingRelease: map[claimDevice]bool{},
 	}
 }
 
-// isLeft says whether the object's device was left to the pods of the object's claim. One that is set up for another claim has been on
-// the host since.
-func (k *Keeper) isLeft(object *v2alpha1.CiliumNetworkDriverAddress) bool {
-	d := claimDevice{kubetypes.UID(object.Spec.Claim.UID), object.Spec.Device}
-	k.mu.Lock()
-	left := k.left[d]
-	k.mu.Unlock()
-	return left && !slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
-		return row.DeviceName == d.device && row.ClaimUID != "" && row.ClaimUID != d.claim && !row.Releasing
-	})
-}
-
-// mayBeUsed says whether a device of the node may send from the object's address: one has it, was left to a pod that may have it, or is
-// one of which nobody knows what it has.
-func (k *Keeper) mayBeUsed(object *v2alpha1.CiliumNetworkDriverAddress, addr netip.Addr) bool {
-	return k.isLeft(object) || k.inUse(object, addr) || slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
-		return row.ClaimUID == "" && row.DeviceName == object.Spec.Device
-	})
-}
-
-// errFull says that a network has no address left.
-var errFull = errors.New("no address is left")
-
-// object is the object for an address of a row.
+// object builds the Address object for one address of the row.
 func (k *Keeper) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha1.CiliumNetworkDriverAddress {
 	object := &v2alpha1.CiliumNetworkDriverAddress{
 		TypeMeta: metav1.TypeMeta{APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.AddressKind},
@@ -182,17 +127,24 @@ func (k *Keeper) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha1.Ci
 	return object
 }
 
-// Holds says why the row's addresses are not its device's, or is an error that [client.IsUnanswered] knows.
-func (k *Keeper) Holds(ctx context.Context, row *tables.DRAAllocation) error {
+// CheckOwnership returns an error unless all addresses of the row belong to its device. If the API server did not
+// answer, the error satisfies [client.IsUnanswered].
+func (k *Keeper) CheckOwnership(ctx context.Context, row *tables.DRAAllocation) error {
 	for _, a := range row.Config.Joined.Addresses {
 		want := k.object(row, a.Addr())
 		present, err := k.objects.Get(ctx, want.Name)
 		if err != nil {
-			return fmt.Errorf("look whose address %s is: %w", a.Addr(), client.Unanswered(err))
+			return fmt.Errorf("read the owner of address %s: %w", a.Addr(), client.Unanswered(err))
 		}
-		if !isOf(present, want) {
-			return fmt.Errorf("address %s is claim %s/%s's", a.Addr(), present.Spec.Namespace, present.Spec.Claim.Name)
+		if !sameHolder(present, want) {
+			return fmt.Errorf("address %s is not allocated to this device: %s %s assigns it to %s",
+				a.Addr(), v2alpha1.AddressKind, present.Name, describeHolder(row, present))
 		}
 	}
 	return nil
+}
+
+// sameHolder reports whether present is in use by the holder that other names.
+func sameHolder(present, other *v2alpha1.CiliumNetworkDriverAddress) bool {
+	return present.Spec.State != v2alpha1.AddressReleased && present.Spec.Holder() == other.Spec.Holder()
 }

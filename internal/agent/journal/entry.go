@@ -4,44 +4,43 @@
 package journal
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/cilium/statedb"
 	"github.com/cilium/statedb/index"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/internal/util/strictjson"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// TableName is the name of the table of entries.
+// TableName is the name of the StateDB table that mirrors the journal's entries.
 const TableName = "networkdriver-journal"
 
 const version = 1
 
-// Entry is what the journal has of one device, from before its first change until it is as it was found. Entries are
-// immutable.
+// Entry is the journal's record of one device. It exists from before the device's first change until the device is
+// restored. Entries are immutable.
 type Entry struct {
 	Version int `json:"version"`
-	// Driver is the driver's name, and Node and Pool are the names by which the device was allotted.
+	// Driver, Node and Pool are the names under which the device was allocated.
 	Driver string `json:"driver"`
 	Node   string `json:"node"`
 	Pool   string `json:"pool"`
-	// BootID is the boot in which the entry was made. Nothing of what it tells outlives that.
+	// BootID identifies the boot in which the entry was written. A reboot resets everything that the entry describes.
 	BootID string `json:"bootID"`
-	// Name is the device's name on the node, and Manager the device manager that understands Device, which is the
-	// device with what it was found as.
+	// Name is the device's name on the node. Device is the encoded device with its original state, and Manager is the
+	// device manager that can decode it.
 	Name    string                  `json:"name"`
 	Manager types.DeviceManagerType `json:"manager"`
 	Device  json.RawMessage         `json:"device,omitempty"`
-	// ShareID is that of the allocation's row.
+	// ShareID is [tables.DRAAllocation.ShareID].
 	ShareID kubetypes.UID `json:"shareID,omitempty"`
-	// ClaimNamespace, ClaimName, ClaimUID, PodName and PodUID say whose it is, and Request and Config what was asked for.
+	// The claim and pod fields identify the device's owner. Request and Config are what the claim requested.
 	ClaimNamespace string             `json:"claimNamespace"`
 	ClaimName      string             `json:"claimName"`
 	ClaimUID       kubetypes.UID      `json:"claimUID"`
@@ -49,42 +48,38 @@ type Entry struct {
 	PodUID         kubetypes.UID      `json:"podUID"`
 	Request        string             `json:"request"`
 	Config         types.DeviceConfig `json:"config"`
-	// PodClaim is that of the allocation's row.
+	// PodClaim is [tables.DRAAllocation.PodClaim].
 	PodClaim string `json:"podClaim,omitempty"`
-	// Settled is true from when the device is set up until it is being given back. What is not settled was never
-	// promised to kubelet, or is not any more, and is undone.
+	// Settled means that the entry is committed: it is true from the end of the device's setup until its release
+	// begins. Kubelet does not rely on an uncommitted device, so a restarted agent releases it.
 	Settled bool `json:"settled"`
-	// Spent is that of the allocation's row.
+	// Spent is the device's interface index before a driver rebind began. See [tables.DRAAllocation.Spent].
 	Spent int `json:"spent,omitempty"`
 
-	// Quarantine is why the device cannot be used and not be given back either; empty for one that can. It is never in the file.
+	// Quarantine is the reason why the device can be neither used nor released, or empty. It is never written to the
+	// file.
 	Quarantine string `json:"quarantine,omitempty"`
 }
 
-// decode decodes an entry and checks its form. The error names the field.
+// decode decodes and validates an entry. An error names the invalid field.
 func decode(data []byte) (*Entry, error) {
 	e := &Entry{}
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(e); err != nil {
+	if err := strictjson.Unmarshal(data, e); err != nil {
 		return nil, err
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("data after its end")
 	}
 	switch {
 	case e.Version != version:
 		return nil, fmt.Errorf("version: %d is not %d", e.Version, version)
 	case len(validation.IsDNS1123Label(e.Name)) > 0:
-		return nil, fmt.Errorf("name: %.64q is not the name of a device", e.Name)
+		return nil, fmt.Errorf("name: %.64q is not a valid device name", e.Name)
 	case e.Driver == "" || e.Pool == "" || e.BootID == "" || e.Manager == "" || e.ClaimNamespace == "" || e.ClaimName == "" ||
 		e.ClaimUID == "" || e.PodUID == "":
-		return nil, errors.New("driver, pool, bootID, manager, claimNamespace, claimName, claimUID and podUID are needed")
+		return nil, errors.New("driver, pool, bootID, manager, claimNamespace, claimName, claimUID and podUID are required")
 	case len(e.Device) == 0 || string(e.Device) == "null":
 		return nil, errors.New("device: is missing")
 	}
 	if e.Quarantine != "" {
-		return nil, errors.New("quarantine: is not for files")
+		return nil, errors.New("quarantine: must not be set in a file")
 	}
 	if err := e.Config.Check(); err != nil {
 		return nil, fmt.Errorf("config.%w", err)
@@ -92,12 +87,12 @@ func decode(data []byte) (*Entry, error) {
 	return e, nil
 }
 
-// Claim names the claim that the device is for.
+// Claim returns the claim that owns the device.
 func (e *Entry) Claim() tables.ClaimRef {
 	return tables.ClaimRef{Namespace: e.ClaimNamespace, Name: e.ClaimName, UID: e.ClaimUID}
 }
 
-// Row is the allocation that the entry tells of, with the device that was decoded from it.
+// Row returns the allocation table row for the entry. device is the decoded [Entry.Device].
 func (e *Entry) Row(device types.Device) *tables.DRAAllocation {
 	return &tables.DRAAllocation{
 		DeviceName:     e.Name,

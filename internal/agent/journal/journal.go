@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package journal remembers on the node what the driver has changed there, so that it can be undone whatever becomes of
-// the agent, of pods and claims, and of the API server. There is one file for each device, written before the device is
-// changed for the first time, and removed when it is as it was found.
+// Package journal records on the node what the agent has changed, so that the agent can undo it even after a crash,
+// after the pod and claim are deleted, or while the API server is down. There is one checkpoint file per device. It is
+// written before the device's first change and removed when the device is restored.
 //
-// The directory is the node's and not the pod's, and does not outlive a boot, no more than what the files tell of. A claim's
-// record names the journal by its id: with an entry in it the device is set up, without one it is not, whatever the record
-// says.
+// The directory belongs to the node, not to the agent's pod. Like the changes that it records, it does not survive a
+// reboot. The record in a claim's status names the journal by its ID. If that ID matches, the journal overrides the
+// record: a device is set up only if it has an entry.
 package journal
 
 import (
@@ -35,52 +35,52 @@ import (
 
 const (
 	suffix = ".json"
-	// idFile has the journal's id.
+	// idFile contains the journal's ID.
 	idFile = "id"
-	// maxSize is far beyond what an entry needs.
+	// maxSize limits a file's size. Real entries are much smaller.
 	maxSize = 64 << 10
 )
 
-// Params are what a [Journal] works with.
+// Params are the dependencies of a [Journal].
 type Params struct {
 	Logger *slog.Logger
 	DB     *statedb.DB
 	Table  statedb.RWTable[*Entry]
-	// Dir is the directory, on the node.
+	// Dir is the journal's directory on the node.
 	Dir string
 	// BootID is the kernel's boot id.
 	BootID string
-	// Proc is where the kernel's processes are, /proc but in tests.
+	// Proc is the mount point of procfs. It defaults to /proc.
 	Proc string
-	// DriverName and NodeName are noted in the entries.
+	// DriverName and NodeName are written to each entry.
 	DriverName string
 	NodeName   string
 }
 
-// Journal is the directory and the table that shows it.
+// Journal manages the directory and the StateDB table that mirrors it.
 type Journal struct {
 	Params
-	mu sync.Mutex // serialises changes, and guards id and owed
+	mu sync.Mutex // serializes changes, and guards id and needsReprepare
 	id string
-	// owed are claims that kubelet may take for prepared although their devices were given back.
-	owed map[kubetypes.UID]tables.ClaimRef
+	// needsReprepare lists the claims that kubelet may consider prepared although their devices were released.
+	needsReprepare map[kubetypes.UID]tables.ClaimRef
 }
 
-// New returns the journal. It has to be opened before it is used.
+// New returns a journal. Call [Journal.Open] before using it.
 func New(p Params) *Journal {
 	p.Proc = cmp.Or(p.Proc, "/proc")
-	return &Journal{Params: p, owed: map[kubetypes.UID]tables.ClaimRef{}}
+	return &Journal{Params: p, needsReprepare: map[kubetypes.UID]tables.ClaimRef{}}
 }
 
-// Open makes the directory if need be and reads the entries into the table. Entries of another boot are removed: of what
-// they tell nothing is left. What cannot be read is quarantined.
+// Open creates the directory if necessary and loads the entries into the table. It removes entries from a previous
+// boot, and quarantines devices whose entries are unreadable.
 func (j *Journal) Open() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err := statedir.Make(j.Dir); err != nil {
 		return fmt.Errorf("open the journal: %w", err)
 	}
-	if err := j.identify(); err != nil {
+	if err := j.loadID(); err != nil {
 		return fmt.Errorf("open the journal: %w", err)
 	}
 	files, err := os.ReadDir(j.Dir)
@@ -88,9 +88,9 @@ func (j *Journal) Open() error {
 		return fmt.Errorf("open the journal: %w", err)
 	}
 	var entries []*Entry
-	clear(j.owed)
+	clear(j.needsReprepare)
 	for _, file := range files {
-		if err := j.readOwed(file.Name()); err != nil {
+		if err := j.loadReprepareFile(file.Name()); err != nil {
 			return fmt.Errorf("open the journal: %w", err)
 		}
 		name, ok := strings.CutSuffix(file.Name(), suffix)
@@ -104,7 +104,7 @@ func (j *Journal) Open() error {
 			j.Logger.Error("Device is quarantined", "device", name, "reason", e.Quarantine)
 		case e.BootID != j.BootID:
 			if err := statedir.Remove(j.path(name)); err != nil {
-				return fmt.Errorf("remove journal entry %s of another boot: %w", j.path(name), err)
+				return fmt.Errorf("remove journal entry %s from a previous boot: %w", j.path(name), err)
 			}
 			continue
 		}
@@ -113,18 +113,18 @@ func (j *Journal) Open() error {
 	txn := j.DB.WriteTxn(j.Table)
 	defer txn.Abort()
 	if err := j.Table.DeleteAll(txn); err != nil {
-		return fmt.Errorf("empty table %s: %w", TableName, err)
+		return fmt.Errorf("clear table %s: %w", TableName, err)
 	}
 	for _, e := range entries {
 		if _, _, err := j.Table.Insert(txn, e); err != nil {
-			return fmt.Errorf("row of device %s in table %s: %w", e.Name, TableName, err)
+			return fmt.Errorf("update device %s in table %s: %w", e.Name, TableName, err)
 		}
 	}
 	txn.Commit()
 	return nil
 }
 
-// read reads the device's entry. The error says what a person has to do.
+// read reads the device's entry. An error tells the administrator what to do.
 func (j *Journal) read(name string) (*Entry, error) {
 	path := j.path(name)
 	data, err := statedir.Read(path, maxSize)
@@ -133,17 +133,17 @@ func (j *Journal) read(name string) (*Entry, error) {
 		e, err = decode(data)
 	}
 	if err == nil && e.Name != name {
-		err = fmt.Errorf("it is of device %s", e.Name)
+		err = fmt.Errorf("the entry belongs to device %s", e.Name)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("journal entry %s cannot be read, so that it is not known what the device has to be given back as: %w; "+
-			"see to it that the device is in no pod and in no VLAN, then remove the file", path, err)
+			"make sure that the device is in no pod and in no VLAN, then remove the file", path, err)
 	}
 	return e, nil
 }
 
-// identify reads the journal's id, or gives it one.
-func (j *Journal) identify() error {
+// loadID reads the journal's ID, or generates one.
+func (j *Journal) loadID() error {
 	path := filepath.Join(j.Dir, idFile)
 	data, err := statedir.Read(path, maxSize)
 	if id := string(data); err == nil && len(validation.IsDNS1123Label(id)) == 0 {
@@ -160,7 +160,7 @@ func (j *Journal) identify() error {
 	return nil
 }
 
-// ID is what claims' records name the journal by.
+// ID returns the ID by which claim status records refer to this journal.
 func (j *Journal) ID() string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -172,9 +172,8 @@ func (j *Journal) path(device string) string { return filepath.Join(j.Dir, devic
 // Entries returns all entries, quarantined ones included.
 func (j *Journal) Entries() []*Entry { return statedb.Collect(j.Table.All(j.DB.ReadTxn())) }
 
-// Note makes the entry of the row's device say what the row says, and whether it is settled, and returns when that is
-// durable.
-func (j *Journal) Note(row *tables.DRAAllocation, settled bool) error {
+// Save writes the entry for the row's device and returns once the file is durable. For committed, see [Entry.Settled].
+func (j *Journal) Save(row *tables.DRAAllocation, committed bool) error {
 	device, err := encode(row.PreparedDevice)
 	if err != nil {
 		return fmt.Errorf("encode device %s for the journal: %w", row.DeviceName, err)
@@ -183,7 +182,8 @@ func (j *Journal) Note(row *tables.DRAAllocation, settled bool) error {
 		Version: version, Driver: j.DriverName, Node: j.NodeName, Pool: row.Pool, BootID: j.BootID,
 		Name: row.DeviceName, ShareID: row.ShareID, Manager: row.Manager, Device: device,
 		ClaimNamespace: row.ClaimNamespace, ClaimName: row.ClaimName, ClaimUID: row.ClaimUID,
-		PodName: row.PodName, PodUID: row.PodUID, Request: row.Request, Config: row.Config, PodClaim: row.PodClaim, Spent: row.Spent, Settled: settled,
+		PodName: row.PodName, PodUID: row.PodUID, Request: row.Request, Config: row.Config, PodClaim: row.PodClaim,
+		Spent: row.Spent, Settled: committed,
 	}
 	data, err := json.Marshal(e)
 	if err == nil && len(data) > maxSize {
@@ -193,13 +193,13 @@ func (j *Journal) Note(row *tables.DRAAllocation, settled bool) error {
 		_, err = decode(data)
 	}
 	if err != nil {
-		return fmt.Errorf("journal entry of device %s: %w", row.DeviceName, err)
+		return fmt.Errorf("invalid journal entry for device %s: %w", row.DeviceName, err)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	crashpoint.Here(crashpoint.JournalBefore)
 	if err := statedir.Write(j.path(e.Name), data); err != nil {
-		return fmt.Errorf("write journal entry %s, without which the device could not be given back after a restart of the agent; "+
+		return fmt.Errorf("write journal entry %s, which is needed to restore the device after an agent restart; "+
 			"make sure that there is space and that %s can be written: %w", j.path(e.Name), j.Dir, err)
 	}
 	crashpoint.Here(crashpoint.JournalAfter)
@@ -213,7 +213,7 @@ func encode(device types.Device) ([]byte, error) {
 	return device.MarshalJSON()
 }
 
-// Quarantine notes why what the journal has of a device cannot be undone. The file stays as it is.
+// Quarantine records in the table why the device cannot be restored from its entry. It does not change the file.
 func (j *Journal) Quarantine(device, reason string) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -229,8 +229,8 @@ func (j *Journal) Quarantine(device, reason string) error {
 	return j.insert(e)
 }
 
-// Reread reads the entry of a quarantined device again, whose file a person may have mended. If there is no file any more, the
-// quarantine is over, and there is no entry. The error is why the entry cannot be read.
+// Reread reads a quarantined device's entry again, because an administrator may have repaired the file. If the file is
+// gone, the quarantine ends and the entry is nil. An error explains why the entry is still unreadable.
 func (j *Journal) Reread(device string) (*Entry, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -241,15 +241,15 @@ func (j *Journal) Reread(device string) (*Entry, error) {
 	return e, err
 }
 
-// Readmit ends the quarantine of the entry's device.
-func (j *Journal) Readmit(e *Entry) error {
+// EndQuarantine ends the quarantine of the entry's device.
+func (j *Journal) EndQuarantine(e *Entry) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.insert(e)
 }
 
-// Forget removes the entry of the row's device, unless it is another claim's by now.
-func (j *Journal) Forget(row *tables.DRAAllocation) error {
+// Remove removes the entry of the row's device, unless the entry now belongs to another claim.
+func (j *Journal) Remove(row *tables.DRAAllocation) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e, _, found := j.Table.Get(j.DB.ReadTxn(), ByName(row.DeviceName))
@@ -257,17 +257,17 @@ func (j *Journal) Forget(row *tables.DRAAllocation) error {
 		return nil
 	}
 	if err := statedir.Remove(j.path(e.Name)); err != nil {
-		return fmt.Errorf("remove journal entry %s of a device that was given back: %w", j.path(e.Name), err)
+		return fmt.Errorf("remove journal entry %s of a released device: %w", j.path(e.Name), err)
 	}
 	return j.delete(e)
 }
 
-// insert and delete change the table, with the lock held.
+// insert and delete update the table. The caller must hold j.mu.
 func (j *Journal) insert(e *Entry) error {
 	txn := j.DB.WriteTxn(j.Table)
 	defer txn.Abort()
 	if _, _, err := j.Table.Insert(txn, e); err != nil {
-		return fmt.Errorf("row of device %s in table %s: %w", e.Name, TableName, err)
+		return fmt.Errorf("update device %s in table %s: %w", e.Name, TableName, err)
 	}
 	txn.Commit()
 	return nil
@@ -277,7 +277,7 @@ func (j *Journal) delete(e *Entry) error {
 	txn := j.DB.WriteTxn(j.Table)
 	defer txn.Abort()
 	if _, _, err := j.Table.Delete(txn, e); err != nil {
-		return fmt.Errorf("row of device %s in table %s: %w", e.Name, TableName, err)
+		return fmt.Errorf("update device %s in table %s: %w", e.Name, TableName, err)
 	}
 	txn.Commit()
 	return nil

@@ -53,13 +53,13 @@ func TestJournal(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	j := open(t, dir, "boot", log)
 	require.Empty(t, j.Entries())
-	require.NoError(t, j.Note(row("a"), false))
-	require.NoError(t, j.Note(row("a"), true))
-	require.NoError(t, j.Note(row("b"), false))
+	require.NoError(t, j.Save(row("a"), false))
+	require.NoError(t, j.Save(row("a"), true))
+	require.NoError(t, j.Save(row("b"), false))
 
 	again := open(t, dir, "boot", log)
 	require.Equal(t, j.ID(), again.ID())
-	require.Equal(t, j.Entries(), again.Entries(), "the table is what the directory is")
+	require.Equal(t, j.Entries(), again.Entries(), "the table mirrors the directory")
 	a := again.Entries()[0]
 	require.True(t, a.Settled)
 	require.Equal(t, row("a"), a.Row(device{}))
@@ -69,15 +69,15 @@ func TestJournal(t *testing.T) {
 	driven := row("c").With(func(r *tables.DRAAllocation) {
 		r.Config, r.PodClaim = types.DeviceConfig{Driver: types.DriverVFIO}, "nets"
 	})
-	require.NoError(t, j.Note(driven, true))
+	require.NoError(t, j.Save(driven, true))
 	require.Equal(t, driven, open(t, dir, "boot", log).Entries()[2].Row(device{}))
-	require.NoError(t, j.Forget(driven))
+	require.NoError(t, j.Remove(driven))
 
 	other := row("a").With(func(r *tables.DRAAllocation) { r.ClaimUID = "other" })
-	require.NoError(t, again.Forget(other))
+	require.NoError(t, again.Remove(other))
 	require.Len(t, again.Entries(), 2, "another claim's entry stays")
-	require.NoError(t, again.Forget(row("a")))
-	require.NoError(t, again.Forget(row("a")))
+	require.NoError(t, again.Remove(row("a")))
+	require.NoError(t, again.Remove(row("a")))
 	require.Len(t, again.Entries(), 1)
 	require.NoFileExists(t, filepath.Join(dir, "a.json"))
 
@@ -85,12 +85,13 @@ func TestJournal(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(dir, "b.json"))
 }
 
-// What cannot be read is shown and stays, for a person or a claim's record to tell what it was.
+// An unreadable entry quarantines its device, and the file stays until an administrator or a claim status record
+// replaces it.
 func TestBrokenEntries(t *testing.T) {
 	dir := t.TempDir()
 	j := open(t, dir, "boot", slog.New(slog.DiscardHandler))
 	for _, name := range []string{"good", "other"} {
-		require.NoError(t, j.Note(row(name), true))
+		require.NoError(t, j.Save(row(name), true))
 	}
 	write := func(name, content string) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
@@ -107,7 +108,7 @@ func TestBrokenEntries(t *testing.T) {
 	write("huge.json", strings.Repeat(" ", maxSize)+string(valid))
 	require.NoError(t, os.Symlink(filepath.Join(dir, "good.json"), filepath.Join(dir, "link.json")))
 	require.NoError(t, unix.Mkfifo(filepath.Join(dir, "fifo.json"), 0o600))
-	// These are nobody's.
+	// These files are not entries.
 	write(".good.json.tmp", "{")
 	write("README", "x")
 	write("UPPER.json", "x")
@@ -131,7 +132,7 @@ func TestBrokenEntries(t *testing.T) {
 	require.Contains(t, quarantined["vlan"], "config.vlan: 4095 is not in 0..4094")
 	require.Contains(t, quarantined["link"], "symbolic link")
 
-	require.NoError(t, j.Note(row("torn"), true), "a record has told what it was")
+	require.NoError(t, j.Save(row("torn"), true), "the entry is rewritten from a claim status record")
 	require.Empty(t, open(t, dir, "boot", j.Logger).find("torn").Quarantine)
 }
 
@@ -144,70 +145,70 @@ func TestRefusedEntries(t *testing.T) {
 	dir := t.TempDir()
 	j := open(t, dir, "boot", slog.New(slog.DiscardHandler))
 	huge := row("a").With(func(r *tables.DRAAllocation) { r.PreparedDevice = device{pad: strings.Repeat("x", maxSize)} })
-	require.ErrorContains(t, j.Note(huge, true), "at most 65536 are allowed")
-	require.ErrorContains(t, j.Note(row("../a"), true), "is not the name of a device")
+	require.ErrorContains(t, j.Save(huge, true), "at most 65536 are allowed")
+	require.ErrorContains(t, j.Save(row("../a"), true), "is not a valid device name")
 	require.NoError(t, os.Mkdir(filepath.Join(dir, ".a.json.tmp"), 0o700))
-	require.ErrorContains(t, j.Note(row("a"), true), "make sure that there is space")
+	require.ErrorContains(t, j.Save(row("a"), true), "make sure that there is space")
 	require.Empty(t, j.Entries())
 
 	require.NoError(t, os.Chmod(dir, 0o777))
 	require.ErrorContains(t, j.Open(), "nobody else may write to")
 }
 
-func TestDebts(t *testing.T) {
+func TestPendingRenames(t *testing.T) {
 	dir := t.TempDir()
 	log := &testenv.LogBuffer{}
 	j := open(t, dir, "boot", slog.New(slog.NewTextHandler(log, nil)))
-	a := podnet.Debt{Device: "a", Link: nic.PCI("0000:03:00.1"), Name: "ens1f0v0", AltNames: []string{"enp3s0f0v0"}}
-	b := podnet.Debt{Device: "b", Link: nic.PCI("0000:03:00.2"), Name: "ens1f0v1", Settled: true}
-	require.NoError(t, j.SaveDebt(a))
-	require.NoError(t, j.SaveDebt(b))
-	debts, err := j.Debts()
+	a := podnet.PendingRename{Device: "a", Link: nic.PCI("0000:03:00.1"), Name: "ens1f0v0", AltNames: []string{"enp3s0f0v0"}}
+	b := podnet.PendingRename{Device: "b", Link: nic.PCI("0000:03:00.2"), Name: "ens1f0v1", Settled: true}
+	require.NoError(t, j.SavePendingRename(a))
+	require.NoError(t, j.SavePendingRename(b))
+	renames, err := j.PendingRenames()
 	require.NoError(t, err)
-	require.Equal(t, []podnet.Debt{a, b}, debts)
+	require.Equal(t, []podnet.PendingRename{a, b}, renames)
 	require.Empty(t, open(t, dir, "boot", j.Logger).Entries(), "no entries")
-	for _, bad := range []podnet.Debt{{}, {Device: "../a", Link: a.Link, Name: "x"}, {Device: "a", Name: "x"}, {Device: "a", Link: a.Link, Name: "a/b"}} {
-		require.Error(t, j.SaveDebt(bad))
+	for _, bad := range []podnet.PendingRename{{}, {Device: "../a", Link: a.Link, Name: "x"}, {Device: "a", Name: "x"}, {Device: "a", Link: a.Link, Name: "a/b"}} {
+		require.Error(t, j.SavePendingRename(bad))
 	}
 
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "a.names"), []byte("{"), 0o600))
 	require.NoError(t, os.Rename(filepath.Join(dir, "b.names"), filepath.Join(dir, "c.names")))
-	debts, err = j.Debts()
+	renames, err = j.PendingRenames()
 	require.NoError(t, err)
-	require.Empty(t, debts)
-	require.Equal(t, 2, log.Count("cannot be read"))
+	require.Empty(t, renames)
+	require.Equal(t, 2, log.Count("Cannot read the pending-rename file"))
 
-	require.NoError(t, j.SaveDebt(a))
+	require.NoError(t, j.SavePendingRename(a))
 	next := open(t, dir, "next boot", j.Logger)
-	debts, err = next.Debts()
+	renames, err = next.PendingRenames()
 	require.NoError(t, err)
-	require.Empty(t, debts)
+	require.Empty(t, renames)
 	require.NoFileExists(t, filepath.Join(dir, "a.names"))
 }
 
-func FuzzDecodeDebt(f *testing.F) {
-	debt := podnet.Debt{Device: "a", Link: nic.PCI("0000:03:00.1"), Name: "eth1", AltNames: []string{"enp3s0"}}
-	valid, err := json.Marshal(owed{version, "boot", debt})
+func FuzzDecodeRename(f *testing.F) {
+	rename := podnet.PendingRename{Device: "a", Link: nic.PCI("0000:03:00.1"), Name: "eth1", AltNames: []string{"enp3s0"}}
+	valid, err := json.Marshal(renameFile{version, "boot", rename})
 	require.NoError(f, err)
 	f.Add(valid)
 	f.Add([]byte(`{"version":1,"debt":{"device":"a"}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		o, err := decodeDebt(data)
+		o, err := decodeRename(data)
 		if err != nil {
 			return
 		}
-		require.NoError(t, nic.ValidateName(o.Debt.Name), "the kernel takes it")
+		require.NoError(t, nic.ValidateName(o.Rename.Name), "the kernel accepts the name")
 		again, err := json.Marshal(o)
 		require.NoError(t, err)
-		same, err := decodeDebt(again)
+		same, err := decodeRename(again)
 		require.NoError(t, err, "what was decoded can be written")
-		require.Equal(t, o.Debt.Link, same.Debt.Link)
+		require.Equal(t, o.Rename.Link, same.Rename.Link)
 	})
 }
 
 func FuzzDecode(f *testing.F) {
 	dir := f.TempDir()
-	require.NoError(f, open(f, dir, "boot", slog.New(slog.DiscardHandler)).Note(row("a"), true))
+	require.NoError(f, open(f, dir, "boot", slog.New(slog.DiscardHandler)).Save(row("a"), true))
 	valid, err := os.ReadFile(filepath.Join(dir, "a.json"))
 	require.NoError(f, err)
 	f.Add(valid)
@@ -226,7 +227,8 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// What the driver was configured by is there for the next agent, for nobody else to read, and gone when there is none.
+// The last NodeConfig is available to the next agent, is readable only by its owner, and is removed when there is no
+// NodeConfig.
 func TestLastConfig(t *testing.T) {
 	dir := t.TempDir()
 	j := open(t, dir, "boot", slog.New(slog.DiscardHandler))
@@ -243,7 +245,7 @@ func TestLastConfig(t *testing.T) {
 	addresses := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
 	require.NoError(t, j.SaveConfig(config, addresses))
 	j = open(t, dir, "boot", slog.New(slog.DiscardHandler))
-	require.Empty(t, j.Entries(), "it is no device's entry")
+	require.Empty(t, j.Entries(), "the config file is not an entry")
 	last, err = j.LastConfig()
 	require.NoError(t, err)
 	require.Equal(t, &LastConfig{Version: version, Addresses: addresses, Config: &v2alpha1.CiliumNetworkDriverNodeConfig{
@@ -255,8 +257,8 @@ func TestLastConfig(t *testing.T) {
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 
 	for content, message := range map[string]string{
-		`{`: "unexpected end", `{"version":2}`: "version: 2 is not 1", `{"version":1}`: "config: is not that of node",
-		`{"version":1,"config":{"metadata":{"name":"other"}}}`: "config: is not that of node",
+		`{`: "unexpected end", `{"version":2}`: "version: 2 is not 1", `{"version":1}`: "config: does not belong to node",
+		`{"version":1,"config":{"metadata":{"name":"other"}}}`: "config: does not belong to node",
 	} {
 		require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 		_, err = j.LastConfig()

@@ -18,23 +18,23 @@ import (
 )
 
 const (
-	// lastConfigFile has what the driver was last configured by. Its name is not that of a device's entry.
+	// lastConfigFile contains the last applied NodeConfig. The name cannot collide with a device's entry.
 	lastConfigFile = "config"
-	// maxLastConfig is more than the API server stores for one object.
+	// LastConfig is the agent's local copy of what it last read from the API server about its node.
 	maxLastConfig = 4 << 20
 )
 
-// LastConfig is what the driver knew of its node from the API server.
+// maxLastConfig is larger than any object that the API server stores.
 type LastConfig struct {
 	Version int `json:"version"`
-	// Config is the node config that was at work, without its status.
+	// Config is the last applied NodeConfig, without its status.
 	Config *v2alpha1.CiliumNetworkDriverNodeConfig `json:"config"`
-	// Addresses are those of the Node: a device that has one is never given away.
+	// Addresses are the Node's addresses. A device that has one of them is never published.
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 }
 
-// SaveConfig keeps the node config that is at work, nil for none, and the Node's addresses, so that an agent which is started
-// while the API server is away serves the pods that have devices.
+// SaveConfig stores the applied NodeConfig and the Node's addresses, so that an agent that starts while the API server
+// is down can serve the pods that have devices. A nil config removes the file.
 func (j *Journal) SaveConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig, addresses []netip.Addr) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -56,14 +56,13 @@ func (j *Journal) SaveConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig, add
 		err = statedir.Write(path, data)
 	}
 	if err != nil {
-		return fmt.Errorf("write the last node config %s, without which an agent that is started while the API server is away serves nobody; "+
+		return fmt.Errorf("write the last node config %s, which the agent needs to start while the API server is down; "+
 			"make sure that there is space and that %s can be written: %w", path, j.Dir, err)
 	}
 	return nil
 }
 
-// LastConfig returns what [Journal.SaveConfig] kept, nil for nothing. Fields that this version does not know are left out, as
-// the API server does.
+// LastConfig returns what [Journal.SaveConfig] stored, or nil. Like the API server, it ignores unknown fields.
 func (j *Journal) LastConfig() (*LastConfig, error) {
 	path := filepath.Join(j.Dir, lastConfigFile)
 	data, err := statedir.Read(path, maxLastConfig)
@@ -79,7 +78,7 @@ func (j *Journal) LastConfig() (*LastConfig, error) {
 	case last.Version != version:
 		err = fmt.Errorf("version: %d is not %d", last.Version, version)
 	case last.Config == nil || last.Config.Name != j.NodeName:
-		err = fmt.Errorf("config: is not that of node %s", j.NodeName)
+		err = fmt.Errorf("config: does not belong to node %s", j.NodeName)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the last node config %s: %w", path, err)

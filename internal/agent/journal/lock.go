@@ -23,13 +23,13 @@ import (
 const (
 	lockFile     = "agent.lock"
 	lockInterval = 250 * time.Millisecond
-	// stuckAfter is how long a process may take to end that was killed: one that takes longer is stuck in the kernel.
+	// stuckAfter is how long a killed process may take to exit before it counts as stuck in the kernel.
 	stuckAfter = 30 * time.Second
 )
 
-// Lock waits until no other agent is at work on the node, such as the one of a pod that was deleted by force. While it
-// waits, report is told why; empty is for no reason any more. A process that was killed and does not end, since the kernel
-// does not let it, counts as gone: report is told of it for as long as it is there. The lock ends with unlock, and with the process.
+// Lock waits until no other agent runs on the node, such as the agent of a force-deleted pod. It calls report with the
+// reason for the wait, and with "" when the reason is gone. A killed process that is stuck in the kernel counts as
+// gone, but is reported until it exits. The lock is held until unlock is called or the process exits.
 func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock func(), err error) {
 	if err := statedir.Make(j.Dir); err != nil {
 		return nil, fmt.Errorf("lock the journal: %w", err)
@@ -40,7 +40,7 @@ func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock
 		return nil, fmt.Errorf("lock the journal: %w", err)
 	}
 	var killed time.Time
-	told := ""
+	reported := ""
 	for {
 		held, err := tryLock(f)
 		if err != nil {
@@ -58,16 +58,16 @@ func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock
 		case killed.IsZero():
 			killed = time.Now()
 		case time.Since(killed) >= stuckAfter:
-			problem := fmt.Sprintf("the former agent, process %d, was killed and cannot end, since it is stuck in the kernel; it counts as gone, "+
-				"but what it is at work on may hang or change: see dmesg, and reboot the node when it can be", pid)
-			j.Logger.Error("Another agent counts as gone", "reason", problem)
+			problem := fmt.Sprintf("the previous agent, process %d, was killed but is stuck in the kernel; this agent continues, "+
+				"but devices that the process was changing may hang or change: check dmesg, and reboot the node when possible", pid)
+			j.Logger.Error("Continuing without the lock of a stuck agent", "reason", problem)
 			report(problem)
 			return j.keepTrying(ctx, f, report), nil
 		}
-		problem := fmt.Sprintf("another agent is at work on this node and its end is waited for (%s, held by process %d)", path, pid)
-		if problem != told {
-			told = problem
-			j.Logger.Warn("Waiting for another agent to end", "reason", problem)
+		problem := fmt.Sprintf("another agent is at work on this node and must exit first (%s, held by process %d)", path, pid)
+		if problem != reported {
+			reported = problem
+			j.Logger.Warn("Waiting for another agent to exit", "reason", problem)
 			report(problem)
 		}
 		if !pause.For(ctx, lockInterval) {
@@ -77,7 +77,8 @@ func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock
 	}
 }
 
-// keepTrying takes the lock as soon as it can be had, so that it keeps the next agent out, and returns what ends that.
+// keepTrying takes the lock in the background as soon as it is free, to keep the next agent out. The returned function
+// stops trying and releases the lock.
 func (j *Journal) keepTrying(ctx context.Context, f *os.File, report func(string)) (unlock func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -105,7 +106,7 @@ func tryLock(f *os.File) (bool, error) {
 	return err == nil, err
 }
 
-// holderOf returns the process that holds the file's lock, 0 if it is none that can be seen.
+// holderOf returns the PID that holds the file's lock, or 0 if that process is not visible.
 func holderOf(f *os.File, proc string) int {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
@@ -117,7 +118,8 @@ func holderOf(f *os.File, proc string) int {
 		return 0
 	}
 	for line := range strings.Lines(string(locks)) {
-		// 1: FLOCK  ADVISORY  WRITE 4711 00:1a:123 0 EOF, and -> before FLOCK for who waits (lock_get_status in fs/locks.c)
+		// A holder's line is "1: FLOCK ADVISORY WRITE 4711 00:1a:123 0 EOF". A waiter's line has "->" before FLOCK. See
+		// lock_get_status in the kernel's fs/locks.c.
 		fields := strings.Fields(line)
 		if len(fields) >= 6 && fields[1] == "FLOCK" && fields[5] == file {
 			pid, _ := strconv.Atoi(fields[4])
@@ -127,7 +129,7 @@ func holderOf(f *os.File, proc string) int {
 	return 0
 }
 
-// isKilled says whether a thread of the process has a SIGKILL that it has not died of yet.
+// isKilled reports whether a thread of the process has a pending SIGKILL.
 func isKilled(proc string, pid int) bool {
 	tasks, err := filepath.Glob(filepath.Join(proc, strconv.Itoa(pid), "task", "*", "status"))
 	if err != nil {

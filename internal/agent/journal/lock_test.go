@@ -17,17 +17,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reports are what Lock tells, each once.
+// reports collects the messages that Lock reports.
 type reports chan string
 
 func (r reports) add(text string) { r <- text }
 
 func TestLock(t *testing.T) {
 	j := open(t, t.TempDir(), "boot", slog.New(slog.DiscardHandler))
-	told := make(reports, 10)
-	unlock, err := j.Lock(t.Context(), told.add)
+	reported := make(reports, 10)
+	unlock, err := j.Lock(t.Context(), reported.add)
 	require.NoError(t, err)
-	require.Empty(t, <-told)
+	require.Empty(t, <-reported)
 
 	type result struct {
 		unlock func()
@@ -35,25 +35,25 @@ func TestLock(t *testing.T) {
 	}
 	second := make(chan result)
 	lock := func(ctx context.Context) {
-		unlock, err := j.Lock(ctx, told.add)
+		unlock, err := j.Lock(ctx, reported.add)
 		second <- result{unlock, err}
 	}
 	go lock(t.Context())
-	require.Contains(t, <-told, fmt.Sprintf("held by process %d", os.Getpid()), "the kernel tells who it is")
+	require.Contains(t, <-reported, fmt.Sprintf("held by process %d", os.Getpid()), "the PID comes from /proc/locks")
 	unlock()
-	require.Empty(t, <-told)
+	require.Empty(t, <-reported)
 	got := <-second
 	require.NoError(t, got.err)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	go lock(ctx)
-	require.Contains(t, <-told, "another agent is at work")
+	require.Contains(t, <-reported, "another agent is at work")
 	cancel()
 	require.ErrorIs(t, (<-second).err, context.Canceled)
 	got.unlock()
 }
 
-// A process that was killed and cannot end does not keep the node without an agent.
+// A killed process that is stuck in the kernel does not block the next agent.
 func TestLockOfStuckProcess(t *testing.T) {
 	dir, proc := t.TempDir(), t.TempDir()
 	first := open(t, dir, "boot", slog.New(slog.DiscardHandler))
@@ -85,16 +85,16 @@ func TestLockOfStuckProcess(t *testing.T) {
 		second := open(t, dir, "boot", slog.New(slog.DiscardHandler))
 		second.Proc = proc
 		status("4712", none, kill)
-		told := make(reports, 10)
+		reported := make(reports, 10)
 		start := time.Now()
-		got, err := second.Lock(t.Context(), told.add)
+		got, err := second.Lock(t.Context(), reported.add)
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, time.Since(start), stuckAfter)
-		require.Contains(t, <-told, "another agent is at work")
-		require.Contains(t, <-told, "process 4711, was killed and cannot end")
-		require.Empty(t, told)
+		require.Contains(t, <-reported, "another agent is at work")
+		require.Contains(t, <-reported, "process 4711, was killed but is stuck")
+		require.Empty(t, reported)
 		unlock()
-		require.Empty(t, <-told, "it has ended, and the lock is taken after all")
+		require.Empty(t, <-reported, "the stuck process has exited, and the lock is acquired")
 		got()
 	})
 }

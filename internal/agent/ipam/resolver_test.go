@@ -20,7 +20,7 @@ import (
 type fakeReader struct {
 	networks   map[string]*v2alpha1.CiliumNetworkDriverNetworkSpec
 	namespaces map[string]labels.Set
-	// generation is that of all networks, none of which the operator has looked at.
+	// generation is the generation of every network. The operator has observed none of them.
 	generation int64
 	err        error
 	reads      []string
@@ -41,7 +41,7 @@ func (r *fakeReader) NamespaceLabels(_ context.Context, namespace string) (label
 	r.reads = append(r.reads, "namespace "+namespace)
 	set, ok := r.namespaces[namespace]
 	if !ok {
-		return nil, errors.New("away")
+		return nil, errors.New("unreachable")
 	}
 	return set, nil
 }
@@ -92,8 +92,8 @@ func TestResolve(t *testing.T) {
 	require.Equal(t, []string{"networks"}, reader.reads, "a network for all namespaces asks for no labels")
 }
 
-// TestResolveForTheNode gives a device one address of each family that the network has for its node, and says which family it has for
-// others only.
+// A device gets one address of each IP family that has a subnet for its node. The result names a family that only other
+// nodes have.
 func TestResolveForTheNode(t *testing.T) {
 	here, elsewhere := map[string]v2alpha1.LabelValue{"rack": "r1"}, map[string]v2alpha1.LabelValue{"rack": "r2"}
 	for _, tt := range []struct {
@@ -105,7 +105,7 @@ func TestResolveForTheNode(t *testing.T) {
 		{here, here, "", ""},
 		{here, elsewhere, types.IPv6, ""},
 		{elsewhere, nil, types.IPv4, ""},
-		{elsewhere, elsewhere, "", "network racks: none of its subnets is for this node: spec.subnets[].nodeSelector"},
+		{elsewhere, elsewhere, "", "network racks: no subnet selects this node; check spec.subnets[].nodeSelector"},
 	} {
 		reader := newReader()
 		subnet := func(cidr string, nodes map[string]v2alpha1.LabelValue) v2alpha1.NetworkSubnet {
@@ -132,7 +132,7 @@ func TestResolveForTheNode(t *testing.T) {
 		n := newNode(newObjects(), "node1")
 		row := rowFor("a")
 		row.Config.Joined = found[0]
-		taken, err := n.Take(t.Context(), row, n.note)
+		taken, err := n.Allocate(t.Context(), row, n.save)
 		require.NoError(t, err)
 		require.Len(t, taken.Config.Joined.Addresses, want)
 		require.Equal(t, tt.lacks, taken.Config.Joined.Lacks)
@@ -141,23 +141,23 @@ func TestResolveForTheNode(t *testing.T) {
 
 func TestResolveRefuses(t *testing.T) {
 	for want, q := range map[string]Query{
-		"network gone: there is no CiliumNetworkDriverNetwork of this name":                                            {"gone", "team-a", "fast"},
-		"network storage: claims of namespace team-b may not join it: spec.namespaceSelector asks for team=a":          {"storage", "team-b", "fast"},
-		"network storage: read the labels of namespace x, which say whether it may join: away":                         {"storage", "x", "fast"},
-		"network storage: the device is of pool slow, which is not on the network's wire: spec.pools are fast, faster": {"storage", "team-a", "slow"},
-		"network bad: the CiliumNetworkDriverNetwork is not valid: spec.vlan: Invalid value: 4095: must be 0 to 4094":  {"bad", "team-a", "fast"},
-		"network none: the CiliumNetworkDriverNetwork is not valid: spec.namespaceSelector: Required value":            {"none", "team-a", "fast"},
+		"network gone: there is no CiliumNetworkDriverNetwork of this name":                                           {"gone", "team-a", "fast"},
+		"network storage: claims of namespace team-b may not join it: spec.namespaceSelector requires team=a":         {"storage", "team-b", "fast"},
+		"network storage: read the labels of namespace x to check spec.namespaceSelector: unreachable":                {"storage", "x", "fast"},
+		"network storage: the device is from pool slow, but spec.pools allows only fast, faster":                      {"storage", "team-a", "slow"},
+		"network bad: the CiliumNetworkDriverNetwork is not valid: spec.vlan: Invalid value: 4095: must be 0 to 4094": {"bad", "team-a", "fast"},
+		"network none: the CiliumNetworkDriverNetwork is not valid: spec.namespaceSelector: Required value":           {"none", "team-a", "fast"},
 	} {
 		_, err := newResolver(newReader()).Resolve(t.Context(), []Query{q})
 		require.EqualError(t, err, want)
 	}
 	reader := newReader()
-	reader.err = errors.New("away")
+	reader.err = errors.New("unreachable")
 	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"storage", "team-a", "fast"}})
-	require.EqualError(t, err, "network storage: read the CiliumNetworkDriverNetworks: away")
+	require.EqualError(t, err, "network storage: read the CiliumNetworkDriverNetworks: unreachable")
 }
 
-// TestResolveReuse offers addresses to be kept where the network says so.
+// Addresses are reserved only if the network enables address reuse.
 func TestResolveReuse(t *testing.T) {
 	reader := newReader()
 	for mode, want := range map[string]bool{"": false, v2alpha1.AddressReuseNone: false, v2alpha1.AddressReusePodName: true} {
@@ -172,7 +172,7 @@ func TestResolveReuse(t *testing.T) {
 	}
 }
 
-// TestResolveConflict refuses the younger of two networks on one wire, also where no operator has said so.
+// The newer of two overlapping networks on one L2 segment is rejected, even without the operator.
 func TestResolveConflict(t *testing.T) {
 	reader := newReader()
 	subnets := []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}}
@@ -181,12 +181,12 @@ func TestResolveConflict(t *testing.T) {
 	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast"}})
 	require.NoError(t, err)
 	_, err = newResolver(reader).Resolve(t.Context(), []Query{{"two", "team-a", "fast"}})
-	require.EqualError(t, err, "network two: it is in conflict, and cannot be joined: the older network one has addresses of 192.0.2.0/24 too, in the same VLAN and on a common pool")
+	require.EqualError(t, err, "network two: cannot join the network because of a conflict: the older network one has addresses of 192.0.2.0/24 too, in the same VLAN and on a common pool")
 }
 
-// TestResolveConflictOnOneWire refuses the younger of two networks whose pools have devices of one PF of the node, and has the older one
-// take care of what devices of the younger one may have from when the pools were others.
-func TestResolveConflictOnOneWire(t *testing.T) {
+// The newer of two networks is rejected if their pools share a PF on the node. The older one needs the overlap check,
+// because devices may have got addresses from the newer one before the pools changed.
+func TestResolveConflictOnSharedPF(t *testing.T) {
 	reader := newReader()
 	subnets := []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}}
 	reader.networks["one"] = &v2alpha1.CiliumNetworkDriverNetworkSpec{NamespaceSelector: &v2alpha1.LabelSelector{}, Subnets: subnets, Pools: []string{"fast"}}
@@ -202,13 +202,13 @@ func TestResolveConflictOnOneWire(t *testing.T) {
 			require.NoError(t, err, "pools of their own")
 			continue
 		}
-		require.EqualError(t, err, "network two: it is in conflict, and cannot be joined: the older network one has addresses of 192.0.2.0/24 too, "+
+		require.EqualError(t, err, "network two: cannot join the network because of a conflict: the older network one has addresses of 192.0.2.0/24 too, "+
 			"in the same VLAN and on one wire: pools slow and fast have devices of PF eth0 on node n1")
 	}
 }
 
-// TestResolveChangedIntoConflict refuses the older of two networks too while nobody has said, of what it was changed to, whether pods
-// have its addresses from the younger one.
+// After a change, the older network is rejected too, until the operator has checked whether pods got its addresses from
+// the newer one.
 func TestResolveChangedIntoConflict(t *testing.T) {
 	reader := newReader()
 	subnets := []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}}
@@ -216,12 +216,12 @@ func TestResolveChangedIntoConflict(t *testing.T) {
 	reader.networks["two"] = &v2alpha1.CiliumNetworkDriverNetworkSpec{NamespaceSelector: &v2alpha1.LabelSelector{}, Subnets: subnets}
 	reader.generation = 2
 	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast"}})
-	require.EqualError(t, err, "network one: it is in conflict, and cannot be joined: network two has addresses of 192.0.2.0/24 too, in the same VLAN and on a common pool, "+
+	require.EqualError(t, err, "network one: cannot join the network because of a conflict: network two has addresses of 192.0.2.0/24 too, in the same VLAN and on a common pool, "+
 		"and the operator has not said yet whether pods use any of them")
 	delete(reader.networks, "two")
 	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast"}})
-	require.NoError(t, err, "alone it needs no operator")
-	require.True(t, found[0].Offer.Unjudged, "devices may have addresses from one that is gone")
+	require.NoError(t, err, "a single network does not need the operator")
+	require.True(t, found[0].Offer.Unjudged, "devices may have addresses from a deleted network")
 	reader.generation = 0
 	found, err = newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast"}})
 	require.NoError(t, err)

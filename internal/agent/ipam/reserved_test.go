@@ -25,7 +25,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// podRow is a row of a claim that is made for a pod, of a network that keeps addresses.
+// podRow returns a row of a per-pod claim on a network that reserves addresses.
 func podRow(pod, claim string, subnets ...types.Subnet) *tables.DRAAllocation {
 	row := rowFor(claim, subnets...)
 	row.PodName = pod
@@ -34,19 +34,19 @@ func podRow(pod, claim string, subnets ...types.Subnet) *tables.DRAAllocation {
 	return row
 }
 
-// release has the node give back what the row has.
+// release releases the row's addresses in the order that the agent uses.
 func (n *node) release(t *testing.T, row *tables.DRAAllocation) {
-	require.NoError(t, n.note(row.With(func(r *tables.DRAAllocation) { r.Releasing = true })))
-	n.Return(t.Context(), row)
-	n.forget(row)
+	require.NoError(t, n.save(row.With(func(r *tables.DRAAllocation) { r.Releasing = true })))
+	n.Release(t.Context(), row)
+	n.remove(row)
 }
 
-// TestReuse gives a pod its addresses again, on another node, by one list and one write for each, and nobody else.
+// A pod gets its addresses again on another node, with one list and one write per address. No other pod gets them.
 func TestReuse(t *testing.T) {
 	objects := newObjects()
 	one, two := newNode(objects, "node1"), newNode(objects, "node2")
 	subnets := []types.Subnet{subnet(t, "192.0.2.0/30", ""), subnet(t, "2001:db8::/64", "")}
-	first, err := one.Take(t.Context(), podRow("db-0", "first", subnets...), one.note)
+	first, err := one.Allocate(t.Context(), podRow("db-0", "first", subnets...), one.save)
 	require.NoError(t, err)
 	one.release(t, first)
 	require.Len(t, objects.names(), 2)
@@ -55,15 +55,15 @@ func TestReuse(t *testing.T) {
 		require.False(t, object.Spec.ReleasedAt.IsZero())
 		require.Equal(t, "node1", object.Spec.Node)
 	}
-	require.NoError(t, one.compare(t.Context()))
-	require.Len(t, objects.names(), 2, "what is released is no device's, and stays")
-	require.Error(t, one.Holds(t.Context(), first))
+	require.NoError(t, one.reconcile(t.Context()))
+	require.Len(t, objects.names(), 2, "released reservations are kept")
+	require.Error(t, one.CheckOwnership(t.Context(), first))
 
-	other, err := two.Take(t.Context(), podRow("db-1", "other", subnets...), two.note)
+	other, err := two.Allocate(t.Context(), podRow("db-1", "other", subnets...), two.save)
 	require.NoError(t, err)
 	require.NotEqual(t, first.Config.Joined.Addresses, other.Config.Joined.Addresses)
-	_, err = two.Take(AtOnce(t.Context()), podRow("db-2", "more", subnets...), two.note)
-	require.ErrorIs(t, err, errFull, "one of two is used, the other one is kept")
+	_, err = two.Allocate(t.Context(), podRow("db-2", "more", subnets...), two.save)
+	require.ErrorIs(t, err, errFull, "one of two is used, the other one is reserved")
 
 	objects.calls = nil
 	second := podRow("db-0", "second", subnets...)
@@ -71,73 +71,75 @@ func TestReuse(t *testing.T) {
 	objects.answer = func(call string, done bool) error {
 		if name, ok := strings.CutPrefix(call, "update "); ok && !done {
 			addr := netip.MustParseAddr(objects.objects[name].Spec.Address)
-			require.True(t, two.inUse(two.object(second, addr), addr), "the journal knew it first")
+			require.True(t, two.inUse(two.object(second, addr), addr), "the journal is written before the API server")
 		}
 		return nil
 	}
-	again, err := two.Take(t.Context(), second, two.note)
+	again, err := two.Allocate(t.Context(), second, two.save)
 	require.NoError(t, err)
 	require.Equal(t, first.Config.Joined.Addresses, again.Config.Joined.Addresses)
-	require.NoError(t, two.Holds(t.Context(), again))
+	require.NoError(t, two.CheckOwnership(t.Context(), again))
 	require.Len(t, objects.calls, 3+2, "%v", objects.calls)
 	require.Equal(t, "reserved storage", objects.calls[0])
 	object := objects.objects[v2alpha1.AddressName("storage", first.Config.Joined.Addresses[0].Addr())]
 	require.Equal(t, two.object(again, first.Config.Joined.Addresses[0].Addr()).Spec, object.Spec)
 	require.Equal(t, one.object(first, first.Config.Joined.Addresses[0].Addr()).Labels, object.Labels)
 
-	// The former node comes back and gives back what it once had.
+	// The previous node comes back and releases what it had.
 	one.release(t, first)
-	require.NoError(t, one.compare(t.Context()))
-	require.NoError(t, two.Holds(t.Context(), again))
+	require.NoError(t, one.reconcile(t.Context()))
+	require.NoError(t, two.CheckOwnership(t.Context(), again))
 }
 
-// TestReuseWaits has the pod wait for its own address while another node has it for the former pod, with a message that names node and
-// claim, although there are others.
+// A pod waits for its reserved address while the previous pod's node has it, even though other addresses are free. The
+// message names that node and claim.
 func TestReuseWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		objects := newObjects()
 		one, two := newNode(objects, "node1"), newNode(objects, "node2")
 		s := subnet(t, "192.0.2.0/24", "")
-		first, err := one.Take(t.Context(), podRow("db-0", "first", s), one.note)
+		first, err := one.Allocate(t.Context(), podRow("db-0", "first", s), one.save)
 		require.NoError(t, err)
 		addr := first.Config.Joined.Addresses[0].Addr()
 
 		start := time.Now()
-		_, err = two.Take(t.Context(), podRow("db-0", "second", s), two.note)
+		_, err = two.Take(t.Context(), podRow("db-0", "second", s), two.save)
+		require.ErrorIs(t, err, ErrUnavailable)
 		require.ErrorIs(t, err, errHeld)
-		require.EqualError(t, err, fmt.Sprintf("network storage: address %s is kept for the pod and is not released yet: node node1 has it for claim default/first; "+
-			"if that node is gone for good, delete the Node or taint it node.kubernetes.io/out-of-service", addr))
-		require.InDelta(t, fullPatience.Seconds(), time.Since(start).Seconds(), 5)
-		require.Equal(t, []string{"default/db-0: " + err.Error()}, two.told, "once, when it begins to wait")
+		require.EqualError(t, err, fmt.Sprintf("network storage: address %s is reserved for the pod and is not released yet: "+
+			"claim default/first still uses it on node node1; "+
+			"if that node is permanently gone, delete the Node or taint it with node.kubernetes.io/out-of-service", addr))
+		require.InDelta(t, takeTimeout.Seconds(), time.Since(start).Seconds(), 5)
+		require.Equal(t, []string{"default/db-0: " + err.Error()}, two.events, "once, when it begins to wait")
 		require.Len(t, objects.names(), 1)
 		start = time.Now()
-		_, err = two.Take(AtOnce(t.Context()), podRow("db-0", "second", s), two.note)
+		_, err = two.Allocate(t.Context(), podRow("db-0", "second", s), two.save)
 		require.ErrorIs(t, err, errHeld)
 		require.Zero(t, time.Since(start))
 
 		time.AfterFunc(10*time.Second, func() { one.release(t, first) })
-		second, err := two.Take(t.Context(), podRow("db-0", "second", s), two.note)
+		second, err := two.Take(t.Context(), podRow("db-0", "second", s), two.save)
 		require.NoError(t, err)
 		require.Equal(t, first.Config.Joined.Addresses, second.Config.Joined.Addresses)
 
-		// The same on one node, and for several devices of a pod.
-		next, err := one.Take(t.Context(), podRow("db-0", "third", s).With(func(r *tables.DRAAllocation) {
+		// The same holds on a single node, and for a pod with several devices.
+		next, err := one.Allocate(t.Context(), podRow("db-0", "third", s).With(func(r *tables.DRAAllocation) {
 			joined := *r.Config.Joined
 			joined.Reservation = &v2alpha1.AddressReservation{Claim: "net", Request: "net", Ordinal: 1}
 			r.Config.Joined = &joined
-		}), one.note)
+		}), one.save)
 		require.NoError(t, err)
 		require.NotEqual(t, addr, next.Config.Joined.Addresses[0].Addr())
-		_, err = two.Take(AtOnce(t.Context()), podRow("db-0", "third", s), two.note)
+		_, err = two.Allocate(t.Context(), podRow("db-0", "third", s), two.save)
 		require.ErrorIs(t, err, errHeld)
 		two.release(t, second)
-		_, err = two.Take(t.Context(), podRow("db-0", "third", s), two.note)
+		_, err = two.Allocate(t.Context(), podRow("db-0", "third", s), two.save)
 		require.NoError(t, err)
 	})
 }
 
-// TestReuseRaced has two nodes take an address for a pod that do not see each other's at first: the same is chosen, and one of them
-// waits. An address that was released to another one meanwhile is not taken from it.
+// Two nodes that allocate for the same pod concurrently pick the same address, and one has to wait. A released address
+// that another node has just taken over stays with that node.
 func TestReuseRaced(t *testing.T) {
 	objects := newObjects()
 	one, two := newNode(objects, "node1"), newNode(objects, "node2")
@@ -147,7 +149,7 @@ func TestReuseRaced(t *testing.T) {
 		objects.mu.Unlock()
 		defer objects.mu.Lock()
 		var err error
-		first, err = one.Take(t.Context(), podRow("db-0", "first", s), one.note)
+		first, err = one.Allocate(t.Context(), podRow("db-0", "first", s), one.save)
 		require.NoError(t, err)
 	}
 	once := func(prefix string) {
@@ -160,55 +162,55 @@ func TestReuseRaced(t *testing.T) {
 		}
 	}
 	once("reserved")
-	_, err := two.Take(AtOnce(t.Context()), podRow("db-0", "second", s), two.note)
+	_, err := two.Allocate(t.Context(), podRow("db-0", "second", s), two.save)
 	require.ErrorIs(t, err, errHeld)
 	require.Len(t, objects.names(), 1)
 
 	one.release(t, first)
 	once("reserved")
-	_, err = two.Take(AtOnce(t.Context()), podRow("db-0", "second", s), two.note)
+	_, err = two.Allocate(t.Context(), podRow("db-0", "second", s), two.save)
 	require.ErrorIs(t, err, errHeld)
-	require.NoError(t, one.Holds(t.Context(), first))
+	require.NoError(t, one.CheckOwnership(t.Context(), first))
 	require.Len(t, objects.names(), 1)
 }
 
-// TestReuseElsewhere takes another address where the kept one is not given out: on a node with subnets of its own, or since the
-// network has changed. Each stays for where it is.
+// A pod gets another address if its reserved one is not assignable, because the node has other subnets or the network
+// changed. Both reservations remain.
 func TestReuseElsewhere(t *testing.T) {
 	objects := newObjects()
 	n := newNode(objects, "node1")
 	here, there := subnet(t, "192.0.2.0/24", ""), subnet(t, "198.51.100.0/24", "")
-	first, err := n.Take(t.Context(), podRow("db-0", "first", here), n.note)
+	first, err := n.Allocate(t.Context(), podRow("db-0", "first", here), n.save)
 	require.NoError(t, err)
-	second, err := n.Take(t.Context(), podRow("db-0", "second", there), n.note)
-	require.NoError(t, err, "it does not wait for what it could not have")
+	second, err := n.Allocate(t.Context(), podRow("db-0", "second", there), n.save)
+	require.NoError(t, err, "the pod does not wait for an address that is not assignable here")
 	n.release(t, first)
 	n.release(t, second)
 	for _, tt := range []struct {
 		subnet types.Subnet
 		want   *tables.DRAAllocation
 	}{{here, first}, {there, second}} {
-		row, err := n.Take(t.Context(), podRow("db-0", "third", tt.subnet), n.note)
+		row, err := n.Allocate(t.Context(), podRow("db-0", "third", tt.subnet), n.save)
 		require.NoError(t, err)
 		require.Equal(t, tt.want.Config.Joined.Addresses, row.Config.Joined.Addresses)
 		n.release(t, row)
 	}
 
-	// A subnet gives out more than when the address was taken, so that another one would be chosen now.
+	// The subnet's range has grown, so a new allocation would pick another address.
 	narrow := v2alpha1.AddressRange{From: "10.0.9.1", To: "10.0.9.9"}
-	held, err := n.Take(t.Context(), podRow("db-1", "fourth", subnet(t, "10.0.0.0/16", "", narrow)), n.note)
+	held, err := n.Allocate(t.Context(), podRow("db-1", "fourth", subnet(t, "10.0.0.0/16", "", narrow)), n.save)
 	require.NoError(t, err)
 	wide := subnet(t, "10.0.0.0/16", "")
-	_, err = n.Take(AtOnce(t.Context()), podRow("db-1", "fifth", wide), n.note)
+	_, err = n.Allocate(t.Context(), podRow("db-1", "fifth", wide), n.save)
 	require.ErrorIs(t, err, errHeld)
 	n.release(t, held)
-	row, err := n.Take(t.Context(), podRow("db-1", "fifth", wide), n.note)
+	row, err := n.Allocate(t.Context(), podRow("db-1", "fifth", wide), n.save)
 	require.NoError(t, err)
 	require.Equal(t, held.Config.Joined.Addresses, row.Config.Joined.Addresses)
 }
 
-// TestReuseKilled ends the agent before and after each of its writes, and has its next life clean up: the address is in use by
-// the journal's device or released, and the next try gets it.
+// The agent is killed before or after each write, and its next run cleans up. The address is then either in use by the
+// journal's device or released, and the next attempt gets it.
 func TestReuseKilled(t *testing.T) {
 	killed := errors.New("killed")
 	for _, call := range []string{"create", "update"} {
@@ -218,7 +220,7 @@ func TestReuseKilled(t *testing.T) {
 				s := subnet(t, "192.0.2.0/24", "")
 				if call == "update" {
 					before := newNode(objects, "node0")
-					row, err := before.Take(t.Context(), podRow("db-0", "before", s), before.note)
+					row, err := before.Allocate(t.Context(), podRow("db-0", "before", s), before.save)
 					require.NoError(t, err)
 					before.release(t, row)
 				}
@@ -229,14 +231,14 @@ func TestReuseKilled(t *testing.T) {
 					}
 					return nil
 				}
-				_, err := n.Take(t.Context(), podRow("db-0", "first", s), n.note)
+				_, err := n.Allocate(t.Context(), podRow("db-0", "first", s), n.save)
 				require.ErrorIs(t, err, killed)
 				objects.answer = nil
 
-				// What the journal has that is not settled is undone.
+				// Uncommitted journal entries are rolled back.
 				next := newNode(objects, "node1")
 				next.journal = n.journal
-				require.NoError(t, next.compare(t.Context()))
+				require.NoError(t, next.reconcile(t.Context()))
 				for _, row := range slices.Collect(maps.Values(next.journal)) {
 					next.release(t, row)
 				}
@@ -244,12 +246,12 @@ func TestReuseKilled(t *testing.T) {
 					require.Equal(t, v2alpha1.AddressReleased, object.Spec.State)
 				}
 				for _, claim := range []string{"first", "second"} {
-					row, err := next.Take(t.Context(), podRow("db-0", claim, s), next.note)
+					row, err := next.Allocate(t.Context(), podRow("db-0", claim, s), next.save)
 					require.NoError(t, err)
 					require.Len(t, objects.names(), 1)
-					// It is killed again before it releases, and the device is given back by the next one.
-					next.forget(row)
-					require.NoError(t, next.compare(t.Context()))
+					// The agent is killed again before it releases the address, and the next run releases it.
+					next.remove(row)
+					require.NoError(t, next.reconcile(t.Context()))
 					require.Equal(t, v2alpha1.AddressReleased, objects.objects[objects.names()[0]].Spec.State)
 				}
 			})
@@ -257,15 +259,15 @@ func TestReuseKilled(t *testing.T) {
 	}
 }
 
-// TestReuseReleasedByOthers takes an address again that the operator has released under the device, and says so where the next pod
-// has it by now.
+// The agent allocates an address again that the operator released while a device uses it. It logs an error if the next
+// pod already has the address.
 func TestReuseReleasedByOthers(t *testing.T) {
 	objects := newObjects()
 	one, two := newNode(objects, "node1"), newNode(objects, "node2")
 	log := &testenv.LogBuffer{}
 	one.log = slog.New(slog.NewTextHandler(log, nil))
 	s := subnet(t, "192.0.2.7/32", "")
-	taken, err := one.Take(t.Context(), podRow("db-0", "first", s), one.note)
+	taken, err := one.Allocate(t.Context(), podRow("db-0", "first", s), one.save)
 	require.NoError(t, err)
 	release := func() {
 		object := objects.objects["storage.192.0.2.7"]
@@ -273,50 +275,50 @@ func TestReuseReleasedByOthers(t *testing.T) {
 		require.NoError(t, objects.Update(t.Context(), &object))
 	}
 	release()
-	require.NoError(t, one.compare(t.Context()))
-	require.NoError(t, one.Holds(t.Context(), taken))
-	require.Contains(t, log.String(), "is taken again")
+	require.NoError(t, one.reconcile(t.Context()))
+	require.NoError(t, one.CheckOwnership(t.Context(), taken))
+	require.Contains(t, log.String(), "allocated it again")
 
 	release()
-	second, err := two.Take(t.Context(), podRow("db-0", "second", s), two.note)
+	second, err := two.Allocate(t.Context(), podRow("db-0", "second", s), two.save)
 	require.NoError(t, err)
-	require.NoError(t, one.compare(t.Context()))
-	require.Contains(t, log.String(), "another device has it too")
-	require.NoError(t, two.Holds(t.Context(), second))
+	require.NoError(t, one.reconcile(t.Context()))
+	require.Contains(t, log.String(), "two devices use it")
+	require.NoError(t, two.CheckOwnership(t.Context(), second))
 	one.release(t, taken)
-	require.NoError(t, two.Holds(t.Context(), second))
+	require.NoError(t, two.CheckOwnership(t.Context(), second))
 }
 
-// TestReuseWhileReturned makes another object for an address whose object is there from an earlier try, so that no release that is
-// under way takes the address from its holder; and does not take it from the pod's successor, who has taken it over in between.
-func TestReuseWhileReturned(t *testing.T) {
+// An object from an earlier attempt is replaced, so that a release in flight cannot take the address from its holder.
+// If the pod's successor takes the address over in between, the successor keeps it.
+func TestReuseDuringRelease(t *testing.T) {
 	objects := newObjects()
 	n, other := newNode(objects, "node1"), newNode(objects, "node2")
 	row := podRow("db-0", "first", subnet(t, "192.0.2.7/32", ""))
-	_, err := n.Take(t.Context(), row, n.note)
+	_, err := n.Allocate(t.Context(), row, n.save)
 	require.NoError(t, err)
 	first := objects.objects["storage.192.0.2.7"]
-	_, err = n.Take(t.Context(), row, n.note)
+	_, err = n.Allocate(t.Context(), row, n.save)
 	require.NoError(t, err)
-	require.Error(t, n.give(t.Context(), &first))
+	require.Error(t, n.releaseObject(t.Context(), &first))
 	require.Equal(t, v2alpha1.AddressInUse, objects.objects["storage.192.0.2.7"].Spec.State)
 
 	var successor *tables.DRAAllocation
-	_, err = n.Take(AtOnce(t.Context()), row, func(row *tables.DRAAllocation) error {
+	_, err = n.Allocate(t.Context(), row, func(row *tables.DRAAllocation) error {
 		if successor == nil {
 			now := objects.objects["storage.192.0.2.7"]
-			require.NoError(t, n.give(t.Context(), &now))
-			successor, err = other.Take(t.Context(), podRow("db-0", "second", subnet(t, "192.0.2.7/32", "")), other.note)
+			require.NoError(t, n.releaseObject(t.Context(), &now))
+			successor, err = other.Allocate(t.Context(), podRow("db-0", "second", subnet(t, "192.0.2.7/32", "")), other.save)
 			require.NoError(t, err)
 		}
-		return n.note(row)
+		return n.save(row)
 	})
 	require.Error(t, err)
-	require.NoError(t, other.Holds(t.Context(), successor))
+	require.NoError(t, other.CheckOwnership(t.Context(), successor))
 }
 
-// TestReuseAtRandom moves pods between nodes whose agents are killed at any call, in an order that a seed chooses. Never have two
-// devices that may send one address, and in the end none is in use.
+// Pods move between nodes in random order, and agents are killed at random calls. Two configured devices never have the
+// same address, and no address is in use at the end.
 func TestReuseAtRandom(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -330,7 +332,7 @@ func TestReuseAtRandom(t *testing.T) {
 		}
 		s := subnet(t, "192.0.2.0/29", "")
 		nodes := []*node{newNode(objects, "node1"), newNode(objects, "node2"), newNode(objects, "node3")}
-		// set are the rows of devices that were set up, which may send.
+		// set holds the rows of devices that are set up and may send traffic.
 		set := map[string]*tables.DRAAllocation{}
 		restart := func(i int) {
 			next := newNode(objects, nodes[i].node)
@@ -338,7 +340,7 @@ func TestReuseAtRandom(t *testing.T) {
 			nodes[i] = next
 			for key, row := range next.journal {
 				if set[key] == nil {
-					next.Return(t.Context(), row)
+					next.Release(t.Context(), row)
 					delete(next.journal, key)
 				}
 			}
@@ -347,36 +349,36 @@ func TestReuseAtRandom(t *testing.T) {
 			i := random.IntN(len(nodes))
 			n := nodes[i]
 			switch random.IntN(6) {
-			case 0, 1, 2: // the next pod of a name
+			case 0, 1, 2: // a pod is recreated with the same name
 				pod := fmt.Sprint("db-", random.IntN(4))
 				row := podRow(pod, fmt.Sprint(seed, "-", step), s)
-				if random.IntN(5) == 0 { // and one of a network that keeps nothing
+				if random.IntN(5) == 0 { // sometimes without a reservation
 					row = rowFor(fmt.Sprint(seed, "-", step), s)
 				}
-				taken, err := n.Take(AtOnce(t.Context()), row, n.note)
+				taken, err := n.Allocate(t.Context(), row, n.save)
 				if err != nil {
 					if random.IntN(2) == 0 {
 						restart(i)
 					} else {
-						n.forget(row)
+						n.remove(row)
 					}
 					continue
 				}
-				require.NoError(t, n.note(taken))
+				require.NoError(t, n.save(taken))
 				addr := taken.Config.Joined.Addresses[0].Addr()
 				for _, other := range set {
 					require.NotEqual(t, addr, other.Config.Joined.Addresses[0].Addr(), "seed %d step %d", seed, step)
 				}
 				set[taken.ClaimName+"/"+taken.DeviceName] = taken
-			case 3: // a pod ends
+			case 3: // a pod terminates
 				for _, key := range slices.Sorted(maps.Keys(n.journal)) {
 					row := n.journal[key]
 					if set[key] != nil {
 						delete(set, key)
-						require.NoError(t, n.note(row.With(func(r *tables.DRAAllocation) { r.Releasing = true })))
+						require.NoError(t, n.save(row.With(func(r *tables.DRAAllocation) { r.Releasing = true })))
 						if random.IntN(3) > 0 {
-							n.Return(t.Context(), row)
-							n.forget(row)
+							n.Release(t.Context(), row)
+							n.remove(row)
 						}
 						break
 					}
@@ -384,17 +386,17 @@ func TestReuseAtRandom(t *testing.T) {
 			case 4:
 				restart(i)
 			case 5:
-				_ = n.compare(t.Context()) // it may be killed in it
+				_ = n.reconcile(t.Context()) // the agent may be killed during this call
 			}
 		}
 		objects.answer = nil
 		for i := range nodes {
 			for key, row := range nodes[i].journal {
-				nodes[i].Return(t.Context(), row)
+				nodes[i].Release(t.Context(), row)
 				delete(nodes[i].journal, key)
 			}
 			restart(i)
-			require.NoError(t, nodes[i].compare(t.Context()))
+			require.NoError(t, nodes[i].reconcile(t.Context()))
 		}
 		for name, object := range objects.objects {
 			require.Equal(t, v2alpha1.AddressReleased, object.Spec.State, "seed %d: %s", seed, name)
@@ -402,18 +404,18 @@ func TestReuseAtRandom(t *testing.T) {
 	}
 }
 
-// The network has come onto the wire of one that is gone, whose pod has the address that was kept.
-func TestReuseOfUnjudgedNetwork(t *testing.T) {
+// The network moves to the L2 segment of a deleted network, one of whose pods has the reserved address.
+func TestReuseChecksOverlap(t *testing.T) {
 	n, s := newNode(newObjects(), "node1"), subnet(t, "192.0.2.6/32", "")
-	first, err := n.Take(t.Context(), podRow("db-0", "first", s), n.note)
+	first, err := n.Allocate(t.Context(), podRow("db-0", "first", s), n.save)
 	require.NoError(t, err)
 	n.release(t, first)
 	other := rowFor("other", s)
 	other.Config.Network, other.Config.Joined.VLAN = "gone", 20
-	_, err = n.Take(t.Context(), other, n.note)
+	_, err = n.Allocate(t.Context(), other, n.save)
 	require.NoError(t, err)
 	second := podRow("db-0", "second", s)
 	second.Config.Joined.VLAN, second.Config.Joined.Offer.Unjudged = 20, true
-	_, err = n.Take(AtOnce(t.Context()), second, n.note)
+	_, err = n.Allocate(t.Context(), second, n.save)
 	require.ErrorIs(t, err, errUsed)
 }

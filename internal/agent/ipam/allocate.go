@@ -1,0 +1,282 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Allocate returns a copy of the row with one address of each IP family that the row's network provides. If the network
+// reserves addresses for pods, the pod gets its previous address.
+//
+// Allocate calls save before each request to the API server. save must write the chosen address to the journal, so that
+// the agent can release the address after a crash.
+//
+// Allocate never waits for an address. If waiting could help, the error wraps [ErrUnavailable]. After an error the
+// device has no address.
+func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save func(*tables.DRAAllocation) error,
+) (*tables.DRAAllocation, error) {
+	network := row.Config.Joined
+	if network == nil || network.Offer == nil {
+		return row, nil
+	}
+	a := &allocation{
+		Keeper: k, row: row, save: save, network: network, blocks: map[string][]v2alpha1.CiliumNetworkDriverAddress{},
+	}
+	start := time.Now()
+	allocated, err := a.allocateAll(ctx)
+	k.Metrics.observe(start, err)
+	if err == nil {
+		k.setPendingRelease(row, false)
+		return allocated, nil
+	}
+	k.logHolder(row, err)
+	a.rollBack(context.WithoutCancel(ctx))
+	// The API server may have created an object without answering, and the caller may fail to remove the journal entry.
+	k.setPendingRelease(row, true)
+	k.reconcileSoon()
+	return nil, fmt.Errorf("network %s: %w", row.Config.Network, err)
+}
+
+// allocation holds the state of one call of [Keeper.Allocate].
+type allocation struct {
+	*Keeper
+	row     *tables.DRAAllocation
+	save    func(*tables.DRAAllocation) error
+	network *types.Network
+	addrs   []netip.Prefix
+	subnets []types.Subnet
+	// blocks caches the addresses of all networks by block. They are read after the network itself, so they include
+	// every address that was allocated before the network last changed.
+	blocks map[string][]v2alpha1.CiliumNetworkDriverAddress
+}
+
+// allocateAll allocates one address of each IP family. It prefers an address that is reserved for the pod.
+func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, error) {
+	reserved, err := a.listReserved(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, ipv4 := range []bool{true, false} {
+		if ok, err := a.allocateReserved(ctx, reserved, ipv4); err != nil {
+			return nil, err
+		} else if ok {
+			continue
+		}
+		var full []string
+		for _, subnet := range a.network.Offer.Subnets {
+			if subnet.Prefix.Addr().Is4() != ipv4 {
+				continue
+			}
+			err := a.allocateInSubnet(ctx, subnet)
+			if err == nil {
+				full = nil
+				break
+			}
+			if !errors.Is(err, errFull) || subnet.Certain {
+				return nil, err
+			}
+			full = append(full, subnet.Prefix.String())
+		}
+		if len(full) > 0 {
+			return nil, fmt.Errorf("%w in %s", errFull, strings.Join(full, ", "))
+		}
+	}
+	return a.with(a.addrs, a.subnets), nil
+}
+
+// with returns a copy of the row that has the given addresses.
+func (a *allocation) with(addrs []netip.Prefix, subnets []types.Subnet) *tables.DRAAllocation {
+	return a.row.With(func(r *tables.DRAAllocation) { r.Config.Joined = withAddresses(a.network, addrs, subnets) })
+}
+
+// allocateInSubnet first tries a pseudo-random address. If that address is taken, it tries the free addresses of the
+// same block, and then other blocks.
+func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) error {
+	if subnet.Certain {
+		return a.allocateStatic(ctx, subnet, subnet.Addresses.Ranges()[0].From())
+	}
+	seed := fmt.Sprintf("%s/%s/%s/%s", a.row.ClaimUID, a.row.Request, a.row.DeviceName, subnet.Prefix)
+	if a.network.Reservation != nil {
+		// Two nodes that allocate for the same pod at the same time pick the same address, so one of them has to wait.
+		seed = fmt.Sprintf("%s/%s", a.network.Reservation.Label(a.row.ClaimNamespace, a.row.PodName), subnet.Prefix)
+	}
+	seen, taken := map[netip.Prefix]bool{}, map[netip.Addr]bool{}
+	try := func(block netip.Prefix) (bool, error) {
+		if seen[block] {
+			return false, nil
+		}
+		seen[block] = true
+		return a.allocateInBlock(ctx, subnet, block, seed, taken)
+	}
+	draw := 0
+	for addr := range draws(subnet.Addresses, seed) {
+		if draw == 0 {
+			if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
+				return err
+			}
+			taken[addr] = true
+		}
+		if ok, err := try(blockOf(addr)); ok || err != nil {
+			return err
+		}
+		if draw++; draw == maxDraws {
+			break
+		}
+	}
+	for block := range blocksOf(subnet.Addresses) {
+		if len(seen) > maxBlocks {
+			break
+		}
+		if ok, err := try(block); ok || err != nil {
+			return err
+		}
+	}
+	return errFull
+}
+
+// allocateInBlock allocates an address in the block, and skips those that are known to be taken.
+func (a *allocation) allocateInBlock(ctx context.Context, subnet types.Subnet, block netip.Prefix, seed string, taken map[netip.Addr]bool) (bool, error) {
+	// A stale list costs at most one more attempt. Only a reservation needs a fresh list, because the pod must wait for
+	// its reserved address and not get another one.
+	fresh := a.network.Reservation != nil
+	objects, err := a.objects.InBlock(ctx, a.row.Config.Network, v2alpha1.AddressBlock(block.Addr()), fresh)
+	if err != nil {
+		return false, fmt.Errorf("list the addresses in %s: %w", block, err)
+	}
+	for i := range objects {
+		addr, err := netip.ParseAddr(objects[i].Spec.Address)
+		if err != nil {
+			continue // the CRD schema rejects invalid addresses
+		}
+		taken[addr] = true
+		if ok, err := a.reallocate(ctx, subnet, addr, &objects[i]); ok || err != nil {
+			return ok, err
+		}
+	}
+	for _, addr := range freeIn(subnet.Addresses, block, taken, seed) {
+		if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
+			return ok, err
+		}
+	}
+	return false, nil
+}
+
+// allocateStatic allocates the static IP that the claim requests.
+func (a *allocation) allocateStatic(ctx context.Context, subnet types.Subnet, addr netip.Addr) error {
+	if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
+		return err
+	}
+	present, err := a.objects.Get(ctx, v2alpha1.AddressName(a.row.Config.Network, addr))
+	if apierrors.IsNotFound(err) {
+		return fmt.Errorf("%w: address %s was released just now; retry", errFull, addr)
+	}
+	if err != nil {
+		return fmt.Errorf("read the owner of address %s: %w", addr, err)
+	}
+	if ok, err := a.reallocate(ctx, subnet, addr, present); ok || err != nil {
+		return err
+	}
+	return takenError(a.row, present)
+}
+
+// reallocate allocates an address whose object an earlier attempt for the same device created. It returns false for any
+// other object, and an error if the address is reserved for the pod but not released yet.
+//
+// The old object may already be deleted, or be about to be: by reconcile, by the operator, or by a request of the
+// earlier attempt that is still in flight. reallocate therefore creates a new object, whose UID no such request
+// matches.
+func (a *allocation) reallocate(ctx context.Context, subnet types.Subnet, addr netip.Addr, object *v2alpha1.CiliumNetworkDriverAddress) (bool, error) {
+	want := a.object(a.row, addr)
+	switch {
+	case !subnet.Addresses.Contains(addr) || object.DeletionTimestamp != nil:
+		return false, nil
+	case !sameHolder(object, want) && object.Spec.ReservedAs(&want.Spec):
+		return false, heldError(object)
+	case !sameHolder(object, want):
+		return false, nil
+	}
+	if err := a.save(a.with(a.plus(subnet, addr))); err != nil {
+		return false, err
+	}
+	if err := a.objects.Delete(ctx, object); err != nil && !apierrors.IsConflict(err) { // on a conflict, another device owns it now
+		return false, fmt.Errorf("delete the object of address %s from an earlier attempt: %w", addr, err)
+	}
+	return a.tryAddress(ctx, subnet, addr)
+}
+
+// tryAddress saves the address in the journal and then creates its object. It returns false if the address is taken.
+func (a *allocation) tryAddress(ctx context.Context, subnet types.Subnet, addr netip.Addr) (bool, error) {
+	if a.network.Offer.Unjudged {
+		if err := a.checkOverlap(ctx, addr); err != nil {
+			if subnet.Certain || !errors.Is(err, errUsed) {
+				return false, err
+			}
+			return false, nil
+		}
+	}
+	row := a.with(a.plus(subnet, addr))
+	if err := a.save(row); err != nil {
+		return false, err
+	}
+	crashpoint.Here(crashpoint.AddressBefore)
+	err := a.objects.Create(ctx, a.object(row, addr))
+	crashpoint.Here(crashpoint.AddressAfter)
+	if apierrors.IsAlreadyExists(err) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("allocate address %s: %w", addr, err)
+	}
+	a.addrs, a.subnets = a.plus(subnet, addr)
+	return true, nil
+}
+
+// checkOverlap returns an error if a device in the same VLAN got the address from another network. Object names include
+// the network, so Create cannot detect that. The check is needed only until the operator has checked the network. Until
+// then, only the agent can notice addresses of a network that was deleted.
+func (a *allocation) checkOverlap(ctx context.Context, addr netip.Addr) error {
+	block := v2alpha1.AddressBlock(addr)
+	objects, known := a.blocks[block]
+	if !known {
+		var err error
+		if objects, err = a.objects.InBlock(ctx, "", block, true); err != nil {
+			return fmt.Errorf("check whether another network uses address %s: %w", addr, err)
+		}
+		a.blocks[block] = objects
+	}
+	for i := range objects {
+		spec := &objects[i].Spec
+		other, err := netip.ParseAddr(spec.Address)
+		if err == nil && other == addr && spec.Network != a.row.Config.Network && spec.State == v2alpha1.AddressInUse && int(spec.Vlan) == a.network.VLAN {
+			return overlapError(a.row, &objects[i])
+		}
+	}
+	return nil
+}
+
+// plus returns the addresses and subnets allocated so far, with one more appended.
+func (a *allocation) plus(subnet types.Subnet, addr netip.Addr) ([]netip.Prefix, []types.Subnet) {
+	return append(slices.Clone(a.addrs), netip.PrefixFrom(addr, subnet.Prefix.Bits())), append(slices.Clone(a.subnets), subnet)
+}
+
+// rollBack releases the addresses that a failed call allocated.
+func (a *allocation) rollBack(ctx context.Context) {
+	if len(a.addrs) > 0 {
+		a.Release(ctx, a.with(a.addrs, a.subnets))
+	}
+}

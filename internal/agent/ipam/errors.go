@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// ErrUnavailable matches the errors of [Keeper.Allocate] for which waiting can help: the network is full, a static IP
+// is taken, or the pod's reserved address is not released yet.
+var ErrUnavailable = errors.New("no address is available yet")
+
+// unavailableError is a reason for [ErrUnavailable].
+type unavailableError string
+
+func (e unavailableError) Error() string        { return string(e) }
+func (e unavailableError) Is(target error) bool { return target == ErrUnavailable }
+
+const (
+	// errFull means that there is no free address to choose from.
+	errFull unavailableError = "no address is left"
+	// errHeld means that the previous pod of the same name still has the reserved address.
+	errHeld unavailableError = "is not released yet"
+)
+
+// errUsed means that a device got the same address from another network.
+var errUsed = errors.New("address is in use in another network")
+
+// holderError reports that another device has an address. Its message reaches the requester's events, so it names the
+// holder only within the requester's own namespace. [Keeper.logHolder] logs the holder for the administrator.
+type holderError struct {
+	message string
+	cause   error
+	holder  *v2alpha1.CiliumNetworkDriverAddress
+}
+
+func (e *holderError) Error() string { return e.message }
+func (e *holderError) Unwrap() error { return e.cause }
+
+// describeHolder describes who has an address, as far as the row's tenant may know it.
+func describeHolder(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress) string {
+	spec := &holder.Spec
+	if spec.Namespace != row.ClaimNamespace {
+		return "a pod in another namespace"
+	}
+	return fmt.Sprintf("pod %s/%s (claim %s) on node %s", spec.Namespace, spec.Pod.Name, spec.Claim.Name, spec.Node)
+}
+
+// takenError reports that an address belongs to another device. It wraps errFull, because a request for a static IP has
+// no other address to choose from.
+func takenError(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress) error {
+	message := fmt.Sprintf("address %s is taken by %s; request another address, or ask an administrator to check %s %s",
+		holder.Spec.Address, describeHolder(row, holder), v2alpha1.AddressKind, holder.Name)
+	return &holderError{message, errFull, holder}
+}
+
+// overlapError reports that a device in the same VLAN got the address from another network.
+func overlapError(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress) error {
+	message := fmt.Sprintf("address %s is used by %s, which got it from another network in the same VLAN; "+
+		"request another address, or ask an administrator to check the agent's log",
+		holder.Spec.Address, describeHolder(row, holder))
+	return &holderError{message, errUsed, holder}
+}
+
+// heldError reports that the pod's reserved address is still in use. A reservation is limited to one namespace, so the
+// holder is the requester's own tenant.
+func heldError(object *v2alpha1.CiliumNetworkDriverAddress) error {
+	spec := &object.Spec
+	return fmt.Errorf("address %s is reserved for the pod and %w: claim %s/%s still uses it on node %s; if that node is "+
+		"permanently gone, delete the Node or taint it with node.kubernetes.io/out-of-service",
+		spec.Address, errHeld, spec.Namespace, spec.Claim.Name, spec.Node)
+}
+
+// logHolder logs who has the address if err is a holderError.
+func (k *Keeper) logHolder(row *tables.DRAAllocation, err error) {
+	if e, ok := errors.AsType[*holderError](err); ok {
+		spec := &e.holder.Spec
+		k.log.Info("Requested address belongs to another device", "claim", row.Claim(), "addressObject", e.holder.Name,
+			"holderPod", spec.Namespace+"/"+spec.Pod.Name, "holderClaim", spec.Claim.Name, "holderNode", spec.Node)
+	}
+}

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package ipam manages the IP addresses of devices. [Resolver] looks up the network that a claim names and checks that
+// the claim may join it, before any device is changed. [Keeper] allocates and releases addresses, each of which is one
+// CiliumNetworkDriverAddress object.
+package ipam
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/client"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Reader reads from the API server.
+type Reader interface {
+	// ListNetworks reads all networks.
+	ListNetworks(ctx context.Context) ([]v2alpha1.CiliumNetworkDriverNetwork, error)
+	// NamespaceLabels reads the labels of a namespace.
+	NamespaceLabels(ctx context.Context, namespace string) (labels.Set, error)
+}
+
+// Query describes a device of a claim that is to join a network.
+type Query struct {
+	// Network is the network's name.
+	Network string
+	// Namespace is the claim's namespace.
+	Namespace string
+	// Pool is the configured name of the pool that the device was allocated from.
+	Pool string
+}
+
+// Resolver looks up networks and checks who may join them.
+type Resolver struct {
+	reader Reader
+	// node returns the Node's labels, which select the subnets for this node.
+	node func() labels.Set
+	// sharedSegment reports which of this node's pools share an L2 segment.
+	sharedSegment v2alpha1.Wires
+}
+
+// NewResolver returns a Resolver for one node. node returns the Node's labels, and sharedSegment reports which of the
+// node's pools share an L2 segment.
+func NewResolver(reader Reader, node func() labels.Set, sharedSegment v2alpha1.Wires) *Resolver {
+	return &Resolver{reader, node, sharedSegment}
+}
+
+// Resolve returns the current network for each query. It lists all networks once, because any two may conflict. It
+// reads a namespace at most once, and only if a selector needs its labels. An error names the network and what is
+// allowed. If the API server did not answer, the error satisfies [client.IsUnanswered].
+func (r *Resolver) Resolve(ctx context.Context, queries []Query) ([]*types.Network, error) {
+	if len(queries) == 0 {
+		return nil, nil
+	}
+	all, err := r.reader.ListNetworks(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("network %s: read the CiliumNetworkDriverNetworks: %w", queries[0].Network, client.Unanswered(err))
+	}
+	read := map[string]*v2alpha1.CiliumNetworkDriverNetwork{}
+	namespaces := map[string]labels.Set{}
+	found := make([]*types.Network, len(queries))
+	for i, q := range queries {
+		if read[q.Network] == nil {
+			network, err := r.find(ctx, q, all, namespaces)
+			if err != nil {
+				return nil, fmt.Errorf("network %s: %w", q.Network, err)
+			}
+			read[q.Network] = network
+		}
+		spec := &read[q.Network].Spec
+		if len(spec.Pools) > 0 && !slices.Contains(spec.Pools, q.Pool) {
+			return nil, fmt.Errorf("network %s: the device is from pool %s, but spec.pools allows only %s",
+				q.Network, q.Pool, strings.Join(spec.Pools, ", "))
+		}
+		if found[i], err = r.settings(spec); err != nil {
+			return nil, fmt.Errorf("network %s: %w", q.Network, err)
+		}
+		if network := read[q.Network]; found[i].Offer != nil {
+			found[i].Offer.Unjudged = network.Status.ObservedGeneration != network.Generation || network.HasRival(all, r.sharedSegment)
+		}
+	}
+	return found, nil
+}
+
+// find returns the network that the query names, and checks that the claim may join it.
+func (r *Resolver) find(ctx context.Context, q Query, all []v2alpha1.CiliumNetworkDriverNetwork, namespaces map[string]labels.Set,
+) (*v2alpha1.CiliumNetworkDriverNetwork, error) {
+	i := slices.IndexFunc(all, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == q.Network })
+	if i < 0 {
+		return nil, errors.New("there is no CiliumNetworkDriverNetwork of this name")
+	}
+	network := &all[i]
+	// The installed CRD may be older than this agent, or may have been when the network was written.
+	if err := network.Validate(); err != nil {
+		return nil, fmt.Errorf("the CiliumNetworkDriverNetwork is not valid: %w", err)
+	}
+	// Check locally first, because the operator may be down.
+	if conflict := network.Conflict(all, r.sharedSegment); conflict != "" {
+		return nil, fmt.Errorf("cannot join the network because of a conflict: %s", conflict)
+	}
+	// Only the operator sees other nodes' L2 segments, and addresses of deleted networks that are still in use. Its
+	// message can name another tenant's pod, so it is not repeated here.
+	if meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
+		return nil, fmt.Errorf("cannot join the network because of a conflict: ask an administrator to check its %s condition",
+			v2alpha1.ConditionNetworkConflicting)
+	}
+	selector, err := metav1.LabelSelectorAsSelector(network.Spec.NamespaceSelector.AsLabelSelector())
+	if err != nil {
+		return nil, fmt.Errorf("spec.namespaceSelector: %w", err)
+	}
+	if selector.Empty() {
+		return network, nil
+	}
+	set, ok := namespaces[q.Namespace]
+	if !ok {
+		if set, err = r.reader.NamespaceLabels(ctx, q.Namespace); err != nil {
+			return nil, fmt.Errorf("read the labels of namespace %s to check spec.namespaceSelector: %w", q.Namespace, client.Unanswered(err))
+		}
+		namespaces[q.Namespace] = set
+	}
+	if !selector.Matches(set) {
+		return nil, fmt.Errorf("claims of namespace %s may not join it: spec.namespaceSelector requires %s", q.Namespace, selector)
+	}
+	return network, nil
+}
