@@ -26,8 +26,8 @@ const (
 	other  = kubetypes.UID("c1a1b2c3-3b54-4e0c-9f32-6f5cba601fbf")
 )
 
-func newFiles(_ testing.TB, folder string) *Files {
-	return NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Folder: folder, Driver: driver})
+func newFiles(_ testing.TB, dir string) *Files {
+	return NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Folder: dir, Driver: driver})
 }
 
 func gateOf(claim kubetypes.UID, sandbox string, requests ...string) Gate {
@@ -35,9 +35,9 @@ func gateOf(claim kubetypes.UID, sandbox string, requests ...string) Gate {
 }
 
 // resolve does what a runtime does with the CDI devices of a container.
-func resolve(t *testing.T, folder string, ids ...string) ([]Marker, error) {
+func resolve(t *testing.T, dir string, ids ...string) ([]Marker, error) {
 	t.Helper()
-	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(folder))
+	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(dir))
 	require.NoError(t, err)
 	require.Empty(t, cache.GetErrors())
 	spec := &oci.Spec{Process: &oci.Process{Env: []string{"PATH=/bin"}}}
@@ -45,69 +45,69 @@ func resolve(t *testing.T, folder string, ids ...string) ([]Marker, error) {
 	return MarkersIn(spec.Process.Env), err
 }
 
-// TestGate opens and closes a claim's gate. A container may list one of the requests, or all of them.
+// A claim's gate opens and closes. A container may list one request or all of them.
 func TestGate(t *testing.T) {
-	folder := filepath.Join(t.TempDir(), "cdi")
-	f := newFiles(t, folder)
+	dir := filepath.Join(t.TempDir(), "cdi")
+	f := newFiles(t, dir)
 	lan, wan := ID(driver, claim, "lan/fast"), ID(driver, claim, "wan")
 	require.Equal(t, driver+"/claim="+string(claim)+"_lan", lan)
-	f.CloseGate(claim) // of a claim that has none, without a folder
+	f.CloseGate(claim) // neither the gate nor the directory exists yet
 
 	require.NoError(t, f.OpenGate(gateOf(claim, "sandbox1", "wan", "lan/fast", "lan/slow")))
 	for _, ids := range [][]string{{lan}, {wan}, {lan, wan}} {
-		markers, err := resolve(t, folder, ids...)
+		markers, err := resolve(t, dir, ids...)
 		require.NoError(t, err)
 		require.Equal(t, []Marker{{claim, "sandbox1"}}, markers)
 	}
-	_, err := resolve(t, folder, ID(driver, other, "lan"))
+	_, err := resolve(t, dir, ID(driver, other, "lan"))
 	require.ErrorContains(t, err, "unresolvable")
 
-	// The next agent sees which sandbox the last one has opened it for.
-	require.True(t, newFiles(t, folder).WasOpened(claim, "sandbox1"))
-	require.False(t, newFiles(t, folder).WasOpened(claim, "sandbox"))
-	require.False(t, newFiles(t, folder).WasOpened(other, "sandbox1"))
+	// A restarted agent sees for which sandbox the gate was opened.
+	require.True(t, newFiles(t, dir).WasOpened(claim, "sandbox1"))
+	require.False(t, newFiles(t, dir).WasOpened(claim, "sandbox"))
+	require.False(t, newFiles(t, dir).WasOpened(other, "sandbox1"))
 
 	require.NoError(t, f.OpenGate(gateOf(claim, "sandbox2", "lan")))
-	markers, err := resolve(t, folder, lan)
+	markers, err := resolve(t, dir, lan)
 	require.NoError(t, err)
 	require.Equal(t, []Marker{{claim, "sandbox2"}}, markers)
 
 	require.False(t, f.WasOpened(claim, "sandbox1"))
 	f.CloseGate(claim)
 	require.False(t, f.WasOpened(claim, "sandbox2"))
-	_, err = resolve(t, folder, lan)
+	_, err = resolve(t, dir, lan)
 	require.ErrorContains(t, err, "unresolvable")
 }
 
-// TestMarkersOfOneEnvironment tells two claims of one pod apart.
+// Two claims of one pod get different markers.
 func TestMarkersOfOneEnvironment(t *testing.T) {
-	folder := t.TempDir()
-	f := newFiles(t, folder)
+	dir := t.TempDir()
+	f := newFiles(t, dir)
 	require.NoError(t, f.OpenGate(gateOf(claim, "s", "net")))
 	require.NoError(t, f.OpenGate(gateOf(other, "s", "net")))
-	markers, err := resolve(t, folder, ID(driver, claim, "net"), ID(driver, other, "net"))
+	markers, err := resolve(t, dir, ID(driver, claim, "net"), ID(driver, other, "net"))
 	require.NoError(t, err)
 	require.ElementsMatch(t, []Marker{{claim, "s"}, {other, "s"}}, markers)
 	require.Empty(t, MarkersIn([]string{"A=b", markerPrefix + "X", markerPrefix + "X=y", "X" + markerPrefix + "X=y/z"}))
 }
 
-// TestExposed gives a container the devices of the requests that it lists, and of no others.
+// A container gets only the devices of the requests that it lists.
 func TestExposed(t *testing.T) {
-	folder := t.TempDir()
-	f := newFiles(t, folder)
+	dir := t.TempDir()
+	f := newFiles(t, dir)
 	gate := gateOf(claim, "s", "lan/fast", "wan", "net")
-	gate.Exposed = []Exposed{ // nodes that any machine has
+	gate.Exposed = []Exposed{ // device files that exist on every machine
 		{"lan/fast", "my-nets", types.Exposure{Address: "0000:01:10.0", Nodes: []string{"/dev/null", "/dev/zero"}}},
 		{"lan/fast", "my-nets", types.Exposure{Address: "0000:01:10.2", Nodes: []string{"/dev/null", "/dev/full"}}},
 		{"wan", "example.com/mlnx_rdma-dp.v2", types.Exposure{Address: "0000:02:10.0", Nodes: []string{"/dev/null", "/dev/random"}}},
 	}
 	require.NoError(t, f.OpenGate(gate))
-	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(folder))
+	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(dir))
 	require.NoError(t, err)
 	require.Empty(t, cache.GetErrors())
 	for _, tt := range []struct {
-		request    string
-		env, nodes []string
+		request          string
+		env, deviceFiles []string
 	}{
 		{"lan", []string{"PCIDEVICE_MY_NETS_LAN=0000:01:10.0,0000:01:10.2"}, []string{"/dev/full", "/dev/null", "/dev/zero"}},
 		{"wan", []string{"PCIDEVICE_EXAMPLE_COM_MLNX_RDMA_DP_V2=0000:02:10.0"}, []string{"/dev/null", "/dev/random"}},
@@ -117,28 +117,28 @@ func TestExposed(t *testing.T) {
 		_, err = cache.InjectDevices(spec, ID(driver, claim, tt.request))
 		require.NoError(t, err)
 		require.ElementsMatch(t, tt.env, spec.Process.Env[1:], "beside the marker")
-		var nodes []string
+		var deviceFiles []string
 		if spec.Linux == nil {
 			spec.Linux = &oci.Linux{}
 		}
 		for _, d := range spec.Linux.Devices {
-			nodes = append(nodes, d.Path)
+			deviceFiles = append(deviceFiles, d.Path)
 			require.Equal(t, uint32(1000), *d.UID, "the container's user can open it")
 		}
-		require.Equal(t, tt.nodes, nodes)
-		if tt.nodes == nil {
+		require.Equal(t, tt.deviceFiles, deviceFiles)
+		if tt.deviceFiles == nil {
 			continue
 		}
-		require.Len(t, spec.Linux.Resources.Devices, len(nodes))
+		require.Len(t, spec.Linux.Resources.Devices, len(deviceFiles))
 		require.Equal(t, "rw", spec.Linux.Resources.Devices[0].Access)
 	}
 	require.True(t, f.WasOpened(claim, "s"))
 }
 
-// TestVersion is the lowest that holds what is written, as older runtimes refuse what they do not know.
+// The spec declares the lowest CDI version that supports its content, because older runtimes reject newer versions.
 func TestVersion(t *testing.T) {
-	folder := t.TempDir()
-	f := newFiles(t, folder)
+	dir := t.TempDir()
+	f := newFiles(t, dir)
 	for uid, want := range map[kubetypes.UID]string{claim: "0.5.0", other: "0.3.0"} {
 		require.NoError(t, f.OpenGate(gateOf(uid, "s", "net")))
 		content, err := os.ReadFile(f.path(uid))
@@ -148,16 +148,16 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// TestVendor makes a kind of a driver's name that begins with a digit.
+// A driver name that starts with a digit still gives a valid CDI kind.
 func TestVendor(t *testing.T) {
-	folder := t.TempDir()
-	f := NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Folder: folder, Driver: "10g.example.com"})
+	dir := t.TempDir()
+	f := NewFiles(Params{Logger: slog.New(slog.DiscardHandler), Folder: dir, Driver: "10g.example.com"})
 	require.NoError(t, f.OpenGate(gateOf(claim, "s", "net")))
-	_, err := resolve(t, folder, ID("10g.example.com", claim, "net"))
+	_, err := resolve(t, dir, ID("10g.example.com", claim, "net"))
 	require.NoError(t, err)
 }
 
-// TestUnchanged leaves a file alone that is right already.
+// A file that is already correct is not rewritten.
 func TestUnchanged(t *testing.T) {
 	f := newFiles(t, t.TempDir())
 	require.NoError(t, f.OpenGate(gateOf(claim, "s", "net")))
@@ -169,7 +169,7 @@ func TestUnchanged(t *testing.T) {
 	require.True(t, os.SameFile(before, after))
 }
 
-// TestCloseOtherGates removes what a former agent has left, and nothing else.
+// CloseOtherGates removes only the files that a previous run of the agent left.
 func TestCloseOtherGates(t *testing.T) {
 	f := newFiles(t, filepath.Join(t.TempDir(), "cdi"))
 	f.CloseOtherGates(nil)
@@ -187,33 +187,33 @@ func TestCloseOtherGates(t *testing.T) {
 	require.FileExists(t, named)
 }
 
-// TestRepair makes up for a folder that cannot be written, and for files that somebody removed.
+// Repair recovers from an unwritable directory and restores deleted files.
 func TestRepair(t *testing.T) {
-	folder := filepath.Join(t.TempDir(), "cdi")
-	require.NoError(t, os.WriteFile(folder, nil, 0o644), "a file in the place of the folder")
-	f := newFiles(t, folder)
+	dir := filepath.Join(t.TempDir(), "cdi")
+	require.NoError(t, os.WriteFile(dir, nil, 0o644), "a file blocks the directory")
+	f := newFiles(t, dir)
 	_, changed := f.State()
-	require.ErrorContains(t, f.OpenGate(gateOf(claim, "s", "net")), folder)
+	require.ErrorContains(t, f.OpenGate(gateOf(claim, "s", "net")), dir)
 	<-changed
 	state, changed := f.State()
-	require.ErrorContains(t, state.Problem, folder)
+	require.ErrorContains(t, state.Problem, dir)
 	f.Repair()
 	again, stillOpen := f.State()
-	require.Equal(t, state, again, "the same failure is no news")
+	require.Equal(t, state, again, "the same failure does not change the state")
 	require.Equal(t, changed, stillOpen)
 
-	require.NoError(t, os.Remove(folder))
+	require.NoError(t, os.Remove(dir))
 	f.Repair()
 	<-changed
 	state, _ = f.State()
 	require.NoError(t, state.Problem)
 	require.FileExists(t, f.path(claim))
 
-	require.NoError(t, os.RemoveAll(folder))
+	require.NoError(t, os.RemoveAll(dir))
 	f.Repair()
 	require.FileExists(t, f.path(claim))
 
-	// What cannot be removed is seen, and removed later.
+	// A failed removal is reported and retried.
 	require.NoError(t, os.Remove(f.path(claim)))
 	require.NoError(t, os.MkdirAll(filepath.Join(f.path(claim), "full"), 0o755))
 	f.CloseGate(claim)
@@ -226,9 +226,10 @@ func TestRepair(t *testing.T) {
 	require.NoFileExists(t, f.path(claim))
 }
 
-// TestReadMarkers sees that the runtime does not resolve CDI devices, and that it does again.
+// The state shows when the runtime stops resolving CDI devices, and when it resolves them again.
 func TestReadMarkers(t *testing.T) {
 	f := newFiles(t, t.TempDir())
+	require.NoError(t, f.OpenGate(gateOf(claim, "s", "net")))
 	marker := Marker{claim, "s"}
 	foreign := "gpu.example.com/claim=x"
 	require.Empty(t, f.ReadMarkers([]string{"A=b"}, nil))
@@ -253,8 +254,8 @@ func TestReadMarkers(t *testing.T) {
 	require.Equal(t, State{Resolved: true}, state)
 }
 
-// A container's environment is its pod's to write. What is a marker in it is one of the driver's, or of somebody who plays it,
-// and a claim's file marks containers with what it was opened for, whatever the names are.
+// MarkersIn parses any environment, which the pod controls. A claim's spec gives containers the marker that the gate
+// was opened with, whatever the names are.
 func FuzzMarkers(f *testing.F) {
 	f.Add(string(claim), "sandbox", "net", markerPrefix+"X=a/b")
 	f.Add("a/b", "", "net/fast", markerPrefix)
@@ -272,7 +273,7 @@ func FuzzMarkers(f *testing.F) {
 		}
 		content, err := files.spec(gateOf(kubetypes.UID(claim), sandbox, request), specs.ContainerEdits{})
 		if err != nil {
-			return // not a name that CDI takes
+			return // CDI rejects the name
 		}
 		spec, err := cdi.ParseSpec(content)
 		require.NoError(t, err)
@@ -282,16 +283,16 @@ func FuzzMarkers(f *testing.F) {
 	})
 }
 
-// BenchmarkRuntime is what a change of one file costs a runtime, which reads the whole folder again, with the files of 256
-// claims; and what it costs the driver.
+// BenchmarkRuntime measures the cost of changing one of 256 spec files: for the runtime, which rescans the whole
+// directory, and for the agent.
 func BenchmarkRuntime(b *testing.B) {
-	folder := b.TempDir()
-	f := newFiles(b, folder)
+	dir := b.TempDir()
+	f := newFiles(b, dir)
 	for i := range 256 {
 		require.NoError(b, f.OpenGate(gateOf(kubetypes.UID(fmt.Sprintf("%08x-3b54-4e0c-9f32-6f5cba601fbf", i)), strings.Repeat("s", 64), "net")))
 	}
 	b.Run("rescan", func(b *testing.B) {
-		cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(folder))
+		cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(dir))
 		require.NoError(b, err)
 		for b.Loop() {
 			require.NoError(b, cache.Refresh())
@@ -303,4 +304,19 @@ func BenchmarkRuntime(b *testing.B) {
 			f.CloseGate(claim)
 		}
 	})
+}
+
+// A pod can put any marker into its own environment. That must not change the node's CDI status.
+func TestForgedMarkerDoesNotChangeState(t *testing.T) {
+	f := newFiles(t, t.TempDir())
+	require.NoError(t, f.OpenGate(gateOf(claim, "s", "net")))
+	f.ReadMarkers(nil, []string{ID(driver, claim, "net")})
+	before, _ := f.State()
+	require.ErrorContains(t, before.Problem, "enable CDI")
+	for _, forged := range []Marker{{"a", "b"}, {claim, "another-sandbox"}} {
+		markers := f.ReadMarkers([]string{forged.variable()}, nil)
+		require.Equal(t, []Marker{forged}, markers, "the caller still has to reject the container")
+		after, _ := f.State()
+		require.Equal(t, before, after)
+	}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// newHooked returns the files of a driver with a hook, which is in place, and a gate that they can open.
+// newHooked returns Files with an installed hook, and a gate that can be opened.
 func newHooked(t *testing.T) (*Files, Gate) {
 	t.Helper()
 	dir := t.TempDir()
@@ -31,11 +31,12 @@ func newHooked(t *testing.T) (*Files, Gate) {
 	return NewFiles(Params{
 			Logger: slog.New(slog.DiscardHandler), Folder: filepath.Join(dir, "cdi"), Driver: driver, Hook: hook, Places: filepath.Join(dir, "gates"),
 		}), Gate{
-			Claim: claim, Requests: []string{"lan", "wan"}, Sandbox: "s1", NetNS: testenv.NetNS(t), Hardware: []gatehook.Device{{Bus: "pci", Name: "0000:03:00.1"}}, ClaimName: "default/shared", Pod: "default/one",
+			Claim: claim, Requests: []string{"lan", "wan"}, Sandbox: "s1", NetNS: testenv.NetNS(t),
+			Hardware: []gatehook.Device{{Bus: "pci", Name: "0000:03:00.1"}}, ClaimName: "default/shared", Pod: "default/one",
 		}
 }
 
-// hooksOf returns the hooks that a container gets which lists all requests of the claim.
+// hooksOf returns the hooks of a container that lists the given requests.
 func hooksOf(t *testing.T, f *Files, requests ...string) []oci.Hook {
 	t.Helper()
 	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(f.Folder))
@@ -52,11 +53,11 @@ func hooksOf(t *testing.T, f *Files, requests ...string) []oci.Hook {
 	if spec.Hooks == nil {
 		return nil
 	}
-	require.Equal(t, &oci.Hooks{CreateRuntime: spec.Hooks.CreateRuntime}, spec.Hooks, "at another time")
+	require.Equal(t, &oci.Hooks{CreateRuntime: spec.Hooks.CreateRuntime}, spec.Hooks, "there is no hook at any other stage")
 	return spec.Hooks.CreateRuntime
 }
 
-// TestHook gives a container the hook once, and the hook what it needs to know, for as long as the gate is open.
+// While the gate is open, a container gets the hook exactly once, and the hook's file exists.
 func TestHook(t *testing.T) {
 	f, g := newHooked(t)
 	require.NoError(t, f.OpenGate(g))
@@ -67,18 +68,18 @@ func TestHook(t *testing.T) {
 	require.Equal(t, want, hooksOf(t, f, "lan", "wan"))
 	content, err := os.ReadFile(f.path(claim))
 	require.NoError(t, err)
-	require.Contains(t, string(content), `"cdiVersion":"0.5.0"`, "hooks need no newer one")
+	require.Contains(t, string(content), `"cdiVersion":"0.5.0"`, "hooks do not need a newer version")
 
 	ns, err := netnamespace.Open(g.NetNS)
 	require.NoError(t, err)
 	ns.Close()
 	data, err := os.ReadFile(place)
 	require.NoError(t, err)
-	var said gatehook.Place
-	require.NoError(t, json.Unmarshal(data, &said))
-	require.Equal(t, gatehook.Place{NetNS: ns.ID, Sandbox: "s1", Hardware: g.Hardware, Claim: "default/shared", Pod: "default/one"}, said)
+	var written gatehook.Place
+	require.NoError(t, json.Unmarshal(data, &written))
+	require.Equal(t, gatehook.Place{NetNS: ns.ID, Sandbox: "s1", Hardware: g.Hardware, Claim: "default/shared", Pod: "default/one"}, written)
 
-	// The next agent leaves both as they are.
+	// A restarted agent does not rewrite either file.
 	before := []os.FileInfo{stat(t, place), stat(t, f.path(claim))}
 	next := NewFiles(f.Params)
 	next.CloseOtherGates([]kubetypes.UID{claim})
@@ -99,8 +100,9 @@ func stat(t *testing.T, path string) os.FileInfo {
 	return info
 }
 
-// TestHookIsToldOfGroups has a container's hook look for the groups whose nodes the container was given, whatever the files say by then.
-func TestHookIsToldOfGroups(t *testing.T) {
+// The hook gets the IOMMU groups as arguments. It thus checks the groups whose device files the container got, even if
+// the claim's files change later.
+func TestHookGetsIOMMUGroups(t *testing.T) {
 	f, g := newHooked(t)
 	g.Exposed = []Exposed{
 		{Request: "lan", PodClaim: "nic", Exposure: types.Exposure{Address: "0000:03:00.1", Nodes: []string{"/dev/vfio/15"}, IOMMUGroup: new(int64(15))}},
@@ -113,10 +115,10 @@ func TestHookIsToldOfGroups(t *testing.T) {
 	require.Equal(t, []string{f.Hook, f.placePath(claim), "0000:03:00.1=15"}, spec.ContainerEdits.Hooks[0].Args)
 }
 
-// TestHookIsToldFirst never has a spec file with the hook that has nothing to read.
-func TestHookIsToldFirst(t *testing.T) {
+// A spec that names the hook is written only after the hook's file.
+func TestHookFileIsWrittenFirst(t *testing.T) {
 	f, g := newHooked(t)
-	require.NoError(t, os.WriteFile(f.Places, nil, 0o600), "a file in the place of the folder")
+	require.NoError(t, os.WriteFile(f.Places, nil, 0o600), "a file blocks the directory")
 	require.ErrorContains(t, f.OpenGate(g), f.Places)
 	require.NoFileExists(t, f.path(claim))
 	require.NoError(t, os.Remove(f.Places))
@@ -124,12 +126,12 @@ func TestHookIsToldFirst(t *testing.T) {
 	require.FileExists(t, f.placePath(claim))
 	require.Len(t, hooksOf(t, f, "lan"), 1)
 
-	// And repairs what somebody removed.
+	// Repair restores a deleted hook file.
 	require.NoError(t, os.RemoveAll(f.Places))
 	f.Repair()
 	require.FileExists(t, f.placePath(claim))
 
-	// One that cannot be removed does not keep the gate open.
+	// The gate closes even if the hook's file cannot be removed.
 	require.NoError(t, os.Remove(f.placePath(claim)))
 	require.NoError(t, os.MkdirAll(filepath.Join(f.placePath(claim), "full"), 0o755))
 	f.CloseGate(claim)
@@ -138,7 +140,7 @@ func TestHookIsToldFirst(t *testing.T) {
 	require.ErrorContains(t, state.Problem, "gate hook reads")
 }
 
-// TestGateOfADeadSandbox is closed: nothing can be in it.
+// The gate closes if the sandbox's network namespace is gone.
 func TestGateOfADeadSandbox(t *testing.T) {
 	f, g := newHooked(t)
 	require.NoError(t, f.OpenGate(g))
@@ -148,8 +150,8 @@ func TestGateOfADeadSandbox(t *testing.T) {
 	require.NoFileExists(t, f.placePath(claim))
 }
 
-// TestLeftForTheHook removes what a killed agent has left without a spec file, too.
-func TestLeftForTheHook(t *testing.T) {
+// A hook file that a killed agent left without a spec file is removed too.
+func TestOrphanedHookFile(t *testing.T) {
 	f, g := newHooked(t)
 	require.NoError(t, f.OpenGate(g))
 	g.Claim = other
@@ -160,7 +162,8 @@ func TestLeftForTheHook(t *testing.T) {
 	require.NoFileExists(t, f.placePath(other))
 }
 
-// TestMissingHook does not keep containers from starting, as a runtime that does not find it would, and is seen.
+// A missing hook program is reported and left out of the spec, because the runtime would otherwise reject every
+// container.
 func TestMissingHook(t *testing.T) {
 	f, g := newHooked(t)
 	require.NoError(t, os.Remove(f.Hook))
@@ -180,13 +183,13 @@ func TestMissingHook(t *testing.T) {
 	f.Repair()
 	<-changed
 	state, changed = f.State()
-	require.ErrorContains(t, state.Problem, "is not a program")
+	require.ErrorContains(t, state.Problem, "is not an executable file")
 	require.Empty(t, hooksOf(t, f, "lan"))
 	f.Repair()
 	_, still := f.State()
-	require.Equal(t, changed, still, "the same is no news")
+	require.Equal(t, changed, still, "the same failure does not change the state")
 
-	// An agent without a hook, or an older one, makes it a gate without.
+	// An agent that has no hook configured removes the hook from the spec.
 	f.Hook = ""
 	require.NoError(t, NewFiles(f.Params).OpenGate(g))
 	require.Empty(t, hooksOf(t, f, "lan"))

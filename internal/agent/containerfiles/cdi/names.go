@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package cdi is the gate before a claim's containers. Kubelet hands the runtime a CDI device for each request of a claim
-// that a container lists, and a runtime refuses a container whose CDI device it cannot resolve. [Files] are what it
-// resolves them by: a claim's file is there while the claim's devices are in a sandbox. So no such container starts
-// without them, whether or not the agent is there to see it. Whether that sandbox is the container's own is told by the agent, or
-// else by the hook of package gatehook, which the files have the runtime call.
+// Package cdi implements the gate, which keeps a container that lists a claim from starting until the claim's devices
+// are in its pod.
+//
+// Kubelet passes the runtime one CDI device for each request that a container lists, and the runtime rejects a
+// container whose CDI device it cannot resolve. A claim's CDI spec file exists only while the claim's devices are in a
+// sandbox, so this works even while the agent is down. The agent checks that the sandbox is the container's own. The
+// spec also makes the runtime run the gate hook (package gatehook), which does the same check without the agent.
 package cdi
 
 import (
@@ -18,19 +20,19 @@ import (
 	"tags.cncf.io/container-device-interface/pkg/parser"
 )
 
-// class is that of the devices: together with the driver's name it makes their kind.
+// class is the CDI class of the devices. A CDI kind is "<driver name>/<class>".
 const class = "claim"
 
-// markerPrefix begins the names of environment variables that say where a claim's devices are.
+// markerPrefix is the prefix of the environment variables that hold a [Marker].
 const markerPrefix = "NETWORKDRIVER_CLAIM_"
 
-// ID is the CDI device of one request of a claim, request/subrequest included. Kubelet keeps it for as long as the claim
-// is prepared, whichever devices and pods that is for in the end.
+// ID returns the CDI device name for one request of a claim. request may have the form "request/subrequest". Kubelet
+// keeps the name while the claim is prepared, even if the claim's devices or pod change.
 func ID(driver string, claim kubetypes.UID, request string) string {
 	return parser.QualifiedName(vendor(driver), class, deviceName(claim, request))
 }
 
-// vendor is the driver's name, but for the first character, which CDI wants to be a letter.
+// vendor returns the CDI vendor for a driver name. CDI requires that it starts with a letter.
 func vendor(driver string) string {
 	if driver != "" && '0' <= driver[0] && driver[0] <= '9' {
 		return "dra." + driver
@@ -42,21 +44,22 @@ func deviceName(claim kubetypes.UID, request string) string {
 	return string(claim) + "_" + resourceclaim.BaseRequestRef(request)
 }
 
-// Marker says in a container's environment which sandbox its claim's devices are in.
+// Marker is an environment variable that the CDI spec adds to a container. It names the sandbox that has the claim's
+// devices.
 type Marker struct {
 	Claim   kubetypes.UID
 	Sandbox string
 }
 
-// variable is the marker as it stands in the environment. Its name differs between the claims of a pod.
+// variable returns the marker as NAME=value. Each claim of a pod gets a different name.
 func (m Marker) variable() string {
 	sum := sha256.Sum256([]byte(m.Claim))
 	return markerPrefix + strings.ToUpper(hex.EncodeToString(sum[:6])) + "=" + string(m.Claim) + "/" + m.Sandbox
 }
 
-// addressVariable is the name of the environment variable with the addresses of the devices of a request. For an extended resource,
-// which alone has a slash in its name, it is that of the device plugin of the SR-IOV network operator; for a claim it differs in what
-// comes after the prefix.
+// addressVariable returns the name of the environment variable that lists the PCI addresses of a request's devices. For
+// an extended resource, recognized by the slash in its name, it is the name that the SR-IOV network device plugin uses.
+// For a claim, the prefix is followed by the pod's claim name and the request.
 func addressVariable(podClaim, request string) string {
 	name := podClaim
 	if !strings.Contains(podClaim, "/") {
@@ -74,7 +77,7 @@ func addressVariable(podClaim, request string) string {
 	}, name)
 }
 
-// MarkersIn returns the markers in a container's environment. Whoever writes the pod may write any.
+// MarkersIn returns the markers in a container's environment. They are untrusted, because a pod can set any variable.
 func MarkersIn(environment []string) []Marker {
 	var markers []Marker
 	for _, variable := range environment {

@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package gatehook is the last line of the gate before a claim's containers, of which package cdi is the first. A container
-// that lists a claim is created while the claim's devices are in a sandbox, be it the container's own or another one: that
-// of another pod of the claim, or a former one of the same pod. Or they have been lost since: a VF that is made anew is on the host,
-// and its IOMMU group's number may be another device's. The agent tells all that, and while it is away a hook of the container does, which
-// the OCI runtime runs on the node when the container has its namespaces and nothing of it has started (createRuntime). It takes what tenants may have a part in, such as annotations, for nothing but a reason to refuse.
+// Package gatehook is the OCI createRuntime hook that completes the gate of package cdi.
+//
+// The CDI spec proves only that the claim's devices are in some sandbox. That sandbox can belong to another pod that
+// shares the claim, or be a previous sandbox of the same pod. The devices can also have been lost since: a recreated VF
+// is in the host network namespace, and its IOMMU group number may now belong to another device. The agent detects all
+// of this, and the hook detects it while the agent is down.
+//
+// The OCI runtime runs the hook on the node, after it creates the container's namespaces and before the container's
+// process starts. Input that a tenant can influence, such as annotations, is used only to reject a container.
 package gatehook
 
 import (
@@ -26,58 +30,61 @@ import (
 )
 
 const (
-	// patience is how long an attach that is under way is waited for, and an agent that is just being started anew: kubelet takes a refusal
-	// for a container that has ended. The runtime may leave the pod's other containers alone meanwhile, so it is shorter than the
-	// time that probes usually leave between two failures.
-	patience = 8 * time.Second
-	// limit is how long the hook takes at most, whatever the runtime does.
-	limit = patience + time.Second
-	// Timeout is when the runtime is to kill it, in seconds.
+	// waitTimeout is how long the hook waits for an attach in progress or for a restarting agent, because kubelet
+	// counts a rejection as a container failure. The runtime may block the pod's other containers during the wait, so
+	// it is shorter than the usual period of a probe.
+	waitTimeout = 8 * time.Second
+	// runTimeout bounds the whole hook, even if the runtime never sends the container's state.
+	runTimeout = waitTimeout + time.Second
+	// Timeout is the number of seconds after which the runtime kills the hook.
 	Timeout = 15
 
-	firstPause, longestPause = 5 * time.Millisecond, 100 * time.Millisecond
+	// pollInterval is the delay between two checks during the wait.
+	pollInterval = 10 * time.Millisecond
 
-	// sysfsRoot shows the host's network namespace, which the runtime runs its hooks in.
+	// sysfsRoot shows the host network namespace, in which the runtime runs its hooks.
 	sysfsRoot = "/sys"
 
-	// maxState is far beyond what annotations of a container can make of its state.
+	// maxState is much larger than a container's state can get, even with many annotations.
 	maxState = 8 << 20
 	maxPlace = 64 << 10
 )
 
-// sandboxAnnotations are those by which container runtimes name a container's sandbox.
+// sandboxAnnotations are the annotations in which container runtimes store a container's sandbox ID.
 var sandboxAnnotations = []string{
 	"io.kubernetes.cri.sandbox-id",  // containerd
 	"io.kubernetes.cri-o.SandboxID", // CRI-O
 }
 
-// Suffix ends the names of the files that say where a claim's devices are.
+// Suffix is the file name suffix of a [Place] file.
 const Suffix = ".json"
 
-// Place says where the devices of a claim are. The agent writes it to a file, and the hook, which may be of another version,
-// reads it: fields are added, not changed.
+// Place records where a claim's devices are. The agent writes it to a file, and the hook reads it. The two can have
+// different versions, so fields may be added but never changed.
 type Place struct {
 	// NetNS is the network namespace that the devices were moved into.
 	NetNS netnamespace.ID `json:"netns"`
-	// Sandbox is the runtime's name of the sandbox that the namespace is of. The kernel uses the identity of a namespace
-	// again, in no time when a sandbox is made anew; the runtime does not do that with a sandbox's.
+	// Sandbox is the runtime's ID of the sandbox that owns the namespace. The kernel can reuse a namespace's identity
+	// immediately when a sandbox is recreated, but the runtime never reuses a sandbox ID.
 	Sandbox string `json:"sandbox"`
-	// Hardware are the devices that have one interface each, which was moved there.
+	// Hardware lists the bus devices that have exactly one interface, which was moved into NetNS.
 	Hardware []Device `json:"hardware,omitempty"`
-	// Claim and Pod are the namespaces and names of the claim and of the pod that has the devices, for people.
+	// Claim and Pod are the namespace/name of the claim and of the pod that has the devices. They are used only in
+	// messages.
 	Claim string `json:"claim"`
 	Pod   string `json:"pod"`
 }
 
-// Device is a device of a bus of the node.
+// Device identifies a device on one of the node's buses.
 type Device struct {
-	// Bus is the bus's name, such as pci, and Name the device's there, such as 0000:03:00.1.
+	// Bus is the bus, such as pci. Name is the device's address on it, such as 0000:03:00.1.
 	Bus  string `json:"bus"`
 	Name string `json:"name"`
 }
 
-// Group is a PCI device and its IOMMU group, by whose number its node is called. The kernel gives numbers to other groups when devices
-// are made anew. It is an argument of the hook, as the runtime has it from where it has the node.
+// Group is a PCI device and its IOMMU group, whose number names the VFIO device file. The kernel reuses the numbers
+// when devices are recreated. Groups are arguments of the hook, so that they come from the same CDI spec as the
+// container's device files.
 type Group struct {
 	// Device is the PCI address.
 	Device string
@@ -86,38 +93,38 @@ type Group struct {
 
 func (g Group) String() string { return g.Device + "=" + strconv.FormatInt(g.Number, 10) }
 
-// container is what the runtime says of the container, its OCI state.
+// container is the container's OCI state.
 type container struct {
 	PID         int               `json:"pid"`
 	Annotations map[string]string `json:"annotations"`
 }
 
-// Run says why the container whose OCI state is read must not start: it is not where the devices of its claim are, as
-// the file says, for as long as an attach may take that is under way; or one of groups, in the form of [Group], is not the device's.
+// Run reads a container's OCI state and returns an error if the container must not start. That is the case if the
+// container is not where the [Place] file locates the claim's devices, even after a wait for an attach in progress. It
+// is also the case if one of groups, each formatted by [Group.String], no longer belongs to its device.
 func Run(state io.Reader, file string, groups []string) error {
 	result := make(chan error, 1)
-	go func() { result <- run(state, file, groups, sysfsRoot, patience, time.Sleep) }()
+	go func() { result <- run(state, file, groups, sysfsRoot, waitTimeout, time.Sleep) }()
 	select {
 	case err := <-result:
 		return err
-	case <-time.After(limit):
-		return fmt.Errorf("the state of the container did not come within %s, which the container runtime writes to its hooks", limit)
+	case <-time.After(runTimeout):
+		return fmt.Errorf("the container runtime did not send the container's state to the gate hook within %s", runTimeout)
 	}
 }
 
-func run(state io.Reader, file string, groups []string, sysfsRoot string, patience time.Duration, sleep func(time.Duration)) error {
+func run(state io.Reader, file string, groups []string, sysfsRoot string, waitTimeout time.Duration, sleep func(time.Duration)) error {
 	c, err := read(state)
 	if err != nil {
-		return fmt.Errorf("state of the container: %w", err)
+		return fmt.Errorf("read the state of the container: %w", err)
 	}
 	ns, err := netnamespace.Open("/proc/" + strconv.Itoa(c.PID) + "/ns/net")
 	if err != nil {
-		return fmt.Errorf("network namespace of the container: %w", err)
+		return fmt.Errorf("open the network namespace of the container: %w", err)
 	}
-	ns.Close() // the process has it for as long as the hook runs
-	wait := firstPause
-	for end := time.Now().Add(patience); ; wait = min(2*wait, longestPause) {
-		// A node that the container was given of another device does not become the right one.
+	ns.Close() // the container's process keeps the namespace alive while the hook runs
+	for end := time.Now().Add(waitTimeout); ; {
+		// Waiting cannot help a container that already got another device's device file.
 		if err := checkGroups(groups, sysfsRoot); err != nil {
 			return err
 		}
@@ -125,7 +132,7 @@ func run(state io.Reader, file string, groups []string, sysfsRoot string, patien
 		if err == nil || !time.Now().Before(end) {
 			return err
 		}
-		sleep(wait)
+		sleep(pollInterval)
 	}
 }
 
@@ -134,61 +141,62 @@ func read(state io.Reader) (*container, error) {
 	c := &container{}
 	switch err := json.NewDecoder(limited).Decode(c); {
 	case err != nil && limited.N == 0:
-		return nil, fmt.Errorf("is longer than %d bytes", maxState)
+		return nil, fmt.Errorf("the state is longer than %d bytes", maxState)
 	case err != nil:
 		return nil, err
 	case c.PID <= 0:
-		return nil, fmt.Errorf("pid: %d is not a process", c.PID)
+		return nil, fmt.Errorf("pid: %d is not a process ID", c.PID)
 	}
 	return c, nil
 }
 
-// check says why the container, which is in the network namespace, is not where the file says that the devices are, or why they are
-// not there any more.
+// check returns an error if the container, which is in netns, is not where the file locates the devices, or if a device
+// is no longer there.
 func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 	data, err := statedir.Read(file, maxPlace)
 	if errors.Is(err, fs.ErrNotExist) {
-		// The runtime would not have been told of the hook without it: the devices left in between.
-		return fmt.Errorf("the devices of the claim with uid %s are in no pod, or are just being moved", strings.TrimSuffix(filepath.Base(file), Suffix))
+		// The file is written before the spec that names the hook, so the devices have left the sandbox since.
+		return fmt.Errorf("the devices of the claim with uid %s are in no pod, or are being moved", strings.TrimSuffix(filepath.Base(file), Suffix))
 	}
 	p := &Place{}
 	if err == nil {
 		err = json.Unmarshal(data, p)
 	}
 	if err != nil {
-		return fmt.Errorf("where the devices of the claim are is not known: %s: %w", file, err)
+		return fmt.Errorf("the location of the claim's devices is not known: read %s: %w", file, err)
 	}
 	if p.NetNS != netns || !c.isIn(p.Sandbox) {
-		return fmt.Errorf("claim %s is in use by pod %s, which has the devices in another sandbox than this container's: give each pod a claim "+
-			"of its own by a ResourceClaimTemplate, or have a Deployment end the old pod first (strategy Recreate); a pod whose own sandbox was "+
-			"made anew has them again when the network driver's agent on the node is back", p.Claim, p.Pod)
+		return fmt.Errorf("claim %s is in use by pod %s, which has the devices in another sandbox: give each pod its own "+
+			"claim with a ResourceClaimTemplate, or make the Deployment delete the old pod first (strategy Recreate); if this "+
+			"pod's own sandbox was recreated, it gets the devices once the network driver's agent on the node is running", p.Claim, p.Pod)
 	}
 	for _, d := range p.Hardware {
 		if why := d.lost(sysfsRoot); why != "" {
-			return fmt.Errorf("device %s of claim %s is lost: %s; it comes back into the pod when it has an interface and the network driver's "+
-				"agent on the node is at work", d.Name, p.Claim, why)
+			return fmt.Errorf("device %s of claim %s is lost: %s; the network driver's agent on the node returns it to "+
+				"the pod once the agent is running and the device has an interface", d.Name, p.Claim, why)
 		}
 	}
 	return nil
 }
 
-// checkGroups says which of the groups is not the device's any more.
+// checkGroups returns an error if an IOMMU group no longer belongs to its device.
 func checkGroups(groups []string, sysfsRoot string) error {
 	for _, g := range groups {
 		device, number, _ := strings.Cut(g, "=")
 		link, err := os.Readlink(filepath.Join(sysfs.DeviceDir(sysfsRoot, "pci", device), "iommu_group"))
 		if now := filepath.Base(link); err == nil && now != number {
-			err = fmt.Errorf("its IOMMU group was %s and is %s, it was made anew", number, now)
+			err = fmt.Errorf("its IOMMU group changed from %s to %s because the device was recreated", number, now)
 		}
 		if err != nil {
-			return fmt.Errorf("device %s is lost: %w; a container has it again when the network driver's agent on the node is at work", device, err)
+			return fmt.Errorf("device %s is lost: %w; containers get it again once the network driver's agent "+
+				"on the node is running", device, err)
 		}
 	}
 	return nil
 }
 
-// lost says why the device's interface is not in a pod any more, empty if it is in a network namespace other than the host's: the pod may
-// have given it another name, or moved it on into a namespace of its own.
+// lost returns why the device's interface is no longer in a pod. It returns "" if the interface is in any network
+// namespace but the host's, because the pod may rename it or move it into a namespace of its own.
 func (d Device) lost(sysfsRoot string) string {
 	dir := sysfs.DeviceDir(sysfsRoot, d.Bus, d.Name)
 	if why := sysfs.Linkless(dir); why != "" {
@@ -199,12 +207,12 @@ func (d Device) lost(sysfsRoot string) string {
 	case err != nil:
 		return err.Error()
 	case len(names) > 0:
-		return fmt.Sprintf("its interface %s is on the host; the device was made anew, or somebody has moved it there", names[0])
+		return fmt.Sprintf("its interface %s is on the host; the device was recreated, or someone moved it there", names[0])
 	}
 	return ""
 }
 
-// isIn says whether the container may be one of the sandbox, as far as its runtime names that.
+// isIn reports whether the container can belong to the sandbox. It is true if the runtime sets no sandbox annotation.
 func (c *container) isIn(sandbox string) bool {
 	for _, key := range sandboxAnnotations {
 		if named, ok := c.Annotations[key]; ok && named != sandbox {

@@ -22,7 +22,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 
-// newContainer starts a process in a network namespace of its own, and returns its state and where it is.
+// newContainer starts a process in a new network namespace, and returns its OCI state and its Place.
 func newContainer(t *testing.T, sandbox string) (state string, in Place) {
 	t.Helper()
 	testenv.Privileged(t)
@@ -45,7 +45,7 @@ func stateOf(pid int, annotation, sandbox string) string {
 	return fmt.Sprintf(`{"ociVersion":"1.2.0","id":"c","status":"creating","pid":%d,"bundle":"/b","annotations":{%q:%q,"a":"b"}}`, pid, annotation, sandbox)
 }
 
-// put makes the file say where the devices are, as the agent does.
+// put writes the Place file as the agent does.
 func put(t testing.TB, file string, p Place) {
 	t.Helper()
 	data, err := json.Marshal(p)
@@ -56,12 +56,12 @@ func put(t testing.TB, file string, p Place) {
 
 func newFile(t *testing.T) string { return filepath.Join(t.TempDir(), "0b910db7"+Suffix) }
 
-// decide lets nothing be waited for.
+// decide runs the hook without waiting.
 func decide(state, file string) error {
 	return run(strings.NewReader(state), file, nil, "/sys", 0, nil)
 }
 
-// TestSandbox lets a container of the sandbox with the devices start, and no other one.
+// Only containers of the sandbox that has the devices may start.
 func TestSandbox(t *testing.T) {
 	one, in := newContainer(t, "s1")
 	two, _ := newContainer(t, "s2")
@@ -70,21 +70,21 @@ func TestSandbox(t *testing.T) {
 	require.NoError(t, decide(one, file))
 	require.NoError(t, Run(strings.NewReader(one), file, nil))
 	err := decide(two, file)
-	for _, part := range []string{"claim default/shared is in use by pod default/one", "ResourceClaimTemplate", "Recreate", "made anew"} {
+	for _, part := range []string{"claim default/shared is in use by pod default/one", "ResourceClaimTemplate", "Recreate", "was recreated"} {
 		require.ErrorContains(t, err, part)
 	}
 	require.NotContains(t, err.Error(), "\n")
 
-	// The host's own, of a pod on the host network.
+	// A hostNetwork pod is rejected.
 	require.ErrorContains(t, decide(stateOf(os.Getpid(), "", ""), file), "in use by")
-	// Another kind of the same inode.
+	// The same inode number on another filesystem is another namespace.
 	elsewhere := in
 	elsewhere.NetNS.Dev++
 	put(t, file, elsewhere)
 	require.ErrorContains(t, decide(one, file), "in use by")
 }
 
-// TestNamespaceUsedAgain is a sandbox made anew that the kernel has given the identity of the former one's namespace.
+// A recreated sandbox is rejected even if the kernel reuses the identity of the previous sandbox's namespace.
 func TestNamespaceUsedAgain(t *testing.T) {
 	state, in := newContainer(t, "new")
 	file := newFile(t)
@@ -96,11 +96,11 @@ func TestNamespaceUsedAgain(t *testing.T) {
 		require.ErrorContains(t, decide(state, file), "in use by", annotation)
 		require.NoError(t, decide(strings.Replace(state, `"new"`, `"former"`, 1), file), annotation)
 	}
-	// A runtime that names no sandbox.
+	// If the runtime sets no sandbox annotation, the namespace alone decides.
 	require.NoError(t, decide(strings.Replace(state, "io.kubernetes.cri.sandbox-id", "other", 1), file))
 }
 
-// TestLateAttach waits for devices that are just being attached, and no longer than it may take.
+// The hook waits for an attach in progress, and returns as soon as the attach is done.
 func TestLateAttach(t *testing.T) {
 	one, in := newContainer(t, "s1")
 	_, former := newContainer(t, "s0")
@@ -110,18 +110,18 @@ func TestLateAttach(t *testing.T) {
 	} {
 		file := newFile(t)
 		begin(file)
-		looks := 0
+		checks := 0
 		require.NoError(t, run(strings.NewReader(one), file, nil, "/sys", time.Hour, func(time.Duration) {
-			if looks++; looks == 3 {
+			if checks++; checks == 3 {
 				put(t, file, in)
 			}
 		}), name)
-		require.Equal(t, 3, looks, name)
+		require.Equal(t, 3, checks, name)
 	}
 }
 
-// TestLostDevice refuses a container whose pod has lost a device: it is gone, has no driver, or is on the host. One whose interface is in
-// any other namespace is where the pod has it.
+// A container is rejected if one of its pod's devices is gone, has no driver, or is on the host. An interface in any
+// other network namespace counts as being in the pod.
 func TestLostDevice(t *testing.T) {
 	state, in := newContainer(t, "s1")
 	file, root := newFile(t), t.TempDir()
@@ -145,16 +145,16 @@ func TestLostDevice(t *testing.T) {
 	err := decide()
 	require.ErrorContains(t, err, "device 0000:03:00.1 of claim default/shared is lost: its interface ens1f0v0 is on the host")
 	require.NotContains(t, err.Error(), "\n")
-	// It comes back into the pod while it is waited for.
+	// The device returns to the pod while the hook waits.
 	require.NoError(t, run(strings.NewReader(state), file, nil, root, time.Hour, func(time.Duration) { _ = os.Remove(link) }))
 }
 
-// TestAnotherGroup refuses a container with the node of an IOMMU group that is not, or not any more, that of the claim's device.
+// A container is rejected if it got the device file of an IOMMU group that does not belong to the claim's device.
 func TestAnotherGroup(t *testing.T) {
 	state, in := newContainer(t, "s1")
 	file, root := newFile(t), t.TempDir()
 	put(t, file, in)
-	// Nothing is waited for.
+	// The hook must not wait, so sleep is nil.
 	decide := func(groups ...string) error { return run(strings.NewReader(state), file, groups, root, time.Hour, nil) }
 	dir := filepath.Join(root, "bus/pci/devices/0000:03:00.1")
 	require.NoError(t, os.MkdirAll(dir, 0o755))
@@ -163,16 +163,16 @@ func TestAnotherGroup(t *testing.T) {
 		require.NoError(t, os.Symlink("../../../kernel/iommu_groups/"+number, filepath.Join(dir, "iommu_group")))
 	}
 	own := Group{"0000:03:00.1", 15}.String()
-	require.ErrorContains(t, decide(own), "device 0000:03:00.1 is lost: ", "it has none")
+	require.ErrorContains(t, decide(own), "device 0000:03:00.1 is lost: ", "the device has no IOMMU group")
 	group("15")
 	require.NoError(t, decide(own))
 	require.ErrorContains(t, decide(own, Group{"0000:03:00.2", 16}.String()), "device 0000:03:00.2 is lost: ", "it is gone")
 	group("16")
-	require.ErrorContains(t, decide(own), "device 0000:03:00.1 is lost: its IOMMU group was 15 and is 16")
+	require.ErrorContains(t, decide(own), "device 0000:03:00.1 is lost: its IOMMU group changed from 15 to 16")
 	require.Error(t, decide("0000:03:00.1"), "no number")
 }
 
-// TestRefused refuses whatever is not known to be right.
+// The hook rejects the container if any input is missing or malformed.
 func TestRefused(t *testing.T) {
 	state, in := newContainer(t, "s1")
 	dir := t.TempDir()
@@ -211,16 +211,15 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestRuntimeThatWritesNoState does not keep the hook for ever.
+// The hook times out if the runtime never sends the state.
 func TestRuntimeThatWritesNoState(t *testing.T) {
-	t.Parallel() // it takes its time
+	t.Parallel() // the test waits for the real timeout
 	r, w := io.Pipe()
 	defer w.Close()
-	require.ErrorContains(t, Run(r, newFile(t), nil), "did not come")
+	require.ErrorContains(t, Run(r, newFile(t), nil), "did not send")
 }
 
-// BenchmarkProgram is what the hook costs a container's start, beside a program that does nothing, which is the price of any
-// hook.
+// BenchmarkProgram measures how much the hook delays a container's start, compared with a program that does nothing.
 func BenchmarkProgram(b *testing.B) {
 	dir := b.TempDir()
 	program, file := filepath.Join(dir, "hook"), filepath.Join(dir, "uid"+Suffix)
@@ -231,7 +230,7 @@ func BenchmarkProgram(b *testing.B) {
 	ns, err := netnamespace.Open("/proc/self/ns/net")
 	require.NoError(b, err)
 	ns.Close()
-	// A bus of which sysfs tells nothing takes one look instead of three.
+	// A bus that is not in sysfs needs one lookup instead of three.
 	put(b, file, Place{NetNS: ns.ID, Sandbox: "s1", Hardware: []Device{{"none", "0000:03:00.1"}, {"none", "0000:03:00.2"}}})
 	took := func(name string, args ...string) time.Duration {
 		cmd := exec.CommandContext(b.Context(), name, args...)

@@ -19,7 +19,7 @@ import (
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 )
 
-// kubelet calls the driver by kubeletplugin's server.
+// kubelet is a fake kubelet that calls kubeletplugin's gRPC server.
 type kubelet struct {
 	t       *testing.T
 	client  drapb.DRAPluginClient
@@ -71,7 +71,7 @@ func (k *kubelet) mustPrepare(claim *resourceapi.ResourceClaim) {
 	require.NotEmpty(k.t, k.ids(string(claim.UID)))
 }
 
-// ids are the CDI devices that it was given.
+// ids returns the CDI devices that Prepare returned for the claim.
 func (k *kubelet) ids(uid string) (ids []string) {
 	for _, d := range k.answers[uid].Devices {
 		ids = append(ids, d.CdiDeviceIds...)

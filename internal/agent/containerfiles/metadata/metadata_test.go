@@ -36,9 +36,9 @@ const (
 	testNode   = "node1"
 )
 
-// device is one that says what it is.
+// device is a fake device with fixed attributes.
 type device struct {
-	types.Device // nil: nothing else is asked for
+	types.Device // nil: no other method is called
 	attrs        map[resourceapi.QualifiedName]resourceapi.DeviceAttribute
 }
 
@@ -48,10 +48,10 @@ func (d device) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool           
 
 type fixture struct {
 	*Files
-	t           *testing.T
-	devices     statedb.RWTable[*tables.DRADevice]
-	allocations statedb.RWTable[*tables.DRAAllocation]
-	owed        []tables.ClaimRef
+	t              *testing.T
+	devices        statedb.RWTable[*tables.DRADevice]
+	allocations    statedb.RWTable[*tables.DRAAllocation]
+	needsReprepare []tables.ClaimRef
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -65,18 +65,18 @@ func newFixture(t *testing.T) *fixture {
 	f.Files = New(Params{
 		Logger: slog.New(slog.DiscardHandler), Driver: testDriver, Node: testNode,
 		PluginDir: filepath.Join(dir, "plugin"), CDIFolder: filepath.Join(dir, "cdi"), Client: fake.NewClientset(),
-		DB: db, Devices: devices, Allocations: allocations, Owed: func() []tables.ClaimRef { return f.owed },
+		DB: db, Devices: devices, Allocations: allocations, Owed: func() []tables.ClaimRef { return f.needsReprepare },
 		Attributes: func(string) pools.Attributes { return pools.Attributes{"example.com/rack": "r7"} },
 	})
-	f.offer("vf1")
-	f.offer("vf2")
+	f.publish("vf1")
+	f.publish("vf2")
 	return f
 }
 
 func text(s string) resourceapi.DeviceAttribute  { return resourceapi.DeviceAttribute{StringValue: &s} }
 func number(n int64) resourceapi.DeviceAttribute { return resourceapi.DeviceAttribute{IntValue: &n} }
 
-func (f *fixture) offer(name string) {
+func (f *fixture) publish(name string) {
 	txn := f.DB.WriteTxn(f.devices)
 	_, _, err := f.devices.Insert(txn, &tables.DRADevice{Name: name, Manager: types.DeviceManagerTypeSRIOV, Dev: device{
 		attrs: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"ifName": text(name), "mtu": number(1500)},
@@ -85,21 +85,21 @@ func (f *fixture) offer(name string) {
 	txn.Commit()
 }
 
-func (f *fixture) withdraw(name string) {
+func (f *fixture) unpublish(name string) {
 	txn := f.DB.WriteTxn(f.devices)
 	_, _, err := f.devices.Delete(txn, &tables.DRADevice{Name: name, Manager: types.DeviceManagerTypeSRIOV})
 	require.NoError(f.t, err)
 	txn.Commit()
 }
 
-// published is what a slice says of the device.
+// published returns the device's attributes in its ResourceSlice.
 func published(name string) map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
 	return map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
 		"ifName": text(name), "mtu": number(1500), "pool": text("fast"), "deviceManager": text("sr-iov"), "example.com/rack": text("r7"),
 	}
 }
 
-// row is a device of the claim that is prepared.
+// row adds a prepared device to the claim.
 func (f *fixture) row(claim, uid, request, name string) *tables.DRAAllocation {
 	vlan := 100
 	return f.set(&tables.DRAAllocation{
@@ -132,8 +132,8 @@ func attached(row *tables.DRAAllocation) *tables.DRAAllocation {
 	})
 }
 
-// said is what the file of a request says.
-func (f *fixture) said(claim, request string) *metadataapi.DeviceMetadata {
+// content decodes the metadata file of a request.
+func (f *fixture) content(claim, request string) *metadataapi.DeviceMetadata {
 	f.t.Helper()
 	file, err := os.Open(f.pathOf(tables.ClaimRef{Namespace: "default", Name: claim}, request))
 	require.NoError(f.t, err)
@@ -143,8 +143,8 @@ func (f *fixture) said(claim, request string) *metadataapi.DeviceMetadata {
 	return &m
 }
 
-// TestFiles goes the way of a claim: a container's file has what slices say from Prepare on, and the attached facts from the
-// attach on, whoever writes it then; it is gone when the claim is.
+// TestFiles follows a claim's life. The file has the ResourceSlice attributes after Prepare, and also the settings in
+// the pod after the attach, even if Prepare rewrites it. It is removed with the claim.
 func TestFiles(t *testing.T) {
 	f := newFixture(t)
 	k := newKubelet(t, f)
@@ -154,110 +154,110 @@ func TestFiles(t *testing.T) {
 	k.mustPrepare(claim)
 
 	for request, name := range map[string]string{"lan": "vf1", "wan": "vf2"} {
-		m := f.said("web-net", request)
+		m := f.content("web-net", request)
 		require.Equal(t, kubetypes.UID("uid-1"), m.UID)
 		require.Equal(t, []metadataapi.Device{{Driver: testDriver, Pool: "node1/fast", Name: name, Attributes: published(name)}}, m.Requests[0].Devices)
 	}
-	require.Equal(t, "wan/first", f.said("web-net", "wan").Requests[0].Name)
+	require.Equal(t, "wan/first", f.content("web-net", "wan").Requests[0].Name)
 
-	// The runtime finds it by the CDI device that kubelet was given, at the place that programs look at.
+	// The CDI device that kubelet got mounts the file at the path where programs look for it.
 	cache, err := cdi.NewCache(cdi.WithAutoRefresh(false), cdi.WithSpecDirs(f.CDIFolder))
 	require.NoError(t, err)
 	require.Empty(t, cache.GetErrors())
 	mount := cache.GetDevice(k.ids("uid-1")[0]).ContainerEdits.Mounts[0]
 	require.Equal(t, "/var/run/kubernetes.io/dra-device-attributes/resourceclaimtemplates/net/lan/networkdriver.cilium.io-metadata.json", mount.ContainerPath)
 	require.FileExists(t, mount.HostPath)
-	require.Equal(t, "web-net", f.said("web-net", "lan").Name)
+	require.Equal(t, "web-net", f.content("web-net", "lan").Name)
 
-	// Attached, before the row is in the table.
+	// The devices are attached, but the table is not updated yet.
 	now := []*tables.DRAAllocation{attached(rows[0]), attached(rows[1])}
-	require.NoError(t, f.Describe(now))
+	require.NoError(t, f.Update(now))
 	full := published("vf1")
 	full[AttributePodMTU], full[AttributeVLAN] = number(1500), number(100)
 	want := []metadataapi.Device{{Driver: testDriver, Pool: "node1/fast", Name: "vf1", Attributes: full, NetworkData: &resourceapi.NetworkDeviceData{
 		InterfaceName: "net1", HardwareAddress: "02:00:00:00:00:01", IPs: []string{"192.0.2.4/24"},
 	}}}
-	require.Equal(t, want, f.said("web-net", "lan").Requests[0].Devices)
-	require.Equal(t, new("net"), f.said("web-net", "lan").PodClaimName)
+	require.Equal(t, want, f.content("web-net", "lan").Requests[0].Devices)
+	require.Equal(t, new("net"), f.content("web-net", "lan").PodClaimName)
 
-	// The same once more is no change.
-	before := f.said("web-net", "lan").Generation
-	require.NoError(t, f.Describe(now))
-	require.Equal(t, before, f.said("web-net", "lan").Generation)
+	// The same update again does not rewrite the file.
+	before := f.content("web-net", "lan").Generation
+	require.NoError(t, f.Update(now))
+	require.Equal(t, before, f.content("web-net", "lan").Generation)
 
-	// Kubelet was restarted, and the device serves no more just now.
+	// Kubelet restarts while the device is missing from the inventory.
 	f.set(now[0])
 	f.set(now[1])
-	f.withdraw("vf1")
+	f.unpublish("vf1")
 	k.mustPrepare(claim)
-	require.Equal(t, want, f.said("web-net", "lan").Requests[0].Devices)
+	require.Equal(t, want, f.content("web-net", "lan").Requests[0].Devices)
 
-	// Kubelet unprepares, with the pod still there and then without.
+	// Kubelet unprepares the claim, first while the pod still has the devices, and then after their release.
 	k.unprepare("web-net", "uid-1")
-	require.Equal(t, want, f.said("web-net", "lan").Requests[0].Devices)
+	require.Equal(t, want, f.content("web-net", "lan").Requests[0].Devices)
 	f.free(rows...)
 	k.unprepare("web-net", "uid-1")
 	require.Empty(t, f.left())
 }
 
-// left are all files that there are.
+// left lists all remaining files.
 func (f *fixture) left() []string {
 	var left []string
-	for _, pattern := range []string{filepath.Join(f.PluginDir, folder, "*"), filepath.Join(f.CDIFolder, "*"), filepath.Join(f.CDIFolder, ".*.tmp")} {
+	for _, pattern := range []string{filepath.Join(f.PluginDir, metadataDir, "*"), filepath.Join(f.CDIFolder, "*"), filepath.Join(f.CDIFolder, ".*.tmp")} {
 		found, err := filepath.Glob(pattern)
 		require.NoError(f.t, err)
 		left = append(left, found...)
 	}
-	copied, err := os.ReadDir(filepath.Join(f.PluginDir, copies))
+	copied, err := os.ReadDir(filepath.Join(f.PluginDir, backupDir))
 	require.True(f.t, err == nil || errors.Is(err, fs.ErrNotExist))
 	for _, c := range copied {
-		require.Contains(f.t, left, filepath.Join(f.CDIFolder, c.Name()), "the copy of a file that is gone")
+		require.Contains(f.t, left, filepath.Join(f.CDIFolder, c.Name()), "a backup outlived its spec file")
 	}
 	return left
 }
 
-// TestLate fails no attach of a claim that kubelet has no files of, and does not touch those of a later claim of its name.
-func TestLate(t *testing.T) {
+// Update succeeds for a claim that has no files, and does not touch the files of a newer claim with the same name.
+func TestClaimWithoutFiles(t *testing.T) {
 	f := newFixture(t)
 	row := f.row("c", "uid-1", "net", "vf1")
-	require.NoError(t, f.Describe([]*tables.DRAAllocation{attached(row)}))
+	require.NoError(t, f.Update([]*tables.DRAAllocation{attached(row)}))
 	require.Empty(t, f.left())
 
 	f.free(row)
 	k := newKubelet(t, f)
 	f.row("c", "uid-2", "net", "vf2")
 	k.mustPrepare(k.claim("c", "uid-2"))
-	require.NoError(t, f.Describe([]*tables.DRAAllocation{attached(row)}))
-	require.Equal(t, "vf2", f.said("c", "net").Requests[0].Devices[0].Name)
+	require.NoError(t, f.Update([]*tables.DRAAllocation{attached(row)}))
+	require.Equal(t, "vf2", f.content("c", "net").Requests[0].Devices[0].Name)
 	k.unprepare("c", "uid-1")
-	f.Undescribe(tables.ClaimRef{Namespace: "default", Name: "c", UID: "uid-1"})
+	f.Remove(tables.ClaimRef{Namespace: "default", Name: "c", UID: "uid-1"})
 	require.Len(t, f.left(), 2, "kubelet unprepares the earlier claim late")
 }
 
-// TestUnwritten fails the claim whose files cannot be written, and says why; the next Prepare makes up for it.
-func TestUnwritten(t *testing.T) {
+// Check reports why a claim's files could not be written, and the next Prepare writes them.
+func TestFailedWrite(t *testing.T) {
 	f := newFixture(t)
 	k := newKubelet(t, f)
 	claim := k.claim("c", "uid-1")
 	row := f.row("c", "uid-1", "net", "vf1")
-	for _, in := range []string{filepath.Join(f.PluginDir, folder), f.CDIFolder} {
+	for _, in := range []string{filepath.Join(f.PluginDir, metadataDir), f.CDIFolder} {
 		require.NoError(t, os.RemoveAll(in))
 		require.NoError(t, os.MkdirAll(filepath.Dir(in), 0o755))
-		require.NoError(t, os.WriteFile(in, nil, 0o644), "a file in the place of the folder")
+		require.NoError(t, os.WriteFile(in, nil, 0o644), "a file blocks the directory")
 		k.prepare(claim)
 		require.ErrorContains(t, f.Check(row.ClaimRef(), k.ids("uid-1")), "not a directory")
 		require.NoError(t, os.Remove(in))
 	}
 	k.mustPrepare(claim)
 
-	// A later write that fails is the attach's to deal with.
-	require.NoError(t, os.RemoveAll(filepath.Join(f.folderOf(row.ClaimRef()), "net")))
-	require.NoError(t, os.WriteFile(filepath.Join(f.folderOf(row.ClaimRef()), "net"), nil, 0o644))
-	require.ErrorContains(t, f.Describe([]*tables.DRAAllocation{attached(row)}), "claim default/c, request net")
+	// Update returns the error of a later write, so that the attach can handle it.
+	require.NoError(t, os.RemoveAll(filepath.Join(f.dirOf(row.ClaimRef()), "net")))
+	require.NoError(t, os.WriteFile(filepath.Join(f.dirOf(row.ClaimRef()), "net"), nil, 0o644))
+	require.ErrorContains(t, f.Update([]*tables.DRAAllocation{attached(row)}), "claim default/c, request net")
 }
 
-// TestUndescribeOthers removes what an agent left that was killed at any time, and nothing else.
-func TestUndescribeOthers(t *testing.T) {
+// RemoveOthers removes only what a killed agent left, including temporary files.
+func TestRemoveOthers(t *testing.T) {
 	f := newFixture(t)
 	k := newKubelet(t, f)
 	for i, uid := range []string{"uid-1", "uid-2", "uid-3"} {
@@ -274,37 +274,37 @@ func TestUndescribeOthers(t *testing.T) {
 	for _, path := range []string{other, gate, filepath.Join(f.CDIFolder, "."+testDriver+"_metadata_uid-9_net.json.123.tmp")} {
 		require.NoError(t, os.WriteFile(path, nil, 0o644))
 	}
-	require.NoError(t, os.MkdirAll(filepath.Join(f.PluginDir, folder, "default_c9", "net"), 0o755))
+	require.NoError(t, os.MkdirAll(filepath.Join(f.PluginDir, metadataDir, "default_c9", "net"), 0o755))
 
-	owed := tables.ClaimRef{Namespace: "default", Name: "cuid-2", UID: "uid-2"}
-	f.UndescribeOthers([]tables.ClaimRef{owed})
+	needsReprepare := tables.ClaimRef{Namespace: "default", Name: "cuid-2", UID: "uid-2"}
+	f.RemoveOthers([]tables.ClaimRef{needsReprepare})
 	require.ElementsMatch(t, []string{
-		f.folderOf(kept.ClaimRef()), f.folderOf(owed), other, gate,
+		f.dirOf(kept.ClaimRef()), f.dirOf(needsReprepare), other, gate,
 		f.specPrefix() + "uid-1_net.json", f.specPrefix() + "uid-2_net.json",
 	}, f.left())
 
-	// The owed claim is gone.
-	f.Undescribe(owed)
-	require.ElementsMatch(t, []string{f.folderOf(kept.ClaimRef()), other, gate, f.specPrefix() + "uid-1_net.json"}, f.left())
+	// The claim that needed to be prepared again is deleted.
+	f.Remove(needsReprepare)
+	require.ElementsMatch(t, []string{f.dirOf(kept.ClaimRef()), other, gate, f.specPrefix() + "uid-1_net.json"}, f.left())
 }
 
-// TestOwedKeepsFiles: until kubelet has heard that a claim is unprepared its containers look for the files.
-func TestOwedKeepsFiles(t *testing.T) {
+// The files stay until kubelet knows that the claim is unprepared, because its containers still mount them.
+func TestClaimToReprepareKeepsFiles(t *testing.T) {
 	f := newFixture(t)
 	k := newKubelet(t, f)
 	row := f.row("c", "uid-1", "net", "vf1")
 	k.mustPrepare(k.claim("c", "uid-1"))
-	f.owed = []tables.ClaimRef{row.ClaimRef()}
+	f.needsReprepare = []tables.ClaimRef{row.ClaimRef()}
 	f.free(row)
 	k.unprepare("c", "uid-1")
-	require.ElementsMatch(t, []string{f.folderOf(row.ClaimRef()), f.specPrefix() + "uid-1_net.json"}, f.left())
-	f.owed = nil
-	f.Undescribe(row.ClaimRef())
+	require.ElementsMatch(t, []string{f.dirOf(row.ClaimRef()), f.specPrefix() + "uid-1_net.json"}, f.left())
+	f.needsReprepare = nil
+	f.Remove(row.ClaimRef())
 	require.Empty(t, f.left())
 }
 
-// TestRepair makes spec files again that somebody has removed or spoilt, also those that an earlier life of the agent has written, and
-// none of claims that are gone.
+// Repair restores deleted or corrupted spec files, including those from a previous run of the agent, but not those of
+// deleted claims.
 func TestRepair(t *testing.T) {
 	f := newFixture(t)
 	k := newKubelet(t, f)
@@ -326,44 +326,44 @@ func TestRepair(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 	broken(f.Files)
-	// The agent is away for a while.
-	for _, away := range []func(){
+	// The files change while the agent is down.
+	for _, whileDown := range []func(){
 		func() {},
 		func() { require.NoError(t, os.RemoveAll(f.CDIFolder)) },
 		func() { require.NoError(t, os.WriteFile(spec, nil, 0o644)) },
 		func() {
-			require.NoError(t, os.RemoveAll(filepath.Join(f.PluginDir, copies)), "as an earlier version leaves it")
+			require.NoError(t, os.RemoveAll(filepath.Join(f.PluginDir, backupDir)), "an older agent writes no backups")
 		},
 	} {
-		away()
+		whileDown()
 		next := New(f.Params)
-		next.KeepDescriptions()
+		next.RestoreSpecs()
 		got, err := os.ReadFile(spec)
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 		broken(next)
 	}
 	next := New(f.Params)
-	next.KeepDescriptions()
+	next.RestoreSpecs()
 
-	// Somebody has removed it, and then the claim is gone.
+	// Someone deletes the spec, and then the claim is deleted.
 	f.free(row)
 	require.NoError(t, os.Remove(spec))
 	k.unprepare("c", "uid-1")
-	next.Undescribe(row.ClaimRef())
+	next.Remove(row.ClaimRef())
 	next.Repair()
 	f.Repair()
 	require.Empty(t, f.left())
 }
 
-// TestNoVendor has no files of a driver whose CDI devices no runtime would take.
+// No files are written if the driver name is not a valid CDI vendor.
 func TestNoVendor(t *testing.T) {
 	f := newFixture(t)
 	f.Driver = "4g.example.com"
-	require.ErrorContains(t, f.Off(), "no vendor")
+	require.ErrorContains(t, f.Disabled(), "not a valid CDI vendor")
 	require.Empty(t, f.Options())
 	row := f.row("c", "uid-1", "net", "vf1")
-	require.NoError(t, f.Describe([]*tables.DRAAllocation{attached(row)}))
+	require.NoError(t, f.Update([]*tables.DRAAllocation{attached(row)}))
 	require.NoError(t, f.Check(row.ClaimRef(), nil))
 	devices := []kubeletplugin.Device{{PoolName: "node1/fast", DeviceName: "vf1"}}
 	f.Complete("uid-1", devices)
