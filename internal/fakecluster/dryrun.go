@@ -8,7 +8,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 )
 
-// DryRun is a reactor for a fake client, which would store what it is to create in a dry run.
+// DryRun is a reactor that keeps a fake client from storing objects that are created in a dry run.
 func DryRun(action clienttesting.Action) (bool, runtime.Object, error) {
 	create, ok := action.(clienttesting.CreateActionImpl)
 	return ok && len(create.CreateOptions.DryRun) > 0, create.Object, nil

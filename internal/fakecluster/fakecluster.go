@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package fakecluster makes up the API objects of nodes that have network devices, for tests of what shows them. The objects are as agents
-// and scheduler write them, and can be listed and watched.
+// Package fakecluster generates the API objects of a cluster with network devices, for tests of the tools that display
+// them. The objects look like those that agents and the scheduler write, and can be listed and watched.
 package fakecluster
 
 import (
@@ -21,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// Source has the objects of a kind.
+// Source holds the objects of one kind.
 type Source struct {
 	*cachetesting.FakeControllerSource
 }
@@ -46,13 +46,13 @@ func New() *Cluster {
 	}
 }
 
-// SlicesOf returns the slices of a driver: all are of the one that there is.
+// SlicesOf returns all ResourceSlices, because the fake cluster has only one driver.
 func (c *Cluster) SlicesOf(string) cache.ListerWatcher { return c.Slices }
 
-// GroupLabel is the label of nodes that tells their rack.
+// GroupLabel is the node label that names the rack.
 const GroupLabel = "example.com/rack"
 
-// AddNode adds a node whose agent serves.
+// AddNode adds a node whose agent is ready.
 func (c *Cluster) AddNode(name, rack string, skipped ...v2alpha1.SkippedDevice) {
 	c.Nodes.Add(&metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{GroupLabel: rack}}})
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: metav1.ObjectMeta{Name: name}}
@@ -61,7 +61,7 @@ func (c *Cluster) AddNode(name, rack string, skipped ...v2alpha1.SkippedDevice) 
 	c.NodeConfigs.Add(config)
 }
 
-// StopAgent has the operator say that the node's agent is gone.
+// StopAgent sets the status that the operator writes when a node's agent is gone.
 func (c *Cluster) StopAgent(name string) {
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	config.Status.Conditions = []metav1.Condition{{Type: v2alpha1.ConditionReady, Status: metav1.ConditionUnknown, Reason: "AgentGone",
@@ -69,7 +69,7 @@ func (c *Cluster) StopAgent(name string) {
 	c.NodeConfigs.Modify(config)
 }
 
-// AddVFs offers VFs of a PF as a pool. The n-th is called 0000-BUS-00-n.
+// AddVFs publishes a PF's VFs as a pool. VF n is named 0000-BUS-00-n.
 func (c *Cluster) AddVFs(node, pool, pf, bus string, count int) {
 	text := func(s string) resourceapi.DeviceAttribute { return resourceapi.DeviceAttribute{StringValue: &s} }
 	slice := &resourceapi.ResourceSlice{
@@ -97,7 +97,7 @@ func (c *Cluster) AddVFs(node, pool, pf, bus string, count int) {
 // VF is the name of a VF.
 func VF(bus string, n int) string { return fmt.Sprintf("0000-%s-00-%d", bus, n) }
 
-// Taint says that a device is not well, or that it is again where the cause is empty.
+// Taint marks a device as unhealthy. An empty cause removes the taint.
 func (c *Cluster) Taint(node, pool, device, cause string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,7 +118,7 @@ func (c *Cluster) AddNetwork(name string, vlan int32) {
 	c.Networks.Add(&v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: v2alpha1.CiliumNetworkDriverNetworkSpec{Vlan: vlan}})
 }
 
-// Use is what a pod has a device for.
+// Use describes a pod's use of a device.
 type Use struct {
 	Namespace, Pod     string
 	Node, Pool, Device string
@@ -127,7 +127,8 @@ type Use struct {
 	State, Message     string
 }
 
-// Claim makes the claim of a pod, or changes it: the scheduler has allotted the device, and with a state the node says something of it.
+// Claim creates or updates a pod's claim, with the device allocated. If State is set, the claim also gets a device
+// status.
 func (c *Cluster) Claim(u Use) {
 	claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: u.Namespace, Name: u.Pod + "-net", UID: kubetypes.UID(u.Pod)}}
 	claim.Status = resourceapi.ResourceClaimStatus{
@@ -159,7 +160,7 @@ func (c *Cluster) Release(namespace, pod string) {
 	c.Claims.Delete(&resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: pod + "-net", UID: kubetypes.UID(pod)}})
 }
 
-// Fill adds nodes, forty of which are a rack, with VFs, of which every other one is in use.
+// Fill adds nodes with VFs, forty nodes per rack. Every second VF is in use.
 func (c *Cluster) Fill(nodes, vfs int) {
 	for i := range 8 {
 		c.AddNetwork(fmt.Sprintf("tenant-%d", i), int32(1000+i))

@@ -41,7 +41,7 @@ func (p patches) RoundTrip(r *http.Request) (*http.Response, error) {
 	return p.next.RoundTrip(r)
 }
 
-// cluster is a real API server with this package's two sides connected to it.
+// cluster is a real API server with a Watcher and a StatusWriter connected to it.
 type cluster struct {
 	server  *lab.ControlPlane
 	configs dynamic.ResourceInterface
@@ -51,7 +51,7 @@ type cluster struct {
 	logs    *syncBuffer
 }
 
-// TestAPI takes a node config through its life on a real API server.
+// TestAPI creates, updates, deletes and recreates a NodeConfig on a real API server.
 func TestAPI(t *testing.T) {
 	server, err := lab.StartControlPlane(t.Context(), lab.ControlPlaneOptions{
 		Dir: t.TempDir(),
@@ -77,7 +77,7 @@ func TestAPI(t *testing.T) {
 
 	c.testStatus(t, event)
 
-	// A change of the spec comes through, the writes of the status did not.
+	// A spec change causes an event. The status writes did not.
 	requireNoEvent(t, c.watcher)
 	patch := []byte(`{"spec": {"driverName": "nics.example.com"}}`)
 	_, err = c.configs.Patch(t.Context(), "worker", types.MergePatchType, patch, metav1.PatchOptions{})
@@ -85,13 +85,13 @@ func TestAPI(t *testing.T) {
 	changed := nextEvent(t, c.watcher)
 	require.EqualValues(t, 2, changed.Config.Generation)
 
-	// What happened while the API server was away is made up for.
+	// The watcher catches up after the API server restarts.
 	require.NoError(t, server.StopProgram(lab.APIServer))
 	require.NoError(t, server.Start(t.Context(), lab.APIServer))
 	require.NoError(t, c.configs.Delete(t.Context(), "worker", metav1.DeleteOptions{}))
 	require.Nil(t, nextEvent(t, c.watcher).Config)
 
-	// A status for the object before is not written to its successor.
+	// A status for the deleted object is not written to the recreated one.
 	c.create(t, "worker")
 	successor := nextEvent(t, c.watcher)
 	c.writer.Update(changed.Config, ready(2, true))
@@ -121,10 +121,10 @@ func (c *cluster) testStatus(t *testing.T, event Event) {
 	c.writer.Update(event.Config, status)
 	require.Eventually(t, func() bool { return len(c.status(t).Conditions) == 2 }, testTimeout, 10*time.Millisecond)
 	got := c.status(t)
-	require.Equal(t, complete(status, got, metav1.Now()), got, "what was asked for")
+	require.Equal(t, normalize(status, got, metav1.Now()), got, "what was asked for")
 	require.EqualValues(t, 1, c.writes.Load())
 
-	// The same again is no write; then a pool goes.
+	// An unchanged status is not written. Removing a pool is.
 	c.writer.Update(event.Config, status)
 	require.Eventually(t, c.writer.idle, testTimeout, time.Millisecond)
 	require.EqualValues(t, 1, c.writes.Load())

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package nodeconfig connects the agent with the one
-// CiliumNetworkDriverNodeConfig that has its node's name: a Watcher hands its
-// changes to the driver, a StatusWriter brings the driver's status back.
+// Package nodeconfig connects the agent to the CiliumNetworkDriverNodeConfig that is named after its node. A [Watcher]
+// delivers changes of the spec, and a [StatusWriter] writes the agent's status.
 //
-// Neither costs the API server anything that grows with the cluster. The
-// watch is limited to the one name, and the status is written when it has
-// changed, at a limited rate, without reading it before.
+// The load on the API server does not grow with the cluster. The watch selects a single name. The status is written
+// only when it changes, at a limited rate, and without reading it first.
 package nodeconfig
 
 import (
@@ -26,11 +24,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
-// errReplaced says that the object is gone and that there is another one by the
-// same name.
+// errReplaced means that the object was deleted and recreated with the same name.
 var errReplaced = errors.New("there is another object by the same name")
 
-// fieldManager is on record for the status fields that StatusWriter sets.
+// fieldManager owns the status fields that StatusWriter sets.
 const fieldManager = "cilium-network-driver-agent"
 
 // Client reads and writes node configs.
@@ -44,7 +41,7 @@ type Client struct {
 func NewClient(config *rest.Config) (*Client, error) {
 	custom, params, err := client.NewCustom(config)
 	if err != nil {
-		return nil, fmt.Errorf("node configs: %w", err)
+		return nil, fmt.Errorf("create the NodeConfig client: %w", err)
 	}
 	return &Client{rest: custom, params: params}, nil
 }
@@ -67,9 +64,8 @@ func (c *Client) watch(ctx context.Context, options metav1.ListOptions) (watch.I
 		Watch(ctx)
 }
 
-// writeStatus replaces the status of the object with the name and the UID. A
-// successor by the same name is left alone, and errReplaced returned. (Server-side
-// apply would not do: it ignores the UID when it writes a status.)
+// writeStatus replaces the status of the object with the given name and UID. If the object was recreated, it returns
+// errReplaced. It uses a JSON patch, because server-side apply ignores the UID when it writes a status.
 func (c *Client) writeStatus(ctx context.Context, name string, uid types.UID, status *v2alpha1.CiliumNetworkDriverNodeConfigStatus) error {
 	body, err := json.Marshal([]map[string]any{
 		{"op": "test", "path": "/metadata/uid", "value": uid},

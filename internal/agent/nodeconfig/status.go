@@ -29,18 +29,18 @@ import (
 )
 
 const (
-	// writeInterval and writeBurst limit the rate of writes: some at once
-	// while a node starts, then one each interval with whatever has changed.
+	// writeInterval and writeBurst limit the write rate. The burst covers a node's startup. After that, changes are
+	// batched into one write per interval.
 	writeInterval = 5 * time.Second
 	writeBurst    = 10
 
-	// leaveTimeout bounds how long the agent's end waits for the API server.
-	leaveTimeout = 2 * time.Second
+	// shutdownTimeout bounds how long the agent waits for the API server when it exits.
+	shutdownTimeout = 2 * time.Second
 
-	// ReasonAgentStopped is that of Ready after the agent has ended.
+	// ReasonAgentStopped is the reason of the Ready condition after the agent has exited.
 	ReasonAgentStopped = "AgentStopped"
 
-	// Limits of the API for a status.
+	// The CRD's limits for a status.
 	maxMessageLength = 32768
 	maxPools         = 1024
 )
@@ -55,18 +55,24 @@ type statusClient interface {
 
 // StatusWriter writes the status of a node's config.
 type StatusWriter struct {
-	log    *slog.Logger
-	client statusClient
-	node   string
-	wake   chan struct{} // has a token when there may be a pending update
-	// Told, if set, is given each condition that has another status or reason than before, once that is written.
+	log       *slog.Logger
+	client    statusClient
+	node      string
+	wake      chan struct{} // has a token when there may be a pending update
+	listeners []ConditionListener
+	// Told is an optional additional listener.
+	//
+	// Deprecated: Pass listeners to [NewStatusWriter].
 	Told func(config *v2alpha1.CiliumNetworkDriverNodeConfig, condition metav1.Condition)
 
 	mu      sync.Mutex // guards the fields below
 	pending *update
-	latest  *update // pending or not
+	latest  *update // the most recent update, even if it is already written
 	written written
 }
+
+// ConditionListener is called after a condition with a new status or reason has been written.
+type ConditionListener = func(config *v2alpha1.CiliumNetworkDriverNodeConfig, condition metav1.Condition)
 
 // update is a status to be written.
 type update struct {
@@ -74,28 +80,28 @@ type update struct {
 	status v2alpha1.CiliumNetworkDriverNodeConfigStatus
 }
 
-// written is the status that the API server has, as far as we know.
+// written is the last known status on the API server.
 type written struct {
 	uid    types.UID
 	status v2alpha1.CiliumNetworkDriverNodeConfigStatus
 }
 
-// NewStatusWriter returns a writer that keeps updates until Run.
-func NewStatusWriter(log *slog.Logger, client *Client, node string) *StatusWriter {
-	return newStatusWriter(log, client, node)
+// NewStatusWriter returns a writer that buffers updates until Run is called.
+func NewStatusWriter(log *slog.Logger, client *Client, node string, listeners ...ConditionListener) *StatusWriter {
+	return newStatusWriter(log, client, node, listeners...)
 }
 
-func newStatusWriter(log *slog.Logger, client statusClient, node string) *StatusWriter {
+func newStatusWriter(log *slog.Logger, client statusClient, node string, listeners ...ConditionListener) *StatusWriter {
 	return &StatusWriter{
-		log:    log.With("nodeConfig", node),
-		client: client,
-		node:   node,
-		wake:   make(chan struct{}, 1),
+		log:       log.With("nodeConfig", node),
+		client:    client,
+		node:      node,
+		wake:      make(chan struct{}, 1),
+		listeners: listeners,
 	}
 }
 
-// Condition returns a condition for a status. Its generation and its time of
-// transition are filled in by StatusWriter.
+// Condition builds a status condition. StatusWriter fills in its generation and transition time.
 func Condition(conditionType string, holds bool, reason, message string) metav1.Condition {
 	condition := metav1.Condition{Type: conditionType, Status: metav1.ConditionFalse, Reason: reason, Message: message}
 	if holds {
@@ -104,26 +110,21 @@ func Condition(conditionType string, holds bool, reason, message string) metav1.
 	return condition
 }
 
-// Update has a status written to config, the object that the status speaks of
-// as an Event brought it. It does not block. Of several updates in short time
-// the last one counts, and one that changes nothing is not written.
+// Update queues a status for config, which is the object from an [Event] that the status describes. It does not block.
+// Of several quick updates only the last is written, and an update that changes nothing is skipped.
 //
-// The caller need not care about the order of lists, about limits (what is too
-// much is cut off) and about the times of conditions.
+// The writer sorts the lists, truncates them to the API's limits, and sets the conditions' times.
 func (w *StatusWriter) Update(config *v2alpha1.CiliumNetworkDriverNodeConfig, status v2alpha1.CiliumNetworkDriverNodeConfigStatus) {
 	w.mu.Lock()
 	w.pending = &update{config: config, status: *status.DeepCopy()}
 	w.latest = w.pending
 	w.mu.Unlock()
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	w.wakeUp()
 }
 
-// Seen is told the object as the API server has it now. A status that somebody else has written, such as the operator for an agent that
-// seemed to be gone, is replaced.
-func (w *StatusWriter) Seen(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+// Observe tells the writer the object's current state on the API server. The writer overwrites a status that someone
+// else wrote, such as the operator when the agent seemed to be gone.
+func (w *StatusWriter) Observe(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if config == nil || w.written.uid != config.UID || equality.Semantic.DeepEqual(w.written.status, config.Status) {
@@ -133,35 +134,32 @@ func (w *StatusWriter) Seen(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 	if w.pending == nil {
 		w.pending = w.latest
 	}
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	w.wakeUp()
 }
 
-// leave says in the status that nobody serves any more. What is there stays otherwise as it was.
-func (w *StatusWriter) leave() {
+// writeStopped sets Ready to false because the agent is exiting. The rest of the status stays as it was.
+func (w *StatusWriter) writeStopped() {
 	w.mu.Lock()
 	last := w.latest
 	w.mu.Unlock()
 	if last == nil {
 		return
 	}
-	w.Told = nil // who is told may have ended
-	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	status := *last.status.DeepCopy()
 	meta.RemoveStatusCondition(&status.Conditions, v2alpha1.ConditionReady)
 	status.Conditions = append(status.Conditions, Condition(v2alpha1.ConditionReady, false, ReasonAgentStopped,
-		"the agent has ended: pods keep their devices, and nothing is prepared until it runs again"))
-	if err := w.write(ctx, &update{config: last.config, status: status}); err != nil {
-		w.log.Info("The node config's status does not say that the agent has ended", "error", err)
+		"the agent has stopped: pods keep their devices, but no claim is prepared until the agent runs again"))
+	// The listeners are not called, because they may have stopped already.
+	if _, err := w.write(ctx, &update{config: last.config, status: status}); err != nil {
+		w.log.Info("Cannot record in the NodeConfig status that the agent has stopped", "error", err)
 	}
 }
 
-// Run writes until ctx ends, and says so in the end. It is a job for Hive.
+// Run writes updates until ctx is done, and then records that the agent has stopped. It is a Hive job.
 func (w *StatusWriter) Run(ctx context.Context, health cell.Health) error {
-	defer w.leave()
+	defer w.writeStopped()
 	limiter := rate.NewLimiter(rate.Every(writeInterval), writeBurst)
 	backoff := writeBackoff
 	var failing logonce.Problems[metav1.StatusReason]
@@ -171,14 +169,15 @@ func (w *StatusWriter) Run(ctx context.Context, health cell.Health) error {
 			return nil
 		case <-w.wake:
 		}
-		if !w.changes() {
+		if !w.hasChanges() {
 			continue
 		}
 		if err := limiter.Wait(ctx); err != nil {
 			return nil
 		}
 		update := w.take()
-		err := w.write(ctx, update)
+		changed, err := w.write(ctx, update)
+		w.notify(update.config, changed)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -188,9 +187,9 @@ func (w *StatusWriter) Run(ctx context.Context, health cell.Health) error {
 			failing.Solved()
 		default:
 			level := failing.Level(apierrors.ReasonForError(err), slog.LevelWarn)
-			w.log.Log(ctx, level, "Cannot write the node config's status, trying again", "error", err)
+			w.log.Log(ctx, level, "Cannot write the NodeConfig status, retrying", "error", err)
 			health.Degraded("Cannot write the status", err)
-			w.putBack(update)
+			w.requeue(update)
 			if !pause.For(ctx, backoff.Step()) {
 				return nil
 			}
@@ -198,16 +197,15 @@ func (w *StatusWriter) Run(ctx context.Context, health cell.Health) error {
 	}
 }
 
-// changes returns whether the pending update differs from what is written,
-// and drops it if not.
-func (w *StatusWriter) changes() bool {
+// hasChanges reports whether the pending update differs from the written status. If not, it drops the update.
+func (w *StatusWriter) hasChanges() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.pending == nil {
 		return false
 	}
 	known := w.known(w.pending.config)
-	if equality.Semantic.DeepEqual(complete(w.pending.status, known, metav1.Now()), known) {
+	if equality.Semantic.DeepEqual(normalize(w.pending.status, known, metav1.Now()), known) {
 		w.pending = nil
 		return false
 	}
@@ -222,22 +220,18 @@ func (w *StatusWriter) take() *update {
 	return update
 }
 
-// putBack makes an update pending again unless a newer one is.
-func (w *StatusWriter) putBack(update *update) {
+// requeue makes an update pending again, unless a newer one is pending.
+func (w *StatusWriter) requeue(update *update) {
 	w.mu.Lock()
 	if w.pending == nil {
 		w.pending = update
 	}
 	w.mu.Unlock()
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	w.wakeUp()
 }
 
-// known, of which the caller has the lock, returns the status that the API server has for an object: the one last
-// written, or for an object not written before the one it came with. That is
-// why an agent that starts again finds nothing to write.
+// known returns the status that the API server has for the object: the last one written, or else the one that the
+// object came with. A restarted agent therefore finds nothing to write. The caller must hold w.mu.
 func (w *StatusWriter) known(config *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	if w.written.uid == config.UID {
 		return w.written.status
@@ -245,40 +239,58 @@ func (w *StatusWriter) known(config *v2alpha1.CiliumNetworkDriverNodeConfig) v2a
 	return config.Status
 }
 
-func (w *StatusWriter) write(ctx context.Context, update *update) error {
+// write writes the update, and returns the conditions whose status or reason changed.
+func (w *StatusWriter) write(ctx context.Context, update *update) (changed []metav1.Condition, err error) {
 	w.mu.Lock()
 	known := w.known(update.config)
 	w.mu.Unlock()
-	status := complete(update.status, known, metav1.Now())
+	status := normalize(update.status, known, metav1.Now())
 	if equality.Semantic.DeepEqual(status, known) {
-		return nil
+		return nil, nil
 	}
 	uid := update.config.UID
-	err := w.client.writeStatus(ctx, w.node, uid, &status)
+	err = w.client.writeStatus(ctx, w.node, uid, &status)
 	if apierrors.IsNotFound(err) || errors.Is(err, errReplaced) {
-		// There is nothing to write it to. A new object brings a new update.
+		// If the object is recreated, the agent sends a new update.
 		w.log.Info("The node config is gone, its status is not written", "uid", uid)
-		return nil
+		return nil, nil
 	}
 	if err != nil {
-		return fmt.Errorf("writing the status of %s %s: %w", v2alpha1.NodeConfigKind, w.node, err)
+		return nil, fmt.Errorf("write the status of %s %s: %w", v2alpha1.NodeConfigKind, w.node, err)
 	}
 	w.mu.Lock()
 	w.written = written{uid: uid, status: status}
 	w.mu.Unlock()
 	for _, condition := range status.Conditions {
 		before := meta.FindStatusCondition(known.Conditions, condition.Type)
-		if w.Told != nil && (before == nil || before.Status != condition.Status || before.Reason != condition.Reason) {
-			w.Told(update.config, condition)
+		if before == nil || before.Status != condition.Status || before.Reason != condition.Reason {
+			changed = append(changed, condition)
 		}
 	}
-	return nil
+	return changed, nil
 }
 
-// complete returns the status as it is written when the API server has the
-// known one: in a fixed order, within the API's limits, with generation and
-// time in each condition. The time changes only with the condition's status.
-func complete(status, known v2alpha1.CiliumNetworkDriverNodeConfigStatus, now metav1.Time) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
+func (w *StatusWriter) notify(config *v2alpha1.CiliumNetworkDriverNodeConfig, changed []metav1.Condition) {
+	for _, condition := range changed {
+		for _, listener := range w.listeners {
+			listener(config, condition)
+		}
+		if w.Told != nil {
+			w.Told(config, condition)
+		}
+	}
+}
+
+func (w *StatusWriter) wakeUp() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// normalize returns the status as it is written: sorted, within the API's limits, and with a generation and time in
+// each condition. A condition keeps its time from known unless its status changes.
+func normalize(status, known v2alpha1.CiliumNetworkDriverNodeConfigStatus, now metav1.Time) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	status = *status.DeepCopy()
 	slices.SortFunc(status.Conditions, func(a, b metav1.Condition) int { return cmp.Compare(a.Type, b.Type) })
 	for i := range status.Conditions {

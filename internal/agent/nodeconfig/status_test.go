@@ -24,7 +24,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// recorder is an API server that notes what is written.
+// recorder is a fake API server that records status writes.
 type recorder struct {
 	writes []v2alpha1.CiliumNetworkDriverNodeConfigStatus
 	uids   []types.UID
@@ -59,8 +59,8 @@ func startWriter(t *testing.T, client statusClient) *StatusWriter {
 	return writer
 }
 
-// pass lets time pass in the bubble, and the writer do what is due.
-func pass(d time.Duration) {
+// advance advances the fake clock and waits until the writer is idle.
+func advance(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
@@ -90,9 +90,9 @@ func TestStatusWrittenOnChangeOnly(t *testing.T) {
 		require.EqualValues(t, 1, written.ObservedGeneration)
 		require.Equal(t, time.Now().Unix(), written.LastTransitionTime.Unix())
 
-		pass(time.Hour)
+		advance(time.Hour)
 		writer.Update(config, ready(1, true))
-		pass(time.Hour)
+		advance(time.Hour)
 		require.Equal(t, 1, server.tries, "the same status again")
 
 		writer.Update(config, ready(2, true))
@@ -110,8 +110,8 @@ func TestStatusWrittenOnChangeOnly(t *testing.T) {
 func TestStatusAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config := nodeConfig("a")
-		config.Status = complete(ready(1, true), config.Status, metav1.Now())
-		pass(time.Hour)
+		config.Status = normalize(ready(1, true), config.Status, metav1.Now())
+		advance(time.Hour)
 
 		server := &recorder{}
 		writer := startWriter(t, server)
@@ -137,9 +137,9 @@ func TestStatusCoalesced(t *testing.T) {
 			status := ready(1, true)
 			status.AllocatedDevices = int32(i + 1)
 			writer.Update(config, status)
-			pass(10 * time.Millisecond)
+			advance(10 * time.Millisecond)
 		}
-		pass(writeInterval)
+		advance(writeInterval)
 		require.EqualValues(t, updates, server.writes[len(server.writes)-1].AllocatedDevices, "the last one is written")
 		longest := updates*10*time.Millisecond + writeInterval
 		require.LessOrEqual(t, len(server.writes), writeBurst+int(longest/writeInterval))
@@ -157,12 +157,12 @@ func TestStatusRetried(t *testing.T) {
 		writer := startWriter(t, server)
 		writer.Update(nodeConfig("a"), ready(1, false))
 
-		pass(5 * time.Minute)
+		advance(5 * time.Minute)
 		require.Empty(t, server.writes)
 		require.Less(t, server.tries, 13, "the delay grows")
 
 		writer.Update(nodeConfig("a"), ready(1, true))
-		pass(time.Hour)
+		advance(time.Hour)
 		require.Equal(t, 21, server.tries)
 		require.Len(t, server.writes, 1)
 		require.Equal(t, metav1.ConditionTrue, server.writes[0].Conditions[0].Status, "the newest one is written")
@@ -183,7 +183,7 @@ func testStatusOfDeletedObject(t *testing.T, refusal error) {
 		server := &recorder{fail: func(int) error { return refusal }}
 		writer := startWriter(t, server)
 		writer.Update(nodeConfig("a"), ready(1, true))
-		pass(time.Hour)
+		advance(time.Hour)
 		require.Equal(t, 1, server.tries, "not tried again")
 
 		server.fail = nil
@@ -193,7 +193,7 @@ func testStatusOfDeletedObject(t *testing.T, refusal error) {
 	})
 }
 
-func TestComplete(t *testing.T) {
+func TestNormalize(t *testing.T) {
 	var pfs []string
 	for i := range v2alpha1.MaxPoolPFs + 1 {
 		pfs = append(pfs, fmt.Sprintf("ens%d", i))
@@ -209,7 +209,7 @@ func TestComplete(t *testing.T) {
 		})
 	}
 	given := *status.DeepCopy()
-	got := complete(status, v2alpha1.CiliumNetworkDriverNodeConfigStatus{}, metav1.Now())
+	got := normalize(status, v2alpha1.CiliumNetworkDriverNodeConfigStatus{}, metav1.Now())
 	require.Equal(t, given, status, "the caller's status is not changed")
 
 	require.Equal(t, []v2alpha1.DeviceManagerStatus{{Manager: "dummy"}, {Manager: "sr-iov"}}, got.Managers)
@@ -223,18 +223,19 @@ func TestComplete(t *testing.T) {
 
 	slices.Reverse(status.Pools)
 	slices.Reverse(status.SkippedDevices)
-	require.Equal(t, got, complete(status, got, metav1.NewTime(time.Now().Add(time.Hour))), "order and time make no difference")
+	require.Equal(t, got, normalize(status, got, metav1.NewTime(time.Now().Add(time.Hour))), "order and time make no difference")
 }
 
-// An agent that ends says so, for nobody else does; whoever has written another status, such as one that the agent is gone, is corrected.
-func TestStatusOfWhoIsGone(t *testing.T) {
+// An exiting agent records that it has stopped. A running agent overwrites a status that someone else wrote, such as
+// the operator's AgentGone.
+func TestStatusWhenAgentStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := &recorder{}
-		writer := newStatusWriter(slog.New(slog.DiscardHandler), server, "worker")
-		var told []string
-		writer.Told = func(_ *v2alpha1.CiliumNetworkDriverNodeConfig, c metav1.Condition) {
-			told = append(told, c.Type+" "+string(c.Status)+" "+c.Reason)
+		var notified []string
+		listener := func(_ *v2alpha1.CiliumNetworkDriverNodeConfig, c metav1.Condition) {
+			notified = append(notified, c.Type+" "+string(c.Status)+" "+c.Reason)
 		}
+		writer := newStatusWriter(slog.New(slog.DiscardHandler), server, "worker", listener)
 		health, _ := cell.NewSimpleHealth()
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
@@ -246,19 +247,19 @@ func TestStatusOfWhoIsGone(t *testing.T) {
 
 		seen := config.DeepCopy()
 		seen.Status = server.writes[0]
-		writer.Seen(seen)
-		pass(time.Minute)
-		require.Equal(t, 1, server.tries, "its own write is no news")
+		writer.Observe(seen)
+		advance(time.Minute)
+		require.Equal(t, 1, server.tries, "the writer ignores its own write")
 
 		seen.Status.Conditions[0].Status, seen.Status.Conditions[0].Reason = metav1.ConditionUnknown, "AgentGone"
-		writer.Seen(seen)
-		pass(time.Minute)
+		writer.Observe(seen)
+		advance(time.Minute)
 		require.Len(t, server.writes, 2)
 		require.Equal(t, metav1.ConditionTrue, server.writes[1].Conditions[0].Status)
 		other := nodeConfig("b")
-		writer.Seen(other)
-		writer.Seen(nil)
-		pass(time.Minute)
+		writer.Observe(other)
+		writer.Observe(nil)
+		advance(time.Minute)
 		require.Equal(t, 2, server.tries)
 
 		cancel()
@@ -266,6 +267,6 @@ func TestStatusOfWhoIsGone(t *testing.T) {
 		require.Len(t, server.writes, 3)
 		require.Equal(t, metav1.ConditionFalse, server.writes[2].Conditions[0].Status)
 		require.Equal(t, ReasonAgentStopped, server.writes[2].Conditions[0].Reason)
-		require.Equal(t, []string{"Ready True Applied", "Ready True Applied"}, told)
+		require.Equal(t, []string{"Ready True Applied", "Ready True Applied"}, notified)
 	})
 }

@@ -16,33 +16,38 @@ import (
 
 // Event is the state of the node's configuration.
 type Event struct {
-	// Config is the node config, or nil when there is none. It is as the API
-	// server gave it and has not been validated; it must not be changed.
+	// Config is the NodeConfig, or nil if there is none. It has not been validated, and must not be modified.
 	Config *v2alpha1.CiliumNetworkDriverNodeConfig
 }
 
 // Watcher follows the node config of one node.
 type Watcher struct {
-	// Seen, if set, is told of each change of the object, of its status too, before Run delivers it.
-	Seen     func(*v2alpha1.CiliumNetworkDriverNodeConfig)
-	follower client.Follower[*v2alpha1.CiliumNetworkDriverNodeConfig]
-	events   chan Event
+	// Seen is an optional additional observer.
+	//
+	// Deprecated: Pass observers to [NewWatcher].
+	Seen func(*v2alpha1.CiliumNetworkDriverNodeConfig)
+
+	observers []func(*v2alpha1.CiliumNetworkDriverNodeConfig)
+	follower  client.Follower[*v2alpha1.CiliumNetworkDriverNodeConfig]
+	events    chan Event
 
 	// The fields below belong to Run.
 	synced    bool // an event has been delivered
 	delivered identity
 }
 
-// identity tells whether a node config asks for something else than before.
-// Changes of the status and of labels leave it as it is.
+// identity changes when the NodeConfig is recreated or its spec changes, but not when its status or labels change.
 type identity struct {
 	uid        types.UID
 	generation int64
 }
 
-// NewWatcher returns a watcher that does nothing until Run.
-func NewWatcher(log *slog.Logger, c *Client, node string) *Watcher {
-	w := &Watcher{events: make(chan Event, 1)}
+// NewWatcher returns a watcher that does nothing until Run. The observers are called for every change of the object,
+// including its status, before the event is delivered.
+func NewWatcher(log *slog.Logger, c *Client, node string,
+	observers ...func(*v2alpha1.CiliumNetworkDriverNodeConfig),
+) *Watcher {
+	w := &Watcher{observers: observers, events: make(chan Event, 1)}
 	w.follower = client.Follower[*v2alpha1.CiliumNetworkDriverNodeConfig]{
 		Logger:      log.With("nodeConfig", node),
 		What:        "the node config",
@@ -54,22 +59,23 @@ func NewWatcher(log *slog.Logger, c *Client, node string) *Watcher {
 	return w
 }
 
-// Events delivers the configuration as soon as it is known, also when there is
-// none, and then each time it has changed. A slow receiver gets the newest
-// state only. The channel is never closed.
+// Events delivers the configuration as soon as it is known, even if there is none, and then after each change. A slow
+// receiver gets only the newest state. The channel is never closed.
 //
-// While the API server cannot be asked, or does not know the resource, there
-// are no events: not knowing is not a reason to drop a configuration.
+// There are no events while the API server is unreachable or the CRD is missing, so an outage never drops the
+// configuration.
 func (w *Watcher) Events() <-chan Event { return w.events }
 
-// Run watches until ctx ends. It is a job for Hive and tells health what it
-// waits for.
+// Run watches until ctx is done. It is a Hive job, and reports to health what it is waiting for.
 func (w *Watcher) Run(ctx context.Context, health cell.Health) error {
 	return w.follower.Run(ctx, health)
 }
 
-// deliver puts the state in the channel in place of one that nobody has taken.
+// deliver sends the new state, replacing an event that has not been received yet.
 func (w *Watcher) deliver(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+	for _, observe := range w.observers {
+		observe(config)
+	}
 	if w.Seen != nil {
 		w.Seen(config)
 	}

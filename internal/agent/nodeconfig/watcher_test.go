@@ -28,7 +28,7 @@ import (
 
 const testTimeout = 30 * time.Second
 
-// script is an API server of which the test answers each request by hand.
+// script is a fake API server whose every response comes from the test.
 type script struct {
 	requests chan request
 }
@@ -86,7 +86,7 @@ func (s *script) next(t *testing.T) request {
 		require.Equal(t, []string{"metadata.name=worker"}, r.query["fieldSelector"])
 		return r
 	case <-time.After(testTimeout):
-		t.Fatal("the watcher asks for nothing")
+		t.Fatal("the watcher sent no request")
 		return request{}
 	}
 }
@@ -95,7 +95,7 @@ func (s *script) list(t *testing.T, items ...v2alpha1.CiliumNetworkDriverNodeCon
 	t.Helper()
 	r := s.next(t)
 	require.Nil(t, r.stream, "wanted a list")
-	assert.NotEqual(t, []string{"0"}, r.query["resourceVersion"], "whatever the API server's cache has")
+	assert.NotEqual(t, []string{"0"}, r.query["resourceVersion"], "the list must not be served from a stale cache")
 	r.answer(http.StatusOK, listOf(items))
 }
 
@@ -115,7 +115,7 @@ func (s *script) watch(t *testing.T) chan<- metav1.WatchEvent {
 	return r.stream
 }
 
-// watchAgain answers what follows the end of a watch: a list first if the watch was short.
+// watchAgain answers the requests after a watch closes. After a short watch, the client lists first.
 func (s *script) watchAgain(t *testing.T, items ...v2alpha1.CiliumNetworkDriverNodeConfig) chan<- metav1.WatchEvent {
 	t.Helper()
 	r := s.next(t)
@@ -209,7 +209,7 @@ func requireNoEvent(t *testing.T, watcher *Watcher) {
 	t.Helper()
 	select {
 	case event := <-watcher.Events():
-		t.Fatalf("event nobody asked for: %+v", event.Config)
+		t.Fatalf("unexpected event: %+v", event.Config)
 	default:
 	}
 }
@@ -236,7 +236,7 @@ func TestWatcherFollowsChanges(t *testing.T) {
 	require.Equal(t, types.UID("b"), nextEvent(t, watcher).Config.UID)
 }
 
-func TestWatcherComesBack(t *testing.T) {
+func TestWatcherReconnects(t *testing.T) {
 	server, watcher, logs := startWatcher(t)
 
 	server.list(t, object("a", 1, "7"))
@@ -254,7 +254,7 @@ func TestWatcherComesBack(t *testing.T) {
 	require.Empty(t, logs.String(), "none of this is worth a log")
 }
 
-func TestWatcherWaitsForDefinition(t *testing.T) {
+func TestWatcherWaitsForCRD(t *testing.T) {
 	server, watcher, logs := startWatcher(t)
 
 	for range 5 {
@@ -267,8 +267,8 @@ func TestWatcherWaitsForDefinition(t *testing.T) {
 	require.Equal(t, 1, strings.Count(logs.String(), "level=WARN"), logs.String())
 	require.Contains(t, logs.String(), "ciliumnetworkdrivernodeconfigs.cilium.io")
 
-	// An API server that does not answer, or does not know the resource yet
-	// after a restart, does not take the configuration away.
+	// The configuration survives an API server that refuses requests, or that does not know the CRD yet after a
+	// restart.
 	stream <- change(t, "ERROR", failure(http.StatusGone, metav1.StatusReasonExpired))
 	server.refuse(t, http.StatusNotFound, metav1.StatusReasonNotFound)
 	server.refuse(t, http.StatusForbidden, metav1.StatusReasonForbidden)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package lastlog keeps the last lines of a program's log in memory, for those who ask the program itself.
+// Package lastlog keeps the most recent log lines in memory, so that a program can serve them on request.
 package lastlog
 
 import (
@@ -16,18 +16,18 @@ const (
 	maxLine = 8 << 10
 )
 
-// Ring is the last lines, of a bounded size. Loggers write to it as they do to the log itself.
+// Ring is a fixed-size buffer of the most recent lines. Loggers write to it in addition to the real log.
 type Ring struct {
 	mu   sync.Mutex // guards the fields below
-	data []byte     // grows to its size and is then written over from the oldest byte on
-	next int        // where the next byte goes once data has its size
+	data []byte     // grows to size; after that, the oldest bytes are overwritten
+	next int        // the next write position once data is full
 	size int
 }
 
 // New returns an empty ring of [Size].
 func New() *Ring { return &Ring{size: Size} }
 
-// Write implements [io.Writer]: it keeps a line, which ends in a line end. It never fails.
+// Write implements [io.Writer]. It stores one line, which must end in a newline. It never fails.
 func (r *Ring) Write(line []byte) (int, error) {
 	kept := line
 	if len(kept) > maxLine {
@@ -35,8 +35,8 @@ func (r *Ring) Write(line []byte) (int, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if room := r.size - len(r.data); room > 0 {
-		n := min(room, len(kept))
+	if space := r.size - len(r.data); space > 0 {
+		n := min(space, len(kept))
 		r.data = append(r.data, kept[:n]...)
 		kept = kept[n:]
 	}
@@ -48,7 +48,7 @@ func (r *Ring) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Lines returns the lines that are still there as a whole, the oldest first.
+// Lines returns the complete lines in the buffer, oldest first.
 func (r *Ring) Lines() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -56,6 +56,6 @@ func (r *Ring) Lines() []byte {
 		return bytes.Clone(r.data)
 	}
 	all := append(bytes.Clone(r.data[r.next:]), r.data[:r.next]...)
-	_, whole, _ := bytes.Cut(all, []byte("\n")) // the first one has lost its beginning, or a byte before it had its end
+	_, whole, _ := bytes.Cut(all, []byte("\n")) // the first line may be partly overwritten
 	return whole
 }

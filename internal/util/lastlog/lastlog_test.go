@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestRing: of lines of any length the last ones are there, each as a whole, within the size.
+// The ring holds the most recent complete lines, of any length, within its size.
 func TestRing(t *testing.T) {
 	for _, size := range []int{40, 41, 64, 1000} {
 		r := &Ring{size: size}
@@ -36,7 +36,7 @@ func TestRing(t *testing.T) {
 	}
 }
 
-// TestLongLine: a line that is too long does not push all others out.
+// An overlong line does not push out all other lines.
 func TestLongLine(t *testing.T) {
 	r := New()
 	_, _ = r.Write([]byte("before\n"))

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package logonce tells which of the problems that a loop meets are worth a line in the log. A problem is logged when it
-// begins and when it becomes another one, not with every round while it lasts.
+// Package logonce keeps a retry loop from flooding the log. A problem is logged when it first appears or changes, not
+// in every iteration.
 package logonce
 
 import (
@@ -10,14 +10,13 @@ import (
 	"sync"
 )
 
-// Problems are those that a loop met in its last round, told apart by their keys. The zero value has none.
+// Problems remembers the problems of a loop's last iteration by key. The zero value has none.
 type Problems[K comparable] struct {
 	mu    sync.Mutex // guards known
 	known map[K]struct{}
 }
 
-// Replace notes the problems of a round in place of those of the round before, and returns those that are new, in their
-// order.
+// Replace replaces the previous iteration's problems with keys, and returns the new ones in the given order.
 func (p *Problems[K]) Replace(keys ...K) (fresh []K) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -34,8 +33,7 @@ func (p *Problems[K]) Replace(keys ...K) (fresh []K) {
 	return fresh
 }
 
-// Level notes a round with one problem, and returns the level to log it at: the given one when it is new, else
-// [slog.LevelDebug].
+// Level records an iteration with one problem. It returns level if the problem is new, and [slog.LevelDebug] otherwise.
 func (p *Problems[K]) Level(key K, level slog.Level) slog.Level {
 	if len(p.Replace(key)) == 0 {
 		return slog.LevelDebug
@@ -43,7 +41,7 @@ func (p *Problems[K]) Level(key K, level slog.Level) slog.Level {
 	return level
 }
 
-// Solved notes a round without problems, and returns whether the round before had any.
+// Solved records an iteration without problems, and reports whether the previous iteration had any.
 func (p *Problems[K]) Solved() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,9 +14,9 @@ func TestProblems(t *testing.T) {
 	var p Problems[string]
 	require.False(t, p.Solved(), "nothing was wrong")
 	require.Equal(t, []string{"b", "a"}, p.Replace("b", "a", "b"))
-	require.Empty(t, p.Replace("a", "b"), "they last")
+	require.Empty(t, p.Replace("a", "b"), "the problems persist")
 	require.Equal(t, []string{"c"}, p.Replace("a", "c"))
-	require.Equal(t, []string{"b"}, p.Replace("b"), "it was over for a round")
+	require.Equal(t, []string{"b"}, p.Replace("b"), "b was absent for one iteration")
 	require.True(t, p.Solved())
 	require.False(t, p.Solved())
 	require.Equal(t, []string{"b"}, p.Replace("b"), "it is back")

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package pause lets loops wait between two rounds, and end without finishing the wait.
+// Package pause provides a sleep that a context can interrupt.
 package pause
 
 import (
@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// For waits for the duration and returns true, or returns false as soon as the context has ended.
+// For sleeps for d and returns true. It returns false as soon as the context is done.
 func For(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

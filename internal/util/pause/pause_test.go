@@ -21,6 +21,6 @@ func TestFor(t *testing.T) {
 		time.AfterFunc(time.Second, cancel)
 		require.False(t, For(ctx, time.Minute))
 		require.Equal(t, time.Minute+time.Second, time.Since(start))
-		require.False(t, For(ctx, 0), "an ended context counts more than an ended wait")
+		require.False(t, For(ctx, 0), "a canceled context takes precedence over an expired timer")
 	})
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package statedir keeps small files that outlive the process in a directory that nobody else may write to. A file is
-// there as a whole or not at all, whenever process or machine stop, and what else may be found by its name is no file.
+// Package statedir stores small state files in a directory that only its owner can write to. A write is atomic and
+// durable, even if the process or the machine stops. Reads refuse anything but a regular file.
 package statedir
 
 import (
@@ -14,20 +14,22 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/util/atomicfile"
 )
 
-// ErrNotFile is wrapped by errors about something by the file's name that is not a regular file.
+// ErrNotFile is wrapped by the error for a path that is not a regular file.
 var ErrNotFile = errors.New("not a regular file")
 
-// Make makes the directory if it is not there, for its owner alone, and refuses one that others may write to: what is
-// found there decides what happens to network interfaces.
+// Make creates the directory with mode 0700 if it does not exist. It refuses a directory that other users can write to,
+// because the files in it decide what happens to network interfaces.
 func Make(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the state directory: %w", err)
+		return fmt.Errorf("create the state directory: %w", err)
 	}
 	var st unix.Stat_t
 	if err := unix.Lstat(dir, &st); err != nil {
-		return fmt.Errorf("look at the state directory: %w", err)
+		return fmt.Errorf("stat the state directory: %w", err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR || int(st.Uid) != os.Geteuid() || st.Mode&0o022 != 0 {
 		return fmt.Errorf("%s has mode %#o and owner %d: needed is a directory of user %d that nobody else may write to", dir, st.Mode, st.Uid, os.Geteuid())
@@ -35,8 +37,8 @@ func Make(dir string) error {
 	return nil
 }
 
-// Read reads at most limit bytes of the file. Anything but a regular file must neither lead elsewhere nor block; it is an
-// error that wraps [ErrNotFile].
+// Read reads at most limit bytes of the file. It does not follow a symbolic link or block on a FIFO: for anything but a
+// regular file, the error wraps [ErrNotFile].
 func Read(path string, limit int64) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if errors.Is(err, unix.ELOOP) {
@@ -54,36 +56,18 @@ func Read(path string, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, limit))
 }
 
-// Temp is where the content of the file is written before it gets the file's name.
+// Temp returns the path of the temporary file that [Write] renames to path.
 func Temp(path string) string {
 	return filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".tmp")
 }
 
-// Write makes data the content of the file, and returns when that is durable. Nobody else may write the same file at
-// the time.
+// Write replaces the file's content and returns once it is durable. The caller must not write the same file
+// concurrently.
 func Write(path string, data []byte) error {
-	tmp := Temp(path)
-	err := writeSynced(tmp, data)
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		_ = os.Remove(tmp)
-		return err
-	}
-	return sync(filepath.Dir(path))
+	return atomicfile.Write(path, data, 0o600, atomicfile.Durable(), atomicfile.TempPath(Temp(path)))
 }
 
-func writeSynced(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
-// Remove removes the file, if there is one, and what a writer of it that was killed has left.
+// Remove removes the file if it exists, and any temporary file that a killed writer left.
 func Remove(path string) error {
 	var removed bool
 	for _, path := range []string{path, Temp(path)} {
@@ -96,14 +80,5 @@ func Remove(path string) error {
 	if !removed {
 		return nil
 	}
-	return sync(filepath.Dir(path))
-}
-
-// sync makes names that were added to the directory or removed last.
-func sync(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return atomicfile.SyncDir(filepath.Dir(path))
 }

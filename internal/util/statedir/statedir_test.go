@@ -37,7 +37,7 @@ func TestFiles(t *testing.T) {
 	require.Empty(t, entries)
 }
 
-// A write that fails leaves what was there.
+// A failed write keeps the old content.
 func TestFailedWrite(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x")
 	require.NoError(t, Write(path, []byte("first")))

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package truncate makes texts fit the limits of the Kubernetes API.
+// Package truncate shortens strings to fit the limits of the Kubernetes API.
 package truncate
 
 import (
@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// UTF8 returns the beginning of the text, at most limit bytes of it and cut between two characters. Bytes that are no
-// UTF-8, which names from the kernel may have, become question marks.
+// UTF8 returns at most the first limit bytes of text, without splitting a character. Invalid UTF-8, which names from
+// the kernel can contain, is replaced by question marks.
 func UTF8(text string, limit int) string {
 	text = strings.ToValidUTF8(text, "?")
 	if len(text) <= limit {

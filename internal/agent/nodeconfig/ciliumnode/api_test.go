@@ -30,7 +30,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// account is whom the agent is for the API server, with the rights in install/kubernetes and no other.
+// account is the agent's service account, which has only the RBAC permissions from install/kubernetes.
 const account = "system:serviceaccount:kube-system:cilium-network-driver"
 
 // counter counts the writes of a client.
@@ -124,7 +124,7 @@ func TestAPI(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	// It waits for the definition, and makes the node's own object only.
+	// The publisher waits for the CRD, and creates only its own node's object.
 	node := makeNode("worker")
 	makeNode("another")
 	_, stop := start()
@@ -135,7 +135,7 @@ func TestAPI(t *testing.T) {
 	eventually("map[a:1 b:2]", node)
 	require.Equal(t, "none", read("another"))
 
-	// It follows the Node's labels; someone else's labels stay; a drift is put right; a lost object comes back.
+	// The publisher follows the Node's labels, keeps other labels, corrects drift and recreates a deleted object.
 	patch("node", `{"metadata":{"labels":{"a":null,"b":"3","c":"4"}}}`)
 	eventually("map[b:3 c:4]", node)
 	patch("ciliumnode", `{"metadata":{"labels":{"theirs":"5","b":"9"}}}`)
@@ -144,8 +144,8 @@ func TestAPI(t *testing.T) {
 	eventually("map[b:3 c:4]", node)
 	stop()
 
-	// A start with nothing to do writes nothing: the first write is for the label that comes next. Labels that went
-	// while it was away go.
+	// A restart without changes writes nothing, so the first write is for the next label. Labels that were removed
+	// while the agent was down are removed.
 	writes, stop := start()
 	patch("node", `{"metadata":{"labels":{"d":"6"}}}`)
 	eventually("map[b:3 c:4 d:6]", node)
@@ -155,7 +155,7 @@ func TestAPI(t *testing.T) {
 	_, stop = start()
 	eventually("map[b:3 d:6]", node)
 
-	// A Node that is made again owns it.
+	// A recreated Node becomes the owner.
 	require.NoError(t, client.Resource(nodes).Delete(t.Context(), "worker", metav1.DeleteOptions{}))
 	node = makeNode("worker")
 	eventually("map[a:1 b:2]", node)

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package ciliumnode makes the CiliumNode of the agent's own node and keeps its labels like those of the Node, for
-// clusters in which no Cilium does that. The operator selects nodes by these labels.
+// Package ciliumnode creates the CiliumNode of the agent's node and copies the Node's labels to it, for clusters
+// without Cilium. The operator selects nodes by these labels.
 //
-// It watches the two objects of the node's name and no other, metadata only. A change is one server-side apply, which
-// makes an object that is missing, removes labels that were set here before, and leaves those of others alone. With the
-// Node the CiliumNode goes, since it is owned by it.
+// The package watches only the metadata of these two objects. Each change is one server-side apply, which creates a
+// missing object, removes labels that the agent set earlier, and keeps labels that others set. The Node owns the
+// CiliumNode, so both are deleted together.
 package ciliumnode
 
 import (
@@ -32,10 +32,11 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
-// fieldManager is on record for the fields that are set here.
+// fieldManager owns the fields that this package sets.
 const fieldManager = "cilium-network-driver-agent"
 
 // retry is the delay after a write that failed.
@@ -46,7 +47,7 @@ var (
 	ciliumNodes = v2alpha1.CiliumNodeGroupVersion.WithResource(v2alpha1.CiliumNodeResource)
 )
 
-// Publisher keeps the CiliumNode of one node.
+// Publisher maintains the CiliumNode of one node.
 type Publisher struct {
 	log    *slog.Logger
 	client metadata.Interface
@@ -54,28 +55,28 @@ type Publisher struct {
 	// applied is what was applied last; it belongs to Run.
 	applied *metav1.PartialObjectMetadata
 
-	mu        sync.Mutex    // guards the fields below
-	changed   chan struct{} // closed and made anew when one of them changes
+	mu        sync.Mutex       // guards the fields below
+	changed   watchable.Signal // notified when node or published changes
 	node      followed
 	published followed
 }
 
-// followed is an object as far as it is known.
+// followed is the last known state of a watched object.
 type followed struct {
 	object *metav1.PartialObjectMetadata // nil for none
-	events uint64                        // what the watch has told so far
+	events uint64                        // number of watch events so far
 }
 
-// NewPublisher returns a publisher for the node of a name that does nothing until Run.
+// NewPublisher returns a publisher for the named node. It does nothing until Run.
 func NewPublisher(log *slog.Logger, config *rest.Config, name string) (*Publisher, error) {
 	api, err := metadata.NewForConfig(config)
 	if err != nil {
 		return nil, fmt.Errorf("metadata client: %w", err)
 	}
-	return &Publisher{log: log.With("ciliumNode", name), client: api, name: name, changed: make(chan struct{})}, nil
+	return &Publisher{log: log.With("ciliumNode", name), client: api, name: name}, nil
 }
 
-// Run publishes until ctx ends. It is a job for Hive.
+// Run publishes until ctx is done. It is a Hive job.
 func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 	var following sync.WaitGroup
 	defer following.Wait()
@@ -88,7 +89,7 @@ func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 	var failing logonce.Problems[metav1.StatusReason]
 	for {
 		p.mu.Lock()
-		node, published, changed := p.node, p.published, p.changed
+		node, published, changed := p.node, p.published, p.changed.Changed()
 		p.mu.Unlock()
 		var again <-chan time.Time
 		if node.events > 0 && published.events > 0 {
@@ -96,7 +97,7 @@ func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 				delay := backoff.Step()
 				again = time.After(delay)
 				level := failing.Level(apierrors.ReasonForError(err), slog.LevelWarn)
-				p.log.Log(ctx, level, "CiliumNode cannot be written, trying again", "error", err, "retryAfter", delay.Round(time.Second))
+				p.log.Log(ctx, level, "Cannot write the CiliumNode, retrying", "error", err, "retryAfter", delay.Round(time.Second))
 				health.Degraded("CiliumNode cannot be written", err)
 			} else {
 				backoff = retry
@@ -113,7 +114,7 @@ func (p *Publisher) Run(ctx context.Context, health cell.Health) error {
 	}
 }
 
-// follow keeps what is known of the object of the node's name until the context ends.
+// follow watches the object that is named after the node, and updates known until the context is done.
 func (p *Publisher) follow(ctx context.Context, health cell.Health, what string, resource schema.GroupVersionResource, known *followed) {
 	defer health.Close()
 	c := p.client.Resource(resource)
@@ -127,17 +128,16 @@ func (p *Publisher) follow(ctx context.Context, health cell.Health, what string,
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			*known = followed{object: object, events: known.events + 1}
-			close(p.changed)
-			p.changed = make(chan struct{})
+			p.changed.Notify()
 		},
 	}
 	_ = follower.Run(ctx, health)
 }
 
-// publish applies what the CiliumNode should be, unless it is so.
+// publish applies the desired CiliumNode, unless it is already up to date.
 func (p *Publisher) publish(ctx context.Context, node *metav1.PartialObjectMetadata, published followed) error {
 	if node == nil {
-		return nil // the CiliumNode goes with the Node
+		return nil // the garbage collector deletes the CiliumNode with its Node
 	}
 	want := &metav1.PartialObjectMetadata{
 		TypeMeta: metav1.TypeMeta{APIVersion: v2alpha1.CiliumNodeGroupVersion.String(), Kind: v2alpha1.CiliumNodeKind},
@@ -161,18 +161,18 @@ func (p *Publisher) publish(ctx context.Context, node *metav1.PartialObjectMetad
 	if err != nil {
 		return fmt.Errorf("apply %s %s: %w", v2alpha1.CiliumNodeKind, p.name, err)
 	}
-	p.log.Info("CiliumNode has the labels of the node", "labels", len(want.Labels))
+	p.log.Info("Copied the Node's labels to the CiliumNode", "labels", len(want.Labels))
 	p.applied = want
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.published.events == published.events {
-		p.published.object = answer // which is newer than what the watch has told so far
+		p.published.object = answer // newer than the last watch event
 	}
 	return nil
 }
 
-// isPublished says whether the CiliumNode is as wanted. Labels that it has beside these may be left from an earlier run
-// or be someone else's; only an apply can tell, and one is enough.
+// isPublished reports whether the CiliumNode is up to date. Extra labels may be left from a previous run or belong to
+// someone else. Only an apply can tell which, and one apply is enough.
 func (p *Publisher) isPublished(want, published *metav1.PartialObjectMetadata) bool {
 	if published == nil {
 		return false
