@@ -3,7 +3,7 @@
 
 # Adapt: the VLAN and the resource name (example.com/vf).
 #
-# A pod that requests a VF through a resource limit, as with a device plugin. This needs Kubernetes 1.37 or later.
+# A pod that requests a VF through a resource limit, as with a device plugin. This needs Kubernetes 1.36 or later.
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:

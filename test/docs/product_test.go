@@ -28,6 +28,8 @@ type product struct {
 	texts []string
 	// identifiers holds all Go identifiers.
 	identifiers map[string]bool
+	// untaggedFields holds the exported struct fields that JSON output, such as a StateDB table, shows by their Go name.
+	untaggedFields map[string]bool
 }
 
 // readProduct parses the programs' code. It finds flags, metrics and reasons by the form of their declarations, so the
@@ -49,7 +51,7 @@ func readProduct(t *testing.T) *product {
 func newProduct() *product {
 	return &product{
 		flags: map[string]string{}, metrics: map[string]string{}, reasons: map[string]string{},
-		identifiers: map[string]bool{},
+		identifiers: map[string]bool{}, untaggedFields: map[string]bool{},
 	}
 }
 
@@ -103,6 +105,12 @@ func (p *product) add(path string, file *ast.File) {
 		switch node := node.(type) {
 		case *ast.Ident:
 			p.identifiers[node.Name] = true
+		case *ast.StructType:
+			for _, field := range node.Fields.List {
+				if field.Tag == nil && len(field.Names) == 1 && field.Names[0].IsExported() {
+					p.untaggedFields[field.Names[0].Name] = true
+				}
+			}
 		case *ast.ValueSpec:
 			for i, value := range node.Values {
 				constants[node.Names[i].Name] = value

@@ -30,7 +30,7 @@ var foreignNames = strings.Fields(`
 	--reuse-values --shell-sock-path
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox
 	addSourceHints max_tx_rate vlanQoS bpf.vlanBypass cleanState
-	bnxt_re mlx5_ib spc_t
+	bnxt_re ib_umad mlx5_ib spc_t
 `)
 
 // uncheckedPages are generated from the code, describe earlier releases, or describe the test cluster.
@@ -188,7 +188,7 @@ func (v *vocabulary) checkSpan(span string, forContributors bool) error {
 	last := path[len(path)-1]
 	switch {
 	case plainWord.MatchString(name), fileName.MatchString(name), slices.Contains(foreignNames, name):
-	case v.fields.contains(path), v.words[name], v.metrics[name] != "":
+	case v.fields.contains(path), v.words[name], v.untaggedFields[name], v.metrics[name] != "":
 	case len(path) > 1 && strings.Contains(v.text, name): // a domain name, for example
 	case forContributors && (v.identifiers[last] || strings.Contains(v.testCode, "func "+last+"(")):
 	default:
