@@ -51,7 +51,8 @@ func TestAPIDocs(t *testing.T) {
 	kubectl := func(stdin string, args ...string) error {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		cmd := exec.CommandContext(ctx, filepath.Join(bin, "kubectl"), append([]string{"--kubeconfig", server.Kubeconfig()}, args...)...)
+		cmd := exec.CommandContext(ctx, filepath.Join(bin, "kubectl"),
+			append([]string{"--kubeconfig", server.Kubeconfig()}, args...)...)
 		cmd.Dir, cmd.Stdin = root, strings.NewReader(stdin)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("kubectl %v: %w: %s", args, err, out)
@@ -64,13 +65,14 @@ func TestAPIDocs(t *testing.T) {
 		if namespace != "default" {
 			require.NoError(t, kubectl("", "create", "namespace", namespace))
 		}
-		require.NoError(t, kubectl("", "create", "serviceaccount", "default", "-n", namespace), "pods need this account, and no controller runs here")
+		require.NoError(t, kubectl("", "create", "serviceaccount", "default", "-n", namespace),
+			"pods need this account, and no controller runs here")
 	}
 	check := func(objects string) error {
 		return kubectl(objects, "apply", "--server-side", "--dry-run=server", "--validate=strict", "-f", "-")
 	}
-	require.ErrorContains(t, check("apiVersion: resource.k8s.io/v1\nkind: DeviceClass\nmetadata: {name: x}\nspec: {selektors: []}\n"),
-		"selektors", "the server must reject an unknown field")
+	const misspelled = "apiVersion: resource.k8s.io/v1\nkind: DeviceClass\nmetadata: {name: x}\nspec: {selektors: []}\n"
+	require.ErrorContains(t, check(misspelled), "selektors", "the server must reject an unknown field")
 
 	for _, b := range yamlBlocks(t, "") {
 		require.NoError(t, check(b.Text), b)

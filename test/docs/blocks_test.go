@@ -35,7 +35,8 @@ func repository(t *testing.T, readme string) string {
 }
 
 func TestBlocks(t *testing.T) {
-	blocks, err := Blocks(repository(t, "# A\n\n```sh node\nls\n\n    ls -l\n```\n\n1. In a list:\n\n   ```yaml\n   a: 1\n   ```\n\n~~~~\n```\n~~~~\n\n```text\n```\n"))
+	blocks, err := Blocks(repository(t, "# A\n\n```sh node\nls\n\n    ls -l\n```\n\n1. In a list:\n\n"+
+		"   ```yaml\n   a: 1\n   ```\n\n~~~~\n```\n~~~~\n\n```text\n```\n"))
 	require.NoError(t, err)
 	require.Equal(t, []Block{
 		{File: "README.md", Line: 3, Lang: "sh", Mark: "node", Text: "ls\n\n    ls -l\n"},
@@ -136,7 +137,8 @@ func TestNetworks(t *testing.T) {
 		network, err := libcni.NetworkConfFromBytes([]byte(nad.Spec.Config))
 		require.NoError(t, err, object)
 		require.Equal(t, nad.Metadata.Name, network.Name, "the object and its CNI network must have the same name")
-		require.Equal(t, "amd-host-device", network.Plugins[0].Network.Type, "Multus passes the PCI address to the first plugin")
+		require.Equal(t, "amd-host-device", network.Plugins[0].Network.Type,
+			"Multus passes the PCI address to the first plugin")
 		seen++
 	}
 	require.Equal(t, 5, seen)

@@ -78,7 +78,8 @@ func TestAnchor(t *testing.T) {
 }
 
 func TestReadPage(t *testing.T) {
-	p, err := readPage("a.md", "# A\n\n[One\nhere](b.md), `[no](c.md)`, [`two`](d.md#e)\n\n```text\n# B\n[no](f.md)\n```\n\n## A\n")
+	p, err := readPage("a.md",
+		"# A\n\n[One\nhere](b.md), `[no](c.md)`, [`two`](d.md#e)\n\n```text\n# B\n[no](f.md)\n```\n\n## A\n")
 	require.NoError(t, err)
 	require.Equal(t, []link{{4, "b.md"}, {4, "d.md#e"}}, p.links())
 	require.Equal(t, map[string]bool{"a": true, "a-1": true}, p.anchors())
