@@ -5,52 +5,59 @@ SHELL := /bin/bash
 GO ?= go
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo unknown)
 
-# One set of flags for everything but the race detector and the agent, the lab's Kubernetes included, so that each package is compiled
-# once.
+# All builds, including the lab's Kubernetes, use one set of flags, so that each package is compiled once. The
+# exceptions are the race detector and the released agent.
 export CGO_ENABLED := 0
-# grpcnotrace leaves out the debug pages of grpc, and with them what keeps the linker from removing unused code.
+# grpcnotrace omits the debug pages of gRPC, whose templates keep the linker from removing unused code.
 export GOFLAGS := $(GOFLAGS) -trimpath -tags=grpcnotrace
 GOBUILD := $(GO) build -ldflags "-s -w -funcalign 16 -X github.com/cilium/networkdriver/pkg/version.Version=$(VERSION)"
-# The agent is on every node, waits for others nearly always, and most of its memory is its own code: that is a tenth less without inlining in
-# libraries, but for those that compute. Our own packages need it: their crash points vanish by it.
-# So do os and netlink: without it each read from a netlink socket has its 64 KiB on the heap, three quarters of all that the agent allocates.
+# The agent runs on every node, is idle most of the time, and its code is most of its memory. SMALL turns off inlining
+# in libraries, which makes the code a tenth smaller. INLINED are the exceptions: libraries that compute; our own
+# packages, where inlining removes the crash points; and os and netlink, which would otherwise allocate 64 KiB on the
+# heap for each read from a netlink socket.
 INLINED := runtime/... internal/... crypto/... sync/... math/... encoding/binary os github.com/vishvananda/netlink/... github.com/cilium/networkdriver/...
 SMALL := -gcflags=all=-l $(patsubst %,-gcflags=%=,$(INLINED))
-# $(call programs,FLAGS) builds them all.
+# $(call programs,FLAGS) builds all programs.
 programs = $(GOBUILD) $(1) $(SMALL) ./cmd/cilium-agent && $(GOBUILD) $(1) $(filter-out %/cilium-agent,$(wildcard ./cmd/*))
-# What go vet says of all packages is asked for once, by lint.
+# make lint runs go vet once for all packages.
 GOTEST := $(GO) test -vet=off
 LAB := bin/lab
+SUITE := bin/suite
 HELM := bin/helm
 NODES ?= 1
 FUZZTIME ?= 1m
 CRASH ?= 50x20
 STEPS ?= 1000000
-E2E_FLAGS ?= -skip ^TestLong
+BASE ?= origin/main
+SHARD ?= 1/1
 CHART := install/helm/cilium-network-driver
 CILIUMNODE := install/kubernetes/ciliumnode-crd.yaml
-# Where make generate writes.
+# GENERATED are the paths that make generate writes to.
 GENERATED := api $(CHART)/files Documentation/api.md
-# The images' tag is the chart's unless another is given.
+# The image tag defaults to the chart's appVersion.
 IMAGE_TAG ?= $(shell sed -n 's/^appVersion: //p' $(CHART)/Chart.yaml)
 IMAGE_ARCHS ?= amd64 arm64
 IMAGES := _out/images
-# What the kubectl plugin is built for.
 NDEV_PLATFORMS ?= linux/amd64 linux/arm64
 NDEV := _out/kubectl-ndev
 RELEASE := _out/release
 RELEASE_PROGRAMS := _out/release-programs
-# Where compiled packages are kept.
+# RELEASE_CACHE is the Go build cache for a release.
 RELEASE_CACHE ?= $(shell $(GO) env GOCACHE)
 LAST_RELEASE := _out/last-release
 FAULTS := _out/faults
-# The packages with unit tests.
-UNIT := ./api/... ./cmd/... ./internal/... ./operator/... ./pkg/... ./test/benchlab ./test/faults ./test/lab/... ./test/nodestate ./test/versions
-# The packages with tests against a real API server, which are named TestAPI. The chart's are in the module of the tools.
-API := ./api/v2alpha1 ./cmd/cilium-operator ./operator/pkg/networkdriver/config ./operator/pkg/networkdriver/networks ./internal/agent/nodeconfig/ciliumnode ./internal/agent/dra \
-	./pkg/ndev ./pkg/networkdriver/claims ./internal/agent/ipam ./internal/agent/nodeconfig ./test/docs ./test/lab
-# What is fuzzed, as package/target.
+# UNIT are the packages with unit tests.
+UNIT := ./api/... ./cmd/... ./internal/... ./operator/... ./pkg/... \
+	./test/benchlab ./test/faults ./test/lab/... ./test/nodestate ./test/suite ./test/versions
+# COMPAT_TOOLS are the compatibility checks in the module of the tools.
+COMPAT_TOOLS := ./compat/... ./crdcompat
+# API are the packages of the main module with tests against a real API server. Such tests are named TestAPI...
+API = $(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestAPI' ./api ./cmd ./internal ./operator ./pkg ./test)))
+# FUZZ are the fuzz targets, as package/target.
 FUZZ = $(shell grep -r --include='*_test.go' '^func Fuzz' internal pkg | sed -E 's,[^/]*:func (\w+).*,\1,')
+# As root, a test that would be skipped for lack of privileges or of a browser fails instead.
+IF_ROOT = $(shell [ $$(id -u) = 0 ] && echo privileged,browser)
+COMMA := ,
 
 .PHONY: all
 all: build
@@ -59,7 +66,7 @@ all: build
 build: ## Build the programs into bin/.
 	$(call programs,-o bin/)
 
-# Without what Go itself finds out about the repository, which it does not in every kind of checkout: the version says it.
+# Go cannot read version control information in every kind of checkout, so VERSION alone identifies the build.
 .PHONY: programs
 programs: ## Build the programs for each architecture, into _out/images.
 	@for arch in $(IMAGE_ARCHS); do \
@@ -79,11 +86,11 @@ kubectl-ndev: bin/release ## Pack the kubectl plugin ndev for each of NDEV_PLATF
 	done
 	@bin/release ndev --version $(VERSION) --dir $(NDEV)
 
-# The processors that the programs are for are said here, so that whoever builds has no say in it.
+# The CPU levels are fixed, so that a release does not depend on the environment of the builder.
 .PHONY: release
 release: export GOAMD64 = v1
 release: export GOARM64 = v8.0
-release: bin/images bin/release ## Make the release VERSION of what is committed, for each architecture, in _out/release.
+release: bin/images bin/release ## Build release VERSION from the current commit, for each architecture, in _out/release.
 	@bin/release check --version "$(VERSION)"
 	@rm -rf $(RELEASE) $(RELEASE_PROGRAMS) && mkdir -p $(RELEASE)
 	@GOCACHE="$(RELEASE_CACHE)" $(MAKE) --no-print-directory programs VERSION=v$(VERSION) IMAGES=$(RELEASE_PROGRAMS)
@@ -92,9 +99,9 @@ release: bin/images bin/release ## Make the release VERSION of what is committed
 	@bin/release pack --version $(VERSION) --programs $(RELEASE_PROGRAMS) --dir $(RELEASE)
 	@cat $(RELEASE)/SHA256SUMS
 
-# In a clone elsewhere and with all compiled anew: what the release is must depend on neither.
+# The second build uses another directory and an empty cache, because a release must depend on neither.
 .PHONY: check-release
-check-release: release ## Make the release VERSION again, elsewhere and from nothing, and compare. Up to an hour; not part of make test.
+check-release: release ## Build release VERSION a second time and compare the checksums. Takes up to an hour.
 	@set -e; again=$$(mktemp -d); trap 'rm -rf $$again' EXIT; git clone -q . $$again/clone; \
 		$(MAKE) --no-print-directory -C $$again/clone release VERSION=$(VERSION) RELEASE_CACHE=$$again/cache >/dev/null; \
 		diff $(RELEASE)/SHA256SUMS $$again/clone/$(RELEASE)/SHA256SUMS; \
@@ -102,17 +109,20 @@ check-release: release ## Make the release VERSION again, elsewhere and from not
 
 $(LAB): FORCE
 	@$(GOBUILD) -o $@ ./test/lab/cmd/lab
+$(SUITE): FORCE
+	@$(GOBUILD) -o $@ ./test/suite
 FORCE:
 
-# Tools have a module of their own, so that an application that imports the driver requires none of them. They are built and
-# run, not called by `go tool`, which passes over GOFLAGS and so compiles all that they import once more.
-TOOLS := bin/controller-gen bin/crd-ref-docs $(HELM) bin/images bin/lint bin/release
+# The tools have their own module, so that an application that imports the driver does not depend on them. They are not
+# run with `go tool`, which ignores GOFLAGS and so compiles their dependencies a second time.
+TOOLS := bin/controller-gen bin/crd-ref-docs $(HELM) bin/images bin/lint bin/release bin/words
 bin/controller-gen: TOOL := sigs.k8s.io/controller-tools/cmd/controller-gen
 bin/crd-ref-docs: TOOL := github.com/elastic/crd-ref-docs
 $(HELM): TOOL := helm.sh/helm/v4/cmd/helm
 bin/images: TOOL := ./images
 bin/lint: TOOL := ./lint
 bin/release: TOOL := ./release
+bin/words: TOOL := ./lint/words
 $(TOOLS): FORCE
 	@cd tools && $(GO) build -buildvcs=false -ldflags "-s -w" -o ../$@ $(TOOL)
 
@@ -121,23 +131,33 @@ setup: ## Check for the few Debian packages that building and testing need, and 
 	@./test/setup.sh
 
 .PHONY: setup-browser
-setup-browser: ## The same, and the browser for the tests of the map, 64 MB.
+setup-browser: ## Like setup, and install the browser for the tests of the device map (64 MB).
 	@./test/setup.sh browser
 
 .PHONY: test
-test: setup-browser lint check-generate test-fuzz-brief test-integration ## Run every test, as CI does.
-	.ci/meanwhile '$(MAKE) compile-race compile-turn' $(MAKE) test-e2e test-faults-short
-	$(MAKE) test-unit test-matrix-turn
+test: ## Run the standard checks, cheapest first, up to the main job on one emulated node. Needs root.
+	@test/steps.sh setup-browser lint check-generate test-compat test-unit test-simulation-short test-integration test-main-job
+
+.PHONY: test-changed
+test-changed: $(SUITE) ## Run the race detector on the packages changed since BASE (origin/main), and the areas that they touch.
+	@steps=$$($(SUITE) changed "$(BASE)") && xargs -r -d '\n' test/steps.sh <<<"$$steps"
+
+.PHONY: test-all
+test-all: $(SUITE) ## Run every test except the whole fault matrix. Takes hours; SHARD=i/n runs one of n shares.
+	@steps=$$($(SUITE) shard "$(SHARD)") && xargs -r -d '\n' test/steps.sh <<<"$$steps"
 
 .PHONY: lint
-lint: bin/lint ## gofmt, what go vet and staticcheck find, licence headers.
-	@fmt=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$fmt" ]; then echo "gofmt would change:"; echo "$$fmt"; exit 1; fi
-	@missing=$$(git ls-files '*.go' | xargs grep -L 'SPDX-License-Identifier: Apache-2.0'); if [ -n "$$missing" ]; then echo "no SPDX header:"; echo "$$missing"; exit 1; fi
+lint: bin/lint bin/words ## Check formatting, licence headers and wording, and run go vet and staticcheck.
+	@set -e; files=$$(git ls-files '*.go'); \
+		fmt=$$(gofmt -l $$files); if [ -n "$$fmt" ]; then echo "gofmt would change:"; echo "$$fmt"; exit 1; fi; \
+		missing=$$(grep -L 'SPDX-License-Identifier: Apache-2.0' $$files || true); \
+		if [ -n "$$missing" ]; then echo "no SPDX header:"; echo "$$missing"; exit 1; fi
+	@git ls-files -z | xargs -0 bin/words
 	bin/lint ./...
 	cd tools && ../bin/lint ./...
 
 .PHONY: generate
-generate: bin/controller-gen bin/crd-ref-docs ## Generate deepcopy functions, CRDs and their page in Documentation from the API types, and the chart's copies of the CRDs.
+generate: bin/controller-gen bin/crd-ref-docs ## Generate deepcopy functions, CRDs, the API page and the chart's copies of the CRDs.
 	bin/controller-gen object:headerFile=api/boilerplate.go.txt paths=./api/v2alpha1
 	bin/controller-gen crd paths=./api/v2alpha1 output:crd:dir=./api/crds
 	cp api/crds/*.yaml $(CHART)/files/crds/
@@ -145,9 +165,14 @@ generate: bin/controller-gen bin/crd-ref-docs ## Generate deepcopy functions, CR
 		--source-path api/v2alpha1 --output-path Documentation/api.md --log-level ERROR
 	$(if $(wildcard $(CILIUMNODE)),cp $(CILIUMNODE) $(CHART)/files/)
 
+# The check compares with a copy and not with git, so it also works with uncommitted changes and in a source archive.
 .PHONY: check-generate
-check-generate: generate ## Fail when generated files are not up to date.
-	@diff=$$(git status --porcelain -- $(GENERATED)); if [ -n "$$diff" ]; then echo "make generate changed files that are not committed:"; echo "$$diff"; git diff -- $(GENERATED) | head -50; exit 1; fi
+check-generate: ## Fail if make generate changes a file.
+	@set -e; before=$$(mktemp -d); trap 'rm -rf $$before' EXIT; cp -r --parents $(GENERATED) $$before; \
+		$(MAKE) --no-print-directory generate; \
+		for path in $(GENERATED); do \
+			diff -ru $$before/$$path $$path || { echo "$$path was out of date: commit what make generate wrote"; exit 1; }; \
+		done
 
 # They are part of the commit that is released, so that a clean clone has what its own release must not break.
 .PHONY: release-crds
@@ -158,96 +183,134 @@ release-crds: ## Keep the CRDs as those of release VERSION, which no later one m
 	cd tools && $(GOTEST) -count=1 ./crdcompat
 
 .PHONY: golden
-golden: ## Write what the chart renders to its golden files, and its values to Documentation, after a wanted change.
+golden: ## Update the chart's golden files and the page of Helm values after an intended change.
 	cd tools && $(GOTEST) ./chart -update
 
-# The tools' tests read files of the other module, and a result that go test keeps counts for changes in its own alone.
-.PHONY: test-unit
-test-unit: export NETWORKDRIVER_REQUIRE = $(shell [ $$(id -u) = 0 ] && echo privileged,browser)
-test-unit: ## Unit, cell and privileged tests, with the race detector but for the simulation, the pages' and the tools'. Privileged ones run as root.
-	CGO_ENABLED=1 $(GOTEST) $(RACE) $(UNIT)
-	$(GOTEST) ./test/simulation ./test/docs
-	cd tools && $(GOTEST) -count=1 ./...
+# The tests of the tools read files of the main module, which Go's test cache does not track. They run with -count=1.
+.PHONY: test-compat
+test-compat: ## Check that the API, flags, Helm values, metrics, CRDs and stored formats of the last release still work.
+	$(GOTEST) ./test/compat/...
+	cd tools && $(GOTEST) -count=1 $(COMPAT_TOOLS)
 
-# The emulator has only a part of netlink. In a user namespace nobody is root: privileged tests are for an arm64 node, in test-matrix.
+# Many packages wait more than they compute, so more of them run at a time than there are CPUs.
+.PHONY: test-unit
+test-unit: ## Run the unit, cell, manual and tool tests, and as root the privileged tests.
+	NETWORKDRIVER_REQUIRE=$(IF_ROOT) $(GOTEST) -p 4 $(UNIT) ./test/docs
+	cd tools && NETWORKDRIVER_REQUIRE=$(IF_ROOT) $(GOTEST) -count=1 -p 4 \
+		$$($(GO) list ./... | grep -vxF "$$($(GO) list $(COMPAT_TOOLS))")
+
+# Without inlining, the compilation for the race detector takes a quarter less time.
+.PHONY: test-race
+test-race: ## Run the unit tests, or those of PACKAGES, with the race detector.
+	NETWORKDRIVER_REQUIRE=$(IF_ROOT) CGO_ENABLED=1 $(GOTEST) -race -gcflags=all=-l -p 3 $(or $(subst $(COMMA), ,$(PACKAGES)),$(UNIT))
+
+# The emulator implements only a subset of netlink. The user namespace has no root user, so the privileged tests are
+# skipped; test-matrix runs them on an arm64 node.
 .PHONY: test-arm64
-test-arm64: ## The product's unit and cell tests for arm64, under QEMU's user emulation. Minutes; not part of make test.
+test-arm64: ## Run the product's unit and cell tests for arm64 under QEMU's user emulation.
 	@./test/setup.sh arm64
 	GOARCH=arm64 $(GOTEST) -exec 'env -u GOARCH unshare --user qemu-aarch64' $(filter-out ./test/%,$(UNIT))
 
 .PHONY: map-screenshot
-map-screenshot: ## Take the picture of the map for README and Documentation, in the lab.
-	NETWORKDRIVER_MAP_SCREENSHOT=$(CURDIR)/Documentation/images/map.png $(MAKE) test-e2e E2E_FLAGS='-run TestChart/Map'
+map-screenshot: ## Take the manual's picture of the device map in the lab.
+	NETWORKDRIVER_MAP_SCREENSHOT=$(CURDIR)/Documentation/images/map.png $(MAKE) test-e2e AREA=chart E2E_FLAGS='-run TestChart/Map'
 
 .PHONY: test-fuzz
-test-fuzz: ## Fuzz what reads claims, records and configurations, FUZZTIME (1m) each.
+test-fuzz: ## Run each fuzz target for FUZZTIME (1m).
 	set -e; for f in $(FUZZ); do $(GOTEST) -run '^$$' -fuzz "^$${f##*/}$$" -fuzztime $(FUZZTIME) ./$${f%/*}; done
 
 .PHONY: test-crash
-test-crash: ## Kill the CNI plugin anywhere, with CRASH (50x20) NICs x rounds. Minutes; needs root. Not part of make test.
+test-crash: ## Kill the CNI plugin at random moments, with CRASH (50x20) NICs x rounds. Needs root.
 	NETWORKDRIVER_REQUIRE=privileged NETWORKDRIVER_CRASH=$(CRASH) $(GOTEST) -count=1 -v -timeout 60m -run '^TestKilledAnywhere$$' ./pkg/hostdevice
 
+.PHONY: test-simulation-short
+test-simulation-short: ## Run 20,000 steps of the simulation, and check that it detects its mutants.
+	NETWORKDRIVER_SIMULATION_STEPS=20000 $(GOTEST) ./test/simulation
+
 .PHONY: test-simulation
-test-simulation: ## The driver on a simulated node, where everything goes wrong: STEPS (1000000) steps, or one SEED with its trace. Minutes; a short one is part of test-unit.
+test-simulation: ## Run the agent on a simulated node with injected failures: STEPS (1000000) steps, or one SEED with its trace.
 	NETWORKDRIVER_SIMULATION_STEPS=$(STEPS) NETWORKDRIVER_SIMULATION_SEED=$(SEED) $(GOTEST) -count=1 -v -timeout 60m -run '^TestSimulation$$' ./test/simulation
 
 .PHONY: test-integration
-test-integration: $(LAB) ## Tests against a real kube-apiserver and etcd.
+test-integration: $(LAB) ## Run the tests against a real kube-apiserver and etcd.
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -count=1 -p 2 -run '^TestAPI' $(API)
 	cd tools && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../$(LAB) bin-dir) $(GOTEST) -count=1 -run '^TestAPI' ./chart
 
-.PHONY: test-e2e
-test-e2e: IMAGE_ARCHS = amd64
-test-e2e: setup-browser images $(HELM) $(LAB) ## Tests on emulated nodes with real Kubernetes, containerd, NRI and SR-IOV. Needs root.
+# The agent is built without SMALL here, because those flags compile every library a second time.
+.PHONY: lab-programs
+lab-programs: IMAGE_ARCHS = amd64
+lab-programs: SMALL =
+lab-programs: images $(HELM) $(LAB)
 	cp $(IMAGES)/linux-amd64/* bin/
 	$(LAB) build
-	NETWORKDRIVER_REQUIRE=lab $(GOTEST) -count=1 -v -timeout 60m -parallel 2 $(E2E_FLAGS) ./test/e2e
+
+.PHONY: test-main-job
+test-main-job: ## Install the chart on one emulated node and use the driver as a user does. Needs root.
+	@$(MAKE) --no-print-directory test-e2e AREA=main
+
+.PHONY: test-areas
+test-areas: $(SUITE) ## List the areas of the end-to-end tests.
+	@$(SUITE) list
+
+.PHONY: test-e2e
+test-e2e: setup-browser lab-programs $(SUITE) ## Run the end-to-end tests of AREA (a,b for several; default: all but the long ones). Needs root.
+	$(SUITE) run "$(AREA)" $(E2E_FLAGS)
+
+.PHONY: test-e2e-rotation
+test-e2e-rotation: $(SUITE) ## Run the one area that the number of commits selects.
+	@area=$$($(SUITE) rotation "$$(git rev-list --count HEAD)") && $(MAKE) --no-print-directory test-e2e AREA=$$area
 
 .PHONY: test-long
-test-long: ## The end-to-end tests that take long, on nodes with two more NICs. Half an hour; not part of make test.
-	NETWORKDRIVER_LAB_PFS=2 NETWORKDRIVER_LAB_VIRTIO=1 $(MAKE) test-e2e E2E_FLAGS='-run ^TestLong'
+test-long: $(SUITE) ## Run the long areas, whose nodes have two more NICs.
+	@areas=$$($(SUITE) long) && $(MAKE) --no-print-directory test-e2e AREA=$$areas
 
 .PHONY: faults-programs
+faults-programs: SMALL =
 faults-programs: TAGS := -tags=grpcnotrace,crashpoints
-faults-programs: bin/images $(HELM) $(LAB) ## The programs with crash points, in which the fault matrix has them end.
+faults-programs: bin/images $(HELM) $(LAB) ## Build the programs with the crash points at which the fault matrix kills them.
 	export GOOS=linux GOARCH=amd64 && $(call programs,$(TAGS) -buildvcs=false -o $(FAULTS)/linux-amd64/)
 	@bin/images --dir $(FAULTS) --tag $(IMAGE_TAG) --arch amd64
 	$(LAB) build
 
 .PHONY: test-faults
-test-faults: faults-programs ## Every fault around the driver, on an emulated node. Hours; FAULTS_FLAGS="--only regexp --budget 20m --resume" for a part.
+test-faults: faults-programs ## Run the whole fault matrix, for hours. FAULTS_FLAGS="--only regexp --budget 20m --resume" runs a subset.
 	$(GO) run ./test/faults --nodes 2 $(FAULTS_FLAGS)
 
 .PHONY: test-faults-short
-test-faults-short: faults-programs ## A chosen few of them, once each, as a part of make test.
+test-faults-short: faults-programs ## Run a selection of the fault matrix, each fault once.
 	$(GO) run ./test/faults --short --nodes 2
 
+.PHONY: test-churn
+test-churn: faults-programs ## Start and delete 100 pods, and check that nothing is left on the node.
+	$(GO) run ./test/faults --churn-pods 100 --only '^load/churn-100-pods'
+
+# Both agents are built with the flags of a release.
 .PHONY: test-upgrade
 test-upgrade: IMAGE_ARCHS = amd64
-test-upgrade: images $(HELM) $(LAB) bin/release ## From the last release to what is here and back by helm, under pods with VFs. Minutes; not part of make test.
+test-upgrade: images $(HELM) $(LAB) $(SUITE) bin/release ## Upgrade from the last release with Helm and roll back, under pods with VFs.
 	cp $(IMAGES)/linux-amd64/* bin/
 	bin/release last --dir $(LAST_RELEASE)
 	$(MAKE) -C $(LAST_RELEASE) images IMAGE_ARCHS=amd64 IMAGE_TAG=released >/dev/null
 	$(LAB) build
-	NETWORKDRIVER_REQUIRE=lab NETWORKDRIVER_RELEASED=$(CURDIR)/$(LAST_RELEASE) $(GOTEST) -count=1 -v -timeout 40m -run '^TestUpgrade$$' ./test/e2e
+	NETWORKDRIVER_RELEASED=$(CURDIR)/$(LAST_RELEASE) $(SUITE) run upgrade
 
 .PHONY: test-matrix
-test-matrix: images $(HELM) $(LAB) ## The end-to-end tests that matter on each Kubernetes, containerd, kernel and processor that the lab has, as a table; MATRIX_FLAGS="--only containerd-1.7" for some. Hours.
+test-matrix: images $(HELM) $(LAB) ## Run the main end-to-end tests on each Kubernetes, containerd, kernel and CPU of the lab, for hours. MATRIX_FLAGS="--only containerd-1.7" selects rows.
 	cp $(IMAGES)/linux-amd64/* bin/
 	@$(GO) run ./test/versions $(MATRIX_FLAGS)
 
 .PHONY: test-matrix-turn
-test-matrix-turn: ## Attach and detach on the one of them whose turn it is with this commit, as a part of make test.
-	$(MAKE) test-matrix IMAGE_ARCHS=amd64 MATRIX_FLAGS="--turn $$(git rev-parse HEAD) --areas attach,detach"
+test-matrix-turn: ## Test attach and detach on the row of the version matrix that the number of commits selects.
+	$(MAKE) test-matrix IMAGE_ARCHS=amd64 SMALL= MATRIX_FLAGS="--turn $$(git rev-list --count HEAD) --features attach,detach"
 
 .PHONY: test-lab
-test-lab: $(LAB) ## Tests of the lab itself: reboots, power cuts, frames on the wire. Not part of make test.
+test-lab: $(LAB) ## Test the lab itself: reboots, power cuts and packet capture.
 	$(LAB) build
 	NETWORKDRIVER_REQUIRE=lab $(GOTEST) -count=1 -v -timeout 40m -run '^TestLab$$' ./test/lab
 
 .PHONY: bench
-bench: ## Benchmarks; ratios are of one run on this machine.
+bench: ## Run the benchmarks. Compare figures only within one run.
 	$(GOTEST) -run '^$$' -bench . -benchmem ./internal/... ./operator/... ./pkg/...
 
 .PHONY: bench-api
@@ -257,8 +320,8 @@ bench-api: $(LAB) ## On a real API server: the operator over 5,000 nodes and 50 
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPIAddresses$$' -benchtime 1x -timeout 60m ./pkg/networkdriver/claims
 
 .PHONY: bench-node
-bench-node: ## On an emulated node: binding vfio-pci, and the way of a whole NIC and a macvlan link into a pod, beside the kernel's part alone.
-	$(MAKE) test-e2e E2E_FLAGS='-run NONE -bench OnNode -benchtime 1x'
+bench-node: ## On an emulated node: time to bind vfio-pci and to attach a physical NIC and a macvlan device, beside the kernel's share.
+	$(MAKE) test-e2e AREA=kernel E2E_FLAGS='-run NONE -bench OnNode -benchtime 1x'
 
 .PHONY: bench-lab
 bench-lab: build $(LAB) ## What the driver costs a pod, on an emulated node, as a table; BENCH_FLAGS="--compare DIR" for another build's agent beside it. Half an hour.
@@ -266,9 +329,7 @@ bench-lab: build $(LAB) ## What the driver costs a pod, on an emulated node, as 
 	$(GO) run ./test/benchlab $(BENCH_FLAGS)
 
 .PHONY: demo
-demo: IMAGE_ARCHS = amd64
-demo: setup images $(HELM) $(LAB) ## Boot a cluster with emulated SR-IOV, use the driver in it, and leave it up. NODES=2 for two nodes.
-	$(LAB) build
+demo: setup lab-programs ## Boot a cluster with emulated SR-IOV, use the driver in it, and leave it up. NODES=2 for two nodes.
 	$(GO) run ./test/demo --nodes $(NODES)
 
 .PHONY: demo-down
@@ -278,9 +339,6 @@ demo-down: $(LAB) ## Stop the demo's cluster.
 .PHONY: clean
 clean: ## Remove build output; the lab's cache stays.
 	rm -rf bin _out
-
-# What makes the tests fast on small machines.
-include .ci/small.mk
 
 .PHONY: help
 help:

@@ -15,7 +15,10 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// ImportImages imports the images that make images has put into a directory on each node, for its architecture.
+// exampleImage is the public image of the examples. The nodes reach no registry, so the lab's test image gets this name.
+const exampleImage = "docker.io/library/busybox:1.37"
+
+// ImportImages imports on each node the images that "make images" wrote to dir, and the image of the examples.
 func (c *Cluster) ImportImages(ctx context.Context, dir string) error {
 	images, err := filepath.Glob(filepath.Join(dir, "*-linux-"+c.Arch()+".tar"))
 	if err != nil {
@@ -41,7 +44,7 @@ func (c *Cluster) ImportImages(ctx context.Context, dir string) error {
 			return err
 		}
 	}
-	return nil
+	return c.onAllNodes(ctx, "ctr --namespace k8s.io images tag --force "+lab.TestImage+" "+exampleImage)
 }
 
 // Shell runs a script of a user of the cluster in the repository's directory, with kubectl and helm on the PATH. Its

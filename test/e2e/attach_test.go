@@ -10,8 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/cilium/networkdriver/test/lab"
 )
 
 // changedPod makes a pod with a claim that is otherwise than those that pod makes.
@@ -76,48 +74,6 @@ func TestSandboxAgain(t *testing.T) {
 	}
 	e.deletePods("a")
 	e.requireRestored(n, before)
-}
-
-// TestAltNames: alternative names travel with a link. One that is in the way of the name in the pod steps aside, and one
-// that the host has given to another link meanwhile does not keep the VF from coming home.
-func TestAltNames(t *testing.T) {
-	e := startSRIOV(t)
-	n := e.node
-	e.onNode(n, fmt.Sprintf("ip link property add dev %s altname sriov0 altname e2e-other", vfName(0)))
-	e.atEnd(func() {
-		e.onNode(n, fmt.Sprintf("ip link property del dev %s altname sriov0 altname e2e-other", vfName(0)))
-	})
-	before := e.hostState(n)
-	require.ElementsMatch(e, []string{"sriov0", "e2e-other"}, before.Links[vfName(0)].AltNames)
-	e.configure(e.node.Name(), sriovPools(vfPool("first", 0)))
-	e.waitDevices(e.node.Name(), "first", 1)
-	e.class("first", "first")
-	e.vlanTemplate("first", "first", 1001)
-	e.pod("a", e.node.Name(), "first")
-	e.running("a")
-	require.Contains(e, e.mustInPod("a", "ip link show sriov0"), before.Links[vfName(0)].MAC)
-
-	e.onNode(n, "ip link add e2e-other type dummy")
-	e.deletePods("a")
-	e.noAllocations(n)
-	home := e.hostState(n).Links[vfName(0)]
-	require.Equal(e, []string{"sriov0"}, home.AltNames)
-	e.onNode(n, "ip link del e2e-other")
-	e.requireRestoredNames(n, before)
-}
-
-// requireRestoredNames is requireRestored where the order of alternative names may differ.
-func (e *T) requireRestoredNames(n *lab.Node, before hostState) {
-	e.Helper()
-	e.eventually("alternative names on "+n.Name(), func() string {
-		for name, want := range before.Links {
-			have := e.hostState(n).Links[name]
-			if len(have.AltNames) != len(want.AltNames) {
-				return fmt.Sprintf("%s has %q, want %q", name, have.AltNames, want.AltNames)
-			}
-		}
-		return ""
-	})
 }
 
 // cniConfig is the configuration of the pod network on a node.

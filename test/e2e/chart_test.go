@@ -21,29 +21,40 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// install is how the documentation installs the driver, and waits for it.
+// install installs the driver as the manual does, and waits for it.
 const install = `
 helm upgrade --install network-driver ./install/helm/cilium-network-driver -n kube-system \
-  --set networkDriver.enabled=true
-kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=5m
-kubectl -n kube-system rollout status deployment/cilium-network-driver-operator --timeout=5m`
+  --set networkDriver.enabled=true` + rolledOut
 
-// TestChart is the driver as users have it: images and chart, helm and kubectl, all values at their defaults. The pages
-// that are followed run the examples with VFs and dummy links; [TestLongChartKinds] has the others.
+const (
+	agentRolledOut = "\nkubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=5m"
+	rolledOut      = agentRolledOut + "\nkubectl -n kube-system rollout status deployment/cilium-network-driver-operator --timeout=5m"
+)
+
+// TestChart tests the chart on two nodes: a change of values under running pods, the admission policies and the device
+// map. [TestLongChartKinds] has the other kinds of devices.
 func TestChart(t *testing.T) {
-	e := startChart(t)
-	for _, step := range []struct {
-		name string
-		run  func(*T)
-	}{
+	startChart(t).runSteps([]step{
 		{"Upgrade", (*T).changeUnderPods},
 		{"Policies", (*T).underPolicies},
 		{"Map", (*T).lookAtMap},
-		{"Privileges", (*T).dropPrivileges},
-		{"Pages", (*T).followPages},
-		{"Uninstall", (*T).uninstall},
-	} {
-		if !t.Run(step.name, func(t *testing.T) {
+		{"Uninstall", func(e *T) {
+			e.offerOnBoth()
+			e.uninstall()
+		}},
+	})
+}
+
+// step is a subtest that depends on the subtests before it.
+type step struct {
+	name string
+	run  func(*T)
+}
+
+// runSteps runs the steps in order and stops at the first failure.
+func (e *T) runSteps(steps []step) {
+	for _, step := range steps {
+		if !e.Run(step.name, func(t *testing.T) {
 			s := *e
 			s.T, s.ctx = t, t.Context()
 			step.run(&s)
@@ -53,36 +64,38 @@ func TestChart(t *testing.T) {
 	}
 }
 
+// removeAgents changes the release so that no node runs an agent. Running install again undoes that.
+func (e *T) removeAgents() {
+	e.Helper()
+	e.user(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set agent.nodeSelector.none=here
+kubectl -n kube-system wait pod -l app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent --for=delete --timeout=3m`)
+}
+
 // startChart begins a test with the driver installed by its chart, and the examples' classes and templates.
 func startChart(t *testing.T) *T {
 	t.Helper()
-	e := startEverywhere(t)
-	e.ns = metav1.NamespaceDefault
-	for _, n := range e.nodes {
-		e.removeVFs(n)
-	}
-	e.guardChart()
-	require.NoError(e, e.ImportImages(e.ctx, filepath.Join(repository, "_out", "images")))
-
+	e := startWithoutDriver(t)
 	out := e.user(install)
 	require.Contains(e, out, "kubectl get ndcc,ndnc", "the notes tell what to do next")
 	e.user("kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml")
 	return e
 }
 
-// guardChart takes the daemons' place for the test's time, and checks at its end that the nodes are as they were.
-func (e *T) guardChart() {
-	e.Helper()
-	before := map[string]hostState{}
+// startWithoutDriver begins a test that installs the chart itself, on nodes that have the images and no VFs. At the end
+// of the test it removes the release and checks that the nodes are restored.
+func startWithoutDriver(t *testing.T) *T {
+	t.Helper()
+	needsLab(t)
+	e := on(t, cluster.Nodes()...)
+	e.ns = metav1.NamespaceDefault
+	require.NoError(e, daemons.remove(e.ctx))
+	require.NoError(e, e.ImportImages(e.ctx, filepath.Join(repository, "_out", "images")))
 	for _, n := range e.nodes {
-		before[n.Name()] = e.hostState(n)
+		e.removeVFs(n)
 	}
-	require.NoError(e, e.Uninstall(e.ctx))
-	// First, so that it is done last, and for the tests after this one also where the release cannot be removed.
-	e.atEnd(func() {
-		require.NoError(e, e.DeleteCRDs(e.ctx))
-		require.NoError(e, installDaemons(e.ctx))
-	})
+	before := e.networks()
+	// This clean-up runs last, and also if the release cannot be removed, so that later tests can install the driver.
+	e.atEnd(func() { require.NoError(e, e.DeleteCRDs(e.ctx)) })
 	e.atEnd(func() {
 		if e.Failed() {
 			e.dump()
@@ -100,6 +113,7 @@ kubectl label nodes --all node-role-`)
 			e.requireRestored(n, before[n.Name()])
 		}
 	})
+	return e
 }
 
 // user runs what a user of the cluster would, in the repository's directory; it must succeed.
@@ -252,7 +266,6 @@ func (e *T) agentPods() map[string]corev1.Pod {
 
 // uninstall removes the release: it says what stays, and the nodes are as they were.
 func (e *T) uninstall() {
-	e.offerOnBoth()
 	e.user("kubectl wait ndnc --all --for=jsonpath='{.status.allocatedDevices}'=0 --timeout=3m")
 	out := e.user("helm uninstall network-driver -n kube-system --wait --timeout=3m")
 	for _, name := range []string{"ciliumnetworkdrivernodeconfigs.cilium.io", "ciliumnetworkdriverclusterconfigs.cilium.io", "ciliumnetworkdrivernetworks.cilium.io", "ciliumnetworkdriveraddresses.cilium.io"} {

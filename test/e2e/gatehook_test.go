@@ -154,9 +154,9 @@ func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	e.noGates(n)
 }
 
-// TestSandboxMadeAnewWhileAgentIsAway ends the sandbox of a pod, as a runtime may, when there is nobody to move the
+// TestSandboxRecreatedWhileAgentIsAway ends the sandbox of a pod, as a runtime may, when there is nobody to move the
 // device into the next one. The pod's containers wait for the agent.
-func TestSandboxMadeAnewWhileAgentIsAway(t *testing.T) {
+func TestSandboxRecreatedWhileAgentIsAway(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	e.offerBoth(n)

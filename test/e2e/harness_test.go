@@ -62,19 +62,24 @@ func start(t *testing.T) *T {
 // startEverywhere is start on all nodes, for a test that runs alone.
 func startEverywhere(t *testing.T) *T {
 	t.Helper()
+	needsLab(t)
+	require.NoError(t, daemons.install(t.Context()))
+	return on(t, cluster.Nodes()...)
+}
+
+func needsLab(t *testing.T) {
+	t.Helper()
 	if cluster == nil {
 		t.Skip("no lab")
 	}
-	return on(t, cluster.Nodes()...)
 }
 
 // take waits for a node that no other test uses and takes it until the test's end.
 func take(t *testing.T) *T {
 	t.Helper()
-	if cluster == nil {
-		t.Skip("no lab")
-	}
+	needsLab(t)
 	t.Parallel()
+	require.NoError(t, daemons.install(t.Context()))
 	n := <-freeNodes
 	t.Cleanup(func() { freeNodes <- n })
 	return on(t, n)

@@ -5,7 +5,7 @@ package e2e
 
 import (
 	"fmt"
-	"strings"
+	"maps"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/require"
@@ -35,21 +35,26 @@ func (e *T) requireRestored(n *lab.Node, before hostState) {
 	e.eventually("host state of "+n.Name(), func() string { return e.difference(n, before) })
 }
 
+// difference returns how the node differs from an earlier state, or an empty string.
 func (e *T) difference(n *lab.Node, before hostState) string {
 	now := e.hostState(n)
-	if len(before.VFs) == 0 && len(now.VFs) > 0 {
-		// The test made the VFs; they stay, and must be as the kernel made them.
-		for _, vf := range now.VFs {
-			if vf.VLAN != 0 {
-				return fmt.Sprintf("VF %d has VLAN %d", vf.VF, vf.VLAN)
-			}
-		}
-		for name, l := range now.Links {
-			if strings.HasPrefix(name, "dev") || l.Kind == "dummy" {
-				return fmt.Sprintf("link %s (%+v) is left", name, l)
-			}
-		}
-		return ""
+	if len(before.VFs) == 0 {
+		before = withUnusedVFs(before, now)
 	}
 	return cmp.Diff(before, now)
+}
+
+// withUnusedVFs adds the VFs of now to a state without VFs, each as igb creates it. The driver never removes the VFs that
+// it created, so they must look unused. Only what the kernel chooses freely is taken from now.
+func withUnusedVFs(before, now hostState) hostState {
+	want := hostState{Links: maps.Clone(before.Links)}
+	for _, vf := range now.VFs {
+		name := fmt.Sprintf("%sv%d", vf.PF, vf.VF)
+		want.VFs = append(want.VFs, hostVF{PF: vf.PF, VF: vf.VF, MAC: vf.MAC, SpoofCheck: true, LinkState: "auto"})
+		want.Links[name] = nodestate.Link{
+			MAC: vf.MAC, Parent: now.Links[name].Parent, MTU: 1500, Group: "default", TxQLen: 1000,
+			Flags: []string{"BROADCAST", "MULTICAST"},
+		}
+	}
+	return want
 }

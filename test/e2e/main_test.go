@@ -5,15 +5,18 @@
 // emulated SR-IOV NIC on each of two nodes. Nothing is mocked. All tests share one cluster; each has a node for itself, or
 // all of them, and leaves it as it found it, which is checked.
 //
-// Tests whose names begin with TestLong take minutes each, or nodes with more NICs: make test-long runs them, make test-e2e the others.
+// test/suite assigns each test to an area, which "make test-e2e AREA=name" runs.
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -33,6 +36,8 @@ const (
 	keepEnv = "NETWORKDRIVER_E2E_KEEP"
 	// stateEnv names the directory of the cluster's data and logs, if it is not _out/e2e in the repository.
 	stateEnv = "NETWORKDRIVER_E2E_STATE"
+	// nodesEnv is the number of nodes, if it is not two.
+	nodesEnv = "NETWORKDRIVER_E2E_NODES"
 )
 
 // cluster is the one cluster of all tests; nil where there is no lab.
@@ -70,10 +75,6 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, "connect to the cluster:", err)
 		return 1
 	}
-	if err := installDaemons(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "install the driver:", err)
-		return 1
-	}
 	freeNodes = make(chan *lab.Node, len(l.Nodes()))
 	for _, n := range l.Nodes() {
 		namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespaceOf(n)}}
@@ -94,18 +95,39 @@ func nodePrograms() string {
 	return filepath.Join(repository, "_out", "images", "linux-"+cluster.Arch())
 }
 
-// installDaemons installs the driver as most tests have it: with an agent on each node that is no pod, and that a test
-// can stop, kill and start at will.
-func installDaemons(ctx context.Context) error {
+// daemonInstallation is the driver as most tests use it: the agent is a process on each node and not a pod, so that a test
+// can stop, kill and start it. The first test that needs the daemons installs them, and a test of the chart removes them.
+type daemonInstallation struct {
+	mu        sync.Mutex
+	installed bool
+}
+
+var daemons daemonInstallation
+
+func (d *daemonInstallation) install(ctx context.Context) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.installed {
+		return nil
+	}
 	if err := cluster.Install(ctx, nodePrograms()); err != nil {
-		return err
+		return fmt.Errorf("install the driver: %w", err)
 	}
 	for _, n := range cluster.Nodes() {
 		if err := cluster.RestartAgent(ctx, n); err != nil {
 			return fmt.Errorf("start the agent: %w", err)
 		}
 	}
+	d.installed = true
 	return nil
+}
+
+// remove also removes the daemons that an earlier run left in a kept cluster.
+func (d *daemonInstallation) remove(ctx context.Context) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.installed = false
+	return cluster.Uninstall(ctx)
 }
 
 // up starts the cluster, or takes the one that an earlier run kept.
@@ -114,9 +136,13 @@ func up(ctx context.Context) (*lab.Lab, error) {
 	if state == "" {
 		state = filepath.FromSlash("../../_out/e2e")
 	}
+	nodes, err := strconv.Atoi(cmp.Or(os.Getenv(nodesEnv), "2"))
+	if err != nil {
+		return nil, fmt.Errorf("$%s: %w", nodesEnv, err)
+	}
 	return lab.Ensure(ctx, lab.Options{
 		BuildOptions: lab.BuildOptions{Progress: os.Stdout},
-		Nodes:        2,
+		Nodes:        nodes,
 		State:        state,
 		Detach:       os.Getenv(keepEnv) != "",
 	})

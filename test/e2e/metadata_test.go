@@ -104,7 +104,7 @@ func TestMetadata(t *testing.T) {
 		e.startedWith("a", "sriov0")
 		e.requireRead("a", e.withAddresses("a"), offered, 1400, 1001)
 	}
-	require.GreaterOrEqual(e, e.readBy("a").Generation, first)
+	require.Greater(e, e.readBy("a").Generation, first, "a new sandbox changes the metadata")
 
 	// A container that is started anew, in the same sandbox.
 	container := func() string {

@@ -37,10 +37,10 @@ func (e *T) railTemplate() {
 	e.networkTemplate("rail", "rail", "rails", `{"network": %q, "keepAddresses": true, "podIfName": "rail0"}`)
 }
 
-// TestWholeNIC has a port of a card go into a pod as a whole, with one end of a /31 and a route that is derived from it, by which the pod
+// TestPhysicalNIC has a port of a card go into a pod as a whole, with one end of a /31 and a route that is derived from it, by which the pod
 // reaches what is behind the other node. Whatever the pod does with it, the node has it back with address, routes and settings as they were,
 // also when the pod ends while the agent is away, and without a link that the pod has hidden. The node's own NIC is never offered.
-func TestWholeNIC(t *testing.T) {
+func TestPhysicalNIC(t *testing.T) {
 	e := startEverywhere(t)
 	for _, n := range e.nodes {
 		e.removeVFs(n)

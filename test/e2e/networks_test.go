@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -288,7 +289,7 @@ func TestNetworkAddresses(t *testing.T) {
 	seen := e.written("a", "/tmp/first")
 	require.Contains(e, seen, addrs[0]+"/24")
 	require.Contains(e, seen, addrs[1]+"/64")
-	require.NotContains(e, seen, "tentative "+addrs[1])
+	require.NotRegexp(e, regexp.QuoteMeta(addrs[1])+"/64 .*tentative", seen)
 	require.Contains(e, e.mustInPod("a", "cat /tmp/routes"), "10.99.0.0/16 via 10.78.11.1 dev sriov0")
 	require.Equal(e, "0", e.mustInPod("a", "cat /proc/sys/net/ipv6/conf/sriov0/accept_ra"))
 	for _, file := range []string{"/tmp/ping4", "/tmp/ping6"} {

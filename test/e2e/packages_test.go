@@ -19,8 +19,8 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// devices is the directory of the device managers.
-const devices = "internal/agent/device/"
+// deviceManagers is the directory of the device managers.
+const deviceManagers = "internal/agent/device/"
 
 var failureLine = regexp.MustCompile(`(?m)^.*(--- FAIL|Error Trace:|Error: |Messages: |waited too long|panic: ).*$`)
 
@@ -41,7 +41,7 @@ func TestPackagesOnNode(t *testing.T) {
 	e.guard()
 	for _, pkg := range []string{
 		"pkg/netnamespace", "pkg/nic", "internal/kernel/hostnet", "internal/agent/podnet",
-		devices + "subinterface", devices + "dummy", devices + "netdev", devices + "sriov",
+		deviceManagers + "subinterface", deviceManagers + "dummy", deviceManagers + "netdev", deviceManagers + "sriov",
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
 			// TestWatchLinks floods a link subscription, which a slow node rightly gives up: it needs no lab.
@@ -57,7 +57,7 @@ func TestPackagesOnNode(t *testing.T) {
 
 // BenchmarkOnNode runs the packages' benchmarks that need such a node.
 func BenchmarkOnNode(b *testing.B) {
-	for _, pkg := range []string{devices + "subinterface", devices + "netdev", devices + "sriov"} {
+	for _, pkg := range []string{deviceManagers + "subinterface", deviceManagers + "netdev", deviceManagers + "sriov"} {
 		b.Run(path.Base(pkg), func(b *testing.B) {
 			n := cluster.Nodes()[0]
 			_, err := n.Run(b.Context(), "echo 0 > "+numVFs)

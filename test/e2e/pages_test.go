@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -11,12 +12,11 @@ import (
 	"github.com/cilium/networkdriver/test/docs"
 )
 
-// followPages runs the commands of the documentation's pages, as far as they are for a cluster like this one.
-func (e *T) followPages() {
+// TestPages runs the commands of the manual that apply to a cluster like this one.
+func TestPages(t *testing.T) {
+	e := startChart(t)
 	blocks, err := docs.Blocks(repository)
 	require.NoError(e, err)
-	// The pages begin where nothing is configured.
-	e.user("kubectl delete ndcc,ndnc --all --timeout=1m; kubectl label nodes --all node-role-")
 	ran := 0
 	for _, b := range blocks {
 		if b.Lang != docs.Shell {

@@ -112,32 +112,6 @@ func TestDriverOfVF(t *testing.T) {
 	})
 }
 
-// TestNodesOwnNetwork: a VF that the node's own network uses is withdrawn for as long as it is.
-func TestNodesOwnNetwork(t *testing.T) {
-	e := startSRIOV(t)
-	n := e.node
-	e.configure(e.node.Name(), sriovSpec())
-	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
-	names := map[int]string{}
-	for vf := range 3 {
-		names[vf] = deviceOf(e, e.node.Name(), vf).Name
-	}
-	undo := fmt.Sprintf(`ip link del e2e-br; ip link del e2e-vlan; ip route del default dev %[1]s metric 9999; ip link set %[1]s down`, vfName(2))
-	e.atEnd(func() { _, _, _, _ = n.Exec(e.ctx, undo) })
-	e.onNode(n, fmt.Sprintf(`set -e
-		ip link add e2e-br type bridge
-		ip link set %s master e2e-br
-		ip link add link %s name e2e-vlan type vlan id 5
-		ip link set %[3]s up
-		ip route add default dev %[3]s metric 9999`, vfName(0), vfName(1), vfName(2)))
-	e.withdrawn(e.node.Name(), names[0], "upper device e2e-br")
-	e.withdrawn(e.node.Name(), names[1], "upper device e2e-vlan")
-	e.withdrawn(e.node.Name(), names[2], "default route")
-	e.waitDevices(e.node.Name(), "sriov-pool", 1)
-	e.onNode(n, undo)
-	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
-}
-
 // TestPinning: a prepared device stays in the pool that it was allotted from, whatever a new node config says, until it
 // is freed.
 func TestPinning(t *testing.T) {

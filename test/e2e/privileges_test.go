@@ -72,8 +72,9 @@ func capability(name corev1.Capability) func(*corev1.PodSpec) {
 	}
 }
 
-// dropPrivileges runs the agent of the chart without each of its privileges in turn, so that none is there without need.
-func (e *T) dropPrivileges() {
+// TestChartPrivileges runs the chart's agent without each of its privileges in turn, to show that it needs them all.
+func TestChartPrivileges(t *testing.T) {
+	e := startChart(t)
 	e.offerOnBoth()
 	e.user("kubectl apply -f examples/networks.yaml")
 	e.atEnd(func() { e.user("kubectl delete -f examples/networks.yaml --ignore-not-found") })
@@ -84,8 +85,7 @@ func (e *T) dropPrivileges() {
 		tried := slices.ContainsFunc(privileges, func(p privilege) bool { return p.name == v.Name })
 		require.True(e, tried, "mount %s is not tried", v.Name)
 	}
-	e.user(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set agent.nodeSelector.none=here
-kubectl -n kube-system wait pod -l app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent --for=delete --timeout=3m`)
+	e.removeAgents()
 	e.Run("each", func(t *testing.T) {
 		for i, n := range e.nodes {
 			t.Run(n.Name(), func(t *testing.T) {

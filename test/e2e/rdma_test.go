@@ -87,14 +87,16 @@ func TestRDMA(t *testing.T) {
 	e.deletePods("verbs")
 	restored()
 
-	e.userPod("plain", n.Name(), "plain", lab.RDMAImage, "ls /dev/infiniband; ibv_devinfo -d rxe1; exec sleep 1000000")
+	e.userPod("plain", n.Name(), "plain", lab.RDMAImage, "ls /dev/infiniband; ibv_devinfo -d rxe1; echo finished; exec sleep 1000000")
 	e.running("plain")
 	e.eventually("what the program says", func() string {
-		if out := e.output("plain"); !strings.Contains(out, "/dev/infiniband: No such file") || strings.Contains(out, "state:") {
-			return out
+		if out := e.output("plain"); !strings.Contains(out, "finished") {
+			return "has not finished: " + out
 		}
 		return ""
 	})
+	require.Contains(e, e.output("plain"), "/dev/infiniband: No such file")
+	require.NotContains(e, e.output("plain"), "state:", "a pod without rdma cannot open an RDMA device")
 	e.deletePods("plain")
 	restored()
 

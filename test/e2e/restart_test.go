@@ -154,25 +154,6 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 	e.noAllocations(n)
 }
 
-// TestPodDeletedWhileAgentIsAway: the pod ends while nobody brings its devices home. When the agent is back they are.
-func TestPodDeletedWhileAgentIsAway(t *testing.T) {
-	e := startSRIOV(t)
-	n := e.node
-	e.onePodEach(n)
-	e.killAgent(n)
-	// With time to end: the API forgets a pod at once that has none, and its claim with the record.
-	grace := int64(1)
-	for _, pod := range []string{"vf", "dummy"} {
-		require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, pod, metav1.DeleteOptions{GracePeriodSeconds: &grace}))
-	}
-	e.eventually("containers", func() string { return e.onNode(n, "ls /run/containerd/io.containerd.runtime.v2.task/k8s.io") })
-	m := e.mark(n, deploy.Agent)
-	e.startAgent(n)
-	e.logSays(m, "Prepared devices restored", "devices=2")
-	e.gone("vf", "dummy")
-	e.noAllocations(n)
-}
-
 // TestPodDeletedByForceWhileAgentIsAway: the API forgets pod and claim at once, and with them the records. The node's
 // journal tells what is to be given back, and as what.
 func TestPodDeletedByForceWhileAgentIsAway(t *testing.T) {

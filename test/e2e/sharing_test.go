@@ -5,13 +5,11 @@ package e2e
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -223,37 +221,4 @@ func (e *T) isRunning(pod string) bool {
 	object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
 	require.NoError(e, err)
 	return object.Status.Phase == corev1.PodRunning
-}
-
-// TestAdminAccess asks for administrative access to a device that a pod holds: it is refused, and the holder keeps its
-// device as it is.
-func TestAdminAccess(t *testing.T) {
-	e := start(t)
-	n := e.node
-	label := func(ctx context.Context, value any) {
-		patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"labels": map[string]any{
-			resourceapi.DRAAdminNamespaceLabelKey: value,
-		}}})
-		require.NoError(e, err)
-		_, err = e.Client.CoreV1().Namespaces().Patch(ctx, e.ns, "application/merge-patch+json", patch, metav1.PatchOptions{})
-		require.NoError(e, err)
-	}
-	label(e.ctx, "true")
-	t.Cleanup(func() { label(context.Background(), nil) })
-	e.configure(e.node.Name(), dummySpec(1))
-	e.waitDevices(e.node.Name(), "fast-net", 1)
-	e.class("dummy", "fast-net")
-	e.template("dummy", []resourceapi.DeviceRequest{e.request("net", "dummy")}, config(`{"podIfName": "dum0"}`))
-	e.pod("owner", e.node.Name(), "dummy")
-	e.running("owner")
-	before := e.prepared(n, map[string]string{"owner": "dum0"})
-
-	admin := e.request("net", "dummy")
-	admin.Exactly.AdminAccess = new(true)
-	e.template("admin", []resourceapi.DeviceRequest{admin})
-	e.pod("admin", e.node.Name(), "admin")
-	e.eventSays("admin", `request "net"`, "adminAccess to device dummy0 is not supported")
-	e.deletePods("admin")
-	require.Empty(e, cmp.Diff(before, e.prepared(n, map[string]string{"owner": "dum0"})))
-	e.deletePods("owner")
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
@@ -37,13 +36,7 @@ func TestUpgrade(t *testing.T) {
 	if released == "" {
 		t.Skip(releasedEnv + " names no release to upgrade from: make test-upgrade does")
 	}
-	e := startEverywhere(t)
-	e.ns = metav1.NamespaceDefault
-	for _, n := range e.nodes {
-		e.removeVFs(n)
-	}
-	e.guardChart()
-	require.NoError(e, e.ImportImages(e.ctx, filepath.Join(repository, "_out", "images")))
+	e := startWithoutDriver(t)
 	require.NoError(e, e.ImportImages(e.ctx, filepath.Join(released, "_out", "images")))
 
 	e.user("helm install network-driver " + filepath.Join(released, "install/helm/cilium-network-driver") +
@@ -75,10 +68,6 @@ func TestUpgrade(t *testing.T) {
 		require.Empty(e, e.known(n))
 	}
 }
-
-const rolledOut = `
-kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=5m
-kubectl -n kube-system rollout status deployment/cilium-network-driver-operator --timeout=5m`
 
 // change has helm put other agents in the place of those that are there, and checks that they know the same of the nodes' devices,
 // in their tables and their journals, and that nothing of the nodes' links has changed.

@@ -25,7 +25,7 @@ const (
 )
 
 // CacheEnv names the environment variable with the directory for what Build
-// makes. Without it that is .cache/lab in the repository.
+// makes. The default is cilium-network-driver/lab in the user's cache directory.
 const CacheEnv = "NETWORKDRIVER_LAB_CACHE"
 
 // Environment variables with the versions of Kubernetes, containerd and the kernel, and the nodes' processor.
@@ -64,7 +64,7 @@ type BuildOptions struct {
 	Arch string
 
 	// Cache is the directory for the results. Empty means
-	// $NETWORKDRIVER_LAB_CACHE, or else .cache/lab in the repository.
+	// $NETWORKDRIVER_LAB_CACHE, or else a directory in the user's cache.
 	Cache string
 
 	// ControlPlaneOnly leaves out what only the emulated nodes need.
@@ -106,10 +106,23 @@ func newBuilder(opts BuildOptions) (*builder, error) {
 	if opts.Arch = cmp.Or(opts.Arch, os.Getenv(ArchEnv), AMD64); opts.Arch != AMD64 && opts.Arch != ARM64 {
 		return nil, fmt.Errorf("architecture %q: want %s or %s", opts.Arch, AMD64, ARM64)
 	}
-	if opts.Cache, err = filepath.Abs(cmp.Or(opts.Cache, os.Getenv(CacheEnv), filepath.Join(root, ".cache", "lab"))); err != nil {
+	if opts.Cache, err = cacheDir(opts.Cache); err != nil {
 		return nil, err
 	}
 	return &builder{opts: opts, root: root, cache: cache.Cache{Dir: opts.Cache}, progress: newProgress(opts.Progress)}, nil
+}
+
+// cacheDir returns the directory of the lab's artifacts. The default is outside the checkout, so that a fresh clone
+// reuses it. Checkouts can share it, because each artifact is named by a hash of its inputs.
+func cacheDir(option string) (string, error) {
+	if dir := cmp.Or(option, os.Getenv(CacheEnv)); dir != "" {
+		return filepath.Abs(dir)
+	}
+	user, err := os.UserCacheDir()
+	if err != nil {
+		return "", fmt.Errorf("find a directory for the lab's cache: %w; set %s", err, CacheEnv)
+	}
+	return filepath.Join(user, "cilium-network-driver", "lab"), nil
 }
 
 // Build makes what the lab runs, from Go modules and Debian packages: minutes

@@ -49,7 +49,7 @@ type Options struct {
 	Nodes int
 
 	// State is the directory of the lab's data, logs and record. Empty means
-	// state below the cache. One lab can be up in it at a time.
+	// _out/lab in the repository. One lab can be up in it at a time.
 	State string
 
 	// Detach leaves the lab up when this program ends; Open finds it again.
@@ -91,11 +91,11 @@ func stateDir(opts Options) (string, error) {
 	if opts.State != "" {
 		return filepath.Abs(opts.State)
 	}
-	b, err := newBuilder(opts.BuildOptions)
+	root, err := moduleRoot()
 	if err != nil {
 		return "", err
 	}
-	return filepath.Join(b.cache.Dir, "state"), nil
+	return filepath.Join(root, "_out", "lab"), nil
 }
 
 // Up builds what is missing and starts a cluster. It returns when all nodes
@@ -249,7 +249,8 @@ func (l *Lab) fits(opts Options) error {
 		return err
 	}
 	describe := func(kubernetes, containerd, kernel, arch string, o NodeOptions) string {
-		return fmt.Sprintf("Kubernetes %s, containerd %s, kernel %s, %s, CDI %q, PFs %d, CPUs %d, virtio %t", kubernetes, containerd, kernel, arch, o.CDI, o.PFs, o.CPUs, o.Virtio)
+		return fmt.Sprintf("Kubernetes %s, containerd %s, kernel %s, %s, CDI %q, PFs %d, CPUs %d, virtio %t, default NRI timeout %t",
+			kubernetes, containerd, kernel, arch, o.CDI, o.PFs, o.CPUs, o.Virtio, o.DefaultNRITimeout)
 	}
 	want := describe(b.opts.Kubernetes, b.opts.Containerd, b.opts.Kernel, b.opts.Arch, nodeOptions)
 	if have := describe(l.arts.Kubernetes, l.arts.Node.Containerd, l.arts.Node.KernelChoice, l.Arch(), l.nodeOptions); have != want {

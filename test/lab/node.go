@@ -399,7 +399,7 @@ func (n *Node) files() (map[string][]byte, error) {
 		"kubelet.yaml":       []byte(kubeletConfig),
 		"kubelet.kubeconfig": kubelet,
 		"admin.kubeconfig":   admin,
-		"containerd.toml":    []byte(containerdConfig(n.lab.arts.Node.Containerd, n.lab.nodeOptions.CDI)),
+		"containerd.toml":    []byte(containerdConfig(n.lab.arts.Node.Containerd, n.lab.nodeOptions)),
 		"ptp.conflist":       []byte(fmt.Sprintf(ptpConfig, n.podCIDR())),
 	}, nil
 }

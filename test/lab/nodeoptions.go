@@ -19,6 +19,8 @@ const (
 	PFsEnv    = "NETWORKDRIVER_LAB_PFS"
 	CPUsEnv   = "NETWORKDRIVER_LAB_CPUS"
 	VirtioEnv = "NETWORKDRIVER_LAB_VIRTIO"
+
+	DefaultNRITimeoutEnv = "NETWORKDRIVER_LAB_DEFAULT_NRI_TIMEOUT"
 )
 
 // Limits of what a node can have. More PFs were never tried.
@@ -46,6 +48,11 @@ type NodeOptions struct {
 	// emulation, where QEMU with more now and then loses a timer or aborts when a
 	// PCI device's memory is mapped while another processor runs, and 2 with KVM.
 	CPUs int
+
+	// DefaultNRITimeout leaves containerd's timeout for NRI plugins at its default of
+	// 2 seconds, as users have it. Otherwise the timeout is 8 seconds, because emulated
+	// nodes are slow. In the environment, any value means true.
+	DefaultNRITimeout bool
 }
 
 // withDefaults returns the options with the values of the environment where
@@ -53,6 +60,7 @@ type NodeOptions struct {
 func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 	o.CDI = cmp.Or(o.CDI, os.Getenv(CDIEnv))
 	o.Virtio = o.Virtio || os.Getenv(VirtioEnv) != ""
+	o.DefaultNRITimeout = o.DefaultNRITimeout || os.Getenv(DefaultNRITimeoutEnv) != ""
 	var err error
 	if o.PFs, err = numberOf(o.PFs, PFsEnv, 1); err != nil {
 		return o, err
@@ -98,19 +106,23 @@ func cdiHasSwitch(containerd string) bool { return semver.Compare("v"+containerd
 
 // containerdConfig returns the configuration of a containerd. NRI is on, which
 // it is not by default in 1.7.
-func containerdConfig(version, cdi string) string {
+func containerdConfig(version string, o NodeOptions) string {
 	enableCDI := ""
-	if cdi != "" && cdiHasSwitch(version) {
-		enableCDI = fmt.Sprintf("\n  enable_cdi = %t", cdi == "on")
+	if o.CDI != "" && cdiHasSwitch(version) {
+		enableCDI = fmt.Sprintf("\n  enable_cdi = %t", o.CDI == "on")
+	}
+	common := containerdCommon
+	if !o.DefaultNRITimeout {
+		common += "  plugin_request_timeout = '8s'\n"
 	}
 	switch {
 	case strings.HasPrefix(version, "1."):
-		return fmt.Sprintf(containerdCommon, 2) + `[plugins.'io.containerd.grpc.v1.cri']
+		return fmt.Sprintf(common, 2) + `[plugins.'io.containerd.grpc.v1.cri']
   sandbox_image = '` + pauseImage + "'" + enableCDI + "\n"
 	case cdiHasSwitch(version):
-		return fmt.Sprintf(containerdCommon, 3) + containerdPinned + "[plugins.'io.containerd.cri.v1.runtime']" + enableCDI + "\n"
+		return fmt.Sprintf(common, 3) + containerdPinned + "[plugins.'io.containerd.cri.v1.runtime']" + enableCDI + "\n"
 	default:
-		return fmt.Sprintf(containerdCommon, 4) + containerdPinned + `[plugins.'io.containerd.nri.v1.nri'.default_validator]
+		return fmt.Sprintf(common, 4) + containerdPinned + `[plugins.'io.containerd.nri.v1.nri'.default_validator]
   enable = true
 # Each second by default, for every container, which keeps an emulated node busy.
 [plugins.'io.containerd.cri.v1.runtime']
@@ -122,10 +134,8 @@ func containerdConfig(version, cdi string) string {
 const containerdCommon = `version = %d
 root = '/var/lib/containerd'
 state = '/run/containerd'
-# Two seconds by default, which is little in emulation.
 [plugins.'io.containerd.nri.v1.nri']
   disable = false
-  plugin_request_timeout = '8s'
 `
 
 const containerdPinned = `[plugins.'io.containerd.cri.v1.images'.pinned_images]

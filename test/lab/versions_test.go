@@ -153,12 +153,12 @@ func TestContainerdConfig(t *testing.T) {
 		{"2.1.9", "", []string{"version = 3", "sandbox = '" + pauseImage + "'"}, []string{"enable_cdi"}},
 		{"2.4.2", "on", []string{"version = 4", "default_validator"}, []string{"enable_cdi"}},
 	} {
-		config := containerdConfig(c.version, c.cdi)
+		config := containerdConfig(c.version, NodeOptions{CDI: c.cdi})
 		for _, text := range c.has {
-			require.Contains(t, config, text, "%s %s", c.version, c.cdi)
+			require.Contains(t, config, text, "%s %s", c.version, NodeOptions{CDI: c.cdi})
 		}
 		for _, text := range c.hasNot {
-			require.NotContains(t, config, text, "%s %s", c.version, c.cdi)
+			require.NotContains(t, config, text, "%s %s", c.version, NodeOptions{CDI: c.cdi})
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"os"
 	"os/exec"
@@ -27,8 +26,8 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// area is something that has to work, with the tests that show it.
-type area struct {
+// feature is something that has to work, with the tests that show it.
+type feature struct {
 	name  string
 	tests []string
 }
@@ -36,8 +35,8 @@ type area struct {
 // privileged are the packages' own tests of the kernel.
 const privileged = "privileged"
 
-var areas = []area{
-	{"attach", []string{"TestDummy", "TestSRIOV", "TestHostNetwork", "TestSandboxAgain", "TestAltNames"}},
+var features = []feature{
+	{"attach", []string{"TestDummy", "TestSRIOV", "TestHostNetwork", "TestSandboxAgain"}},
 	{"detach", []string{"TestPodChangesInterface", "TestNamespaceGone", "TestNameTaken"}},
 	{"sharing", []string{"TestSharedClaim", "TestForcedDeletion"}},
 	{"restarts", []string{"TestAgentRestart", "TestRuntimeRestart"}},
@@ -48,13 +47,13 @@ var areas = []area{
 	{"userspace", []string{"TestDriverRounds"}},
 	{"metadata", []string{"TestMetadata"}},
 	{"health", []string{"TestHealth"}},
-	{"kinds", []string{"TestWholeNIC", "TestSharedNIC"}},
+	{"kinds", []string{"TestPhysicalNIC", "TestSharedNIC"}},
 	{"chart", []string{"TestChart"}},
 	{privileged, []string{"TestPackagesOnNode"}},
 }
 
 // leftOut are parts of a test that take long and say nothing about versions.
-const leftOut = "^TestChart$/^(Upgrade|Map|Privileges|Pages)$"
+const leftOut = "^TestChart$/^(Upgrade|Map)$"
 
 // combination is what the tests are run on.
 type combination struct {
@@ -76,8 +75,8 @@ func (c combination) String() string {
 	return name
 }
 
-// concerns says whether the area can go otherwise with the combination than with the defaults, which have all.
-func (c combination) concerns(a area) bool {
+// concerns says whether the feature can go otherwise with the combination than with the defaults, which have all.
+func (c combination) concerns(a feature) bool {
 	if a.name == privileged {
 		return c.Kernel != "" || c.Kubernetes == lab.DefaultKubernetes && c.Containerd == lab.DefaultContainerd
 	}
@@ -96,29 +95,30 @@ func combinations(kubernetes, containerd []string) []combination {
 		combination{Kubernetes: lab.DefaultKubernetes, Containerd: lab.DefaultContainerd, Arch: lab.ARM64})
 }
 
-// turnOf returns the combination whose turn it is with a commit. The defaults are tested anyway, and for arm64 all has to be compiled once more.
-func turnOf(commit string, all []combination) combination {
+// turnOf returns the combination for a number of commits. It omits the defaults, which all other tests use, and arm64,
+// for which everything must be compiled a second time.
+func turnOf(commits uint, all []combination) combination {
 	others := slices.DeleteFunc(slices.Clone(all), func(c combination) bool {
 		return c.Kubernetes == lab.DefaultKubernetes && c.Containerd == lab.DefaultContainerd
 	})
-	return others[crc32.ChecksumIEEE([]byte(commit))%uint32(len(others))]
+	return others[commits%uint(len(others))]
 }
 
 // options are the command line's.
 type options struct {
-	only             regexp.Regexp
-	areas, turn, dir string
-	add, compile     bool
+	only          regexp.Regexp
+	features, dir string
+	turn          uint
+	add           bool
 }
 
 func main() {
 	var o options
 	flag.TextVar(&o.only, "only", regexp.MustCompile(""), "run combinations alone whose name matches this, such as containerd-1.7")
-	flag.StringVar(&o.turn, "turn", "", "run the one combination whose turn it is with this commit")
-	flag.StringVar(&o.areas, "areas", "", "try these alone, such as attach,health")
+	flag.UintVar(&o.turn, "turn", 0, "run only the combination that this number of commits selects")
+	flag.StringVar(&o.features, "features", "", "try these alone, such as attach,health")
 	flag.StringVar(&o.dir, "dir", filepath.Join("_out", "versions"), "directory of results, logs and the clusters' data")
 	flag.BoolVar(&o.add, "add", false, "have the results in the table too that earlier runs have left in the directory")
-	flag.BoolVar(&o.compile, "compile", false, "with --turn: compile its Kubernetes, and run nothing")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	defer stop()
@@ -138,15 +138,11 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	all := combinations(kubernetes, containerd)
-	if o.turn != "" {
+	if o.turn != 0 {
 		all = []combination{turnOf(o.turn, all)}
-		if o.compile {
-			_, err := lab.Build(ctx, lab.BuildOptions{Kubernetes: all[0].Kubernetes, ControlPlaneOnly: true})
-			return err
-		}
 	}
 	if !slices.ContainsFunc(all, o.chosen) {
-		return fmt.Errorf("no combination matches %q and has one of the areas %q", &o.only, o.areas)
+		return fmt.Errorf("no combination matches %q and has one of the features %q", &o.only, o.features)
 	}
 	var results []result
 	var broken []error // a combination that cannot be run keeps none of the others back
@@ -168,9 +164,9 @@ func run(ctx context.Context, o options) error {
 		}
 		results = append(results, r)
 	}
-	writeTable(os.Stdout, areas, results)
+	writeTable(os.Stdout, features, results)
 	if slices.ContainsFunc(results, result.failed) {
-		broken = append(broken, fmt.Errorf("tests failed; their logs are in %s", dir))
+		broken = append(broken, fmt.Errorf("tests failed, or a row skipped all of them; their logs are in %s", dir))
 	}
 	return errors.Join(append(broken, ctx.Err())...)
 }
@@ -179,10 +175,10 @@ func (o options) chosen(c combination) bool {
 	return o.only.MatchString(c.String()) && len(o.tests(c)) > 0
 }
 
-// tests returns those of the areas that are chosen.
+// tests returns those of the features that are chosen.
 func (o options) tests(c combination) (tests []string) {
-	for _, a := range areas {
-		if c.concerns(a) && (o.areas == "" || slices.Contains(strings.Split(o.areas, ","), a.name)) {
+	for _, a := range features {
+		if c.concerns(a) && (o.features == "" || slices.Contains(strings.Split(o.features, ","), a.name)) {
 			tests = append(tests, a.tests...)
 		}
 	}

@@ -34,8 +34,8 @@ func TestCombinations(t *testing.T) {
 		require.False(t, names[c.String()], "twice: %s", c)
 		names[c.String()] = true
 	}
-	for i := range 100 {
-		delete(names, turnOf(strings.Repeat("f", i), all).String())
+	for commits := range uint(len(all)) {
+		delete(names, turnOf(commits, all).String())
 	}
 	require.Equal(t, map[string]bool{"kubernetes-1.37.2-containerd-2.4.2": true, "kubernetes-1.37.2-containerd-2.4.2-arm64": true}, names, "all others get their turn")
 }
@@ -101,7 +101,7 @@ func TestRead(t *testing.T) {
 }
 
 func TestWriteTable(t *testing.T) {
-	tried := []area{{"attach", []string{"A", "B"}}, {"health", []string{"C"}}, {"chart", []string{"D"}}}
+	tried := []feature{{"attach", []string{"A", "B"}}, {"health", []string{"C"}}, {"chart", []string{"D"}}}
 	const lacks = "Kubernetes 1.34.4 has no taints"
 	var s strings.Builder
 	writeTable(&s, tried, []result{
@@ -119,4 +119,11 @@ func TestWriteTable(t *testing.T) {
 2. B: more
 3. kubernetes-1.37.2-containerd-2.1.9: B failed: Not equal
 `, s.String())
+}
+
+func TestRowOfSkippedTestsFails(t *testing.T) {
+	skipped := outcome{Lacks: "CDI"}
+	require.True(t, result{Tests: map[string]outcome{"TestA": skipped, "TestB": skipped}}.failed())
+	require.False(t, result{Tests: map[string]outcome{"TestA": skipped, "TestB": {}}}.failed())
+	require.False(t, result{}.failed(), "a row that was not run")
 }

@@ -32,13 +32,16 @@ type result struct {
 	Took  time.Duration
 }
 
+// failed reports whether a test failed, or whether all were skipped, in which case the row proves nothing.
 func (r result) failed() bool {
+	passed := false
 	for _, o := range r.Tests {
 		if o.Failed != "" {
 			return true
 		}
+		passed = passed || o.Lacks == ""
 	}
-	return false
+	return len(r.Tests) > 0 && !passed
 }
 
 const resultFile = "result.json"
@@ -123,17 +126,17 @@ func why(output []string) string {
 	return last
 }
 
-// writeTable writes a line for each result with a column for each area, and below it why something is not there or does not work.
-func writeTable(w io.Writer, areas []area, results []result) {
+// writeTable writes a line for each result with a column for each feature, and below it why something is not there or does not work.
+func writeTable(w io.Writer, features []feature, results []result) {
 	fmt.Fprint(w, "| Kubernetes | containerd | CDI | kernel |")
-	for _, a := range areas {
+	for _, a := range features {
 		fmt.Fprintf(w, " %s |", a.name)
 	}
-	fmt.Fprintf(w, " time |\n%s|\n", strings.Repeat("|---", len(areas)+5))
+	fmt.Fprintf(w, " time |\n%s|\n", strings.Repeat("|---", len(features)+5))
 	var notes []string
 	for _, r := range results {
 		fmt.Fprintf(w, "| %s | %s | %s | %s |", r.Kubernetes, r.Containerd, cmp.Or(r.CDI, "default"), strings.TrimSpace(cmp.Or(r.Kernel, lab.KernelNewest)+" "+r.Arch))
-		for _, a := range areas {
+		for _, a := range features {
 			fmt.Fprintf(w, " %s |", r.cell(a, &notes))
 		}
 		fmt.Fprintf(w, " %s |\n", r.Took)
@@ -146,8 +149,8 @@ func writeTable(w io.Writer, areas []area, results []result) {
 	}
 }
 
-// cell says whether an area works, with the numbers of notes that say what does not.
-func (r result) cell(a area, notes *[]string) string {
+// cell says whether a feature works, with the numbers of notes that say what does not.
+func (r result) cell(a feature, notes *[]string) string {
 	tried, passed, failed := 0, 0, 0
 	var numbers []string
 	for _, test := range a.tests {

@@ -51,9 +51,9 @@ func (e *T) statusHas(pod string, ips ...string) {
 	})
 }
 
-// TestAddressesByHand: a claim without a network says what addresses and routes a VF and a dummy link have. They are there when
+// TestInlineAddresses: a claim without a network says what addresses and routes a VF and a dummy link have. They are there when
 // the pod's first container starts, also in a sandbox that is made anew by an agent that was started meanwhile, and reach others.
-func TestAddressesByHand(t *testing.T) {
+func TestInlineAddresses(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	e.configure(n.Name(), mixedSpec(1))
@@ -117,9 +117,9 @@ func TestAddressesByHand(t *testing.T) {
 	e.noAllocations(n)
 }
 
-// TestCertainAddresses: a claim gets the address of its network that it asks for. Another one that asks for it waits, is told who
+// TestStaticAddresses: a claim gets the address of its network that it asks for. Another one that asks for it waits, is told who
 // has it, and gets it when that one has gone. What a network does not give, or no pod can have, is refused before anything is touched.
-func TestCertainAddresses(t *testing.T) {
+func TestStaticAddresses(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	const dummies = 9

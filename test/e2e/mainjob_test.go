@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
+)
+
+// The addresses of the pods in examples/pods-network.yaml. All are in one subnet, but the outsider is in another VLAN.
+const (
+	serverIP   = "10.77.1.10"
+	clientIP   = "10.77.1.11"
+	outsiderIP = "10.77.1.30"
+	// neighborIP belongs to a second pod in the outsider's VLAN.
+	neighborIP = "10.77.1.31"
+)
+
+// TestMainJob uses the driver as a user has it: installed by the chart, with the chart's privileges and the runtime's
+// default NRI timeout. Each step builds on the one before it.
+func TestMainJob(t *testing.T) {
+	e := startChart(t)
+	var idle hostState
+	e.runSteps([]step{
+		{"CreateVFs", func(e *T) { idle = e.createVFsByClusterConfig() }},
+		{"Ping", (*T).pingOnNetwork},
+		{"RefuseClaim", (*T).refuseClaim},
+		{"DeleteAgent", (*T).deleteAgentPod},
+		{"ForceDeleteWithoutAgent", (*T).forceDeleteWithoutAgent},
+		{"Restore", func(e *T) {
+			e.deleteUsers("server", "outsider", "neighbor")
+			e.requireRestored(e.node, idle)
+			e.user("kubectl wait ndaddr --all --for=delete --timeout=1m")
+		}},
+		{"Uninstall", func(e *T) {
+			e.uninstall()
+			e.requireRestored(e.node, idle)
+		}},
+	})
+}
+
+// createVFsByClusterConfig returns the node's state with VFs that no pod has used.
+func (e *T) createVFsByClusterConfig() hostState {
+	e.user("kubectl label node " + e.node.Name() + " node-role=sriov-worker; kubectl apply -f examples/clusterconfig.yaml")
+	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
+	e.user("kubectl wait --for=condition=Ready --timeout=3m ndcc/sriov-workers ndnc/" + e.node.Name())
+	e.waitVFNames(e.node)
+	// The agent takes three quarters of the runtime's timeout for a hook.
+	require.Contains(e, e.user("kubectl -n kube-system logs daemonset/cilium-network-driver -c cilium-agent"), "hookTimeout=1.5s",
+		"the runtime must have its default NRI timeout; run this test with make test-main-job")
+	require.Equal(e, []int{0, 0, 0, 0}, e.vlans(e.node))
+	return e.hostState(e.node)
+}
+
+func (e *T) pingOnNetwork() {
+	e.user("kubectl apply -f examples/networks.yaml -f examples/pods-network.yaml")
+	e.inlineAddressPod("neighbor", fmt.Sprintf(`{"vlan": 1002, "addresses": ["%s/24"]}`, neighborIP))
+	e.running("server", "client", "outsider", "neighbor")
+	require.Equal(e, []int{1001, 1001, 1002, 1002}, e.vlans(e.node), "VLANs in the PF's table")
+	e.requireIsolation()
+	require.Contains(e, e.withNetworkData(e.claimOf("client").Name).Status.Devices[0].NetworkData.IPs, clientIP+"/24")
+}
+
+// inlineAddressPod creates a pod with one VF of the examples' device class.
+func (e *T) inlineAddressPod(name, parameters string) {
+	e.Helper()
+	request := e.request("net", "")
+	request.Exactly.DeviceClassName = "sriov-pool.networkdriver.cilium.io"
+	e.template(name, []resourceapi.DeviceRequest{request}, config(parameters))
+	e.pod(name, e.node.Name(), name)
+}
+
+// requireIsolation first shows that each pod passes traffic in its own VLAN, so that only the VLAN explains a lost ping.
+func (e *T) requireIsolation() {
+	e.Helper()
+	e.reaches("client", serverIP)
+	e.reaches("neighbor", outsiderIP)
+	e.doesNotReach("client", outsiderIP)
+}
+
+// refuseClaim requests a network that the namespace may not join. Only the agent can check that.
+func (e *T) refuseClaim() {
+	e.deletePods("neighbor")
+	e.requireVLANs(0, 1001, 1001, 1002)
+	before := e.hostState(e.node)
+	e.inlineAddressPod("refused", `{"network": "tenant-a"}`)
+	e.eventSays("refused", "FailedPrepareDynamicResources", "tenant-a", "namespace")
+	e.neverStarted("refused")
+	require.Empty(e, e.difference(e.node, before))
+	e.deletePods("refused")
+}
+
+func (e *T) deleteAgentPod() {
+	host, rows := e.hostState(e.node), e.rows(e.node)
+	require.Len(e, rows, 3)
+	e.user("kubectl -n kube-system delete pod " + e.agentPods()[e.node.Name()].Name + agentRolledOut)
+	e.eventually("the allocation table of the new agent", func() string { return cmp.Diff(rows, e.rows(e.node)) })
+	require.Empty(e, e.difference(e.node, host))
+	// The new agent also prepares claims, here on the VF that the refused claim had.
+	e.pod("neighbor", e.node.Name(), "neighbor")
+	e.running("neighbor")
+	e.requireIsolation()
+}
+
+// forceDeleteWithoutAgent removes a pod and its claim from the API while no agent runs. Only the node's journal then
+// records what the next agent must restore.
+func (e *T) forceDeleteWithoutAgent() {
+	claim := e.claimOf("client").Name
+	e.removeAgents()
+	e.user("kubectl delete pod client --force --grace-period=0; kubectl wait resourceclaim/" + claim + " --for=delete --timeout=3m")
+	require.Equal(e, []int{1001, 1001, 1002, 1002}, e.vlans(e.node), "no agent has released the VF yet")
+	e.user(install)
+	e.requireVLANs(0, 1001, 1002, 1002)
+	e.eventually("the client's address", func() string {
+		if addresses := e.user("kubectl get ndaddr -o name"); strings.Contains(addresses, clientIP) {
+			return "is not released: " + addresses
+		}
+		return ""
+	})
+	e.reaches("neighbor", outsiderIP)
+}
+
+// requireVLANs waits until the PF's table has these VLANs, which must be sorted.
+func (e *T) requireVLANs(want ...int) {
+	e.Helper()
+	e.eventually("VLANs in the PF's table", func() string {
+		if have := e.vlans(e.node); !slices.Equal(have, want) {
+			return fmt.Sprintf("are %v, want %v", have, want)
+		}
+		return ""
+	})
+}

@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: Apache-2.0
+# Copyright Authors of Cilium
+#
+# steps.sh STEP...: run each step as the arguments of make, stop at the first failure, and print how long each step took.
+set -euo pipefail
+
+summary=()
+row() { printf '%3d:%02d  %-6s %s' $(($1 / 60)) $(($1 % 60)) "$2" "$3"; }
+trap 'printf "\nmin:s   result step\n"; printf "%s\n" "${summary[@]}" "$(row $SECONDS "" total)"' EXIT
+
+for step in "$@"; do
+  echo "==> make $step"
+  began=$SECONDS
+  # A step may set variables, as in "test-e2e AREA=gate", so it is split into words.
+  # shellcheck disable=SC2086
+  if ! make --no-print-directory $step; then
+    summary+=("$(row $((SECONDS - began)) FAILED "$step")")
+    exit 1
+  fi
+  summary+=("$(row $((SECONDS - began)) ok "$step")")
+done

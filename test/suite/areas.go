@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+// tier says when an area runs.
+type tier string
+
+const (
+	// always is the tier of the main job, which every "make test" runs.
+	always tier = "always"
+	// regular areas run in CI by rotation, and when a change touches them.
+	regular tier = "regular"
+	// long areas run in "make test-long" and "make test-all", on nodes with two more NICs.
+	long tier = "long"
+	// upgrade needs the images of the last release, which "make test-upgrade" builds.
+	upgrade tier = "upgrade"
+)
+
+// area is a group of end-to-end tests that share one cluster and take at most about 8 minutes.
+type area struct {
+	name  string
+	tier  tier
+	tests []string
+	// paths are prefixes of the files whose changes the area tests. They are listed explicitly because the import graph
+	// would select every area: each package ends up in the agent.
+	paths []string
+}
+
+const (
+	agent   = "internal/agent/"
+	devices = agent + "device/"
+)
+
+// areas assigns each end-to-end test to exactly one area.
+var areas = []area{
+	{name: "main", tier: always, tests: []string{"TestMainJob"}},
+	{
+		name: "attach", tier: regular,
+		tests: []string{
+			"TestSRIOV", "TestDummy", "TestHostNetwork", "TestSandboxAgain", "TestSecondDeviceVanishes",
+			"TestPodChangesInterface", "TestNamespaceGone", "TestNameTaken", "TestRequests", "TestTwoNodes",
+			"TestAllocateOnly", "TestBadParameters", "TestMisspeltDriver",
+		},
+		paths: []string{
+			agent + "allocation/", agent + "admission/", agent + "nri/", agent + "podnet/", "pkg/networkdriver/",
+			"pkg/nic/", "pkg/rtlink/", "pkg/netnamespace/", "cmd/cilium-agent/", "internal/util/", "go.mod",
+			"test/lab/", "test/deploy/",
+		},
+	},
+	{
+		name: "restart", tier: regular,
+		tests: []string{
+			"TestAgentRestart", "TestAgentDiesBeforeSandbox", "TestPodDeletedByForceWhileAgentIsAway",
+			"TestAgentStartsWithoutAPI", "TestRuntimeRestart", "TestUnreadableRecord", "TestForcedDeletion",
+			"TestSharedClaim", "TestSharedClaimFromTheBeginning",
+		},
+		paths: []string{agent + "*.go", agent + "allocation/", agent + "claimstatus/", agent + "journal/", "pkg/client/"},
+	},
+	{
+		name: "gate", tier: regular,
+		tests: []string{
+			"TestSecondPodWhileAgentIsAway", "TestSandboxRecreatedWhileAgentIsAway", "TestVFLostWhileAgentIsAway",
+			"TestMetadata",
+		},
+		paths: []string{agent + "containerfiles/", agent + "admission/", "cmd/networkdriver-hook/"},
+	},
+	{
+		name: "ipam", tier: regular,
+		tests: []string{
+			"TestNetworks", "TestNetworkPermissions", "TestNetworkAddresses", "TestNetworkFull", "TestJumboFrames",
+			"TestNetworkReuse", "TestInlineAddresses", "TestStaticAddresses",
+		},
+		paths: []string{agent + "ipam/", "internal/l2segment/", "operator/pkg/networkdriver/networks/"},
+	},
+	{
+		name: "userspace", tier: regular,
+		tests: []string{"TestDPDK", "TestDriverRounds", "TestForeignGroup", "TestDriverOfVF", "TestRDMA", "TestNoCounters"},
+		paths: []string{devices + "sriov/", "internal/kernel/driverbind/", "pkg/rdma/"},
+	},
+	{
+		name: "kinds", tier: regular,
+		tests: []string{"TestPhysicalNIC", "TestSharedNIC", "TestKeptLink", "TestSharedNICCapabilities"},
+		paths: []string{devices, "internal/kernel/hostnet/"},
+	},
+	{
+		name: "kernel", tier: regular,
+		tests: []string{"TestPackagesOnNode"},
+		paths: []string{devices, agent + "podnet/", "internal/kernel/", "pkg/nic/", "pkg/rtlink/", "pkg/netnamespace/"},
+	},
+	{
+		name: "health", tier: regular,
+		tests: []string{
+			"TestHealth", "TestFaultElsewhere", "TestCounters", "TestSlices", "TestPinning", "TestManyDevices",
+			"TestExtendedResource", "TestNodeConfigNotMet", "TestClusterConfig", "TestNdev",
+		},
+		paths: []string{
+			agent + "health/", agent + "dra/", agent + "nodeconfig/", agent + "nodestatus/", "api/", "operator/",
+			"pkg/ndev/", "pkg/clusterdevices/",
+		},
+	},
+	{
+		name: "cni", tier: regular,
+		tests: []string{"TestHostDeviceVF", "TestHostDevicePF", "TestHostDeviceRenews"},
+		paths: []string{"pkg/hostdevice/", "pkg/policyroute/", "pkg/nicowner/", "cmd/amd-host-device/"},
+	},
+	{
+		name: "chart", tier: regular,
+		tests: []string{"TestChart"},
+		paths: []string{"install/", "tools/images/", "operator/pkg/networkdriver/devicemap/", "cmd/cilium-operator/"},
+	},
+	{name: "privileges", tier: regular, tests: []string{"TestChartPrivileges"}, paths: []string{"install/helm/"}},
+	{name: "pages", tier: regular, tests: []string{"TestPages"}, paths: []string{"README.md", "Documentation/", "examples/"}},
+	{name: "long-causes", tier: long, tests: []string{"TestLongCauses", "TestLongVanishedVF", "TestLongAligned"}},
+	{name: "long-chart", tier: long, tests: []string{"TestLongChartKinds", "TestLongAgentGone"}},
+	{name: "long-kinds", tier: long, tests: []string{"TestLongFullNICs", "TestLongUnlikeNodes", "TestLongHostDeviceRenews"}},
+	{
+		name: "long-userspace", tier: long,
+		tests: []string{"TestLongDriverRounds", "TestLongVFIOReboot", "TestLongDriverUnloaded", "TestLongWithoutACS"},
+	},
+	{name: "upgrade", tier: upgrade, tests: []string{"TestUpgrade"}},
+}
+
+// env returns the environment variables that give the cluster of a tier its shape.
+func (t tier) env() []string {
+	switch t {
+	case always:
+		// One node leaves a CPU for the control plane.
+		return []string{"NETWORKDRIVER_E2E_NODES=1", lab.DefaultNRITimeoutEnv + "=1"}
+	case long:
+		return []string{lab.PFsEnv + "=2", lab.VirtioEnv + "=1"}
+	}
+	return nil
+}
+
+// step returns the arguments of make that run the area.
+func (a area) step() string {
+	if a.tier == upgrade {
+		return "test-upgrade"
+	}
+	return "test-e2e AREA=" + a.name
+}
+
+func ofTiers(tiers ...tier) []area {
+	return slices.DeleteFunc(slices.Clone(areas), func(a area) bool { return !slices.Contains(tiers, a.tier) })
+}
+
+func namesOf(areas []area) []string {
+	var names []string
+	for _, a := range areas {
+		names = append(names, a.name)
+	}
+	return names
+}
+
+// findAreas returns the areas of a comma-separated list. An empty list means the main job and all regular areas.
+func findAreas(list string) ([]area, error) {
+	if list == "" {
+		return ofTiers(always, regular), nil
+	}
+	var found []area
+	for name := range strings.SplitSeq(list, ",") {
+		i := slices.IndexFunc(areas, func(a area) bool { return a.name == strings.TrimSpace(name) })
+		if i < 0 {
+			return nil, fmt.Errorf("there is no area %q; use one of %s", name, strings.Join(namesOf(areas), ", "))
+		}
+		found = append(found, areas[i])
+	}
+	return found, nil
+}
