@@ -293,7 +293,7 @@ func (t *teller) findInNetworks() {
 		}
 		for _, a := range state.Addresses {
 			if a.PodUID != string(t.pod.UID) && a.State == v2alpha1.AddressInUse {
-				t.missing("use.md#the-same-address-for-the-next-pod-of-the-name", "wait until node "+a.Node+" has released it",
+				t.missing("networks.md#address-reuse", "wait until node "+a.Node+" has released it",
 					"network %s: address %s is still that of a former pod of this name", n.Name, a.Address)
 			}
 		}

@@ -12,7 +12,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -104,7 +103,7 @@ func (d *demo) show(ctx context.Context) error {
 		{"A VF in a pod", "kubectl exec client -- ip addr show sriov0; kubectl exec client -- ip route"},
 		{"A dummy link in a pod", "kubectl exec dummy -- ip -d link show net1"},
 		{"Two pods in one network reach each other by their addresses", "kubectl exec client -- ping -c 3 10.77.1.10"},
-		{"A pod in another VLAN is not reached", "! kubectl exec client -- ping -c 3 -W 1 10.77.1.30"},
+		{"A pod in another VLAN is not reached", `kubectl exec client -- sh -c 'ping -c 3 -W 1 10.77.1.30 | grep "100% packet loss"'`},
 		{"The claim tells the interface", `kubectl get resourceclaims -o jsonpath='{range .items[*]}{.metadata.name}{": "}{.status.devices[0].networkData}{"\n"}{end}'`},
 	}
 	for _, s := range steps {
@@ -146,7 +145,7 @@ Stop it:                      make demo-down
 
 // shell runs a command with kubectl set up, and shows both the command and what it prints.
 func (d *demo) shell(ctx context.Context, command string) error {
-	fmt.Println("$", strings.TrimPrefix(command, "! "))
+	fmt.Println("$", command)
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	if _, err := d.Shell(ctx, ".", command, os.Stdout); err != nil {

@@ -73,7 +73,7 @@ func TestHostDeviceRenews(t *testing.T) {
 
 	e.onNode(n, "rm "+nodeFile)
 	e.userNetNS(n)
-	require.Contains(e, e.callHostDevice(n, "ADD", lab.Uplink), "VFs, which would end")
+	require.Contains(e, e.callHostDevice(n, "ADD", lab.Uplink), "VFs, which a rebind would destroy")
 
 	// The driver does not come back at first, and no other DEL comes: the next ADD goes on.
 	require.Contains(e, e.callHostDevice(n, "ADD", vf), address)

@@ -18,23 +18,6 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// withdrawn waits until a device is neither in the node's slices nor without a reason in its node config's status.
-func (e *T) withdrawn(node, device, reason string) {
-	e.Helper()
-	e.eventually("device "+device+" to be withdrawn", func() string {
-		if _, ok := devices(e.slices(node))[device]; ok {
-			return "it is offered"
-		}
-		skipped := e.configStatus(node).SkippedDevices
-		for _, s := range skipped {
-			if s.Device == device && s.Manager == "sr-iov" && strings.Contains(s.Reason, reason) {
-				return ""
-			}
-		}
-		return fmt.Sprintf("no reason %q in the status: %+v", reason, skipped)
-	})
-}
-
 // offered waits until a device is in the node's slices as it should be.
 func (e *T) offered(node, device string, right func(resourceapi.Device) bool) {
 	e.Helper()

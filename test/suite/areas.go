@@ -51,7 +51,7 @@ var areas = []area{
 			"TestAllocateOnly", "TestBadParameters", "TestMisspeltDriver",
 		},
 		paths: []string{
-			agent + "allocation/", agent + "admission/", agent + "nri/", agent + "podnet/", "pkg/networkdriver/",
+			agent + "admission/", agent + "nri/", agent + "podnet/", "pkg/networkdriver/",
 			"pkg/nic/", "pkg/rtlink/", "pkg/netnamespace/", "cmd/cilium-agent/", "internal/util/", "go.mod",
 			"test/lab/", "test/deploy/",
 		},
@@ -63,7 +63,7 @@ var areas = []area{
 			"TestAgentStartsWithoutAPI", "TestRuntimeRestart", "TestUnreadableRecord", "TestForcedDeletion",
 			"TestSharedClaim", "TestSharedClaimFromTheBeginning",
 		},
-		paths: []string{agent + "*.go", agent + "allocation/", agent + "claimstatus/", agent + "journal/", "pkg/client/"},
+		paths: []string{"pkg/networkdriver/", agent + "journal/", "pkg/client/"},
 	},
 	{
 		name: "gate", tier: regular,
@@ -103,7 +103,7 @@ var areas = []area{
 			"TestExtendedResource", "TestNodeConfigNotMet", "TestClusterConfig", "TestNdev",
 		},
 		paths: []string{
-			agent + "health/", agent + "dra/", agent + "nodeconfig/", agent + "nodestatus/", "api/", "operator/",
+			agent + "health/", agent + "dra/", agent + "nodeconfig/", "api/", "operator/",
 			"pkg/ndev/", "pkg/clusterdevices/",
 		},
 	},

@@ -20,11 +20,11 @@ import (
 const (
 	// lastConfigFile contains the last applied NodeConfig. The name cannot collide with a device's entry.
 	lastConfigFile = "config"
-	// LastConfig is the agent's local copy of what it last read from the API server about its node.
+	// maxLastConfig is larger than any object that the API server stores.
 	maxLastConfig = 4 << 20
 )
 
-// maxLastConfig is larger than any object that the API server stores.
+// LastConfig is the agent's local copy of what it last read from the API server about its node.
 type LastConfig struct {
 	Version int `json:"version"`
 	// Config is the last applied NodeConfig, without its status.

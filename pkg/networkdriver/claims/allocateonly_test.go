@@ -23,9 +23,9 @@ func TestPrepareAllocateOnly(t *testing.T) {
 		c.Annotations = map[string]string{resourceapi.PodResourceClaimAnnotation: "net"}
 	}
 	for want, claim := range map[string]*resourceapi.ResourceClaim{
-		`request "net": the device's pool has the mode AllocateOnly`:  newClaim("c", with("net", "a")),
-		`request "net": parameters: vlan: the driver changes nothing`: newClaim("c", made, with("net", "a"), fromClass(`{"vlan":5}`)),
-		`request "net": parameters: network: the driver changes`:      newClaim("c", made, with("net", "a"), fromClaim(`{"network":"there-is-none"}`)),
+		`request "net": the device's pool has the mode AllocateOnly`:                      newClaim("c", with("net", "a")),
+		`request "net": parameters: vlan: the device's pool has the mode AllocateOnly`:    newClaim("c", made, with("net", "a"), fromClass(`{"vlan":5}`)),
+		`request "net": parameters: network: the device's pool has the mode AllocateOnly`: newClaim("c", made, with("net", "a"), fromClaim(`{"network":"there-is-none"}`)),
 	} {
 		_, err := f.Prepare(t.Context(), claim)
 		require.ErrorContains(t, err, want)
