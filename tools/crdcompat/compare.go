@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package crdcompat says what of CustomResourceDefinitions breaks those who use them as they were released: objects that are stored, and
-// manifests and programs that write and read them. Whatever is new and asked of nobody is not among it.
+// Package crdcompat finds changes to CustomResourceDefinitions that can break stored objects, manifests or clients
+// of a release. Optional additions are compatible.
 package crdcompat
 
 import (
@@ -17,15 +17,15 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// Break is one thing that does not go on as it was.
+// Break is one incompatible change.
 type Break struct {
 	// CRD is the definition's name.
 	CRD string `json:"crd"`
-	// Version is the API version, empty for what concerns all of them.
+	// Version is the API version. It is empty if the change affects all versions.
 	Version string `json:"version,omitempty"`
-	// Field is the path, with [] for the items of a list and {} for the values of a map; empty for what concerns no field.
+	// Field is the field's path, with [] for list items and {} for map values. It is empty if no field is affected.
 	Field string `json:"field,omitempty"`
-	// What says what is different.
+	// What describes the change.
 	What string `json:"what"`
 }
 
@@ -40,14 +40,14 @@ func (b Break) String() string {
 	return where + ": " + b.What
 }
 
-// Compare returns what of the former definitions the present ones break, in the order of the former ones.
+// Compare returns the incompatible changes from the former to the present CRDs, in the order of the former.
 func Compare(former, present []*apiextensionsv1.CustomResourceDefinition) []Break {
 	var breaks []Break
 	for _, was := range former {
 		c := comparison{crd: was.Name, breaks: &breaks}
 		i := slices.IndexFunc(present, func(is *apiextensionsv1.CustomResourceDefinition) bool { return is.Name == was.Name })
 		if i < 0 {
-			c.add("the definition is gone")
+			c.add("the CRD was removed")
 			continue
 		}
 		c.definition(&was.Spec, &present[i].Spec)
@@ -55,7 +55,7 @@ func Compare(former, present []*apiextensionsv1.CustomResourceDefinition) []Brea
 	return breaks
 }
 
-// comparison is a place in the two definitions.
+// comparison is the position at which two CRDs are being compared.
 type comparison struct {
 	crd, version, field string
 	breaks              *[]Break
@@ -65,18 +65,18 @@ func (c comparison) add(format string, args ...any) {
 	*c.breaks = append(*c.breaks, Break{CRD: c.crd, Version: c.version, Field: c.field, What: fmt.Sprintf(format, args...)})
 }
 
-// same notes that what has this name is another.
+// same reports a break if the named property has changed.
 func (c comparison) same(name string, was, is any) {
 	if !reflect.DeepEqual(was, is) {
 		c.add("%s was %s and is %s", name, show(was), show(is))
 	}
 }
 
-// kept notes what is no longer among the values of this name.
+// kept reports a break for each value that was removed from the named list.
 func (c comparison) kept(name string, was, is []string) {
 	for _, v := range was {
 		if !slices.Contains(is, v) {
-			c.add("%s %s is gone", name, v)
+			c.add("%s %s was removed", name, v)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func (c comparison) definition(was, is *apiextensionsv1.CustomResourceDefinition
 	c.same("the group", was.Group, is.Group)
 	c.same("the scope", string(was.Scope), string(is.Scope))
 	c.same("the kind", was.Names.Kind, is.Names.Kind)
-	c.same("the kind of lists", was.Names.ListKind, is.Names.ListKind)
+	c.same("the list kind", was.Names.ListKind, is.Names.ListKind)
 	c.same("the plural", was.Names.Plural, is.Names.Plural)
 	c.same("the singular", was.Names.Singular, is.Names.Singular)
 	c.kept("the short name", was.Names.ShortNames, is.Names.ShortNames)
@@ -94,14 +94,14 @@ func (c comparison) definition(was, is *apiextensionsv1.CustomResourceDefinition
 		c.same("the conversion", conversion(was), conversion(is))
 	}
 	if was.PreserveUnknownFields && !is.PreserveUnknownFields {
-		c.add("unknown fields were kept and are dropped")
+		c.add("unknown fields are no longer preserved")
 	}
 	for _, old := range was.Versions {
 		at := c
 		at.version = old.Name
 		i := slices.IndexFunc(is.Versions, func(v apiextensionsv1.CustomResourceDefinitionVersion) bool { return v.Name == old.Name })
 		if i < 0 {
-			at.add("the version is gone")
+			at.add("the version was removed")
 			continue
 		}
 		at.versions(&old, &is.Versions[i])
@@ -109,7 +109,7 @@ func (c comparison) definition(was, is *apiextensionsv1.CustomResourceDefinition
 	for _, v := range is.Versions {
 		known := slices.ContainsFunc(was.Versions, func(old apiextensionsv1.CustomResourceDefinitionVersion) bool { return old.Name == v.Name })
 		if v.Storage && !known {
-			c.add("objects are stored in version %s, which the former definition does not have: there would be no way back to it", v.Name)
+			c.add("the storage version %s is new, which prevents a rollback", v.Name)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func selectable(v *apiextensionsv1.CustomResourceDefinitionVersion) []string {
 	return paths
 }
 
-// within is the place of a part of the field.
+// within returns the position of a child of the field.
 func (c comparison) within(part string) comparison {
 	if c.field != "" && part[0] != '[' && part[0] != '{' {
 		part = "." + part
@@ -163,48 +163,48 @@ func (c comparison) within(part string) comparison {
 	return c
 }
 
-// schema compares what a field may be. What it does not know must not differ, so that a keyword that nobody thought of is not passed over.
+// schema compares two schemas of a field. Any change to a keyword without a rule of its own counts as a break.
 func (c comparison) schema(was, is *apiextensionsv1.JSONSchemaProps) {
 	c.same("the type", was.Type, is.Type)
 	if was.Nullable && !is.Nullable {
-		c.add("null was allowed and is not")
+		c.add("null is no longer allowed")
 	}
 	if was.XIntOrString && !is.XIntOrString {
-		c.add("numbers and text were allowed and are not")
+		c.add("the field no longer accepts both integers and strings")
 	}
 	if ptr.Deref(was.XPreserveUnknownFields, false) && !ptr.Deref(is.XPreserveUnknownFields, false) {
-		c.add("unknown fields were kept and are dropped")
+		c.add("unknown fields are no longer preserved")
 	}
 	c.limits(was, is)
 	c.values(was, is)
 	c.rules(was.XValidations, is.XValidations)
-	c.parts(was, is)
+	c.children(was, is)
 	if old, now := rest(*was), rest(*is); !reflect.DeepEqual(old, now) {
 		c.add("the schema differs: it was %s and is %s", show(old), show(now))
 	}
 }
 
-// limits notes bounds that are narrower.
+// limits reports bounds that have become narrower.
 func (c comparison) limits(was, is *apiextensionsv1.JSONSchemaProps) {
 	atMost(c, "the maximum", was.Maximum, is.Maximum)
-	atMost(c, "the greatest length", was.MaxLength, is.MaxLength)
-	atMost(c, "the greatest number of items", was.MaxItems, is.MaxItems)
-	atMost(c, "the greatest number of fields", was.MaxProperties, is.MaxProperties)
+	atMost(c, "the maximum length", was.MaxLength, is.MaxLength)
+	atMost(c, "the maximum number of items", was.MaxItems, is.MaxItems)
+	atMost(c, "the maximum number of fields", was.MaxProperties, is.MaxProperties)
 	atLeast(c, "the minimum", was.Minimum, is.Minimum)
-	atLeast(c, "the least length", was.MinLength, is.MinLength)
-	atLeast(c, "the least number of items", was.MinItems, is.MinItems)
-	atLeast(c, "the least number of fields", was.MinProperties, is.MinProperties)
+	atLeast(c, "the minimum length", was.MinLength, is.MinLength)
+	atLeast(c, "the minimum number of items", was.MinItems, is.MinItems)
+	atLeast(c, "the minimum number of fields", was.MinProperties, is.MinProperties)
 	if is.ExclusiveMaximum && !was.ExclusiveMaximum && ptr.Equal(was.Maximum, is.Maximum) {
-		c.add("the maximum itself was allowed and is not")
+		c.add("the maximum is now exclusive")
 	}
 	if is.ExclusiveMinimum && !was.ExclusiveMinimum && ptr.Equal(was.Minimum, is.Minimum) {
-		c.add("the minimum itself was allowed and is not")
+		c.add("the minimum is now exclusive")
 	}
 	if is.UniqueItems && !was.UniqueItems {
-		c.add("items could be the same and must differ")
+		c.add("items must now be unique")
 	}
 	if is.MultipleOf != nil && !ptr.Equal(was.MultipleOf, is.MultipleOf) {
-		c.same("what the number is a multiple of", was.MultipleOf, is.MultipleOf)
+		c.same("multipleOf", was.MultipleOf, is.MultipleOf)
 	}
 }
 
@@ -220,7 +220,7 @@ func atLeast[T cmp.Ordered](c comparison, name string, was, is *T) {
 	}
 }
 
-// values notes values that are no longer allowed, or are no longer what they were when left out.
+// values reports values that are no longer allowed, and changed defaults.
 func (c comparison) values(was, is *apiextensionsv1.JSONSchemaProps) {
 	if is.Pattern != "" {
 		c.same("the pattern", was.Pattern, is.Pattern)
@@ -229,7 +229,7 @@ func (c comparison) values(was, is *apiextensionsv1.JSONSchemaProps) {
 		c.same("the format", was.Format, is.Format)
 	}
 	if is.Enum != nil && was.Enum == nil {
-		c.add("any value was allowed, and %s are now", show(is.Enum))
+		c.add("the values are now limited to %s", show(is.Enum))
 	}
 	for _, v := range was.Enum {
 		if is.Enum != nil && !slices.ContainsFunc(is.Enum, func(w apiextensionsv1.JSON) bool { return string(v.Raw) == string(w.Raw) }) {
@@ -241,38 +241,38 @@ func (c comparison) values(was, is *apiextensionsv1.JSONSchemaProps) {
 	}
 }
 
-// rules notes validation rules that were not there as they are.
+// rules reports validation rules that are new or changed.
 func (c comparison) rules(was, is apiextensionsv1.ValidationRules) {
 	for _, rule := range is {
 		known := slices.ContainsFunc(was, func(old apiextensionsv1.ValidationRule) bool {
 			return old.Rule == rule.Rule && ptr.Deref(old.OptionalOldSelf, false) == ptr.Deref(rule.OptionalOldSelf, false)
 		})
 		if !known {
-			c.add("the validation rule %q is new or was another", rule.Rule)
+			c.add("the validation rule %q is new or changed", rule.Rule)
 		}
 	}
 }
 
-// parts compares fields, items and values of maps.
-func (c comparison) parts(was, is *apiextensionsv1.JSONSchemaProps) {
+// children compares the properties, list items and map values.
+func (c comparison) children(was, is *apiextensionsv1.JSONSchemaProps) {
 	for _, name := range slices.Sorted(maps.Keys(was.Properties)) {
 		old, at := was.Properties[name], c.within(name)
 		if now, there := is.Properties[name]; there {
 			at.schema(&old, &now)
 		} else {
-			at.add("the field is gone")
+			at.add("the field was removed")
 		}
 	}
 	for _, name := range is.Required {
 		_, known := was.Properties[name]
 		if !slices.Contains(was.Required, name) && (known || is.Properties[name].Default == nil) {
-			c.within(name).add("the field could be left out and is required")
+			c.within(name).add("the field is now required")
 		}
 	}
 	if ptr.Deref(was.XPreserveUnknownFields, false) {
 		for _, name := range slices.Sorted(maps.Keys(is.Properties)) {
 			if _, known := was.Properties[name]; !known {
-				c.within(name).add("the field could be anything and has a schema")
+				c.within(name).add("the field accepted any value and now has a schema")
 			}
 		}
 	}
@@ -280,16 +280,16 @@ func (c comparison) parts(was, is *apiextensionsv1.JSONSchemaProps) {
 	c.element("{}", mapValues(was), mapValues(is))
 }
 
-// element compares what the items of a list or the values of a map may be, nil where there is no such thing.
+// element compares the schemas of list items or map values. A nil schema means that the field has none.
 func (c comparison) element(part string, was, is *apiextensionsv1.JSONSchemaProps) {
 	at := c.within(part)
 	switch {
 	case was != nil && is != nil:
 		at.schema(was, is)
 	case was != nil:
-		at.add("it was %s and is nothing", show(was))
+		at.add("the schema %s was removed", show(was))
 	case is != nil:
-		at.add("it was nothing and is %s", show(is))
+		at.add("the schema %s was added", show(is))
 	}
 }
 
@@ -307,7 +307,7 @@ func mapValues(s *apiextensionsv1.JSONSchemaProps) *apiextensionsv1.JSONSchemaPr
 	return s.AdditionalProperties.Schema
 }
 
-// rest is a schema without what is compared by itself, and without what is for readers only.
+// rest returns the schema without its documentation and without the keywords that have a rule of their own.
 func rest(s apiextensionsv1.JSONSchemaProps) *apiextensionsv1.JSONSchemaProps {
 	s.Description, s.Title, s.Example, s.ExternalDocs = "", "", nil, nil
 	s.Type, s.Nullable, s.XIntOrString, s.XPreserveUnknownFields = "", false, false, nil
@@ -323,7 +323,7 @@ func rest(s apiextensionsv1.JSONSchemaProps) *apiextensionsv1.JSONSchemaProps {
 	return &s
 }
 
-// show writes a value as the definitions do.
+// show formats a value as JSON.
 func show(v any) string {
 	raw, err := json.Marshal(v)
 	if err != nil {

@@ -102,56 +102,56 @@ func TestCompare(t *testing.T) {
 		{"group", func(s *spec) { s.Group = "x" }, []string{whole + `the group was "example.com" and is "x"`}},
 		{"scope", func(s *spec) { s.Scope = "Namespaced" }, []string{whole + `the scope was "Cluster" and is "Namespaced"`}},
 		{"kind", func(s *spec) { s.Names.Kind = "Item" }, []string{whole + `the kind was "Thing" and is "Item"`}},
-		{"kind of lists", func(s *spec) { s.Names.ListKind = "Items" }, []string{whole + `the kind of lists was "ThingList" and is "Items"`}},
+		{"kind of lists", func(s *spec) { s.Names.ListKind = "Items" }, []string{whole + `the list kind was "ThingList" and is "Items"`}},
 		{"plural", func(s *spec) { s.Names.Plural = "items" }, []string{whole + `the plural was "things" and is "items"`}},
 		{"singular", func(s *spec) { s.Names.Singular = "item" }, []string{whole + `the singular was "thing" and is "item"`}},
-		{"short name", func(s *spec) { s.Names.ShortNames = []string{"x"} }, []string{whole + `the short name th is gone`}},
-		{"category", func(s *spec) { s.Names.Categories = nil }, []string{whole + `the category all is gone`}},
+		{"short name", func(s *spec) { s.Names.ShortNames = []string{"x"} }, []string{whole + `the short name th was removed`}},
+		{"category", func(s *spec) { s.Names.Categories = nil }, []string{whole + `the category all was removed`}},
 		{"conversion", func(s *spec) {
 			s.Conversion = &apiextensionsv1.CustomResourceConversion{Strategy: apiextensionsv1.WebhookConverter}
 		}, []string{whole + `the conversion was "None" and is "Webhook"`}},
 		{"version gone", func(s *spec) { s.Versions = s.Versions[:1] },
-			[]string{"CRD things.example.com, version v1alpha1: the version is gone"}},
+			[]string{"CRD things.example.com, version v1alpha1: the version was removed"}},
 		{"version not served", func(s *spec) { s.Versions[1].Served = false },
 			[]string{"CRD things.example.com, version v1alpha1: the version is no longer served"}},
 		{"stored in a new version", func(s *spec) {
 			s.Versions[0].Storage = false
 			s.Versions = append(s.Versions, apiextensionsv1.CustomResourceDefinitionVersion{Name: "v2", Served: true, Storage: true})
-		}, []string{whole + "objects are stored in version v2, which the former definition does not have: there would be no way back to it"}},
+		}, []string{whole + "the storage version v2 is new, which prevents a rollback"}},
 		{"status subresource", func(s *spec) { s.Versions[0].Subresources = nil },
 			[]string{v1 + "the status subresource was true and is false"}},
 		{"scale subresource", func(s *spec) {
 			s.Versions[0].Subresources.Scale = &apiextensionsv1.CustomResourceSubresourceScale{SpecReplicasPath: ".a", StatusReplicasPath: ".b"}
 		}, []string{v1 + `the scale subresource was none and is {"specReplicasPath":".a","statusReplicasPath":".b"}`}},
 		{"selectable field", func(s *spec) { s.Versions[0].SelectableFields = nil },
-			[]string{v1 + "the selectable field .spec.kind is gone"}},
+			[]string{v1 + "the selectable field .spec.kind was removed"}},
 		{"no schema", func(s *spec) { s.Versions[1].Schema = nil },
 			[]string{`CRD things.example.com, version v1alpha1: the schema was {"openAPIV3Schema":{"type":"object"}} and is none`}},
 
-		{"field gone", at(func(s *schema) { delete(s.Properties, "note") }, "spec"), []string{field("spec.note", "the field is gone")}},
+		{"field gone", at(func(s *schema) { delete(s.Properties, "note") }, "spec"), []string{field("spec.note", "the field was removed")}},
 		{"field of items gone", at(func(s *schema) { delete(s.Properties, "id") }, "spec", "list", "[]"),
-			[]string{field("spec.list[].id", "the field is gone")}},
+			[]string{field("spec.list[].id", "the field was removed")}},
 		{"type", at(func(s *schema) { s.Type = "integer" }, "spec", "map", "{}"),
 			[]string{field("spec.map{}", `the type was "string" and is "integer"`)}},
-		{"null", at(func(s *schema) { s.Nullable = false }, "spec", "note"), []string{field("spec.note", "null was allowed and is not")}},
+		{"null", at(func(s *schema) { s.Nullable = false }, "spec", "note"), []string{field("spec.note", "null is no longer allowed")}},
 		{"int or string", at(func(s *schema) { s.XIntOrString = false }, "spec", "port"),
-			[]string{field("spec.port", "numbers and text were allowed and are not")}},
+			[]string{field("spec.port", "the field no longer accepts both integers and strings")}},
 		{"alternatives", at(func(s *schema) { s.AnyOf = s.AnyOf[:1] }, "spec", "port"), []string{field("spec.port",
 			`the schema differs: it was {"anyOf":[{"type":"integer"},{"type":"string"}]} and is {"anyOf":[{"type":"integer"}]}`)}},
 		{"unknown fields", at(func(s *schema) { s.XPreserveUnknownFields = nil }, "spec", "any"),
-			[]string{field("spec.any", "unknown fields were kept and are dropped")}},
+			[]string{field("spec.any", "unknown fields are no longer preserved")}},
 		{"schema of what was anything", at(func(s *schema) { s.Properties = map[string]schema{"x": {Type: "string"}} }, "spec", "any"),
-			[]string{field("spec.any.x", "the field could be anything and has a schema")}},
+			[]string{field("spec.any.x", "the field accepted any value and now has a schema")}},
 		{"required", at(func(s *schema) { s.Required = append(s.Required, "name") }, "spec"),
-			[]string{field("spec.name", "the field could be left out and is required")}},
+			[]string{field("spec.name", "the field is now required")}},
 		{"new and required", at(func(s *schema) {
 			s.Required = append(s.Required, "new")
 			s.Properties["new"] = schema{Type: "string"}
-		}, "spec"), []string{field("spec.new", "the field could be left out and is required")}},
+		}, "spec"), []string{field("spec.new", "the field is now required")}},
 		{"value gone", at(func(s *schema) { s.Enum = s.Enum[1:] }, "spec", "kind"),
 			[]string{field("spec.kind", `the value "a" is no longer allowed`)}},
 		{"values for anything", at(func(s *schema) { s.Enum = []apiextensionsv1.JSON{raw(`"x"`)} }, "spec", "note"),
-			[]string{field("spec.note", `any value was allowed, and ["x"] are now`)}},
+			[]string{field("spec.note", `the values are now limited to ["x"]`)}},
 		{"default", at(func(s *schema) { s.Default = ptr.To(raw(`"b"`)) }, "spec", "kind"),
 			[]string{field("spec.kind", `the default was "a" and is "b"`)}},
 		{"no default", at(func(s *schema) { s.Default = nil }, "spec", "kind"),
@@ -167,35 +167,35 @@ func TestCompare(t *testing.T) {
 		{"minimum", at(func(s *schema) { s.Minimum = ptr.To(2.0) }, "spec", "count"),
 			[]string{field("spec.count", "the minimum was 1 and is 2")}},
 		{"below the maximum", at(func(s *schema) { s.ExclusiveMaximum = true }, "spec", "count"),
-			[]string{field("spec.count", "the maximum itself was allowed and is not")}},
+			[]string{field("spec.count", "the maximum is now exclusive")}},
 		{"above the minimum", at(func(s *schema) { s.ExclusiveMinimum = true }, "spec", "count"),
-			[]string{field("spec.count", "the minimum itself was allowed and is not")}},
+			[]string{field("spec.count", "the minimum is now exclusive")}},
 		{"multiple", at(func(s *schema) { s.MultipleOf = ptr.To(2.0) }, "spec", "count"),
-			[]string{field("spec.count", "what the number is a multiple of was none and is 2")}},
+			[]string{field("spec.count", "multipleOf was none and is 2")}},
 		{"length", at(func(s *schema) { s.MaxLength, s.MinLength = ptr.To[int64](10), ptr.To[int64](2) }, "spec", "name"),
-			[]string{field("spec.name", "the greatest length was 63 and is 10"), field("spec.name", "the least length was 1 and is 2")}},
+			[]string{field("spec.name", "the maximum length was 63 and is 10"), field("spec.name", "the minimum length was 1 and is 2")}},
 		{"items", at(func(s *schema) { s.MaxItems, s.MinItems, s.UniqueItems = ptr.To[int64](3), ptr.To[int64](1), true }, "spec", "list"),
-			[]string{field("spec.list", "the greatest number of items was 4 and is 3"),
-				field("spec.list", "the least number of items was none and is 1"),
-				field("spec.list", "items could be the same and must differ")}},
+			[]string{field("spec.list", "the maximum number of items was 4 and is 3"),
+				field("spec.list", "the minimum number of items was none and is 1"),
+				field("spec.list", "items must now be unique")}},
 		{"map", at(func(s *schema) { s.MaxProperties, s.MinProperties = ptr.To[int64](3), ptr.To[int64](1) }, "spec", "map"),
-			[]string{field("spec.map", "the greatest number of fields was 4 and is 3"),
-				field("spec.map", "the least number of fields was none and is 1")}},
+			[]string{field("spec.map", "the maximum number of fields was 4 and is 3"),
+				field("spec.map", "the minimum number of fields was none and is 1")}},
 		{"no map", at(func(s *schema) { s.AdditionalProperties = nil }, "spec", "map"),
-			[]string{field("spec.map{}", `it was {"type":"string"} and is nothing`)}},
+			[]string{field("spec.map{}", `the schema {"type":"string"} was removed`)}},
 		{"a map", at(func(s *schema) {
 			s.AdditionalProperties = &apiextensionsv1.JSONSchemaPropsOrBool{Schema: &schema{Type: "string"}}
 		}, "spec", "any"),
-			[]string{field("spec.any{}", `it was nothing and is {"type":"string"}`)}},
+			[]string{field("spec.any{}", `the schema {"type":"string"} was added`)}},
 		{"keys of a list", at(func(s *schema) { s.XListMapKeys = []string{"id", "x"} }, "spec", "list"), []string{field("spec.list",
 			`the schema differs: it was {"x-kubernetes-list-map-keys":["id"],"x-kubernetes-list-type":"map"} and is `+
 				`{"x-kubernetes-list-map-keys":["id","x"],"x-kubernetes-list-type":"map"}`)}},
 		{"rule", at(func(s *schema) { s.XValidations[0].Rule = "self.count > 2" }, "spec"),
-			[]string{field("spec", `the validation rule "self.count > 2" is new or was another`)}},
+			[]string{field("spec", `the validation rule "self.count > 2" is new or changed`)}},
 		{"rule for new objects", at(func(s *schema) { s.XValidations[0].OptionalOldSelf = ptr.To(true) }, "spec"),
-			[]string{field("spec", `the validation rule "self.count > 1" is new or was another`)}},
+			[]string{field("spec", `the validation rule "self.count > 1" is new or changed`)}},
 		{"new rule", at(func(s *schema) { s.XValidations = apiextensionsv1.ValidationRules{{Rule: "self != ''"}} }, "spec", "name"),
-			[]string{field("spec.name", `the validation rule "self != ''" is new or was another`)}},
+			[]string{field("spec.name", `the validation rule "self != ''" is new or changed`)}},
 
 		{"additive", func(s *spec) {
 			s.Names.ShortNames = append(s.Names.ShortNames, "t")
@@ -225,15 +225,15 @@ func TestCompare(t *testing.T) {
 			require.Equal(t, tt.want, got)
 		})
 	}
-	require.Equal(t, []Break{{CRD: "things.example.com", What: "the definition is gone"}},
+	require.Equal(t, []Break{{CRD: "things.example.com", What: "the CRD was removed"}},
 		Compare([]*apiextensionsv1.CustomResourceDefinition{load(t)}, nil))
 }
 
-// Whatever a schema has is compared, but for what is for readers: a keyword that appears is a difference.
+// Every keyword except documentation is compared, so adding a keyword counts as a change.
 func TestEveryKeywordCounts(t *testing.T) {
 	forReaders := []string{"Description", "Title", "Example", "ExternalDocs"}
-	wider := []string{"Nullable", "XIntOrString", "XPreserveUnknownFields", "Default", "Properties"} // nothing is lost by them
-	// What a value of the field's type at random does not do for.
+	wider := []string{"Nullable", "XIntOrString", "XPreserveUnknownFields", "Default", "Properties"} // Adding these is compatible.
+	// These keywords need a specific value, because a random one would not be a change.
 	only := map[string]any{
 		"Required": []string{"x"}, "Items": &apiextensionsv1.JSONSchemaPropsOrArray{Schema: &schema{}},
 		"AdditionalProperties": &apiextensionsv1.JSONSchemaPropsOrBool{Schema: &schema{}},

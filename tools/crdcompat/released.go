@@ -16,32 +16,32 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// Deliberate is a break that is meant, with the reason that stands in the release's notes.
+// Deliberate is an intended incompatible change, with the reason to give in the changelog.
 type Deliberate struct {
-	// From is the last release that does not have it, such as v0.1.0.
+	// From is the last release before the change, such as v0.1.0.
 	From   string `json:"from"`
 	Break  `json:",inline"`
 	Reason string `json:"reason"`
 }
 
-// Check compares the definitions in each directory of released, which has the name of a version, with those of the next one, and the last
-// one's with the present ones. The error names each break that deliberate, a YAML list in a file, does not have, and whatever is in
-// that list without a reason or without being a break.
+// Check compares the CRDs of each release in the directory released with those of the next release, and the last
+// release's with those in present. The YAML file deliberate lists the intended breaks. The error names every other
+// break, and every list entry that matches no break or has no reason.
 func Check(released, present, deliberate string) error {
 	versions, err := Versions(released)
 	if err != nil {
 		return err
 	}
-	var meant []Deliberate
+	var intended []Deliberate
 	data, err := os.ReadFile(deliberate)
 	if err == nil {
-		err = yaml.UnmarshalStrict(data, &meant)
+		err = yaml.UnmarshalStrict(data, &intended)
 	}
 	if err != nil {
-		return fmt.Errorf("read the breaks that are meant: %w", err)
+		return fmt.Errorf("read the list of intended breaks: %w", err)
 	}
-	var wrong []error
-	met := make([]bool, len(meant))
+	var errs []error
+	matched := make([]bool, len(intended))
 	for i, version := range versions {
 		next, name := present, "the working tree"
 		if i+1 < len(versions) {
@@ -56,30 +56,31 @@ func Check(released, present, deliberate string) error {
 			return err
 		}
 		for _, b := range Compare(former, now) {
-			at := slices.IndexFunc(meant, func(d Deliberate) bool { return d.From == version && d.Break == b })
+			at := slices.IndexFunc(intended, func(d Deliberate) bool { return d.From == version && d.Break == b })
 			if at < 0 {
-				wrong = append(wrong, fmt.Errorf("%s breaks %s: %v", name, version, b))
+				errs = append(errs, fmt.Errorf("%s breaks %s: %v; undo the change, or list it with a reason in %s",
+					name, version, b, filepath.Base(deliberate)))
 			} else {
-				met[at] = true
+				matched[at] = true
 			}
 		}
 	}
-	for i, d := range meant {
+	for i, d := range intended {
 		switch {
-		case !met[i]:
-			wrong = append(wrong, fmt.Errorf("%s: this is no break since %s: %v", deliberate, d.From, d.Break))
+		case !matched[i]:
+			errs = append(errs, fmt.Errorf("%s: this entry matches no change since %s: %v", deliberate, d.From, d.Break))
 		case d.Reason == "":
-			wrong = append(wrong, fmt.Errorf("%s: a break without a reason: %v", deliberate, d.Break))
+			errs = append(errs, fmt.Errorf("%s: this entry needs a reason: %v", deliberate, d.Break))
 		}
 	}
-	return errors.Join(wrong...)
+	return errors.Join(errs...)
 }
 
-// Versions returns the names of a directory's directories, which are versions such as v0.1.0, in the order of these.
+// Versions returns the names of the subdirectories of dir, which are versions such as v0.1.0, oldest first.
 func Versions(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("read the released definitions: %w", err)
+		return nil, fmt.Errorf("list the releases: %w", err)
 	}
 	var versions []*semver.Version
 	for _, e := range entries {
@@ -88,12 +89,12 @@ func Versions(dir string) ([]string, error) {
 		}
 		v, err := semver.StrictNewVersion(strings.TrimPrefix(e.Name(), "v"))
 		if err != nil {
-			return nil, fmt.Errorf("released definitions %s: %w", filepath.Join(dir, e.Name()), err)
+			return nil, fmt.Errorf("the name of %s is not a version: %w", filepath.Join(dir, e.Name()), err)
 		}
 		versions = append(versions, v)
 	}
 	if len(versions) == 0 {
-		return nil, fmt.Errorf("%s has no released definitions", dir)
+		return nil, fmt.Errorf("%s contains no release", dir)
 	}
 	slices.SortFunc(versions, (*semver.Version).Compare)
 	var names []string
@@ -103,14 +104,14 @@ func Versions(dir string) ([]string, error) {
 	return names, nil
 }
 
-// Load returns the definitions in the YAML files of a directory, in the order of the files' names.
+// Load returns the CRDs in the YAML files of dir, sorted by file name.
 func Load(dir string) ([]*apiextensionsv1.CustomResourceDefinition, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.yaml"))
 	if err != nil {
 		return nil, err
 	}
 	if len(files) == 0 {
-		return nil, fmt.Errorf("%s has no definitions", dir)
+		return nil, fmt.Errorf("%s contains no CRD", dir)
 	}
 	var crds []*apiextensionsv1.CustomResourceDefinition
 	for _, file := range files {
@@ -120,7 +121,7 @@ func Load(dir string) ([]*apiextensionsv1.CustomResourceDefinition, error) {
 		}
 		crd := &apiextensionsv1.CustomResourceDefinition{}
 		if err := yaml.UnmarshalStrict(data, crd); err != nil {
-			return nil, fmt.Errorf("definition in %s: %w", file, err)
+			return nil, fmt.Errorf("decode the CRD in %s: %w", file, err)
 		}
 		crds = append(crds, crd)
 	}

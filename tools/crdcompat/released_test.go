@@ -12,12 +12,13 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// No release breaks the one before it, and the working tree not the last one, but for what is said to be meant.
+// Apart from the intended breaks, each release and the working tree are compatible with the previous release.
 func TestReleases(t *testing.T) {
 	require.NoError(t, Check("../../api/released", "../../api/crds", "../../api/released/deliberate.yaml"))
 }
 
 func TestCheck(t *testing.T) {
+	const fix = "; undo the change, or list it with a reason in deliberate.yaml"
 	dir := t.TempDir()
 	released, present, deliberate := filepath.Join(dir, "released"), filepath.Join(dir, "present"), filepath.Join(dir, "deliberate.yaml")
 	write := func(dir string, change func(*spec)) {
@@ -28,33 +29,33 @@ func TestCheck(t *testing.T) {
 		require.NoError(t, os.MkdirAll(dir, 0o755))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "things.yaml"), data, 0o644))
 	}
-	mean := func(text string) { require.NoError(t, os.WriteFile(deliberate, []byte(text), 0o644)) }
+	allow := func(text string) { require.NoError(t, os.WriteFile(deliberate, []byte(text), 0o644)) }
 	check := func() error { return Check(released, present, deliberate) }
 	removed := func(s *spec) { at(func(s *schema) { delete(s.Properties, "note") }, "spec")(s) }
 
-	mean("[]")
+	allow("[]")
 	require.NoError(t, os.Mkdir(released, 0o755))
-	require.ErrorContains(t, check(), "released has no released definitions")
+	require.ErrorContains(t, check(), "released contains no release")
 	write(filepath.Join(released, "v0.9.0"), func(*spec) {})
-	require.ErrorContains(t, check(), "present has no definitions")
+	require.ErrorContains(t, check(), "present contains no CRD")
 	write(present, removed)
-	require.EqualError(t, check(), "the working tree breaks v0.9.0: CRD things.example.com, version v1, field spec.note: the field is gone")
+	require.EqualError(t, check(), "the working tree breaks v0.9.0: CRD things.example.com, version v1, field spec.note: the field was removed"+fix)
 
-	// The release after it has the break, and is the one that counts for the working tree.
+	// The next release has the break, and the working tree is compared with that release.
 	write(filepath.Join(released, "v0.10.0"), removed)
-	require.EqualError(t, check(), "v0.10.0 breaks v0.9.0: CRD things.example.com, version v1, field spec.note: the field is gone")
+	require.EqualError(t, check(), "v0.10.0 breaks v0.9.0: CRD things.example.com, version v1, field spec.note: the field was removed"+fix)
 
-	meant := "- {from: v0.9.0, crd: things.example.com, version: v1, field: spec.note, what: the field is gone, reason: nobody used it}\n"
-	mean(meant)
+	intended := "- {from: v0.9.0, crd: things.example.com, version: v1, field: spec.note, what: the field was removed, reason: nobody used it}\n"
+	allow(intended)
 	require.NoError(t, check())
-	mean(meant + "- {from: v0.10.0, crd: things.example.com, version: v1, field: spec.note, what: the field is gone, reason: again}\n")
-	require.ErrorContains(t, check(), "this is no break since v0.10.0: CRD things.example.com, version v1, field spec.note: the field is gone")
-	mean("- {from: v0.9.0, crd: things.example.com, version: v1, field: spec.note, what: the field is gone}\n")
-	require.ErrorContains(t, check(), "a break without a reason: CRD things.example.com, version v1, field spec.note")
-	mean("- {from: v0.9.0, since: v1}\n")
+	allow(intended + "- {from: v0.10.0, crd: things.example.com, version: v1, field: spec.note, what: the field was removed, reason: again}\n")
+	require.ErrorContains(t, check(), "this entry matches no change since v0.10.0: CRD things.example.com, version v1, field spec.note: the field was removed")
+	allow("- {from: v0.9.0, crd: things.example.com, version: v1, field: spec.note, what: the field was removed}\n")
+	require.ErrorContains(t, check(), "this entry needs a reason: CRD things.example.com, version v1, field spec.note")
+	allow("- {from: v0.9.0, since: v1}\n")
 	require.ErrorContains(t, check(), `unknown field "since"`)
 
 	require.NoError(t, os.Mkdir(filepath.Join(released, "next"), 0o755))
-	mean("[]")
-	require.ErrorContains(t, check(), "next: ")
+	allow("[]")
+	require.ErrorContains(t, check(), "next is not a version: ")
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/Masterminds/semver/v3"
 )
 
-// check says why the repository as it is cannot be released as that version.
+// check returns the reason why the checked-out commit cannot be released as the version.
 func check(ctx context.Context, repository, version string) error {
 	v, err := semver.StrictNewVersion(version)
 	if err != nil || v.Metadata() != "" {
@@ -30,18 +30,21 @@ func check(ctx context.Context, repository, version string) error {
 		return err
 	}
 	if dirty != "" {
-		return fmt.Errorf("what is released is a commit, and this is not committed:\n%s", dirty)
+		return fmt.Errorf("a release is built from a commit; commit or remove these changes:\n%s", dirty)
 	}
 	if err := checkTags(ctx, repository, "v"+version); err != nil {
 		return err
 	}
-	if v.Prerelease() != "" {
-		return nil // no promise is made for its CRDs
+	if commit, err := releasedCommit(repository, "v"+version); err == nil {
+		return fmt.Errorf("version %s is already released; check out commit %s, or choose another version", version, commit)
 	}
-	return checkCRDs(repository, version)
+	if v.Prerelease() != "" {
+		return nil // A prerelease has no section in the changelog.
+	}
+	return checkChangelog(repository, version)
 }
 
-// checkTags refuses the commit of another release, and another commit than that which has the tag.
+// checkTags refuses a commit that is tagged as another release, and a tag that points to another commit.
 func checkTags(ctx context.Context, repository, tag string) error {
 	here, err := git(ctx, repository, "tag", "--points-at", "HEAD")
 	if err != nil {
@@ -57,32 +60,24 @@ func checkTags(ctx context.Context, repository, tag string) error {
 		}
 	}
 	if found, err := git(ctx, repository, "tag", "--list", tag); err != nil || found != "" {
-		return errors.Join(err, fmt.Errorf("the tag %s is of another commit: check that one out, or take another version", tag))
+		return errors.Join(err, fmt.Errorf("the tag %s points to another commit; check out the tag, or choose another version", tag))
 	}
 	return nil
 }
 
-// checkCRDs refuses a release whose CRDs are not kept for the next one to be compared with.
-func checkCRDs(repository, version string) error {
-	const remedy = "run make release-crds VERSION=%[2]s, and commit what it writes"
-	kept := filepath.Join(repository, "api", "released", "v"+version)
-	present, err := filepath.Glob(filepath.Join(repository, "api", "crds", "*.yaml"))
+// checkChangelog refuses a release that the changelog does not describe.
+func checkChangelog(repository, version string) error {
+	changelog, err := os.ReadFile(filepath.Join(repository, "CHANGELOG.md"))
 	if err != nil {
 		return err
 	}
-	for _, file := range present {
-		now, err := os.ReadFile(file)
-		if err != nil {
-			return err
-		}
-		if was, err := os.ReadFile(filepath.Join(kept, filepath.Base(file))); err != nil || !bytes.Equal(was, now) {
-			return fmt.Errorf("api/released/v%[2]s does not have %[1]s as it is: "+remedy, filepath.Base(file), version)
-		}
+	if heading := "## " + version; !bytes.Contains(changelog, []byte("\n"+heading+"\n")) {
+		return fmt.Errorf("CHANGELOG.md has no section %q; rename the section Unreleased and commit", heading)
 	}
 	return nil
 }
 
-// readCommit asks what commit the repository is at, and of what time.
+// readCommit reads the hash and the time of the checked-out commit.
 func (s *source) readCommit(ctx context.Context) error {
 	out, err := git(ctx, s.repository, "log", "-1", "--format=%H %ct")
 	if err != nil {
@@ -91,7 +86,7 @@ func (s *source) readCommit(ctx context.Context) error {
 	revision, seconds, _ := strings.Cut(out, " ")
 	at, err := strconv.ParseInt(seconds, 10, 64)
 	if err != nil {
-		return fmt.Errorf("time of commit %s: %w", revision, err)
+		return fmt.Errorf("parse the time of commit %s: %w", revision, err)
 	}
 	s.revision, s.time = revision, time.Unix(at, 0).UTC()
 	return nil

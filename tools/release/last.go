@@ -7,22 +7,25 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/cilium/networkdriver/tools/crdcompat"
 )
 
-// checkOutLast checks the last release out into a directory, which is replaced, and returns its version.
+// checkOutLast replaces dir with a checkout of the last release, and returns that release's version.
 func checkOutLast(ctx context.Context, repository, dir string) (string, error) {
 	versions, err := crdcompat.Versions(filepath.Join(repository, "api", "released"))
 	if err != nil {
 		return "", err
 	}
 	last := versions[len(versions)-1]
-	commit, err := commitOf(ctx, repository, last)
+	commit, err := releasedCommit(repository, last)
 	if err != nil {
 		return "", err
+	}
+	if _, err := git(ctx, repository, "cat-file", "-e", commit+"^{commit}"); err != nil {
+		return "", fmt.Errorf("this clone lacks commit %s of release %s; run git fetch --unshallow: %w", commit, last, err)
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		return "", err
@@ -37,21 +40,11 @@ func checkOutLast(ctx context.Context, repository, dir string) (string, error) {
 	return last, err
 }
 
-// commitOf returns the commit of a release: the tag's or, in a clone without tags, the one that has kept the release's CRDs, which
-// is released and after which nobody changes them.
-func commitOf(ctx context.Context, repository, version string) (string, error) {
-	if tagged, err := git(ctx, repository, "tag", "--list", version); err != nil {
-		return "", err
-	} else if tagged != "" {
-		return git(ctx, repository, "rev-parse", "refs/tags/"+version+"^{commit}")
+// releasedCommit returns the commit that api/released records for a version such as v1.2.3. A clone may have no tags.
+func releasedCommit(repository, version string) (string, error) {
+	data, err := os.ReadFile(filepath.Join(repository, "api", "released", version, "commit"))
+	if err != nil {
+		return "", fmt.Errorf("read the commit of release %s: %w", version, err)
 	}
-	// Where a clone has not all commits, its first one seems to have made all files.
-	if shallow, err := git(ctx, repository, "rev-parse", "--is-shallow-repository"); err != nil || shallow == "true" {
-		return "", fmt.Errorf("which commit %s is cannot be told in a shallow clone without its tag: git fetch --unshallow", version)
-	}
-	commit, err := git(ctx, repository, "log", "-1", "--format=%H", "--", path.Join("api", "released", version))
-	if err == nil && commit == "" {
-		err = fmt.Errorf("no commit has the CRDs of %s", version)
-	}
-	return commit, err
+	return strings.TrimSpace(string(data)), nil
 }

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command release makes what a release has beside the container images: chart, archives of the kubectl plugin and of the CNI plugin,
-// bill of materials and checksums. The same programs at the same commit give the same bytes on every machine: the commit's time is the only
-// one, and nothing says who has built it, or where.
+// Command release builds the files of a release other than the container images: the chart, the archives of the kubectl
+// plugin and the CNI plugin, the SBOM and the checksums. The output is reproducible: it contains no time but the
+// commit's, and no user name or build path.
 //
-//	release check --version 0.1.0                  # whether this is the commit of that release
-//	release pack --version 0.1.0 --programs DIR --dir DIR ...
-//	release ndev --version v0.1.0 --dir DIR ...    # the kubectl plugin alone
-//	release last --dir DIR                         # check out the last release, and say which it is
+//	release check --version 1.2.3                  # check that this commit can be released
+//	release pack --version 1.2.3 --programs DIR --dir DIR ...
+//	release ndev --version v1.2.3 --dir DIR ...    # pack only the kubectl plugin
+//	release last --dir DIR                         # check out the last release and print its version
 package main
 
 import (
@@ -30,9 +30,9 @@ func main() {
 	}
 }
 
-// source is what is released.
+// source is the commit to release.
 type source struct {
-	repository string // its directory
+	repository string // the path of the checkout
 	version    string
 	revision   string
 	time       time.Time // of the commit
@@ -40,15 +40,15 @@ type source struct {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say check, pack, ndev or last")
+		return errors.New("specify a command: check, pack, ndev or last")
 	}
 	var s source
 	var programs, dir string
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	flags.StringVar(&s.repository, "repository", ".", "directory of the repository")
 	flags.StringVar(&s.version, "version", "", "version to release")
-	flags.StringVar(&programs, "programs", "", "directory with the programs, in one named linux-amd64 and so on for each platform")
-	flags.StringVar(&dir, "dir", "", "directory that gets the files")
+	flags.StringVar(&programs, "programs", "", "directory with the programs, in one subdirectory per platform, such as linux-amd64")
+	flags.StringVar(&dir, "dir", "", "output directory")
 	if err := flags.Parse(args[1:]); err != nil {
 		return err
 	}
@@ -71,6 +71,6 @@ func run(ctx context.Context, args []string) error {
 	case "ndev":
 		return s.packPlugin(dir, dir)
 	default:
-		return fmt.Errorf("%q is none of check, pack, ndev and last", args[0])
+		return fmt.Errorf("unknown command %q; use check, pack, ndev or last", args[0])
 	}
 }

@@ -31,7 +31,7 @@ const (
 	sums      = "SHA256SUMS"
 )
 
-// pack writes all files of a release to a directory that has the images already.
+// pack writes the files of a release to dir, which must already contain the images.
 func (s *source) pack(programs, dir string) error {
 	if err := s.packChart(dir); err != nil {
 		return err
@@ -51,7 +51,7 @@ func (s *source) pack(programs, dir string) error {
 	return writeSums(dir)
 }
 
-// packChart writes the chart as the version's, which is what its images are tagged with.
+// packChart packages the chart with the release's version, which is also the tag of its images.
 func (s *source) packChart(dir string) error {
 	c, err := chart.Load()
 	if err != nil {
@@ -70,7 +70,7 @@ func (s *source) packChart(dir string) error {
 	return nil
 }
 
-// packPlugin packs the kubectl plugin, and completes Krew's manifest of it.
+// packPlugin packs the kubectl plugin and fills in its Krew manifest.
 func (s *source) packPlugin(programs, dir string) error {
 	digests, err := s.packProgram(programs, dir, plugin)
 	if err != nil {
@@ -80,7 +80,7 @@ func (s *source) packPlugin(programs, dir string) error {
 	if err != nil {
 		return err
 	}
-	// Krew's versions begin with a letter.
+	// Krew requires the prefix v.
 	manifest := strings.ReplaceAll(string(data), "VERSION", "v"+strings.TrimPrefix(s.version, "v"))
 	for platform, digest := range digests {
 		manifest = strings.ReplaceAll(manifest, "SHA256-"+platform, digest)
@@ -88,9 +88,9 @@ func (s *source) packPlugin(programs, dir string) error {
 	return os.WriteFile(filepath.Join(dir, "ndev.yaml"), []byte(manifest), 0o644)
 }
 
-// packProgram packs a program with the licence for each platform that there is, and returns the archives' digests by platform.
+// packProgram packs a program and the license for each platform, and returns the archives' digests by platform.
 func (s *source) packProgram(programs, dir, program string) (map[string]string, error) {
-	licence, err := os.ReadFile(filepath.Join(s.repository, "LICENSE"))
+	license, err := os.ReadFile(filepath.Join(s.repository, "LICENSE"))
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (s *source) packProgram(programs, dir, program string) (map[string]string, 
 		if err != nil {
 			return nil, err
 		}
-		packed, err := archive(s.time, []entry{{"LICENSE", 0o644, licence}, {program, 0o755, data}})
+		packed, err := archive(s.time, []entry{{"LICENSE", 0o644, license}, {program, 0o755, data}})
 		if err != nil {
 			return nil, fmt.Errorf("pack %s: %w", file, err)
 		}
@@ -127,7 +127,7 @@ type entry struct {
 	data []byte
 }
 
-// archive packs files, whose owner is nobody in particular.
+// archive returns a tar.gz archive of the entries, without owner information.
 func archive(at time.Time, entries []entry) ([]byte, error) {
 	var buf bytes.Buffer
 	zip := gzip.NewWriter(&buf)
@@ -147,7 +147,7 @@ func archive(at time.Time, entries []entry) ([]byte, error) {
 	return buf.Bytes(), nil
 }
 
-// writeImages lists the images that the directory has with their digests, which are what a registry's users see and signatures are of.
+// writeImages lists the images in dir with their digests. Registries show these digests, and signatures cover them.
 func writeImages(dir string) error {
 	files, err := filepath.Glob(filepath.Join(dir, "*.tar"))
 	if err != nil {
@@ -159,7 +159,7 @@ func writeImages(dir string) error {
 		if err != nil {
 			return fmt.Errorf("image %s: %w", file, err)
 		}
-		// In the image it is the name in full, with a registry that nobody has to use.
+		// The annotation has the fully qualified name. Users can push the image to any registry, so list the short name.
 		name, err := reference.ParseNormalizedNamed(image.Annotations["io.containerd.image.name"])
 		if err != nil {
 			return fmt.Errorf("name of image %s: %w", file, err)
@@ -189,13 +189,13 @@ func imageIn(file string) (v1.Descriptor, error) {
 			return v1.Descriptor{}, fmt.Errorf("read index.json: %w", err)
 		}
 		if len(index.Manifests) != 1 {
-			return v1.Descriptor{}, fmt.Errorf("it has %d images", len(index.Manifests))
+			return v1.Descriptor{}, fmt.Errorf("the archive has %d images, expected 1", len(index.Manifests))
 		}
 		return index.Manifests[0], nil
 	}
 }
 
-// writeSums writes the digests of all files in the directory in their names' order, as sha256sum -c reads them.
+// writeSums writes the digests of all files in dir, sorted by name, in the format of sha256sum.
 func writeSums(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {

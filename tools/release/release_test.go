@@ -31,7 +31,7 @@ var (
 	released  = source{repository: repository, version: "1.2.3-rc.1", revision: strings.Repeat("ab", 20), time: committed}
 )
 
-// makeRelease builds one of the programs, has it stand for the others, and packs all that, in new directories.
+// makeRelease builds one program, uses it in place of all programs, and packs a release in new directories.
 func makeRelease(t *testing.T) (programs, dir string) {
 	programs, dir = t.TempDir(), t.TempDir()
 	built := filepath.Join(t.TempDir(), "program")
@@ -68,7 +68,7 @@ func writeImage(t *testing.T, file, index string) {
 	require.NoError(t, os.WriteFile(file, buf.Bytes(), 0o644))
 }
 
-// What is packed does not depend on when, where and by whom.
+// The packed files do not depend on the time, the directory or the user.
 func TestPackIsReproducible(t *testing.T) {
 	_, first := makeRelease(t)
 	_, second := makeRelease(t)
@@ -78,7 +78,7 @@ func TestPackIsReproducible(t *testing.T) {
 		require.NoError(t, err)
 		for _, e := range entries {
 			if strings.HasSuffix(e.Name(), ".tar") {
-				continue // not made here
+				continue // The test wrote this image.
 			}
 			found[e.Name()], err = digest(filepath.Join(dir, e.Name()))
 			require.NoError(t, err)
@@ -125,7 +125,7 @@ func TestPack(t *testing.T) {
 	require.Equal(t, names, checked, "each file has its checksum")
 	require.Equal(t, "sha256:"+strings.Repeat("0a", 32)+"  cilium/agent:1.2.3-rc.1  cilium-agent-linux-amd64.tar\n", read("images.txt"))
 
-	// The chart is the version's, and asks for its images.
+	// The chart has the release's version and uses the release's images.
 	c, err := loader.Load(filepath.Join(dir, "cilium-network-driver-1.2.3-rc.1.tgz"))
 	require.NoError(t, err)
 	require.NoError(t, c.Validate())
@@ -149,7 +149,7 @@ func TestPack(t *testing.T) {
 	}
 	require.NotRegexp(t, `VERSION|SHA256-`, read("ndev.yaml"))
 
-	// The bill has each program with its checksum, and the modules that are in it.
+	// The SBOM lists each program with its checksum and its modules.
 	doc, err := spdxjson.Read(strings.NewReader(read("cilium-network-driver-1.2.3-rc.1.spdx.json")))
 	require.NoError(t, err)
 	require.Equal(t, "SPDX-2.3", doc.SPDXVersion)
@@ -179,7 +179,7 @@ func TestPack(t *testing.T) {
 		require.True(t, ids[string(r.RefB.ElementRefID)], r.RefB.ElementRefID)
 	}
 
-	// Where it was built is nowhere.
+	// No file contains a build path.
 	checkout, err := filepath.Abs(repository)
 	require.NoError(t, err)
 	for _, name := range []string{"cilium-network-driver-1.2.3-rc.1.spdx.json", "ndev.yaml", "images.txt", sums} {
@@ -188,7 +188,7 @@ func TestPack(t *testing.T) {
 	}
 }
 
-// requireArchive returns the files of a tar.gz with their modes, which are nobody's and of the commit's time.
+// requireArchive returns the names and modes in a tar.gz. The files must have no owner and the commit's time.
 func requireArchive(t *testing.T, file string) (files []string) {
 	f, err := os.Open(file)
 	require.NoError(t, err)
@@ -209,7 +209,7 @@ func requireArchive(t *testing.T, file string) (files []string) {
 	}
 }
 
-// A program that is not Go's, an image that is none and a platform without the program are errors that name the file.
+// A missing program, a file that is not a Go program and an invalid image cause errors that name the path.
 func TestPackRefuses(t *testing.T) {
 	dir := t.TempDir()
 	require.ErrorContains(t, released.pack(dir, t.TempDir()), dir+" has no kubectl-ndev for any platform: build it first")
@@ -219,10 +219,10 @@ func TestPackRefuses(t *testing.T) {
 	script := filepath.Join(dir, "linux-amd64", "script")
 	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\n"), 0o755))
 	_, err = released.sbom(dir)
-	require.ErrorContains(t, err, "what "+script+" was built from: ")
+	require.ErrorContains(t, err, "read the build info of "+script+": ")
 
 	for index, want := range map[string]string{
-		`{"manifests":[]}`: "it has 0 images", `{"manifests":[{}]}`: "invalid reference format", `x`: "read index.json: ",
+		`{"manifests":[]}`: "the archive has 0 images", `{"manifests":[{}]}`: "invalid reference format", `x`: "read index.json: ",
 	} {
 		images := t.TempDir()
 		writeImage(t, filepath.Join(images, "a.tar"), index)
@@ -230,7 +230,7 @@ func TestPackRefuses(t *testing.T) {
 	}
 }
 
-// repo is a repository of git to be released.
+// repo is a Git repository to release.
 type repo struct {
 	t   *testing.T
 	dir string
@@ -260,8 +260,8 @@ func TestCheck(t *testing.T) {
 	r := repo{t, t.TempDir()}
 	require.ErrorContains(t, r.check("1.2.3"), "git status --porcelain: ")
 	r.git("init", "-q")
-	r.write("api/crds/a.yaml", "a")
-	r.write("api/released/v1.2.3/a.yaml", "a")
+	r.write("CHANGELOG.md", "# Changelog\n\n## 1.2.3\n\n## 1.2.0\n")
+	r.write("api/released/v1.2.0/commit", "abc\n")
 	r.commit()
 	require.NoError(t, r.check("1.2.3"))
 	for _, version := range []string{"", "v1.2.3", "1.2", "1.2.3+build", "01.2.3", "latest", "1.2.3-", "23d4d38-dirty"} {
@@ -269,35 +269,32 @@ func TestCheck(t *testing.T) {
 	}
 
 	r.write("new", "")
-	require.EqualError(t, r.check("1.2.3"), "what is released is a commit, and this is not committed:\n?? new")
+	require.EqualError(t, r.check("1.2.3"), "a release is built from a commit; commit or remove these changes:\n?? new")
 	r.commit()
 
-	require.ErrorContains(t, r.check("1.3.0"), "api/released/v1.3.0 does not have a.yaml as it is: run make release-crds VERSION=1.3.0")
+	require.ErrorContains(t, r.check("1.3.0"), `CHANGELOG.md has no section "## 1.3.0"`)
 	require.NoError(t, r.check("1.3.0-rc.1"))
-	r.write("api/crds/a.yaml", "b")
-	r.commit()
-	require.ErrorContains(t, r.check("1.2.3"), "api/released/v1.2.3 does not have a.yaml as it is")
-	r.git("revert", "--no-edit", "HEAD")
+	require.ErrorContains(t, r.check("1.2.0"), "version 1.2.0 is already released; check out commit abc,")
 
 	r.git("tag", "nightly")
 	require.NoError(t, r.check("1.2.3"))
 	r.git("tag", "v1.2.2")
 	require.EqualError(t, r.check("1.2.3"), "this commit is tagged v1.2.2, and cannot be released as v1.2.3")
 	r.git("tag", "v1.2.3")
-	require.NoError(t, r.check("1.2.3"), "a commit can have two")
+	require.NoError(t, r.check("1.2.3"), "a commit can have two version tags")
 	r.write("new", "more")
 	r.commit()
-	require.EqualError(t, r.check("1.2.3"), "the tag v1.2.3 is of another commit: check that one out, or take another version")
+	require.EqualError(t, r.check("1.2.3"), "the tag v1.2.3 points to another commit; check out the tag, or choose another version")
 }
 
-// TestCheckOutLast finds the last release without a tag, by its tag, and not in a clone that lacks both tag and commits.
+// The last release is the recorded commit, whatever the tags are. A clone without that commit gets a clear error.
 func TestCheckOutLast(t *testing.T) {
 	r := repo{t, t.TempDir()}
 	r.git("init", "-q")
 	for _, version := range []string{"v0.9.0", "v0.10.0"} {
-		r.write("api/released/"+version+"/a.yaml", version)
 		r.write("what", version)
 		r.commit()
+		r.write("api/released/"+version+"/commit", r.git("rev-parse", "HEAD")+"\n")
 	}
 	r.write("what", "later")
 	r.commit()
@@ -315,10 +312,10 @@ func TestCheckOutLast(t *testing.T) {
 	shallow := filepath.Join(t.TempDir(), "shallow")
 	r.git("clone", "-q", "--depth=1", "file://"+r.dir, shallow)
 	_, err := checkOutLast(t.Context(), shallow, t.TempDir())
-	require.ErrorContains(t, err, "which commit v0.10.0 is cannot be told in a shallow clone without its tag")
+	require.ErrorContains(t, err, "of release v0.10.0; run git fetch --unshallow")
 
 	r.git("tag", "-a", "-m", "m", "v0.10.0")
-	require.Equal(t, "v0.10.0 later", last(r.dir))
+	require.Equal(t, "v0.10.0 v0.10.0", last(r.dir))
 }
 
 func TestReadCommit(t *testing.T) {
@@ -334,7 +331,7 @@ func TestReadCommit(t *testing.T) {
 }
 
 func TestRun(t *testing.T) {
-	require.EqualError(t, run(t.Context(), nil), "say check, pack, ndev or last")
-	require.EqualError(t, run(t.Context(), []string{"sign", "--repository", repository}), `"sign" is none of check, pack, ndev and last`)
+	require.EqualError(t, run(t.Context(), nil), "specify a command: check, pack, ndev or last")
+	require.EqualError(t, run(t.Context(), []string{"sign", "--repository", repository}), `unknown command "sign"; use check, pack, ndev or last`)
 	require.ErrorContains(t, run(t.Context(), []string{"check", "--repository", repository, "--version", "x"}), "VERSION=x is not a version")
 }

@@ -26,19 +26,19 @@ import (
 
 const (
 	product     = "cilium-network-driver"
-	home        = "https://github.com/cilium/networkdriver"
+	homepage    = "https://github.com/cilium/networkdriver"
 	noAssertion = "NOASSERTION"
 )
 
-// writeSBOM writes the bill of materials: the programs of all platforms, and the modules that each has in it by its own word.
+// writeSBOM writes the software bill of materials: each platform's programs, and the modules in their build info.
 func (s *source) writeSBOM(programs, dir string) error {
 	doc, err := s.sbom(programs)
 	if err != nil {
-		return fmt.Errorf("bill of materials: %w", err)
+		return fmt.Errorf("write the SBOM: %w", err)
 	}
 	var out bytes.Buffer
 	if err := spdxjson.Write(doc, &out, spdxjson.Indent("  ")); err != nil {
-		return fmt.Errorf("bill of materials: %w", err)
+		return fmt.Errorf("write the SBOM: %w", err)
 	}
 	return os.WriteFile(filepath.Join(dir, product+"-"+s.version+".spdx.json"), out.Bytes(), 0o644)
 }
@@ -52,12 +52,12 @@ func (s *source) sbom(programs string) (*spdx.Document, error) {
 		return nil, fmt.Errorf("%s has no programs: build them first", programs)
 	}
 	release := newPackage(product, s.version)
-	release.PackageHomePage, release.PackageSourceInfo = home, "commit "+s.revision
+	release.PackageHomePage, release.PackageSourceInfo = homepage, "commit "+s.revision
 	release.PackageLicenseDeclared = "Apache-2.0"
 	doc := &spdx.Document{
 		SPDXVersion: spdx.Version, DataLicense: spdx.DataLicense, SPDXIdentifier: "DOCUMENT",
 		DocumentName:      product + "-" + s.version,
-		DocumentNamespace: home + "/spdx/" + s.version + "-" + s.revision,
+		DocumentNamespace: homepage + "/spdx/" + s.version + "-" + s.revision,
 		CreationInfo: &spdx.CreationInfo{
 			Created: s.time.Format(time.RFC3339),
 			Creators: []common.Creator{
@@ -77,7 +77,7 @@ func (s *source) sbom(programs string) (*spdx.Document, error) {
 	for _, file := range files {
 		info, err := buildinfo.ReadFile(file)
 		if err != nil {
-			return nil, fmt.Errorf("what %s was built from: %w", file, err)
+			return nil, fmt.Errorf("read the build info of %s: %w", file, err)
 		}
 		sum, err := digest(file)
 		if err != nil {
@@ -94,7 +94,7 @@ func (s *source) sbom(programs string) (*spdx.Document, error) {
 		for _, m := range modulesOf(info) {
 			known := modules[m.PackageSPDXIdentifier]
 			if known != nil && (known.PackageName != m.PackageName || known.PackageVersion != m.PackageVersion) {
-				return nil, fmt.Errorf("modules %s and %s would have one identifier", known.PackageName, m.PackageName)
+				return nil, fmt.Errorf("modules %s and %s have the same SPDX identifier", known.PackageName, m.PackageName)
 			}
 			modules[m.PackageSPDXIdentifier] = m
 			relate(program.PackageSPDXIdentifier, common.TypeRelationshipDependsOn, m.PackageSPDXIdentifier)
@@ -106,7 +106,7 @@ func (s *source) sbom(programs string) (*spdx.Document, error) {
 	return doc, nil
 }
 
-// modulesOf returns Go's own packages as one module, and those that the program was built from besides the project's.
+// modulesOf returns the program's dependencies, with the standard library as one module.
 func modulesOf(info *buildinfo.BuildInfo) []*spdx.Package {
 	modules := []*spdx.Package{newModule(&debug.Module{Path: "stdlib", Version: strings.TrimPrefix(info.GoVersion, "go")})}
 	for _, m := range info.Deps {
@@ -122,13 +122,13 @@ func newModule(m *debug.Module) *spdx.Package {
 	}
 	p.PackageExternalReferences = []*spdx.PackageExternalReference{{
 		Category: common.CategoryPackageManager, RefType: common.TypePackageManagerPURL,
-		// Names of Go modules are in lower case there.
+		// A package URL has the module's name in lower case.
 		Locator: "pkg:golang/" + strings.ToLower(m.Path) + "@" + strings.ReplaceAll(url.PathEscape(m.Version), "+", "%2B"),
 	}}
 	return p
 }
 
-// notInID is what identifiers are not made of.
+// notInID matches the characters that an SPDX identifier must not contain.
 var notInID = regexp.MustCompile(`[^A-Za-z0-9.]+`)
 
 func newPackage(name, version string) *spdx.Package {

@@ -56,8 +56,7 @@ spec:
 
           A node is governed by one cluster config only. Where several match, the one
           that was created first wins, then the one whose name comes first; every
-          other one that matches the node is in conflict and configures no node. What
-          it made before stays as it is where no other one governs the node.
+          other one that matches the node is in conflict and configures no node.
         properties:
           apiVersion:
             description: |-
@@ -85,81 +84,46 @@ spec:
                   Left out or empty it matches every node.
                 properties:
                   matchExpressions:
-                    description: matchExpressions are further requirements.
+                    description: matchExpressions is a list of label selector requirements.
+                      The requirements are ANDed.
                     items:
-                      description: LabelSelectorRequirement is a requirement for one
-                        label.
+                      description: |-
+                        A label selector requirement is a selector that contains values, a key, and an operator that
+                        relates the key and values.
                       properties:
                         key:
-                          description: key is the label's key.
-                          maxLength: 317
+                          description: key is the label key that the selector applies
+                            to.
                           type: string
-                          x-kubernetes-validations:
-                          - message: 'must be a label key: a name of at most 63 letters,
-                              digits, ''-'', ''_'' and ''.'', beginning and ending
-                              with a letter or digit, with or without a DNS subdomain
-                              and ''/'' before it'
-                            rule: self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
                         operator:
                           description: |-
-                            operator relates key and values: In and NotIn (the label has one of the
-                            values or none of them; an object without the label matches NotIn), Exists
-                            and DoesNotExist.
-                          enum:
-                          - In
-                          - NotIn
-                          - Exists
-                          - DoesNotExist
+                            operator represents a key's relationship to a set of values.
+                            Valid operators are In, NotIn, Exists and DoesNotExist.
                           type: string
                         values:
-                          description: values are for In and NotIn, which need at
-                            least one.
+                          description: |-
+                            values is an array of string values. If the operator is In or NotIn,
+                            the values array must be non-empty. If the operator is Exists or DoesNotExist,
+                            the values array must be empty. This array is replaced during a strategic
+                            merge patch.
                           items:
-                            description: LabelValue is the value of a label.
-                            maxLength: 63
                             type: string
-                            x-kubernetes-validations:
-                            - message: 'must be a label value: empty, or letters,
-                                digits, ''-'', ''_'' and ''.'', beginning and ending
-                                with a letter or digit'
-                              rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$')
-                          maxItems: 1024
                           type: array
                           x-kubernetes-list-type: atomic
                       required:
                       - key
                       - operator
                       type: object
-                      x-kubernetes-validations:
-                      - fieldPath: .values
-                        message: must have at least one value for the operators In
-                          and NotIn
-                        rule: '!(self.operator in [''In'', ''NotIn'']) || (has(self.values)
-                          && self.values.size() > 0)'
-                      - fieldPath: .values
-                        message: must be left out for the operators Exists and DoesNotExist
-                        rule: '!(self.operator in [''Exists'', ''DoesNotExist''])
-                          || !has(self.values) || self.values.size() == 0'
-                    maxItems: 16
                     type: array
                     x-kubernetes-list-type: atomic
                   matchLabels:
                     additionalProperties:
-                      description: LabelValue is the value of a label.
-                      maxLength: 63
                       type: string
-                      x-kubernetes-validations:
-                      - message: 'must be a label value: empty, or letters, digits,
-                          ''-'', ''_'' and ''.'', beginning and ending with a letter
-                          or digit'
-                        rule: self.matches('^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$')
-                    description: matchLabels are labels that an object must have,
-                      with these values.
-                    maxProperties: 64
+                    description: |-
+                      matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels
+                      map is equivalent to an element of matchExpressions, whose key field is "key", the
+                      operator is "In", and the values array contains only "value". The requirements are ANDed.
                     type: object
-                    x-kubernetes-validations:
-                    - message: a label key must have 1 to 317 characters
-                      rule: self.all(key, key.size() > 0 && key.size() <= 317)
                 type: object
                 x-kubernetes-map-type: atomic
               spec:
@@ -239,7 +203,7 @@ spec:
                     default: 10
                     description: |-
                       draRegistrationMaxAttempts is the number of attempts after which the
-                      registration counts as failed; it is then tried again, less often.
+                      driver gives up, until the agent is restarted.
                     format: int32
                     maximum: 100000
                     minimum: 1
@@ -265,8 +229,8 @@ spec:
                     default: networkdriver.cilium.io
                     description: |-
                       driverName is the name under which the driver registers with kubelet and
-                      publishes ResourceSlices. A change takes effect when the agent is
-                      restarted, and so does one of a draRegistration field.
+                      publishes ResourceSlices. A change takes effect with a restart of the
+                      agent, as one of the draRegistration fields does.
                     maxLength: 63
                     minLength: 1
                     type: string
@@ -284,59 +248,6 @@ spec:
                       description: CiliumNetworkDriverDevicePoolConfig describes one
                         pool of devices.
                       properties:
-                        attributes:
-                          additionalProperties:
-                            description: PoolAttribute is the value of an attribute
-                              of a pool's devices.
-                            maxLength: 64
-                            type: string
-                          description: |-
-                            attributes are the administrator's own, which the pool's devices carry in
-                            ResourceSlices as strings, such as a rack, a rail or a plane, for the
-                            selectors of classes and for matchAttribute. A name is an identifier, with
-                            a domain before it or without, for example rail or example.com/rail; one
-                            without is of the driver's domain. Names that the driver, Kubernetes or
-                            Multus give meaning to are refused.
-                          maxProperties: 8
-                          type: object
-                          x-kubernetes-validations:
-                          - message: an attribute's name must be an identifier of
-                              at most 32 letters, digits and '_' that does not begin
-                              with a digit, with or without a DNS subdomain of at
-                              most 63 characters and '/' before it
-                            rule: self.all(k, k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z_][A-Za-z0-9_]{0,31}$')
-                              && k.indexOf('/') <= 63)
-                          - message: the driver's own attributes (pool, deviceManager,
-                              ifName, kernelIfName, mtu, mac, pfName, vfID, vendor,
-                              deviceID, driver, linkSpeed, iommuGroup, rdma, rdmaDevice,
-                              virtual, vlan, podMTU) and those of kubernetes.io, k8s.io
-                              and cni.cncf.io are not the administrator's
-                            rule: self.all(k, !k.matches('^(pool|deviceManager|ifName|kernelIfName|mtu|mac|pfName|vfID|vendor|deviceID|driver|linkSpeed|iommuGroup|rdma|rdmaDevice|virtual|vlan|podMTU|(.*[.])?(kubernetes[.]io|k8s[.]io|cni[.]cncf[.]io)/.*)$'))
-                        claims:
-                          default: Any
-                          description: |-
-                            claims is what claims may ask of the pool's devices by parameters of
-                            their own. Any lets them ask for any VLAN, address, route, network or driver;
-                            NetworkOnly for networks, whose namespaceSelector decides, for addresses
-                            of these, and for podIfName; None for nothing. Parameters in a DeviceClass are the administrator's, and not
-                            limited by this.
-                          enum:
-                          - Any
-                          - NetworkOnly
-                          - None
-                          type: string
-                        faultEffect:
-                          default: NoSchedule
-                          description: |-
-                            faultEffect is the effect of the taints that devices get while they have a
-                            fault, such as a PF without a carrier. NoSchedule keeps new pods away.
-                            NoExecute also ends the pods that have the device, where its link is gone
-                            or dead; a device whose address another one has, that is slower than it
-                            was, or that fails to be attached gets NoSchedule all the same.
-                          enum:
-                          - NoSchedule
-                          - NoExecute
-                          type: string
                         filter:
                           description: |-
                             filter selects the pool's devices. Without a filter the pool has none;
@@ -492,11 +403,6 @@ spec:
                         || !has(q.filter) || !has(q.filter.ifNames) || !sets.intersects(p.filter.ifNames,
                         q.filter.ifNames)))'
                 type: object
-                x-kubernetes-validations:
-                - fieldPath: .pools
-                  message: an attribute of the driver's domain is named without it
-                  rule: '!has(self.pools) || self.pools.all(p, !has(p.attributes)
-                    || p.attributes.all(k, !k.startsWith(self.driverName + ''/'')))'
             required:
             - spec
             type: object
@@ -574,20 +480,6 @@ spec:
                 format: int32
                 minimum: 0
                 type: integer
-              frozenNodes:
-                description: |-
-                  frozenNodes is the number of nodes whose node config was made from this
-                  cluster config and stays as it is, as this one is in conflict or invalid,
-                  or as the node's CiliumNode is missing.
-                format: int32
-                minimum: 0
-                type: integer
-              lastValidSelector:
-                description: |-
-                  lastValidSelector is the last node selector that was valid, as kubectl
-                  writes selectors; empty for all nodes. While the cluster config is
-                  invalid, node configs of the nodes that it matches stay.
-                type: string
               matchedNodes:
                 description: matchedNodes is the number of nodes that the selector
                   matches.

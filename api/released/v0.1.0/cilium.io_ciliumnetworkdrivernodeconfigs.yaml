@@ -39,11 +39,6 @@ spec:
       jsonPath: .status.allocatedDevices
       name: Allocated
       type: integer
-    - description: Free and advertised devices of each pool
-      jsonPath: .status.poolUse
-      name: Pools
-      priority: 1
-      type: string
     - description: DRA driver name in use
       jsonPath: .status.driverName
       name: Driver
@@ -155,7 +150,7 @@ spec:
                 default: 10
                 description: |-
                   draRegistrationMaxAttempts is the number of attempts after which the
-                  registration counts as failed; it is then tried again, less often.
+                  driver gives up, until the agent is restarted.
                 format: int32
                 maximum: 100000
                 minimum: 1
@@ -181,8 +176,8 @@ spec:
                 default: networkdriver.cilium.io
                 description: |-
                   driverName is the name under which the driver registers with kubelet and
-                  publishes ResourceSlices. A change takes effect when the agent is
-                  restarted, and so does one of a draRegistration field.
+                  publishes ResourceSlices. A change takes effect with a restart of the
+                  agent, as one of the draRegistration fields does.
                 maxLength: 63
                 minLength: 1
                 type: string
@@ -199,59 +194,6 @@ spec:
                   description: CiliumNetworkDriverDevicePoolConfig describes one pool
                     of devices.
                   properties:
-                    attributes:
-                      additionalProperties:
-                        description: PoolAttribute is the value of an attribute of
-                          a pool's devices.
-                        maxLength: 64
-                        type: string
-                      description: |-
-                        attributes are the administrator's own, which the pool's devices carry in
-                        ResourceSlices as strings, such as a rack, a rail or a plane, for the
-                        selectors of classes and for matchAttribute. A name is an identifier, with
-                        a domain before it or without, for example rail or example.com/rail; one
-                        without is of the driver's domain. Names that the driver, Kubernetes or
-                        Multus give meaning to are refused.
-                      maxProperties: 8
-                      type: object
-                      x-kubernetes-validations:
-                      - message: an attribute's name must be an identifier of at most
-                          32 letters, digits and '_' that does not begin with a digit,
-                          with or without a DNS subdomain of at most 63 characters
-                          and '/' before it
-                        rule: self.all(k, k.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z_][A-Za-z0-9_]{0,31}$')
-                          && k.indexOf('/') <= 63)
-                      - message: the driver's own attributes (pool, deviceManager,
-                          ifName, kernelIfName, mtu, mac, pfName, vfID, vendor, deviceID,
-                          driver, linkSpeed, iommuGroup, rdma, rdmaDevice, virtual,
-                          vlan, podMTU) and those of kubernetes.io, k8s.io and cni.cncf.io
-                          are not the administrator's
-                        rule: self.all(k, !k.matches('^(pool|deviceManager|ifName|kernelIfName|mtu|mac|pfName|vfID|vendor|deviceID|driver|linkSpeed|iommuGroup|rdma|rdmaDevice|virtual|vlan|podMTU|(.*[.])?(kubernetes[.]io|k8s[.]io|cni[.]cncf[.]io)/.*)$'))
-                    claims:
-                      default: Any
-                      description: |-
-                        claims is what claims may ask of the pool's devices by parameters of
-                        their own. Any lets them ask for any VLAN, address, route, network or driver;
-                        NetworkOnly for networks, whose namespaceSelector decides, for addresses
-                        of these, and for podIfName; None for nothing. Parameters in a DeviceClass are the administrator's, and not
-                        limited by this.
-                      enum:
-                      - Any
-                      - NetworkOnly
-                      - None
-                      type: string
-                    faultEffect:
-                      default: NoSchedule
-                      description: |-
-                        faultEffect is the effect of the taints that devices get while they have a
-                        fault, such as a PF without a carrier. NoSchedule keeps new pods away.
-                        NoExecute also ends the pods that have the device, where its link is gone
-                        or dead; a device whose address another one has, that is slower than it
-                        was, or that fails to be attached gets NoSchedule all the same.
-                      enum:
-                      - NoSchedule
-                      - NoExecute
-                      type: string
                     filter:
                       description: |-
                         filter selects the pool's devices. Without a filter the pool has none;
@@ -406,11 +348,6 @@ spec:
                     || !has(p.filter.ifNames) || !has(q.filter) || !has(q.filter.ifNames)
                     || !sets.intersects(p.filter.ifNames, q.filter.ifNames)))'
             type: object
-            x-kubernetes-validations:
-            - fieldPath: .pools
-              message: an attribute of the driver's domain is named without it
-              rule: '!has(self.pools) || self.pools.all(p, !has(p.attributes) || p.attributes.all(k,
-                !k.startsWith(self.driverName + ''/'')))'
           status:
             description: status is written by the node's agent.
             properties:
@@ -421,9 +358,8 @@ spec:
                 minimum: 0
                 type: integer
               conditions:
-                description: |-
-                  conditions are the configuration's conditions: Ready, Degraded and
-                  ContainerGate.
+                description: 'conditions are the configuration''s conditions: Ready
+                  and Degraded.'
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -530,12 +466,6 @@ spec:
                   applied and of which the rest of the status speaks.
                 format: int64
                 type: integer
-              poolUse:
-                description: |-
-                  poolUse says how many devices of each pool are free and advertised, for
-                  people, such as "sriov-pool 4/7". Of many pools it has the first.
-                maxLength: 1024
-                type: string
               pools:
                 description: |-
                   pools counts the devices of each pool, also of one that is no longer
@@ -555,13 +485,6 @@ spec:
                       format: int32
                       minimum: 0
                       type: integer
-                    free:
-                      description: |-
-                        free is the number of the pool's advertised devices that are not
-                        prepared for a claim.
-                      format: int32
-                      minimum: 0
-                      type: integer
                     name:
                       description: name is the name of the pool.
                       maxLength: 63
@@ -576,14 +499,6 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
-              rdmaMode:
-                description: |-
-                  rdmaMode says whether the node's network namespaces share RDMA devices,
-                  as rdma-system(8) shows it. It is left out where the kernel has no RDMA.
-                enum:
-                - shared
-                - exclusive
-                type: string
               skippedDevices:
                 description: |-
                   skippedDevices are devices that are deliberately not offered, with the
@@ -618,17 +533,6 @@ spec:
                 - manager
                 - device
                 x-kubernetes-list-type: map
-              withoutCounters:
-                description: |-
-                  withoutCounters are the physical functions that tell no counters of
-                  their virtual functions while programs drive some of these, so that
-                  there are no metrics of their traffic.
-                items:
-                  maxLength: 15
-                  type: string
-                maxItems: 64
-                type: array
-                x-kubernetes-list-type: set
             type: object
         required:
         - spec

@@ -4,10 +4,11 @@ apiVersion: v2
 name: cilium-network-driver
 description: Gives pods real network devices through Dynamic Resource Allocation
 type: application
-version: 0.1.0
-# The tag of the images unless image.tag says another.
-appVersion: 0.1.0
-# Dynamic Resource Allocation is served as resource.k8s.io/v1 from there on.
+# The next release. make release replaces both versions in the packaged chart.
+version: 0.3.0-dev
+# The default tag of the images. image.tag overrides it.
+appVersion: 0.3.0-dev
+# Kubernetes 1.34 is the first version that serves Dynamic Resource Allocation as resource.k8s.io/v1.
 kubeVersion: ">=1.34.0-0"
 home: https://github.com/cilium/networkdriver
 sources:

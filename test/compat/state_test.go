@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+//lint:file-ignore SA1019 These tests use the released API on purpose, because it does not change.
+
+package compat
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cilium/statedb"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/childlink"
+	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
+	"github.com/cilium/networkdriver/pkg/networkdriver/netdev"
+	"github.com/cilium/networkdriver/pkg/networkdriver/sriov"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nicowner"
+)
+
+// openJournal opens a new journal that contains the samples.
+func openJournal(t *testing.T, samples ...sample) *journal.Journal {
+	dir := filepath.Join(t.TempDir(), "journal")
+	for _, s := range samples {
+		write(t, s.data, dir, s.name())
+	}
+	db := statedb.New()
+	table, err := journal.NewTable(db)
+	require.NoError(t, err)
+	j := journal.New(journal.Params{
+		Logger: logger, DB: db, Table: table, Dir: dir, BootID: bootID, DriverName: driverName, NodeName: nodeName,
+	})
+	require.NoError(t, j.Open(), unreadable)
+	return j
+}
+
+// restoreDevice decodes a device with its manager. The sysfs is empty, so all that is known comes from the data.
+func restoreDevice(t *testing.T, manager types.DeviceManagerType, data []byte) types.Device {
+	for _, kind := range []types.Kind{sriov.Kind(), netdev.Kind(), dummy.Kind(), childlink.Macvlan(), childlink.IPvlan()} {
+		if kind.Type == manager {
+			device, err := kind.Start(types.Node{Logger: logger, SysfsPath: t.TempDir()})(nil).RestoreDevice(data)
+			require.NoError(t, err, unreadable)
+			return device
+		}
+	}
+	t.Fatalf("No device manager is called %q. %s", manager, unreadable)
+	return nil
+}
+
+func TestJournalEntry(t *testing.T) {
+	eachSample(t, "journal/*.json", func(t *testing.T, s sample) {
+		entries := openJournal(t, s).Entries()
+		require.Len(t, entries, 1, unreadable)
+		entry := entries[0]
+		require.Empty(t, entry.Quarantine, unreadable)
+		device := restoreDevice(t, entry.Manager, entry.Device)
+		if checkpointer, ok := device.(types.Noted); ok {
+			var err error
+			device, err = checkpointer.RestoreNote(entry.Device)
+			require.NoError(t, err, unreadable)
+		}
+		j := openJournal(t)
+		require.NoError(t, j.Note(entry.Row(device), entry.Settled))
+		s.requireSame(t, read(t, j.Dir, s.name()))
+	})
+}
+
+func TestJournalClaimFile(t *testing.T) {
+	eachSample(t, "journal/*.claim", func(t *testing.T, s sample) {
+		claims := openJournal(t, s).OwedClaims()
+		require.Len(t, claims, 1, unreadable)
+		j := openJournal(t)
+		require.NoError(t, j.OweClaim(claims[0]))
+		s.requireSame(t, read(t, j.Dir, s.name()))
+	})
+}
+
+func TestJournalNamesFile(t *testing.T) {
+	eachSample(t, "journal/*.names", func(t *testing.T, s sample) {
+		renames, err := openJournal(t, s).Debts()
+		require.NoError(t, err, unreadable)
+		require.Len(t, renames, 1, unreadable)
+		j := openJournal(t)
+		require.NoError(t, j.SaveDebt(renames[0]))
+		s.requireSame(t, read(t, j.Dir, s.name()))
+	})
+}
+
+func TestJournalConfigFile(t *testing.T) {
+	eachSample(t, "journal/config", func(t *testing.T, s sample) {
+		last, err := openJournal(t, s).LastConfig()
+		require.NoError(t, err, unreadable)
+		require.NotNil(t, last, unreadable)
+		j := openJournal(t)
+		require.NoError(t, j.SaveConfig(last.Config, last.Addresses))
+		s.requireSame(t, read(t, j.Dir, s.name()))
+	})
+}
+
+func TestJournalIDFile(t *testing.T) {
+	eachSample(t, "journal/id", func(t *testing.T, s sample) {
+		require.Equal(t, string(s.data), openJournal(t, s).ID(), unreadable)
+	})
+}
+
+func TestNICOwnerFile(t *testing.T) {
+	eachSample(t, "nics/*.json", func(t *testing.T, s sample) {
+		key := strings.ReplaceAll(strings.TrimSuffix(s.name(), ".json"), "_", "/")
+		owner, err := nicowner.Dir(filepath.Dir(write(t, s.data, t.TempDir(), "nics", s.name()))).Owner(key)
+		require.NoError(t, err, unreadable)
+		require.NotNil(t, owner, unreadable)
+		dir := filepath.Join(t.TempDir(), "nics")
+		_, err = nicowner.Dir(dir).Claim(key, *owner)
+		require.NoError(t, err)
+		s.requireSame(t, read(t, dir, s.name()))
+	})
+}
+
+func TestClaimStatusRecord(t *testing.T) {
+	eachSample(t, "claim-status/*.json", func(t *testing.T, s sample) {
+		record, err := types.DecodeRecord(s.data)
+		require.NoError(t, err, unreadable)
+		record.Device, err = restoreDevice(t, record.Manager, record.Device).MarshalJSON()
+		require.NoError(t, err)
+		written, err := json.Marshal(record)
+		require.NoError(t, err)
+		// The API server sorts the keys, so their order is not part of the format.
+		require.JSONEq(t, string(s.data), string(written), different)
+	})
+}
+
+func TestClaimParameters(t *testing.T) {
+	eachSample(t, "claim-parameters/*.json", func(t *testing.T, s sample) {
+		config, err := types.ParseDeviceConfig(s.data)
+		require.NoError(t, err, "The current code refuses claim parameters that a release accepted. Keep accepting them.")
+		written, err := json.Marshal(config)
+		require.NoError(t, err)
+		s.requireSame(t, written)
+	})
+}

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/Masterminds/semver/v3"
+	"github.com/stretchr/testify/require"
+	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/tools/compat/goapi"
+	"github.com/cilium/networkdriver/tools/crdcompat"
+)
+
+const repository = "../.."
+
+func read(t *testing.T, path ...string) string {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(repository, filepath.Join(path...)))
+	require.NoError(t, err)
+	return string(data)
+}
+
+func releases(t *testing.T) []string {
+	versions, err := crdcompat.Versions(filepath.Join(repository, "api/released"))
+	require.NoError(t, err)
+	return versions
+}
+
+// baselines returns the contents of a baseline file by release. The promise of compatibility starts after v0.1.0.
+func baselines(t *testing.T, file string) map[string]string {
+	contents := map[string]string{}
+	for _, version := range releases(t) {
+		if version != "v0.1.0" {
+			contents[version] = read(t, "api/released", version, file)
+		}
+	}
+	require.NotEmpty(t, contents)
+	return contents
+}
+
+func TestGoAPI(t *testing.T) {
+	t.Parallel()
+	current, err := describeAPI(repository)
+	require.NoError(t, err)
+	for version, released := range baselines(t, apiFile) {
+		changes, err := goapi.Incompatible(released, current)
+		require.NoError(t, err)
+		for _, change := range changes {
+			t.Errorf("The Go API of %s is broken: %s. Keep the released declaration working, "+
+				"for example with an alias or wrapper in deprecated.go.", version, change)
+		}
+	}
+}
+
+func TestNames(t *testing.T) {
+	t.Parallel()
+	fixes := map[string]string{
+		"command":      "Keep the command, and add the new name as another command.",
+		"flag":         "Keep accepting the flag and listing it in the help, as an alias if it has a new name.",
+		"helm-value":   "Keep the value in values.schema.json and in the templates.",
+		"metric":       "Keep exporting the metric, because dashboards and alerts query it.",
+		"metric-label": "Keep the label, because dashboards and alerts select by it.",
+		"reason":       "Keep the string. You can rename the Go constant and reword the message.",
+		"route":        "Keep serving the route, because probes and older clients call it.",
+		"table":        "Keep the table's name, because cilium-dbg users query it.",
+	}
+	names, candidates, err := findNames(t.Context(), repository)
+	require.NoError(t, err)
+	for version, released := range baselines(t, namesFile) {
+		for name := range strings.SplitSeq(strings.TrimSpace(released), "\n") {
+			if !slices.Contains(names, name) && !slices.Contains(candidates, name) {
+				kind, rest, _ := strings.Cut(name, " ")
+				t.Errorf("The %s %q of %s no longer exists. %s", kind, rest, version, fixes[kind])
+			}
+		}
+	}
+}
+
+// The changelog, api/released and the chart must agree on which versions are released and which one is next.
+func TestVersionsAgree(t *testing.T) {
+	var chart struct{ Version, AppVersion string }
+	require.NoError(t, yaml.Unmarshal([]byte(read(t, chartDir, "Chart.yaml")), &chart))
+	require.Equal(t, chart.Version, chart.AppVersion, "Set version and appVersion in Chart.yaml to the same value.")
+	next, isDev := strings.CutSuffix(chart.Version, "-dev")
+	require.True(t, isDev, "End the version in Chart.yaml with -dev. make release sets the final version.")
+
+	versions := releases(t)
+	last := versions[len(versions)-1]
+	require.True(t, semver.MustParse(next).GreaterThan(semver.MustParse(last)),
+		"%s is released. Raise the version in Chart.yaml, which is %s.", last, chart.Version)
+
+	changelog := read(t, "CHANGELOG.md")
+	var want, headings []string
+	for _, version := range slices.Backward(versions) {
+		want = append(want, strings.TrimPrefix(version, "v"))
+		require.Regexp(t, `^[0-9a-f]{40}\n$`, read(t, "api/released", version, commitFile),
+			"api/released/%s/commit must hold the full hash of the released commit.", version)
+	}
+	for _, match := range regexp.MustCompile(`(?m)^## (.*)$`).FindAllStringSubmatch(changelog, -1) {
+		if match[1] != "Unreleased" && match[1] != next {
+			headings = append(headings, match[1])
+		}
+	}
+	require.Equal(t, want, headings, "Give CHANGELOG.md one section for each release in api/released, newest first.")
+}
+
+func TestRecordRefuses(t *testing.T) {
+	require.ErrorContains(t, record(t.Context(), repository, "0.2.0"), "the baseline of a release never changes")
+	require.ErrorContains(t, record(t.Context(), repository, "9.0.0-rc.1"), "a prerelease has no baseline")
+}

@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const chartDir = "install/helm/cilium-network-driver"
+
+// findNames returns the sorted names that users depend on, each as "KIND NAME".
+//
+// No registry lists the reasons of conditions and events, so a scan of the source finds them by the code around them.
+// That code may be refactored, so candidates has every string of the product that has the form of a reason.
+func findNames(ctx context.Context, repository string) (names, candidates []string, err error) {
+	commands, err := commandNames(ctx, repository)
+	if err != nil {
+		return nil, nil, err
+	}
+	values, err := helmValueNames(repository)
+	if err != nil {
+		return nil, nil, err
+	}
+	metrics, err := metricNames()
+	if err != nil {
+		return nil, nil, err
+	}
+	scanned, candidates, err := scanSource(repository)
+	if err != nil {
+		return nil, nil, err
+	}
+	names = slices.Concat(commands, values, metrics, scanned)
+	slices.Sort(names)
+	return slices.Compact(names), candidates, nil
+}
+
+// withoutFlags are the programs that a container runtime calls with a fixed protocol.
+var withoutFlags = []string{"amd-host-device", "networkdriver-hook"}
+
+// commandNames builds the programs, and reads their commands and flags from their help.
+func commandNames(ctx context.Context, repository string) ([]string, error) {
+	bin, err := os.MkdirTemp("", "compat")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(bin)
+	if _, err := output(ctx, repository, "go", "build", "-ldflags=-s -w", "-o", bin+"/", "./cmd/..."); err != nil {
+		return nil, err
+	}
+	programs, err := os.ReadDir(bin)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, program := range programs {
+		names = append(names, "command "+program.Name())
+		if slices.Contains(withoutFlags, program.Name()) {
+			continue
+		}
+		found, err := namesInHelp(ctx, bin, []string{program.Name()})
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, found...)
+	}
+	return names, nil
+}
+
+var flagLine = regexp.MustCompile(`^  (?:(-\w), |    )(--[\w.-]+)`)
+
+// namesInHelp returns the flags of a Cobra command, and its subcommands with their flags.
+func namesInHelp(ctx context.Context, bin string, command []string) ([]string, error) {
+	help, err := output(ctx, bin, filepath.Join(bin, command[0]), slices.Concat(command[1:], []string{"--help"})...)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	path, section := strings.Join(command, " "), ""
+	for line := range strings.SplitSeq(help, "\n") {
+		switch flag := flagLine.FindStringSubmatch(line); {
+		case !strings.HasPrefix(line, "  "):
+			section = line
+		case strings.HasSuffix(section, "Flags:") && flag != nil && flag[2] != "--help":
+			names = append(names, "flag "+path+" "+flag[2])
+			if flag[1] != "" {
+				names = append(names, "flag "+path+" "+flag[1])
+			}
+		case strings.HasSuffix(section, "Commands:"):
+			sub := strings.Fields(line)[0]
+			if sub == "help" || sub == "completion" { // Cobra adds these two.
+				continue
+			}
+			found, err := namesInHelp(ctx, bin, slices.Concat(command, []string{sub}))
+			if err != nil {
+				return nil, err
+			}
+			names = append(append(names, "command "+path+" "+sub), found...)
+		}
+	}
+	return names, nil
+}
+
+// valueSchema is the part of a JSON schema that names values.
+type valueSchema struct {
+	Properties map[string]valueSchema `json:"properties"`
+	Items      *valueSchema           `json:"items"`
+	Enum       []any                  `json:"enum"`
+}
+
+// helmValueNames returns the values that the chart's schema accepts.
+func helmValueNames(repository string) ([]string, error) {
+	data, err := os.ReadFile(filepath.Join(repository, chartDir, "values.schema.json"))
+	if err != nil {
+		return nil, err
+	}
+	var schema valueSchema
+	if err := json.Unmarshal(data, &schema); err != nil {
+		return nil, fmt.Errorf("decode the chart's values.schema.json: %w", err)
+	}
+	return schema.names("helm-value "), nil
+}
+
+func (s valueSchema) names(path string) []string {
+	var names []string
+	for _, value := range s.Enum {
+		names = append(names, fmt.Sprint(path, "=", value))
+	}
+	for name, property := range s.Properties {
+		names = append(append(names, path+"."+name), property.names(path+"."+name)...)
+	}
+	if s.Items != nil {
+		names = append(names, s.Items.names(path+"[]")...)
+	}
+	return names
+}
+
+var (
+	routePattern  = regexp.MustCompile(`^(GET|POST|PUT|PATCH|DELETE) /\S*$`)
+	reasonPattern = regexp.MustCompile(`^[A-Za-z]+$`)
+	// reasonContext matches the names of the constants and functions that define or use condition types and reasons.
+	reasonContext = regexp.MustCompile(`(?i)reason|condition|^cause|^state$|^eventf?$`)
+)
+
+// scanSource returns the HTTP routes and reasons in the product's Go files, and all strings that could be reasons.
+func scanSource(repository string) (names, candidates []string, err error) {
+	scan := func(path string, _ fs.DirEntry, err error) error {
+		// A name that is left only in a test or in a deprecated.go no longer reaches users.
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") ||
+			filepath.Base(path) == "deprecated.go" || strings.Contains(path, "/testdata/") {
+			return err
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		ast.PreorderStack(file, nil, func(node ast.Node, parents []ast.Node) bool {
+			literal, ok := node.(*ast.BasicLit)
+			if !ok || literal.Kind != token.STRING {
+				return true
+			}
+			switch text, _ := strconv.Unquote(literal.Value); {
+			case routePattern.MatchString(text):
+				names = append(names, "route "+text)
+			case reasonPattern.MatchString(text):
+				candidates = append(candidates, "reason "+text)
+				if text != strings.ToLower(text) && reasonContext.MatchString(contextName(parents)) {
+					names = append(names, "reason "+text)
+				}
+			}
+			return true
+		})
+		return nil
+	}
+	for _, dir := range []string{"api", "cmd", "internal", "operator", "pkg"} {
+		if err := filepath.WalkDir(filepath.Join(repository, dir), scan); err != nil {
+			return nil, nil, err
+		}
+	}
+	return names, candidates, nil
+}
+
+// contextName returns the name of the constant or field that a literal is the value of, of the method that it is
+// passed to, or of the function that returns it.
+func contextName(parents []ast.Node) string {
+	switch parent := parents[len(parents)-1].(type) {
+	case *ast.ValueSpec:
+		return parent.Names[0].Name
+	case *ast.KeyValueExpr:
+		if key, ok := parent.Key.(*ast.Ident); ok && key.Name == "Reason" {
+			return key.Name
+		}
+	case *ast.CallExpr:
+		if method, ok := parent.Fun.(*ast.SelectorExpr); ok {
+			return method.Sel.Name
+		}
+	case *ast.ReturnStmt:
+		if function, ok := parents[1].(*ast.FuncDecl); ok {
+			return function.Name.Name
+		}
+	}
+	return ""
+}
