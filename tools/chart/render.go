@@ -24,7 +24,7 @@ import (
 	"github.com/cilium/networkdriver/install/helm"
 )
 
-// Options say for what the chart is rendered. Their zero value is good for a new release as the documentation has it.
+// Options describe the release to render. The zero value is a new release with the documented defaults.
 type Options struct {
 	// Release is the release's name, network-driver by default.
 	Release string
@@ -32,17 +32,17 @@ type Options struct {
 	Namespace string
 	// Kubernetes is the cluster's version, v1.34.0 by default.
 	Kubernetes string
-	// Upgrade says that the release exists already.
+	// Upgrade is true if the release already exists.
 	Upgrade bool
-	// Cluster is what templates look objects up in. Nil: they find none, as in helm template.
+	// Cluster is where templates look up objects. If it is nil, lookups find nothing, as with helm template.
 	Cluster *rest.Config
 }
 
-// Rendered is what came of the chart.
+// Rendered is the output of the chart.
 type Rendered struct {
 	// Manifests has a YAML document for each object, in the order in which Helm installs them.
 	Manifests []string
-	// Notes is what Helm prints in the end.
+	// Notes is the text that Helm prints after an installation.
 	Notes string
 }
 

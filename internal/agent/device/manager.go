@@ -24,7 +24,7 @@ type Manager interface {
 	Decode(data []byte, from Store) (Device, error)
 
 	// Check reports for each prepared device how it has drifted from its configuration, or nil. It changes nothing
-	// (Prepare repairs drift) and reads little, because pod starts wait for it. A [types.AstrayError] means that the
+	// (Prepare repairs drift) and reads little, because pod starts wait for it. A [types.WrongVLANError] means that the
 	// device is in the wrong VLAN and must leave its pod until it is repaired.
 	Check(ctx context.Context, devices []types.Prepared) []error
 

@@ -13,44 +13,44 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// taintDomain is before the names of all taints, whatever the driver is called: who tolerates one need not know that.
+// taintDomain prefixes every taint key. It does not depend on the driver's name, so tolerations need not either.
 const taintDomain = "networkdriver.cilium.io/"
 
 const (
-	// flap is how long a fault that comes and goes by itself may last without being one.
-	flap = 1500 * time.Millisecond
-	// repeated is how long a device has to go on failing.
-	repeated = 30 * time.Second
-	// peace is how long a fault has to be gone to count as over.
-	peace = 10 * time.Second
+	// debounceDelay is how long a transient condition, such as a link flap, is ignored.
+	debounceDelay = 1500 * time.Millisecond
+	// failingDelay is how long attaching or releasing must keep failing before the device is unhealthy.
+	failingDelay = 30 * time.Second
+	// recoveryDelay is how long a condition must be absent before the device is healthy again.
+	recoveryDelay = 10 * time.Second
 )
 
-// rule is what a cause comes to.
+// rule defines the consequences of a cause.
 type rule struct {
-	// taint is the name of the taint's key, empty for what is withdrawn whatever claims tolerate.
+	// taint is the taint key without its domain. If it is empty, the device is unpublished regardless of tolerations.
 	taint string
-	// after is how long the fault has to last.
+	// after is how long the condition must last before it counts.
 	after time.Duration
-	// hard is true for a device that cannot serve at all: where the API server keeps no taints it is withdrawn.
+	// hard is true if the device is unusable. It is then unpublished if the API server does not support device taints.
 	hard bool
-	// evicts is true for a fault that may end pods, where a pool has it so. What another tenant could bring about, and what leaves the
-	// pod with a device that works, does not.
+	// evicts is true if the condition evicts pods in pools that enable eviction. It is false for conditions that
+	// another tenant could cause and for those that leave the device working.
 	evicts bool
 }
 
 var rules = map[types.Cause]rule{
 	types.CauseQuarantined:  {"", 0, true, false},
-	types.CauseLinkMissing:  {"link-missing", flap, true, true},
-	types.CauseDriverGone:   {"driver-gone", flap, true, true},
-	types.CausePFDown:       {"pf-down", flap, false, true},
-	types.CauseNoCarrier:    {"no-carrier", flap, false, true},
-	types.CauseDuplicateMAC: {"duplicate-mac", flap, true, false},
-	types.CauseFailing:      {"failing", repeated, true, false},
-	types.CauseSlowLink:     {"slow-link", flap, false, false},
+	types.CauseLinkMissing:  {"link-missing", debounceDelay, true, true},
+	types.CauseDriverGone:   {"driver-gone", debounceDelay, true, true},
+	types.CausePFDown:       {"pf-down", debounceDelay, false, true},
+	types.CauseNoCarrier:    {"no-carrier", debounceDelay, false, true},
+	types.CauseDuplicateMAC: {"duplicate-mac", debounceDelay, true, false},
+	types.CauseFailing:      {"failing", failingDelay, true, false},
+	types.CauseSlowLink:     {"slow-link", debounceDelay, false, false},
 }
 
-// Taints returns the taints of a device in a pool with the given effect of faults (v2alpha1.FaultEffect...). Since when they are
-// there is for who publishes them to say.
+// Taints returns the taints of a device in a pool with the given faultEffect (v2alpha1.FaultEffect...). The publisher
+// sets their timestamps.
 func Taints(h *tables.DeviceHealth, effect string) []resourceapi.DeviceTaint {
 	if h == nil {
 		return nil
@@ -70,7 +70,7 @@ func Taints(h *tables.DeviceHealth, effect string) []resourceapi.DeviceTaint {
 	return taints
 }
 
-// CannotServe is true for a device that must not be offered where the API server keeps no taints.
+// CannotServe reports whether the device must be unpublished if the API server does not support device taints.
 func CannotServe(h *tables.DeviceHealth) bool {
 	if h == nil {
 		return false

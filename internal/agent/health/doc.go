@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package health says which devices are not healthy, and since when. Link events and one question for each PF tell of faults; a fault
-// counts once it has lasted, and is over once it has been gone for a while, so that a link that flaps costs nobody anything. What comes of
-// it is the table networkdriver-health: publication makes taints of it, claims get a condition, kubelet and pods are told.
+// Package health determines which devices are unhealthy, and since when. It watches link events and queries each PF. A
+// condition counts only after it has lasted for a while, and ends only after it has been absent for a while, so that a
+// flapping link disturbs nobody. The result is the table networkdriver-health, from which the agent derives taints,
+// claim conditions, reports to kubelet and pod events.
 package health

@@ -10,13 +10,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Metrics count faults. A nil *Metrics counts nothing.
+// Metrics counts health conditions. A nil *Metrics counts nothing.
 type Metrics struct {
 	unhealthy *prometheus.GaugeVec
 	faults    *prometheus.CounterVec
 }
 
-// NewMetrics makes the metrics; they are not registered yet.
+// NewMetrics creates the metrics but does not register them.
 func NewMetrics() *Metrics {
 	m := &Metrics{
 		unhealthy: prometheus.NewGaugeVec(prometheus.GaugeOpts{
@@ -35,12 +35,12 @@ func NewMetrics() *Metrics {
 	return m
 }
 
-// Collectors returns what there is to register.
+// Collectors returns the collectors to register.
 func (m *Metrics) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{m.unhealthy, m.faults}
 }
 
-// changed counts that a device's row is another one; nil stands for a healthy device.
+// changed updates the metrics for a change of a device's row. A nil row means a healthy device.
 func (m *Metrics) changed(before, after *tables.DeviceHealth) {
 	if m == nil {
 		return

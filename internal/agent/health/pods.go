@@ -12,22 +12,24 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// settled is how long the interface in a pod has to be without a carrier: it gets one some seconds after it is set up. The host hears of no
-// link event in a pod, so that nothing tells a shorter loss from one that lasts.
-const settled = 5 * time.Second
+// carrierLossDelay is how long an interface in a pod must lack a carrier before that counts. An interface gets its
+// carrier a few seconds after it is set up. The host receives no link events from pods, so it cannot observe shorter
+// losses.
+const carrierLossDelay = 5 * time.Second
 
-// Pods are the interfaces in pods.
+// Pods checks the interfaces in pods.
 type Pods interface {
-	// WithoutCarrier returns those of the rows whose interface is up in its pod and has no carrier there.
+	// WithoutCarrier returns the rows whose interface is up in its pod but has no carrier.
 	WithoutCarrier(rows []*tables.DRAAllocation) ([]*tables.DRAAllocation, error)
 }
 
-// Kernel is the kernel, asked from the host's network namespace.
+// Kernel implements [Pods] with netlink requests from the host network namespace.
 type Kernel struct{ Logger *slog.Logger }
 
 // WithoutCarrier implements [Pods].
@@ -51,8 +53,9 @@ func (k Kernel) withoutCarrier(host string, rows []*tables.DRAAllocation) (witho
 			errs = append(errs, fmt.Errorf("interface of device %s in pod %s: %w", row.DeviceName, row.Pod(), err))
 			continue
 		}
-		// Without a link, or with another device's, the attachment is out of date, which is for others to find.
-		if link == nil || link.Attrs().ParentDev != row.PreparedDevice.Link().Device {
+		// If the interface is missing or belongs to another device, the attachment is stale. Other components handle
+		// that.
+		if link == nil || link.Attrs().ParentDev != device.InfoOf(row.PreparedDevice).Link().Device {
 			continue
 		}
 		if link.Attrs().RawFlags&(unix.IFF_UP|unix.IFF_LOWER_UP) == unix.IFF_UP {
@@ -62,19 +65,19 @@ func (k Kernel) withoutCarrier(host string, rows []*tables.DRAAllocation) (witho
 	return without, errors.Join(errs...)
 }
 
-// attached is one attachment of a device.
+// attached identifies a device in one sandbox.
 type attached struct{ device, sandbox string }
 
-// carriers is what is known of the carriers of interfaces in pods.
+// carriers tracks the interfaces in pods that have no carrier.
 type carriers struct {
-	// lost is since when interfaces were seen without one.
+	// lost records when each interface was first seen without a carrier.
 	lost map[attached]time.Time
-	// faults are those that last, by the device.
+	// faults holds the conditions that have lasted for [carrierLossDelay], by device name.
 	faults map[string]types.Fault
 }
 
-// look asks about the rows' interfaces.
-func (c *carriers) look(now time.Time, pods Pods, rows []*tables.DRAAllocation) error {
+// refresh checks the carriers of the rows' interfaces.
+func (c *carriers) refresh(now time.Time, pods Pods, rows []*tables.DRAAllocation) error {
 	without, err := pods.WithoutCarrier(rows)
 	before := c.lost
 	c.lost, c.faults = map[attached]time.Time{}, map[string]types.Fault{}
@@ -85,7 +88,7 @@ func (c *carriers) look(now time.Time, pods Pods, rows []*tables.DRAAllocation) 
 			since = now
 		}
 		c.lost[at] = since
-		if now.Sub(since) >= settled {
+		if now.Sub(since) >= carrierLossDelay {
 			c.faults[row.DeviceName] = types.Fault{Cause: types.CauseNoCarrier, Of: types.OfVF, Message: fmt.Sprintf(
 				"its interface %s has no carrier in the pod: look at the cable, the switch, and the kernel's log on the node",
 				row.Attachment.IfName)}
@@ -94,20 +97,20 @@ func (c *carriers) look(now time.Time, pods Pods, rows []*tables.DRAAllocation) 
 	return err
 }
 
-// examinePods adds what is wrong with interfaces in pods, of which only a fresh look asks the kernel. That of a VF follows from what is
-// wrong with its PF or its driver, and is said where nothing else is.
-func (r *Room) examinePods(s *sight, prepared map[string]*tables.DRAAllocation, fresh bool) {
+// examinePods adds the conditions of interfaces in pods. It queries the kernel only if fresh is true. It reports a
+// missing carrier only if no condition of the PF or the driver explains it.
+func (m *Monitor) examinePods(s *observation, prepared map[string]*tables.DRAAllocation, fresh bool) {
 	if fresh {
 		var rows []*tables.DRAAllocation
 		for _, row := range prepared {
-			if a := row.Attachment; a != nil && !a.Moved && a.IfIndex != 0 && !row.Releasing && r.Examiners[row.Manager] != nil {
+			if a := row.Attachment; a != nil && !a.Moved && a.IfIndex != 0 && !row.Releasing && m.Examiners[row.Manager] != nil {
 				rows = append(rows, row)
 			}
 		}
-		s.err = r.carriers.look(time.Now(), r.Pods, rows)
+		s.err = m.carriers.refresh(time.Now(), m.Pods, rows)
 	}
 	explained := []types.Cause{types.CauseLinkMissing, types.CauseDriverGone, types.CausePFDown, types.CauseNoCarrier}
-	for name, fault := range r.carriers.faults {
+	for name, fault := range m.carriers.faults {
 		if prepared[name] != nil && s.unknown[name] == nil &&
 			!slices.ContainsFunc(s.faults[name], func(f types.Fault) bool { return slices.Contains(explained, f.Cause) }) {
 			s.add(name, fault)

@@ -20,21 +20,21 @@ import (
 //	   |    not seen                                         gone ---------+
 //	   +------------------------------------------------------+
 //	                      not seen for the time of peace
-type device map[types.Cause]*episode
+type conditions map[types.Cause]*episode
 
-// episode is a fault from when it is first seen until it is over.
+// episode is one health condition, from when it is first seen until it ends.
 type episode struct {
 	fault types.Fault
 	since time.Time
-	// standing is true once the fault counts.
-	standing bool
-	// gone is since when the standing fault is not seen, zero while it is.
+	// active is true once the condition has lasted long enough to count.
+	active bool
+	// gone is when an active condition disappeared, or zero while it is still seen.
 	gone time.Time
 }
 
-// step takes what is seen of the device now. changed says whether something else stands than before. until is when something may
-// change without anything else being seen, zero for never.
-func (d device) step(now time.Time, seen []types.Fault) (changed bool, until time.Time) {
+// step advances the state machine with the conditions that are seen now. changed is true if the active conditions
+// changed. until is when the next delay expires, or zero if none is running.
+func (d conditions) step(now time.Time, seen []types.Fault) (changed bool, until time.Time) {
 	sooner := func(t time.Time) {
 		if until.IsZero() || t.Before(until) {
 			until = t
@@ -46,10 +46,10 @@ func (d device) step(now time.Time, seen []types.Fault) (changed bool, until tim
 			e = &episode{fault: fault, since: now}
 			d[fault.Cause] = e
 		}
-		changed = changed || e.standing && e.fault != fault
+		changed = changed || e.active && e.fault != fault
 		e.fault, e.gone = fault, time.Time{}
-		if due := e.since.Add(rules[fault.Cause].after); !e.standing {
-			if e.standing = !now.Before(due); e.standing {
+		if due := e.since.Add(rules[fault.Cause].after); !e.active {
+			if e.active = !now.Before(due); e.active {
 				changed = true
 			} else {
 				sooner(due)
@@ -60,11 +60,11 @@ func (d device) step(now time.Time, seen []types.Fault) (changed bool, until tim
 		if slices.ContainsFunc(seen, func(f types.Fault) bool { return f.Cause == cause }) {
 			continue
 		}
-		if e.standing && e.gone.IsZero() {
+		if e.active && e.gone.IsZero() {
 			e.gone = now
 		}
-		switch over := e.gone.Add(peace); {
-		case !e.standing:
+		switch over := e.gone.Add(recoveryDelay); {
+		case !e.active:
 			delete(d, cause)
 		case !now.Before(over):
 			delete(d, cause)
@@ -77,10 +77,10 @@ func (d device) step(now time.Time, seen []types.Fault) (changed bool, until tim
 }
 
 // row returns the device's row, nil for a healthy one.
-func (d device) row(name string) *tables.DeviceHealth {
+func (d conditions) row(name string) *tables.DeviceHealth {
 	row := &tables.DeviceHealth{Device: name}
 	for _, cause := range types.Causes() {
-		if e := d[cause]; e != nil && e.standing {
+		if e := d[cause]; e != nil && e.active {
 			row.Faults = append(row.Faults, tables.DeviceFault{Fault: e.fault, Since: e.since})
 		}
 	}

@@ -37,46 +37,46 @@ func TestStates(t *testing.T) {
 		},
 		"a flap of a second": {
 			{0, nil, false, nil, 0},
-			{1 * second, noCarrier, false, nil, 1*second + flap},
+			{1 * second, noCarrier, false, nil, 1*second + debounceDelay},
 			{2 * second, nil, false, nil, 0},
-			{3 * second, noCarrier, false, nil, 3*second + flap},
+			{3 * second, noCarrier, false, nil, 3*second + debounceDelay},
 			{4 * second, nil, false, nil, 0},
 		},
 		"lost for good": {
 			{0, nil, false, nil, 0},
-			{1 * second, noCarrier, false, nil, 1*second + flap},
-			{1*second + flap - 1, noCarrier, false, nil, 1*second + flap},
-			{1*second + flap, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
+			{1 * second, noCarrier, false, nil, 1*second + debounceDelay},
+			{1*second + debounceDelay - 1, noCarrier, false, nil, 1*second + debounceDelay},
+			{1*second + debounceDelay, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
 			{time.Hour, noCarrier, false, []types.Cause{types.CauseNoCarrier}, 0},
 		},
 		"back after ten seconds of peace": {
 			{0, nil, false, nil, 0},
-			{1 * second, noCarrier, false, nil, 1*second + flap},
+			{1 * second, noCarrier, false, nil, 1*second + debounceDelay},
 			{5 * second, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
-			{6 * second, nil, false, []types.Cause{types.CauseNoCarrier}, 6*second + peace},
-			{6*second + peace - 1, nil, false, []types.Cause{types.CauseNoCarrier}, 6*second + peace},
-			{6*second + peace, nil, true, nil, 0},
+			{6 * second, nil, false, []types.Cause{types.CauseNoCarrier}, 6*second + recoveryDelay},
+			{6*second + recoveryDelay - 1, nil, false, []types.Cause{types.CauseNoCarrier}, 6*second + recoveryDelay},
+			{6*second + recoveryDelay, nil, true, nil, 0},
 		},
 		"no peace": {
-			{0, noCarrier, false, nil, flap},
+			{0, noCarrier, false, nil, debounceDelay},
 			{5 * second, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
-			{6 * second, nil, false, []types.Cause{types.CauseNoCarrier}, 6*second + peace},
+			{6 * second, nil, false, []types.Cause{types.CauseNoCarrier}, 6*second + recoveryDelay},
 			{15 * second, noCarrier, false, []types.Cause{types.CauseNoCarrier}, 0},
-			{16 * second, nil, false, []types.Cause{types.CauseNoCarrier}, 16*second + peace},
-			{25 * second, nil, false, []types.Cause{types.CauseNoCarrier}, 16*second + peace},
+			{16 * second, nil, false, []types.Cause{types.CauseNoCarrier}, 16*second + recoveryDelay},
+			{25 * second, nil, false, []types.Cause{types.CauseNoCarrier}, 16*second + recoveryDelay},
 			{26 * second, nil, true, nil, 0},
 		},
 		"one after the other": {
-			{-5 * second, slow, false, nil, flap - 5*second},
+			{-5 * second, slow, false, nil, debounceDelay - 5*second},
 			{0, slow, true, []types.Cause{types.CauseSlowLink}, 0},
-			{1 * second, noCarrier, false, []types.Cause{types.CauseSlowLink}, 1*second + flap},
-			{3 * second, noCarrier, true, []types.Cause{types.CauseNoCarrier, types.CauseSlowLink}, 1*second + peace},
-			{1*second + peace, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
+			{1 * second, noCarrier, false, []types.Cause{types.CauseSlowLink}, 1*second + debounceDelay},
+			{3 * second, noCarrier, true, []types.Cause{types.CauseNoCarrier, types.CauseSlowLink}, 1*second + recoveryDelay},
+			{1*second + recoveryDelay, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
 		},
 		"failing takes longer to count": {
 			{0, nil, false, nil, 0},
-			{1 * second, []types.Fault{fault(types.CauseFailing)}, false, nil, 1*second + repeated},
-			{20 * second, []types.Fault{fault(types.CauseFailing)}, false, nil, 1*second + repeated},
+			{1 * second, []types.Fault{fault(types.CauseFailing)}, false, nil, 1*second + failingDelay},
+			{20 * second, []types.Fault{fault(types.CauseFailing)}, false, nil, 1*second + failingDelay},
 			{31 * second, []types.Fault{fault(types.CauseFailing)}, true, []types.Cause{types.CauseFailing}, 0},
 		},
 		"quarantined at once": {
@@ -84,13 +84,13 @@ func TestStates(t *testing.T) {
 			{1 * second, []types.Fault{fault(types.CauseQuarantined)}, true, []types.Cause{types.CauseQuarantined}, 0},
 		},
 		"another message": {
-			{-5 * second, noCarrier, false, nil, flap - 5*second},
+			{-5 * second, noCarrier, false, nil, debounceDelay - 5*second},
 			{0, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
 			{1 * second, []types.Fault{{Cause: types.CauseNoCarrier, Of: types.OfVF}}, true, []types.Cause{types.CauseNoCarrier}, 0},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			start, d := time.Unix(1000, 0), device{}
+			start, d := time.Unix(1000, 0), conditions{}
 			for i, step := range steps {
 				changed, until := d.step(start.Add(step.after), step.seen)
 				require.Equal(t, step.changed, changed, "changed in step %d", i)
@@ -113,7 +113,7 @@ func TestStates(t *testing.T) {
 
 // 200 flaps of a minute: the link is away for half of the time, and never for long.
 func TestFlaps(t *testing.T) {
-	d, start, changes := device{}, time.Unix(1000, 0), 0
+	d, start, changes := conditions{}, time.Unix(1000, 0), 0
 	for i := range 400 {
 		var seen []types.Fault
 		if i%2 == 0 {

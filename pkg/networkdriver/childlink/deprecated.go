@@ -7,6 +7,7 @@
 package childlink
 
 import (
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -17,11 +18,11 @@ type (
 )
 
 func Macvlan() types.Kind {
-	return subinterface.Macvlan()
+	return device.ToKind(subinterface.Macvlan())
 }
 
 func IPvlan() types.Kind {
-	return subinterface.IPvlan()
+	return device.ToKind(subinterface.IPvlan())
 }
 
 func DevicesOn(ifName string) []string {

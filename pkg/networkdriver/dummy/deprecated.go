@@ -10,6 +10,7 @@ import (
 	"log/slog"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/dummy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -19,7 +20,7 @@ type Manager = dummy.Manager
 const MaxCount = dummy.MaxCount
 
 func Kind() types.Kind {
-	return dummy.Kind()
+	return device.ToKind(dummy.Kind())
 }
 
 func New(log *slog.Logger, cfg *v2alpha1.DummyDeviceManagerConfig) *Manager {

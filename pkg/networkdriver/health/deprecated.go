@@ -19,7 +19,7 @@ type (
 	Kernel  = health.Kernel
 	Events  = health.Events
 	Params  = health.Params
-	Room    = health.Room
+	Room    = health.Monitor
 )
 
 func Taints(h *tables.DeviceHealth, effect string) []resourceapi.DeviceTaint {

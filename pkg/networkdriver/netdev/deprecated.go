@@ -7,6 +7,7 @@
 package netdev
 
 import (
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/netdev"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -22,5 +23,5 @@ type (
 const Type = netdev.Type
 
 func Kind() types.Kind {
-	return netdev.Kind()
+	return device.ToKind(netdev.Kind())
 }

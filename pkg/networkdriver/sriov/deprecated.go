@@ -7,6 +7,7 @@
 package sriov
 
 import (
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/sriov"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -25,7 +26,7 @@ type (
 )
 
 func Kind() types.Kind {
-	return sriov.Kind()
+	return device.ToKind(sriov.Kind())
 }
 
 func New(p Params) *Manager {

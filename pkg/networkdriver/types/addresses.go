@@ -12,24 +12,25 @@ import (
 	"net/netip"
 )
 
-// MaxAddresses and MaxRoutes are how many addresses and routes parameters may have: what a claim's status holds.
+// MaxAddresses and MaxRoutes limit the addresses and routes parameters to what fits in a claim's status.
 const MaxAddresses, MaxRoutes = 16, 64
 
-// Address is an address that is asked for.
+// Address is an IP address that a claim requests.
 type Address struct {
 	Addr netip.Addr
-	// Bits is the prefix length of its subnet, or -1 for an address of a network, which says what it is.
+	// Bits is the prefix length of the subnet. It is -1 for an address in a network, because the network defines the
+	// subnet.
 	Bits int
 }
 
-// ByHand says whether the address is one of no network.
-func (a Address) ByHand() bool { return a.Bits >= 0 }
+// IsInline reports whether the address has its own prefix length and therefore belongs to no network.
+func (a Address) IsInline() bool { return a.Bits >= 0 }
 
-// Prefix returns the address with the prefix length of its subnet, for one of no network.
+// Prefix returns an inline address with its prefix length.
 func (a Address) Prefix() netip.Prefix { return netip.PrefixFrom(a.Addr, a.Bits) }
 
 func (a Address) String() string {
-	if a.ByHand() {
+	if a.IsInline() {
 		return a.Prefix().String()
 	}
 	return a.Addr.String()
@@ -38,7 +39,7 @@ func (a Address) String() string {
 // MarshalText implements [encoding.TextMarshaler].
 func (a Address) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
-// UnmarshalText implements [encoding.TextUnmarshaler]. It takes the one form that each address has.
+// UnmarshalText implements [encoding.TextUnmarshaler]. It accepts only the canonical form.
 func (a *Address) UnmarshalText(text []byte) error {
 	parsed := Address{Bits: -1}
 	prefix, err := netip.ParsePrefix(string(text))
@@ -63,14 +64,15 @@ func (r Route) metric() int {
 	return r.Metric
 }
 
-// RouteKey is what a routing table has one route of.
+// RouteKey identifies a route. A routing table has at most one route for each key.
 type RouteKey struct {
 	To     netip.Prefix
-	Metric int // as the kernel has it, which is not 0 for IPv6
+	Metric int // the kernel's value, which is never 0 for IPv6
 }
 
-// MainRoutes returns what of the pod's main routing table the device takes for its routes, as far as that is known before its
-// addresses are chosen. Those to the addresses' own subnets do not count: the kernel takes several.
+// MainRoutes returns the routes that the device adds to the pod's main routing table, as far as they are known before
+// its addresses are allocated. It omits routes to the addresses' own subnets, because the kernel accepts duplicates of
+// those.
 func (c DeviceConfig) MainRoutes() []RouteKey {
 	n := c.InPod()
 	if n == nil || n.PolicyRouting {
@@ -78,7 +80,7 @@ func (c DeviceConfig) MainRoutes() []RouteKey {
 	}
 	routes := n.Routes
 	if n.Offer != nil {
-		routes = n.Offer.certainRoutes()
+		routes = n.Offer.commonRoutes()
 	}
 	var keys []RouteKey
 	for _, r := range routes {
@@ -87,9 +89,9 @@ func (c DeviceConfig) MainRoutes() []RouteKey {
 	return keys
 }
 
-// certainRoutes returns the routes that a device gets from whichever subnets its addresses are.
-func (o *Offer) certainRoutes() []Route {
-	var certain []Route
+// commonRoutes returns the routes that a device gets regardless of the subnets that its addresses come from.
+func (o *Offer) commonRoutes() []Route {
+	var common []Route
 	for _, r := range o.Routes {
 		of := 0
 		all := true
@@ -100,13 +102,14 @@ func (o *Offer) certainRoutes() []Route {
 			}
 		}
 		if of > 0 && all {
-			certain = append(certain, r)
+			common = append(common, r)
 		}
 	}
-	return certain
+	return common
 }
 
-// InPod returns what the link gets in the pod: what its network says, or what is written by hand. Nil for nothing.
+// InPod returns the IP configuration of the interface in the pod, either from its network or from inline parameters. It
+// returns nil if there is none.
 func (c DeviceConfig) InPod() *Network {
 	if c.Joined != nil || len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses {
 		return c.Joined
@@ -118,12 +121,13 @@ func (c DeviceConfig) InPod() *Network {
 	return n
 }
 
-// ByHand returns the name of a parameter that says what a network would say otherwise; empty for none.
-func (c DeviceConfig) ByHand() string {
+// InlineParameter returns the name of a parameter that sets something that a network would otherwise define, or "" if
+// there is none.
+func (c DeviceConfig) InlineParameter() string {
 	switch {
 	case c.Vlan != nil:
 		return "vlan"
-	case len(c.Addresses) > 0 && c.Addresses[0].ByHand():
+	case len(c.Addresses) > 0 && c.Addresses[0].IsInline():
 		return "addresses"
 	case len(c.Routes) > 0:
 		return "routes"
@@ -133,7 +137,7 @@ func (c DeviceConfig) ByHand() string {
 	return ""
 }
 
-// parseAddress decodes an item of addresses. What the error says follows the item's name.
+// parseAddress decodes an item of the addresses parameter. The caller puts the item's path in front of the error.
 func parseAddress(raw json.RawMessage, a *Address) error {
 	text, err := parseString(raw)
 	if err == nil {
@@ -152,7 +156,7 @@ func parseString(raw json.RawMessage) (text string, err error) {
 	return text, json.Unmarshal(raw, &text)
 }
 
-// parseRoute decodes an item of routes. What the error says follows the item's name.
+// parseRoute decodes an item of the routes parameter. The caller puts the item's path in front of the error.
 func parseRoute(raw json.RawMessage, r *Route) error {
 	if !bytes.HasPrefix(raw, []byte("{")) {
 		return errors.New(": must be an object of to, via and metric")

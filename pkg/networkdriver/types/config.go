@@ -10,46 +10,51 @@ import (
 // MaxVLAN is the highest VLAN id (IEEE 802.1Q; 4095 is reserved).
 const MaxVLAN = 4094
 
-// DriverVFIO is the kernel driver that hands a VF to a program, the only one that can be asked for.
+// DriverVFIO is the kernel driver that lets a userspace driver use a VF. It is the only driver that a claim can
+// request.
 const DriverVFIO = "vfio-pci"
 
-// DeviceConfig is what a claim asks of one device: the opaque parameters of the driver in a claim or device class, and
-// what the network that they name was when the device was prepared.
+// DeviceConfig is the configuration of one device. It holds the driver's opaque parameters from the claim and the
+// device class, and a copy of the named network from when the device was prepared.
 type DeviceConfig struct {
-	// PodIfName is the name of the interface in the pod. Empty: the interface keeps its name on the host.
+	// PodIfName is the name of the interface in the pod. If it is empty, the interface keeps its host name.
 	PodIfName string `json:"podIfName,omitempty"`
-	// Vlan is the VLAN id that the PF tags and filters the VF's frames with, 0 for none. Nil: not asked for,
-	// which means none too, and may be said by another configuration of the same request.
+	// Vlan is the VLAN ID with which the PF tags and filters the VF's frames, or 0 for untagged. Nil also means
+	// untagged, unless another configuration of the same request sets a VLAN.
 	Vlan *int `json:"vlan,omitempty"`
-	// Network is the name of the network to join. It goes with no vlan, which the network says. Empty: none.
+	// Network is the name of the network to join, if any. It excludes Vlan, because the network defines the VLAN.
 	Network string `json:"network,omitempty"`
-	// Driver is the kernel driver to bind to a VF while it is the claim's: [DriverVFIO]. Empty: the one that it has.
+	// Driver is the kernel driver to bind to a VF while the claim has it: [DriverVFIO], or empty to keep the current
+	// driver.
 	Driver string `json:"driver,omitempty"`
-	// Vhost gives a program that drives the VF itself a way into its pod's kernel, vhost-net and TUN/TAP, too.
+	// Vhost also gives a userspace driver the vhost-net and TUN/TAP device files, with which it can exchange packets
+	// with the pod's kernel.
 	Vhost bool `json:"vhost,omitempty"`
-	// RDMA gives programs the RDMA device of the VF's interface.
+	// RDMA gives containers the RDMA device that belongs to the interface.
 	RDMA bool `json:"rdma,omitempty"`
-	// Addresses are certain ones of the network, one of each family at most, or, without a network, those that the device gets.
+	// Addresses are static IPs in the network, at most one for each family. Without a network, they are the device's
+	// inline addresses.
 	Addresses []Address `json:"addresses,omitempty"`
-	// KeepAddresses has a NIC keep in the pod the addresses and routes that it has on the host.
+	// KeepAddresses keeps the addresses and routes that a physical NIC has on the host when it moves into the pod.
 	KeepAddresses bool `json:"keepAddresses,omitempty"`
-	// Routes are those to set in the pod for a device of no network, beside those to the addresses' subnets.
+	// Routes are the inline routes of a device without a network, in addition to the routes to the addresses' subnets.
 	Routes []Route `json:"routes,omitempty"`
-	// Joined is the network of that name; nil for none, and until it has been looked up. No parameter sets it.
+	// Joined holds the settings of the named network. It is nil without a network and until the agent has looked the
+	// network up. No parameter sets it.
 	Joined *Network `json:"joined,omitempty"`
-	// AllocateOnly says that a CNI plugin brings the device into its pod and back, and the driver leaves it as it is: the mode of its
-	// pool when it was prepared. No parameter sets it.
+	// AllocateOnly is true if the device's pool had the mode AllocateOnly at Prepare. A CNI plugin then moves the
+	// device into the pod and back, and the driver does not configure it. No parameter sets this field.
 	AllocateOnly bool `json:"allocateOnly,omitempty"`
 }
 
 // VLAN returns the VLAN id to configure, 0 for none.
 func (c DeviceConfig) VLAN() int { return c.Tag().VLAN }
 
-// Asked returns the configuration without what was looked up for it.
+// Asked returns only the claim's parameters, without the fields that the agent looked up.
 func (c DeviceConfig) Asked() DeviceConfig {
 	c.Joined, c.AllocateOnly = nil, false
 	return c
 }
 
-// IsZero says whether nothing is asked for.
+// IsZero reports whether the configuration is empty.
 func (c DeviceConfig) IsZero() bool { return reflect.DeepEqual(c, DeviceConfig{}) }

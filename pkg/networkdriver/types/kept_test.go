@@ -27,7 +27,7 @@ func TestKeepAddresses(t *testing.T) {
 	}
 	cfg, err := ParseDeviceConfig([]byte(`{"keepAddresses":true,"network":"rails"}`))
 	require.NoError(t, err)
-	require.Equal(t, "keepAddresses", cfg.ByHand(), "a pool that has claims name networks refuses it")
+	require.Equal(t, "keepAddresses", cfg.InlineParameter(), "a pool that has claims name networks refuses it")
 	require.NoError(t, cfg.CheckKept())
 
 	derives, gives := &Network{Derive: &policyroute.Config{}}, &Network{Offer: &Offer{}}

@@ -19,10 +19,10 @@ import (
 // maxVLANPriority is the highest priority of a VLAN's tag (802.1p).
 const maxVLANPriority = 7
 
-// maxMTU is the highest MTU of the API.
+// maxMTU is the highest MTU that the API accepts.
 const maxMTU = 65535
 
-// Network is what a device's link is on a network.
+// Network holds the settings that a network gives one device.
 type Network struct {
 	// VLAN is the VLAN id, 0 for none.
 	VLAN int `json:"vlan,omitempty"`
@@ -30,31 +30,33 @@ type Network struct {
 	VLANPriority int `json:"vlanPriority,omitempty"`
 	// VLANProtocol is the tag's protocol as the API names it, empty for 802.1Q.
 	VLANProtocol string `json:"vlanProtocol,omitempty"`
-	// MTU is that of the link in the pod in bytes, 0 for what the device has.
+	// MTU is the MTU of the interface in the pod in bytes, or 0 to keep the device's MTU.
 	MTU int `json:"mtu,omitempty"`
-	// VF are the rights of a VF.
+	// VF holds the settings that the PF applies to a VF.
 	VF VFRights `json:"vf,omitzero"`
-	// Interface are settings of the link in the pod.
+	// Interface holds the sysctls of the interface in the pod.
 	Interface InterfaceSettings `json:"interface,omitzero"`
-	// Addresses are the device's own, with the prefix length of their subnets: one of each family at most.
+	// Addresses are the addresses allocated to the device, with their prefix lengths, at most one for each family.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
-	// Lacks is the family that the network has subnets of, though none for the device's node; empty for none. The device has no address
-	// of it.
+	// Lacks names a family in which the network has subnets, but none for the device's node. The device has no address
+	// of that family.
 	Lacks Family `json:"lacks,omitempty"`
-	// Routes are those to set in the pod, beside those to the addresses' subnets.
+	// Routes are the routes to add in the pod, in addition to the routes to the addresses' subnets.
 	Routes []Route `json:"routes,omitempty"`
-	// PolicyRouting says that what is sent from the addresses goes by a table of the device's own, which has the routes.
+	// PolicyRouting puts the routes into a separate table for the device, which is used for packets from the device's
+	// addresses.
 	PolicyRouting bool `json:"policyRouting,omitempty"`
-	// Derive says which routes to derive from the addresses that a NIC keeps; nil for none.
+	// Derive specifies the routes to derive from the addresses that a NIC keeps, or is nil.
 	Derive *policyroute.Config `json:"derive,omitempty"`
-	// Reservation says which device of its pod this is, for a network that keeps the addresses for the next pod of the name; nil for
-	// one that does not.
+	// Reservation identifies the device within its pod, if the network reserves addresses for the next pod with the
+	// same name. Otherwise, it is nil.
 	Reservation *v2alpha1.AddressReservation `json:"reservation,omitempty"`
-	// Offer is what the addresses are chosen from; nil when they are chosen, or there are none. It is not stored.
+	// Offer holds the candidates for the addresses. It is nil once they are allocated, or if the network has no
+	// subnets. It is not stored.
 	Offer *Offer `json:"-"`
 }
 
-// Family is IPv4 or IPv6, as people write them.
+// Family is "IPv4" or "IPv6".
 type Family string
 
 const (
@@ -80,33 +82,34 @@ type Route struct {
 	Metric int `json:"metric,omitempty"`
 }
 
-// Offer is what a network has for the devices of one node.
+// Offer holds the addresses and routes that a network makes available to the devices of one node.
 type Offer struct {
 	// Subnets are in the order in which they are tried.
 	Subnets []Subnet
-	// Routes are those of the network. One without a next hop goes by the gateway of the device's subnet, and one whose
-	// next hop is in another subnet than the device's is left out.
+	// Routes are the network's routes. A route without a next hop uses the gateway of the device's subnet. A route
+	// whose next hop is outside the device's subnet is omitted.
 	Routes []Route
-	// Derive says which routes to derive from IPv4 addresses; nil for none.
+	// Derive specifies the routes to derive from IPv4 addresses, or is nil.
 	Derive *policyroute.Config
-	// Reserve says that the addresses are kept for the next pod of the name.
+	// Reserve keeps the addresses for the next pod with the same name.
 	Reserve bool
-	// Unjudged says that devices may use addresses of it from another network, without the operator's having said so: it has not looked at the
-	// network as it is, or another network has some of them on the same wire.
+	// Unjudged means that the agent must check each address for overlap itself. It is true if the operator has not
+	// checked this version of the network yet, or if another network on the same L2 segment has some of the same
+	// addresses.
 	Unjudged bool
 }
 
-// Subnet is a subnet with what of it is given out.
+// Subnet is a subnet and the addresses in it that can be allocated.
 type Subnet struct {
 	Prefix    netip.Prefix
 	Addresses *netipx.IPSet
-	// Gateway is the zero value for none.
+	// Gateway is zero if the subnet has no gateway.
 	Gateway netip.Addr
-	// Certain says that the set is the one address that was asked for.
+	// Certain is true if Addresses holds only the static IP that the claim requested.
 	Certain bool
 }
 
-// Route returns the route of a network as a device with an address of the subnet gets it; false for none.
+// Route resolves a network's route for a device in this subnet. It returns false if the route does not apply.
 func (s Subnet) Route(r Route) (Route, bool) {
 	if !r.Via.IsValid() && s.Prefix.Addr().Is4() == r.To.Addr().Is4() {
 		r.Via = s.Gateway
@@ -114,8 +117,8 @@ func (s Subnet) Route(r Route) (Route, bool) {
 	return r, r.Via.IsValid() && s.Prefix.Contains(r.Via)
 }
 
-// InterfaceSettings are those that the API has of an interface in a pod. What is nil stays as it is in the pod, but for
-// AcceptRA, which is 0 then.
+// InterfaceSettings are the sysctls that a network can set on an interface in a pod. A nil field keeps the pod's
+// default, except that a nil AcceptRA means 0.
 type InterfaceSettings struct {
 	ARPIgnore   *int  `json:"arpIgnore,omitempty"`
 	ARPAnnounce *int  `json:"arpAnnounce,omitempty"`
@@ -124,7 +127,7 @@ type InterfaceSettings struct {
 	AcceptRA    *int  `json:"acceptRA,omitempty"`
 }
 
-// maxInterfaceSetting is the highest value of any of them.
+// maxInterfaceSetting is the highest value of any numeric field of [InterfaceSettings].
 const maxInterfaceSetting = 8
 
 func (s InterfaceSettings) check() error {
@@ -139,20 +142,20 @@ func (s InterfaceSettings) check() error {
 	return nil
 }
 
-// VFRights are what a PF lets a VF do, and limits it to. What is not set stays as it is.
+// VFRights are the settings that a PF applies to a VF: its permissions and limits. An unset field is left unchanged.
 type VFRights struct {
 	Trust      *bool  `json:"trust,omitempty"`
 	SpoofCheck *bool  `json:"spoofCheck,omitempty"`
-	LinkState  string `json:"linkState,omitempty"` // as the API names it
+	LinkState  string `json:"linkState,omitempty"` // one of v2alpha1.LinkState...
 	// MinTxRate and MaxTxRate are in Mbit/s, 0 for none.
 	MinTxRate *int `json:"minTxRate,omitempty"`
 	MaxTxRate *int `json:"maxTxRate,omitempty"`
 }
 
-// IsZero says whether none is set.
+// IsZero reports whether no field is set.
 func (r VFRights) IsZero() bool { return r == VFRights{} }
 
-// Of returns those of the rights that the others, which are wanted, change. The two rates are set together.
+// Of returns only those fields of r that applying wanted would change. The two rates are always set together.
 func (r VFRights) Of(wanted VFRights) VFRights {
 	if wanted.Trust == nil {
 		r.Trust = nil
@@ -169,7 +172,7 @@ func (r VFRights) Of(wanted VFRights) VFRights {
 	return r
 }
 
-// Tag is the VLAN tag that a PF puts on a VF's frames and takes off. The zero value is none.
+// Tag is the VLAN tag that a PF adds to a VF's frames and strips from them. The zero value means untagged.
 type Tag struct {
 	// VLAN is the VLAN id, 0 for none.
 	VLAN int
@@ -191,7 +194,7 @@ func (c DeviceConfig) Tag() Tag {
 	}
 }
 
-// Rights returns the rights to give to a VF.
+// Rights returns the VF settings to apply.
 func (c DeviceConfig) Rights() VFRights {
 	if c.Joined == nil {
 		return VFRights{}
@@ -199,7 +202,7 @@ func (c DeviceConfig) Rights() VFRights {
 	return c.Joined.VF
 }
 
-// MTU returns the MTU that the link is to have in the pod in bytes, 0 for what the device has.
+// MTU returns the MTU for the interface in the pod in bytes, or 0 to keep the device's MTU.
 func (c DeviceConfig) MTU() int {
 	if c.Joined == nil {
 		return 0
@@ -207,8 +210,8 @@ func (c DeviceConfig) MTU() int {
 	return c.Joined.MTU
 }
 
-// CheckLinkless says what of the network a device without an interface cannot have: VLAN and rights are the PF's to keep,
-// and all else an interface's.
+// CheckLinkless refuses the network settings that need a network interface. The VLAN and the VF settings do not,
+// because the PF applies them.
 func (c DeviceConfig) CheckLinkless() error {
 	n := c.Joined
 	switch {
@@ -222,7 +225,7 @@ func (c DeviceConfig) CheckLinkless() error {
 	return nil
 }
 
-// checkNetwork refuses a network that is named and not looked up, and the other way round.
+// checkNetwork checks that Network and Joined are either both set or both unset, and that their values are valid.
 func (c DeviceConfig) checkNetwork() error {
 	switch {
 	case c.Joined == nil && c.Network == "":
@@ -241,7 +244,7 @@ func (c DeviceConfig) checkNetwork() error {
 	return nil
 }
 
-// ValidateNetworkName checks the name of a network: the API server knows it by a DNS label.
+// ValidateNetworkName checks that the name is a DNS label, as the name of a network must be.
 func ValidateNetworkName(name string) error {
 	if problems := validation.IsDNS1123Label(name); len(problems) > 0 {
 		return fmt.Errorf("%.64q is not the name of a network: at most 63 lower case letters, digits and '-', beginning and ending with "+
@@ -272,7 +275,7 @@ func (n *Network) check() error {
 	return n.checkAddresses()
 }
 
-// Limits of what a network gives a device: an address of each family, and the routes of the API with a derived one.
+// A network gives a device at most one address for each family, and the API's maximum of routes plus one derived route.
 const maxAddresses, maxRoutes = 2, 33
 
 func (n *Network) checkAddresses() error {
@@ -298,7 +301,7 @@ func (n *Network) checkAddresses() error {
 	return nil
 }
 
-// Check refuses what no PF has. The error begins with the field's name.
+// Check refuses values that no PF accepts. The error starts with the field's name.
 func (r VFRights) Check() error {
 	switch r.LinkState {
 	case "", v2alpha1.LinkStateAuto, v2alpha1.LinkStateEnable, v2alpha1.LinkStateDisable:

@@ -10,22 +10,22 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 )
 
-// Versions of the record's format. Fields may be added without a new version if an agent that does not know them does
-// nothing wrong; a reader refuses versions it does not know.
+// The versions of the record format. A reader refuses versions that it does not know. A new field needs a new version
+// only if an older agent would do harm by ignoring the field.
 const (
 	// RecordVersion is the version of a record without a network.
 	RecordVersion = 1
-	// RecordVersionNetwork is the version of one with a network: an agent that knows of none would take the device out of its VLAN.
+	// RecordVersionNetwork marks a record with a network. An older agent would remove the device from its VLAN.
 	RecordVersionNetwork = 2
-	// RecordVersionAddresses is the version of one with addresses or routes that were asked for: an agent that knows of none would give
-	// the pod its device without them.
+	// RecordVersionAddresses marks a record with requested addresses or routes. An older agent would attach the device
+	// without them.
 	RecordVersionAddresses = 3
-	// RecordVersionDriver is the version of one with a driver: an agent that knows of none would leave it bound.
+	// RecordVersionDriver marks a record with a requested driver. An older agent would leave that driver bound.
 	RecordVersionDriver = 4
-	// RecordVersionRDMA is the version of one with an RDMA device: an agent that knows of none would start containers without it.
+	// RecordVersionRDMA marks a record with an RDMA device. An older agent would start containers without it.
 	RecordVersionRDMA = 5
-	// RecordVersionAllocateOnly is the version of one with a device that a CNI plugin takes: an agent that knows of none would change it,
-	// and move it to where it belongs by its own lights.
+	// RecordVersionAllocateOnly marks a record of a device that a CNI plugin attaches. An older agent would configure
+	// and move the device itself.
 	RecordVersionAllocateOnly = 6
 )
 
@@ -47,9 +47,9 @@ func RecordVersionOf(cfg DeviceConfig) int {
 	}
 }
 
-// Record is the durable state of one prepared device, kept in status.devices[].data of its ResourceClaim. It is
-// what survives a reboot of the node, and the loss of the node's journal. Whoever may write the claim's status may forge it, so it counts only where
-// it fits the claim's allocation and the device it names.
+// Record is the persistent state of one prepared device, stored in status.devices[].data of its ResourceClaim. It
+// survives a reboot of the node and the loss of the journal. Anyone who can write the claim's status can forge it, so
+// the agent uses it only if it matches the claim's allocation and the device.
 type Record struct {
 	Version int `json:"version"`
 	// Manager is the device manager that restores the device.
@@ -58,16 +58,17 @@ type Record struct {
 	PodUID kubetypes.UID `json:"podUID"`
 	// BootID is the kernel's boot id at Setup (/proc/sys/kernel/random/boot_id). Kernel state does not outlive it.
 	BootID string `json:"bootID"`
-	// Journal is the id of the node's journal that has an entry for as long as the device is set up. It is empty in records
-	// of agents that kept none.
+	// Journal is the ID of the journal that has an entry for the device while it is prepared. It is empty in records
+	// from agents without a journal.
 	Journal string `json:"journal,omitempty"`
-	// Config is what the claim asked for.
+	// Config is the claim's configuration for the device.
 	Config DeviceConfig `json:"config"`
 	// Device is the prepared device, for the manager's RestoreDevice.
 	Device json.RawMessage `json:"device"`
 }
 
-// DecodeRecord decodes a record and checks its form. Whether it is true is for the caller to check.
+// DecodeRecord decodes a record and validates its fields. The caller must check that it matches the claim and the
+// device.
 func DecodeRecord(raw []byte) (Record, error) {
 	var r Record
 	if err := json.Unmarshal(raw, &r); err != nil {

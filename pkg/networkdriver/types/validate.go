@@ -14,7 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// Check refuses what no device can have been prepared for. The error begins with the field's name.
+// Check refuses a stored configuration that no device can have been prepared with. The error starts with the field's
+// name.
 func (c DeviceConfig) Check() error {
 	if c.AllocateOnly {
 		return c.CheckAllocateOnly()
@@ -43,16 +44,16 @@ func (c DeviceConfig) Check() error {
 	return c.CheckTogether()
 }
 
-// CheckTogether refuses parameters that do not go together. It is for all that is asked of a device; what each configuration of a
-// request says alone may need others.
+// CheckTogether refuses parameters that conflict or are incomplete. Call it on the merged configuration of a device,
+// because one configuration of a request may rely on another.
 func (c DeviceConfig) CheckTogether() error {
 	if err := c.checkConflicts(); err != nil {
 		return err
 	}
-	return c.checkByHand()
+	return c.checkInline()
 }
 
-// checkConflicts refuses what goes with nothing else.
+// checkConflicts refuses combinations that no other configuration of the request can make valid.
 func (c DeviceConfig) checkConflicts() error {
 	if c.Network != "" && c.Vlan != nil {
 		return fmt.Errorf("vlan: %d cannot be asked for together with network %s, which says what the VLAN is; leave one of them out", *c.Vlan, c.Network)
@@ -70,7 +71,7 @@ func (c DeviceConfig) checkConflicts() error {
 	if c.Driver != "" && c.RDMA {
 		return fmt.Errorf("rdma: cannot be asked for together with driver %s, which takes the VF from the driver that has its RDMA device; leave one of them out", c.Driver)
 	}
-	if err := c.checkKept(); err != nil {
+	if err := c.checkKeepAddresses(); err != nil {
 		return err
 	}
 	return c.checkAddressing()
@@ -90,9 +91,9 @@ func validateDriver(name string) error {
 	return nil
 }
 
-// ValidatePodIfName checks an interface name for use in a pod: what an interface can be called ([nic.ValidateName]), neither
-// lo nor eth0, which every pod on the pod network has already, and neither all nor default, for which the kernel makes no
-// settings (sysctl_dev_name_is_allowed).
+// ValidatePodIfName checks an interface name for use in a pod. In addition to [nic.ValidateName], it refuses lo and
+// eth0, which every pod on the pod network has, and all and default, for which the kernel creates no sysctls
+// (sysctl_dev_name_is_allowed).
 func ValidatePodIfName(name string) error {
 	switch name {
 	case "lo", "eth0":
@@ -103,8 +104,8 @@ func ValidatePodIfName(name string) error {
 	return nic.ValidateName(name)
 }
 
-// checkKept refuses what does not go with the addresses that a NIC has of its own.
-func (c DeviceConfig) checkKept() error {
+// checkKeepAddresses refuses the parameters that conflict with keepAddresses.
+func (c DeviceConfig) checkKeepAddresses() error {
 	if !c.KeepAddresses {
 		return nil
 	}
@@ -121,7 +122,7 @@ func (c DeviceConfig) checkKept() error {
 	return nil
 }
 
-// CheckKept refuses a network that does not go with addresses that a NIC keeps, or does not without.
+// CheckKept refuses a network that conflicts with keepAddresses, or that requires keepAddresses if it is not set.
 func (c DeviceConfig) CheckKept() error {
 	switch n := c.Joined; {
 	case n == nil:
@@ -134,7 +135,7 @@ func (c DeviceConfig) CheckKept() error {
 	return nil
 }
 
-// checkAddressing refuses addresses and routes that are wrong whatever other configurations of the request say.
+// checkAddressing refuses addresses and routes that are invalid regardless of the request's other configurations.
 func (c DeviceConfig) checkAddressing() error {
 	if len(c.Addresses) > MaxAddresses {
 		return fmt.Errorf("addresses: must be a list of 1 to %d addresses", MaxAddresses)
@@ -143,21 +144,21 @@ func (c DeviceConfig) checkAddressing() error {
 		return fmt.Errorf("routes: must be a list of 1 to %d routes", MaxRoutes)
 	}
 	seen := map[netip.Addr]bool{}
-	families := map[bool]bool{} // of networks' addresses, by whether they are IPv4's
+	families := map[bool]bool{} // the families of the static IPs so far; true is IPv4
 	for i, a := range c.Addresses {
 		switch {
 		case !a.Addr.IsGlobalUnicast():
 			return fmt.Errorf("addresses[%d]: %s is not one that a device can have: allowed are unicast addresses but those of the loopback interface and of a link", i, a)
-		case a.ByHand() && c.Network != "":
+		case a.IsInline() && c.Network != "":
 			return fmt.Errorf("addresses[%d]: %s has a prefix length, which network %s says; write the address alone", i, a, c.Network)
-		case a.ByHand() && (a.Bits == 0 || !isHost(a.Addr, a.Prefix())):
+		case a.IsInline() && (a.Bits == 0 || !isHost(a.Addr, a.Prefix())):
 			return fmt.Errorf("addresses[%d]: %s is not a host of its subnet: allowed are prefix lengths from 1 on, and neither the first address of a subnet nor, "+
 				"of IPv4, the last", i, a)
 		case seen[a.Addr]:
 			return fmt.Errorf("addresses[%d]: %s is given twice", i, a.Addr)
-		case a.ByHand() != c.Addresses[0].ByHand():
+		case a.IsInline() != c.Addresses[0].IsInline():
 			return fmt.Errorf("addresses[%d]: %s and %s: either all have a prefix length, or, in a network, none has", i, c.Addresses[0], a)
-		case !a.ByHand() && families[a.Addr.Is4()]:
+		case !a.IsInline() && families[a.Addr.Is4()]:
 			return errors.New("addresses: in a network a device has one address of each family at most")
 		}
 		seen[a.Addr], families[a.Addr.Is4()] = true, true
@@ -175,7 +176,7 @@ func (c DeviceConfig) checkRoutes() error {
 		switch {
 		case !r.To.IsValid() || r.To != r.To.Masked() || r.To.Addr().Is4In6() || !r.Via.IsValid() || r.Via.Is4In6() || r.Via.Zone() != "" ||
 			r.Metric < 0 || r.Metric > math.MaxInt32:
-			return fmt.Errorf("routes[%d]: is not a route", i) // of a record: parameters are refused before
+			return fmt.Errorf("routes[%d]: is not a route", i) // only possible in a stored record
 		case r.To.Addr().Is4() != r.Via.Is4():
 			return fmt.Errorf("routes[%d].via: %s is not of the family of %s", i, r.Via, r.To)
 		case taken[key]:
@@ -186,13 +187,13 @@ func (c DeviceConfig) checkRoutes() error {
 	return nil
 }
 
-// checkByHand refuses what is written by hand and does not fit together, when all of it is known.
-func (c DeviceConfig) checkByHand() error {
+// checkInline checks that the inline addresses and routes of a merged configuration are consistent.
+func (c DeviceConfig) checkInline() error {
 	if c.Network != "" {
 		return nil
 	}
 	for i, a := range c.Addresses {
-		if !a.ByHand() {
+		if !a.IsInline() {
 			return fmt.Errorf("addresses[%d]: %s has no prefix length, which only an address of a network goes without; name the network, or add the length", i, a)
 		}
 	}
@@ -214,7 +215,8 @@ func (c DeviceConfig) checkByHand() error {
 	return nil
 }
 
-// isHost says whether the address can be a host's in the subnet: not its first address, nor, of IPv4, its last.
+// isHost reports whether a host can have the address. That excludes the first address of the subnet and, in IPv4, the
+// last.
 func isHost(addr netip.Addr, subnet netip.Prefix) bool {
 	if subnet.Bits() >= addr.BitLen()-1 {
 		return true

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -105,7 +106,7 @@ func TestPublishedOnChangeOnly(t *testing.T) {
 
 func TestMatch(t *testing.T) {
 	type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
-	dev := &device{name: "dummy1"}
+	dev := device.Row(&dummyDevice{name: "dummy1"})
 	for _, c := range []struct {
 		filter *filter
 		want   bool
@@ -129,7 +130,7 @@ func TestMatch(t *testing.T) {
 }
 
 func TestValidate(t *testing.T) {
-	dev := &device{name: "dummy1"}
+	dev := device.Row(&dummyDevice{name: "dummy1"})
 	require.NoError(t, dev.Validate(types.DeviceConfig{PodIfName: "net1"}))
 	for _, vlan := range []int{0, 7} {
 		cfg := types.DeviceConfig{Vlan: &vlan}
@@ -140,27 +141,27 @@ func TestValidate(t *testing.T) {
 }
 
 func TestAttributes(t *testing.T) {
-	fresh := &device{name: "dummy1", mtu: defaultMTU}
+	fresh := device.Row(&dummyDevice{name: "dummy1", mtu: defaultMTU})
 	attrs := fresh.Attrs()
 	require.Len(t, attrs, 3)
 	require.Equal(t, "dummy1", *attrs["ifName"].StringValue)
 	require.Equal(t, "dummy1", *attrs["kernelIfName"].StringValue)
 	require.EqualValues(t, 1500, *attrs["mtu"].IntValue)
 
-	prepared := &device{name: "dummy1", index: 7, mtu: 1500, mac: "02:00:00:00:00:01"}
+	prepared := device.Row(&dummyDevice{name: "dummy1", index: 7, mtu: 1500, mac: "02:00:00:00:00:01"})
 	require.Equal(t, "02:00:00:00:00:01", *prepared.Attrs()["mac"].StringValue)
 
 	merged := fresh.Merge(prepared)
 	require.Equal(t, prepared.Attrs(), merged.Attrs(), "a prepared device is published with what its link was made with")
 	require.Zero(t, merged.HostState(), "the row of the inventory is not prepared")
 	require.Equal(t, fresh.Link(), merged.Link())
-	other := &device{name: "dummy2", mtu: defaultMTU}
+	other := device.Row(&dummyDevice{name: "dummy2", mtu: defaultMTU})
 	require.Same(t, other, other.Merge(prepared), "another device's state is not taken")
 }
 
 func TestRestore(t *testing.T) {
 	m := newManager(nil, &scripted{})
-	dev := &device{links: m.links, name: "dummy1", index: 7, mtu: 1500, mac: "02:00:00:00:00:01"}
+	dev := device.Row(&dummyDevice{links: m.links, name: "dummy1", index: 7, mtu: 1500, mac: "02:00:00:00:00:01"})
 	raw, err := json.Marshal(dev)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"name":"dummy1","ifIndex":7,"mtu":1500,"mac":"02:00:00:00:00:01"}`, string(raw))
@@ -168,7 +169,7 @@ func TestRestore(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, dev, restored)
 
-	fresh, err := json.Marshal(&device{name: "dummy1"})
+	fresh, err := json.Marshal(device.Row(&dummyDevice{name: "dummy1"}))
 	require.NoError(t, err)
 	for _, bad := range []string{
 		"", "null", "[]", "{}", `"dummy1"`, string(fresh), string(raw) + "{}",

@@ -20,51 +20,52 @@ import (
 const (
 	linkKind = "dummy"
 
-	// aliasPrefix begins the alias (IFLA_IFALIAS) of links that this manager made.
+	// aliasPrefix starts the alias (IFLA_IFALIAS) of every interface that this package creates.
 	aliasPrefix = "networkdriver:"
 
-	// unfinishedGroup marks a link as ours between its creation and its alias, which the kernel takes only afterwards
-	// (rtnl_create_link in net/core/rtnetlink.c): an agent that is killed in between still knows it.
+	// unfinishedGroup marks an interface as ours until it has its alias, which the kernel does not accept at creation
+	// (rtnl_create_link in net/core/rtnetlink.c). An agent that is killed between the two steps can still recognize the
+	// interface.
 	unfinishedGroup = 0x6e647276 // "ndrv"
 )
 
 func aliasOf(name string) string { return aliasPrefix + name }
 
-// link is a link on the host.
+// link is a network interface on the host.
 type link struct {
 	name  string
-	ours  bool // made by this manager for the device called name
+	ours  bool // this manager created the interface for the device called name
 	index int
 	mtu   int
 	mac   string
 }
 
-// links makes and removes links on the host.
+// links creates and deletes interfaces on the host.
 type links interface {
-	// list returns the links of the host, of which ours have the name of their device whatever the interface is called.
+	// list returns the host's interfaces. Ours are listed under the name of their device, even if they were renamed.
 	list() ([]link, error)
-	// create makes the link for the device. One that was made for it before is kept if it has the index to keep, and
-	// else makes way, so that nothing of what was done to it remains.
+	// create creates the device's interface. It keeps an existing one whose index is keep, and replaces any other, so
+	// that no earlier changes remain.
 	create(name string, keep int) (link, error)
-	// delete removes the link for the device wherever on the host it is. One that is not there is no error.
+	// delete deletes the device's interface, whatever its current name is. It is not an error if the interface is gone.
 	delete(name string) error
-	// watch calls notify once it receives link events and whenever links came or went, and returns when the context ends
-	// or events were lost.
+	// watch calls notify once it is subscribed to link events and whenever an interface appears or disappears. It
+	// returns when the context ends or events were lost.
 	watch(ctx context.Context, notify func()) error
 }
 
-// kernelLinks are the links of a network namespace.
+// kernelLinks implements [links] for one network namespace.
 type kernelLinks struct {
 	log *slog.Logger
-	// netns is the path of the namespace, empty for this process's.
+	// netns is the path of the network namespace, or empty for that of this process.
 	netns string
-	// kind is the kind of the links that are made.
+	// kind is the link type of the interfaces to create.
 	kind string
 }
 
 func (k kernelLinks) open() (*rtlink.Conn, error) { return rtlink.DialPath(k.log, k.netns) }
 
-// ownerOf returns the name of the device that the link was made for, empty if it is not ours.
+// ownerOf returns the name of the device that the interface was created for, or "" if it is not ours.
 func (k kernelLinks) ownerOf(l netlink.Link) string {
 	attrs := l.Attrs()
 	if l.Type() != k.kind {
@@ -105,13 +106,13 @@ func (k kernelLinks) list() ([]link, error) {
 	return found, nil
 }
 
-// find returns the link that was made for the device, nil if it is not on the host.
+// find returns the interface that was created for the device, or nil if it is not on the host.
 func (k kernelLinks) find(h *rtlink.Conn, name string) (netlink.Link, error) {
 	l, err := h.ByName(name)
 	if err != nil || l != nil && k.ownerOf(l) == name {
 		return l, err
 	}
-	all, err := h.List() // it may be back from a pod under another name
+	all, err := h.List() // the interface may have returned from a pod under another name
 	if err != nil {
 		return nil, err
 	}
@@ -152,20 +153,20 @@ func (k kernelLinks) create(name string, keep int) (link, error) {
 	return k.describe(l), nil
 }
 
-// moduleStray is the link that the dummy module makes for itself when it is loaded (its parameter numdummies), which is
-// what the first request for a dummy does.
-const moduleStray = linkKind + "0"
+// moduleDefaultLink is the interface that the dummy module creates when it is loaded (module parameter numdummies). The
+// first request for a dummy interface loads the module.
+const moduleDefaultLink = linkKind + "0"
 
 func (k kernelLinks) add(h *rtlink.Conn, name string) (netlink.Link, error) {
-	removeStray, err := k.watchModule(h)
+	removeDefaultLink, err := k.watchModule(h)
 	if err != nil {
 		return nil, err
 	}
 	err = h.Add(k.kind, name, unfinishedGroup)
-	if strayErr := removeStray(); strayErr != nil {
-		return nil, strayErr
+	if removeErr := removeDefaultLink(); removeErr != nil {
+		return nil, removeErr
 	}
-	if errors.Is(err, unix.EEXIST) && name == moduleStray {
+	if errors.Is(err, unix.EEXIST) && name == moduleDefaultLink {
 		err = h.Add(k.kind, name, unfinishedGroup)
 	}
 	switch {
@@ -183,22 +184,23 @@ func (k kernelLinks) add(h *rtlink.Conn, name string) (netlink.Link, error) {
 	return l, err
 }
 
-// watchModule returns a function that removes the link which the loading of the dummy module has made since.
-func (k kernelLinks) watchModule(h *rtlink.Conn) (removeStray func() error, err error) {
+// watchModule returns a function that deletes [moduleDefaultLink] if loading the dummy module has created it in the
+// meantime.
+func (k kernelLinks) watchModule(h *rtlink.Conn) (removeDefaultLink func() error, err error) {
 	nothing := func() error { return nil }
 	if _, err := os.Stat("/sys/module/dummy"); err == nil {
 		return nothing, nil
 	}
-	if before, err := h.ByName(moduleStray); err != nil || before != nil {
+	if before, err := h.ByName(moduleDefaultLink); err != nil || before != nil {
 		return nothing, err
 	}
 	return func() error {
-		l, err := h.ByName(moduleStray)
+		l, err := h.ByName(moduleDefaultLink)
 		if err != nil || l == nil || l.Type() != linkKind || k.ownerOf(l) != "" {
 			return err
 		}
 		if err := h.Delete(l.Attrs().Index); err != nil {
-			return fmt.Errorf("remove link %s, which loading the dummy module has made: %w", moduleStray, err)
+			return fmt.Errorf("remove link %s, which loading the dummy module has made: %w", moduleDefaultLink, err)
 		}
 		return nil
 	}, nil

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -43,7 +44,7 @@ func eachKind(t *testing.T, test func(t *testing.T, k kernelLinks, h *netlink.Ha
 			if err := h.LinkAdd(&netlink.GenericLink{LinkAttrs: attrs, LinkType: kind}); err != nil {
 				t.Skipf("the kernel has no %s links: %v", kind, err)
 			}
-			for _, name := range []string{"probe", moduleStray} {
+			for _, name := range []string{"probe", moduleDefaultLink} {
 				if l, err := h.LinkByName(name); err == nil {
 					require.NoError(t, h.LinkDel(l))
 				}
@@ -78,7 +79,7 @@ func add(t *testing.T, h *netlink.Handle, kind, name string) netlink.Link {
 
 func TestSetupAndFree(t *testing.T) {
 	eachKind(t, func(t *testing.T, k kernelLinks, h *netlink.Handle) {
-		dev := types.Device(&device{links: k, name: "dummy2"})
+		dev := device.Row(&dummyDevice{links: k, name: "dummy2"})
 		prepared, err := dev.Setup(t.Context(), types.DeviceConfig{PodIfName: "net1"})
 		require.NoError(t, err)
 		l, err := h.LinkByName("dummy2")
@@ -110,7 +111,7 @@ func TestSetupAndFree(t *testing.T) {
 func TestFreeOfUnfinished(t *testing.T) {
 	eachKind(t, func(t *testing.T, k kernelLinks, h *netlink.Handle) {
 		m := &Manager{log: slog.New(slog.DiscardHandler), links: k}
-		dev := types.Device(&device{links: k, name: "dummy2"})
+		dev := device.Row(&dummyDevice{links: k, name: "dummy2"})
 		data, err := dev.MarshalJSON()
 		require.NoError(t, err)
 		_, err = dev.Setup(t.Context(), types.DeviceConfig{})
@@ -128,7 +129,7 @@ func TestFreeOfUnfinished(t *testing.T) {
 
 func TestSetupAfterTheLinkDied(t *testing.T) {
 	eachKind(t, func(t *testing.T, k kernelLinks, h *netlink.Handle) {
-		dev := types.Device(&device{links: k, name: "dummy0"})
+		dev := device.Row(&dummyDevice{links: k, name: "dummy0"})
 		prepared, err := dev.Setup(t.Context(), types.DeviceConfig{})
 		require.NoError(t, err)
 		l, err := h.LinkByName("dummy0")
@@ -146,7 +147,7 @@ func TestSetupAfterTheLinkDied(t *testing.T) {
 
 func TestSetupReplacesWhatWasLeft(t *testing.T) {
 	eachKind(t, func(t *testing.T, k kernelLinks, h *netlink.Handle) {
-		dev := types.Device(&device{links: k, name: "dummy0"})
+		dev := device.Row(&dummyDevice{links: k, name: "dummy0"})
 		left, err := dev.Setup(t.Context(), types.DeviceConfig{})
 		require.NoError(t, err)
 		l, err := h.LinkByName("dummy0")
@@ -177,7 +178,7 @@ func TestForeignLinksAreLeftAlone(t *testing.T) {
 		bridge := add(t, h, "bridge", "dummy3")
 		require.NoError(t, h.LinkSetAlias(bridge, aliasOf("dummy3")))
 		for _, name := range []string{"dummy0", "dummy1", "dummy3"} {
-			dev := types.Device(&device{links: k, name: name})
+			dev := device.Row(&dummyDevice{links: k, name: name})
 			_, err := dev.Setup(t.Context(), types.DeviceConfig{})
 			require.ErrorContains(t, err, "create link "+name+": "+foreignReason)
 			require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
@@ -188,7 +189,7 @@ func TestForeignLinksAreLeftAlone(t *testing.T) {
 
 func TestKernelWithoutSupport(t *testing.T) {
 	k := kernelLinks{log: slog.New(slog.DiscardHandler), netns: testenv.NetNS(t), kind: "no-such-kind"}
-	_, err := (&device{links: k, name: "dummy0"}).Setup(t.Context(), types.DeviceConfig{})
+	_, err := device.Row(&dummyDevice{links: k, name: "dummy0"}).Setup(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, "kernel has no no-such-kind link support")
 }
 
@@ -238,7 +239,7 @@ func TestNoDescriptorIsLeftOpen(t *testing.T) {
 			require.NoError(t, err)
 			return len(entries)
 		}
-		dev := types.Device(&device{links: k, name: "dummy0"})
+		dev := device.Row(&dummyDevice{links: k, name: "dummy0"})
 		before := open()
 		for range 3 {
 			_, err := dev.Setup(t.Context(), types.DeviceConfig{})

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package inventory keeps the table of the devices that the device managers report now. It knows nothing of what is
-// prepared except that discovery cannot see all of a device whose link is in a pod, and completes such a device from
-// its allocation row.
+// Package inventory maintains the table of the devices that the device managers report. A scan cannot see everything
+// about a device whose interface is in a pod, so the inventory completes such a device from its row in the table of
+// prepared devices.
 package inventory
 
 import (
@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/statedb"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/util/logonce"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -23,8 +24,8 @@ import (
 
 // Inventory writes the device table and the table of reports.
 //
-// The device table counts as initialized once [Inventory.Expect] has said which managers there are, and each of them
-// has published a snapshot or was withdrawn. Who needs the complete inventory waits for that.
+// The device table is initialized once [Inventory.Expect] has named the managers and each of them has published a
+// snapshot or was withdrawn. Readers that need the complete inventory wait for that.
 type Inventory struct {
 	log         *slog.Logger
 	db          *statedb.DB
@@ -32,14 +33,15 @@ type Inventory struct {
 	reports     statedb.RWTable[*Report]
 	allocations statedb.Table[*tables.DRAAllocation]
 
-	// What follows is guarded by holding a write transaction on the device table.
+	// A write transaction on the device table guards the following fields.
 
-	// managers has the last snapshot of every manager, rejected the devices of each that were logged as left out.
+	// managers holds the last snapshot of each manager. rejected holds the rejected devices that were already logged.
 	managers map[types.DeviceManagerType]*snapshot
 	rejected map[types.DeviceManagerType]*logonce.Problems[types.Skipped]
-	// waiting has, for each expected manager that has said nothing yet, what completes its table initializer.
+	// waiting holds the function that completes the table initializer of each expected manager that has not published
+	// yet.
 	waiting map[types.DeviceManagerType]func(statedb.WriteTxn)
-	// expected completes the initializer that stands for the managers that are not known yet.
+	// expected completes the initializer that blocks the table until the managers are known.
 	expected func(statedb.WriteTxn)
 }
 
@@ -47,7 +49,7 @@ type Inventory struct {
 type snapshot struct {
 	types.Snapshot
 	byName map[string]types.Device
-	// clashes is true when a device had to give way to another manager's device of the same name.
+	// clashes is true if a device was rejected because another manager has a device with the same name.
 	clashes bool
 	// rejected are the devices that the inventory itself left out.
 	rejected []types.Skipped
@@ -72,7 +74,7 @@ func New(log *slog.Logger, db *statedb.DB, devices statedb.RWTable[*tables.DRADe
 	return i
 }
 
-// Expect says which managers will publish. It is called once, also when there are none.
+// Expect names the managers that will publish. Call it once, even if there are none.
 func (i *Inventory) Expect(managers ...types.DeviceManagerType) {
 	txn := i.db.WriteTxn(i.devices)
 	defer txn.Abort()
@@ -87,9 +89,9 @@ func (i *Inventory) Expect(managers ...types.DeviceManagerType) {
 	txn.Commit()
 }
 
-// Publish makes the snapshot the complete inventory of the manager: its rows are written where they changed, and
-// removed where the snapshot no longer has the device, unless that is left out for a fault. Rows of other managers and the allocations
-// are left alone.
+// Publish replaces the manager's inventory with the snapshot. It writes the rows that changed and deletes those of
+// missing devices, except for devices that are skipped because of a health condition. It does not touch other managers'
+// rows.
 func (i *Inventory) Publish(manager types.DeviceManagerType, s types.Snapshot) {
 	txn := i.db.WriteTxn(i.devices, i.reports)
 	defer txn.Abort()
@@ -97,11 +99,11 @@ func (i *Inventory) Publish(manager types.DeviceManagerType, s types.Snapshot) {
 	i.managers[manager] = &snapshot{Snapshot: s}
 	i.apply(txn, manager)
 	i.applyClashing(txn, manager)
-	i.heard(txn, manager)
+	i.markInitialized(txn, manager)
 	txn.Commit()
 }
 
-// Withdraw removes everything of a manager that is switched off or gave up.
+// Withdraw removes the devices and the report of a manager that is disabled or has failed.
 func (i *Inventory) Withdraw(manager types.DeviceManagerType) {
 	txn := i.db.WriteTxn(i.devices, i.reports)
 	defer txn.Abort()
@@ -111,19 +113,19 @@ func (i *Inventory) Withdraw(manager types.DeviceManagerType) {
 	delete(i.managers, manager)
 	i.reports.Delete(txn, &Report{Manager: manager})
 	i.applyClashing(txn, manager)
-	i.heard(txn, manager)
+	i.markInitialized(txn, manager)
 	txn.Commit()
 }
 
-// heard completes the manager's table initializer.
-func (i *Inventory) heard(txn statedb.WriteTxn, manager types.DeviceManagerType) {
+// markInitialized completes the manager's table initializer.
+func (i *Inventory) markInitialized(txn statedb.WriteTxn, manager types.DeviceManagerType) {
 	if done, ok := i.waiting[manager]; ok {
 		done(txn)
 		delete(i.waiting, manager)
 	}
 }
 
-// applyClashing gives other managers' devices that had to give way the names that the manager no longer uses.
+// applyClashing retries the devices of other managers that were rejected for a duplicate name, which may be free now.
 func (i *Inventory) applyClashing(txn statedb.WriteTxn, manager types.DeviceManagerType) {
 	for other, s := range i.managers {
 		if other != manager && s.clashes {
@@ -132,14 +134,14 @@ func (i *Inventory) applyClashing(txn statedb.WriteTxn, manager types.DeviceMana
 	}
 }
 
-// apply brings the manager's rows and its report in line with its last snapshot.
+// apply updates the manager's rows and report to match its last snapshot.
 func (i *Inventory) apply(txn statedb.WriteTxn, manager types.DeviceManagerType) {
 	s := i.managers[manager]
 	s.byName, s.clashes, s.rejected = make(map[string]types.Device, len(s.Devices)), false, nil
 	prepared := i.prepared(txn, manager)
 
 	for _, dev := range s.Devices {
-		name := dev.IfName()
+		name := device.InfoOf(dev).Name
 		row, _, found := i.devices.Get(txn, tables.DeviceByName(name))
 		switch {
 		case len(validation.IsDNS1123Label(name)) > 0:
@@ -155,12 +157,12 @@ func (i *Inventory) apply(txn statedb.WriteTxn, manager types.DeviceManagerType)
 		}
 		s.byName[name] = dev
 		if p := prepared[name]; p != nil {
-			dev = dev.Merge(p)
+			dev = withPrepared(dev, p)
 		}
 		i.write(txn, row, &tables.DRADevice{Name: name, Manager: manager, Dev: dev})
 	}
 
-	// A device with a fault stays as it was seen last: it is for the publication to say that it cannot be used.
+	// An unhealthy device keeps its last row, so that the publisher can taint it.
 	faulty := map[string]bool{}
 	for _, skipped := range s.Skipped {
 		faulty[skipped.Device] = skipped.Cause != ""
@@ -197,7 +199,7 @@ func (s *snapshot) reject(device, reason string) {
 	s.rejected = append(s.rejected, types.Skipped{Device: device, Reason: reason})
 }
 
-// write inserts the row unless it is what the table has already: an unchanged device wakes nobody.
+// write skips unchanged rows, so that watchers of the table do not wake up.
 func (i *Inventory) write(txn statedb.WriteTxn, old, row *tables.DRADevice) {
 	if old == nil || !reflect.DeepEqual(old.Dev, row.Dev) {
 		i.devices.Insert(txn, row)
@@ -215,8 +217,8 @@ func (i *Inventory) prepared(txn statedb.ReadTxn, manager types.DeviceManagerTyp
 	return prepared
 }
 
-// Run follows the allocations until the context ends and merges anew what changed there: after a restart a manager may
-// publish before its prepared devices are restored, and a freed device falls back to what discovery sees.
+// Run watches the prepared devices until the context ends, and merges each change into the inventory. After a restart,
+// a manager may publish before its prepared devices are restored. A released device reverts to the result of the scan.
 func (i *Inventory) Run(ctx context.Context) error {
 	txn := i.db.WriteTxn(i.allocations)
 	changes, err := i.allocations.Changes(txn)
@@ -253,21 +255,26 @@ func (i *Inventory) merge(names map[string]struct{}) {
 		}
 		dev := i.managers[row.Manager].byName[name]
 		if dev == nil {
-			continue // it has a fault, and stays as it was seen last
+			continue // the device is unhealthy and keeps its last row
 		}
 		prepared := false
 		for allocation := range i.allocations.List(txn, tables.AllocationsByDevice(name)) {
 			if allocation.Manager == row.Manager {
-				dev, prepared = dev.Merge(allocation.PreparedDevice), true
+				dev, prepared = withPrepared(dev, allocation.PreparedDevice), true
 				break
 			}
 		}
-		if !prepared && !dev.Link().IsZero() && dev.KernelIfName() == "" && row.Dev.KernelIfName() != "" {
-			// The snapshot is from when the link was in the pod, and the next one is due. Until then the row is right,
-			// and without this each pod that ends would have the device's slice written twice.
+		info := device.InfoOf(dev)
+		if !prepared && !info.Link().IsZero() && info.KernelIfName == "" && device.InfoOf(row.Dev).KernelIfName != "" {
+			// The snapshot was taken while the interface was in the pod, and a new one will follow. Keep the row until
+			// then, or every pod that exits would cause two writes of the ResourceSlice.
 			continue
 		}
 		i.write(txn, row, &tables.DRADevice{Name: name, Manager: row.Manager, Dev: dev})
 	}
 	txn.Commit()
+}
+
+func withPrepared(scanned, prepared types.Device) types.Device {
+	return device.Row(device.From(scanned).WithPrepared(device.From(prepared)))
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// ReportTableName is the name of the table of what the device managers reported last.
+// ReportTableName is the name of the table with each device manager's latest report.
 const ReportTableName = "networkdriver-device-managers"
 
-// Report is a row of the table of device managers: what a manager's last snapshot came to. Rows are immutable.
+// Report summarizes the last snapshot of one device manager. Rows are immutable.
 type Report struct {
 	// Manager is the device manager.
 	Manager types.DeviceManagerType
@@ -24,7 +24,7 @@ type Report struct {
 	Devices int
 	// Skipped are the devices left out, by the manager or by the inventory, each with its reason.
 	Skipped []types.Skipped
-	// Problems are what of the manager's configuration cannot be met.
+	// Problems are the parts of the manager's configuration that cannot be applied.
 	Problems []types.Problem
 }
 

@@ -15,10 +15,10 @@ import (
 // All returns every kind of device, in the order in which the agent starts their managers.
 func All() []device.Kind {
 	return []device.Kind{
-		device.FromKind(sriov.Kind()),
-		device.FromKind(dummy.Kind()),
-		device.FromKind(subinterface.Macvlan()),
-		device.FromKind(subinterface.IPvlan()),
-		device.FromKind(netdev.Kind()),
+		sriov.Kind(),
+		dummy.Kind(),
+		subinterface.Macvlan(),
+		subinterface.IPvlan(),
+		netdev.Kind(),
 	}
 }

@@ -98,7 +98,7 @@ func (h *host) manager(c *config) *Manager {
 		Shared:    func(device string) bool { return device == h.shared },
 		Pools:     func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig { return h.pools },
 	}, c, &nic.Speeds{}, &driverbind.Changes{}, ownership.NICs{Dir: nicowner.Dir(h.tb.TempDir())})
-	m.look = func(nodeIPs []netip.Addr) ([]netlink.Link, *hostnet.View, error) {
+	m.readHost = func(nodeIPs []netip.Addr) ([]netlink.Link, *hostnet.View, error) {
 		view, err := hostnet.Scan(h, nodeIPs)
 		return h.links, view, err
 	}

@@ -10,15 +10,16 @@ import (
 	"github.com/vishvananda/netlink"
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// scan finds all NICs, and says of each why it is not offered, if it is not.
+// scan finds all NICs and gives a reason for each one that it skips.
 func (m *Manager) scan() (types.Snapshot, error) {
-	links, view, err := m.look(m.nodeIPs())
+	links, view, err := m.readHost(m.nodeIPs())
 	if err != nil {
 		return types.Snapshot{}, err
 	}
@@ -29,30 +30,30 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	var s types.Snapshot
 	for _, c := range cards {
 		dev := m.device(c)
-		if reason := m.examine(c, dev, links, view); reason != "" {
-			s.Skipped = append(s.Skipped, types.Skipped{Device: dev.IfName(), Reason: reason})
+		if reason := m.skipReason(c, dev, links, view); reason != "" {
+			s.Skipped = append(s.Skipped, types.Skipped{Device: dev.name(), Reason: reason})
 			continue
 		}
-		s.Devices = append(s.Devices, dev)
+		s.Devices = append(s.Devices, device.Row(dev))
 	}
 	s.Skipped = append(s.Skipped, m.virtual(links)...)
 	return s, nil
 }
 
-// examine completes the device by its interface, and says why it is not offered.
-func (m *Manager) examine(c card, dev *Device, links []netlink.Link, view *hostnet.View) string {
+// skipReason returns why the NIC is not published, or "". It also completes dev with the data of its interface.
+func (m *Manager) skipReason(c card, dev *Device, links []netlink.Link, view *hostnet.View) string {
 	var found []netlink.Link
 	for _, l := range links {
 		if c.id.Matches(l) {
 			found = append(found, l)
 		}
 	}
-	prepared := m.node.Prepared != nil && m.node.Prepared(dev.IfName())
+	prepared := m.node.Prepared != nil && m.node.Prepared(dev.name())
 	switch {
 	case len(found) > 1:
 		return fmt.Sprintf("it has several interfaces, %s and %s, and is offered as a whole or not at all", found[0].Attrs().Name, found[1].Attrs().Name)
 	case len(found) == 0 && prepared:
-		return "" // it is in a pod
+		return "" // the interface is in a pod
 	case len(found) == 0:
 		return "its interface is not in the host's network namespace"
 	}
@@ -60,20 +61,21 @@ func (m *Manager) examine(c card, dev *Device, links []netlink.Link, view *hostn
 		return reason
 	}
 	if prepared {
-		// Back from its pod it lacks its routes until it is freed, which makes no link event. It stays as it was allotted, as in the pod.
+		// A NIC that has returned from a pod lacks its routes until it is released, and the release causes no link
+		// event. Keep the attributes that it had when it was allocated.
 		return ""
 	}
 	m.describe(dev, found[0])
 	if view.Reason(found[0].Attrs().Index) == "" {
 		return ""
 	}
-	if dev.PolicyRouted = true; m.node.Selected(dev) {
+	if dev.PolicyRouted = true; m.node.Selected(device.Row(dev)) {
 		return ""
 	}
 	return fmt.Sprintf("its interface %s carries a default route of a policy table, and no pool that it is for says policyRouted", dev.KernelIfaceName)
 }
 
-// refuse says why a NIC must not leave the host. need is a method of [hostnet.View].
+// refuse returns why a NIC must not leave the host, or "". need is a method of [hostnet.View].
 func (m *Manager) refuse(c card, link *netlink.LinkAttrs, need func(index int) string) string {
 	switch reason := need(link.Index); {
 	case len(m.nodeIPs()) == 0:
@@ -85,12 +87,12 @@ func (m *Manager) refuse(c card, link *netlink.LinkAttrs, need func(index int) s
 	case m.config.needed[link.Name] != "":
 		return fmt.Sprintf("its interface %s %s", link.Name, m.config.needed[link.Name])
 	case m.node.Shared != nil && slices.ContainsFunc(subinterface.DevicesOn(link.Name), m.node.Shared):
-		return fmt.Sprintf("pods have links on its interface %s", link.Name) // which the host does not see
+		return fmt.Sprintf("pods have links on its interface %s", link.Name) // the host cannot see them
 	}
 	return ""
 }
 
-// virtual says of interfaces that a pool of whole NICs names, and that are no hardware, why they are not offered.
+// virtual explains why virtual interfaces that a pool of physical NICs names are not published.
 func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
 	for _, l := range links {
 		name, kind := l.Attrs().Name, l.Type()
@@ -108,11 +110,11 @@ func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
 	return skipped
 }
 
-// device describes a card as a device that is not prepared, as far as that can be told without its interface.
+// device returns an unprepared device with everything that is known without the card's interface.
 func (m *Manager) device(c card) *Device {
 	d := &Device{Addr: c.addr, Vendor: c.vendor, DeviceID: c.deviceID, Driver: c.driver, id: c.id, manager: m}
-	d.LinkSpeed = m.speeds.Note(c.addr, 0)
-	// These say no when the answer is unknown, which is no reason to hide the device: the attribute is left out.
+	d.LinkSpeed = m.speeds.Observe(c.addr, 0)
+	// These calls fail if the value is unknown. The device is still published, without that attribute.
 	root := deviceattribute.WithFSFromRoot(string(m.sysfs))
 	if attr, err := deviceattribute.GetPCIeRootAttributeByPCIBusID(c.addr, root); err == nil {
 		d.PCIeRoot = *attr.Value.StringValue
@@ -124,10 +126,10 @@ func (m *Manager) device(c card) *Device {
 	return d
 }
 
-// describe adds what the NIC's interface on the host tells.
+// describe adds the data of the NIC's interface on the host.
 func (m *Manager) describe(d *Device, link netlink.Link) {
 	state := nic.Read(link)
 	d.KernelIfaceName, d.MTU, d.MAC = state.Name, state.MTU, state.MAC
-	d.LinkSpeed = m.speeds.Note(d.Addr, m.sysfs.speed(state.Name))
+	d.LinkSpeed = m.speeds.Observe(d.Addr, m.sysfs.speed(state.Name))
 	d.rdma, _ = m.rdma.Of(d.Addr, state.Name)
 }

@@ -16,8 +16,9 @@ import (
 	"strings"
 )
 
-// Sysctls are those of an interface's settings below /proc/sys/net that are not the defaults, by family and name: ipv6/accept_ra. The kernel
-// gives an interface the defaults whenever it comes into a namespace, and by those a host believes any router on a tenant's wire.
+// Sysctls holds the sysctls of an interface that differ from the defaults, by family and name, such as ipv6/accept_ra.
+// The kernel resets them whenever the interface changes namespace, and with the defaults the host would accept router
+// advertisements from a tenant's network.
 type Sysctls map[string]string
 
 var sysctlKey = regexp.MustCompile(`^ipv[46]/\w+$`)
@@ -27,7 +28,7 @@ func sysctlPath(root, ifName, key string) string {
 	return filepath.Join(root, family, "conf", ifName, name)
 }
 
-// readSysctls reads those of an interface below root, a mount of /proc/sys/net.
+// readSysctls reads the sysctls of an interface. root is a mount of /proc/sys/net.
 func readSysctls(root, ifName string) (Sysctls, error) {
 	s := Sysctls{}
 	for _, family := range []string{"ipv4/", "ipv6/"} {
@@ -37,7 +38,7 @@ func readSysctls(root, ifName string) (Sysctls, error) {
 		}
 		for _, f := range files {
 			key := family + f.Name()
-			if key == "ipv6/stable_secret" { // the journal is in bug reports
+			if key == "ipv6/stable_secret" { // bug reports include the journal, so it must hold no secret
 				continue
 			}
 			value, err := os.ReadFile(sysctlPath(root, ifName, key))
@@ -53,7 +54,7 @@ func readSysctls(root, ifName string) (Sysctls, error) {
 	return s, nil
 }
 
-// write gives them to an interface. It goes on after a failure.
+// write applies the sysctls to an interface. It continues after a failure.
 func (s Sysctls) write(root, ifName string) error {
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(s)) {
@@ -62,7 +63,7 @@ func (s Sysctls) write(root, ifName string) error {
 	return errors.Join(errs...)
 }
 
-// validate refuses what would lead to another file.
+// validate refuses keys that would resolve to a file outside the interface's directory.
 func (s Sysctls) validate() error {
 	for key := range s {
 		if !sysctlKey.MatchString(key) {

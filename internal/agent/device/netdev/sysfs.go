@@ -18,11 +18,11 @@ import (
 // sysfs is where the node's sysfs is mounted.
 type sysfs string
 
-// card is a PCI function with a network interface, wherever that is.
+// card is a PCI function that has a network interface in any namespace.
 type card struct {
 	// addr is its PCI address.
 	addr string
-	// id is what its interface is known by. The interface of a virtio NIC belongs to the virtio device.
+	// id identifies the interface. The interface of a virtio NIC belongs to the virtio device, not to the PCI function.
 	id               nic.Identity
 	vendor, deviceID string
 	driver           string
@@ -30,7 +30,7 @@ type card struct {
 	vfs int
 }
 
-// virtioVendor is that of all PCI functions that are virtio devices, virtioDriver the driver of those functions.
+// virtioVendor is the PCI vendor ID of all virtio devices, and virtioDriver is the driver of their PCI functions.
 const virtioVendor, virtioDriver = "0x1af4", "virtio-pci"
 
 var (
@@ -38,7 +38,7 @@ var (
 	errVF     = errors.New("the PCI device is a VF")
 )
 
-// cards finds all of them. A VF is none: it is its PF's.
+// cards finds all cards. VFs are excluded, because package sriov manages them.
 func (s sysfs) cards() ([]card, error) {
 	entries, err := os.ReadDir(filepath.Join(string(s), "bus/pci/devices"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a machine without a PCI bus has none
@@ -50,7 +50,7 @@ func (s sysfs) cards() ([]card, error) {
 			continue
 		}
 		c, err := s.card(e.Name())
-		if errors.Is(err, errNoCard) || errors.Is(err, errVF) || errors.Is(err, fs.ErrNotExist) { // the latter went away meanwhile
+		if errors.Is(err, errNoCard) || errors.Is(err, errVF) || errors.Is(err, fs.ErrNotExist) { // ErrNotExist means that the device was just removed
 			continue
 		}
 		if err != nil {
@@ -61,7 +61,7 @@ func (s sysfs) cards() ([]card, error) {
 	return found, nil
 }
 
-// card reads one. As long as a device has an interface, be it in a pod, it has a directory net.
+// card reads one card. A device has a net directory as long as it has an interface, even while that is in a pod.
 func (s sysfs) card(addr string) (card, error) {
 	dir := filepath.Join(string(s), "bus/pci/devices", addr)
 	if _, err := os.Lstat(filepath.Join(dir, "physfn")); err == nil {
@@ -88,7 +88,7 @@ func (s sysfs) card(addr string) (card, error) {
 		return card{}, err
 	}
 	switch vfs, err := readTrimmed(filepath.Join(dir, "sriov_numvfs")); {
-	case errors.Is(err, fs.ErrNotExist): // it cannot have any
+	case errors.Is(err, fs.ErrNotExist): // the card does not support SR-IOV
 	case err != nil:
 		return card{}, err
 	default:
@@ -99,8 +99,8 @@ func (s sysfs) card(addr string) (card, error) {
 	return c, nil
 }
 
-// virtioID returns what the interface of a virtio NIC is known by now, which was last: a virtio device gets its number when the function is
-// bound to its driver.
+// virtioID returns the current identity of a virtio NIC's interface, given the last known one. A virtio device gets a
+// new number each time its PCI function is bound.
 func (s sysfs) virtioID(addr string, last nic.Identity) nic.Identity {
 	if _, err := os.Lstat(filepath.Join(string(s), "bus/pci/devices", addr, last.Device)); err == nil {
 		return last
@@ -111,7 +111,7 @@ func (s sysfs) virtioID(addr string, last nic.Identity) nic.Identity {
 	return nic.PCI(addr)
 }
 
-// speed reads how fast the link of an interface is in Mbit/s; 0 when that is unknown, as without a carrier.
+// speed returns the link speed in Mbit/s, or 0 if it is unknown, for example without a carrier.
 func (s sysfs) speed(ifName string) int {
 	text, err := readTrimmed(filepath.Join(string(s), "class/net", ifName, "speed"))
 	if err != nil {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package ownership makes the driver the owner of the NICs that it gives to pods, among all programs of the node that do
-// such a thing.
+// Package ownership records that the driver owns the NICs that it gives to pods, so that other programs on the node
+// that move NICs into pods leave them alone.
 package ownership
 
 import (
@@ -10,25 +10,28 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
 
-// Program is what the driver's NICs are owned by.
+// Program is the owner name that the driver records for its NICs.
 const Program = "cilium-agent"
 
-// NICs are the node's NICs, by the keys that all programs have for them ([nic.Identity.Key]).
+// NICs records the owners of the node's NICs, by the key that all programs use ([nic.Identity.Key]).
 type NICs struct{ nicowner.Dir }
 
-// reason says what the driver has a NIC for. Earlier agents have written the same.
+// reason is the purpose stored in the owner file. The text must not change, because it is compared with files from
+// earlier agents.
 func reason(device string) string { return "a claim that has device " + device }
 
-// Take makes the driver the owner of a device's NIC. first is false if it was.
+// Take makes the driver the owner of a device's NIC. first is false if the driver already owned it.
 func (n NICs) Take(key, device string) (first bool, err error) {
 	return n.Claim(key, nicowner.Owner{Program: Program, For: reason(device)})
 }
 
-// CheckFree says that another program has the NIC, before anything else that is then not as it should be.
+// CheckFree returns an error if another program owns the NIC. Call it before other checks, whose errors would hide that
+// cause.
 func (n NICs) CheckFree(key string) error {
 	owner, err := n.Owner(key)
 	if err == nil && owner != nil && owner.Program != Program {
@@ -40,18 +43,18 @@ func (n NICs) CheckFree(key string) error {
 // GiveUp ends the driver's ownership of a NIC.
 func (n NICs) GiveUp(key string) error { return n.Release(key, Program) }
 
-// Reclaim makes the driver the owner of the NICs of prepared devices, and leaves those of quarantined ones as they are. It
-// releases all others: an agent that ended in the midst of its work has left them. No device may be set up or freed meanwhile.
+// Reclaim takes ownership of the NICs of prepared devices again, and deletes the owner files that a crashed agent left
+// behind. It keeps the files of quarantined devices. No device may be prepared or released while it runs.
 func (n NICs) Reclaim(log *slog.Logger, prepared []types.Device, quarantined []string) {
 	keep := map[string]bool{}
 	for _, dev := range prepared {
-		owned, ok := dev.(types.Owned)
-		if !ok {
+		info := device.InfoOf(dev)
+		if info.OwnerKey == "" {
 			continue
 		}
-		keep[owned.NIC()] = true
-		if _, err := n.Take(owned.NIC(), dev.IfName()); err != nil {
-			log.Error("A NIC is prepared for a claim, and the node does not know", "device", dev.IfName(), "error", err)
+		keep[info.OwnerKey] = true
+		if _, err := n.Take(info.OwnerKey, info.Name); err != nil {
+			log.Error("A NIC is prepared for a claim, and the node does not know", "device", info.Name, "error", err)
 		}
 	}
 	keys, err := n.Owned(Program)
@@ -68,7 +71,7 @@ func (n NICs) Reclaim(log *slog.Logger, prepared []types.Device, quarantined []s
 	}
 }
 
-// release gives up a NIC unless it is a quarantined device's.
+// release gives up a NIC unless its device is quarantined.
 func (n NICs) release(key string, quarantined []string) error {
 	owner, err := n.Owner(key)
 	if err != nil || owner == nil || slices.ContainsFunc(quarantined, func(device string) bool { return owner.For == reason(device) }) {

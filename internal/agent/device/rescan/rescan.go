@@ -15,23 +15,23 @@ import (
 )
 
 const (
-	// PollInterval bounds how long a change goes unnoticed that makes no link event, such as a VF bound to vfio-pci or a
-	// name that a rename set free.
+	// PollInterval limits how long a change without a link event goes unnoticed, such as a VF being bound to vfio-pci
+	// or a name becoming free after a rename.
 	PollInterval = 10 * time.Second
-	// QuietPeriod is how long no link must have changed before names count as settled: udev renames an interface some
-	// time after the kernel made it.
+	// QuietPeriod is how long no interface must change before names count as final. udev renames an interface shortly
+	// after the kernel creates it.
 	QuietPeriod = 200 * time.Millisecond
-	// MaxSettle bounds the wait for a quiet period on a node where links never stop changing.
+	// MaxSettle limits the wait for a quiet period on a node where interfaces never stop changing.
 	MaxSettle = 2 * time.Second
-	// ResubscribeDelay is the pause before a lost subscription to link events is made again.
+	// ResubscribeDelay is the delay before a lost subscription to link events is renewed.
 	ResubscribeDelay = time.Second
 )
 
-// Run scans at once, again when links have changed and are quiet, and every [PollInterval], until the context ends, when
-// it returns nil, or a scan returns an error.
+// Run calls scan immediately, after each burst of link events, and every [PollInterval]. It returns nil when the
+// context ends, or the first error of scan.
 //
-// watch calls notify once it receives link events and for every event that matters, and returns when the context ends
-// or events were lost. Then it is called again.
+// watch must call notify once it is subscribed and for every relevant event, and return when the context ends or events
+// were lost. Run then calls it again.
 func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, notify func()) error, scan func() error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	changed := make(chan struct{}, 1)
@@ -46,9 +46,9 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 		return err
 	}
 	var (
-		// quiet is nil while no change waits to be scanned.
-		quiet    <-chan time.Time
-		settleBy time.Time
+		// quiet is nil while no change is waiting for a scan.
+		quiet  <-chan time.Time
+		scanBy time.Time
 	)
 	for {
 		select {
@@ -56,9 +56,9 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 			return nil
 		case <-changed:
 			if quiet == nil {
-				settleBy = time.Now().Add(MaxSettle)
+				scanBy = time.Now().Add(MaxSettle)
 			}
-			quiet = time.After(min(QuietPeriod, time.Until(settleBy)))
+			quiet = time.After(min(QuietPeriod, time.Until(scanBy)))
 			continue
 		case <-quiet:
 			quiet = nil
@@ -73,8 +73,8 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 	}
 }
 
-// Follow signals changed for every notification until the context ends. What is not taken from the channel yet stands for those that
-// follow. watch is as in [Run].
+// Follow signals changed for every notification until the context ends. It never blocks, so a pending signal also
+// stands for later ones. watch is as in [Run].
 func Follow(ctx context.Context, log *slog.Logger, watch func(context.Context, func()) error, changed chan<- struct{}) {
 	notify := func() {
 		select {
@@ -94,7 +94,8 @@ func Follow(ctx context.Context, log *slog.Logger, watch func(context.Context, f
 	}
 }
 
-// AwaitName returns when an interface, whose name look tells, has the known one or keeps another: udev is likely at work on it then.
+// AwaitName waits for udev to finish naming an interface. It returns once look reports the known name, or the same
+// other name twice in a row.
 func AwaitName(ctx context.Context, known string, look func() (string, error)) error {
 	name, err := look()
 	if err != nil || name == known {

@@ -8,37 +8,36 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-var _ types.Checker = (*Manager)(nil)
-
-// record is what a PF has on record, and the error of reading it.
-type record struct {
+// vfTable is the result of reading a PF's VF table.
+type vfTable struct {
 	settings map[int]VFSettings
 	err      error
 }
 
-// Check implements [types.Checker]. Each PF's record is read once, without the PF's lock: a reader waits for nobody, and
-// what is found is looked at again by Setup.
+// Check implements [device.Manager]. It reads each PF's VF table once and without the PF's lock, so that it never
+// waits. Prepare checks again before it repairs anything.
 func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	errs := make([]error, len(devices))
-	records := map[string]*record{}
+	tables := map[string]*vfTable{}
 	for i, p := range devices {
-		d, ok := p.Device.(*Device)
+		d, ok := device.As[*Device](device.From(p.Device))
 		switch {
 		case !ok || d.Original == nil:
 		case ctx.Err() != nil:
 			errs[i] = ctx.Err()
 		default:
-			errs[i] = m.check(d, p.Config, records)
+			errs[i] = m.check(d, p.Config, tables)
 		}
 	}
 	return errs
 }
 
-// check adds the record that it reads to records, which are by the PF's PCI address.
-func (m *Manager) check(d *Device, cfg types.DeviceConfig, records map[string]*record) error {
+// check checks one VF. It caches the VF tables in tables, by the PF's PCI address.
+func (m *Manager) check(d *Device, cfg types.DeviceConfig, tables map[string]*vfTable) error {
 	pf, err := m.sysfs.linkBase(d.Addr, "physfn")
 	if err != nil {
 		return err
@@ -49,31 +48,31 @@ func (m *Manager) check(d *Device, cfg types.DeviceConfig, records map[string]*r
 	if vf, err := m.sysfs.linkBase(pf, fmt.Sprint("virtfn", d.VFID)); err != nil || vf != d.Addr {
 		return errors.Join(err, fmt.Errorf("it is not VF %d of PF %s any more", d.VFID, pf))
 	}
-	if records[pf] == nil {
-		records[pf] = m.readRecord(pf)
+	if tables[pf] == nil {
+		tables[pf] = m.readVFTable(pf)
 	}
-	if err := records[pf].err; err != nil {
+	if err := tables[pf].err; err != nil {
 		return err
 	}
-	// Without a record on the PF there is nothing to compare.
-	now, onRecord := records[pf].settings[d.VFID]
+	// If the VF table has no entry for the VF, there is nothing to compare.
+	now, inTable := tables[pf].settings[d.VFID]
 	want := d.expected(d.settingsFor(cfg))
 	if trust := want.Rights.Trust; trust != nil && *trust {
-		want.MAC = "" // a program that the PF trusts may take another one
+		want.MAC = "" // a trusted VF may change its MAC address
 	}
-	if differ := differences(now, want); onRecord && len(differ) > 0 {
+	if differ := differences(now, want); inTable && len(differ) > 0 {
 		reason := fmt.Sprintf("the PF has it with %s instead of %s", differ[0].describe(now), differ[0].describe(want))
 		if now.VLAN == want.VLAN && now.VLANProto == want.VLANProto {
 			return errors.New(reason)
 		}
-		return types.AstrayError{Reason: reason}
+		return types.WrongVLANError{Reason: reason}
 	}
 	switch now, err := m.sysfs.incarnation(d.Addr); {
 	case err != nil:
 		return err
-	case d.isFormer(now):
+	case d.predates(now):
 		return errors.New("it was made anew")
-	case cfg.RDMA && !d.rdma.Soft: // its module is one of its own, and goes without the interface
+	case cfg.RDMA && !d.rdma.Soft: // the RDMA module can be unloaded while the interface stays
 		_, err := d.Exposure(cfg)
 		return err
 	case cfg.Driver == "":
@@ -82,7 +81,7 @@ func (m *Manager) check(d *Device, cfg types.DeviceConfig, records map[string]*r
 	return m.checkDriver(d, cfg.Driver)
 }
 
-// checkDriver says how what a program has of the VF is not what the claim asks for.
+// checkDriver checks that the VF is still bound to the driver that the claim requested.
 func (m *Manager) checkDriver(d *Device, driver string) error {
 	now, err := m.sysfs.linkBase(d.Addr, "driver")
 	switch {
@@ -96,7 +95,7 @@ func (m *Manager) checkDriver(d *Device, driver string) error {
 	return nil
 }
 
-func (m *Manager) readRecord(pf string) *record {
+func (m *Manager) readVFTable(pf string) *vfTable {
 	dev, err := m.sysfs.netdev(pf)
 	if err == nil && dev == nil {
 		err = errors.New("it has no interface in the host's network namespace")
@@ -106,7 +105,7 @@ func (m *Manager) readRecord(pf string) *record {
 		settings, _, err = m.kernel.VFs(dev.index)
 	}
 	if err != nil {
-		return &record{err: fmt.Errorf("read the VFs of PF %s: %w", pf, err)}
+		return &vfTable{err: fmt.Errorf("read the VFs of PF %s: %w", pf, err)}
 	}
-	return &record{settings: settings}
+	return &vfTable{settings: settings}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -46,7 +47,7 @@ func TestCheck(t *testing.T) {
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 6}
 	errs := check()
 	require.EqualError(t, errs[0], "the PF has it with VLAN 6 instead of VLAN 5")
-	require.ErrorAs(t, errs[0], &types.AstrayError{})
+	require.ErrorAs(t, errs[0], &types.WrongVLANError{})
 	require.NoError(t, errs[1])
 	node.kernel.scans = 0
 	again, err := all[0].Device.Setup(t.Context(), withVLAN(5))
@@ -86,28 +87,28 @@ func TestVFMadeAnew(t *testing.T) {
 	require.EqualError(t, m.Check(t.Context(), []types.Prepared{p})[0], "it was made anew")
 
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
-	anew, err := p.Device.Setup(t.Context(), p.Config)
+	recreated, err := p.Device.Setup(t.Context(), p.Config)
 	require.NoError(t, err)
 	require.Equal(t, VFSettings{VLAN: 5, MAC: l.MAC}, node.kernel.vfs[pf][0])
 	require.Contains(t, log.String(), "A VF was made anew while it was a claim's")
 	require.Empty(t, p.Device.HostState().MAC, "the former address is not for the new VF")
 	want := p.Device.HostState()
 	want.MAC = l.MAC
-	require.Equal(t, want, anew.HostState(), "name and the rest are the old ones")
-	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: anew, Config: p.Config}}))
+	require.Equal(t, want, recreated.HostState(), "name and the rest are the old ones")
+	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: recreated, Config: p.Config}}))
 
 	// It came into the pod before anybody noticed.
 	node.hideNetdev(d.Addr, "eth0")
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
 	inPod, err := p.Device.Setup(t.Context(), p.Config)
 	require.NoError(t, err)
-	unknown, original := *anew.(*Device), *anew.(*Device).Original
+	unknown, original := *recreated.(*Device), *recreated.(*Device).Original
 	original.Settings, unknown.Original = nil, &original // what the host had is not known of an interface that is in a pod
 	require.Equal(t, &unknown, inPod)
 	require.Equal(t, VFSettings{VLAN: 5, MAC: l.MAC}, node.kernel.vfs[pf][0])
 	node.showNetdev(l)
 
-	for _, device := range []types.Device{anew, p.Device} {
+	for _, device := range []types.Device{recreated, p.Device} {
 		node.kernel.vfs[pf][0] = VFSettings{VLAN: 5, MAC: l.MAC}
 		require.NoError(t, device.Free(t.Context(), p.Config))
 		require.Equal(t, VFSettings{VLAN: 7, MAC: l.MAC}, node.kernel.vfs[pf][0], "the VLAN is the PF's, the address the VF's")
@@ -119,14 +120,14 @@ func TestVFMadeAnew(t *testing.T) {
 	node.hideNetdev(l.parent, l.Name)
 	node.showNetdev(l)
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 5, MAC: l.MAC}
-	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: anew, Config: p.Config}}))
+	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: recreated, Config: p.Config}}))
 	// Neither does another start of its driver, which makes up an address.
 	node.remove(filepath.Join(bus, d.Addr, "net"))
 	node.netdev(d.Addr, "eth1")
-	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: anew, Config: p.Config}}))
-	again, err := anew.Setup(t.Context(), p.Config)
+	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: recreated, Config: p.Config}}))
+	again, err := recreated.Setup(t.Context(), p.Config)
 	require.NoError(t, err)
-	require.Equal(t, anew, again, "it gets its address back")
+	require.Equal(t, recreated, again, "it gets its address back")
 }
 
 // BenchmarkCheck is what every start of a pod with a VF pays for the look at its PF: sysfs, and a request to the kernel,
@@ -142,7 +143,7 @@ func BenchmarkCheck(b *testing.B) {
 	dev, err := devices[vf0].Setup(b.Context(), withVLAN(0))
 	require.NoError(b, err)
 	node.write(filepath.Join(bus, pfAddr, "net/ens1f0/ifindex"), "1")
-	m.kernel = rtnetlink{log: slog.New(slog.DiscardHandler), spare: &spare{}}
+	m.kernel = rtnetlink{log: slog.New(slog.DiscardHandler), socketCache: &socketCache{}}
 	one := []types.Prepared{{Device: dev}}
 	for b.Loop() {
 		if err := m.Check(b.Context(), one)[0]; err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -110,21 +111,21 @@ func rebindable(t *testing.T, node *tree) (*Manager, *Device, int) {
 	return m, d, pf
 }
 
-// giveBack is what the room does: the driver, the interface's name and address, the rest.
-func (t *tree) giveBack(ctx context.Context, dev types.Device, cfg types.DeviceConfig) error {
-	home, err := dev.(types.Rebindable).BindBack(ctx)
+// release is what the room does: the driver, the interface's name and address, the rest.
+func (t *tree) release(ctx context.Context, dev types.Device, cfg types.DeviceConfig) error {
+	restored, err := dev.(*Device).BindBack(ctx)
 	if err != nil {
 		return err
 	}
-	want := home.HostState()
+	want := restored.HostState()
 	index := t.indexOf(vfAddr)
 	t.rename(index, want.Name)
 	l, err := t.kernel.Link(index)
 	require.NoError(t.tb, err)
 	l.State = want
 	t.kernel.set(l)
-	require.Equal(t.tb, nic.PCI(vfAddr), home.Link())
-	return home.Free(ctx, cfg)
+	require.Equal(t.tb, nic.PCI(vfAddr), restored.Link())
+	return restored.Free(ctx, cfg)
 }
 
 func TestDriver(t *testing.T) {
@@ -166,7 +167,7 @@ func TestDriver(t *testing.T) {
 	require.NoError(t, m.Check(t.Context(), []types.Prepared{{Device: restored, Config: vfio(1001)}})[0])
 
 	for range 2 { // it can be repeated
-		require.NoError(t, node.giveBack(t.Context(), restored, vfio(1001)))
+		require.NoError(t, node.release(t.Context(), restored, vfio(1001)))
 		require.Equal(t, "igbvf", node.driverOf(vfAddr))
 		require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
@@ -188,7 +189,7 @@ func TestDriverOfFollowedVF(t *testing.T) {
 	require.NoError(t, err)
 	dev, err := found.Setup(t.Context(), vfio(1001))
 	require.NoError(t, err)
-	require.NoError(t, node.giveBack(t.Context(), dev, vfio(1001)))
+	require.NoError(t, node.release(t.Context(), dev, vfio(1001)))
 	require.Contains(t, node.kernel.changes, "vf 0 mac ")
 }
 
@@ -212,7 +213,7 @@ func TestDriverOfTrustedVF(t *testing.T) {
 		} else {
 			require.EqualError(t, err, want)
 		}
-		require.NoError(t, node.giveBack(t.Context(), dev, cfg))
+		require.NoError(t, node.release(t.Context(), dev, cfg))
 		require.Equal(t, VFSettings{Rights: types.VFRights{Trust: &no}}, node.kernel.vfs[pf][0])
 		require.Equal(t, before, node.kernel.links[node.indexOf(vfAddr)].State)
 	}
@@ -236,10 +237,10 @@ func TestDriverOfItsOwn(t *testing.T) {
 	require.ErrorContains(t, err, "driver: the VF had vfio-pci bound to it and now has pci-stub: bind vfio-pci again")
 	node.bind(vfAddr, "vfio-pci")
 
-	home, err := dev.(types.Rebindable).BindBack(t.Context())
+	restored, err := dev.(*Device).BindBack(t.Context())
 	require.NoError(t, err)
-	require.Same(t, dev, home)
-	require.NoError(t, home.Free(t.Context(), vfio(5)))
+	require.Same(t, dev, restored)
+	require.NoError(t, restored.Free(t.Context(), vfio(5)))
 	require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 	require.Equal(t, "vfio-pci", node.read(filepath.Join(bus, vfAddr, "driver_override")))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
@@ -357,7 +358,7 @@ func TestDriverInterrupted(t *testing.T) {
 			if ending == "setup" {
 				_, err = found.Setup(t.Context(), cfg)
 			} else {
-				err = node.giveBack(t.Context(), dev, cfg)
+				err = node.release(t.Context(), dev, cfg)
 			}
 			node.kernel.setVLAN, node.kernel.setMAC = nil, nil
 			if err == nil {
@@ -377,7 +378,7 @@ func TestDriverInterrupted(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 			}
-			require.NoError(t, node.giveBack(t.Context(), restored, cfg), "%s interrupted before write %d", ending, step)
+			require.NoError(t, node.release(t.Context(), restored, cfg), "%s interrupted before write %d", ending, step)
 			require.Equal(t, "igbvf", node.driverOf(vfAddr))
 			require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
 			require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
@@ -398,26 +399,26 @@ func TestDriverOfVFMadeAnew(t *testing.T) {
 	node.write(filepath.Join(bus, vfAddr, "driver_override"), "(null)")
 	node.group(vfAddr, 30)
 	node.bind(vfAddr, "igbvf")
-	anew := node.kernel.links[node.netdev(vfAddr, "ens1f0v0")]
+	recreated := node.kernel.links[node.netdev(vfAddr, "ens1f0v0")]
 
 	devices, _ := node.scan(m)
-	require.Equal(t, anew.MAC, devices[vf0].MAC, "it is seen as what it is")
+	require.Equal(t, recreated.MAC, devices[vf0].MAC, "it is seen as what it is")
 	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: dev, Config: vfio(7)}})[0], "instead of VLAN 7")
 	dev, err = dev.Setup(t.Context(), vfio(7))
 	require.NoError(t, err)
-	require.Equal(t, VFSettings{VLAN: 7, MAC: anew.MAC}, node.kernel.vfs[pf][0])
+	require.Equal(t, VFSettings{VLAN: 7, MAC: recreated.MAC}, node.kernel.vfs[pf][0])
 	require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 	require.Contains(t, exposure(t, dev, vfio(7)).Nodes, "/dev/vfio/30")
-	require.NoError(t, node.giveBack(t.Context(), dev, vfio(7)))
-	require.Equal(t, anew.MAC, node.kernel.links[node.indexOf(vfAddr)].MAC)
+	require.NoError(t, node.release(t.Context(), dev, vfio(7)))
+	require.Equal(t, recreated.MAC, node.kernel.links[node.indexOf(vfAddr)].MAC)
 
 	// And one that is gone has nothing to bind back.
 	dev, err = d.Setup(t.Context(), vfio(7))
 	require.NoError(t, err)
 	node.remove("bus/pci/devices/" + vfAddr)
-	home, err := dev.(types.Rebindable).BindBack(t.Context())
+	restored, err := dev.(*Device).BindBack(t.Context())
 	require.NoError(t, err)
-	require.NoError(t, home.Free(t.Context(), vfio(7)))
+	require.NoError(t, restored.Free(t.Context(), vfio(7)))
 }
 
 // Who takes what the driver needs keeps the VF from nobody for good.
@@ -430,15 +431,15 @@ func TestDriverCannotComeBack(t *testing.T) {
 	require.NoError(t, err)
 
 	node.remove("bus/pci/drivers/igbvf")
-	require.ErrorContains(t, node.giveBack(t.Context(), dev, vfio(7)), "the driver igbvf is not loaded on the node: load it (modprobe igbvf)")
+	require.ErrorContains(t, node.release(t.Context(), dev, vfio(7)), "the driver igbvf is not loaded on the node: load it (modprobe igbvf)")
 	node.mkdir("bus/pci/drivers/igbvf")
 
 	// A record that somebody has forged: the kernel does not bind a driver that the VF is not for.
 	node.mkdir("bus/pci/drivers/nvme")
 	forged, err := m.RestoreDevice([]byte(strings.Replace(string(record), "igbvf", "nvme", 1)))
 	require.NoError(t, err)
-	require.ErrorContains(t, node.giveBack(t.Context(), forged, vfio(7)), "bind the driver nvme: no such device")
-	require.NoError(t, node.giveBack(t.Context(), dev, vfio(7)))
+	require.ErrorContains(t, node.release(t.Context(), forged, vfio(7)), "bind the driver nvme: no such device")
+	require.NoError(t, node.release(t.Context(), dev, vfio(7)))
 }
 
 // The kernel does not unbind a driver while a process has the device: who waits for that can give up, and the next one waits for
@@ -458,14 +459,14 @@ func TestDriverInUse(t *testing.T) {
 			return node.writeSysfs(path, value)
 		}
 		for range 2 {
-			ctx, cancel := context.WithTimeout(t.Context(), driverbind.ComebackTimeout)
-			_, err = dev.(types.Rebindable).BindBack(ctx)
+			ctx, cancel := context.WithTimeout(t.Context(), driverbind.InterfaceTimeout)
+			_, err = dev.(*Device).BindBack(ctx)
 			cancel()
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		}
 		close(closed)
 		synctest.Wait()
-		require.NoError(t, node.giveBack(t.Context(), dev, vfio(7)))
+		require.NoError(t, node.release(t.Context(), dev, vfio(7)))
 		require.Equal(t, 1, unbound)
 	})
 }
@@ -473,7 +474,7 @@ func TestDriverInUse(t *testing.T) {
 // exposure is what containers get of the device.
 func exposure(t *testing.T, dev types.Device, cfg types.DeviceConfig) types.Exposure {
 	t.Helper()
-	e, err := types.ExposureOf(dev, cfg)
+	e, err := device.ExposureOf(device.From(dev), cfg)
 	require.NoError(t, err)
 	return e
 }

@@ -304,7 +304,7 @@ func (k *fakeKernel) Settings(index int) (nic.Settings, error) {
 	return maps.Clone(k.settings[index]), nil
 }
 
-func (k *fakeKernel) PutBack(index int, want nic.Settings) error {
+func (k *fakeKernel) RestoreSettings(index int, want nic.Settings) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.putBackErr == nil {

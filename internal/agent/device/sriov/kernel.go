@@ -26,22 +26,22 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// VFSettings is what a PF knows of one of its VFs and a claim may change.
+// VFSettings is a VF's entry in its PF's VF table: the settings that a claim can change.
 type VFSettings struct {
-	// VLAN is the port VLAN that the PF tags and filters the VF's frames with, 0 for none.
+	// VLAN is the port VLAN with which the PF tags and filters the VF's frames, or 0 for untagged.
 	VLAN int `json:"vlan,omitempty"`
 	// QoS is the priority (802.1p) in the tag, 0 to 7.
 	QoS int `json:"qos,omitempty"`
-	// VLANProto is the tag's EtherType if it is another than 802.1Q's, else 0.
+	// VLANProto is the tag's EtherType, or 0 for 802.1Q.
 	VLANProto int `json:"vlanProto,omitempty"`
-	// MAC is the hardware address that the PF has on record, in colon notation; empty for none.
+	// MAC is the administrative MAC address in colon notation, or empty if none is set.
 	MAC string `json:"mac,omitempty"`
-	// Rights are those that the PF tells of. Of a prepared VF they are those that a claim changes.
+	// Rights are the settings that the PF reports. In the snapshot of a prepared VF, they are only those that the claim
+	// changes.
 	Rights types.VFRights `json:"rights,omitzero"`
 }
 
-// settingsFor returns what the PF is to have on record for a VF of the configuration, without the hardware address.
-// [Device.settingsFor] has that.
+// settingsFor returns the VF table entry for a configuration, without the MAC address. [Device.settingsFor] adds that.
 func settingsFor(cfg types.DeviceConfig) VFSettings {
 	tag := cfg.Tag()
 	s := VFSettings{VLAN: tag.VLAN, QoS: tag.Priority, Rights: cfg.Rights()}
@@ -56,66 +56,68 @@ func (s VFSettings) sameVLAN(other VFSettings) bool {
 	return s.VLAN == other.VLAN && s.QoS == other.QoS && s.VLANProto == other.VLANProto
 }
 
-// link is what the kernel says of one interface.
+// link is the kernel's data about one interface.
 type link struct {
 	index int
 	// parent is the bus address of the device that the interface belongs to (IFLA_PARENT_DEV_NAME).
 	parent string
-	// permMAC is the permanent address of one of several interfaces of a VF, else empty.
+	// permMAC is the permanent MAC address. It is set only if the VF has several interfaces.
 	permMAC string
 	nic.State
 }
 
-// kernel is what the manager needs of rtnetlink in the host's network namespace.
+// kernel holds the rtnetlink operations that the manager performs in the host network namespace.
 type kernel interface {
-	// HostNetwork reads the node's own network.
+	// HostNetwork determines which interfaces the node itself uses.
 	HostNetwork(nodeIPs []netip.Addr) (*hostnet.View, error)
 	// Namespaces is [netnamespace.NamedIDs].
 	Namespaces() ([]netnamespace.ID, error)
 	// CheckUnshared is [nic.Place.CheckUnshared]. It leaves out the namespaces that were searched.
 	CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error
-	// Shared is [nic.Place.Shared], of the namespaces that CheckUnshared looks into.
+	// Shared is [nic.Place.Shared] for the same namespaces that CheckUnshared searches.
 	Shared(ctx context.Context, searched []netnamespace.ID) (map[int]string, error)
 	// Link reads one interface.
 	Link(index int) (link, error)
-	// Settings reads what ethtool(8) sets of an interface, and PutBack sets what differs from that.
+	// Settings reads the ethtool settings of an interface, and RestoreSettings sets those that differ.
 	Settings(index int) (nic.Settings, error)
-	PutBack(index int, want nic.Settings) error
+	RestoreSettings(index int, want nic.Settings) error
 	// Addressing reads the addresses of an interface, and RestoreAddresses adds those that it lacks.
 	Addressing(index int) (nic.Addressing, error)
 	RestoreAddresses(index int, want nic.Addressing) error
 	SetUp(index int) error
 	// PortState reads whether an interface is up and has a carrier.
 	PortState(index int) (PortState, error)
-	// VFs reads the settings of all VFs of a PF by their index. They are empty for a PF whose driver keeps none. parent is as in [link].
+	// VFs reads a PF's VF table, by VF index. The table is empty if the PF's driver has none. parent is as in [link].
 	VFs(pfIndex int) (vfs map[int]VFSettings, parent string, _ error)
 	SetVFVLAN(pfIndex, vf int, vlan VFSettings) error
-	// SetVFMAC sets the address on the PF's record, or clears it.
+	// SetVFMAC sets the administrative MAC address, or clears it if mac is empty.
 	SetVFMAC(pfIndex, vf int, mac string) error
 	SetVFTrust(pfIndex, vf int, trust bool) error
 	SetVFSpoofCheck(pfIndex, vf int, check bool) error
-	// SetVFLinkState takes the states that the API names.
+	// SetVFLinkState takes the API's name of a state.
 	SetVFLinkState(pfIndex, vf int, state string) error
 	// SetVFRates takes Mbit/s, 0 for none.
 	SetVFRates(pfIndex, vf, minTx, maxTx int) error
-	// WatchLinks calls ready once it receives link events, and changed with the index of each link whose change may concern a VF. It
-	// returns when the context ends or events were lost.
+	// WatchLinks calls ready once it is subscribed to link events, and changed with the index of each interface whose
+	// change may concern a VF. It returns when the context ends or events were lost.
 	WatchLinks(ctx context.Context, ready func(), changed func(index int)) error
 }
 
-// PortState is what the kernel says of a PF's link.
+// PortState is the state of a PF's link.
 type PortState struct {
 	// Up is false for an interface that an administrator has set down.
 	Up      bool
 	Carrier bool
 }
 
-// rtnetlink is the real kernel. No two calls have the same socket at a time, so that a PF whose firmware is slow delays no other.
+// rtnetlink implements [kernel] with real system calls. Concurrent calls use separate sockets, so that a PF with slow
+// firmware does not delay the others.
 type rtnetlink struct {
 	log *slog.Logger
-	// netns is the path of the host's network namespace, empty for the calling thread's, and sysfs shows it.
+	// netns is the path of the host network namespace, or empty for that of the calling thread. sysfs is that
+	// namespace's sysfs mount.
 	netns, sysfs string
-	spare        *spare
+	socketCache  *socketCache
 }
 
 func (k rtnetlink) with(do func(*nic.Place) error) error {
@@ -123,7 +125,7 @@ func (k rtnetlink) with(do func(*nic.Place) error) error {
 	if k.netns != "" {
 		open = func(log *slog.Logger, sysfs string) (*nic.Place, error) { return nic.Open(log, k.netns, sysfs) }
 	}
-	return k.spare.use(func() (*nic.Place, error) { return open(k.log, k.sysfs) }, do)
+	return k.socketCache.use(func() (*nic.Place, error) { return open(k.log, k.sysfs) }, do)
 }
 
 func (k rtnetlink) HostNetwork(nodeIPs []netip.Addr) (view *hostnet.View, err error) {
@@ -150,7 +152,8 @@ func (k rtnetlink) Shared(ctx context.Context, searched []netnamespace.ID) (shar
 	return shared, err
 }
 
-// searchAfter returns what is left to search after a search of all namespaces, at which these had a name: all, if there was none.
+// searchAfter returns the search that remains after a full search that covered the given named namespaces. If there was
+// no such search, it returns a full one.
 func searchAfter(searched []netnamespace.ID) netnamespace.Search {
 	if len(searched) > 0 {
 		return netnamespace.NamedSince(searched)
@@ -188,8 +191,8 @@ func (k rtnetlink) Settings(index int) (s nic.Settings, err error) {
 	return s, err
 }
 
-func (k rtnetlink) PutBack(index int, want nic.Settings) error {
-	return k.withLink(index, func(host *nic.Place, found netlink.Link) error { return host.PutBack(found, want) })
+func (k rtnetlink) RestoreSettings(index int, want nic.Settings) error {
+	return k.withLink(index, func(host *nic.Place, found netlink.Link) error { return host.RestoreSettings(found, want) })
 }
 
 func (k rtnetlink) Addressing(index int) (nic.Addressing, error) {
@@ -274,7 +277,7 @@ func (k rtnetlink) SetVFRates(pfIndex, vf, minTx, maxTx int) error {
 	return k.with(func(host *nic.Place) error { return host.SetVFRates(pfIndex, vf, minTx, maxTx) })
 }
 
-// linkStates are the API's names of the kernel's link states of VFs, by their numbers (IFLA_VF_LINK_STATE_AUTO and so on).
+// linkStates maps the kernel's VF link states (IFLA_VF_LINK_STATE_AUTO and so on) to their names in the API.
 var linkStates = []string{v2alpha1.LinkStateAuto, v2alpha1.LinkStateEnable, v2alpha1.LinkStateDisable}
 
 func (k rtnetlink) WatchLinks(ctx context.Context, ready func(), changed func(index int)) error {
@@ -283,14 +286,14 @@ func (k rtnetlink) WatchLinks(ctx context.Context, ready func(), changed func(in
 			return
 		}
 		changed(l.Attrs().Index)
-		if lower := l.Attrs().ParentIndex; lower != 0 { // which has no event of its own when a link on it comes or goes by a move
+		if lower := l.Attrs().ParentIndex; lower != 0 { // the lower interface gets no event when an upper one changes namespace
 			changed(lower)
 		}
 	})
 }
 
-// concernsVF is false for the links of pods and other software links that are not stacked on another link, which come
-// and go all the time on a busy node.
+// concernsVF is false for pod interfaces and other virtual interfaces that are not stacked on another one. Those change
+// constantly on a busy node.
 func concernsVF(l netlink.Link) bool {
 	if l.Attrs().ParentDevBus == "pci" {
 		return true
@@ -339,8 +342,8 @@ func parseVF(attrs []syscall.NetlinkRouteAttr) (s VFSettings, err error) {
 	return s, nil
 }
 
-// setting decodes a switch (struct ifla_vf_trust, ifla_vf_spoofchk); nil for one that the PF's driver does not tell of, which is
-// then neither 0 nor 1.
+// setting decodes a Boolean setting (struct ifla_vf_trust, ifla_vf_spoofchk). It returns nil if the PF's driver does
+// not report the setting; the value is then neither 0 nor 1.
 func setting(value []byte) *bool {
 	if len(value) < nl.SizeofVfTrust {
 		return nil

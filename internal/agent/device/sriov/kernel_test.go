@@ -114,7 +114,7 @@ func TestRtnetlink(t *testing.T) {
 	require.NoError(t, netlink.LinkAdd(bridge))
 	require.NoError(t, netlink.LinkAddAltName(bridge, "a-long-alternative-name"))
 
-	k := rtnetlink{log: slog.New(slog.DiscardHandler), spare: &spare{}}
+	k := rtnetlink{log: slog.New(slog.DiscardHandler), socketCache: &socketCache{}}
 	l, err := k.Link(bridge.Index)
 	require.NoError(t, err)
 	require.Equal(t, "br0", l.Name)

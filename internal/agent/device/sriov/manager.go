@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package sriov is the device manager of SR-IOV virtual functions. It makes VFs on physical functions that have none,
-// finds the VFs of all physical functions in sysfs, and keeps a VF in its VLAN by the PF, where the pod that has the VF
-// cannot change it.
+// Package sriov manages SR-IOV virtual functions. It creates VFs on configured physical functions that have none, and
+// finds the VFs of all PFs in sysfs. It sets a VF's VLAN on the PF, where the pod cannot change it.
 //
-// A VF is known by its PCI address. Names, the PF and the VF's index on it are looked up anew whenever something is
-// done, because each of them may change while the agent runs.
+// A VF is identified by its PCI address. Interface names, the PF and the VF's index are looked up again for every
+// operation, because each of them can change while the agent runs.
 package sriov
 
 import (
@@ -14,57 +13,46 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"reflect"
 	"sync"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
-	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
-// Params is what the manager needs.
+// Params holds the dependencies of a [Manager].
 type Params struct {
 	Logger *slog.Logger
-	// Config names the PFs to make VFs on. VFs of other PFs are found too: what is offered is up to the pools.
+	// Config names the PFs on which to create VFs. The manager also finds the VFs of other PFs; the pools decide which
+	// VFs are published.
 	Config *v2alpha1.SRIOVDeviceManagerConfig
-	// SysfsPath is where the host's sysfs is mounted, writable if VFs are to be made.
+	// SysfsPath is where the host's sysfs is mounted. Creating VFs requires a writable mount.
 	SysfsPath string
-	// NodeIPs returns the addresses that the cluster knows the node by at present, and a channel that is closed when
-	// there are others. A VF that has one is not offered. Nil: there are none.
+	// NodeIPs returns the Node's current addresses and a channel that is closed when they change. A VF with one of
+	// these addresses is not published. NodeIPs may be nil.
 	NodeIPs func() ([]netip.Addr, <-chan struct{})
-	// Prepared says whether the device with this name is prepared for a claim. The link of such a device may be in a
-	// pod, where discovery cannot see it. It must know the restored allocations before Run is called.
+	// Prepared reports whether the named device is prepared for a claim. The interface of such a device may be in a
+	// pod, where a scan cannot see it. The prepared devices must be restored before Run is called.
 	Prepared func(name string) bool
-	// Selected says whether a pool takes the device, as it has to be for a VF that carries a default route of a policy table. Nil: none does.
+	// Selected reports whether any pool selects the device. A VF that carries a default route of a policy routing table
+	// is published only then. Nil selects nothing.
 	Selected func(types.Device) bool
-	// PFs are the locks of the node's PFs. A device belongs to the manager that found or restored it, so that managers
-	// which follow each other must have the same. Nil: locks of its own.
+	// PFs holds the locks of the node's PFs. Successive managers must share them, because a device keeps using the
+	// manager that found or decoded it. If PFs is nil, the manager creates its own.
 	PFs *PFLocks
-	// Owners is where the node's programs say which NIC they have: a VF that another one has is not set up.
+	// Owners records which program on the node owns each NIC. A VF that another program owns is not prepared.
 	Owners ownership.NICs
-	// Drivers is what is under way with the VFs' drivers. Managers that follow each other must have the same. Nil: one of its own.
+	// Drivers tracks driver changes. It is shared or created like PFs.
 	Drivers *Drivers
-	// Speeds are how fast the PFs' links were. Managers that follow each other must have the same. Nil: some of its own.
+	// Speeds records the highest link speed of each PF. It is shared or created like PFs.
 	Speeds *nic.Speeds
-	// Work is the work on the node's PFs. Managers that follow each other must have the same. Nil: one of its own.
+	// Work tracks the creation of VFs. It is shared or created like PFs.
 	Work *PFWork
-}
-
-// PFLocks serialise what is done to the VFs of one PF, by its PCI address: its driver answers busy to the second caller.
-// Other PFs do not wait.
-type PFLocks struct{ keylock.Locks[string] }
-
-// acquire waits for the PF's lock and returns the function that gives it back.
-func (l *PFLocks) acquire(ctx context.Context, pfAddr string) (release func(), err error) {
-	if release, err = l.Lock(ctx, pfAddr); err != nil {
-		return nil, fmt.Errorf("wait for other work on PF %s: %w", pfAddr, err)
-	}
-	return release, nil
 }
 
 // Manager is the device manager of SR-IOV virtual functions.
@@ -77,20 +65,20 @@ type Manager struct {
 	prepared func(name string) bool
 	selected func(types.Device) bool
 	// provisioner is used by Run only.
-	provisioner *provisioner
-	pfs         *PFLocks
-	drivers     *Drivers
-	owners      ownership.NICs
-	speeds      *nic.Speeds
-	tables      vfTables
-	sharing     sharing
+	provisioner  *provisioner
+	pfs          *PFLocks
+	drivers      *Drivers
+	owners       ownership.NICs
+	speeds       *nic.Speeds
+	tables       vfTables
+	stackedLinks stackedLinks
 }
 
-var _ types.DeviceManager = (*Manager)(nil)
+var _ device.Manager = (*Manager)(nil)
 
 // New returns a manager that works on the network namespace it is called from.
 func New(p Params) *Manager {
-	return newManager(p, rtnetlink{log: p.Logger, sysfs: p.SysfsPath, spare: &spare{}})
+	return newManager(p, rtnetlink{log: p.Logger, sysfs: p.SysfsPath, socketCache: &socketCache{}})
 }
 
 func newManager(p Params, k kernel) *Manager {
@@ -129,20 +117,19 @@ func newManager(p Params, k kernel) *Manager {
 	return m
 }
 
-// Type implements [types.DeviceManager].
+// Type implements [device.Manager].
 func (m *Manager) Type() types.DeviceManagerType { return types.DeviceManagerTypeSRIOV }
 
-// Run implements [types.DeviceManager].
+// Run implements [device.Manager].
 func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
-	var last *types.Snapshot
-	return rescan.Run(ctx, m.log, m.watch, func() error {
-		last = m.refresh(ctx, last, publish)
-		m.lookAhead(ctx)
-		return nil
-	})
+	return rescan.Loop[types.Snapshot]{
+		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, RetryFirstScan: true, Changed: m.logChanges,
+		Scan:  func(last *types.Snapshot) (types.Snapshot, error) { return m.scanAndProvision(ctx, last) },
+		After: func() { m.searchStackedLinks(ctx) },
+	}.Run(ctx, publish)
 }
 
-// watch tells of links, of the node's addresses and of the PFs that were worked on.
+// watch reports link events, changes of the Node's addresses, and results of VF creation.
 func (m *Manager) watch(ctx context.Context, notify func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var others sync.WaitGroup
@@ -161,35 +148,29 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 			}
 		}
 	})
-	defer m.sharing.reset(false)
+	defer m.stackedLinks.reset(false)
 	return m.kernel.WatchLinks(ctx,
-		func() { m.sharing.reset(true); notify() },
-		func(index int) { m.sharing.forget(index); notify() })
+		func() { m.stackedLinks.reset(true); notify() },
+		func(index int) { m.stackedLinks.forget(index); notify() })
 }
 
-// refresh scans, publishes what differs from the last snapshot, which it returns, and has missing VFs made: they are seen by a
-// later scan, since making them may take long. A scan that fails keeps the last devices, and before the first one nothing is
-// published, which would withdraw them all.
-func (m *Manager) refresh(ctx context.Context, last *types.Snapshot, publish func(types.Snapshot)) *types.Snapshot {
+// scanAndProvision scans, and then starts the creation of missing VFs. A later scan finds those, because creating them
+// can take long. If the scan fails, the previous devices stay, but the provisioning problems are still updated.
+func (m *Manager) scanAndProvision(ctx context.Context, last *types.Snapshot) (types.Snapshot, error) {
 	next, err := m.scan()
 	problems := m.provisioner.provision(ctx)
-	if err != nil {
-		m.log.Error("Cannot discover SR-IOV VFs, the last known ones stay", "problems", problems, "error", err)
-		if last == nil {
-			return nil
-		}
+	switch {
+	case err != nil && last == nil:
+		return types.Snapshot{}, fmt.Errorf("%w (provisioning problems: %v)", err, problems)
+	case err != nil:
+		m.log.Error("Cannot scan for SR-IOV VFs; keeping the previous inventory", "problems", problems, "error", err)
 		next = types.Snapshot{Devices: last.Devices, Skipped: last.Skipped}
 	}
 	next.Problems = problems
-	if last != nil && reflect.DeepEqual(*last, next) {
-		return last
-	}
-	m.logChanges(last, next)
-	publish(next)
-	return &next
+	return next, nil
 }
 
-// logChanges warns of what is new among the devices left out and the problems, and not again at every scan.
+// logChanges warns about newly skipped devices and new problems, so that they are not logged at every scan.
 func (m *Manager) logChanges(last *types.Snapshot, next types.Snapshot) {
 	skipped, problems := map[types.Skipped]bool{}, map[types.Problem]bool{}
 	if last != nil {

@@ -23,28 +23,29 @@ import (
 )
 
 const (
-	// retryInterval is the least time between two tries to make VFs that the kernel refused to make.
+	// retryInterval is the minimum time between attempts to create VFs after the kernel refused.
 	retryInterval = 30 * time.Second
-	// hangLimit is how long a PF may take until that is reported. With some cards making many VFs takes seconds.
+	// hangLimit is how long a PF's driver may block before that is reported. Some cards take seconds to create many
+	// VFs.
 	hangLimit = 5 * time.Second
 )
 
-// PFWork is the work on the node's PFs, which outlives the managers that began it: to read or write the number of a PF's VFs
-// waits for its driver, and nothing ends that wait. Each PF is worked on by a goroutine of its own.
+// PFWork tracks the creation of VFs on the node's PFs, with one goroutine for each PF. It outlives the manager that
+// started a goroutine, because access to sriov_numvfs blocks on the PF's driver and cannot be canceled.
 type PFWork struct {
-	// changed gets a value when a PF was found to be otherwise than before.
+	// changed is signaled when the state of a PF has changed.
 	changed chan struct{}
 
-	mu  sync.Mutex // guards pfs and, but for what says otherwise, what they point to
+	mu  sync.Mutex // guards pfs and, unless noted otherwise, the fields of each pfState
 	pfs map[string]*pfState
 }
 
-// NewPFWork returns the work on the PFs of a node, with nothing done yet.
+// NewPFWork returns an empty PFWork.
 func NewPFWork() *PFWork {
 	return &PFWork{changed: make(chan struct{}, 1), pfs: map[string]*pfState{}}
 }
 
-// notify tells the manager at work that a scan may find something new.
+// notify tells the running manager to scan again.
 func (w *PFWork) notify() {
 	select {
 	case w.changed <- struct{}{}:
@@ -52,23 +53,24 @@ func (w *PFWork) notify() {
 	}
 }
 
-// pfState is what is known of the PF with a configured name.
+// pfState is the provisioning state of one configured PF.
 type pfState struct {
-	// since is when the goroutine at work on it began, zero for none, and want is the number of VFs that it is to bring about.
+	// since is when the PF's goroutine started, or zero if none is running. want is the number of VFs that it is to
+	// create.
 	since time.Time
 	want  int
-	// found is what the last goroutine, for want VFs, found wrong.
+	// found is the problem that the last goroutine found for want VFs.
 	found finding
 
-	// What follows is the goroutine's.
+	// Only the PF's goroutine uses the following fields.
 
-	// applied is what vfCount was applied to last.
+	// applied records the last successful application of vfCount.
 	applied application
 	failed  failure
 }
 
-// application is a number of VFs, by whom it was applied, and the PF that has been given it. There is another provisioner for
-// each configuration. Another ifindex at the same address is another start of the PF's driver, which has forgotten its VFs.
+// application identifies one application of vfCount: the provisioner, the number and the PF. Each configuration has its
+// own provisioner. A new ifindex at the same address means that the PF's driver has restarted and lost its VFs.
 type application struct {
 	by    *provisioner
 	count int
@@ -76,7 +78,7 @@ type application struct {
 	index int
 }
 
-// finding is a field of a PF's configuration that cannot be met, and why; empty if all is well.
+// finding names a field of a PF's configuration that cannot be applied, and why. It is zero if there is no problem.
 type finding struct{ field, message string }
 
 type failure struct {
@@ -85,10 +87,9 @@ type failure struct {
 	finding
 }
 
-// provisioner makes VFs on the configured PFs that have none. It never changes a number that is not zero: that is only
-// possible by removing all VFs of the PF, also those in use. A number that it has brought about is the administrator's to
-// change: it is applied again when the PF is new, and by the next provisioner, with another configuration or another start of
-// the agent.
+// provisioner creates VFs on the configured PFs that have none. It never changes a nonzero number, because that
+// requires removing all VFs, including those in use. It also respects an administrator who changes the number later:
+// vfCount is applied again only after the PF's driver restarts, the configuration changes or the agent restarts.
 type provisioner struct {
 	log    *slog.Logger
 	sysfs  sysfs
@@ -99,8 +100,8 @@ type provisioner struct {
 	write func(path, value string) error
 }
 
-// provision begins to bring every PF to its number of VFs where that is possible, and says what was found not to be. It waits
-// for no PF.
+// provision starts creating the missing VFs of every PF, and returns the problems known so far. It does not wait for
+// any PF.
 func (p *provisioner) provision(ctx context.Context) []types.Problem {
 	var problems []types.Problem
 	for i, iface := range p.ifaces {
@@ -111,7 +112,7 @@ func (p *provisioner) provision(ctx context.Context) []types.Problem {
 	return problems
 }
 
-// begin begins the work on a PF, unless it is going on, and returns what is known of the PF.
+// begin starts a goroutine for the PF unless one is running, and returns the PF's known problem.
 func (p *provisioner) begin(ctx context.Context, name string, want int) finding {
 	p.work.mu.Lock()
 	defer p.work.mu.Unlock()
@@ -136,7 +137,7 @@ func (p *provisioner) begin(ctx context.Context, name string, want int) finding 
 	return known
 }
 
-// run works on one PF.
+// run provisions one PF and stores the result.
 func (p *provisioner) run(ctx context.Context, name string, pf *pfState, want int) {
 	found := p.provisionPF(ctx, pf, name, want)
 	p.work.mu.Lock()
@@ -147,7 +148,7 @@ func (p *provisioner) run(ctx context.Context, name string, pf *pfState, want in
 	pf.found, pf.since = found, time.Time{}
 }
 
-// provisionPF brings the PF to the number of VFs, if it may, and returns what is wrong.
+// provisionPF creates the PF's VFs if that is allowed, and returns the problem if it cannot.
 func (p *provisioner) provisionPF(ctx context.Context, pf *pfState, name string, want int) finding {
 	if err := nic.ValidateName(name); err != nil {
 		return finding{"ifName", err.Error()}
@@ -204,7 +205,7 @@ func (p *provisioner) provisionPF(ctx context.Context, pf *pfState, name string,
 	return finding{}
 }
 
-// application returns what it is to apply a number of VFs to the PF whose interface's directory is given.
+// application identifies the application of count to the PF whose interface has the sysfs directory dir.
 func (p *provisioner) application(dir string, count int) (application, error) {
 	target, err := os.Readlink(filepath.Join(dir, "device"))
 	if err != nil {
@@ -214,8 +215,8 @@ func (p *provisioner) application(dir string, count int) (application, error) {
 	return application{by: p, count: count, addr: filepath.Base(target), index: index}, err
 }
 
-// makeVFs puts the PF up first, and leaves it up: with some drivers a VF cannot talk to a PF that is down, and stays
-// dead when it was made before.
+// makeVFs sets the PF up first and leaves it up. With some drivers, a VF that is created while its PF is down never
+// works.
 func (p *provisioner) makeVFs(dir string, index, count int) error {
 	if err := p.kernel.SetUp(index); err != nil {
 		return fmt.Errorf("set it up: %w", err)
@@ -223,7 +224,7 @@ func (p *provisioner) makeVFs(dir string, index, count int) error {
 	return p.write(filepath.Join(dir, "device/sriov_numvfs"), strconv.Itoa(count))
 }
 
-// likelyCause tells people what the kernel's errors of sriov_enable (drivers/pci/iov.c) usually mean.
+// likelyCause explains to the user what the errors of sriov_enable (drivers/pci/iov.c) usually mean.
 func likelyCause(err error) string {
 	switch {
 	case errors.Is(err, unix.ENOMEM), errors.Is(err, unix.ENOSPC):

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
@@ -46,13 +47,13 @@ func TestRDMA(t *testing.T) {
 	}
 	require.Equal(t, types.Exposure{Address: vfAddr, Nodes: nodes("7")}, exposure(t, dev, cfg))
 	require.Zero(t, exposure(t, dev, types.DeviceConfig{}), "a claim that does not ask for it")
-	require.False(t, types.IsExposed(dev, types.DeviceConfig{}))
+	require.False(t, device.InfoOf(dev).Exposes(types.DeviceConfig{}))
 	require.False(t, dev.Link().IsZero(), "the interface goes into the pod as well")
 
 	for _, dir := range []string{"infiniband", "infiniband_verbs", "infiniband_mad"} {
 		node.remove(filepath.Join(bus, vfAddr, dir))
 	}
-	_, err = types.ExposureOf(dev, cfg)
+	_, err = device.ExposureOf(device.From(dev), cfg)
 	require.ErrorContains(t, err, "RDMA device mlx5_3 has no device node for verbs")
 	node.verbs(vfAddr, "mlx5_5", "2")
 	require.Equal(t, nodes("2"), exposure(t, dev, cfg).Nodes)
@@ -63,7 +64,7 @@ func TestRDMA(t *testing.T) {
 	require.NotContains(t, string(data), "mlx5")
 	restored, err := m.RestoreDevice(data)
 	require.NoError(t, err)
-	require.Equal(t, rdma.Device{Name: "mlx5_5"}, types.RDMADeviceOf(restored))
+	require.Equal(t, rdma.Device{Name: "mlx5_5"}, device.InfoOf(restored).RDMADevice())
 	devices, _ := node.scan(m)
 	require.Equal(t, "mlx5_3", *devices[vf0].Merge(dev).Attrs()["rdmaDevice"].StringValue, "it is published as it was allotted")
 }
@@ -103,10 +104,10 @@ func TestSoftRDMA(t *testing.T) {
 
 	restored, err := m.RestoreDevice(note)
 	require.NoError(t, err)
-	require.Zero(t, types.RDMADeviceOf(restored))
+	require.Zero(t, device.InfoOf(restored).RDMADevice())
 	restored, err = restored.(*Device).RestoreNote(note)
 	require.NoError(t, err)
-	require.Equal(t, rdma.Device{Name: "rxe0", Soft: true}, types.RDMADeviceOf(restored))
+	require.Equal(t, rdma.Device{Name: "rxe0", Soft: true}, device.InfoOf(restored).RDMADevice())
 	_, err = restored.(*Device).RestoreNote([]byte(`{"softRDMA":"../x"}`))
 	require.ErrorContains(t, err, `decode VF: softRDMA: "../x" is not the name of an RDMA device`)
 }

@@ -10,15 +10,16 @@ import (
 
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// scan finds all VFs. One VF that cannot be read or cannot serve is left out with the reason; the others stay. An error
-// means that nothing can be said.
+// scan finds all VFs. It skips a VF that is unreadable or unusable, with the reason. An error means that the whole scan
+// failed.
 func (m *Manager) scan() (types.Snapshot, error) {
-	m.sharing.begin()
+	m.stackedLinks.begin()
 	nodeIPs, _ := m.nodeIPs()
 	view, err := m.kernel.HostNetwork(nodeIPs)
 	if err != nil {
@@ -42,8 +43,8 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		case !strings.HasPrefix(vf.class, ethernetClass):
 			continue
 		default:
-			if was := m.drivers.foundAs(addr); was != nil && vf.pf.ifName != "" && !was.isSucceeded() {
-				s.Devices = append(s.Devices, m.device(vf).Merge(was))
+			if was := m.drivers.originalOf(addr); was != nil && vf.pf.ifName != "" && !was.wasRecreated() {
+				s.Devices = append(s.Devices, device.Row(m.device(vf).WithPrepared(was)))
 				continue
 			}
 			fault = vf.unusable()
@@ -52,39 +53,39 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		var d *Device
 		if reason == "" {
 			d = m.device(vf)
-			reason = m.nodeNeeds(vf.netdev, d, view)
+			reason = m.usedByNode(vf.netdev, d, view)
 		}
-		if reason == "" && vf.linkMissing() && (m.prepared == nil || !m.prepared(nameOf(addr))) {
+		if reason == "" && vf.linkMissing() && (m.prepared == nil || !m.prepared(device.PCIName(addr))) {
 			reason = fmt.Sprintf("its interface is not in the host's network namespace although the driver %s is bound", vf.driver)
 			fault = types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF}
 		}
 		if reason != "" {
-			s.Skipped = append(s.Skipped, types.Skipped{Device: nameOf(addr), Reason: reason, Cause: fault.Cause, Of: fault.Of})
+			s.Skipped = append(s.Skipped, types.Skipped{Device: device.PCIName(addr), Reason: reason, Cause: fault.Cause, Of: fault.Of})
 			continue
 		}
 		if vf.netdev != nil {
-			m.sharing.offer(vf.netdev.index)
+			m.stackedLinks.addPublished(vf.netdev.index)
 		}
-		s.Devices = append(s.Devices, d)
+		s.Devices = append(s.Devices, device.Row(d))
 	}
 	return s, nil
 }
 
-// nodeNeeds says why a VF's interface, which may be nil, is the node's own. One that carries a default route of a policy table is not where a
-// pool takes it all the same.
-func (m *Manager) nodeNeeds(dev *netdev, d *Device, view *hostnet.View) string {
+// usedByNode returns why the node needs the VF's interface, or "". dev may be nil. A default route of a policy routing
+// table does not count if a pool selects the VF anyway.
+func (m *Manager) usedByNode(dev *netdev, d *Device, view *hostnet.View) string {
 	if dev == nil {
 		return ""
 	}
 	reason := view.Reason(dev.index)
 	d.PolicyRouted = reason != "" && view.Need(dev.index) == ""
-	if reason == "" || d.PolicyRouted && m.selected != nil && m.selected(d) {
+	if reason == "" || d.PolicyRouted && m.selected != nil && m.selected(device.Row(d)) {
 		return ""
 	}
 	return fmt.Sprintf("its interface %s is part of the node's own network: it %s", dev.name, reason)
 }
 
-// unusable says why the VF cannot serve anyone; without a cause it can.
+// unusable returns why the VF cannot be used. The result has no cause if the VF is usable.
 func (v *virtFn) unusable() types.Fault {
 	switch {
 	case v.driver == "":
@@ -104,13 +105,13 @@ func noInterface(pfAddr string) types.Fault {
 		Message: fmt.Sprintf("its physical function %s has no interface in the host's network namespace", pfAddr)}
 }
 
-// linkMissing is true for a VF whose driver makes an interface that is not in the host's namespace. It is in a pod, or
-// the driver failed to start.
+// linkMissing reports whether the VF has a kernel network driver but no interface on the host. The interface is then in
+// a pod, or the driver failed to start.
 func (v *virtFn) linkMissing() bool {
 	return v.netdev == nil && !nic.IsUserspaceDriver(v.driver)
 }
 
-// device describes the VF as a device that is not prepared.
+// device returns the VF as an unprepared device.
 func (m *Manager) device(v *virtFn) *Device {
 	d := &Device{
 		Addr:     v.addr,
@@ -121,29 +122,30 @@ func (m *Manager) device(v *virtFn) *Device {
 		Driver:   v.driver,
 		manager:  m,
 	}
-	d.LinkSpeed = m.speeds.Note(v.pf.addr, v.pf.speed)
+	d.LinkSpeed = m.speeds.Observe(v.pf.addr, v.pf.speed)
 	if v.netdev != nil {
 		d.KernelIfaceName, d.MTU, d.MAC = v.netdev.name, v.netdev.mtu, v.netdev.mac
 	}
-	// These say no when the answer is unknown, which is no reason to hide the device: the attribute is left out.
+	// These calls fail if the value is unknown. The device is still published, without that attribute.
 	d.IOMMUGroup, _ = m.sysfs.iommuGroup(v.addr)
 	d.rdma, _ = m.rdma.Of(v.addr, d.KernelIfaceName)
-	seat := m.sysfs.seatOf(v)
-	d.PCIeRoot, d.NUMANode = seat.pcieRoot, seat.numaNode
+	topology := m.sysfs.topologyOf(v)
+	d.PCIeRoot, d.NUMANode = topology.pcieRoot, topology.numaNode
 	return d
 }
 
-// seat is where in the machine a PCI device is; zero what is not known.
-type seat struct {
+// topology is the position of a PCI device in the machine. Unknown fields are zero.
+type topology struct {
 	pcieRoot string
 	numaNode *int64
 }
 
-// seatOf asks the library once for all VFs of a PF that are alike: that takes as long as all else that is read of a VF.
-func (s sysfs) seatOf(v *virtFn) seat {
+// topologyOf caches the result for all VFs of a PF on the same NUMA node, because the lookup takes as long as reading
+// everything else about a VF.
+func (s sysfs) topologyOf(v *virtFn) topology {
 	node, _ := readTrimmed(s.path(v.addr, "numa_node"))
-	found := v.pf.seats[node]
-	if found.pcieRoot != "" { // else the VF that was asked may have gone meanwhile
+	found := v.pf.topologies[node]
+	if found.pcieRoot != "" { // an empty result may be from a VF that was removed during the lookup
 		return found
 	}
 	root := deviceattribute.WithFSFromRoot(s.root)
@@ -153,6 +155,6 @@ func (s sysfs) seatOf(v *virtFn) seat {
 	if attr, err := deviceattribute.GetPCIeRootAttributeByPCIBusID(v.addr, root); err == nil {
 		found.pcieRoot = *attr.Value.StringValue
 	}
-	v.pf.seats[node] = found
+	v.pf.topologies[node] = found
 	return found
 }

@@ -9,28 +9,29 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// pfSetting is one of the things that a PF has on record for a VF and that are set by a request of their own.
+// pfSetting is a part of a VF table entry that has its own netlink request.
 type pfSetting struct {
-	// describe names it with its value, for people.
+	// describe formats the setting and its value for messages.
 	describe func(VFSettings) string
-	// same says whether it is as wanted. What is not set in want is.
+	// same reports whether the setting has the wanted value. A setting that want leaves unset always matches.
 	same func(now, want VFSettings) bool
-	// set makes it what want says, if that says anything.
+	// set applies the wanted value, if want has one.
 	set func(k kernel, pfIndex, vf int, now, want VFSettings) error
 }
 
-// macSetting is the hardware address that the PF gives to whoever starts the VF. Where none is wanted it is the interface's
-// own matter.
+// macSetting is the administrative MAC address, which the PF gives to the VF's driver. If none is wanted, the interface
+// chooses its own.
 var macSetting = pfSetting{
 	describe: func(s VFSettings) string { return "address " + cmp.Or(s.MAC, "none") },
 	same:     func(now, want VFSettings) bool { return want.MAC == "" || now.MAC == want.MAC },
 	set:      func(k kernel, pf, vf int, _, want VFSettings) error { return k.SetVFMAC(pf, vf, want.MAC) },
 }
 
-// pfSettings are all of them, the VLAN first: nothing else may let a frame out of it.
+// pfSettings lists all settings. The VLAN is first, so that no other setting can let a frame leave it.
 var pfSettings = []pfSetting{
 	{
 		describe: func(s VFSettings) string {
@@ -100,20 +101,21 @@ func sameRates(now, want VFSettings) bool {
 	return asWanted(now.Rights.MinTxRate, want.Rights.MinTxRate) && asWanted(now.Rights.MaxTxRate, want.Rights.MaxTxRate)
 }
 
-// rateStep is how far a PF may be from a rate that it is asked for, in Mbit/s, or a tenth of that rate if it is more: some count in
-// steps of the link's speed.
+// rateStep is the rounding error in Mbit/s that is accepted from a PF, or a tenth of the rate if that is larger. Some
+// PFs round to steps that depend on the link speed.
 const rateStep = 50
 
-// expected returns the settings that the PF has on record when it has taken the wanted ones for the device.
+// expected returns the entry that the VF table shows after want is applied, including rounded rates.
 func (d *Device) expected(want VFSettings) VFSettings {
 	if d.Rates != nil {
-		want.Rights.MinTxRate, want.Rights.MaxTxRate = inSteps(d.Rates.MinTx, want.Rights.MinTxRate), inSteps(d.Rates.MaxTx, want.Rights.MaxTxRate)
+		want.Rights.MinTxRate, want.Rights.MaxTxRate = roundedRate(d.Rates.MinTx, want.Rights.MinTxRate), roundedRate(d.Rates.MaxTx, want.Rights.MaxTxRate)
 	}
 	return want
 }
 
-// inSteps returns the rate that a PF has made of the wanted one, or that one itself where the other is nothing that steps explain.
-func inSteps(has int, want *int) *int {
+// roundedRate returns the PF's rate if rounding explains its difference from the wanted rate. Otherwise, it returns the
+// wanted rate.
+func roundedRate(has int, want *int) *int {
 	if want == nil || *want == 0 || has == 0 || max(has-*want, *want-has) > max(*want/10, rateStep) {
 		return want
 	}
@@ -140,7 +142,7 @@ func rate(mbits *int) string {
 	return fmt.Sprint(*mbits, " Mbit/s")
 }
 
-// differences returns what of the settings is not as wanted.
+// differences returns the settings that do not have the wanted value.
 func differences(now, want VFSettings) []pfSetting {
 	var differ []pfSetting
 	for _, s := range pfSettings {
@@ -151,7 +153,7 @@ func differences(now, want VFSettings) []pfSetting {
 	return differ
 }
 
-// change makes what differs as wanted. The PF's lock is held.
+// change applies one setting. The caller holds the PF's lock.
 func (m *Manager) change(ctx context.Context, vf *virtFn, s pfSetting, now, want VFSettings) error {
 	err := retryBusy(ctx, func() error { return s.set(m.kernel, vf.pf.ifIndex, vf.id, now, want) })
 	if err != nil {
@@ -160,8 +162,7 @@ func (m *Manager) change(ctx context.Context, vf *virtFn, s pfSetting, now, want
 	return nil
 }
 
-// changeAll makes all that differs as wanted, or nothing: what was changed before one change failed is changed back. The PF's
-// lock is held.
+// changeAll applies all settings that differ. If one fails, it undoes the others. The caller holds the PF's lock.
 func (m *Manager) changeAll(ctx context.Context, vf *virtFn, found, want VFSettings) error {
 	differ := differences(found, want)
 	for i, s := range differ {
@@ -169,10 +170,10 @@ func (m *Manager) changeAll(ctx context.Context, vf *virtFn, found, want VFSetti
 		if err == nil {
 			continue
 		}
-		for ; i >= 0; i-- { // the failed one too, of which nobody knows how far it went
+		for ; i >= 0; i-- { // including the failed change, which may have been partly applied
 			back := differ[i]
 			if undo := back.set(m.kernel, vf.pf.ifIndex, vf.id, want, found); undo != nil {
-				m.log.Error("Cannot restore a VF's setting after a failed change", "device", nameOf(vf.addr), "pf", vf.pf.ifName, "vf", vf.id,
+				m.log.Error("Cannot restore a VF's setting after a failed change", "device", device.PCIName(vf.addr), "pf", vf.pf.ifName, "vf", vf.id,
 					"setting", back.describe(found), "error", undo)
 			}
 		}
@@ -181,9 +182,9 @@ func (m *Manager) changeAll(ctx context.Context, vf *virtFn, found, want VFSetti
 	return nil
 }
 
-// touched returns what of the found rights a configuration changes, and an error where the PF does not tell of one: it could
-// not be put back.
-func touched(found, wanted types.VFRights) (types.VFRights, error) {
+// settingsToRestore returns the current values of the VF settings that wanted changes. It fails if the PF does not
+// report one of them, because that one could not be restored.
+func settingsToRestore(found, wanted types.VFRights) (types.VFRights, error) {
 	var was types.VFRights
 	var missing []string
 	if wanted.Trust != nil {

@@ -130,9 +130,9 @@ func TestRightsThatAPluginLeaves(t *testing.T) {
 	require.NoError(t, recorded.Free(t.Context(), cfg))
 	require.Equal(t, VFSettings{VLAN: 9, Rights: left.Rights}, node.kernel.vfs[pf][0])
 	node.kernel.vfs[pf][0] = left
-	noted, err := recorded.(*Device).RestoreNote(note)
+	updated, err := recorded.(*Device).RestoreNote(note)
 	require.NoError(t, err)
-	require.NoError(t, noted.Free(t.Context(), cfg))
+	require.NoError(t, updated.Free(t.Context(), cfg))
 	require.Equal(t, found, node.kernel.vfs[pf][0])
 }
 

@@ -98,15 +98,15 @@ func BenchmarkLabBinding(b *testing.B) {
 		pause.For(b.Context(), 3*rescan.QuietPeriod)
 		d = l.device(b, 0)
 	}
-	prepare := func(cfg types.DeviceConfig) (free func()) {
+	prepare := func(cfg types.DeviceConfig) (restorePFSettings func()) {
 		found, err := d.Remember(b.Context(), cfg)
 		require.NoError(b, err)
 		prepared, err := found.Setup(b.Context(), cfg)
 		require.NoError(b, err)
 		return func() {
-			home, err := prepared.(*Device).BindBack(b.Context())
+			restored, err := prepared.(*Device).BindBack(b.Context())
 			require.NoError(b, err)
-			require.NoError(b, home.Free(b.Context(), cfg))
+			require.NoError(b, restored.Free(b.Context(), cfg))
 			rest()
 		}
 	}
@@ -374,14 +374,14 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	await := func(why string, within time.Duration, reached func(shared, known bool) bool) {
 		t.Helper()
 		require.Eventually(t, func() bool {
-			l.sharing.mu.Lock()
-			defer l.sharing.mu.Unlock()
-			shared, known := l.sharing.shared[index]
+			l.stackedLinks.mu.Lock()
+			defer l.stackedLinks.mu.Unlock()
+			shared, known := l.stackedLinks.shared[index]
 			return reached(shared, known)
 		}, within, 10*time.Millisecond, why)
 	}
 	// A search that failed is repeated by the renewal. What an event has to bring about must not be left to that.
-	const byRenewal, byEvent = 2 * renewal, renewal / 2
+	const byRenewal, byEvent = 2 * searchTTL, searchTTL / 2
 	unshared := func(shared, known bool) bool { return known && !shared }
 	doubted := func(shared, known bool) bool { return !unshared(shared, known) }
 	refused := func(kind, why string) {
@@ -418,7 +418,7 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 		await("known ahead", byRenewal, unshared)
 		require.NoError(t, os.Remove(name))
 		require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
-		l.sharing.forget(index) // the event may still be on its way
+		l.stackedLinks.forget(index) // the event may still be on its way
 		await("the namespace is out of reach", byRenewal, unshared)
 	}
 	hide()

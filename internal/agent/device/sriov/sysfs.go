@@ -21,21 +21,21 @@ import (
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
-// ethernetClass starts the class of a PCI Ethernet controller (pci_ids.h: base class 02, subclass 00).
+// ethernetClass is the PCI class prefix of Ethernet controllers (pci_ids.h: base class 02, subclass 00).
 const ethernetClass = "0x0200"
 
-// representorPort is the phys_port_name of what stands for another function, such as a VF's representor. It hangs at the
-// PF's PCI device like the PF's own interface (Documentation/networking/switchdev.rst).
+// representorPort matches the phys_port_name of a representor. Representors belong to the PF's PCI device, like the
+// PF's own interface (Documentation/networking/switchdev.rst).
 var representorPort = regexp.MustCompile(`pf\d+((vf|sf)\d+)?$`)
 
 var (
 	// errGone is returned for a PCI device that is no longer there.
 	errGone = errors.New("the PCI device is gone")
-	// errNotVF is returned for a PCI device that is no virtual function.
+	// errNotVF is returned for a PCI device that is not a virtual function.
 	errNotVF = errors.New("the PCI device is no SR-IOV virtual function")
 )
 
-// sysfs reads what the kernel tells of PCI network devices, below a root that is /sys or where the host's is mounted.
+// sysfs reads PCI network devices from sysfs. root is /sys, or the mount point of the host's sysfs.
 type sysfs struct {
 	root string
 	// write writes an attribute.
@@ -55,15 +55,15 @@ type netdev struct {
 // physFn is a physical function.
 type physFn struct {
 	addr string
-	// ifName and ifIndex are those of its interface, empty and 0 when it has none in the host's namespace.
+	// ifName and ifIndex identify the PF's interface. They are zero if it has none in the host network namespace.
 	ifName  string
 	ifIndex int
-	// speed is its link's in Mbit/s, 0 if unknown.
+	// speed is the link speed in Mbit/s, or 0 if unknown.
 	speed int
-	// vfIDs has the index of every VF by its PCI address. It is nil until that is needed.
+	// vfIDs maps the PCI address of each VF to its index. It is filled on first use.
 	vfIDs map[string]int
-	// seats are those of its VFs that were asked for, by what their numa_node says.
-	seats map[string]seat
+	// topologies caches the topology of the PF's VFs, by the content of their numa_node file.
+	topologies map[string]topology
 }
 
 // virtFn is a virtual function.
@@ -79,7 +79,7 @@ type virtFn struct {
 	id     int
 }
 
-// pciAddrs lists all PCI devices. A machine without a PCI bus has none, but has buses.
+// pciAddrs lists all PCI devices. A missing PCI directory is not an error if sysfs has other buses.
 func (s sysfs) pciAddrs() ([]string, error) {
 	entries, err := os.ReadDir(filepath.Join(s.root, "bus/pci/devices"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -103,13 +103,12 @@ func (s sysfs) path(addr string, elem ...string) string {
 	return filepath.Join(append([]string{s.root, "bus/pci/devices", addr}, elem...)...)
 }
 
-// virtFn reads a virtual function. It takes physical functions from pfs and adds to it what it had to read, so that
-// one map serves a scan.
+// virtFn reads a virtual function. It caches physical functions in pfs, so that a scan reads each PF once.
 func (s sysfs) virtFn(addr string, pfs map[string]*physFn) (*virtFn, error) {
 	return s.virtFnLikely(addr, 0, pfs)
 }
 
-// virtFnOf reads a device's virtual function anew.
+// virtFnOf reads the current state of a device's virtual function.
 func (s sysfs) virtFnOf(d *Device) (*virtFn, error) {
 	return s.virtFnLikely(d.Addr, d.VFID, map[string]*physFn{})
 }
@@ -117,7 +116,7 @@ func (s sysfs) virtFnOf(d *Device) (*virtFn, error) {
 func (s sysfs) virtFnLikely(addr string, likelyID int, pfs map[string]*physFn) (*virtFn, error) {
 	v, err := s.readVirtFn(addr, likelyID, pfs)
 	if err != nil {
-		// What looks like a broken device may be one that went away while it was read.
+		// The error may only mean that the device was removed while it was read.
 		if _, statErr := os.Stat(s.path(addr)); errors.Is(statErr, fs.ErrNotExist) {
 			return nil, errGone
 		}
@@ -126,9 +125,9 @@ func (s sysfs) virtFnLikely(addr string, likelyID int, pfs map[string]*physFn) (
 	return v, nil
 }
 
-// unseen says why nothing can be told of a PCI device that sysfs does not show: sysfs, or the part of it that devices are in, is
-// not there, as in an agent that lacks a mount.
-func (s sysfs) unseen(addr string) error {
+// checkSysfsMounted is for a PCI device that seems to be gone. It returns an error if the real cause is that the agent
+// lacks a mount of sysfs or of its devices directory.
+func (s sysfs) checkSysfsMounted(addr string) error {
 	if _, err := os.Stat(s.path("")); err != nil {
 		return fmt.Errorf("look for the PCI device: %w", err)
 	}
@@ -174,7 +173,8 @@ func (s sysfs) readVirtFn(addr string, likelyID int, pfs map[string]*physFn) (*v
 	return v, nil
 }
 
-// vfID returns the index of a VF. Where it is the likely one, the links to the PF's other VFs, which may be hundreds, are not read.
+// vfID returns the index of a VF. It tries the likely index first, to avoid reading the symbolic links of up to
+// hundreds of other VFs.
 func (s sysfs) vfID(pf *physFn, addr string, likely int) (_ int, err error) {
 	if pf.vfIDs == nil {
 		if vf, _ := s.linkBase(pf.addr, "virtfn"+strconv.Itoa(likely)); vf == addr {
@@ -218,7 +218,7 @@ func (s sysfs) vfIDs(addr string) (map[string]int, error) {
 
 // physFn reads a physical function.
 func (s sysfs) physFn(addr string) (*physFn, error) {
-	pf := &physFn{addr: addr, seats: map[string]seat{}}
+	pf := &physFn{addr: addr, topologies: map[string]topology{}}
 	dev, err := s.netdev(addr)
 	if err != nil {
 		return nil, err
@@ -229,8 +229,8 @@ func (s sysfs) physFn(addr string) (*physFn, error) {
 	return pf, nil
 }
 
-// incarnation tells a PCI device from a later one at the same address: it is the number of the directory that the kernel
-// made for it. It stays the same with another driver, and wherever the device's interface is.
+// incarnation distinguishes a PCI device from a later one at the same address. It is the inode number of the device's
+// sysfs directory, which does not change with the driver or the interface's namespace.
 func (s sysfs) incarnation(addr string) (string, error) {
 	var st unix.Stat_t
 	if err := unix.Stat(s.path(addr), &st); err != nil {
@@ -239,11 +239,11 @@ func (s sysfs) incarnation(addr string) (string, error) {
 	return strconv.FormatUint(st.Ino, 10), nil
 }
 
-// netdevAttempts is how often an interface is looked for that is renamed while it is read.
+// netdevAttempts limits the retries when an interface is renamed while it is read.
 const netdevAttempts = 5
 
-// netdev reads the interface of a PCI device, nil if it has none in the host's namespace. Of several it is the one with the
-// lowest port number (dev_port).
+// netdev reads the interface of a PCI device, or returns nil if it has none in the host network namespace. If there are
+// several, it returns the one with the lowest dev_port.
 func (s sysfs) netdev(addr string) (*netdev, error) {
 	var err error
 	for range netdevAttempts {
@@ -258,7 +258,7 @@ func (s sysfs) netdev(addr string) (*netdev, error) {
 		if dev, err = s.readFirstPort(addr, names); err == nil {
 			return dev, nil
 		}
-		// It vanished under this name: renamed, moved or removed. Look again.
+		// The interface was just renamed, moved or deleted. Try again.
 		if !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -289,8 +289,8 @@ func (s sysfs) netdevNames(addr string) ([]string, error) {
 	return names, nil
 }
 
-// readFirstPort reads that of a PCI device's interfaces that is for its first port. Which one is meant must neither change
-// from one look to the next nor be guessed.
+// readFirstPort reads the interface with the lowest dev_port. It fails on a tie, because the choice must be the same
+// every time.
 func (s sysfs) readFirstPort(addr string, names []string) (*netdev, error) {
 	first, lowest := names[0], -1
 	for _, name := range names {
@@ -325,7 +325,8 @@ func (s sysfs) readNetdev(addr, name string) (*netdev, error) {
 	return dev, nil
 }
 
-// boundTo returns the PCI devices that are bound to a driver; none if that cannot be told, as of a driver that is not loaded.
+// boundTo returns the PCI devices that are bound to a driver. It returns nil if they cannot be read, for example
+// because the driver is not loaded.
 func (s sysfs) boundTo(driver string) map[string]bool {
 	entries, err := os.ReadDir(filepath.Join(s.root, "bus/pci/drivers", driver))
 	if err != nil {
@@ -338,7 +339,7 @@ func (s sysfs) boundTo(driver string) map[string]bool {
 	return addrs
 }
 
-// linkBase returns the last element that a symbolic link of a PCI device points to, empty if there is no such link.
+// linkBase returns the base name of the target of a PCI device's symbolic link, or "" if the link does not exist.
 func (s sysfs) linkBase(addr, name string) (string, error) {
 	target, err := os.Readlink(s.path(addr, name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -362,4 +363,13 @@ func readInt(path string) (int, error) {
 		return 0, fmt.Errorf("%s: %w", path, err)
 	}
 	return n, nil
+}
+
+// speed returns the link speed in Mbit/s, or 0 if it is unknown, for example without a carrier.
+func (s sysfs) speed(addr, ifName string) int {
+	mbit, err := readInt(s.path(addr, "net", ifName, "speed"))
+	if err != nil || mbit < 0 {
+		return 0
+	}
+	return mbit
 }

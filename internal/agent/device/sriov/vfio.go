@@ -18,14 +18,14 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// A container may open the node of an IOMMU group by its device number for as long as it runs, and a process keeps what it has open for longer.
-// What is here keeps both from reaching the VF of another claim.
+// A container can open a VFIO group by its device number for as long as it runs, and a process can keep an open group
+// for even longer. The code in this file stops both from reaching the VF of another claim.
 
-// minorsKey is locked in [Drivers.changes] from when a minor number is foreseen until the VF has it.
+// minorsKey is locked in [Drivers.changes] from the prediction of a minor number until the VF has that number.
 const minorsKey = "minors"
 
-// vfioMinor returns the minor number that the node of the VF's IOMMU group has, or would get now: the lowest that is free
-// (vfio_group_alloc in the kernel's drivers/vfio/group.c).
+// vfioMinor returns the minor number of the VF's VFIO group device file. If the file does not exist yet, it predicts
+// the lowest free number (vfio_group_alloc in the kernel's drivers/vfio/group.c).
 func (s sysfs) vfioMinor(addr string) (int, error) {
 	own, err := s.linkBase(addr, "iommu_group")
 	if err != nil {
@@ -41,7 +41,7 @@ func (s sysfs) vfioMinor(addr string) (int, error) {
 		text, _ := readTrimmed(filepath.Join(dir, group.Name(), "dev"))
 		var major, minor int
 		if _, err := fmt.Sscanf(text, "%d:%d", &major, &minor); err != nil {
-			continue // it is just going
+			continue // the group is being removed
 		}
 		if group.Name() == own {
 			return minor, nil
@@ -55,7 +55,7 @@ func (s sysfs) vfioMinor(addr string) (int, error) {
 	return minor, nil
 }
 
-// addMinors notes minor numbers that containers may have of the VF, and dropMinors that they have none.
+// addMinors records minor numbers through which the VF's containers have device access. dropMinors forgets them.
 func (d *Drivers) addMinors(addr string, minors []int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -73,7 +73,7 @@ func (d *Drivers) dropMinors(addr string) {
 	delete(d.minors, addr)
 }
 
-// withMinor returns the VFs of which containers may have the minor number.
+// withMinor returns the VFs whose containers may have access to the minor number.
 func (d *Drivers) withMinor(minor int) (addrs []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -85,7 +85,8 @@ func (d *Drivers) withMinor(minor int) (addrs []string) {
 	return addrs
 }
 
-// checkMinor refuses a VF that containers of another claim could open, as their own VF was made anew and has lost its number.
+// checkMinor refuses a VF that containers of another claim could open. That happens when their VF was recreated and its
+// minor number became free.
 func (m *Manager) checkMinor(addr string) error {
 	minor, err := m.sysfs.vfioMinor(addr)
 	if err != nil {
@@ -103,23 +104,24 @@ func (m *Manager) refuseMinor(addr string, minor int) error {
 	return nil
 }
 
-// noteMinor returns the device, which is on vfio-pci, with its minor number among those that it has had.
-func (m *Manager) noteMinor(d *Device) (*Device, error) {
+// withCurrentMinor returns the device, which is on vfio-pci, with its current minor number added to [Original.Minors].
+func (m *Manager) withCurrentMinor(d *Device) (*Device, error) {
 	minor, err := m.sysfs.vfioMinor(d.Addr)
 	if err != nil || slices.Contains(d.Original.Minors, minor) {
 		return d, err
 	}
-	if err := m.refuseMinor(d.Addr, minor); err != nil { // somebody else may have got the one that was foreseen
+	if err := m.refuseMinor(d.Addr, minor); err != nil { // another device may have taken the predicted number
 		return nil, err
 	}
-	noted, original := *d, *d.Original
-	original.Minors, noted.Original = append(slices.Clone(original.Minors), minor), &original
-	return &noted, nil
+	updated, original := *d, *d.Original
+	original.Minors, updated.Original = append(slices.Clone(original.Minors), minor), &original
+	return &updated, nil
 }
 
-// revoke takes a VF that stays on vfio-pci from whoever still has it open, by binding that driver anew: the kernel waits for them.
+// revoke takes a VF that stays on vfio-pci away from processes that still have it open. It rebinds the driver, which
+// makes the kernel wait until they close the device.
 func (m *Manager) revoke(ctx context.Context, d *Device) error {
-	m.drivers.away(d)
+	m.drivers.markRebound(d)
 	return m.drivers.changes.Do(ctx, d.Addr, func() error {
 		override, err := m.sysfs.bus().Override(d.Addr)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -130,9 +132,9 @@ func (m *Manager) revoke(ctx context.Context, d *Device) error {
 			return err
 		}
 		if d.Original.NoOverride && override == types.DriverVFIO {
-			override = "" // an agent was ended in what follows
+			override = "" // left over from an agent that crashed during the steps below
 		}
-		// Without driver_override vfio-pci takes no device.
+		// vfio-pci binds a device only if driver_override names it.
 		if err := m.sysfs.bus().SetOverride(d.Addr, types.DriverVFIO); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 )
 
@@ -34,7 +35,7 @@ func TestRevoke(t *testing.T) {
 			}
 			return node.writeSysfs(path, value)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), driverbind.ComebackTimeout)
+		ctx, cancel := context.WithTimeout(t.Context(), driverbind.InterfaceTimeout)
 		defer cancel()
 		require.ErrorContains(t, dev.Free(ctx, vfio(7)), "a process may have the device open")
 		require.Equal(t, 7, node.kernel.vfs[pf][0].VLAN)
@@ -51,7 +52,7 @@ func TestLostMinor(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, pf := rebindable(t, node)
 	devices, _ := node.scan(m)
-	other := devices[nameOf("0000:03:10.2")]
+	other := devices[device.PCIName("0000:03:10.2")]
 	dev, err := d.Setup(t.Context(), vfio(7))
 	require.NoError(t, err)
 	node.mkdir("devices/virtual/vfio/11")
@@ -73,7 +74,7 @@ func TestLostMinor(t *testing.T) {
 	dev, err = dev.(*Device).RestoreNote(record)
 	require.NoError(t, err)
 	require.Error(t, m.checkMinor(other.Addr))
-	require.NoError(t, node.giveBack(t.Context(), dev, vfio(7)))
+	require.NoError(t, node.release(t.Context(), dev, vfio(7)))
 	require.NoError(t, m.checkMinor(other.Addr))
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
@@ -191,7 +192,7 @@ func TestScan(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, s.Devices, 1, "a NIC with the node's own addresses or links can have more")
 	require.Equal(t, "macvlan-nic0", s.Devices[0].IfName())
-	require.Equal(t, 2, s.Devices[0].(types.Shared).Shares())
+	require.Equal(t, 2, s.Devices[0].(*parent).Shares())
 	problems := map[string]string{}
 	for _, p := range s.Problems {
 		problems[p.Field] = p.Message
@@ -331,9 +332,9 @@ func TestParentInVLAN(t *testing.T) {
 	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Name: "nic0.6", ParentIndex: lower.Attrs().Index, MasterIndex: bridge.Index}, VlanId: 6}))
 	nics, err := h.k.nics()
 	require.NoError(t, err)
-	require.Empty(t, nics["nic0"].unfit)
-	require.Contains(t, nics["nic0.5"].unfit, "is in a VLAN already")
-	require.Contains(t, nics["br0"].unfit, "is in a VLAN already")
+	require.Empty(t, nics["nic0"].unsuitable)
+	require.Contains(t, nics["nic0.5"].unsuitable, "is in a VLAN already")
+	require.Contains(t, nics["br0"].unsuitable, "is in a VLAN already")
 }
 
 // The agent itself would tell the node's neighbours that the pod has the address.

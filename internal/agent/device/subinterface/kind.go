@@ -1,33 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package subinterface has NICs of the node that several pods share, each by a link of its own: macvlan and ipvlan.
+// Package subinterface manages macvlan and ipvlan subinterfaces, through which several pods share one NIC of the node.
 //
-// The NIC, the links' parent, stays on the host with whatever the node has on it, and is not changed. For each claim a link is made on it
-// at Setup, which moves into the pod and ends with the pod's network namespace, as a dummy does. For a claim in a VLAN the parent gets a
-// VLAN link on the host, which goes with the last link on it.
+// The NIC, called the parent, stays on the host unchanged. Prepare creates a subinterface on it for each claim. The
+// subinterface moves into the pod and is destroyed with the pod's network namespace. For a claim in a VLAN, the parent
+// also gets a VLAN interface on the host, which is deleted with its last subinterface.
 //
-// Links that were made here are known by their alias, networkdriver:<device>, so that others are neither given to a pod nor removed.
+// The package recognizes its interfaces by their alias, networkdriver:<device>, so it never attaches or deletes others.
 package subinterface
 
 import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Parent is a NIC of the node that is configured to be shared.
+// Parent is the configuration of one macvlan or ipvlan parent.
 type Parent struct {
 	// IfName is its interface name.
 	IfName string
-	// Mode is the links' mode, as the API names it.
+	// Mode is the macvlan or ipvlan mode, as the API names it.
 	Mode string
-	// Links is how many there may be at once.
+	// Links is the maximum number of subinterfaces.
 	Links int
 }
 
-// Macvlan returns what the driver knows of macvlan links.
-func Macvlan() types.Kind {
+// Macvlan returns the kind for macvlan subinterfaces.
+func Macvlan() device.Kind {
 	return kind(types.DeviceManagerTypeMacvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.Macvlan == nil || !all.Macvlan.Enabled {
 			return nil
@@ -40,8 +41,8 @@ func Macvlan() types.Kind {
 	})
 }
 
-// IPvlan returns what the driver knows of ipvlan links.
-func IPvlan() types.Kind {
+// IPvlan returns the kind for ipvlan subinterfaces.
+func IPvlan() device.Kind {
 	return kind(types.DeviceManagerTypeIPvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.IPvlan == nil || !all.IPvlan.Enabled {
 			return nil
@@ -54,10 +55,10 @@ func IPvlan() types.Kind {
 	})
 }
 
-func kind(manager types.DeviceManagerType, parentsOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent) types.Kind {
-	return types.NewKind(manager, parentsOf, func(node types.Node) func(*[]Parent) types.DeviceManager {
+func kind(manager types.DeviceManagerType, parentsOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent) device.Kind {
+	return device.NewKind(manager, parentsOf, func(node types.Node) func(*[]Parent) device.Manager {
 		k := kernel{log: node.Logger, node: &node, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls, vlans: &keylock.Locks[string]{}}
-		return func(parents *[]Parent) types.DeviceManager {
+		return func(parents *[]Parent) device.Manager {
 			m := &Manager{log: node.Logger, kernel: k, kind: manager}
 			if parents != nil {
 				m.parents = *parents

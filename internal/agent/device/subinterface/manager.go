@@ -7,41 +7,33 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"reflect"
 	"strings"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Manager implements [types.DeviceManager] for one kind of links.
+// Manager implements [device.Manager] for either macvlan or ipvlan.
 type Manager struct {
+	device.ManagerDefaults
 	log     *slog.Logger
 	kernel  kernel
 	kind    types.DeviceManagerType
 	parents []Parent
 }
 
-var _ types.DeviceManager = (*Manager)(nil)
+var _ device.Manager = (*Manager)(nil)
 
-// Type implements [types.DeviceManager].
+// Type implements [device.Manager].
 func (m *Manager) Type() types.DeviceManagerType { return m.kind }
 
-// Run implements [types.DeviceManager].
+// Run implements [device.Manager].
 func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
-	var last *types.Snapshot
-	return rescan.Run(ctx, m.log, m.watch, func() error {
-		switch snapshot, err := m.scan(); {
-		case err != nil && last == nil:
-			return fmt.Errorf("look for the parents of %s links: %w", m.kind, err)
-		case err != nil:
-			m.log.Warn("Parents of links could not be looked for, the last inventory stays", "deviceManager", m.kind, "error", err)
-		case last == nil || !reflect.DeepEqual(snapshot, *last):
-			publish(snapshot)
-			last = &snapshot
-		}
-		return nil
-	})
+	return rescan.Loop[types.Snapshot]{
+		Logger: m.log, What: m.kind.String() + " parents", Watch: m.watch,
+		Scan: func(*types.Snapshot) (types.Snapshot, error) { return m.scan() },
+	}.Run(ctx, publish)
 }
 
 func (m *Manager) watch(ctx context.Context, notify func()) error {
@@ -55,7 +47,8 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 	})
 }
 
-// scan finds the parents. One that is away, down or without a carrier is left out with a cause: what was seen of it last stays then.
+// scan finds the parents. A parent that is missing, down or without a carrier is skipped with a cause, so that the
+// inventory keeps its last known state.
 func (m *Manager) scan() (types.Snapshot, error) {
 	var s types.Snapshot
 	nics, err := m.kernel.nics()
@@ -75,9 +68,9 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			problem("is no interface of the node")
 			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Cause: types.CauseLinkMissing, Of: types.OfPF,
 				Reason: fmt.Sprintf("its parent %s is not there", p.IfName)})
-		case found.unfit != "":
-			problem("%s, so that it cannot have %s links", found.unfit, m.kind)
-			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Reason: fmt.Sprintf("its parent %s %s", p.IfName, found.unfit)})
+		case found.unsuitable != "":
+			problem("%s, so that it cannot have %s links", found.unsuitable, m.kind)
+			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Reason: fmt.Sprintf("its parent %s %s", p.IfName, found.unsuitable)})
 		case !found.up:
 			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Cause: types.CausePFDown, Of: types.OfPF,
 				Reason: fmt.Sprintf("its parent %s is down: ip link set %s up", p.IfName, p.IfName)})
@@ -85,14 +78,17 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Cause: types.CauseNoCarrier, Of: types.OfPF,
 				Reason: fmt.Sprintf("its parent %s has no carrier: look at the cable and the switch", p.IfName)})
 		default:
-			s.Devices = append(s.Devices, &parent{kernel: m.kernel, Parent: p, manager: m.kind, mtu: found.mtu, ports: found.ports})
+			s.Devices = append(s.Devices, device.Row(&parent{
+				kernel: m.kernel, Parent: p, manager: m.kind, mtu: found.mtu, ports: found.ports,
+			}))
 		}
 	}
 	return s, nil
 }
 
-// nameOf is the name of the device that the NIC is as a parent. Names of interfaces may have what names of devices may not.
-// None ends in a dash and a number, as those of shares do ([types.NumberedShareName]): bond0.7 is not link 7 of bond0.
+// nameOf returns the device name of a parent. It replaces the characters that are valid in interface names but not in
+// device names. The result never ends in a dash and a number, as the names of shares do ([types.NumberedShareName]):
+// bond0.7 must not look like share 7 of bond0.
 func nameOf(kind types.DeviceManagerType, ifName string) string {
 	name := kind.String() + "-" + strings.Trim(strings.Map(func(r rune) rune {
 		switch {
@@ -110,30 +106,7 @@ func nameOf(kind types.DeviceManagerType, ifName string) string {
 	return name
 }
 
-// DevicesOn returns the names that a NIC has as a parent of links.
+// DevicesOn returns the device names that a NIC has as a macvlan parent and as an ipvlan parent.
 func DevicesOn(ifName string) []string {
 	return []string{nameOf(types.DeviceManagerTypeMacvlan, ifName), nameOf(types.DeviceManagerTypeIPvlan, ifName)}
-}
-
-// RestoreDevice implements [types.DeviceManager].
-func (m *Manager) RestoreDevice(data []byte) (types.Device, error) {
-	l, err := m.decode(data)
-	if err != nil {
-		return nil, err
-	}
-	if err := l.checkMade(); err != nil {
-		return nil, err
-	}
-	return l, nil
-}
-
-var _ types.Unfinished = (*Manager)(nil)
-
-// RestoreUnfinished implements [types.Unfinished]: a link is found by its name, and has nothing to go back to.
-func (m *Manager) RestoreUnfinished(data []byte) (types.Device, error) {
-	l, err := m.decode(data)
-	if err != nil {
-		return nil, err
-	}
-	return l, nil
 }

@@ -18,16 +18,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// Which links are on a VLAN link cannot be seen from the host, since they are in pods. So the VLAN link itself has a mark for each of
-// them, an alternative name: whoever takes the last one off removes it. The marks are there for as long as the link is, whatever becomes
-// of the agent.
+// The host cannot see which subinterfaces use a VLAN interface, because they are in pods. The VLAN interface therefore
+// has a mark for each subinterface, in the form of an alternative name, and is deleted with its last mark. The marks
+// live in the kernel, so they survive restarts of the agent.
 
-// markPrefix begins the alternative names of a VLAN link that stand for the links on it.
+// markPrefix starts the alternative names that mark the users of a VLAN interface.
 const markPrefix = "ndv"
 
 func markOf(device string) string { return markPrefix + hash(device) }
 
-// vlanName is the name of the VLAN link, as everybody calls it where that is not too long.
+// vlanName returns the conventional name of the VLAN interface, parent.vlan, or a hash if that name is too long.
 func vlanName(parent string, vlan int) string {
 	name := fmt.Sprintf("%s.%d", parent, vlan)
 	if len(name) >= unix.IFNAMSIZ {
@@ -36,12 +36,12 @@ func vlanName(parent string, vlan int) string {
 	return name
 }
 
-// isOurVLAN says whether the VLAN link was made here.
+// isOurVLAN reports whether this package created the VLAN interface.
 func isOurVLAN(l netlink.Link) bool {
 	return strings.HasPrefix(l.Attrs().Alias, aliasOf("vlan-")) || l.Attrs().Alias == "" && l.Attrs().Group == unfinishedGroup
 }
 
-// vlanOf returns the parent's link in the VLAN, nil if it has none in the namespace.
+// vlanOf returns the parent's interface for the VLAN, or nil if the namespace has none.
 func vlanOf(h *rtlink.Conn, parent, vlan int) (netlink.Link, error) {
 	links, err := h.List()
 	if err != nil {
@@ -55,14 +55,15 @@ func vlanOf(h *rtlink.Conn, parent, vlan int) (netlink.Link, error) {
 	return nil, nil
 }
 
-// isVLAN says whether the link is the parent's in the VLAN. One of 802.1ad with the same number is in another network.
+// isVLAN reports whether l is the parent's interface for the VLAN. An 802.1ad interface with the same ID belongs to
+// another network.
 func isVLAN(l netlink.Link, parent, vlan int) bool {
 	v, ok := l.(*netlink.Vlan)
 	return ok && v.ParentIndex == parent && v.NetNsID < 0 && v.VlanId == vlan && v.VlanProtocol != netlink.VLAN_PROTOCOL_8021AD
 }
 
-// joinVLAN returns the parent's link in the VLAN, with a mark for the device if it is ours. It makes one if there is none. The host is not
-// in the VLAN by it: see quiet.
+// joinVLAN returns the parent's interface for the VLAN, and creates it if necessary. If the interface is ours, joinVLAN
+// adds the device's mark and isolates the host from the VLAN.
 func (k kernel) joinVLAN(h *rtlink.Conn, parent netlink.Link, vlan int, device string) (netlink.Link, error) {
 	l, err := vlanOf(h, parent.Attrs().Index, vlan)
 	if err != nil || l != nil && !isOurVLAN(l) {
@@ -79,7 +80,7 @@ func (k kernel) joinVLAN(h *rtlink.Conn, parent netlink.Link, vlan int, device s
 		}
 	}
 	attrs := l.Attrs()
-	if err := k.quiet(attrs.Name); err != nil {
+	if err := k.isolateHost(attrs.Name); err != nil {
 		return nil, err
 	}
 	const flags = unix.IFF_UP | unix.IFF_NOARP
@@ -96,9 +97,9 @@ func (k kernel) joinVLAN(h *rtlink.Conn, parent netlink.Link, vlan int, device s
 	return l, nil
 }
 
-// quiet keeps the host out of the VLAN of a link: it has no IPv6 there, and takes no IPv4 packet from it, neither for itself, since no
-// source is reached by the link, nor to route it into another network. The link does not answer ARP either.
-func (k kernel) quiet(vlanLink string) error {
+// isolateHost keeps the host out of the VLAN. It disables IPv6 and forwarding, and sets a strict reverse path filter,
+// which drops every IPv4 packet because no route uses the interface. The caller also disables ARP.
+func (k kernel) isolateHost(vlanLink string) error {
 	for _, s := range []struct{ family, name, value string }{
 		{"ipv6", "disable_ipv6", "1"}, {"ipv4", "rp_filter", "1"}, {"ipv4", "forwarding", "0"},
 	} {
@@ -110,14 +111,15 @@ func (k kernel) quiet(vlanLink string) error {
 	return nil
 }
 
-// leaveVLAN takes the device's mark off the VLAN link, and removes that with the last one. One that was made elsewhere stays.
+// leaveVLAN removes the device's mark from the VLAN interface, and deletes the interface with the last mark. It leaves
+// interfaces that others created.
 func (k kernel) leaveVLAN(h *rtlink.Conn, l *link, vlan int) error {
 	mark := markOf(l.name)
 	v, err := h.ByName(mark)
-	if err == nil && v == nil && l.on != nil {
-		// The agent may have ended before it was marked.
+	if err == nil && v == nil && l.placement != nil {
+		// The agent may have crashed before it added the mark.
 		var parent netlink.Link
-		if parent, err = h.ByName(l.on.Parent); err == nil && parent != nil {
+		if parent, err = h.ByName(l.placement.Parent); err == nil && parent != nil {
 			v, err = vlanOf(h, parent.Attrs().Index, vlan)
 		}
 	}

@@ -13,19 +13,20 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// Assignment has the devices of each pool that has any, sorted by name.
+// Assignment maps each non-empty pool to its devices, sorted by name.
 type Assignment map[string][]*tables.DRADevice
 
-// PFs returns the interface names of the physical functions that each pool's devices come from, sorted. A pool whose devices have none
-// is not there.
+// PFs returns the sorted names of the host interfaces, such as PFs, that carry each pool's traffic. It omits pools
+// without any.
 func (a Assignment) PFs() map[string][]string {
 	pfs := map[string][]string{}
 	for pool, devices := range a {
 		for _, d := range devices {
-			for _, name := range portsOf(d) {
+			for _, name := range device.InfoOf(d.Dev).Uplinks() {
 				if name != "" && !slices.Contains(pfs[pool], name) {
 					pfs[pool] = append(pfs[pool], name)
 				}
@@ -36,51 +37,40 @@ func (a Assignment) PFs() map[string][]string {
 	return pfs
 }
 
-// portsOf returns the interfaces of the node that a device's frames go by, and those of other devices too.
-func portsOf(d *tables.DRADevice) []string {
-	switch dev := d.Dev.(type) {
-	case interface{ Ports() []string }:
-		return dev.Ports()
-	case interface{ PF() (name string, vf int) }:
-		name, _ := dev.PF()
-		return []string{name}
-	}
-	return nil
-}
-
-// Conflict is a device that more than one pool lays claim to.
+// Conflict is a device that belongs to more than one pool.
 type Conflict struct {
 	// Device is the device's name.
 	Device string
 	// Pools are the names of the pools in alphabetical order.
 	Pools []string
-	// Pool is the one that the device is advertised in. It is empty when Prepared.
+	// Pool is the pool in which the device is published. It is empty if Prepared is true.
 	Pool string
-	// Prepared is true when the allocations disagree: the device was prepared in all of Pools, and is not advertised.
-	// Otherwise the pools' filters overlap.
+	// Prepared is true if the device was prepared from each of Pools; it is then not published. Otherwise, the filters
+	// of the pools overlap.
 	Prepared bool
 }
 
-// Key identifies the situation, so that it can be told from a new one.
+// Key identifies the conflict, so that callers can report each one once.
 func (c Conflict) Key() string {
 	return fmt.Sprintf("%s %t %s %s", c.Device, c.Prepared, c.Pool, strings.Join(c.Pools, ","))
 }
 
-// Of is the pool that [Assign] assigns the device to, given the allocations of this device; empty for none.
-func Of(device *tables.DRADevice, allocations iter.Seq[*tables.DRAAllocation],
+// Of returns the pool that [Assign] chooses for the device, given its prepared-device rows, or "" for none.
+func Of(d *tables.DRADevice, allocations iter.Seq[*tables.DRAAllocation],
 	configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) string {
-	assignment, _ := Assign(slices.Values([]*tables.DRADevice{device}), allocations, configs)
+	assignment, _ := Assign(slices.Values([]*tables.DRADevice{d}), allocations, configs)
 	for pool := range assignment {
 		return pool
 	}
 	return ""
 }
 
-// Assign assigns each device to at most one pool. A prepared device stays in the pool it was allotted from, whatever
-// the configuration says meanwhile; it is in none if its allocations name more than one. Any other device goes to the
-// alphabetically first pool whose filter it passes. A pool without a filter takes nothing, an empty filter everything.
+// Assign assigns each device to at most one pool. A prepared device stays in the pool that it was allocated from, even
+// if the configuration has changed; it is in no pool if it was prepared from several. Any other device goes to the
+// alphabetically first pool whose filter selects it. A pool without a filter selects nothing, and an empty filter
+// selects everything.
 //
-// Conflicts come in the order of the devices.
+// The conflicts are sorted by device name.
 func Assign(devices iter.Seq[*tables.DRADevice], allocations iter.Seq[*tables.DRAAllocation],
 	configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) (Assignment, []Conflict) {
 	configs = slices.SortedStableFunc(slices.Values(configs), func(a, b v2alpha1.CiliumNetworkDriverDevicePoolConfig) int {
@@ -103,8 +93,9 @@ func Assign(devices iter.Seq[*tables.DRADevice], allocations iter.Seq[*tables.DR
 			continue
 		}
 		matching = matching[:0]
+		info := device.InfoOf(d.Dev)
 		for _, c := range configs {
-			if c.Filter != nil && d.Dev.Match(c.Filter) && !slices.Contains(matching, c.PoolName) {
+			if c.Filter != nil && info.Match(c.Filter) && !slices.Contains(matching, c.PoolName) {
 				matching = append(matching, c.PoolName)
 			}
 		}

@@ -9,21 +9,22 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Describe returns the attributes by which a slice describes the device, as one of the pool.
+// Describe returns the attributes that the device has in a ResourceSlice of the pool.
 func Describe(pool string, own Attributes, d *tables.DRADevice) map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
 	attrs, _ := attributes(pool, own, d)
 	return attrs
 }
 
-// attributes returns the device's attributes as far as the API takes them, and the pool's own. The names of the former, and
-// how many there are, are the device managers'; their strings come from the node, where an interface may have any bytes for a
-// name. The schema of the node config checks the pool's.
+// attributes returns the pool's attributes and the device's valid ones. Only the device's string values need a check:
+// they come from the node, where an interface name can contain arbitrary bytes. The device managers fix the names and
+// the count, and the NodeConfig schema validates the pool's attributes.
 func attributes(pool string, own Attributes, d *tables.DRADevice) (map[resourceapi.QualifiedName]resourceapi.DeviceAttribute, []Omission) {
-	given := d.Dev.Attrs()
+	given := device.InfoOf(d.Dev).Attributes()
 	attrs := make(map[resourceapi.QualifiedName]resourceapi.DeviceAttribute, len(given)+len(own)+3)
 	var omissions []Omission
 	for name, value := range own {
@@ -45,7 +46,7 @@ func attributes(pool string, own Attributes, d *tables.DRADevice) (map[resourcea
 	return attrs, omissions
 }
 
-// checkAttribute returns why an attribute is not published, or nothing.
+// checkAttribute returns why an attribute cannot be published, or "".
 func checkAttribute(a resourceapi.DeviceAttribute) string {
 	switch s := a.StringValue; {
 	case s == nil:

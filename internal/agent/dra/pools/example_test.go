@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory/inventorytest"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"

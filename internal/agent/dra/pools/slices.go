@@ -16,6 +16,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -26,18 +27,18 @@ const (
 	AttributePool resourceapi.QualifiedName = "pool"
 	// AttributeDeviceManager is the device manager's name.
 	AttributeDeviceManager resourceapi.QualifiedName = "deviceManager"
-	// AttributeMultusResourceName is the pool's name once more, for devices that Multus can hand on: it compares it with the
-	// annotation k8s.v1.cni.cncf.io/resourceName of a NetworkAttachmentDefinition.
+	// AttributeMultusResourceName repeats the pool's name on devices that Multus can pass to a CNI plugin. Multus
+	// compares it with the k8s.v1.cni.cncf.io/resourceName annotation of a NetworkAttachmentDefinition.
 	AttributeMultusResourceName resourceapi.QualifiedName = "k8s.cni.cncf.io/resourceName"
 )
 
-// CapacityLinks is what claims take one of that share a device.
+// CapacityLinks is the capacity of a shared device. Each claim consumes one unit.
 const CapacityLinks resourceapi.QualifiedName = "links"
 
-// maxSliceDevices is how many devices a slice may have where one of them has a taint.
+// maxSliceDevices is the maximum number of devices in a slice that has a taint.
 const maxSliceDevices = resourceapi.ResourceSliceMaxDevicesWithAdvancedFeatures
 
-// Attributes are what the administrator gives the devices of a pool.
+// Attributes are the attributes that the administrator configures for the devices of a pool.
 type Attributes = map[string]v2alpha1.PoolAttribute
 
 // AttributesOf returns the attributes of each pool that has any.
@@ -60,11 +61,11 @@ func FaultEffectsOf(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) map[
 	return effects
 }
 
-// Name is the name of a node's pool in ResourceSlices. The scheduler tells devices apart by driver, pool and device,
-// and identical servers have devices of identical names: the node makes the three unique in the cluster.
+// Name returns the name of a node's pool in ResourceSlices. The scheduler identifies a device by driver, pool and name.
+// Identical servers have identical device names, so the pool name includes the node.
 func Name(node, pool string) string { return node + "/" + pool }
 
-// Configured is the reverse of [Name]: the configured pool's name. ok is false for a pool that is not the node's.
+// Configured is the inverse of [Name] and returns the configured pool name. ok is false for a pool of another node.
 func Configured(node, published string) (pool string, ok bool) {
 	pool, ok = strings.CutPrefix(published, node+"/")
 	return pool, ok && pool != "" && !strings.Contains(pool, "/")
@@ -74,21 +75,22 @@ func Configured(node, published string) (pool string, ok bool) {
 type Omission struct {
 	// Pool is the configured pool's name.
 	Pool string
-	// Device and Attribute are their names; both are empty when it is the whole pool.
+	// Device and Attribute name what is omitted. Both are empty if the whole pool is omitted.
 	Device    string
 	Attribute resourceapi.QualifiedName
-	// Reason says what about it breaks the rules.
+	// Reason explains which rule of the API is violated.
 	Reason string
 }
 
-// Describer describes pools for the ResourceSlice API. It remembers the description of each inventory row, since rows
-// are immutable and most of thousands are the same in the next publication. It is not for concurrent use.
+// Describer builds the ResourceSlices for pools. It caches the description of each inventory row, because rows are
+// immutable and few of them change between publications. It is not safe for concurrent use.
 type Describer struct {
-	// Shares says that the API server knows of devices that several claims share. Each share is a device of its own where it does not.
+	// Shares is true if the API server supports devices with multiple allocations. Otherwise, each share is published
+	// as a separate device.
 	Shares bool
 
 	node string
-	// known has the descriptions that the last call made or used.
+	// known caches the descriptions from the last call.
 	known map[*tables.DRADevice]description
 }
 
@@ -104,12 +106,11 @@ type description struct {
 // NewDescriber returns a describer for the driver's pools on the node.
 func NewDescriber(node string) *Describer { return &Describer{node: node} }
 
-// Slices describes the assigned devices, with the attributes that their pools give them and the taints that they have in their pools, none for
-// a nil function. Each pool is split into slices of at most 64 devices, in the order of their names, so that a change of one device changes
-// one slice. A pool without devices is not in the assignment and so has no slice. The result shares memory with later ones and must not
-// be changed.
+// Slices describes the assigned devices with their pools' attributes and their taints. taints may be nil. Each pool is
+// split into slices of at most 64 devices in name order, so that a change of one device changes one slice. An empty
+// pool has no slice. The result shares memory with later results and must not be modified.
 //
-// The API server refuses a slice as a whole for a single bad attribute. What would be refused is left out and reported.
+// The API server refuses a whole slice for one invalid attribute, so Slices omits and reports anything invalid.
 func (d *Describer) Slices(assignment Assignment, own map[string]Attributes, taints func(pool, device string) []resourceapi.DeviceTaint) (resourceslice.DriverResources, []Omission) {
 	resources := resourceslice.DriverResources{Pools: make(map[string]resourceslice.Pool, len(assignment))}
 	known := make(map[*tables.DRADevice]description, len(d.known))
@@ -129,8 +130,8 @@ func (d *Describer) Slices(assignment Assignment, own map[string]Attributes, tai
 			if !ok || described.pool != pool || !maps.Equal(described.own, own[pool]) || !slices.Equal(described.taints, tainted) ||
 				described.shares != d.Shares {
 				attrs, omitted := attributes(pool, own[pool], row)
-				device := resourceapi.Device{Name: row.Name, Attributes: attrs, Taints: slices.Clone(tainted)}
-				described = description{pool, own[pool], tainted, d.Shares, d.offered(row, device), omitted}
+				entry := resourceapi.Device{Name: row.Name, Attributes: attrs, Taints: slices.Clone(tainted)}
+				described = description{pool, own[pool], tainted, d.Shares, d.published(row, entry), omitted}
 			}
 			known[row] = described
 			devices = append(devices, described.devices...)
@@ -149,31 +150,32 @@ func (d *Describer) Slices(assignment Assignment, own map[string]Attributes, tai
 	return resources, omissions
 }
 
-// offered is what a slice has of a device: one that claims share has a capacity, of which each takes one.
-func (d *Describer) offered(row *tables.DRADevice, device resourceapi.Device) []resourceapi.Device {
-	shared, ok := row.Dev.(types.Shared)
+// published returns the slice entries for a device. A shared device is either one entry with a capacity, or one entry
+// for each share.
+func (d *Describer) published(row *tables.DRADevice, entry resourceapi.Device) []resourceapi.Device {
+	info := device.InfoOf(row.Dev)
 	switch {
-	case !ok:
-		return []resourceapi.Device{device}
+	case !info.IsShared():
+		return []resourceapi.Device{entry}
 	case d.Shares:
 		one := *resource.NewQuantity(1, resource.DecimalSI)
-		device.AllowMultipleAllocations = new(true)
-		device.Capacity = map[resourceapi.QualifiedName]resourceapi.DeviceCapacity{CapacityLinks: {
-			Value:         *resource.NewQuantity(int64(shared.Shares()), resource.DecimalSI),
+		entry.AllowMultipleAllocations = new(true)
+		entry.Capacity = map[resourceapi.QualifiedName]resourceapi.DeviceCapacity{CapacityLinks: {
+			Value:         *resource.NewQuantity(int64(info.Shares), resource.DecimalSI),
 			RequestPolicy: &resourceapi.CapacityRequestPolicy{Default: &one, ValidValues: []resource.Quantity{one}},
 		}}
-		return []resourceapi.Device{device}
+		return []resourceapi.Device{entry}
 	}
-	devices := make([]resourceapi.Device, shared.Shares())
+	devices := make([]resourceapi.Device, info.Shares)
 	for i := range devices {
-		devices[i] = device
+		devices[i] = entry
 		devices[i].Name = types.NumberedShareName(row.Name, i)
 	}
 	return devices
 }
 
-// checkPool returns why a pool cannot be published. The name of a prepared device's pool comes from a claim and did
-// not go through the schema of the node config.
+// checkPool returns why a pool cannot be published, or "". The pool name of a prepared device comes from a claim, so
+// the NodeConfig schema has not validated it.
 func checkPool(node, pool string) string {
 	switch {
 	case len(validation.IsDNS1123Subdomain(pool)) > 0:

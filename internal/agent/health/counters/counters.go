@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package counters tells Prometheus what goes through the devices that pods have. It asks the kernel when it is asked itself, and not
-// before: the counters of a link in a pod, wherever that is, without entering the pod's network namespace; and for a VF that a
-// program drives, which has no link, its PF.
+// Package counters exports the traffic counters of prepared devices to Prometheus. It queries the kernel only during a
+// scrape. It reads the counters of an interface in a pod without entering the pod's network namespace. For a VF with a
+// userspace driver, which has no interface, it asks the PF.
 package counters
 
 import (
@@ -17,45 +17,41 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/util/logonce"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 const (
-	// freshness is how long what was read is good for.
-	freshness = 5 * time.Second
-	// patience is how long a scrape waits for a NIC whose firmware is slow; then it gets what was read last.
-	patience = 2 * time.Second
+	// cacheTTL is how long counters are reused for later scrapes.
+	cacheTTL = 5 * time.Second
+	// scrapeTimeout is how long a scrape waits for a NIC with slow firmware. After that, it gets the previous counters.
+	scrapeTimeout = 2 * time.Second
 )
 
 // Kernel reads counters.
 type Kernel interface {
-	// Link returns the counters of the interface with the index in the network namespace at the path, and the bus address of the device
-	// that it belongs to, empty for none. There may be no such interface.
+	// Link returns the counters of an interface in a network namespace, and the bus address of the interface's device
+	// if it has one. found is false if the interface does not exist.
 	Link(netns string, index int) (counters rtlink.Counters, parent string, found bool, err error)
-	// VFs returns what the PF of the name tells of its VFs, by their index.
+	// VFs returns the counters that the named PF reports for its VFs, by VF index.
 	VFs(pf string) (map[int]rtlink.Counters, error)
 	Close()
 }
 
-// VF is a device that is a virtual function.
-type VF interface {
-	// PF returns the interface name of the VF's physical function, and the VF's index there.
-	PF() (name string, vf int)
-}
-
-// Params are what a [Collector] works with.
+// Params holds the dependencies of a [Collector].
 type Params struct {
 	Logger *slog.Logger
 	DB     *statedb.DB
 	// Allocations are the devices in use.
 	Allocations statedb.Table[*tables.DRAAllocation]
-	// Open opens the kernel for one reading.
+	// Open connects to the kernel for one round of reading.
 	Open func() (Kernel, error)
-	// Silent is told which PFs tell no counters of VFs that programs drive, sorted, when they are others than before.
+	// Silent receives the sorted names of the PFs that report no counters for VFs with userspace drivers, whenever that
+	// list changes.
 	Silent func(pfs []string)
-	// Now is the time.
+	// Now returns the current time.
 	Now func() time.Time
 }
 
@@ -63,18 +59,19 @@ type Params struct {
 type Collector struct {
 	Params
 	last atomic.Pointer[[]prometheus.Metric]
-	// turn is held by who reads, and guards the fields below.
+	// turn is a lock that the reading goroutine holds. It guards the fields below.
 	turn chan struct{}
 	read time.Time
-	// heard are the PFs that have told of traffic once, and so do when there is none.
-	heard  map[string]bool
-	silent []string
-	failed logonce.Problems[string]
+	// reportsTraffic marks the PFs that have reported a nonzero counter. For those PFs, zero means no traffic rather
+	// than no support.
+	reportsTraffic map[string]bool
+	silent         []string
+	failed         logonce.Problems[string]
 }
 
 // New returns a collector.
 func New(p Params) *Collector {
-	return &Collector{Params: p, turn: make(chan struct{}, 1), heard: map[string]bool{}}
+	return &Collector{Params: p, turn: make(chan struct{}, 1), reportsTraffic: map[string]bool{}}
 }
 
 // Describe implements [prometheus.Collector].
@@ -86,7 +83,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements [prometheus.Collector].
 func (c *Collector) Collect(out chan<- prometheus.Metric) {
-	late := time.After(patience)
+	late := time.After(scrapeTimeout)
 	select {
 	case c.turn <- struct{}{}:
 		done := make(chan struct{})
@@ -108,9 +105,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// refresh reads the counters anew if they are not fresh.
+// refresh rereads the counters if they are older than [cacheTTL].
 func (c *Collector) refresh() {
-	if c.last.Load() != nil && c.Now().Sub(c.read) < freshness {
+	if c.last.Load() != nil && c.Now().Sub(c.read) < cacheTTL {
 		return
 	}
 	var metrics []prometheus.Metric
@@ -132,24 +129,22 @@ func (c *Collector) collect(kernel Kernel) (metrics []prometheus.Metric, problem
 	pfs := map[string]map[int]rtlink.Counters{}
 	silent := map[string]bool{}
 	for row := range c.Allocations.All(c.DB.ReadTxn()) {
-		pf, vf := "", 0
-		if dev, ok := row.PreparedDevice.(VF); ok {
-			pf, vf = dev.PF()
-		}
+		info := device.InfoOf(row.PreparedDevice)
+		pf, vf := info.VF.PFName, info.VF.Index
 		var counters rtlink.Counters
 		found, err := false, error(nil)
 		switch {
 		case isInPod(row):
 			counters, found, err = link(kernel, row)
-		case isDriven(row) && pf != "":
+		case needsPFCounters(row) && pf != "":
 			if _, asked := pfs[pf]; !asked {
 				if pfs[pf], err = kernel.VFs(pf); err != nil {
 					err = fmt.Errorf("counters of the VFs of PF %s: %w", pf, err)
 				}
-				c.heard[pf] = c.heard[pf] || slices.ContainsFunc(slices.Collect(maps.Values(pfs[pf])), func(c rtlink.Counters) bool { return c != rtlink.Counters{} })
+				c.reportsTraffic[pf] = c.reportsTraffic[pf] || slices.ContainsFunc(slices.Collect(maps.Values(pfs[pf])), func(c rtlink.Counters) bool { return c != rtlink.Counters{} })
 			}
 			counters, found = pfs[pf][vf]
-			if found = found && c.heard[pf]; !found {
+			if found = found && c.reportsTraffic[pf]; !found {
 				silent[pf] = true
 			}
 		}
@@ -171,21 +166,22 @@ func (c *Collector) collect(kernel Kernel) (metrics []prometheus.Metric, problem
 	return metrics, problems
 }
 
-// isInPod says whether the device's link is where it was put.
+// isInPod reports whether the device's interface is still in the pod's network namespace.
 func isInPod(row *tables.DRAAllocation) bool {
 	return row.Attachment != nil && !row.Attachment.Moved && row.Attachment.IfIndex != 0
 }
 
-// isDriven says whether the device is in use and has no link that could be asked: a program drives it, or its pod has moved the link.
-func isDriven(row *tables.DRAAllocation) bool {
-	return row.Config.Driver != "" || row.Attachment != nil || row.PreparedDevice.Link().IsZero()
+// needsPFCounters reports whether the device is in use but has no interface to query, because it has a userspace driver
+// or the pod has moved the interface.
+func needsPFCounters(row *tables.DRAAllocation) bool {
+	return row.Config.Driver != "" || row.Attachment != nil || device.InfoOf(row.PreparedDevice).Link().IsZero()
 }
 
-// link returns the counters of a device's link. One that is another device's by now has none.
+// link returns the counters of a device's interface. It finds none if the index now belongs to another device.
 func link(kernel Kernel, row *tables.DRAAllocation) (rtlink.Counters, bool, error) {
 	counters, parent, found, err := kernel.Link(row.Attachment.NetNS, row.Attachment.IfIndex)
 	if err != nil {
 		return rtlink.Counters{}, false, fmt.Errorf("counters of device %s in pod %s: %w", row.DeviceName, row.Pod(), err)
 	}
-	return counters, found && parent == row.PreparedDevice.Link().Device, nil
+	return counters, found && parent == device.InfoOf(row.PreparedDevice).Link().Device, nil
 }

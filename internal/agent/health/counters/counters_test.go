@@ -84,7 +84,7 @@ func newFixture(t *testing.T, rows ...*tables.DRAAllocation) *fixture {
 }
 
 // later makes what was read stale.
-func (f *fixture) later() { f.now = f.now.Add(freshness) }
+func (f *fixture) later() { f.now = f.now.Add(cacheTTL) }
 
 func vf(addr, pf string, id int, change func(*tables.DRAAllocation)) *tables.DRAAllocation {
 	row := &tables.DRAAllocation{

@@ -10,10 +10,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// host is the kernel, asked from the host's network namespace.
+// host implements [Kernel] with netlink requests from the host network namespace.
 type host struct{ *rtlink.Conn }
 
-// OpenHost opens the kernel in the calling program's network namespace.
+// OpenHost connects to the kernel in this process's network namespace.
 func OpenHost(log *slog.Logger) (Kernel, error) { return openIn(log, "") }
 
 func openIn(log *slog.Logger, netns string) (Kernel, error) {

@@ -9,10 +9,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// labels are those of every series. There is a set of series for each device that a pod has, and no more.
+// labels are the labels of every series. Series exist only for devices that are in use by a pod.
 var labels = []string{"device", "pf", "pool", "network", "namespace", "pod", "claim"}
 
-// families are the metrics and where their values are.
+// families pairs each metric with the counter that it exports.
 var families = []struct {
 	desc  *prometheus.Desc
 	value func(rtlink.Counters) uint64

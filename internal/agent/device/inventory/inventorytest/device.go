@@ -24,7 +24,7 @@ type Device struct {
 	Kernel  string
 	Manager types.DeviceManagerType
 	PFName  string
-	// VF is the number of a VF, which has eleven attributes that are made of what else is here.
+	// VF is the index of a VF. A VF has eleven attributes, which are derived from the other fields.
 	VF *int `json:",omitempty"`
 	// Attributes are the attributes of any other device.
 	Attributes map[resourceapi.QualifiedName]resourceapi.DeviceAttribute `json:",omitempty"`
@@ -32,7 +32,7 @@ type Device struct {
 
 var _ types.Device = &Device{}
 
-// Devices returns n devices of the manager that are called prefix and a number.
+// Devices returns n devices of the manager, named prefix0, prefix1 and so on.
 func Devices(manager types.DeviceManagerType, prefix string, n int) []types.Device {
 	devs := make([]types.Device, n)
 	for i := range devs {
@@ -48,7 +48,7 @@ func VF(n int) *Device {
 	return &Device{Name: name, Kernel: fmt.Sprintf("ens1f0v%d", n), Manager: types.DeviceManagerTypeSRIOV, PFName: "ens1f0", VF: &n}
 }
 
-// PCIAddr makes a PCI address of a number.
+// PCIAddr returns a distinct PCI address for each number.
 func PCIAddr(n int) string { return fmt.Sprintf("0000:%02x:%02x.%d", n>>8, n>>3&0x1f, n&7) }
 
 // PF returns the name of a VF's physical function, and the VF's number.

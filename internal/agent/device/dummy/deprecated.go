@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package dummy
+
+import (
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// RestoreDevice is kept for programs that use package types.
+//
+// Deprecated: Use Decode.
+func (m *Manager) RestoreDevice(data []byte) (types.Device, error) {
+	return device.RowResult(m.Decode(data, device.ClaimStatus))
+}
+
+// RestoreUnfinished is kept for programs that use package types.
+//
+// Deprecated: Use Decode.
+func (m *Manager) RestoreUnfinished(data []byte) (types.Device, error) {
+	return device.RowResult(m.Decode(data, device.UncommittedJournal))
+}

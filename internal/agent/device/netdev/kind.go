@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/kernel/driverbind"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/nicowner"
+)
+
+// config is the manager's configuration.
+type config struct {
+	// needed maps an interface name to the reason why another device manager needs that interface.
+	needed map[string]string
+}
+
+// Kind returns the kind for physical NICs.
+func Kind() device.Kind {
+	return device.NewKind(Type,
+		func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *config {
+			if all.Netdev == nil || !all.Netdev.Enabled {
+				return nil
+			}
+			return &config{needed: neededBy(all)}
+		},
+		func(node types.Node) func(*config) device.Manager {
+			speeds, changes, owners := &nic.Speeds{}, &driverbind.Changes{}, ownership.NICs{Dir: nicowner.Default}
+			return func(c *config) device.Manager { return newManager(node, c, speeds, changes, owners) }
+		})
+}
+
+// neededBy returns, by interface name, why the other enabled device managers need interfaces.
+func neededBy(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) map[string]string {
+	needed := map[string]string{}
+	if all.SRIOV != nil && all.SRIOV.Enabled {
+		for _, pf := range all.SRIOV.Ifaces {
+			if pf.VfCount > 0 {
+				needed[pf.IfName] = "is to have VFs (deviceManagerConfigs.sriov.ifaces)"
+			}
+		}
+	}
+	if all.Macvlan != nil && all.Macvlan.Enabled {
+		for _, p := range all.Macvlan.Parents {
+			needed[p.IfName] = "is for pods to share (deviceManagerConfigs.macvlan.parents)"
+		}
+	}
+	if all.IPvlan != nil && all.IPvlan.Enabled {
+		for _, p := range all.IPvlan.Parents {
+			needed[p.IfName] = "is for pods to share (deviceManagerConfigs.ipvlan.parents)"
+		}
+	}
+	return needed
+}

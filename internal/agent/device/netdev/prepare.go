@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// Snapshot implements [device.Device].
+func (d *Device) Snapshot(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+	if d.Original == nil { // the scan may be older than the end of the NIC's last pod
+		now := *d
+		now.id = d.currentIdentity()
+		d = &now
+	}
+	err := d.manager.owners.CheckFree(d.ownerKey())
+	if err == nil {
+		var found *Device
+		if found, err = d.snapshot(ctx, cfg); err == nil {
+			return found, nil
+		}
+	}
+	return nil, fmt.Errorf("set up NIC %s: %w", d.Addr, err)
+}
+
+// Prepare implements [device.Device]. It only takes ownership of the NIC, which needs no configuration before it moves.
+func (d *Device) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+	if err := d.Info().Validate(cfg); err != nil {
+		return nil, err
+	}
+	first, err := d.manager.owners.Take(d.ownerKey(), d.name())
+	if err == nil {
+		var prepared *Device
+		if prepared, err = d.snapshot(ctx, cfg); err == nil {
+			return prepared, nil
+		}
+		if first {
+			err = errors.Join(err, d.manager.owners.GiveUp(d.ownerKey()))
+		}
+	}
+	return nil, fmt.Errorf("set up NIC %s: %w", d.Addr, err)
+}
+
+// snapshot returns the device with the NIC's state on the host, and changes nothing. It keeps an existing snapshot,
+// because the NIC may be in a pod or may have just returned from one.
+func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	known := d.Original != nil && d.Original.Own != nil
+	host, link, err := d.onHost()
+	if err != nil {
+		return nil, err
+	}
+	defer host.Close()
+	if link == nil && !known {
+		return nil, errors.New("its interface is not in the host's network namespace")
+	}
+	if link != nil {
+		err = d.refuse(link, d.manager.view)
+	}
+	if err != nil || known {
+		return d, err
+	}
+	if err := host.CheckUnshared(ctx, link, netnamespace.Reachable); err != nil {
+		return nil, err
+	}
+	prepared, original := *d, Original{Link: nic.Read(link), PermMAC: host.Identify(link).PermMAC}
+	if d.Original != nil {
+		original = *d.Original // from before a reboot; the NIC has been on the host since
+	} else {
+		d.manager.describe(&prepared, link)
+	}
+	if err := original.Link.Validate(); err != nil {
+		return nil, fmt.Errorf("its interface %.64q cannot be given back as it is: %w", link.Attrs().Name, err)
+	}
+	own := &Own{}
+	if own.Addressing, err = host.Addressing(link.Attrs().Index); err != nil {
+		return nil, err
+	}
+	if own.Settings, err = host.Settings(link); err != nil {
+		return nil, err
+	}
+	if own.Sysctls, err = readSysctls(d.manager.node.NetSysctls, link.Attrs().Name); err != nil {
+		return nil, err
+	}
+	original.Own = own
+	prepared.Original = &original
+	if cfg.RDMA {
+		if _, err := d.manager.rdma.DeviceFiles(prepared.rdma, prepared.Addr); err != nil {
+			return nil, fmt.Errorf("rdma: %w", err)
+		}
+	}
+	return &prepared, nil
+}
+
+// onHost returns the NIC's interface on the host, or nil if it is not there. The caller closes the host handle.
+func (d *Device) onHost() (*nic.Place, netlink.Link, error) {
+	host, err := d.manager.open()
+	if err != nil {
+		return nil, nil, err
+	}
+	link, err := host.Find(d.identity(), nil)
+	if err != nil {
+		host.Close()
+		return nil, nil, err
+	}
+	return host, link, nil
+}

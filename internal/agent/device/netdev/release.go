@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Release implements [device.Device]. It restores the addresses, routes and settings of a NIC that has returned to the
+// host.
+func (d *Device) Release(ctx context.Context, _ types.DeviceConfig, _ device.ReleaseOptions) error {
+	if d.Original == nil {
+		return nil
+	}
+	err := ctx.Err()
+	if err == nil {
+		err = d.restore()
+	}
+	if err == nil {
+		err = d.manager.owners.GiveUp(d.ownerKey())
+	}
+	if err != nil {
+		return fmt.Errorf("free NIC %s: %w", d.Addr, err)
+	}
+	return nil
+}
+
+func (d *Device) restore() error {
+	log := d.manager.log.With("device", d.name(), "interface", d.Original.Link.Name)
+	host, link, err := d.onHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	if link == nil {
+		log.Warn("Nothing to restore of a NIC that is gone")
+		return nil
+	}
+	own := d.Original.Own
+	if own == nil {
+		log.Warn("It is not known which addresses, routes and settings a NIC had before its claim; if it lacks them, have the node configure it anew")
+		return nil
+	}
+	if err := own.Sysctls.write(d.manager.node.NetSysctls, link.Attrs().Name); err != nil {
+		// The kernel manages some sysctls itself, and some depend on others.
+		log.Warn("Settings of a NIC that is back from a pod could not be set again", "error", err)
+	}
+	index := link.Attrs().Index
+	if err := host.RestoreAddresses(index, own.ForRestore(), own.Age()); err != nil {
+		return err
+	}
+	if err := host.RestoreRoutes(index, own.Routes); err != nil {
+		// Another interface may have taken over the routes, or the link may be down. Neither must block the release.
+		log.Warn("Routes of a NIC that is back from a pod could not be set again", "error", err)
+	}
+	return host.RestoreSettings(link, own.Settings)
+}

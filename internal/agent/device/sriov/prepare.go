@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package sriov
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Prepare implements [device.Device]. It takes ownership of the VF on the node, and sets the requested VLAN or clears
+// any existing one.
+func (d *Device) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+	if err := d.Info().Validate(cfg); err != nil {
+		return nil, err
+	}
+	first, err := d.manager.owners.Take(d.ownerKey(), d.name())
+	if err != nil {
+		return nil, fmt.Errorf("set up VF %s: %w", d.Addr, err)
+	}
+	prepared, err := d.manager.prepare(ctx, d, cfg)
+	if err != nil {
+		if first {
+			err = errors.Join(err, d.manager.owners.GiveUp(d.ownerKey()))
+		}
+		return nil, fmt.Errorf("set up VF %s: %w", d.Addr, err)
+	}
+	return prepared, nil
+}
+
+// settingsFor returns the VF table entry for the prepared VF. A userspace driver reads the MAC address from the PF, so
+// the entry then includes the address that the VF had before.
+func (d *Device) settingsFor(cfg types.DeviceConfig) VFSettings {
+	s := settingsFor(cfg)
+	if d.Original.Rebound {
+		s.MAC = d.Original.Link.MAC
+	} else if cfg.Driver != "" {
+		s.MAC = cmp.Or(d.Original.VF.MAC, d.Original.LentMAC)
+	}
+	return s
+}
+
+// prepare applies the whole configuration, including "no VLAN": the users of a leftover VLAN must not receive this
+// pod's frames. Release restores the earlier state whoever set it, because an administrator's VLAN cannot be
+// distinguished from one that an earlier agent left behind.
+//
+// The node is changed last, first the VF table and then the driver, so that a failure of an earlier step needs no undo.
+// If the driver cannot be bound, Release cleans up.
+func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig) (*Device, error) {
+	prepared, err := m.snapshot(ctx, d, cfg)
+	if err != nil {
+		return nil, err
+	}
+	vf, err := m.findUsable(d, prepared.Original.Rebound)
+	if err != nil {
+		return nil, err
+	}
+	prepared, recreated, err := m.adoptRecreated(ctx, vf, prepared)
+	if err != nil {
+		return nil, err
+	}
+
+	settings, release, err := m.lockPF(ctx, vf)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if cfg.Driver != "" {
+		unlock, err := m.drivers.changes.Lock(ctx, minorsKey)
+		if err != nil {
+			return nil, fmt.Errorf("wait for another VF to get its driver: %w", err)
+		}
+		defer unlock()
+		if err := m.checkMinor(vf.addr); err != nil {
+			return nil, err
+		}
+	}
+	found, inTable := settings[vf.id]
+	if recreated {
+		prepared.Original.VF.MAC = found.MAC
+		if prepared.MAC == "" {
+			prepared.MAC, prepared.Original.Link.MAC = cmp.Or(found.MAC, prepared.Original.LentMAC), found.MAC
+		}
+		m.log.Warn("A VF was made anew while it was a claim's, and goes back with its new address", "device", device.PCIName(vf.addr),
+			"pf", vf.pf.ifName, "vf", vf.id, "mac", prepared.MAC, "before", d.MAC)
+	}
+	want := prepared.settingsFor(cfg)
+	if !inTable && !want.Rights.IsZero() {
+		return nil, fmt.Errorf("vf: its PF %s keeps no record of its VFs", vf.pf.ifName)
+	}
+	if inTable {
+		err = m.changeAll(ctx, vf, found, want)
+	} else if err = m.change(ctx, vf, pfSettings[0], found, want); want.VLAN == 0 && errors.Is(err, unix.EOPNOTSUPP) {
+		err = nil // a driver that does not support VF VLANs has none to clear
+	}
+	if err == nil && cfg.Driver != "" {
+		if err = m.bindRequestedDriver(ctx, vf, prepared, cfg.Driver); err == nil {
+			prepared, err = m.withCurrentMinor(prepared)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	m.drivers.addMinors(vf.addr, prepared.Original.Minors)
+	return m.withRates(vf, prepared, want, func(now VFSettings) error { return m.changeAll(ctx, vf, now, found) })
+}
+
+// withRates returns the device with the rates that the PF applied, which it may have rounded. If they differ from the
+// requested rates by more than rounding, withRates undoes all changes and fails.
+func (m *Manager) withRates(vf *virtFn, prepared *Device, want VFSettings, undo func(now VFSettings) error) (*Device, error) {
+	d := *prepared
+	d.Rates = nil
+	if want.Rights.MinTxRate == nil && want.Rights.MaxTxRate == nil {
+		return &d, nil
+	}
+	settings, err := m.vfSettings(vf)
+	now, inTable := settings[vf.id]
+	if err == nil && !inTable {
+		err = errors.New("its PF has no record of it any more")
+	}
+	if err != nil {
+		return nil, errors.Join(err, undo(want))
+	}
+	if sameRates(now, want) {
+		return &d, nil
+	}
+	d.Rates = &Rates{MinTx: ptr.Deref(now.Rights.MinTxRate, 0), MaxTx: ptr.Deref(now.Rights.MaxTxRate, 0)}
+	if !sameRates(now, d.expected(want)) {
+		err := fmt.Errorf("set %s of VF %d on PF %s: the PF has made it %s", describeRates(want), vf.id, vf.pf.ifName, describeRates(now))
+		return nil, errors.Join(err, undo(now))
+	}
+	if prepared.Rates == nil || *prepared.Rates != *d.Rates {
+		m.log.Info("A PF holds a VF to the rates that it can, which are not quite those of its network", "device", d.name(),
+			"pf", vf.pf.ifName, "vf", vf.id, "wanted", describeRates(want), "has", describeRates(now))
+	}
+	return &d, nil
+}
+
+// findUsable reads the VF and checks that it can be prepared now. A VF without a driver is usable if the agent is in
+// the middle of changing its driver.
+func (m *Manager) findUsable(d *Device, rebound bool) (*virtFn, error) {
+	vf, err := m.sysfs.virtFnOf(d)
+	if err != nil {
+		return nil, err
+	}
+	if fault := vf.unusable(); fault.Cause != "" && !(rebound && vf.driver == "" && vf.pf.ifName != "") {
+		return nil, errors.New(fault.Message)
+	}
+	if vf.netdev != nil {
+		if err := m.refuseNodeInterface(vf.netdev, d.PolicyRouted); err != nil {
+			return nil, err
+		}
+	}
+	return vf, nil
+}
+
+// adoptRecreated updates the snapshot of a prepared device whose VF was recreated, and reports whether it was. VFs are
+// recreated when their number changes or the PF's driver restarts. The new VF keeps its own MAC address; its name and
+// other state are restored from the old VF at this PCI address. If the interface is already in a pod, the caller takes
+// the address from the VF table instead, so that an unreadable interface does not keep the VF out of its VLAN.
+func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (prepared *Device, recreated bool, err error) {
+	now, err := m.sysfs.incarnation(vf.addr)
+	if err != nil || !d.predates(now) {
+		return d, false, err
+	}
+	another, original := *d, *d.Original
+	original.Incarnation, original.Link.MAC, original.Settings = now, "", nil
+	if vf.netdev != nil {
+		l, err := m.hostLink(ctx, vf.addr)
+		if err != nil {
+			return nil, false, err
+		}
+		original.Link.MAC = l.MAC
+		if original.Settings, err = m.kernel.Settings(l.index); err != nil {
+			return nil, false, err
+		}
+	}
+	if another.IOMMUGroup, err = m.sysfs.iommuGroup(vf.addr); err != nil {
+		return nil, false, err
+	}
+	another.Original, another.MAC = &original, original.Link.MAC
+	return &another, true, nil
+}
+
+// predates reports whether the device was prepared for an earlier incarnation of the VF than now.
+func (d *Device) predates(now string) bool {
+	return d.Original.Incarnation != "" && now != d.Original.Incarnation
+}
+
+// wasRecreated reports whether the VF is known to have been recreated since the device was prepared.
+func (d *Device) wasRecreated() bool {
+	now, err := d.manager.sysfs.incarnation(d.Addr)
+	return err == nil && d.predates(now)
+}
+
+// refuseNodeInterface repeats the check of the scan, because the node may have started to use the interface since then.
+func (m *Manager) refuseNodeInterface(dev *netdev, policyRouted bool) error {
+	nodeIPs, _ := m.nodeIPs()
+	view, err := m.kernel.HostNetwork(nodeIPs)
+	if err != nil {
+		return fmt.Errorf("read the node's own network: %w", err)
+	}
+	reason := view.Reason(dev.index)
+	if policyRouted {
+		reason = view.Need(dev.index)
+	}
+	if reason != "" {
+		return fmt.Errorf("its interface %s is part of the node's own network: it %s", dev.name, reason)
+	}
+	return nil
+}

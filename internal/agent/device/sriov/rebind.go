@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package sriov
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// beforeRebind returns the device with the interface's current addresses. A CNI plugin may have restored them, and the
+// next pod must get them too.
+func (d *Device) beforeRebind(ctx context.Context) (*Device, error) {
+	next, original := *d, *d.Original
+	l, err := d.manager.hostLink(ctx, d.Addr)
+	if err == nil {
+		original.Addresses, err = d.manager.kernel.Addressing(l.index)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the addresses of VF %s: %w", d.Addr, err)
+	}
+	next.Original = &original
+	return &next, nil
+}
+
+// Rebind implements [device.Device]. The PF keeps the VF in its VLAN throughout.
+func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) (err error) {
+	if opts.Checkpoint != nil {
+		if d, err = d.beforeRebind(ctx); err != nil {
+			return err
+		}
+		if err := opts.Checkpoint(d); err != nil {
+			return err
+		}
+	}
+	if err := d.manager.rebind(ctx, d, opts.Resume); err != nil {
+		return fmt.Errorf("make the interface of VF %s anew: %w", d.Addr, err)
+	}
+	return nil
+}
+
+func (m *Manager) rebind(ctx context.Context, d *Device, resume bool) error {
+	if !resume {
+		if err := m.checkCanRebind(d); err != nil {
+			return err
+		}
+	}
+	m.drivers.markRebound(d)
+	var bound bool
+	err := m.drivers.changes.Do(ctx, d.Addr, func() (err error) {
+		bound, err = m.sysfs.bus().Rebind(d.Addr, d.Driver, resume)
+		return err
+	})
+	if err != nil || !bound || nic.IsUserspaceDriver(d.Driver) {
+		return err
+	}
+	return m.awaitInterface(ctx, d)
+}
+
+// checkCanRebind returns why the VF's driver must not be rebound now.
+func (m *Manager) checkCanRebind(d *Device) error {
+	vf, err := m.sysfs.virtFnOf(d)
+	if err != nil {
+		return err
+	}
+	if vf.pf.ifName != "" {
+		pf, err := m.kernel.PortState(vf.pf.ifIndex)
+		if err != nil {
+			return fmt.Errorf("look at PF %s: %w", vf.pf.ifName, err)
+		}
+		if !pf.Up { // the VF's driver would get no answer from the PF, and no MAC address
+			return fmt.Errorf("its physical function %s is down: ip link set %[1]s up", vf.pf.ifName)
+		}
+	}
+	nodeIPs, _ := m.nodeIPs()
+	view, err := m.kernel.HostNetwork(nodeIPs)
+	if err != nil {
+		return fmt.Errorf("read the node's own network: %w", err)
+	}
+	if dev := vf.netdev; dev != nil && view.Configured(dev.index) != "" {
+		return fmt.Errorf("its interface %s is part of the node's own network: it %s", dev.name, view.Configured(dev.index))
+	}
+	return nil
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package sriov
+
+import (
+	"net/netip"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+func TestRenew(t *testing.T) {
+	unbind := func(node *tree) {
+		require.NoError(node.tb, node.writeSysfs(node.path(bus, vfAddr, "driver/unbind"), vfAddr))
+	}
+	choose := func(node *tree) { node.write(filepath.Join(bus, vfAddr, "driver_override"), types.DriverVFIO) }
+	for name, c := range map[string]struct {
+		meanwhile          func(*tree)
+		resume, searchedAt bool
+		driver, refusal    string
+	}{
+		"at once":                  {searchedAt: true, driver: "igbvf"},
+		"cut short":                {meanwhile: unbind, resume: true, searchedAt: true, driver: "igbvf"},
+		"done":                     {resume: true, driver: "igbvf"},
+		"driver unloaded":          {meanwhile: func(n *tree) { unbind(n); n.remove("bus/pci/drivers/igbvf") }, resume: true, refusal: "modprobe igbvf"},
+		"on its way to another":    {meanwhile: func(n *tree) { unbind(n); choose(n) }, resume: true},
+		"at another":               {meanwhile: func(n *tree) { unbind(n); n.bind(vfAddr, types.DriverVFIO) }, resume: true, driver: types.DriverVFIO},
+		"another chosen already":   {meanwhile: choose, driver: "igbvf", refusal: `its driver_override says "vfio-pci"`},
+		"PF down":                  {meanwhile: func(n *tree) { n.kernel.ports = map[int]PortState{n.indexOf(pfAddr): {}} }, driver: "igbvf", refusal: "is down"},
+		"the node's own":           {meanwhile: func(n *tree) { n.kernel.routes = []int{n.indexOf(vfAddr)} }, driver: "igbvf", refusal: "carries a default route"},
+		"made anew before its pod": {meanwhile: func(n *tree) { n.remake(vfAddr, "eth3") }, searchedAt: true, driver: "igbvf"},
+		"gone":                     {meanwhile: func(n *tree) { n.remove(filepath.Join(bus, vfAddr)) }, resume: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			node := newVFIONode(t)
+			_, d, pf := rebindable(t, node)
+			dev, err := d.Setup(t.Context(), withVLAN(1001))
+			require.NoError(t, err)
+			if c.meanwhile != nil {
+				c.meanwhile(node)
+			}
+			var index int
+			if node.driverOf(vfAddr) == "igbvf" {
+				index = node.indexOf(vfAddr)
+			}
+			err = dev.(*Device).Renew(t.Context(), c.resume)
+			if c.refusal != "" {
+				require.ErrorContains(t, err, c.refusal)
+			} else {
+				require.NoError(t, err)
+			}
+			require.Equal(t, c.driver, node.driverOf(vfAddr))
+			require.Equal(t, 1001, node.kernel.vfs[pf][0].VLAN, "it leaves its VLAN when nothing is stacked on it any more")
+			if c.driver == "igbvf" {
+				require.Equal(t, c.searchedAt, node.indexOf(vfAddr) != index)
+			}
+		})
+	}
+}
+
+// A VF whose driver does not take it again is not withdrawn for that, and gets it at the next attempt.
+func TestRenewIsRepeated(t *testing.T) {
+	node := newVFIONode(t)
+	m, d, _ := rebindable(t, node)
+	dev, err := d.Setup(t.Context(), withVLAN(1001))
+	require.NoError(t, err)
+	m.sysfs.write = func(path, value string) error {
+		if strings.HasSuffix(path, "/bind") {
+			return unix.ENOMEM
+		}
+		return node.writeSysfs(path, value)
+	}
+	require.ErrorIs(t, dev.(*Device).Renew(t.Context(), false), unix.ENOMEM)
+	devices, _ := node.scan(m)
+	require.Contains(t, devices, d.IfName())
+
+	m.sysfs.write = node.writeSysfs
+	require.NoError(t, dev.(*Device).Renew(t.Context(), true))
+	require.NoError(t, node.release(t.Context(), dev, withVLAN(1001)))
+	require.Nil(t, m.drivers.originalOf(vfAddr))
+}
+
+// What a CNI plugin has given back to the VF is on its new interface, by the journal.
+func TestRenewKeepsAddresses(t *testing.T) {
+	node := newVFIONode(t)
+	m, d, _ := rebindable(t, node)
+	dev, err := d.Setup(t.Context(), types.DeviceConfig{})
+	require.NoError(t, err)
+	own := nic.Addressing{Addresses: []nic.Address{{Local: netip.MustParseAddr("10.1.2.5"), PrefixLen: 31, Valid: nic.Forever, Preferred: nic.Forever}}}
+	node.kernel.addressing = map[int]nic.Addressing{node.indexOf(vfAddr): own}
+	spent, err := dev.(*Device).Spend(t.Context())
+	require.NoError(t, err)
+	note, err := spent.(*Device).MarshalNote()
+	require.NoError(t, err)
+	require.NoError(t, spent.Renew(t.Context(), false))
+
+	dev, err = m.RestoreDevice(note)
+	require.NoError(t, err)
+	dev, err = dev.(*Device).RestoreNote(note)
+	require.NoError(t, err)
+	require.NoError(t, node.release(t.Context(), dev, types.DeviceConfig{}))
+	require.Equal(t, own, node.kernel.addressing[node.indexOf(vfAddr)])
+}

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package sriov
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// Release implements [device.Device]. The caller guarantees that the VF still belongs to the claim.
+func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, opts device.ReleaseOptions) error {
+	restored, err := d.restoreDriver(ctx)
+	if err == nil && restored != d && opts.RestoreLink != nil {
+		err = opts.RestoreLink(restored)
+	}
+	if err != nil {
+		return err
+	}
+	return restored.restoreState(ctx, cfg)
+}
+
+// restoreState restores the interface's settings and the VF table entry, and gives up ownership of the VF. The original
+// driver must already be bound.
+func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error {
+	if d.Original == nil {
+		return nil
+	}
+	var err error
+	if cfg.Driver != "" && cfg.Driver == d.Driver {
+		err = d.manager.revoke(ctx, d)
+	}
+	if err == nil {
+		err = errors.Join(d.manager.restoreInterface(ctx, d), d.manager.restorePFSettings(ctx, d, cfg))
+	}
+	if err == nil {
+		err = d.manager.owners.GiveUp(d.ownerKey())
+	}
+	if err != nil {
+		return fmt.Errorf("free VF %s: %w", d.Addr, err)
+	}
+	d.manager.drivers.clearRebound(d.Addr)
+	return nil
+}
+
+// restoreInterface restores the ethtool settings and addresses of the VF's interface on the host. There is nothing to
+// restore if the interface is gone or the VF was recreated.
+func (m *Manager) restoreInterface(ctx context.Context, d *Device) error {
+	if d.Original.Settings == nil && len(d.Original.Addresses.Addresses) == 0 {
+		if d.Original.Link.Name != "" {
+			m.log.Warn("What a pod has set of a VF by ethtool stays, since it is not known what the host had; bind the VF to its driver anew to be rid of it",
+				"device", d.name())
+		}
+		return nil
+	}
+	dev, err := m.sysfs.netdev(d.Addr)
+	switch {
+	case errors.Is(err, errGone), err == nil && dev == nil:
+		return nil
+	case err != nil:
+		return err
+	}
+	if now, err := m.sysfs.incarnation(d.Addr); err != nil || d.predates(now) {
+		return err
+	}
+	l, err := m.hostLink(ctx, d.Addr)
+	if err != nil {
+		return err
+	}
+	if own := d.Original.Addresses; len(own.Addresses) > 0 {
+		err = m.kernel.RestoreAddresses(l.index, own)
+	}
+	return errors.Join(err, m.kernel.RestoreSettings(l.index, d.Original.Settings))
+}
+
+// restorePFSettings restores the VF's entry in the VF table. A VF that is gone has no entry left, but a VF whose PF is
+// only unreachable still has one. The original VLAN is restored even if someone else changed the VLAN during the claim.
+func (m *Manager) restorePFSettings(ctx context.Context, d *Device, cfg types.DeviceConfig) error {
+	log := m.log.With("device", d.name())
+	vf, err := m.sysfs.virtFnOf(d)
+	switch {
+	case errors.Is(err, errGone), errors.Is(err, errNotVF):
+		if err := m.sysfs.checkSysfsMounted(d.Addr); err != nil {
+			return err
+		}
+		log.Warn("Nothing to restore of a VF that is gone", "pf", d.PFName)
+		return nil
+	case err != nil:
+		return err
+	case vf.pf.ifName == "":
+		return m.releaseWithoutPF(vf, d, cfg)
+	}
+
+	settings, release, err := m.lockPF(ctx, vf)
+	if err != nil {
+		return err
+	}
+	defer release()
+	log = log.With("pf", vf.pf.ifName, "vf", vf.id)
+	now, inTable := settings[vf.id]
+	was := d.Original.before(cfg)
+	if !inTable {
+		// Without an entry in the VF table, assume that only the claim changed the VF.
+		now = settingsFor(cfg)
+	}
+	if !now.sameVLAN(was) && now.VLAN != cfg.VLAN() {
+		log.Warn("A VF's VLAN was changed while it was a claim's", "vlan", now.VLAN, "claimVLAN", cfg.VLAN(), "restored", was.VLAN)
+	}
+	for _, s := range differences(now, was) {
+		if err := m.change(ctx, vf, s, now, was); err != nil {
+			return err
+		}
+	}
+	crashpoint.Here(crashpoint.FreeVLAN)
+	if d.wasRecreated() {
+		return nil // the new VF keeps its own MAC address
+	}
+	return m.restoreMAC(ctx, vf, now.MAC, d.Original)
+}
+
+// releaseWithoutPF handles a PF that has no interface on the host. If the PF has no kernel driver, its VF table is
+// gone. Otherwise, someone has moved the interface, and the VF is still in the claim's VLAN.
+func (m *Manager) releaseWithoutPF(vf *virtFn, d *Device, cfg types.DeviceConfig) error {
+	was := d.Original.before(cfg)
+	driver, err := m.sysfs.linkBase(vf.pf.addr, "driver")
+	if err != nil {
+		return fmt.Errorf("read the driver of its physical function %s: %w", vf.pf.addr, err)
+	}
+	if driver == "" || nic.IsUserspaceDriver(driver) || len(differences(settingsFor(cfg), was)) == 0 {
+		m.log.Warn("Nothing to restore of a VF whose PF is gone", "device", d.name(), "pf", d.PFName)
+		return nil
+	}
+	return fmt.Errorf("its physical function %s has no interface in the host's network namespace, by which the VF's settings could be put back; bring %s back",
+		vf.pf.addr, d.PFName)
+}
+
+// restoreMAC removes a MAC address that the pod left in the VF table. Usually there is nothing to do, because the table
+// mirrors the interface, which is already restored. An empty entry stays empty: setting an address would stop the VF
+// from choosing its own.
+func (m *Manager) restoreMAC(ctx context.Context, vf *virtFn, now string, was *Original) error {
+	if now == "" || now == was.VF.MAC || now == was.Link.MAC {
+		return nil
+	}
+	err := retryBusy(ctx, func() error { return m.kernel.SetVFMAC(vf.pf.ifIndex, vf.id, was.VF.MAC) })
+	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL) {
+		m.log.Warn("The PF's driver does not take back a VF's hardware address", "device", device.PCIName(vf.addr), "pf", vf.pf.ifName,
+			"vf", vf.id, "mac", now, "restored", was.VF.MAC, "error", err)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("restore the address of VF %d on PF %s to %q: %w", vf.id, vf.pf.ifName, was.VF.MAC, err)
+	}
+	return nil
+}

@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+)
+
+// nicInfo describes a NIC that may become a parent.
+type nicInfo struct {
+	up, carrier bool
+	mtu         int
+	// ports are the physical NICs below a bond or bridge.
+	ports []string
+	// unsuitable is why the NIC cannot be a parent, as a phrase that follows its name, or "" if it can be one.
+	unsuitable string
+}
+
+// nics returns the interfaces of the namespace by name.
+func (k kernel) nics() (map[string]nicInfo, error) {
+	h, err := k.open()
+	if err != nil {
+		return nil, err
+	}
+	defer h.Close()
+	links, err := h.List()
+	if err != nil {
+		return nil, err
+	}
+	names := map[int]string{}
+	for _, l := range links {
+		names[l.Attrs().Index] = l.Attrs().Name
+	}
+	nodes, err := k.nodeInterfaces(h)
+	if err != nil {
+		return nil, err
+	}
+	ports, tagged := portsOf(links, "device"), portsOf(links, "vlan")
+	nics := make(map[string]nicInfo, len(links))
+	for _, l := range links {
+		attrs := l.Attrs()
+		unsuitable := k.unsuitable(l, names)
+		if unsuitable == "" && (l.Type() == "vlan" || len(tagged[attrs.Index]) > 0) {
+			// An untagged network on this interface would be a VLAN on the NIC below it, and the overlap check could
+			// not see that the two networks share an L2 segment.
+			unsuitable = "is in a VLAN already (share the NIC below it, and say the VLAN in a network)"
+		}
+		if unsuitable == "" {
+			unsuitable = nodes[attrs.Index]
+		}
+		nics[attrs.Name] = nicInfo{
+			up: attrs.RawFlags&unix.IFF_UP != 0, carrier: attrs.RawFlags&unix.IFF_LOWER_UP != 0,
+			mtu: attrs.MTU, ports: ports[attrs.Index], unsuitable: unsuitable,
+		}
+	}
+	return nics, nil
+}
+
+// portsOf maps the index of each bond and bridge to the names of its direct and indirect ports of the given link type.
+func portsOf(links []netlink.Link, linkType string) map[int][]string {
+	masters := map[int]int{}
+	for _, l := range links {
+		masters[l.Attrs().Index] = l.Attrs().MasterIndex
+	}
+	ports := map[int][]string{}
+	for _, l := range links {
+		if l.Type() != linkType {
+			continue
+		}
+		name := l.Attrs().Name
+		// The list can contain a cycle if interfaces changed while it was read.
+		for upper := l.Attrs().MasterIndex; upper != 0 && !slices.Contains(ports[upper], name); upper = masters[upper] {
+			ports[upper] = append(ports[upper], name)
+		}
+	}
+	return ports
+}
+
+func (k kernel) unsuitable(l netlink.Link, names map[int]string) string {
+	attrs := l.Attrs()
+	switch l.Type() {
+	case "macvlan", "macvtap", "ipvlan", "ipvtap":
+		return "is a " + l.Type() + " link itself"
+	}
+	switch {
+	case attrs.RawFlags&unix.IFF_LOOPBACK != 0 || attrs.EncapType != "ether":
+		return "is no Ethernet interface"
+	case strings.HasPrefix(attrs.Alias, aliasPrefix):
+		return "was made by the driver, which gives it to a pod or removes it"
+	case attrs.MasterIndex != 0:
+		return "is a port of " + names[attrs.MasterIndex]
+	}
+	if _, err := os.Lstat(filepath.Join(k.sysfs, "class/net", attrs.Name, "device/physfn")); err == nil {
+		return "is a VF, which is given to pods as a whole"
+	}
+	return ""
+}
+
+// nodeInterfaces returns, by index, why interfaces must not be ipvlan parents. An ipvlan parent delivers a frame to the
+// subinterface that has its destination IP before it considers the host. On the node's own NIC, a pod could therefore
+// intercept traffic for the node and for hosts behind it.
+func (k kernel) nodeInterfaces(h *rtlink.Conn) (map[int]string, error) {
+	if k.kind != types.DeviceManagerTypeIPvlan.String() {
+		return nil, nil
+	}
+	routes, err := hostnet.Kernel{Conn: h}.DefaultRoutes()
+	if err != nil {
+		return nil, err
+	}
+	reasons := map[int]string{}
+	for _, r := range routes {
+		reasons[r.Index] = "carries a default route of the node, whose frames pods could take"
+	}
+	if k.node == nil || k.node.Addresses == nil {
+		return reasons, nil
+	}
+	addrs, err := hostnet.Kernel{Conn: h}.Addresses()
+	if err != nil {
+		return nil, err
+	}
+	nodeIPs, _ := k.node.Addresses()
+	for _, a := range addrs {
+		if reasons[a.Index] == "" && slices.ContainsFunc(nodeIPs, func(ip netip.Addr) bool { return ip.Unmap() == a.Addr }) {
+			reasons[a.Index] = "has the address of the node, whose frames pods could take"
+		}
+	}
+	return reasons, nil
+}
+
+// checkNode refuses a subinterface that would intercept the node's traffic. See [kernel.nodeInterfaces].
+func (k kernel) checkNode(h *rtlink.Conn, lower netlink.Link, cfg types.DeviceConfig) error {
+	ipvlan := k.kind == types.DeviceManagerTypeIPvlan.String()
+	if ipvlan {
+		nodes, err := k.nodeInterfaces(h)
+		if err != nil {
+			return err
+		}
+		if reason := nodes[lower.Attrs().Index]; reason != "" {
+			return fmt.Errorf("%s %s", lower.Attrs().Name, reason)
+		}
+	}
+	pod := cfg.InPod()
+	if pod == nil {
+		return nil
+	}
+	taken, err := hostnet.Kernel{Conn: h}.Addresses()
+	if err != nil {
+		return err
+	}
+	for _, a := range taken {
+		// A macvlan subinterface intercepts traffic by answering ARP and NDP for the address.
+		if (ipvlan || a.Index == lower.Attrs().Index) && slices.ContainsFunc(pod.Addresses, func(p netip.Prefix) bool { return p.Addr() == a.Addr.Unmap() }) {
+			return fmt.Errorf("address %s is the node's own, whose frames the pod would take", a.Addr)
+		}
+	}
+	return nil
+}

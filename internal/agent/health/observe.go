@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package health
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// observation is the health of all devices at one moment.
+type observation struct {
+	// faults holds the conditions of each device by name, at most one for each cause. A healthy device has an empty
+	// list.
+	faults map[string][]types.Fault
+	// unknown holds the errors for devices that could not be examined. err means that conditions of any device may be
+	// missing.
+	unknown map[string]error
+	err     error
+	// changes are closed when an input of the observation changes.
+	changes [4]<-chan struct{}
+}
+
+// whyUnknown joins the distinct errors of the observation. It returns "" if there are none.
+func (s *observation) whyUnknown() string {
+	var reasons []string
+	for _, err := range s.unknown {
+		reasons = append(reasons, err.Error())
+	}
+	if s.err != nil {
+		reasons = append(reasons, s.err.Error())
+	}
+	slices.Sort(reasons)
+	return strings.Join(slices.Compact(reasons), "; ")
+}
+
+func (s *observation) add(device string, faults ...types.Fault) {
+	for _, fault := range faults {
+		if !slices.ContainsFunc(s.faults[device], func(f types.Fault) bool { return f.Cause == fault.Cause }) {
+			s.faults[device] = append(s.faults[device], fault)
+		}
+	}
+	if s.faults[device] == nil {
+		s.faults[device] = []types.Fault{}
+	}
+}
+
+// examined holds the devices that one manager is to examine, and their names.
+type examined struct {
+	names   []string
+	devices []types.Prepared
+}
+
+// observe examines all devices.
+func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
+	s := &observation{faults: map[string][]types.Fault{}, unknown: map[string]error{}}
+	txn := m.DB.ReadTxn()
+	devices, devicesChanged := m.Devices.AllWatch(txn)
+	allocations, allocationsChanged := m.Allocations.AllWatch(txn)
+	reports, reportsChanged := m.Reports.AllWatch(txn)
+	quarantined, quarantineChanged := m.Quarantine()
+	s.changes = [4]<-chan struct{}{devicesChanged, allocationsChanged, reportsChanged, quarantineChanged}
+
+	skipped, reported := map[string]types.Skipped{}, map[types.DeviceManagerType]bool{}
+	for report := range reports {
+		reported[report.Manager] = true
+		for _, left := range report.Skipped {
+			skipped[left.Device] = left
+		}
+	}
+	prepared := map[string]*tables.DRAAllocation{}
+	for row := range allocations {
+		prepared[row.DeviceName] = row
+	}
+	byManager := map[types.DeviceManagerType]*examined{}
+	inventoried := map[string]bool{}
+	for row := range devices {
+		inventoried[row.Name] = true
+		s.add(row.Name)
+		if left := skipped[row.Name]; left.Cause != "" {
+			s.add(row.Name, types.Fault{Cause: left.Cause, Of: left.Of, Message: left.Reason})
+			continue
+		}
+		e := byManager[row.Manager]
+		if e == nil {
+			e = &examined{}
+			byManager[row.Manager] = e
+		}
+		device := types.Prepared{Device: row.Dev}
+		if p := prepared[row.Name]; p != nil && p.Manager == row.Manager && !p.Releasing {
+			device = types.Prepared{Device: p.PreparedDevice, Config: p.Config}
+		}
+		e.names, e.devices = append(e.names, row.Name), append(e.devices, device)
+	}
+	for name, row := range prepared {
+		s.add(name)
+		left, isSkipped := skipped[row.Inventoried()]
+		switch {
+		case inventoried[row.Inventoried()]:
+		case left.Cause != "":
+			s.add(name, types.Fault{Cause: left.Cause, Of: left.Of, Message: left.Reason})
+		case row.Releasing: // the interface may be in the middle of being recreated
+		case !isSkipped && m.Examiners[row.Manager] != nil && reported[row.Manager]:
+			s.add(name, types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF, Message: "the node does not have it any more"})
+		}
+		if row.Error != "" {
+			s.add(name, failing(row))
+		}
+	}
+	for name, why := range quarantined {
+		s.add(name, types.Fault{Cause: types.CauseQuarantined, Of: types.OfVF, Message: "it is quarantined: " + why})
+	}
+
+	for manager, examiner := range m.Examiners {
+		if e := byManager[manager]; e != nil {
+			s.examine(ctx, examiner, e, fresh)
+		}
+	}
+	m.examinePods(s, prepared, fresh)
+	return s
+}
+
+// failing returns the condition for a device whose row has an error. The message omits the error, which can change with
+// each attempt and is reported elsewhere.
+func failing(row *tables.DRAAllocation) types.Fault {
+	if row.Releasing {
+		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: "it cannot be given back: the condition Degraded of the NodeConfig says why"}
+	}
+	return types.Fault{Cause: types.CauseFailing, Of: types.OfAttach, Message: "it cannot be attached: the condition Ready of its claim says why"}
+}
+
+// examine adds the conditions that a manager reports for its devices.
+func (s *observation) examine(ctx context.Context, examiner types.Examiner, e *examined, fresh bool) {
+	faults, errs := examiner.Examine(ctx, e.devices, fresh)
+	for i, name := range e.names {
+		if errs[i] != nil {
+			s.unknown[name] = errs[i]
+			delete(s.faults, name)
+		} else {
+			s.add(name, faults[i]...)
+		}
+	}
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package types
+
+import (
+	"net/netip"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/internal/util/truncate"
+)
+
+// Attachment describes a device's interface while it is in a pod.
+type Attachment struct {
+	// SandboxID is the runtime's id of the pod sandbox.
+	SandboxID string `json:"sandboxID"`
+	// NetNS is the path of the sandbox's network namespace.
+	NetNS string `json:"netns"`
+	// IfName is the name of the interface in the pod.
+	IfName string `json:"ifName"`
+	// IfIndex is the interface's index in the pod.
+	IfIndex int `json:"ifIndex"`
+	// MAC is the hardware address in colon notation.
+	MAC string `json:"mac,omitempty"`
+	// Moved is true if the pod has moved the interface into an inner network namespace. The name, index and addresses
+	// are then the last known ones, or empty.
+	Moved bool `json:"moved,omitempty"`
+	// Again is true if the VF disappeared from the running pod and the agent attached it again. Whatever the pod had
+	// configured on the interface is lost.
+	Again bool `json:"again,omitempty"`
+	// IPs are addresses with prefix length, such as 192.0.2.4/24.
+	IPs []string `json:"ips,omitempty"`
+}
+
+// NetworkData describes the interface for the claim's status, within the API's limits. It returns nil for a device
+// without an interface, and omits the addresses if the pod has moved the interface.
+func (a *Attachment) NetworkData() *resourceapi.NetworkDeviceData {
+	if a.IfName == "" && !a.Moved {
+		return nil
+	}
+	data := &resourceapi.NetworkDeviceData{
+		InterfaceName:   truncate.UTF8(a.IfName, resourceapi.NetworkDeviceDataInterfaceNameMaxLength),
+		HardwareAddress: truncate.UTF8(a.MAC, resourceapi.NetworkDeviceDataHardwareAddressMaxLength),
+	}
+	if !a.Moved {
+		data.IPs = validIPs(a.IPs)
+	}
+	return data
+}
+
+// validIPs returns the addresses that the API accepts: the first 16 distinct CIDRs, in canonical form.
+func validIPs(ips []string) []string {
+	var valid []string
+	for _, ip := range ips {
+		prefix, err := netip.ParsePrefix(ip)
+		if err != nil {
+			continue
+		}
+		if s := prefix.String(); !slices.Contains(valid, s) && len(valid) < resourceapi.NetworkDeviceDataMaxIPs {
+			valid = append(valid, s)
+		}
+	}
+	return valid
+}

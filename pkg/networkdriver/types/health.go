@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package types
+
+import "context"
+
+// Cause is a kind of health condition. It is the reason in the claim's condition and in events, and the value of a
+// metric label.
+type Cause string
+
+// The causes, from the most severe to the least severe.
+const (
+	// CauseQuarantined means that the device has a journal entry that the agent can neither use nor undo.
+	CauseQuarantined Cause = "Quarantined"
+	// CauseLinkMissing means that the interface of the device or of its PF is missing.
+	CauseLinkMissing Cause = "LinkMissing"
+	// CauseDriverGone means that the device has lost its kernel driver.
+	CauseDriverGone Cause = "DriverGone"
+	// CausePFDown means that an administrator has set the VF's PF down.
+	CausePFDown Cause = "PFDown"
+	// CauseNoCarrier means that the device has no link: its PF has no carrier, or the PF keeps the VF's link down.
+	CauseNoCarrier Cause = "NoCarrier"
+	// CauseDuplicateMAC means that the VF has the same MAC address as its PF or another VF of that PF.
+	CauseDuplicateMAC Cause = "DuplicateMAC"
+	// CauseFailing means that attaching or releasing the device keeps failing.
+	CauseFailing Cause = "Failing"
+	// CauseSlowLink means that the PF's link is slower than its highest speed since the agent started.
+	CauseSlowLink Cause = "SlowLink"
+)
+
+// Causes returns all causes, the most severe first.
+func Causes() []Cause {
+	return []Cause{CauseQuarantined, CauseLinkMissing, CauseDriverGone, CausePFDown, CauseNoCarrier, CauseDuplicateMAC, CauseFailing, CauseSlowLink}
+}
+
+// The subjects of a health condition. The subject is the value of the device's taint.
+const (
+	OfPF = "pf"
+	OfVF = "vf"
+	// OfAttach and OfFree name the operation that fails.
+	OfAttach = "attach"
+	OfFree   = "free"
+)
+
+// Fault is a health condition: something that stops a device from working, or from working fully.
+type Fault struct {
+	Cause Cause
+	// Of is the subject of the condition: [OfPF], [OfVF], [OfAttach] or [OfFree].
+	Of string
+	// Message tells the user what is wrong and what to do. It does not change while the condition lasts.
+	Message string
+}
+
+// Examiner is the part of a device manager that reports the health of its devices.
+type Examiner interface {
+	// Examine returns the current health conditions of each device, or the error that prevents it from telling. It
+	// queries what devices share, such as a PF, only once. Unless fresh is true, it may reuse earlier answers that are
+	// expensive to get.
+	Examine(ctx context.Context, devices []Prepared, fresh bool) ([][]Fault, []error)
+	// WatchLinks calls notify once it is subscribed to link events, and for each event that may change the result of
+	// Examine. It returns when the context ends or events were lost.
+	WatchLinks(ctx context.Context, notify func()) error
+}

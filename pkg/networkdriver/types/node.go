@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package types
+
+import (
+	"log/slog"
+	"net/netip"
+	"slices"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+// Node gives device managers information about the node.
+type Node struct {
+	Logger *slog.Logger
+	// SysfsPath is where the host's sysfs is mounted.
+	SysfsPath string
+	// NetSysctls is a writable mount of the host's /proc/sys/net.
+	NetSysctls string
+	// Addresses returns the Node's current addresses and a channel that is closed when they change. A NIC with one of
+	// these addresses is not published.
+	Addresses func() ([]netip.Addr, <-chan struct{})
+	// Prepared reports whether the named device is prepared for a claim. The interface of such a device may be in a
+	// pod, where a scan cannot see it.
+	Prepared func(device string) bool
+	// Shared reports whether claims have shares of the named device, even if the device is no longer published.
+	Shared func(device string) bool
+	// Pools returns the currently configured pools.
+	Pools func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig
+}
+
+// Selected reports whether the filter of any pool selects the device.
+func (n Node) Selected(dev Device) bool {
+	return n.Pools != nil && slices.ContainsFunc(n.Pools(), func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+		return p.Filter != nil && dev.Match(p.Filter)
+	})
+}
