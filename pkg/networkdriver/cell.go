@@ -21,6 +21,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
+	"github.com/cilium/networkdriver/internal/agent"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/agent/nodeconfig/ciliumnode"
@@ -73,24 +74,39 @@ func register(p Params, allocations statedb.RWTable[*tables.DRAAllocation]) erro
 	if !p.Config.enabled() {
 		return nil
 	}
-	var err error
-	if p.Config, err = p.Config.complete(); err != nil {
+	if err := addAgent(p, allocations); err != nil {
 		return fmt.Errorf("network driver: %w", err)
+	}
+	return nil
+}
+
+// addAgent builds the agent and adds its jobs and probes to the application.
+func addAgent(p Params, allocations statedb.RWTable[*tables.DRAAllocation]) error {
+	config, err := agent.Config(p.Config).Complete()
+	if err != nil {
+		return err
 	}
 	if p.Prompt.Interface == nil {
 		p.Prompt.Interface = p.Clientset
 	}
-	d, err := newDriver(p, allocations)
+	a, err := agent.New(agent.Params{
+		Config: config, Logger: p.Logger, DB: p.DB, Clientset: p.Clientset, PriorityClient: p.Prompt,
+		RESTConfig: p.RESTConfig, Metrics: p.Metrics,
+		Devices: p.Devices, Allocations: allocations, Reports: p.Reports, Pools: p.Pools, Journal: p.Journal,
+		Faults: p.Faults,
+	})
 	if err != nil {
-		return fmt.Errorf("network driver: %w", err)
+		return err
 	}
-	p.Jobs.Add(d.jobs()...)
-	if p.Config.AutoCreateCiliumNodeResource {
-		publisher, err := ciliumnode.NewPublisher(p.Logger, p.RESTConfig, p.Config.NodeName)
+	p.Health.AddReadiness("network-driver", a.Ready)
+	p.Health.AddLiveness("network-driver", a.Alive)
+	p.Jobs.Add(a.Jobs()...)
+	if config.AutoCreateCiliumNodeResource {
+		publisher, err := ciliumnode.NewPublisher(p.Logger, p.RESTConfig, config.NodeName)
 		if err != nil {
-			return fmt.Errorf("network driver: %w", err)
+			return err
 		}
-		p.Jobs.Add(d.job("cilium-node", publisher.Run))
+		p.Jobs.Add(a.Job("cilium-node", publisher.Run))
 	}
 	return nil
 }

@@ -4,16 +4,10 @@
 package networkdriver
 
 import (
-	"context"
-	"fmt"
-	"os"
-	"slices"
-
 	"github.com/spf13/pflag"
 
+	"github.com/cilium/networkdriver/internal/agent"
 	"github.com/cilium/networkdriver/internal/agent/nri"
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
-	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 // Config are the driver's flags.
@@ -60,55 +54,9 @@ var defaultConfig = Config{
 	CDISpecDir:     "/var/run/cdi",
 	JournalDir:     "/run/cilium/networkdriver",
 
-	RenewInterfaces:              renewAuto,
+	RenewInterfaces:              agent.RebindAuto,
 	AutoCreateCiliumNodeResource: true,
 }
 
 // enabled is true for either spelling of the flag.
 func (c Config) enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
-
-// The values of --renew-interfaces.
-const renewAuto, renewAlways, renewNever = "auto", "always", "never"
-
-// whyRenew returns what the flag makes of the rule for auto.
-func (c Config) whyRenew(auto attachments.WhyRenew) attachments.WhyRenew {
-	return func(ctx context.Context, row *tables.DRAAllocation) string {
-		switch c.RenewInterfaces {
-		case renewAlways:
-			return "--renew-interfaces is " + renewAlways
-		case renewNever:
-			return ""
-		}
-		return auto(ctx, row)
-	}
-}
-
-// complete fills in the defaults that depend on the host, and checks what the flags' types do not.
-func (c Config) complete() (Config, error) {
-	if !slices.Contains([]string{renewAuto, renewAlways, renewNever}, c.RenewInterfaces) {
-		return c, fmt.Errorf("--renew-interfaces: %q is none of %s, %s and %s", c.RenewInterfaces, renewAuto, renewAlways, renewNever)
-	}
-	if c.NodeName == "" {
-		c.NodeName = os.Getenv("K8S_NODE_NAME")
-	}
-	if c.NodeName == "" {
-		name, err := os.Hostname()
-		if err != nil {
-			return c, fmt.Errorf("neither --node-name nor $K8S_NODE_NAME is set, and the host has no name: %w", err)
-		}
-		c.NodeName = name
-	}
-	if c.SysfsPath == "" {
-		c.SysfsPath = "/sys"
-		if _, err := os.Stat("/host/sys/bus/pci"); err == nil {
-			c.SysfsPath = "/host/sys"
-		}
-	}
-	if c.NetSysctlPath == "" {
-		c.NetSysctlPath = "/proc/sys/net"
-		if _, err := os.Stat("/host/proc/sys/net"); err == nil {
-			c.NetSysctlPath = "/host/proc/sys/net"
-		}
-	}
-	return c, nil
-}

@@ -41,6 +41,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/nodestatus"
 	"github.com/cilium/networkdriver/internal/fakecluster"
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/debugapi"
@@ -138,19 +140,19 @@ func nodeConfig(spec v2alpha1.CiliumNetworkDriverNodeConfigSpec) *v2alpha1.Ciliu
 }
 
 // agent is the driver's cell in an application without a container runtime.
-type agent struct {
+type testAgent struct {
 	checks *health.Checks
 	client kubernetes.Interface
 	db     *statedb.DB
 	stop   func()
 }
 
-func startAgent(t *testing.T, configs http.Handler, objects ...runtime.Object) *agent {
+func startAgent(t *testing.T, configs http.Handler, objects ...runtime.Object) *testAgent {
 	return startAgentIn(t, t.TempDir(), configs, objects...)
 }
 
 // startAgentIn starts an agent with all it reads and writes below dir.
-func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...runtime.Object) *agent {
+func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...runtime.Object) *testAgent {
 	server := httptest.NewServer(configs)
 	t.Cleanup(server.Close)
 	clientset := fake.NewClientset(objects...)
@@ -160,7 +162,7 @@ func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...run
 		o.refuse(clientset)
 	}
 
-	a := &agent{checks: &health.Checks{}, client: clientset}
+	a := &testAgent{checks: &health.Checks{}, client: clientset}
 	opts := hive.DefaultOptions()
 	opts.ModulePrivateProviders = cell.ModulePrivateProviders{
 		func(jobs job.Registry, health cell.Health, log *slog.Logger, id cell.ModuleID) job.Group {
@@ -201,7 +203,7 @@ func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...run
 }
 
 // waitFor waits until the readiness says reason, empty for ready.
-func (a *agent) waitFor(t *testing.T, reason string) {
+func (a *testAgent) waitFor(t *testing.T, reason string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		status := a.checks.Status()
@@ -213,7 +215,7 @@ func (a *agent) waitFor(t *testing.T, reason string) {
 }
 
 // waitForHeld waits until the device of the holder is restored.
-func (a *agent) waitForHeld(t *testing.T) {
+func (a *testAgent) waitForHeld(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		devices := debugapi.Devices(a.db)
@@ -225,7 +227,7 @@ func node() *corev1.Node { return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Nam
 
 // holder is a pod that has dummy3 through its claim, which another life of the agent prepared under the driver's name.
 func holder(t *testing.T, driver string) []runtime.Object {
-	boot, err := os.ReadFile(bootIDPath)
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	require.NoError(t, err)
 	record, err := json.Marshal(types.Record{
 		Version: types.RecordVersion, Manager: types.DeviceManagerTypeDummy, PodUID: "pod-uid",
@@ -265,7 +267,7 @@ func TestDriverWaitsForConfig(t *testing.T) {
 	a := startAgent(t, configs, node())
 	a.waitFor(t, "")
 	configs.changes <- nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{DriverName: "other.example"})
-	a.waitFor(t, reasonWaitingForNRI)
+	a.waitFor(t, nodestatus.ReasonWaitingForNRI)
 }
 
 // What the status says of the PFs of pools stays while an agent starts, which does not know them yet.
@@ -274,7 +276,7 @@ func TestDriverKeepsPFs(t *testing.T) {
 	config.Status.Pools = []v2alpha1.DevicePoolStatus{{Name: "a", PFs: []string{"eth0"}}}
 	configs := &outage{nodeConfigs: nodeConfigs{first: config}}
 	startAgent(t, configs, node())
-	require.Eventually(t, func() bool { return configs.has(reasonWaitingForNRI) }, 20*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return configs.has(nodestatus.ReasonWaitingForNRI) }, 20*time.Second, 10*time.Millisecond)
 	require.True(t, configs.has(`"pfs":["eth0"]`))
 }
 
@@ -288,8 +290,8 @@ func TestDriverServesHeldDevices(t *testing.T) {
 		driver string
 		reason string
 	}{
-		"no config":      {driver: v2alpha1.DefaultDriverName, reason: reasonWaitingForNRI},
-		"invalid config": {config: invalid, driver: "other.example", reason: reasonInvalidConfig},
+		"no config":      {driver: v2alpha1.DefaultDriverName, reason: nodestatus.ReasonWaitingForNRI},
+		"invalid config": {config: invalid, driver: "other.example", reason: nodestatus.ReasonInvalidConfig},
 	} {
 		t.Run(name, func(t *testing.T) {
 			configs := &nodeConfigs{first: tt.config, changes: make(chan *v2alpha1.CiliumNetworkDriverNodeConfig)}
@@ -306,7 +308,7 @@ func TestDriverServesHeldDevices(t *testing.T) {
 			valid.Generation = 2
 			configs.changes <- valid
 			require.Eventually(t, func() bool { return len(debugapi.Devices(a.db)) == 5 }, 20*time.Second, 10*time.Millisecond)
-			a.waitFor(t, reasonWaitingForNRI)
+			a.waitFor(t, nodestatus.ReasonWaitingForNRI)
 		})
 	}
 }
@@ -325,7 +327,7 @@ func TestDriverStartsWithoutAPI(t *testing.T) {
 	}
 	dir := t.TempDir()
 	lastConfig := filepath.Join(dir, "journal", "config")
-	devices := func(a *agent, offered int, state string) func() bool {
+	devices := func(a *testAgent, offered int, state string) func() bool {
 		return func() bool {
 			found, held := 0, ""
 			for _, device := range debugapi.Devices(a.db) {
@@ -355,9 +357,9 @@ func TestDriverStartsWithoutAPI(t *testing.T) {
 	api := &outage{nodeConfigs: nodeConfigs{first: config(2, 2)}}
 	api.away.Store(true)
 	second := startAgentIn(t, dir, api, objects...)
-	second.waitFor(t, reasonStarting)
+	second.waitFor(t, nodestatus.ReasonStarting)
 	eventually(devices(second, 5, "Prepared"))
-	second.waitFor(t, reasonWaitingForNRI)
+	second.waitFor(t, nodestatus.ReasonWaitingForNRI)
 	eventually(func() bool {
 		return api.has("running from the last node config, of generation 1") && api.has("from the node's journal alone")
 	})
@@ -400,7 +402,7 @@ func TestDriverQuarantines(t *testing.T) {
 		for _, event := range events.Items {
 			switch {
 			case event.Reason == "DeviceQuarantined" && strings.HasPrefix(event.Message, "device dummy2 is not offered: journal entry"),
-				event.Reason == reasonQuarantined && strings.HasPrefix(event.Message, "Degraded is True: device dummy2: journal entry"):
+				event.Reason == nodestatus.ReasonQuarantined && strings.HasPrefix(event.Message, "Degraded is True: device dummy2: journal entry"):
 				count[event.InvolvedObject.Kind+" "+event.InvolvedObject.Name]++
 			}
 		}
@@ -424,11 +426,11 @@ func TestDriverWaitsForAnotherAgent(t *testing.T) {
 	dir := t.TempDir()
 	config := nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})
 	first := startAgentIn(t, dir, &nodeConfigs{first: config}, node())
-	first.waitFor(t, reasonWaitingForNRI)
+	first.waitFor(t, nodestatus.ReasonWaitingForNRI)
 	second := startAgentIn(t, dir, &nodeConfigs{first: config}, node())
-	second.waitFor(t, reasonRestoring+": another agent is at work on this node")
+	second.waitFor(t, nodestatus.ReasonRestoring+": another agent is at work on this node")
 	first.stop()
-	second.waitFor(t, reasonWaitingForNRI)
+	second.waitFor(t, nodestatus.ReasonWaitingForNRI)
 }
 
 // The claims of pods do not choose the name that the agent registers with kubelet.
@@ -450,7 +452,7 @@ func TestDriverNamesManagerThatHasNotDiscovered(t *testing.T) {
 		SRIOV: &v2alpha1.SRIOVDeviceManagerConfig{Enabled: true},
 	}})
 	a := startAgentIn(t, dir, &nodeConfigs{first: config}, node())
-	a.waitFor(t, reasonDiscovering+": waiting for the first inventory of the device managers sr-iov,")
+	a.waitFor(t, nodestatus.ReasonDiscovering+": waiting for the first inventory of the device managers sr-iov,")
 }
 
 // An agent that is stopped before its node is registered in Kubernetes stops.
@@ -466,4 +468,23 @@ func TestDriverStopsWithoutNode(t *testing.T) {
 	a := startAgent(t, handler)
 	<-asked
 	a.stop()
+}
+
+// The agent keeps the node's lock while it retries a failed restore, because its other jobs may be changing devices.
+func TestDriverKeepsLockWhileRestoreFails(t *testing.T) {
+	dir := t.TempDir()
+	// A directory in place of a device's journal entry makes every attempt to restore the device fail.
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "journal", "dummy3.json", "blocked"), 0o700))
+	configs := &outage{nodeConfigs: nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}}
+	startAgentIn(t, dir, configs, holder(t, v2alpha1.DefaultDriverName)...)
+	require.Eventually(t, func() bool { return configs.has("write journal entry") }, 20*time.Second, 10*time.Millisecond)
+
+	other := journal.New(journal.Params{Logger: slog.New(slog.DiscardHandler), Dir: filepath.Join(dir, "journal")})
+	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+	defer cancel()
+	unlock, err := other.Lock(ctx, func(string) {})
+	if err == nil {
+		unlock()
+	}
+	require.Error(t, err, "a second agent got the lock")
 }

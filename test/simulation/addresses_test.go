@@ -226,16 +226,16 @@ func (s *sim) checkAddresses() {
 }
 
 // owedAddresses returns which addresses are not as they should be when everything has been at rest for long.
-func (s *sim) owedAddresses(allotted map[string]*claim) []string {
-	var owed []string
-	say := func(format string, args ...any) { owed = append(owed, fmt.Sprintf(format, args...)) }
+func (s *sim) addressViolations(allocated map[string]*claim) []string {
+	var violations []string
+	say := func(format string, args ...any) { violations = append(violations, fmt.Sprintf(format, args...)) }
 	for _, a := range s.api.sortedAddresses() {
-		if c := allotted[a.Spec.Device]; a.Spec.Node != nodeName || c == nil || string(c.uid) != a.Spec.Claim.UID {
+		if c := allocated[a.Spec.Device]; a.Spec.Node != nodeName || c == nil || string(c.uid) != a.Spec.Claim.UID {
 			say("address %s is that of %s of %s, claim %s", a.Name, a.Spec.Device, a.Spec.Node, a.Spec.Claim.UID)
 		}
 	}
 	for _, v := range s.kernel.vfs {
-		if c := allotted[v.name]; c != nil && c.network != "" && s.kernel.namespaces[v.netns] != nil && len(v.addresses) != 2 {
+		if c := allocated[v.name]; c != nil && c.network != "" && s.kernel.namespaces[v.netns] != nil && len(v.addresses) != 2 {
 			say("%s of claim %s has addresses %v", v, c.name, v.addresses)
 		}
 	}
@@ -244,5 +244,5 @@ func (s *sim) owedAddresses(allotted map[string]*claim) []string {
 			say("%s has %d pods, %d links in them and %d entries in its journal", n.name, len(n.pods), len(n.links), len(n.journal))
 		}
 	}
-	return owed
+	return violations
 }

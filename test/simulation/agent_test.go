@@ -22,18 +22,21 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 
+	"github.com/cilium/networkdriver/internal/agent"
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/allocation"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/claimstatus"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
+	agentdevice "github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/agent/journal"
-	"github.com/cilium/networkdriver/internal/agent/nri"
 	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/internal/util/pause"
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -47,26 +50,22 @@ const (
 )
 
 // agent is one life of the agent: the driver's rooms, and the world as they see it.
-type agent struct {
+type agentRun struct {
 	*process
+	*agent.Lifecycle
 	sim *sim
 
-	db          *statedb.DB
-	devices     statedb.RWTable[*tables.DRADevice]
-	allocations statedb.RWTable[*tables.DRAAllocation]
-	inventory   *inventory.Inventory
-	journal     *journal.Journal
-	gate        *cdi.Files
-	metadata    *metadata.Files
-	writer      *claims.Writer
-	room        *attachments.Room
-	preparer    *claims.Preparer
-	handOver    *claims.HandOver
-	restorer    *claims.Restorer
-	hooks       *nri.Hooks
-	keeper      *ipam.Keeper
-	client      client
-	slots       chan struct{}
+	db                           *statedb.DB
+	devices                      statedb.RWTable[*tables.DRADevice]
+	allocations                  statedb.RWTable[*tables.DRAAllocation]
+	inventory                    *inventory.Inventory
+	journal                      *journal.Journal
+	gate                         *cdi.Files
+	metadata                     *metadata.Files
+	writer                       *claimstatus.Writer
+	keeper                       *ipam.Keeper
+	client                       client
+	prepareSlots, unprepareSlots chan struct{}
 	// drivers are being changed, of a VF by one at a time, and away has the VFs that have another driver than they were found with.
 	drivers keylock.Locks[string]
 	away    map[string]bool
@@ -86,17 +85,17 @@ func (s *sim) cdiDir() string     { return filepath.Join(s.dir, "cdi") }
 
 // startAgent starts a life of the agent.
 func (s *sim) startAgent() {
-	a := &agent{process: newProcess("agent"), sim: s, db: statedb.New(), changed: make(chan struct{}), slots: make(chan struct{}, maxClaims), away: map[string]bool{}}
+	a := &agentRun{process: newProcess("agent"), sim: s, db: statedb.New(), changed: make(chan struct{}),
+		prepareSlots: make(chan struct{}, maxClaims), unprepareSlots: make(chan struct{}, maxClaims),
+		away: map[string]bool{}}
 	s.agent, a.kill = a, s.killAgent
 	log := slog.New(&logHandler{sim: s, process: a.process})
 	a.client = client{sim: s, process: a.process, node: nodeName}
 	resolver := ipam.NewResolver(objects{a.client}, func() labels.Set { return nil }, l2segment.NewTable().Between)
 	a.keeper = ipam.NewKeeper(ipam.Params{
 		Logger: log, Objects: objects{a.client}, Node: nodeName, Held: a.held,
-		Waits: func(*tables.DRAAllocation, string) {},
 	})
 
-	var err error
 	a.devices = must(tables.NewDeviceTable(a.db))
 	a.allocations = must(tables.NewAllocationTable(a.db))
 	reports := must(inventory.NewReportTable(a.db))
@@ -108,30 +107,25 @@ func (s *sim) startAgent() {
 	a.gate = cdi.NewFiles(cdi.Params{Logger: log, Folder: s.cdiDir(), Driver: driverName})
 	a.metadata = metadata.New(metadata.Params{
 		Logger: log, Driver: driverName, Node: nodeName, PluginDir: s.pluginDir(), CDIFolder: s.cdiDir(), Client: &kubernetes.Clientset{},
-		DB: a.db, Devices: a.devices, Allocations: a.allocations, Owed: a.journal.OwedClaims, Attributes: func(string) pools.Attributes { return nil },
+		DB: a.db, Devices: a.devices, Allocations: a.allocations, Owed: a.journal.ClaimsToReprepare, Attributes: func(string) pools.Attributes { return nil },
 	})
-	a.writer = claims.NewWriter(claims.WriterParams{
+	a.writer = claimstatus.NewWriter(claimstatus.WriterParams{
 		Logger: log, DB: a.db, Allocations: a.allocations, Client: a.client,
 		DriverName: driverName, NodeName: nodeName, BootID: s.bootID, JournalID: a.journal.ID,
 	})
-	metrics, err := attachments.NewMetrics(prometheus.NewRegistry())
-	if err != nil {
-		panic(err)
-	}
-	a.room = attachments.New(log, a.db, a.allocations, &world{agent: a, StatusWriter: a.writer, ClaimReader: a.writer}, metrics)
-	a.hooks = nri.NewHooks(s.mutant.pods(a.room), log)
-	a.preparer = claims.NewPreparer(claims.Params{
-		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, Room: a.room,
-		DriverName: driverName, NodeName: nodeName, Sandboxes: a.hooks, SandboxesOf: a.sandboxesOf(s.mutant), Pools: &world{agent: a}, Networks: resolver,
-	})
-	a.handOver = claims.NewHandOver(log, a.preparer, a.client, &world{agent: a})
-	patient := a.client
-	patient.patient = true // trying again takes times that no seed chooses
-	a.restorer = claims.NewRestorer(claims.RestorerParams{
-		Logger: log, Room: a.room, Claims: patient, Managers: []types.DeviceManager{manager{s.kernel}, virtualManager{}},
-		Observer: a.writer, Journal: restoredJournal{a.journal, &world{agent: a}}, DriverName: driverName, NodeName: nodeName, BootID: s.bootID,
-		Networks: ipam.NewResolver(objects{patient}, func() labels.Set { return nil }, l2segment.NewTable().Between), Addresses: a.keeper,
-		Pools: &world{agent: a},
+	node := &simNode{a}
+	a.Lifecycle = agent.NewLifecycle(agent.LifecycleParams{
+		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, DriverName: driverName, BootID: s.bootID,
+		Config: agent.Config{NodeName: nodeName, GateHookPath: "simulated"},
+		Node:   node.dependencies(), Claims: a.client, Networks: resolver, Pools: node,
+		Managers: []agentdevice.Manager{agentdevice.FromManager(manager{s.kernel}), agentdevice.FromManager(virtualManager{})},
+		Observer: a.writer, Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
+		MoveMetrics: must(executor.NewMetrics(prometheus.NewRegistry())),
+		BeforeWork: func(ctx context.Context, key allocation.Key) context.Context {
+			actor := "queue, " + key.String()
+			s.do(&call{process: a.process, key: actor + ": begin", poll: true})
+			return withActor(ctx, actor)
+		},
 	})
 	a.inventory.Expect(types.DeviceManagerTypeSRIOV, types.DeviceManagerTypeDummy)
 	go a.session()
@@ -145,7 +139,7 @@ func must[T any](v T, err error) T {
 }
 
 // held are the devices that the journal has, as package networkdriver's session tells of them.
-func (a *agent) held() []*tables.DRAAllocation {
+func (a *agentRun) held() []*tables.DRAAllocation {
 	var rows []*tables.DRAAllocation
 	for _, e := range a.journal.Entries() {
 		row := e.Row(nil)
@@ -170,7 +164,7 @@ func (s *sim) killAgent() {
 }
 
 // session is what package networkdriver's does: it opens the rooms one after the other.
-func (a *agent) session() {
+func (a *agentRun) session() {
 	s := a.sim
 	ctx := func(actor string) context.Context { return withActor(a.ctx, actor) }
 	go func() { _ = a.inventory.Run(ctx("inventory")) }()
@@ -185,12 +179,13 @@ func (a *agent) session() {
 	if err != nil {
 		return
 	}
-	if err := a.restorer.Restore(ctx("restore"), pods); err != nil {
+	if err := a.Restorer.Restore(ctx("restore"), pods); err != nil {
 		return
 	}
 	go func() { _ = a.gate.Run(ctx("container-gate")) }()
 	go func() { _ = a.metadata.Run(ctx("device-metadata")) }()
-	go func() { _ = a.room.Run(ctx("give-back"), a.sandboxesOf(s.mutant)) }()
+	a.Manager.Enable(allocation.StepRelease, allocation.StepRepair)
+	go func() { _ = a.Manager.Run(ctx("queue")) }()
 	if !s.mutant.keepAll {
 		go func() { _ = a.keeper.Run(ctx("addresses")) }()
 	}
@@ -205,21 +200,15 @@ func (a *agent) session() {
 	if a.waitConnected(a.ctx) != nil {
 		return
 	}
-	go func() {
-		s.sleep(a.process, "release-unclaimed", span{0, time.Second}, nil)
-		_ = a.room.ReleaseUnclaimed(ctx("release-unclaimed"))
-	}()
-	if !s.mutant.noHandOver {
-		go func() {
-			s.sleep(a.process, "hand-over", span{0, time.Second}, nil)
-			_ = a.handOver.Run(ctx("hand-over"))
-		}()
+	a.Manager.Enable(allocation.StepReleaseOrphan)
+	if !s.mutant.noReassign {
+		a.Manager.Enable(allocation.StepReassign, allocation.StepForget)
 	}
 	s.do(&call{process: a.process, key: "register with kubelet", takes: span{100 * time.Millisecond, 2 * time.Second}, effect: func() { a.serving = true }})
 }
 
 // discover publishes what the kernel has.
-func (a *agent) discover() {
+func (a *agentRun) discover() {
 	s := a.sim
 	for {
 		s.do(&call{process: a.process, key: "discover", poll: true, takes: span{100 * time.Millisecond, 3 * time.Second}, effect: func() {
@@ -247,10 +236,10 @@ func (a *agent) discover() {
 	}
 }
 
-func (a *agent) ensure(ctx context.Context) {
+func (a *agentRun) ensure(ctx context.Context) {
 	a.sim.sleep(a.process, "ensure", span{0, time.Second}, nil)
 	for {
-		a.hooks.Ensure(ctx)
+		a.Manager.ScanForDrift(ctx)
 		if !pause.For(ctx, ensureInterval) {
 			return
 		}
@@ -258,7 +247,7 @@ func (a *agent) ensure(ctx context.Context) {
 }
 
 // stayConnected connects to the runtime whenever it is not.
-func (a *agent) stayConnected() {
+func (a *agentRun) stayConnected() {
 	s := a.sim
 	for {
 		if s.runtime.connect(a) {
@@ -270,7 +259,7 @@ func (a *agent) stayConnected() {
 	}
 }
 
-func (a *agent) setConnected(connected bool) {
+func (a *agentRun) setConnected(connected bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.connected, a.since = connected, time.Now()
@@ -279,7 +268,7 @@ func (a *agent) setConnected(connected bool) {
 }
 
 // readySince says since when the agent does its work.
-func (a *agent) readySince() (since time.Time, ok bool) {
+func (a *agentRun) readySince() (since time.Time, ok bool) {
 	if a == nil {
 		return time.Time{}, false
 	}
@@ -289,7 +278,7 @@ func (a *agent) readySince() (since time.Time, ok bool) {
 }
 
 // waitConnected is the one of NRI's plugin.
-func (a *agent) waitConnected(ctx context.Context) error {
+func (a *agentRun) waitConnected(ctx context.Context) error {
 	for {
 		a.mu.Lock()
 		connected, changed := a.connected, a.changed
@@ -306,7 +295,7 @@ func (a *agent) waitConnected(ctx context.Context) error {
 }
 
 // prepareClaims does what kubelet's helper and the driver's plugin do with the request.
-func (a *agent) prepareClaims(ctx context.Context, batch []*claim, results map[kubetypes.UID]error) error {
+func (a *agentRun) prepareClaims(ctx context.Context, batch []*claim, results map[kubetypes.UID]error) error {
 	actor := actorOf(ctx)
 	objects := make([]*resourceapi.ResourceClaim, len(batch))
 	for i, c := range batch {
@@ -329,12 +318,14 @@ func (a *agent) prepareClaims(ctx context.Context, batch []*claim, results map[k
 		if err := a.waitConnected(waiting); err != nil {
 			return err
 		}
-		a.preparer.AwaitDevices(ctx, object)
-		if err := a.takeSlot(ctx, object.Name); err != nil {
-			return err
-		}
-		defer func() { <-a.slots }()
-		result, err := a.preparer.Prepare(ctx, object)
+		a.Manager.AwaitDevices(ctx, object)
+		result, err := allocation.RetryWhileNoAddress(ctx, func() (admission.Result, error) {
+			if err := a.takeSlot(ctx, a.prepareSlots, object.Name); err != nil {
+				return admission.Result{}, err
+			}
+			defer func() { <-a.prepareSlots }()
+			return a.Manager.Prepare(ctx, object)
+		})
 		for _, d := range result.Devices {
 			i := slices.Index(objects, object)
 			device := kubeletplugin.Device{Requests: []string{d.Request}, PoolName: d.Pool, DeviceName: d.Device}
@@ -353,14 +344,14 @@ func (a *agent) prepareClaims(ctx context.Context, batch []*claim, results map[k
 	return err
 }
 
-func (a *agent) unprepareClaims(ctx context.Context, batch []*claimInfo, results map[kubetypes.UID]error) error {
+func (a *agentRun) unprepareClaims(ctx context.Context, batch []*claimInfo, results map[kubetypes.UID]error) error {
 	actor := actorOf(ctx)
 	err := each(batch, results, func(c *claimInfo) kubetypes.UID { return c.uid }, func(info *claimInfo) error {
 		ctx := withActor(ctx, actor+" "+info.name)
-		if err := a.takeSlot(ctx, info.name); err != nil {
+		if err := a.takeSlot(ctx, a.unprepareSlots, info.name); err != nil {
 			return err
 		}
-		defer func() { <-a.slots }()
+		defer func() { <-a.unprepareSlots }()
 		return a.sim.mutant.unprepare(ctx, a, info.uid)
 	})
 	for _, info := range batch {
@@ -373,7 +364,7 @@ func (a *agent) unprepareClaims(ctx context.Context, batch []*claimInfo, results
 	}
 	failed := errors.Join(slices.Collect(maps.Values(results))...)
 	if failed == nil && ctx.Err() == nil {
-		a.preparer.Unprepared(slices.Collect(maps.Keys(results)))
+		a.Manager.Unprepared(slices.Collect(maps.Keys(results)))
 	}
 	return err
 }
@@ -393,24 +384,14 @@ func each[C any](batch []C, results map[kubetypes.UID]error, uid func(C) kubetyp
 }
 
 // takeSlot is a step, so that which of several claims comes first is for the seed to say.
-func (a *agent) takeSlot(ctx context.Context, claim string) error {
+func (a *agentRun) takeSlot(ctx context.Context, slots chan struct{}, claim string) error {
 	if err := a.sim.doUntil(ctx, &call{process: a.process, key: actorOf(ctx) + ": slot for " + claim}); err != nil {
 		return err
 	}
 	select {
-	case a.slots <- struct{}{}:
+	case slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return errors.New("waiting for other claims")
-	}
-}
-
-// sandboxesOf is the session's.
-func (a *agent) sandboxesOf(m mutant) func(kubetypes.UID) ([]attachments.Sandbox, error) {
-	return func(pod kubetypes.UID) ([]attachments.Sandbox, error) {
-		if _, err := a.hooks.KnownSandboxesOf(pod); err != nil {
-			return nil, err
-		}
-		return m.sandboxesOf(a.hooks, pod), nil
 	}
 }

@@ -24,8 +24,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/claimstatus"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -288,6 +288,7 @@ func (c client) request(ctx context.Context, what string, work func() error) err
 	s := c.sim
 	var err error
 	lost := false
+	c.patient = c.patient || actorOf(ctx) == "restore" // Its retries have a jitter that no seed controls.
 	wait := func() bool { return !c.away() || !c.patient }
 	unanswered := s.doUntil(ctx, &call{process: c.process, key: actorOf(ctx) + ": " + what, takes: apiLatency, ready: wait,
 		effect: func() {
@@ -329,7 +330,7 @@ func (c client) GetClaim(ctx context.Context, namespace, name string) (*resource
 }
 
 // ApplyClaimStatus implements [claims.ClaimClient].
-func (c client) ApplyClaimStatus(ctx context.Context, config *resourceapply.ResourceClaimApplyConfiguration, owner claims.Owner) error {
+func (c client) ApplyClaimStatus(ctx context.Context, config *resourceapply.ResourceClaimApplyConfiguration, owner claimstatus.Owner) error {
 	raw, err := json.Marshal(config.Status)
 	if err != nil {
 		return err

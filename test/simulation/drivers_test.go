@@ -186,7 +186,7 @@ func (d *device) Exposure(types.DeviceConfig) (types.Exposure, error) {
 // What follows is how package sriov binds drivers, in its steps.
 
 // change goes on with the work when the context has ended, and the next change of the VF waits for it.
-func (w *world) change(ctx context.Context, device string, work func(context.Context) error) error {
+func (w *simNode) change(ctx context.Context, device string, work func(context.Context) error) error {
 	unlock, err := w.drivers.Lock(ctx, device)
 	if err != nil {
 		return err
@@ -205,7 +205,7 @@ func (w *world) change(ctx context.Context, device string, work func(context.Con
 }
 
 // bindAway binds the driver of the claim.
-func (w *world) bindAway(ctx context.Context, d *device, driver string) error {
+func (w *simNode) bindAway(ctx context.Context, d *device, driver string) error {
 	v, bound := w.sim.kernel.vf(d.Name), false
 	err := w.ask(ctx, "look at the driver of "+d.Name, nil, func() error {
 		switch {
@@ -243,7 +243,7 @@ func (w *world) bindAway(ctx context.Context, d *device, driver string) error {
 }
 
 // bindBack binds the driver that the device was found with.
-func (w *world) bindBack(ctx context.Context, d *device) (*device, error) {
+func (w *simNode) bindBack(ctx context.Context, d *device) (*device, error) {
 	if d.Original == nil || !d.Original.Rebound {
 		return d, nil
 	}
@@ -296,7 +296,7 @@ func (w *world) bindBack(ctx context.Context, d *device) (*device, error) {
 	return &home, nil
 }
 
-func (w *world) unbind(ctx context.Context, v *vf) error {
+func (w *simNode) unbind(ctx context.Context, v *vf) error {
 	return w.ask(ctx, "unbind "+v.name, nil, func() error {
 		for _, c := range w.sim.users(v) {
 			w.sim.fail("%s is taken from container %s of pod %s, which runs", v, c.name, c.sandbox.pod.name)
@@ -310,7 +310,7 @@ func (w *world) unbind(ctx context.Context, v *vf) error {
 	})
 }
 
-func (w *world) bind(ctx context.Context, v *vf, driver string) error {
+func (w *simNode) bind(ctx context.Context, v *vf, driver string) error {
 	return w.ask(ctx, "bind "+driver+" to "+v.name, nil, func() error {
 		switch {
 		case !v.present:

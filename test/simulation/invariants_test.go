@@ -12,6 +12,7 @@ import (
 
 	"k8s.io/dynamic-resource-allocation/api/metadata/v1beta1"
 
+	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -40,6 +41,7 @@ func (s *sim) claimIn(p *pod, device string) (claim *claim) {
 // check is what holds after each step.
 func (s *sim) check() {
 	s.checkHolders()
+	s.checkCommitted()
 	s.checkAddresses()
 	s.checkOpened()
 	for _, v := range s.kernel.vfs {
@@ -82,6 +84,23 @@ func (s *sim) checkHolders() {
 			s.fail("device %s has two claims: %s and %s", row.DeviceName, other.Claim(), row.Claim())
 		}
 		holders[row.DeviceName] = row
+	}
+}
+
+// checkCommitted checks that every row that is not Releasing has a committed journal entry. Other mutants than
+// neverCommits skip the check, because they have to be found by the harm that they do.
+func (s *sim) checkCommitted() {
+	a := s.agent
+	if a == nil || s.mutant != (mutant{}) && !s.mutant.neverCommits {
+		return
+	}
+	entries := a.journal.Entries()
+	for row := range a.allocations.All(a.db.ReadTxn()) {
+		if !row.Releasing && !slices.ContainsFunc(entries, func(e *journal.Entry) bool {
+			return e.Name == row.DeviceName && e.ClaimUID == row.ClaimUID && e.Settled
+		}) {
+			s.fail("device %s of claim %s is not Releasing and has no committed journal entry", row.DeviceName, row.Claim())
+		}
 	}
 }
 
@@ -149,9 +168,9 @@ func (s *sim) lostUnseen(v *vf) bool {
 }
 
 // owed returns what is not as it should be when everything has been at rest for long.
-func (s *sim) owed() []string {
-	var owed []string
-	say := func(format string, args ...any) { owed = append(owed, fmt.Sprintf(format, args...)) }
+func (s *sim) violations() []string {
+	var violations []string
+	say := func(format string, args ...any) { violations = append(violations, fmt.Sprintf(format, args...)) }
 	a := s.agent
 	if _, ready := a.readySince(); !ready {
 		return []string{"the agent is not ready"}
@@ -184,14 +203,14 @@ func (s *sim) owed() []string {
 			}
 		}
 	}
-	allotted := map[string]*claim{}
+	allocated := map[string]*claim{}
 	for _, c := range s.api.sortedClaims() {
 		for _, device := range c.devices() {
-			allotted[device] = c
+			allocated[device] = c
 		}
 	}
 	for _, v := range s.kernel.vfs {
-		if allotted[v.name] == nil && !v.atHome() {
+		if allocated[v.name] == nil && !v.restored() {
 			say("%s is nobody's and not as it was", v)
 		}
 		if !slices.Contains(s.api.published, v.offered()) {
@@ -199,12 +218,12 @@ func (s *sim) owed() []string {
 		}
 	}
 	for row := range a.allocations.All(a.db.ReadTxn()) {
-		if c := allotted[row.DeviceName]; c == nil || c.uid != row.ClaimUID {
+		if c := allocated[row.DeviceName]; c == nil || c.uid != row.ClaimUID {
 			say("row of %s for claim %s: %s %s", row.DeviceName, row.Claim(), row.State(), row.Error)
 		}
 	}
 	for _, e := range a.journal.Entries() {
-		if c := allotted[e.Name]; c == nil || c.uid != e.ClaimUID || e.Quarantine != "" {
+		if c := allocated[e.Name]; c == nil || c.uid != e.ClaimUID || e.Quarantine != "" {
 			say("journal entry of %s for claim %s, quarantine %q", e.Name, e.Claim(), e.Quarantine)
 		}
 	}
@@ -216,7 +235,7 @@ func (s *sim) owed() []string {
 	for _, path := range s.leftMetadata() {
 		say("what pods have read is left: %s", path)
 	}
-	owed = append(owed, s.owedAddresses(allotted)...)
+	violations = append(violations, s.addressViolations(allocated)...)
 	gates, _ := os.ReadDir(s.cdiDir())
 	for _, file := range gates {
 		if strings.Contains(file.Name(), "_metadata_") {
@@ -229,7 +248,7 @@ func (s *sim) owed() []string {
 			say("gate %s is open", file.Name())
 		}
 	}
-	return owed
+	return violations
 }
 
 // unprepared says whether none of the claim's pods has come as far as to have it prepared.

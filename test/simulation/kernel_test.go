@@ -123,7 +123,7 @@ func (v *vf) permanentMAC() string { return fmt.Sprintf("02:00:00:00:%02x:%02x",
 func (v *vf) hasLink() bool { return v.present && v.driver == ownDriver }
 
 // atHome says whether the VF is as it was before any claim had it.
-func (v *vf) atHome() bool {
+func (v *vf) restored() bool {
 	if v.virtual {
 		return !v.present && !v.marked
 	}
@@ -336,7 +336,7 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 		return nil, podnet.ErrLinkGone
 	}
 	if v.netns == "" && !v.virtual && v.links != link {
-		return nil, podnet.ErrAnotherLink
+		return nil, podnet.ErrLinkReplaced
 	}
 	if name == "" {
 		name = v.ifName
@@ -383,17 +383,17 @@ func (k *kernel) detach(dev types.Device) error {
 	return nil
 }
 
-func (k *kernel) where(netns string, dev types.Device) podnet.Sighting {
+func (k *kernel) where(netns string, dev types.Device) podnet.Location {
 	v := k.vf(dev.IfName())
 	switch {
 	case !v.hasLink():
-		return podnet.Sighting{Why: "the device has no driver"}
+		return podnet.Location{Why: "the device has no driver"}
 	case v.netns != "" && v.netns == netns:
-		return podnet.Sighting{Place: podnet.InPod, Attachment: v.attachment()}
+		return podnet.Location{Place: podnet.InPod, Attachment: v.attachment()}
 	case v.netns == "":
-		return podnet.Sighting{Place: podnet.OnHost}
+		return podnet.Location{Place: podnet.OnHost}
 	default:
-		return podnet.Sighting{Place: podnet.Elsewhere}
+		return podnet.Location{Place: podnet.Elsewhere}
 	}
 }
 

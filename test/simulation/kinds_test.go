@@ -241,8 +241,8 @@ func (k *kernel) cniDel(sb *sandbox) {
 
 // What follows is what [attachments.Outside] does about a device that a CNI plugin takes.
 
-func (w *world) awaitTaken(ctx context.Context, netns string, dev types.Device) (*types.Attachment, error) {
-	seen, err := w.Where(ctx, netns, dev)
+func (w *simNode) awaitTaken(ctx context.Context, netns string, dev types.Device) (*types.Attachment, error) {
+	seen, err := w.Locate(ctx, netns, dev)
 	if err == nil && seen.Place != podnet.InPod {
 		err = errors.New("no CNI plugin has brought the device into the pod")
 	}
@@ -257,7 +257,7 @@ func (k *kernel) checkGivenBack(dev types.Device) error {
 }
 
 // takeOver is one step, since the driver owns the NIC meanwhile.
-func (w *world) takeOver(ctx context.Context, dev types.Device) error {
+func (w *simNode) takeOver(ctx context.Context, dev types.Device) error {
 	return w.ask(ctx, "take over "+dev.IfName(), nil, func() error {
 		if err := w.sim.kernel.checkGivenBack(dev); err != nil || w.sim.mutant.trustPlugin {
 			return err

@@ -43,7 +43,7 @@ func metadataID(claim kubetypes.UID, request string) string {
 }
 
 // describe does what the plugin, and package kubeletplugin before it answers kubelet, do so that the claim's pods read what they have.
-func (a *agent) describe(ctx context.Context, claim *resourceapi.ResourceClaim, devices []kubeletplugin.Device) error {
+func (a *agentRun) describe(ctx context.Context, claim *resourceapi.ResourceClaim, devices []kubeletplugin.Device) error {
 	s := a.sim
 	s.do(&call{process: a.process, key: "complete claim " + claim.Name, effect: func() { a.metadata.Complete(claim.UID, devices) }})
 	for i, d := range devices {
@@ -58,11 +58,11 @@ func (a *agent) describe(ctx context.Context, claim *resourceapi.ResourceClaim, 
 			return err
 		}
 	}
-	return a.preparer.Redescribe(withActor(ctx, actorOf(ctx)+" "+claim.Name), claim.UID)
+	return a.Manager.Redescribe(withActor(ctx, actorOf(ctx)+" "+claim.Name), claim.UID)
 }
 
 // writeMetadata writes the files of a request in the form that kubeletplugin has them, which does it behind a server only.
-func (a *agent) writeMetadata(claim *resourceapi.ResourceClaim, request string, devices []kubeletplugin.Device) error {
+func (a *agentRun) writeMetadata(claim *resourceapi.ResourceClaim, request string, devices []kubeletplugin.Device) error {
 	ops, path := a.metadata.Operations(), filepath.Join(a.sim.metadataFolder(claim.Name), request, "metadata.json")
 	said := v1beta1.DeviceMetadata{
 		TypeMeta:   metav1.TypeMeta{APIVersion: v1beta1.SchemeGroupVersion.String(), Kind: "DeviceMetadata"},
@@ -97,7 +97,7 @@ func (a *agent) writeMetadata(claim *resourceapi.ResourceClaim, request string, 
 }
 
 // removeMetadata is what kubeletplugin does when the plugin has unprepared the claim.
-func (a *agent) removeMetadata(claim *claimInfo) error {
+func (a *agentRun) removeMetadata(claim *claimInfo) error {
 	ops := a.metadata.Operations()
 	if err := ops.RemoveAll(a.sim.metadataFolder(claim.name)); err != nil {
 		return err

@@ -11,10 +11,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/allocation"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
-	"github.com/cilium/networkdriver/internal/agent/nri"
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -27,15 +26,17 @@ type mutant struct {
 	// admitAll: no container is refused for another pod's claim.
 	admitAll bool
 	// noHandOver: claims are not passed on from pod to pod.
-	noHandOver bool
+	noReassign bool
 	// blind: no device is seen to have changed.
 	blind bool
+	// neverCommits: no journal entry is ever committed.
+	neverCommits bool
 	// forgetful: the journal keeps nothing.
 	forgetful bool
 	// anyLink: what is moved need not be the link that was there when the VF was looked at.
 	anyLink bool
 	// oweNothing: it is not kept that kubelet takes a claim for prepared that has lost devices.
-	oweNothing bool
+	noReprepareMarker bool
 	// freeInUse: devices are freed whether or not a sandbox that runs has them.
 	freeInUse bool
 	// letGo: Unprepare lets go of the claim's lock once the link is home, and no row says that it is being released.
@@ -67,44 +68,40 @@ func (m mutant) noted(row *tables.DRAAllocation) *tables.DRAAllocation {
 	})
 }
 
-// sandboxesOf returns what of the runtime's sandboxes the room is told of as it gives back.
-func (m mutant) sandboxesOf(hooks *nri.Hooks, pod kubetypes.UID) []attachments.Sandbox {
-	if m.freeInUse {
-		return nil
-	}
-	return hooks.SandboxesOf(pod)
-}
-
 // unprepare answers kubelet's request.
-func (m mutant) unprepare(ctx context.Context, a *agent, claim kubetypes.UID) error {
-	params := a.preparer.Params
+func (m mutant) unprepare(ctx context.Context, a *agentRun, claim kubetypes.UID) error {
+	params := a.Manager.Params
 	switch {
 	case m.freeInUse:
 		params.Sandboxes = noSandboxes{}
+		params.SandboxesOf = func(kubetypes.UID) ([]executor.Sandbox, error) { return nil, nil }
 	case m.letGo:
 		// The work is done in a room of its own, whose locks keep nobody out; the real one's is held but for Free.
-		held, err := a.room.Lock(ctx, claim)
+		held, err := params.Executor.Lock(ctx, claim)
 		if err != nil {
 			return err
 		}
 		unlock := sync.OnceFunc(held.Unlock)
 		defer unlock()
-		params.Room = attachments.New(params.Logger, a.db, neverReleasing{a.allocations},
-			lettingGo{&world{agent: a, StatusWriter: a.writer, ClaimReader: a.writer}, unlock}, must(attachments.NewMetrics(prometheus.NewRegistry())))
+		node := &simNode{a}
+		deps := node.dependencies()
+		deps.Devices = lettingGo{node, unlock}
+		params.Executor = executor.New(params.Logger, a.db, neverReleasing{a.allocations}, deps,
+			must(executor.NewMetrics(prometheus.NewRegistry())))
 	default:
-		return a.preparer.Unprepare(ctx, claim)
+		return a.Manager.Unprepare(ctx, claim)
 	}
-	return claims.NewPreparer(params).Unprepare(ctx, claim)
+	return allocation.New(params).Unprepare(ctx, claim)
 }
 
 type lettingGo struct {
-	*world
+	*simNode
 	unlock func()
 }
 
 func (w lettingGo) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	w.unlock()
-	return w.world.Free(ctx, dev, config)
+	return w.simNode.Free(ctx, dev, config)
 }
 
 type neverReleasing struct {
@@ -121,30 +118,17 @@ func (neverReleasing) RegisterInitializer(statedb.WriteTxn, string) func(statedb
 
 type noSandboxes struct{}
 
-func (noSandboxes) Sandboxes(string) []attachments.Sandbox { return nil }
+func (noSandboxes) Sandboxes(string) []executor.Sandbox { return nil }
 
 // take has the keeper take addresses for the row.
 func (m mutant) take(ctx context.Context, keeper *ipam.Keeper, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error,
 ) (*tables.DRAAllocation, error) {
 	if !m.noteLate {
-		return keeper.Take(ctx, row, note)
+		return keeper.Allocate(ctx, row, note)
 	}
-	taken, err := keeper.Take(ctx, row, func(*tables.DRAAllocation) error { return nil })
+	taken, err := keeper.Allocate(ctx, row, func(*tables.DRAAllocation) error { return nil })
 	if err == nil {
 		err = note(taken)
 	}
 	return taken, err
 }
-
-// pods returns the room as the runtime's hooks have it.
-func (m mutant) pods(room *attachments.Room) nri.Pods {
-	if m.admitAll {
-		return admitting{room}
-	}
-	return room
-}
-
-type admitting struct{ *attachments.Room }
-
-func (admitting) Admit(attachments.Sandbox, []string, []string) error { return nil }
-func (a admitting) InPlace(kubetypes.UID, string) bool                { return true }

@@ -226,7 +226,7 @@ func (n *otherNode) prepare(ctx context.Context, p *process, keeper *ipam.Keeper
 		err = n.note(p, row, true)
 	}
 	if err != nil {
-		keeper.Return(context.WithoutCancel(ctx), row)
+		keeper.Release(context.WithoutCancel(ctx), row)
 		n.forget(p, row)
 	}
 }
@@ -235,10 +235,10 @@ func (n *otherNode) prepare(ctx context.Context, p *process, keeper *ipam.Keeper
 func (n *otherNode) release(ctx context.Context, p *process, keeper *ipam.Keeper, row *tables.DRAAllocation) {
 	_ = n.note(p, row, false)
 	if n.sim.mutant.returnFirst {
-		keeper.Return(ctx, row)
+		keeper.Release(ctx, row)
 	}
 	n.sim.do(&call{process: p, key: row.DeviceName + " comes home", takes: span{time.Millisecond, time.Second}, effect: func() { delete(n.links, row.DeviceName) }})
-	keeper.Return(ctx, row)
+	keeper.Release(ctx, row)
 	n.forget(p, row)
 }
 

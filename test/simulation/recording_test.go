@@ -117,7 +117,7 @@ func replay(t *testing.T, lines []recorded, told story) (r result) {
 		p := &player{sim: s, pods: map[string]*pod{}, begin: time.Now()}
 		go p.play(lines)
 		s.run(func() bool { return p.played })
-		s.settled("after the recording")
+		s.converge("after the recording")
 		if s.failure == "" && !slices.Equal(heard, told) {
 			s.fail("the agent logged\n  %s\nand where it was recorded\n  %s", strings.Join(heard, "\n  "), strings.Join(told, "\n  "))
 		}

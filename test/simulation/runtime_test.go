@@ -30,7 +30,7 @@ type containerRuntime struct {
 	sim       *sim
 	process   *process
 	sandboxes []*sandbox
-	plugin    *agent // that is connected, or nil
+	plugin    *agentRun // that is connected, or nil
 	// off is true while NRI is out of order.
 	off bool
 	// A plugin is synchronized while no request is under way.
@@ -118,7 +118,7 @@ func (r *containerRuntime) begin(what string, effect func()) (end func()) {
 }
 
 // hook tells the plugin, if there is one. An event that is not answered fails the request.
-func (r *containerRuntime) hook(what string, work func(context.Context, *agent) error) error {
+func (r *containerRuntime) hook(what string, work func(context.Context, *agentRun) error) error {
 	a := r.plugin
 	if a == nil {
 		return nil
@@ -140,8 +140,8 @@ func (r *containerRuntime) run(pod *pod) error {
 		err = s.kernel.cniAdd(sb)
 	})
 	if err == nil {
-		err = r.hook("RunPodSandbox "+sb.id, func(ctx context.Context, a *agent) error {
-			return a.hooks.RunPodSandbox(ctx, sb.event(true))
+		err = r.hook("RunPodSandbox "+sb.id, func(ctx context.Context, a *agentRun) error {
+			return a.Hooks.RunPodSandbox(ctx, sb.event(true))
 		})
 	}
 	if err == nil {
@@ -152,8 +152,8 @@ func (r *containerRuntime) run(pod *pod) error {
 		return nil
 	}
 	s.do(&call{process: p, key: "sandbox of " + pod.name + " is taken down", effect: func() { s.kernel.cniDel(sb); s.kernel.end(sb.netns) }})
-	_ = r.hook("RemovePodSandbox "+sb.id, func(ctx context.Context, a *agent) error {
-		return a.hooks.RemovePodSandbox(ctx, sb.event(true))
+	_ = r.hook("RemovePodSandbox "+sb.id, func(ctx context.Context, a *agentRun) error {
+		return a.Hooks.RemovePodSandbox(ctx, sb.event(true))
 	})
 	s.do(&call{process: p, key: "sandbox of " + pod.name + " is removed", effect: func() { r.remove(sb); end() }})
 	return fmt.Errorf("run sandbox: %w", err)
@@ -217,9 +217,12 @@ func (r *containerRuntime) start(sb *sandbox, c *container) error {
 		}
 	})
 	if err == nil {
-		err = r.hook("CreateContainer "+sb.id+" "+c.name, func(ctx context.Context, a *agent) error {
+		err = r.hook("CreateContainer "+sb.id+" "+c.name, func(ctx context.Context, a *agentRun) error {
 			ctr := &api.Container{Id: c.name, PodSandboxId: sb.id, Name: c.name, Env: edits.Env}
-			_, _, err := a.hooks.CreateContainer(ctx, sb.event(true), ctr)
+			if a.sim.mutant.admitAll {
+				return nil
+			}
+			_, _, err := a.Hooks.CreateContainer(ctx, sb.event(true), ctr)
 			return err
 		})
 	}
@@ -262,8 +265,8 @@ func (r *containerRuntime) stop(sb *sandbox) error {
 	s, p := r.sim, r.process
 	withNetNS := false
 	end := r.begin("stop "+sb.id, func() { r.die(sb); withNetNS = s.chance(0.5) })
-	_ = r.hook("StopPodSandbox "+sb.id, func(ctx context.Context, a *agent) error {
-		return a.hooks.StopPodSandbox(ctx, sb.event(withNetNS))
+	_ = r.hook("StopPodSandbox "+sb.id, func(ctx context.Context, a *agentRun) error {
+		return a.Hooks.StopPodSandbox(ctx, sb.event(withNetNS))
 	})
 	s.do(&call{process: p, key: sb.id + " is stopped", takes: span{time.Millisecond, 100 * time.Millisecond}, effect: func() {
 		s.kernel.cniDel(sb)
@@ -277,15 +280,15 @@ func (r *containerRuntime) stop(sb *sandbox) error {
 func (r *containerRuntime) forget(sb *sandbox) error {
 	s, p := r.sim, r.process
 	end := r.begin("remove "+sb.id, func() {})
-	_ = r.hook("RemovePodSandbox "+sb.id, func(ctx context.Context, a *agent) error {
-		return a.hooks.RemovePodSandbox(ctx, sb.event(false))
+	_ = r.hook("RemovePodSandbox "+sb.id, func(ctx context.Context, a *agentRun) error {
+		return a.Hooks.RemovePodSandbox(ctx, sb.event(false))
 	})
 	s.do(&call{process: p, key: sb.id + " is removed", effect: func() { r.remove(sb); end() }})
 	return nil
 }
 
 // connect synchronizes the agent and tells it of events from then on.
-func (r *containerRuntime) connect(a *agent) bool {
+func (r *containerRuntime) connect(a *agentRun) bool {
 	s := r.sim
 	var pods []*api.PodSandbox
 	var containers []*api.Container
@@ -304,7 +307,7 @@ func (r *containerRuntime) connect(a *agent) bool {
 			}
 		}})
 	err := s.ask(a.process, a, "Synchronize", requestTimeout, func(ctx context.Context) error {
-		_, err := a.hooks.Synchronize(ctx, pods, containers)
+		_, err := a.Hooks.Synchronize(ctx, pods, containers)
 		return err
 	})
 	connected := false

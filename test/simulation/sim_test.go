@@ -45,7 +45,7 @@ type sim struct {
 	api     *apiServer
 	runtime *containerRuntime
 	kubelet *kubelet
-	agent   *agent
+	agent   *agentRun
 	world   *process // whoever never ends: control plane, chaos, kernel
 	dir     string   // of the node's files
 	bootID  string
@@ -285,7 +285,7 @@ func (s *sim) name(prefix string) string {
 
 // ask has the agent work on a request of the process, which waits for the answer no longer than limit. The agent's work goes
 // on with its context ended then, as it does behind a connection.
-func (s *sim) ask(p *process, a *agent, what string, limit time.Duration, work func(context.Context) error) error {
+func (s *sim) ask(p *process, a *agentRun, what string, limit time.Duration, work func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(withActor(a.ctx, what), limit)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()

@@ -115,12 +115,13 @@ func TestReplay(t *testing.T) {
 func TestMutants(t *testing.T) {
 	for name, m := range map[string]mutant{
 		"fault 1, no gate":                          {noCDI: true, noHook: true, admitAll: true},
-		"fault 1, nobody passes on":                 {noHandOver: true},
+		"fault 1, nobody passes on":                 {noReassign: true},
 		"fault 2, nobody asks the kernel":           {blind: true},
 		"fault 4, a journal that forgets":           {forgetful: true},
 		"fault 10, the lock is let go before Free":  {letGo: true},
-		"a claim that is owed nothing":              {oweNothing: true},
+		"a claim that is owed nothing":              {noReprepareMarker: true},
 		"a device taken out of a sandbox that runs": {freeInUse: true},
+		"a journal that never commits":              {neverCommits: true},
 		"whatever link there is":                    {anyLink: true},
 		"no hook before a container":                {noHook: true},
 		"an address that is taken is ours":          {takeTaken: true},
@@ -188,9 +189,9 @@ func simulate(t *testing.T, seed uint64, m mutant) (r result) {
 		s.begin()
 		s.run(func() bool { return s.steps >= chaosSteps })
 		s.rest()
-		recovery := s.settled("while pods run")
+		recovery := s.converge("while pods run")
 		s.endAll()
-		s.settled("after all pods have ended")
+		s.converge("after all pods have ended")
 		s.shutdown()
 		r = result{seed, s.steps, s.failure, s.trace, recovery}
 	})
@@ -212,17 +213,17 @@ func (s *sim) begin() {
 }
 
 // settled lets time pass until nothing is owed, and is not for a while. It returns how long it took.
-func (s *sim) settled(when string) (took time.Duration) {
+func (s *sim) converge(when string) (took time.Duration) {
 	begin := time.Now()
 	for clean := 0; clean < cleanLooks && s.failure == ""; {
 		next := time.Now().Add(cleanInterval)
 		s.run(func() bool { return !time.Now().Before(next) })
-		owed := s.owed()
+		violations := s.violations()
 		switch {
-		case len(owed) == 0:
+		case len(violations) == 0:
 			clean++
 		case time.Since(begin) > restTime:
-			s.fail("owed for ever, %s:\n  %s", when, strings.Join(owed, "\n  "))
+			s.fail("owed for ever, %s:\n  %s", when, strings.Join(violations, "\n  "))
 		default:
 			clean, took = 0, time.Since(begin)
 		}

@@ -25,7 +25,7 @@ import (
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
+	"github.com/cilium/networkdriver/internal/agent/admission"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -38,11 +38,11 @@ func registered(s State) bool { return s.Registered }
 
 func TestRegisterAndServe(t *testing.T) {
 	f := newFixture(t, fakeClaims{
-		prepare: func(_ context.Context, claim *resourceapi.ResourceClaim) (claims.Result, error) {
+		prepare: func(_ context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {
 			if claim.Name == "bad" {
-				return claims.Result{}, errors.New("request net: vlan: 5000 is not in 0..4094")
+				return admission.Result{}, errors.New("request net: vlan: 5000 is not in 0..4094")
 			}
-			return claims.Result{Devices: []claims.PreparedDevice{{Request: "net/first", Pool: testNode + "/fast", Device: "dummy0"}}}, nil
+			return admission.Result{Devices: []admission.PreparedDevice{{Request: "net/first", Pool: testNode + "/fast", Device: "dummy0"}}}, nil
 		},
 		unprepare: func(_ context.Context, uid kubetypes.UID) error {
 			if uid == "bad-uid" {
@@ -186,13 +186,13 @@ func TestSocketPathTooLong(t *testing.T) {
 func TestClaimsInParallel(t *testing.T) {
 	var running, most atomic.Int32
 	release := make(chan struct{})
-	p := newKubeletPlugin(nil, "", fakeClaims{prepare: func(context.Context, *resourceapi.ResourceClaim) (claims.Result, error) {
+	p := newKubeletPlugin(nil, "", fakeClaims{prepare: func(context.Context, *resourceapi.ResourceClaim) (admission.Result, error) {
 		n := running.Add(1)
 		defer running.Add(-1)
 		for old := most.Load(); n > old && !most.CompareAndSwap(old, n); old = most.Load() {
 		}
 		<-release
-		return claims.Result{}, nil
+		return admission.Result{}, nil
 	}}, nil, noMetadata{}, fakeRuntime{})
 	var cs []*resourceapi.ResourceClaim
 	for i := range 3 * maxClaims {
@@ -208,7 +208,7 @@ func TestClaimsInParallel(t *testing.T) {
 	require.Eventually(t, func() bool { return running.Load() == maxClaims }, patience, time.Millisecond)
 	cancel()
 	// All that wait for a slot are refused before the first slot is free.
-	require.Eventually(t, func() bool { return len(p.slots) == maxClaims }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return !p.prepareSlots.TryAcquire(1) }, patience, time.Millisecond)
 	close(release)
 	results := <-done
 	assert.Len(t, results, len(cs), "kubelet gets a result for every claim")
@@ -250,9 +250,9 @@ func TestAwaitingTakesNoSlot(t *testing.T) {
 func TestPrepareNeedsTheRuntime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const reason = "NRI socket /run/nri.sock does not exist: enable NRI in the container runtime"
-		p := newKubeletPlugin(nil, "", fakeClaims{prepare: func(context.Context, *resourceapi.ResourceClaim) (claims.Result, error) {
+		p := newKubeletPlugin(nil, "", fakeClaims{prepare: func(context.Context, *resourceapi.ResourceClaim) (admission.Result, error) {
 			t.Error("prepared without the runtime")
-			return claims.Result{}, nil
+			return admission.Result{}, nil
 		}}, nil, noMetadata{}, fakeRuntime{away: reason})
 		claim := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "c", UID: "uid"}}
 		start := time.Now()

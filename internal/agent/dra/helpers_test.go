@@ -28,10 +28,10 @@ import (
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
+	"github.com/cilium/networkdriver/internal/agent/admission"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/fakecluster"
 	"github.com/cilium/networkdriver/internal/testenv"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -66,7 +66,7 @@ func newClient() *fake.Clientset {
 // fakeClaims answers for claims. Functions that are not set succeed.
 type fakeClaims struct {
 	await      func(context.Context, *resourceapi.ResourceClaim)
-	prepare    func(context.Context, *resourceapi.ResourceClaim) (claims.Result, error)
+	prepare    func(context.Context, *resourceapi.ResourceClaim) (admission.Result, error)
 	unprepare  func(context.Context, kubetypes.UID) error
 	redescribe func(kubetypes.UID) error
 	answered   func([]kubetypes.UID)
@@ -78,9 +78,9 @@ func (f fakeClaims) AwaitDevices(ctx context.Context, claim *resourceapi.Resourc
 	}
 }
 
-func (f fakeClaims) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (claims.Result, error) {
+func (f fakeClaims) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error) {
 	if f.prepare == nil {
-		return claims.Result{}, nil
+		return admission.Result{}, nil
 	}
 	return f.prepare(ctx, claim)
 }

@@ -11,13 +11,15 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	resourceapi "k8s.io/api/resource/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/allocation"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/claims"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -33,7 +35,7 @@ type Claims interface {
 	// AwaitDevices waits, not for long, until nobody else holds the claim's devices.
 	AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim)
 	// Prepare sets up the claim's devices. It is idempotent; the error is shown in the pod's event.
-	Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (claims.Result, error)
+	Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error)
 	// Unprepare gives the claim's devices back. A claim that is not prepared is no error.
 	Unprepare(ctx context.Context, claim kubetypes.UID) error
 	// Redescribe makes what the claim's pods read about its devices what it should be, after it was written anew.
@@ -67,8 +69,9 @@ type kubeletPlugin struct {
 	reporter *reporter
 	metadata Metadata
 	runtime  Runtime
-	// slots has room for the claims that are worked on.
-	slots chan struct{}
+	// The slots limit how many claims are processed at once. Unprepare has its own, because a Prepare may be waiting
+	// for what an Unprepare releases.
+	prepareSlots, unprepareSlots *semaphore.Weighted
 	// failed takes the error of a gRPC server that ended by itself.
 	failed chan error
 }
@@ -77,43 +80,51 @@ var _ kubeletplugin.DRAPlugin = &kubeletPlugin{}
 
 func newKubeletPlugin(log *slog.Logger, driver string, claims Claims, reporter *reporter, metadata Metadata, runtime Runtime) *kubeletPlugin {
 	return &kubeletPlugin{
-		log: log, driver: driver, claims: claims, reporter: reporter, metadata: metadata, runtime: runtime, slots: make(chan struct{}, maxClaims), failed: make(chan error, 1),
+		log: log, driver: driver, claims: claims, reporter: reporter, metadata: metadata, runtime: runtime,
+		prepareSlots: semaphore.NewWeighted(maxClaims), unprepareSlots: semaphore.NewWeighted(maxClaims),
+		failed: make(chan error, 1),
 	}
 }
 
 // PrepareResourceClaims implements [kubeletplugin.DRAPlugin].
 func (p *kubeletPlugin) PrepareResourceClaims(ctx context.Context, cs []*resourceapi.ResourceClaim) (map[kubetypes.UID]kubeletplugin.PrepareResult, error) {
-	prepare := func(claim *resourceapi.ResourceClaim) kubeletplugin.PrepareResult {
-		result, err := p.claims.Prepare(ctx, claim)
-		if err != nil {
-			return kubeletplugin.PrepareResult{Err: err}
-		}
-		devices := make([]kubeletplugin.Device, len(result.Devices))
-		for i, d := range result.Devices {
-			devices[i] = kubeletplugin.Device{
-				Requests: []string{d.Request}, PoolName: d.Pool, DeviceName: d.Device,
-				CDIDeviceIDs: []string{cdi.ID(p.driver, claim.UID, d.Request)},
-			}
-			if d.ShareID != "" {
-				devices[i].ShareID = &d.ShareID
-			}
-		}
-		return kubeletplugin.PrepareResult{Devices: devices}
-	}
-	// This wait takes no slot: what it waits for may be an Unprepare that needs one.
-	await := func(claim *resourceapi.ResourceClaim) error {
-		if err := p.awaitRuntime(ctx); err != nil {
-			return fmt.Errorf("prepare claim %s/%s: %w", claim.Namespace, claim.Name, err)
-		}
-		p.claims.AwaitDevices(ctx, claim)
-		return nil
-	}
-	results := each(ctx, p.slots, cs, func(c *resourceapi.ResourceClaim) kubetypes.UID { return c.UID }, await, prepare,
-		func(err error) kubeletplugin.PrepareResult { return kubeletplugin.PrepareResult{Err: err} })
+	results := each(cs, func(c *resourceapi.ResourceClaim) (kubetypes.UID, kubeletplugin.PrepareResult) {
+		devices, err := p.prepare(ctx, c)
+		return c.UID, kubeletplugin.PrepareResult{Devices: devices, Err: err}
+	})
 	for claim, result := range results {
 		p.metadata.Complete(claim, result.Devices)
 	}
 	return results, nil
+}
+
+// prepare prepares one claim. All of its waits are outside of a slot, so that a claim that waits delays no other.
+func (p *kubeletPlugin) prepare(ctx context.Context, claim *resourceapi.ResourceClaim) ([]kubeletplugin.Device, error) {
+	if err := p.awaitRuntime(ctx); err != nil {
+		return nil, fmt.Errorf("prepare claim %s/%s: %w", claim.Namespace, claim.Name, err)
+	}
+	p.claims.AwaitDevices(ctx, claim)
+	result, err := allocation.RetryWhileNoAddress(ctx, func() (admission.Result, error) {
+		if err := p.prepareSlots.Acquire(ctx, 1); err != nil {
+			return admission.Result{}, fmt.Errorf("waiting for other claims: %w", err)
+		}
+		defer p.prepareSlots.Release(1)
+		return p.claims.Prepare(ctx, claim)
+	})
+	if err != nil {
+		return nil, err
+	}
+	devices := make([]kubeletplugin.Device, len(result.Devices))
+	for i, d := range result.Devices {
+		devices[i] = kubeletplugin.Device{
+			Requests: []string{d.Request}, PoolName: d.Pool, DeviceName: d.Device,
+			CDIDeviceIDs: []string{cdi.ID(p.driver, claim.UID, d.Request)},
+		}
+		if d.ShareID != "" {
+			devices[i].ShareID = &d.ShareID
+		}
+	}
+	return devices, nil
 }
 
 // described fails the claims in kubelet's answer whose files could not be written, which kubeletplugin only logs. Of the others the
@@ -166,36 +177,26 @@ func (p *kubeletPlugin) awaitRuntime(ctx context.Context) error {
 
 // UnprepareResourceClaims implements [kubeletplugin.DRAPlugin].
 func (p *kubeletPlugin) UnprepareResourceClaims(ctx context.Context, cs []kubeletplugin.NamespacedObject) (map[kubetypes.UID]error, error) {
-	return each(ctx, p.slots, cs, func(c kubeletplugin.NamespacedObject) kubetypes.UID { return c.UID },
-		func(kubeletplugin.NamespacedObject) error { return nil },
-		func(c kubeletplugin.NamespacedObject) error { return p.claims.Unprepare(ctx, c.UID) },
-		func(err error) error { return err }), nil
+	return each(cs, func(c kubeletplugin.NamespacedObject) (kubetypes.UID, error) {
+		if err := p.unprepareSlots.Acquire(ctx, 1); err != nil {
+			return c.UID, fmt.Errorf("waiting for other claims: %w", err)
+		}
+		defer p.unprepareSlots.Release(1)
+		return c.UID, p.claims.Unprepare(ctx, c.UID)
+	}), nil
 }
 
-// each awaits what the work on each claim needs and then does it, for as many claims at once as there are slots. A claim
-// that waits in vain, or gets no slot before the context ends, has the result of refuse.
-func each[C, R any](ctx context.Context, slots chan struct{}, cs []C, uid func(C) kubetypes.UID,
-	await func(C) error, work func(C) R, refuse func(error) R) map[kubetypes.UID]R {
+// each runs work for all claims concurrently, and returns the results by claim UID.
+func each[C, R any](cs []C, work func(C) (kubetypes.UID, R)) map[kubetypes.UID]R {
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards results
 	results := make(map[kubetypes.UID]R, len(cs))
 	for _, c := range cs {
 		wg.Go(func() {
-			var result R
-			if err := await(c); err != nil {
-				result = refuse(err)
-			} else {
-				select {
-				case slots <- struct{}{}:
-					result = work(c)
-					<-slots
-				case <-ctx.Done():
-					result = refuse(fmt.Errorf("waiting for other claims: %w", ctx.Err()))
-				}
-			}
+			uid, result := work(c)
 			mu.Lock()
-			results[uid(c)] = result
-			mu.Unlock()
+			defer mu.Unlock()
+			results[uid] = result
 		})
 	}
 	wg.Wait()

@@ -28,11 +28,11 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/testenv"
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -93,19 +93,20 @@ func (l *lending) writeMetadata(b *testing.B, device string) {
 }
 
 // settled is a journal of a node that owes nobody anything.
-type settled struct{ attachments.Journal }
+type emptyJournal struct{ executor.Journal }
 
-func (settled) OwedClaims() []tables.ClaimRef { return nil }
+func (emptyJournal) ClaimsToReprepare() []tables.ClaimRef { return nil }
 
 type silent struct{}
 
-func (silent) Warn(attachments.Sandbox, string, string) {}
+func (silent) Warn(executor.Sandbox, string, string) {}
 
 // lending is a node with one device prepared for each of some pods, and the hooks. The pods have empty network namespaces.
 type lending struct {
-	host  *nic.Place
-	hooks *Hooks
-	pods  []*api.PodSandbox
+	host     *nic.Place
+	hooks    *Hooks
+	executor *executor.Executor
+	pods     []*api.PodSandbox
 	// plugin is kubelet's directory of the driver.
 	plugin string
 }
@@ -145,23 +146,28 @@ func lend(b *testing.B, configs ...types.DeviceConfig) *lending {
 	db := statedb.New()
 	table, err := tables.NewAllocationTable(db)
 	require.NoError(b, err)
-	outside, err := attachments.NewOutside(podnet.New(log, podnet.Config{HostNetNS: hostPath}), podnet.NewAnnouncer(log), silent{})
+	hostNetNS, err := executor.HostNetNS()
 	require.NoError(b, err)
-	outside.Gate = cdi.NewFiles(cdi.Params{Logger: log, Folder: b.TempDir(), Driver: "networkdriver.cilium.io"})
-	outside.Journal = settled{}
+	kernel := executor.NewHost(executor.HostParams{
+		Mover: podnet.New(log, podnet.Config{HostNetNS: hostPath}), Announcer: podnet.NewAnnouncer(log), HostNetNS: hostNetNS,
+		Checkers: map[types.DeviceManagerType]executor.DriftChecker{types.DeviceManagerTypeSRIOV: checker{hostPath, parent}},
+	})
+	deps := executor.Dependencies{
+		Links: kernel, Devices: kernel, Journal: emptyJournal{}, Events: silent{}, Clock: executor.SystemClock{},
+		Gate: cdi.NewFiles(cdi.Params{Logger: log, Folder: b.TempDir(), Driver: "networkdriver.cilium.io"}),
+	}
 	l.plugin = b.TempDir()
 	devices, err := tables.NewDeviceTable(db)
 	require.NoError(b, err)
-	outside.Metadata = metadata.New(metadata.Params{
+	deps.Metadata = metadata.New(metadata.Params{
 		Logger: log, Driver: "networkdriver.cilium.io", Node: "node", PluginDir: l.plugin, CDIFolder: l.plugin, Client: fake.NewClientset(),
 		DB: db, Devices: devices, Allocations: table, Owed: func() []tables.ClaimRef { return nil },
 	})
-	outside.Checkers = map[types.DeviceManagerType]types.Checker{types.DeviceManagerTypeSRIOV: checker{hostPath, parent}}
-	metrics, err := attachments.NewMetrics(prometheus.NewRegistry())
+	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
-	room := attachments.New(log, db, table, outside, metrics)
-	require.NoError(b, room.Restore(rows))
-	l.hooks = NewHooks(room, log)
+	l.executor = executor.New(log, db, table, deps, metrics)
+	require.NoError(b, l.executor.Restore(rows))
+	l.hooks = New(l.executor, nil, log)
 	return l
 }
 
@@ -176,7 +182,7 @@ func (l *lending) use(b *testing.B, pod *api.PodSandbox, sum *times) {
 		b.Fatal(err)
 	}
 	ran := time.Now()
-	l.hooks.Ensure(b.Context())
+	l.executor.ScanForDrift(b.Context())
 	ensured := time.Now()
 	if err := l.hooks.StopPodSandbox(b.Context(), pod); err != nil {
 		b.Fatal(err)

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 )
 
 // fakePods are pods with devices, which are in one sandbox or in none.
@@ -24,7 +24,7 @@ type fakePods struct {
 	mu    sync.Mutex               // guards the fields below
 	place map[kubetypes.UID]string // sandbox by pod
 	calls []string                 // "attach s1"
-	seen  []attachments.Sandbox    // of the last call
+	seen  []executor.Sandbox       // of the last call
 	fail  map[string]error         // by call
 	admit error                    // of a container that has something to tell
 	block map[string]chan struct{} // calls that wait, whatever their context
@@ -36,7 +36,7 @@ func newFakePods() *fakePods {
 }
 
 // enter notes the call, waits if it is to wait, and returns what it is to fail with.
-func (p *fakePods) enter(ctx context.Context, call string, seen ...attachments.Sandbox) error {
+func (p *fakePods) enter(ctx context.Context, call string, seen ...executor.Sandbox) error {
 	p.mu.Lock()
 	p.calls = append(p.calls, call)
 	p.seen = seen
@@ -106,7 +106,7 @@ func (p *fakePods) InPlace(pod kubetypes.UID, sandboxID string) bool {
 	return !ok || at == sandboxID
 }
 
-func (p *fakePods) Admit(s attachments.Sandbox, environment, devices []string) error {
+func (p *fakePods) Admit(s executor.Sandbox, environment, devices []string) error {
 	if len(environment) == 0 {
 		return nil
 	}
@@ -118,7 +118,7 @@ func (p *fakePods) LocksMemory(environment []string) bool {
 	return slices.Contains(environment, "DPDK=yes")
 }
 
-func (p *fakePods) Attach(ctx context.Context, s attachments.Sandbox) error {
+func (p *fakePods) Attach(ctx context.Context, s executor.Sandbox) error {
 	if err := p.enter(ctx, "attach "+s.ID, s); err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (p *fakePods) Attach(ctx context.Context, s attachments.Sandbox) error {
 	return nil
 }
 
-func (p *fakePods) Detach(ctx context.Context, s attachments.Sandbox) error {
+func (p *fakePods) Detach(ctx context.Context, s executor.Sandbox) error {
 	if err := p.enter(ctx, "detach "+s.ID, s); err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (p *fakePods) Detach(ctx context.Context, s attachments.Sandbox) error {
 	return nil
 }
 
-func (p *fakePods) Synchronize(ctx context.Context, sandboxes []attachments.Sandbox) {
+func (p *fakePods) Synchronize(ctx context.Context, sandboxes []executor.Sandbox) {
 	if p.enter(ctx, "synchronize", sandboxes...) != nil {
 		return
 	}
@@ -151,7 +151,7 @@ func (p *fakePods) Synchronize(ctx context.Context, sandboxes []attachments.Sand
 	}
 }
 
-func (p *fakePods) Ensure(ctx context.Context, sandboxesOf func(kubetypes.UID) []attachments.Sandbox) {
+func (p *fakePods) Ensure(ctx context.Context, sandboxesOf func(kubetypes.UID) []executor.Sandbox) {
 	_ = p.enter(ctx, "ensure", sandboxesOf("pod")...)
 }
 
@@ -165,7 +165,7 @@ func newFixture(tb testing.TB) *fixture {
 	metrics, err := NewMetrics(prometheus.NewRegistry())
 	require.NoError(tb, err)
 	pods := newFakePods()
-	hooks := NewHooks(pods, slog.New(slog.DiscardHandler))
+	hooks := New(pods, nil, slog.New(slog.DiscardHandler))
 	tb.Cleanup(hooks.Wait)
 	return &fixture{pods, hooks, metrics}
 }

@@ -16,8 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/crashpoint"
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
+	"github.com/cilium/networkdriver/internal/util/inflight"
 )
 
 // HookTimeout is how long a hook may keep a runtime waiting that gives a plugin two seconds, as they do by default.
@@ -37,43 +38,44 @@ const memlock = "RLIMIT_MEMLOCK"
 const sourceAnnotation = "kubernetes.io/config.source"
 
 // Pods are the pods' devices, as far as the runtime's events are about them; [attachments.Room] is the one.
-type Pods interface {
+type Devices interface {
 	// HasDevices says whether the pod has a device.
 	HasDevices(pod kubetypes.UID) bool
 	// InPlace says whether every device of the pod is in this sandbox.
 	InPlace(pod kubetypes.UID, sandboxID string) bool
 	// Admit says why a container with this environment and these CDI devices must not start in the sandbox.
-	Admit(s attachments.Sandbox, environment, devices []string) error
+	Admit(s executor.Sandbox, environment, devices []string) error
 	// LocksMemory says whether a program of a container with this environment needs to lock all the memory that it has.
 	LocksMemory(environment []string) bool
 	// Attach puts all devices of the pod into the sandbox, or none.
-	Attach(ctx context.Context, s attachments.Sandbox) error
+	Attach(ctx context.Context, s executor.Sandbox) error
 	// Detach brings home what is in this sandbox.
-	Detach(ctx context.Context, s attachments.Sandbox) error
+	Detach(ctx context.Context, s executor.Sandbox) error
 	// Synchronize makes up for the events that were missed.
-	Synchronize(ctx context.Context, sandboxes []attachments.Sandbox)
-	// Ensure puts back what somebody else has changed, in the sandboxes that a pod has.
-	Ensure(ctx context.Context, sandboxesOf func(kubetypes.UID) []attachments.Sandbox)
+	Synchronize(ctx context.Context, sandboxes []executor.Sandbox)
 }
 
 // Hooks are the driver's side of the runtime's pod events.
 type Hooks struct {
-	// AdmitBySpec says why a container must not start by what the API server has of its pod, and which CDI devices it is to have: runtimes with
-	// NRI before 0.10 do not tell. It may be nil, and is set before the runtime is connected.
-	AdmitBySpec func(s attachments.Sandbox, container string, environment []string) (devices []string, err error)
+	// AdmitBySpec may be nil. It must not change once the runtime is connected.
+	AdmitBySpec AdmitBySpec
 
-	pods    Pods
+	pods    Devices
 	log     *slog.Logger
 	timeout atomic.Int64 // of a hook, in nanoseconds
 
-	running   operations
-	sandboxes sandboxes
-	told      atomic.Bool // the runtime has listed its sandboxes
+	running      inflight.Tracker
+	sandboxes    sandboxes
+	synchronized atomic.Bool // the runtime has listed its sandboxes
 }
 
-// NewHooks returns the hooks for the pods' devices.
-func NewHooks(pods Pods, log *slog.Logger) *Hooks {
-	h := &Hooks{pods: pods, log: log}
+// AdmitBySpec returns an error if a container must not start according to its pod's spec in the API server. It also
+// returns the CDI devices that the container is to get, because runtimes with NRI before 0.10 do not report them.
+type AdmitBySpec = func(s executor.Sandbox, container string, environment []string) (devices []string, err error)
+
+// New returns the hooks for the pods' devices. admit may be nil.
+func New(pods Devices, admit AdmitBySpec, log *slog.Logger) *Hooks {
+	h := &Hooks{AdmitBySpec: admit, pods: pods, log: log}
 	h.timeout.Store(int64(HookTimeout))
 	return h
 }
@@ -106,7 +108,7 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 		defer cancel()
-		h.logNotHome(s, h.pods.Detach(ctx, s))
+		h.logDetachFailure(s, h.pods.Detach(ctx, s))
 	})
 	if err != nil {
 		h.sandboxes.refuse(s.ID, order)
@@ -116,20 +118,20 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 
 // Sandboxes returns the sandboxes of the namespace's pods on this node in the order in which they came. Those that have
 // ended are among them, until the runtime says so.
-func (h *Hooks) Sandboxes(namespace string) []attachments.Sandbox { return h.sandboxes.in(namespace) }
+func (h *Hooks) Sandboxes(namespace string) []executor.Sandbox { return h.sandboxes.in(namespace) }
 
 // SandboxesOf returns those of the pod.
-func (h *Hooks) SandboxesOf(pod kubetypes.UID) []attachments.Sandbox { return h.sandboxes.of(pod) }
+func (h *Hooks) SandboxesOf(pod kubetypes.UID) []executor.Sandbox { return h.sandboxes.of(pod) }
 
 // Running returns those that have not ended and are [attachments.Sandbox.Ran].
-func (h *Hooks) Running() []attachments.Sandbox {
+func (h *Hooks) Running() []executor.Sandbox {
 	return h.sandboxes.list(func(s known) bool { return s.Ran })
 }
 
 // KnownSandboxesOf is [Hooks.SandboxesOf], and an error until the runtime has listed its sandboxes once, however long that takes: a pod
 // that is slow to go is better than one that runs without its device, which no other pod could get meanwhile.
-func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]attachments.Sandbox, error) {
-	if !h.told.Load() {
+func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]executor.Sandbox, error) {
+	if !h.synchronized.Load() {
 		return nil, errors.New("it is not known whether the pod's sandbox runs: the agent has not reached the runtime by NRI since it was started")
 	}
 	return h.SandboxesOf(pod), nil
@@ -161,7 +163,7 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 }
 
 // admit judges a container by its pod's spec and by what CDI has given it.
-func (h *Hooks) admit(pod *api.PodSandbox, s attachments.Sandbox, ctr *api.Container) (err error) {
+func (h *Hooks) admit(pod *api.PodSandbox, s executor.Sandbox, ctr *api.Container) (err error) {
 	var devices []string
 	if h.AdmitBySpec != nil && pod.GetAnnotations()[sourceAnnotation] == "api" {
 		s.Ran = h.sandboxes.ran(s.ID)
@@ -200,10 +202,10 @@ func (h *Hooks) release(ctx context.Context, pod *api.PodSandbox) {
 		defer crashpoint.Here(crashpoint.SandboxStopped)
 		return h.pods.Detach(ctx, s)
 	}, nil)
-	h.logNotHome(s, err)
+	h.logDetachFailure(s, err)
 }
 
-func (h *Hooks) logNotHome(s attachments.Sandbox, err error) {
+func (h *Hooks) logDetachFailure(s executor.Sandbox, err error) {
 	if err != nil {
 		h.log.Error("A device did not come home from a pod; it is tried again when its claim is unprepared",
 			"pod", s.Pod(), "sandbox", s.ID, "error", err)
@@ -218,17 +220,17 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 		id := c.GetPodSandboxId()
 		running[id] = running[id] || c.GetState() == api.ContainerState_CONTAINER_RUNNING
 	}
-	all := make([]attachments.Sandbox, len(pods))
+	all := make([]executor.Sandbox, len(pods))
 	for i, pod := range pods {
 		all[i] = sandboxOf(pod)
 		all[i].Ran, all[i].Populated = running[pod.GetId()]
 	}
 	h.sandboxes.replace(all)
-	h.told.Store(true)
+	h.synchronized.Store(true)
 
 	done := make(chan struct{})
 	background := context.WithoutCancel(ctx)
-	end := h.running.begin("synchronize with the runtime")
+	end := h.running.Begin("synchronize with the runtime")
 	go func() {
 		defer end()
 		defer close(done)
@@ -245,16 +247,13 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 	return nil, nil
 }
 
-// Ensure has the pods' devices put back as they should be. It is to be called every few seconds.
-func (h *Hooks) Ensure(ctx context.Context) { h.pods.Ensure(ctx, h.SandboxesOf) }
-
 // bounded runs work and stops waiting for it after the hook's time: a netlink call to a busy PF cannot be cancelled.
 // The work then goes on with its context cancelled. When it has ended, and the answer was an error, undo is called, if there is one.
-func (h *Hooks) bounded(ctx context.Context, what string, s attachments.Sandbox, work func(context.Context) error, undo func()) error {
+func (h *Hooks) bounded(ctx context.Context, what string, s executor.Sandbox, work func(context.Context) error, undo func()) error {
 	limit := h.hookTimeout()
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	result, gaveUp := make(chan error), make(chan struct{})
-	end := h.running.begin(what + " for pod " + s.Pod())
+	end := h.running.Begin(what + " for pod " + s.Pod())
 	go func() {
 		defer end()
 		defer cancel()
@@ -287,8 +286,8 @@ func (h *Hooks) bounded(ctx context.Context, what string, s attachments.Sandbox,
 }
 
 // Wait returns when no hook's work is going on.
-func (h *Hooks) Wait() { h.running.wait() }
+func (h *Hooks) Wait() { h.running.Wait() }
 
 // Stuck names the work that has been going on for longer than limit, empty for none. The kernel does not answer then,
 // and only a restart of the agent helps.
-func (h *Hooks) Stuck(limit time.Duration) string { return h.running.olderThan(limit) }
+func (h *Hooks) Stuck(limit time.Duration) string { return h.running.OlderThan(limit) }

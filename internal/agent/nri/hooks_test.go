@@ -17,8 +17,8 @@ import (
 	"go.uber.org/goleak"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -28,11 +28,11 @@ func TestHooks(t *testing.T) {
 	f := newFixture(t)
 	f.pods.prepare("pod")
 	pod := newSandbox("pod", "s1")
-	want := attachments.Sandbox{ID: "s1", PodUID: "pod", PodNamespace: "default", PodName: "pod", NetNS: "/run/netns/s1"}
+	want := executor.Sandbox{ID: "s1", PodUID: "pod", PodNamespace: "default", PodName: "pod", NetNS: "/run/netns/s1"}
 	ctx := t.Context()
 
 	require.NoError(t, f.hooks.RunPodSandbox(ctx, pod))
-	require.Equal(t, []attachments.Sandbox{want}, f.pods.seen)
+	require.Equal(t, []executor.Sandbox{want}, f.pods.seen)
 	_, _, err := f.hooks.CreateContainer(ctx, pod, &api.Container{})
 	require.NoError(t, err)
 	require.Equal(t, []string{"attach s1"}, f.pods.takeCalls(), "what is in place needs nothing")
@@ -207,28 +207,28 @@ func TestSlowSynchronizeGoesOnBehind(t *testing.T) {
 	require.Equal(t, "s1", f.pods.where("pod"))
 }
 
-type noMetadata struct{ attachments.Metadata }
+type noMetadata struct{ executor.Metadata }
 
-func (noMetadata) KeepDescriptions() {}
+func (noMetadata) RestoreSpecs() {}
 
 // What every pod on the node pays for, from its sandbox's start over one container to its removal, with 256 claims of other pods in the table.
 func BenchmarkHookWithoutClaim(b *testing.B) {
 	db := statedb.New()
 	table, err := tables.NewAllocationTable(db)
 	require.NoError(b, err)
-	metrics, err := attachments.NewMetrics(prometheus.NewRegistry())
+	metrics, err := executor.NewMetrics(prometheus.NewRegistry())
 	require.NoError(b, err)
 	log := slog.New(slog.DiscardHandler)
 	gate := cdi.NewFiles(cdi.Params{Logger: log, Folder: b.TempDir(), Driver: "driver"})
-	room := attachments.New(log, db, table, &attachments.Outside{Gate: gate, Metadata: noMetadata{}}, metrics)
+	exec := executor.New(log, db, table, executor.Dependencies{Gate: gate, Metadata: noMetadata{}}, metrics)
 	var rows []*tables.DRAAllocation
 	for i := range 256 {
 		rows = append(rows, &tables.DRAAllocation{
 			DeviceName: "dev" + string(rune('a'+i)), Pool: "pool", PodUID: "pod", ClaimUID: kubetypes.UID("claim-of-pod"),
 		})
 	}
-	require.NoError(b, room.Restore(rows))
-	hooks := NewHooks(room, log)
+	require.NoError(b, exec.Restore(rows))
+	hooks := New(exec, nil, log)
 	pod := &api.PodSandbox{Id: "s", Uid: "2c4a1f3e-9f39-4d9c-9d6e-1f2a3b4c5d6e"}
 	ctx, container := b.Context(), &api.Container{Id: "c", Env: []string{"PATH=/bin"}}
 	b.ReportAllocs()
@@ -261,20 +261,6 @@ func TestSandboxesOfANamespace(t *testing.T) {
 	require.Equal(t, []string{"s9", "s8", "s7"}, ids)
 }
 
-// What is put back in between is told the sandboxes that a pod has at that time.
-func TestEnsureKnowsTheSandboxes(t *testing.T) {
-	f := newFixture(t)
-	f.pods.prepare("pod")
-	require.NoError(t, f.hooks.RunPodSandbox(t.Context(), newSandbox("pod", "s1")))
-	require.NoError(t, f.hooks.RunPodSandbox(t.Context(), newSandbox("other", "s2")))
-	f.hooks.Ensure(t.Context())
-	require.Len(t, f.pods.seen, 1)
-	require.Equal(t, "s1", f.pods.seen[0].ID)
-	require.NoError(t, f.hooks.StopPodSandbox(t.Context(), newSandbox("pod", "s1")))
-	f.hooks.Ensure(t.Context())
-	require.Empty(t, f.pods.seen)
-}
-
 // That a pod has no sandbox is the runtime's to say.
 func TestKnownSandboxesOf(t *testing.T) {
 	hooks := newFixture(t).hooks
@@ -290,7 +276,7 @@ func TestKnownSandboxesOf(t *testing.T) {
 // Static pods, such as the API server's own, do not wait for what that says.
 func TestSpecsAreOfTheAPIServersPods(t *testing.T) {
 	hooks := newFixture(t).hooks
-	hooks.AdmitBySpec = func(attachments.Sandbox, string, []string) ([]string, error) { return nil, context.Canceled }
+	hooks.AdmitBySpec = func(executor.Sandbox, string, []string) ([]string, error) { return nil, context.Canceled }
 	for source, want := range map[string]error{"api": context.Canceled, "file": nil} {
 		pod := newSandbox("pod", "s")
 		pod.Annotations = map[string]string{sourceAnnotation: source}
@@ -303,7 +289,7 @@ func TestSpecsAreOfTheAPIServersPods(t *testing.T) {
 func TestRanIsOfRunningContainers(t *testing.T) {
 	hooks := newFixture(t).hooks
 	ran := map[string]bool{}
-	hooks.AdmitBySpec = func(s attachments.Sandbox, _ string, _ []string) ([]string, error) {
+	hooks.AdmitBySpec = func(s executor.Sandbox, _ string, _ []string) ([]string, error) {
 		ran[s.ID] = s.Ran
 		return nil, nil
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/containerd/nri/pkg/api"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 )
 
 // sandboxOf returns what the event says, without a look at the namespace: most pods have no device.
-func sandboxOf(pod *api.PodSandbox) attachments.Sandbox {
-	s := attachments.Sandbox{
+func sandboxOf(pod *api.PodSandbox) executor.Sandbox {
+	s := executor.Sandbox{
 		ID: pod.GetId(), PodUID: kubetypes.UID(pod.GetUid()), PodNamespace: pod.GetNamespace(), PodName: pod.GetName(),
 	}
 	for _, ns := range pod.GetLinux().GetNamespaces() {
@@ -36,12 +36,12 @@ type sandboxes struct {
 
 // known is a sandbox, with the order in which it came.
 type known struct {
-	attachments.Sandbox
+	executor.Sandbox
 	order int
 }
 
 // add takes in a sandbox and returns the order in which it came.
-func (l *sandboxes) add(s attachments.Sandbox) (order int) {
+func (l *sandboxes) add(s executor.Sandbox) (order int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byID == nil {
@@ -65,7 +65,7 @@ func (l *sandboxes) refuse(id string, order int) bool {
 }
 
 // remove forgets the sandbox, and returns it with the namespace that it had: runtimes leave that out at a stop.
-func (l *sandboxes) remove(s attachments.Sandbox) attachments.Sandbox {
+func (l *sandboxes) remove(s executor.Sandbox) executor.Sandbox {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s.NetNS == "" {
@@ -83,12 +83,12 @@ func (l *sandboxes) ran(id string) bool {
 }
 
 // of returns the sandboxes of a pod in the order in which they came.
-func (l *sandboxes) of(pod kubetypes.UID) []attachments.Sandbox {
+func (l *sandboxes) of(pod kubetypes.UID) []executor.Sandbox {
 	return l.list(func(s known) bool { return s.PodUID == pod })
 }
 
 // replace takes the list over that a runtime gives at the beginning of a connection.
-func (l *sandboxes) replace(all []attachments.Sandbox) {
+func (l *sandboxes) replace(all []executor.Sandbox) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.byID = make(map[string]known, len(all))
@@ -99,11 +99,11 @@ func (l *sandboxes) replace(all []attachments.Sandbox) {
 }
 
 // in returns the sandboxes of a namespace's pods in the order in which they came.
-func (l *sandboxes) in(namespace string) []attachments.Sandbox {
+func (l *sandboxes) in(namespace string) []executor.Sandbox {
 	return l.list(func(s known) bool { return s.PodNamespace == namespace })
 }
 
-func (l *sandboxes) list(wanted func(known) bool) []attachments.Sandbox {
+func (l *sandboxes) list(wanted func(known) bool) []executor.Sandbox {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all []known
@@ -113,7 +113,7 @@ func (l *sandboxes) list(wanted func(known) bool) []attachments.Sandbox {
 		}
 	}
 	slices.SortFunc(all, func(a, b known) int { return cmp.Compare(a.order, b.order) })
-	var list []attachments.Sandbox
+	var list []executor.Sandbox
 	for _, s := range all {
 		list = append(list, s.Sandbox)
 	}

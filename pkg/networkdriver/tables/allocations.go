@@ -12,6 +12,7 @@ import (
 	"github.com/cilium/statedb/index"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -54,6 +55,9 @@ type DRAAllocation struct {
 	Held bool `json:",omitempty"`
 	// Error is why the last attach or free of the device failed; empty when it did not.
 	Error string `json:",omitempty"`
+	// PodFault is true if the pod's own spec, claim or network namespace caused Error. Such an error is reported to the
+	// pod's owner and does not mark the node as Degraded.
+	PodFault bool `json:",omitempty"`
 	// LostFrom is the sandbox that the link was in and, while that ran, was found to be gone from; empty once it is in a
 	// sandbox again.
 	LostFrom string `json:",omitempty"`
@@ -139,8 +143,8 @@ func (a *DRAAllocation) Published() string {
 
 // Inventoried is the name of the device in the inventory: the allocation's own, or that which it is a share of.
 func (a *DRAAllocation) Inventoried() string {
-	if share, ok := a.PreparedDevice.(types.Share); ok {
-		return share.SharedName()
+	if parent := device.InfoOf(a.PreparedDevice).ShareOf; parent != "" {
+		return parent
 	}
 	return a.DeviceName
 }

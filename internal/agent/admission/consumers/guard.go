@@ -16,8 +16,8 @@ import (
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -32,7 +32,7 @@ type Guard struct {
 	Allocations    statedb.Table[*tables.DRAAllocation]
 	// Owed returns the claims that kubelet takes for prepared although they may have no rows.
 	Owed   func() []tables.ClaimRef
-	Events attachments.Events
+	Events executor.Events
 	// Pool returns a pool's configuration, zero for one that is not configured.
 	Pool func(name string) v2alpha1.CiliumNetworkDriverDevicePoolConfig
 
@@ -41,7 +41,7 @@ type Guard struct {
 
 // Admit says why the container, which has this environment, must not start in the sandbox of a pod of the API server. It returns the CDI
 // devices that kubelet has asked the runtime for, also with an error. It asks nobody: a pod without claims costs one look into a map.
-func (g *Guard) Admit(s attachments.Sandbox, container string, environment []string) (devices []string, err error) {
+func (g *Guard) Admit(s executor.Sandbox, container string, environment []string) (devices []string, err error) {
 	pod, known := g.pods.of(s.PodUID)
 	if !known {
 		return nil, cmp.Or(g.admitUnknown(s), g.permitDeleted(s, container))
@@ -58,7 +58,7 @@ func (g *Guard) Admit(s attachments.Sandbox, container string, environment []str
 			if !u.wants(row.Request) {
 				continue
 			}
-			if err := attachments.CheckInPlace(g.Events, row, s); err != nil {
+			if err := executor.CheckInPlace(g.Events, row, s); err != nil {
 				return devices, err
 			}
 			if !u.lists(container, row.Request) {
@@ -74,13 +74,13 @@ func (g *Guard) Admit(s attachments.Sandbox, container string, environment []str
 }
 
 // Review tells those of the sandboxes with running containers that lack a device which another pod has. The runtime ends no container for a plugin.
-func (g *Guard) Review(running []attachments.Sandbox) {
+func (g *Guard) Review(running []executor.Sandbox) {
 	for _, s := range running {
 		pod, _ := g.pods.of(s.PodUID)
 		for _, u := range pod.uses {
 			for _, row := range g.rowsOf(s, u.claim) {
 				if u.wants(row.Request) && row.PodUID != s.PodUID && row.Attachment != nil {
-					g.Events.Warn(s, attachments.ReasonRunsBare, "containers have started while the agent was away, and run without a device: "+attachments.InUse(row).Error())
+					g.Events.Warn(s, executor.ReasonRunsWithoutDevice, "containers have started while the agent was away, and run without a device: "+executor.InUse(row).Error())
 				}
 			}
 		}
@@ -90,7 +90,7 @@ func (g *Guard) Review(running []attachments.Sandbox) {
 // admitUnknown is for a pod that kubelet has heard of and the agent has not: for a moment, or for as long as it is cut off from the API server. What
 // may mend that is on the host's network, where no device goes. And pods that were at work before go on: those that ran, and those that an earlier
 // agent has given devices. A pod that gets some now may name a second claim.
-func (g *Guard) admitUnknown(s attachments.Sandbox) error {
+func (g *Guard) admitUnknown(s executor.Sandbox) error {
 	if s.NetNS == "" || s.Ran {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (g *Guard) admitUnknown(s attachments.Sandbox) error {
 }
 
 // permitDeleted is for a pod that has devices and is not among the node's: kubelet may be starting a container of one that was deleted by force.
-func (g *Guard) permitDeleted(s attachments.Sandbox, container string) error {
+func (g *Guard) permitDeleted(s executor.Sandbox, container string) error {
 	for row := range g.Allocations.List(g.DB.ReadTxn(), tables.AllocationsByPod(s.PodUID)) {
 		if err := g.permitLate(spec{}, container, row); err != nil && g.pods.listed() {
 			return err
@@ -119,7 +119,7 @@ func (g *Guard) permitDeleted(s attachments.Sandbox, container string) error {
 }
 
 // rowsOf returns the rows of the claim of this name in the sandbox's namespace. If the pod has some, others are of a former claim.
-func (g *Guard) rowsOf(s attachments.Sandbox, claim string) []*tables.DRAAllocation {
+func (g *Guard) rowsOf(s executor.Sandbox, claim string) []*tables.DRAAllocation {
 	among := func(rows iter.Seq2[*tables.DRAAllocation, statedb.Revision]) []*tables.DRAAllocation {
 		return statedb.Collect(statedb.Filter(rows, func(row *tables.DRAAllocation) bool {
 			return row.ClaimNamespace == s.PodNamespace && row.ClaimName == claim

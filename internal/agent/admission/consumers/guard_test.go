@@ -13,8 +13,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory/inventorytest"
-	"github.com/cilium/networkdriver/pkg/networkdriver/attachments"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -22,7 +22,7 @@ import (
 // events are the reasons of events by their pods.
 type events map[kubetypes.UID]string
 
-func (e events) Warn(s attachments.Sandbox, reason, _ string) { e[s.PodUID] = reason }
+func (e events) Warn(s executor.Sandbox, reason, _ string) { e[s.PodUID] = reason }
 
 // opened is a device that programs open themselves.
 type opened struct{ types.Device }
@@ -56,8 +56,8 @@ func podWith(name, claim string, requests ...string) *corev1.Pod {
 	}}
 }
 
-func sandboxOf(namespace string, pod kubetypes.UID) attachments.Sandbox {
-	return attachments.Sandbox{ID: string(pod), PodUID: pod, PodNamespace: namespace, NetNS: "/run/netns/pod"}
+func sandboxOf(namespace string, pod kubetypes.UID) executor.Sandbox {
+	return executor.Sandbox{ID: string(pod), PodUID: pod, PodNamespace: namespace, NetNS: "/run/netns/pod"}
 }
 
 func TestAdmit(t *testing.T) {
@@ -105,7 +105,7 @@ func TestDeviceNodesNeedCDI(t *testing.T) {
 
 func TestUnknownPod(t *testing.T) {
 	g := newGuard(t, inventorytest.VF(0))
-	admit := func(s attachments.Sandbox) error {
+	admit := func(s executor.Sandbox) error {
 		_, err := g.Admit(s, "app", nil)
 		return err
 	}
@@ -134,10 +134,10 @@ func TestReview(t *testing.T) {
 	require.NoError(t, g.pods.Replace([]any{
 		podWith("holder", "shared"), podWith("second", "shared"), podWith("another request", "shared", "gpu"), podWith("another claim", "gpu"),
 	}, ""))
-	running := []attachments.Sandbox{sandboxOf("ns", "unknown")}
+	running := []executor.Sandbox{sandboxOf("ns", "unknown")}
 	for pod := range g.pods.specs {
 		running = append(running, sandboxOf("ns", pod))
 	}
 	g.Review(running)
-	require.Equal(t, events{"second": attachments.ReasonRunsBare}, g.Events)
+	require.Equal(t, events{"second": executor.ReasonRunsWithoutDevice}, g.Events)
 }

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package admission
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/cilium/statedb"
+	resourceapi "k8s.io/api/resource/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// defaultHolderPatience is well below the 45 seconds that kubelet gives a Prepare.
+const defaultHolderPatience = 10 * time.Second
+
+// AwaitDevices waits until the devices that the claim was allotted are in their pools and no other claim holds one, or all shares
+// of one, or some seconds at most.
+// After a boot VFs are made, and get their names, while kubelet starts pods already. A pod that is deleted by force gives its claim back to the scheduler at
+// once, before kubelet has ended the pod and unprepared the claim. Refused, kubelet would try again only after a minute or more.
+func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
+	ctx, cancel := context.WithTimeout(ctx, c.HolderPatience)
+	defer cancel()
+	for _, result := range claiminfo.Results(claim, c.DriverName) {
+		pool, ours := pools.Configured(c.NodeName, result.Pool)
+		if !ours || ptr.Deref(result.AdminAccess, false) {
+			return // Prepare refuses it
+		}
+		for waited := false; ; waited = true {
+			txn := c.DB.ReadTxn()
+			rows, released := c.Allocations.ListWatch(txn, tables.AllocationsByDevice(claiminfo.DeviceName(result)))
+			prepared, holder := holdersOf(rows, claim.UID)
+			device, changed, found := tables.DeviceOffered(txn, c.Devices, result.Device)
+			var shareFreed <-chan struct{}
+			full := false
+			if found {
+				full, shareFreed = c.sharesTaken(txn, device, claim.UID)
+			}
+			if holder == nil && (prepared || found && !full && c.poolOf(txn, device) == pool) {
+				break
+			}
+			switch log := c.Logger.With("device", result.Device, "claim", claiminfo.Ref(claim)); {
+			case waited:
+			case holder != nil:
+				log.Info("Waiting for a device that another claim still holds", "holder", holder.Claim(), "holderPod", holder.Pod())
+			case full:
+				log.Info("Waiting for a share of a device of which other claims still hold all")
+			default:
+				log.Info("Waiting for a device that is not in its pool yet")
+			}
+			select {
+			case <-released:
+			case <-shareFreed:
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// holdersOf says whether the given claim has a row among these, and returns the first one of another claim, or nil.
+func holdersOf(rows iter.Seq2[*tables.DRAAllocation, statedb.Revision], claim kubetypes.UID) (own bool, other *tables.DRAAllocation) {
+	for row := range rows {
+		switch {
+		case row.ClaimUID == claim:
+			own = true
+		case other == nil:
+			other = row
+		}
+	}
+	return own, other
+}

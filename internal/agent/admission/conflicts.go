@@ -1,0 +1,317 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package admission
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/cilium/statedb"
+	resourceapi "k8s.io/api/resource/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// ifName is the name that the device's link will have in the pod; empty for a device without one, and for one that a CNI plugin names.
+func ifName(config types.DeviceConfig, device types.Device) string {
+	if config.Driver != "" || config.AllocateOnly {
+		return ""
+	}
+	if config.PodIfName != "" {
+		return config.PodIfName
+	}
+	return device.KernelIfName()
+}
+
+// reserve looks the devices up in the inventory and keeps concurrent calls from taking them, or their names in the pod.
+func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) (release func(), err error) {
+	txn := c.DB.ReadTxn()
+	resources := map[string]string{}
+	clashes := map[string]func(holder) error{}
+	for _, w := range devices {
+		if w.row != nil && !needsSetup(w.row) {
+			continue
+		}
+		entry, _, found := tables.DeviceOffered(txn, c.Devices, w.published)
+		if !found {
+			return nil, fmt.Errorf("request %q: device %s is gone: the node has no such device that can serve now", w.request, w.published)
+		}
+		w.entry, w.manager = entry, entry.Manager
+		if w.device, err = shareOf(entry.Dev, claim, w); err != nil {
+			return nil, permanentError{fmt.Errorf("request %q: device %s %w", w.request, w.published, err)}
+		}
+		if w.row != nil {
+			w.device = w.row.PreparedDevice // it remembers how the link was found
+		}
+		key := "device/" + w.name
+		resources[key] = w.request
+		clashes[key] = func(by holder) error {
+			return fmt.Errorf("request %q: device %s is being prepared for claim %s (uid %s)", w.request, w.name, by.claim, by.claim.UID)
+		}
+		if name := ifName(w.config, w.device); name != "" {
+			// The other claim is the same pod's, so that this does not pass: who came second has nothing to wait for.
+			key := "name/" + string(pod.UID) + "/" + name
+			resources[key] = w.request
+			clashes[key] = func(by holder) error { return errNameTaken(w.request, name, by) }
+		}
+	}
+	release, taken, by := c.reserved.take(claim, resources)
+	if release == nil {
+		return nil, clashes[taken](by)
+	}
+	return release, nil
+}
+
+// shareOf returns the device itself, or of one that is shared the share that the claim is to have. The error says what the device is not.
+func shareOf(dev types.Device, claim tables.ClaimRef, w *wanted) (types.Device, error) {
+	info := device.InfoOf(dev)
+	switch {
+	case !info.IsShared() && w.share != "":
+		return nil, errors.New("was allocated as a share, but cannot be shared")
+	case !info.IsShared():
+		return dev, nil
+	case w.name == info.Name:
+		return nil, errors.New("was allocated as a whole, but is shared")
+	}
+	owner := fmt.Sprintf("%s/%s/%d", claim.UID, resourceclaim.BaseRequestRef(w.request), w.ordinal)
+	return device.Row(info.NewShare(w.name, owner)), nil
+}
+
+// errNameTaken is for a name that another claim of the same pod has.
+func errNameTaken(request, name string, by holder) error {
+	return permanentError{fmt.Errorf("request %q: podIfName: %q is also what request %q of claim %s has in the same pod",
+		request, name, by.request, by.claim)}
+}
+
+// errStillHeld is for a device that another claim has. That claim may be long gone, so what keeps the device from coming back is said here.
+func errStillHeld(request string, row *tables.DRAAllocation) error {
+	err := fmt.Errorf("request %q: device %s is still held by claim %s (uid %s) of pod %s (uid %s)",
+		request, row.DeviceName, row.Claim(), row.ClaimUID, row.Pod(), row.PodUID)
+	if row.Releasing && row.Error != "" {
+		return fmt.Errorf("%w, and cannot be given back: %s", err, row.Error)
+	}
+	return err
+}
+
+// check refuses devices that others hold or that have left the pool they were allotted from, names that clash in the pod, and configurations that a device cannot do.
+func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) error {
+	txn := c.DB.ReadTxn()
+	for _, w := range devices {
+		if _, row := holdersOf(c.Allocations.List(txn, tables.AllocationsByDevice(w.name)), claim.UID); row != nil {
+			return errStillHeld(w.request, row)
+		}
+		if w.entry == nil {
+			continue
+		}
+		if pool := c.poolOf(txn, w.entry); pool != w.pool {
+			now := "it is in none now"
+			if pool != "" {
+				now = "it is in pool " + pool + " now"
+			}
+			return fmt.Errorf("request %q: device %s is not in pool %s any more, which it was allotted from, %s: "+
+				"have the pool's filter take it again, or delete the pod to get another device", w.request, w.name, w.pool, now)
+		}
+		if err := checkUntagged(c.Pools, w); err != nil {
+			return err
+		}
+		if err := c.checkRDMA(w, device.InfoOf(w.entry.Dev).RDMADevice()); err != nil {
+			return err
+		}
+		if err := c.checkShares(txn, claim, w); err != nil {
+			return err
+		}
+	}
+
+	names := map[string]holder{}
+	for row := range c.Allocations.List(txn, tables.AllocationsByPod(pod.UID)) {
+		if row.ClaimUID == claim.UID {
+			continue
+		}
+		if name := ifName(row.Config, row.PreparedDevice); name != "" {
+			names[name] = holder{row.ClaimRef(), row.Request}
+		}
+	}
+	for _, w := range devices {
+		device := w.device
+		if device == nil {
+			device = w.row.PreparedDevice
+		}
+		name := ifName(w.config, device)
+		other, clash := names[name]
+		switch {
+		case name == "":
+		case clash && other.claim != claim:
+			return errNameTaken(w.request, name, other)
+		case clash && other.request == w.request:
+			return permanentError{fmt.Errorf("request %q: podIfName: %q would name two devices of this one request; "+
+				"use a request of its own for each device, each with its podIfName", w.request, name)}
+		case clash:
+			return permanentError{fmt.Errorf("request %q: podIfName: %q is also the interface name of request %q",
+				w.request, name, other.request)}
+		default:
+			names[name] = holder{claim, w.request}
+		}
+	}
+
+	if err := checkAddresses(devices); err != nil {
+		return err
+	}
+	if err := c.checkRoutes(txn, claim, pod, devices); err != nil {
+		return err
+	}
+	for _, w := range devices {
+		if w.device == nil {
+			continue
+		}
+		if err := c.Node.Validate(w.device, w.config); err != nil {
+			return permanentError{fmt.Errorf("request %q: device %s: parameters: %w", w.request, w.name, err)}
+		}
+		if c.Unhooked && w.config.Driver == types.DriverVFIO {
+			return permanentError{fmt.Errorf("request %q: device %s: parameters: driver: %s needs the gate hook, which is off on this node "+
+				"(agent.gateHook.enabled, --gate-hook-path): a container could be given another device's node", w.request, w.name, types.DriverVFIO)}
+		}
+		if name := ifName(w.config, w.device); w.config.PodIfName == "" && name != "" {
+			if err := types.ValidatePodIfName(name); err != nil {
+				return permanentError{fmt.Errorf("request %q: device %s: parameters: podIfName is needed, since the interface's own name cannot be kept: %w",
+					w.request, w.name, err)}
+			}
+		}
+	}
+	return nil
+}
+
+// checkShares refuses a share of a device of which all are taken. The scheduler counts them too, but does not know those that were
+// allotted before the API server knew of shares.
+func (c *Checker) checkShares(txn statedb.ReadTxn, claim tables.ClaimRef, w *wanted) error {
+	if full, _ := c.sharesTaken(txn, w.entry, claim.UID); full {
+		return fmt.Errorf("request %q: device %s has %d shares, and other claims have them all",
+			w.request, w.entry.Name, device.InfoOf(w.entry.Dev).Shares)
+	}
+	return nil
+}
+
+// sharesTaken says whether the device is shared and other claims have all of its shares. The channel is closed when that may have changed.
+func (c *Checker) sharesTaken(txn statedb.ReadTxn, entry *tables.DRADevice, claim kubetypes.UID) (bool, <-chan struct{}) {
+	info := device.InfoOf(entry.Dev)
+	if !info.IsShared() {
+		return false, nil
+	}
+	rows, changed := c.Allocations.ListWatch(txn, tables.AllocationsOf(entry.Name))
+	taken := 0
+	for row := range rows {
+		if row.ClaimUID != claim {
+			taken++
+		}
+	}
+	return taken >= info.Shares, changed
+}
+
+// poolOf is the pool that the device is offered in. One that is prepared is in the pool that it was allotted from; the filters of others
+// may have changed since the scheduler chose.
+func (c *Checker) poolOf(txn statedb.ReadTxn, device *tables.DRADevice) string {
+	return c.Pools.Of(device, statedb.ToSeq(c.Allocations.List(txn, tables.AllocationsOf(device.Name))))
+}
+
+// checkAddresses refuses addresses that are asked for by two requests: a network has each of them once, and so has a pod.
+func checkAddresses(devices []*wanted) error {
+	asked := map[netip.Addr]string{}
+	for _, w := range devices {
+		for _, a := range w.config.Addresses {
+			if other, ok := asked[a.Addr]; ok {
+				return permanentError{fmt.Errorf("request %q: parameters: addresses: %s is also what request %q asks for", w.request, a.Addr, other)}
+			}
+			asked[a.Addr] = w.request
+		}
+	}
+	return nil
+}
+
+// checkRoutes refuses routes of which the pod's main table would have two, as far as they are known before addresses are chosen. The
+// rest is refused when the second one is set.
+func (c *Checker) checkRoutes(txn statedb.ReadTxn, claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) error {
+	taken := map[types.RouteKey]holder{}
+	for row := range c.Allocations.List(txn, tables.AllocationsByPod(pod.UID)) {
+		if row.ClaimUID == claim.UID {
+			continue
+		}
+		for _, route := range row.Config.MainRoutes() {
+			taken[route] = holder{row.ClaimRef(), row.Request}
+		}
+	}
+	for _, w := range devices {
+		for _, route := range w.config.MainRoutes() {
+			other, clash := taken[route]
+			switch {
+			case clash && other == holder{claim, w.request}:
+				return permanentError{fmt.Errorf("request %q: routes: two devices of this one request would have a route to %s; "+
+					"a network with policyRouting gives each a table of its own", w.request, route.To)}
+			case clash:
+				return permanentError{fmt.Errorf("request %q: routes: request %q of claim %s has one to %s already, with the same metric; "+
+					"another metric is needed, or a network with policyRouting", w.request, other.request, other.claim, route.To)}
+			}
+			taken[route] = holder{claim, w.request}
+		}
+	}
+	return nil
+}
+
+// checkStale refuses to take a device from an earlier pod that has its link, and so may use it. Kubelet does not unprepare
+// a claim that is passed on from one pod to the next, so nobody else gives back what that pod had. Of a device without a link nothing tells
+// whether an earlier pod that runs has it, once the agent was started again.
+func (c *Checker) checkStale(pod resourceapi.ResourceClaimConsumerReference, stale []*tables.DRAAllocation) error {
+	for _, row := range stale {
+		linkless := row.PreparedDevice.Link().IsZero() && row.PodUID != pod.UID
+		if row.Attachment != nil || linkless && NewestSandbox(c.LiveSandboxes(row.ClaimNamespace), row.PodUID) != nil {
+			return fmt.Errorf("device %s is still in pod %s (uid %s), which had this claim before pod %s (uid %s)",
+				row.DeviceName, row.Pod(), row.PodUID, pod.Name, pod.UID)
+		}
+	}
+	return nil
+}
+
+// reservations keeps two concurrent Prepares from taking the same thing before the allocation table shows it: a
+// device, or an interface name in a pod.
+type reservations struct {
+	mu   sync.Mutex // guards held
+	held map[string]holder
+}
+
+// holder is who has reserved a thing.
+type holder struct {
+	claim   tables.ClaimRef
+	request string
+}
+
+// take reserves all of the things, which come with the requests that they are for, or none if another claim holds one of
+// them, and then says which and who.
+func (r *reservations) take(claim tables.ClaimRef, resources map[string]string) (release func(), taken string, by holder) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.held == nil {
+		r.held = map[string]holder{}
+	}
+	for _, resource := range slices.Sorted(maps.Keys(resources)) {
+		if by, ok := r.held[resource]; ok && by.claim != claim {
+			return nil, resource, by
+		}
+	}
+	for resource, request := range resources {
+		r.held[resource] = holder{claim, request}
+	}
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for resource := range resources {
+			delete(r.held, resource)
+		}
+	}, "", holder{}
+}

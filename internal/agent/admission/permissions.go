@@ -1,0 +1,232 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package admission
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	resourceclient "k8s.io/client-go/kubernetes/typed/resource/v1"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	apiclient "github.com/cilium/networkdriver/pkg/client"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rdma"
+)
+
+// Networks looks up the networks that claims name.
+type Networks interface {
+	// Resolve returns the network of each query, and an error when one cannot be joined.
+	Resolve(ctx context.Context, queries []ipam.Query) ([]*types.Network, error)
+}
+
+// Pools knows the configured pools.
+type Pools interface {
+	// Of returns the pool that the device is offered in, given the device's rows; empty for none.
+	Of(device *tables.DRADevice, rows iter.Seq[*tables.DRAAllocation]) string
+	// ClaimParameters returns the pool's claims field; false for a pool that is not configured.
+	ClaimParameters(pool string) (string, bool)
+	// AllocateOnly says whether a CNI plugin takes the pool's devices, which the driver leaves as they are.
+	AllocateOnly(pool string) bool
+}
+
+// Classes reads device classes.
+type Classes interface {
+	GetClass(ctx context.Context, name string) (*resourceapi.DeviceClass, error)
+}
+
+// NewClasses returns the reader of a real API server.
+func NewClasses(classes resourceclient.DeviceClassesGetter) Classes { return classReader{classes} }
+
+type classReader struct {
+	classes resourceclient.DeviceClassesGetter
+}
+
+func (r classReader) GetClass(ctx context.Context, name string) (*resourceapi.DeviceClass, error) {
+	class, err := r.classes.DeviceClasses().Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("get device class %s: %w", name, err)
+	}
+	return class, nil
+}
+
+// mayAsk says why the claim may not ask what it asks of a device of the pool. What the device class asks may be asked.
+func mayAsk(pools Pools, pool string, byClaim types.DeviceConfig) error {
+	if byClaim.IsZero() {
+		return nil
+	}
+	inline := byClaim.ByHand()
+	rule, configured := pools.ClaimParameters(pool)
+	switch {
+	case !configured:
+		return fmt.Errorf("pool %s is not configured on this node any more, so that nothing says what claims may ask of its devices", pool)
+	case rule == v2alpha1.ClaimsAny:
+		return nil
+	case rule == v2alpha1.ClaimsNetworkOnly && (byClaim.Driver != "" || byClaim.Vhost || byClaim.RDMA):
+		return fmt.Errorf("driver: claims may not have programs drive devices of pool %s (its claims field is %s): leave driver, rdma and vhost to the device class, "+
+			"allowed are network, addresses of it and podIfName", pool, rule)
+	case rule == v2alpha1.ClaimsNetworkOnly && inline == "":
+		return nil
+	case rule == v2alpha1.ClaimsNetworkOnly:
+		what := map[string]string{"vlan": "VLAN", "addresses": "addresses", "routes": "routes", "keepAddresses": "addresses"}[inline]
+		return fmt.Errorf("%s: claims may not choose the %s of devices of pool %s (its claims field is %s): name a network, "+
+			"allowed are network, addresses of it and podIfName", inline, what, pool, rule)
+	default:
+		return fmt.Errorf("claims may not have parameters for devices of pool %s (its claims field is %s): their device class says what they are",
+			pool, rule)
+	}
+}
+
+// checkWire says why a device of a pool for networks must not be given without one: on the bare wire a pod tags its frames as it likes, and
+// so joins any network. A class may say that it shall be so.
+func checkUntagged(pools Pools, w *wanted) error {
+	switch rule, _ := pools.ClaimParameters(w.pool); {
+	case rule != v2alpha1.ClaimsNetworkOnly || w.manager == types.DeviceManagerTypeDummy:
+		return nil
+	case w.config.AllocateOnly:
+		return fmt.Errorf("request %q: pool %s cannot hold claims to networks (its claims field is %s), since in the mode AllocateOnly a CNI plugin "+
+			"chooses the VLAN: take one of the two out of the pool", w.request, w.pool, rule)
+	case w.config.Network == "" && w.config.Vlan == nil && !w.config.KeepAddresses:
+		return fmt.Errorf("request %q: parameters: network: is needed for devices of pool %s (its claims field is %s), which would reach every VLAN without one: "+
+			"name a network, or a device class that has network, vlan or keepAddresses", w.request, w.pool, rule)
+	}
+	return nil
+}
+
+// checkRDMA says why a NIC's RDMA device must not be given to pods that may not trust each other. A container keeps the numbers of its device
+// nodes, which are other devices' when modules or VFs are made anew, and only in exclusive mode the kernel refuses it these.
+func (c *Checker) checkRDMA(w *wanted, device rdma.Device) error {
+	rule, _ := c.Pools.ClaimParameters(w.pool)
+	if !w.config.RDMA || device.Name == "" || device.Soft || c.SharedRDMA && rule == v2alpha1.ClaimsAny {
+		return nil
+	}
+	switch mode, err := c.RDMAMode(); {
+	case err != nil:
+		return fmt.Errorf("request %q: rdma: read the node's mode: %w", w.request, err)
+	case mode != rdma.ModeExclusive:
+		return fmt.Errorf("request %q: rdma: the node shares RDMA devices among all pods: boot it with the option netns_mode=0 of ib_core; "+
+			"or, if its pods trust each other, give the agent --allow-shared-rdma and pool %s claims: Any", w.request, w.pool)
+	}
+	return nil
+}
+
+// permission judges what claims ask for. It reads each device class once.
+type permission struct {
+	pools   Pools
+	classes Classes
+	driver  string
+	read    map[string]*resourceapi.DeviceClass
+}
+
+func newPermission(pools Pools, classes Classes, driver string) *permission {
+	return &permission{pools, classes, driver, map[string]*resourceapi.DeviceClass{}}
+}
+
+// check says why a device of the pool may not be given what is asked of it. Where the pool limits claims, what the claim's allocation has
+// from the device class must be what that class says: whoever may write the claim's status may write allocations.
+func (p *permission) check(ctx context.Context, pool string, asked Asked) error {
+	if err := mayAsk(p.pools, pool, asked.ByClaim); err != nil {
+		return fmt.Errorf("parameters: %w", err)
+	}
+	if rule, _ := p.pools.ClaimParameters(pool); rule == v2alpha1.ClaimsAny || len(asked.FromClass) == 0 {
+		return nil
+	}
+	class := p.read[asked.Class]
+	if class == nil {
+		var err error
+		if class, err = p.classes.GetClass(ctx, asked.Class); err != nil {
+			return fmt.Errorf("parameters from the device class: %w", apiclient.Unanswered(err))
+		}
+		p.read[asked.Class] = class
+	}
+	for _, raw := range asked.FromClass {
+		if !slices.ContainsFunc(class.Spec.Config, func(c resourceapi.DeviceClassConfiguration) bool {
+			return c.Opaque != nil && c.Opaque.Driver == p.driver && sameJSON(c.Opaque.Parameters.Raw, raw)
+		}) {
+			return fmt.Errorf("parameters from the device class: %.64q is in the claim's allocation, and device class %s does not have it: the class "+
+				"was changed since, or the allocation is not the scheduler's; delete the pods that use the claim, so that it is allocated anew", raw, asked.Class)
+		}
+	}
+	return nil
+}
+
+// join completes the configurations of devices by the networks that they name. A device that is prepared keeps the network
+// that it was prepared for, whatever has become of that.
+func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.ResourceClaim, devices []*wanted) error {
+	var queries []ipam.Query
+	var places []*wanted
+	permission := newPermission(c.Pools, c.Classes, c.DriverName)
+	for _, w := range devices {
+		if w.row != nil && !w.row.Releasing {
+			w.config = w.row.Config
+			continue
+		}
+		if err := permission.check(ctx, w.pool, w.asked); err != nil {
+			return fmt.Errorf("request %q: %w", w.request, err)
+		}
+		if w.config.AllocateOnly = c.Pools.AllocateOnly(w.pool); w.config.AllocateOnly {
+			if err := checkAllocateOnly(claim, w.config); err != nil {
+				return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
+			}
+		}
+		if w.config.Network != "" {
+			queries = append(queries, ipam.Query{Network: w.config.Network, Namespace: claim.Namespace, Pool: w.pool})
+			places = append(places, w)
+		}
+	}
+	if len(queries) == 0 {
+		return nil
+	}
+	found, err := c.Networks.Resolve(ctx, queries)
+	if err != nil {
+		return err
+	}
+	for i, network := range found {
+		w := places[i]
+		if network.Offer != nil && network.Offer.Reserve {
+			network.Reservation = &v2alpha1.AddressReservation{Claim: nameInPod(claim), Request: resourceclaim.BaseRequestRef(w.request), Ordinal: w.ordinal}
+		}
+		if w.config.Joined, err = ipam.WithStaticIPs(network, w.config.Addresses); err != nil {
+			return permanentError{fmt.Errorf("request %q: network %s: parameters: %w", w.request, w.config.Network, err)}
+		}
+		if err := w.config.CheckKept(); err != nil {
+			return permanentError{fmt.Errorf("request %q: parameters: %w", w.request, err)}
+		}
+	}
+	return nil
+}
+
+// checkAllocateOnly says why a CNI plugin could not take a device of the claim as that asks for it. Multus learns which claims a pod has
+// from the pod's status, which has those made from a template. They are one pod's, too: a device that a plugin has put into a second pod
+// could not be given back by the first.
+func checkAllocateOnly(claim *resourceapi.ResourceClaim, config types.DeviceConfig) error {
+	if claim.Annotations[resourceapi.PodResourceClaimAnnotation] == "" {
+		return errors.New("the device's pool has the mode AllocateOnly, and Multus finds devices only of claims that are made for a pod " +
+			"from a template: use resourceClaimTemplateName in the pod")
+	}
+	if err := config.CheckAllocateOnly(); err != nil {
+		return fmt.Errorf("parameters: %w", err)
+	}
+	return nil
+}
+
+// nameInPod is what the claim is for the pod, and for the next pod of the name too: one that is made for each pod from a template has a
+// name of its own each time.
+func nameInPod(claim *resourceapi.ResourceClaim) string {
+	return cmp.Or(claim.Annotations[resourceapi.PodResourceClaimAnnotation], claim.Name)
+}
+
+// CheckPermission returns an error if a claim may not ask for these parameters of a device in the pool.
+func CheckPermission(ctx context.Context, pools Pools, classes Classes, driver, pool string, asked Asked) error {
+	return newPermission(pools, classes, driver).check(ctx, pool, asked)
+}

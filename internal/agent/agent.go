@@ -1,0 +1,275 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package agent assembles the node agent from its components and starts them in the right order.
+//
+//	nodeconfig      reads the node's configuration       nodestatus   reports status, events and metrics
+//	device          finds and configures devices         health       watches their links
+//	dra             publishes devices, serves kubelet    nri          serves the container runtime
+//	admission       checks what a claim asks for         allocation   owns the life cycle of a claim
+//	ipam            allocates IP addresses               podnet       moves and configures links in pods
+//	journal         checkpoints devices on the node      claimstatus  writes the status of claims
+//	containerfiles  writes CDI specs and metadata files
+//
+// An [Agent] follows the NodeConfig. Once it knows the driver's name, it builds a session, which holds every component
+// that depends on that name. jobs.go lists the session's jobs and what each one waits for.
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/cilium/hive/cell"
+	"github.com/cilium/statedb"
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/nodeconfig"
+	"github.com/cilium/networkdriver/internal/agent/nodestatus"
+	"github.com/cilium/networkdriver/internal/util/watchable"
+	"github.com/cilium/networkdriver/pkg/client"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// minKubernetes is the first release that has DRA as a stable API.
+const minKubernetes = "1.34"
+
+// reportInterval is how long changes are collected before the node config's status is made anew.
+const reportInterval = 250 * time.Millisecond
+
+// hangLimit is how long work for the runtime may take until the agent counts as hung.
+const hangLimit = time.Minute
+
+// stepHangLimit is the same for a claim's background step, whose own timeouts and rollback can add up to over a minute.
+const stepHangLimit = 3 * time.Minute
+
+// apiPatience is how long the API server may take to say what the node's configuration is, and which claims its pods have, until
+// the driver goes by what the node's journal knows.
+const apiPatience = 5 * time.Second
+
+// listRetryDelay is the pause after the node's pods could not be listed.
+const listRetryDelay = 2 * time.Second
+
+// holdsTimeout bounds the search for devices that pods have when there is no config, since configs wait meanwhile.
+const hasDevicesTimeout = 30 * time.Second
+
+const bootIDPath = "/proc/sys/kernel/random/boot_id"
+
+// Params are the dependencies of an [Agent].
+type Params struct {
+	Config    Config
+	Logger    *slog.Logger
+	DB        *statedb.DB
+	Clientset kubernetes.Interface
+	// PriorityClient is for the requests that kubelet or the runtime wait for.
+	PriorityClient client.Prompt
+	RESTConfig     *rest.Config
+	Metrics        prometheus.Registerer
+
+	Devices     statedb.RWTable[*tables.DRADevice]
+	Allocations statedb.RWTable[*tables.DRAAllocation]
+	Reports     statedb.RWTable[*inventory.Report]
+	Pools       statedb.RWTable[*tables.Pool]
+	Journal     statedb.RWTable[*journal.Entry]
+	Faults      statedb.RWTable[*tables.DeviceHealth]
+}
+
+// Agent follows the NodeConfig: it starts the session, keeps it configured, and reports its status.
+type Agent struct {
+	Params
+	supervisor *supervisor
+	node       *ownNode
+	bootID     string
+	hostNetNS  os.FileInfo
+	events     *nodestatus.Events
+	configs    *nodeconfig.Watcher
+	statuses   *nodeconfig.StatusWriter
+	networks   *ipam.Client
+	metrics    *metrics
+	// silent are the PFs that tell no counters of VFs that programs drive.
+	silent *watchable.Value[[]string]
+
+	// started is closed when there is a session.
+	started chan struct{}
+	// notReady is why the driver does not serve at the moment, for the readiness check.
+	notReady atomic.Pointer[nodestatus.Problem]
+
+	// What follows is used by the goroutine of run only, but for session, which is set before started is closed.
+
+	// config is the newest node config, nil without one; active is the spec at work.
+	config *v2alpha1.CiliumNetworkDriverNodeConfig
+	active *v2alpha1.CiliumNetworkDriverNodeConfigSpec
+	// waiting and tooOld say why the cluster cannot be served yet, or not at all.
+	waiting *nodestatus.Problem
+	tooOld  *nodestatus.Problem
+	// invalid and restart say what about config is not at work.
+	invalid *nodestatus.Problem
+	restart *nodestatus.Problem
+	// last says that config is the journal's, since the API server has not answered.
+	last    *nodestatus.Problem
+	session *session
+	// applied is what the journal is to keep of it.
+	applied *watchable.Value[*applied]
+}
+
+// applied is the node config at work, nil for none.
+type applied struct {
+	config *v2alpha1.CiliumNetworkDriverNodeConfig
+}
+
+// New returns an Agent. Nothing runs until its [Agent.Jobs] are started.
+func New(p Params) (*Agent, error) {
+	bootID, err := os.ReadFile(bootIDPath)
+	if err != nil {
+		return nil, fmt.Errorf("read the kernel's boot id: %w", err)
+	}
+	hostNetNS, err := executor.HostNetNS()
+	if err != nil {
+		return nil, err
+	}
+	silent := &watchable.Value[[]string]{}
+	metrics, err := registerMetrics(p, silent)
+	if err != nil {
+		return nil, fmt.Errorf("register metrics: %w", err)
+	}
+	configClient, err := nodeconfig.NewClient(p.RESTConfig)
+	if err != nil {
+		return nil, err
+	}
+	networkClient, err := ipam.NewClient(p.RESTConfig, p.PriorityClient.CoreV1())
+	if err != nil {
+		return nil, err
+	}
+	events := nodestatus.NewEvents(p.Clientset, p.Config.NodeName)
+	statuses := nodeconfig.NewStatusWriter(p.Logger, configClient, p.Config.NodeName, events.ConditionChanged)
+	a := &Agent{
+		Params:     p,
+		supervisor: newSupervisor(p.Logger),
+		node:       newOwnNode(p.Logger, p.Clientset.CoreV1().Nodes(), p.Config.NodeName),
+		bootID:     strings.TrimSpace(string(bootID)),
+		hostNetNS:  hostNetNS,
+		events:     events,
+		configs:    nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe),
+		statuses:   statuses,
+		networks:   networkClient,
+		metrics:    metrics,
+		silent:     silent,
+		started:    make(chan struct{}),
+		applied:    &watchable.Value[*applied]{},
+		waiting:    &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
+	}
+	a.notReady.Store(a.waiting)
+	return a, nil
+}
+
+// newJournal returns the node's journal. Before the session exists, the agent uses one without a driver name, which
+// only reads entries and the saved NodeConfig.
+func (a *Agent) newJournal(driverName string) *journal.Journal {
+	return journal.New(journal.Params{
+		Logger: a.Logger, DB: a.DB, Table: a.Journal, Dir: a.Config.JournalDir, BootID: a.bootID,
+		DriverName: driverName, NodeName: a.Config.NodeName,
+	})
+}
+
+// ready is the readiness check.
+func (a *Agent) Ready() error {
+	if p := a.notReady.Load(); p != nil {
+		return fmt.Errorf("%s: %s", p.Reason, p.Message)
+	}
+	return nil
+}
+
+// alive is the liveness check, which fails for what only a restart cures: work for the runtime that hangs in the kernel,
+// and a part that goes on failing by itself.
+func (a *Agent) Alive() error {
+	if s := a.startedSession(); s != nil {
+		if work := cmp.Or(s.Hooks.Stuck(hangLimit), s.Manager.Stuck(stepHangLimit)); work != "" {
+			return errors.New(work)
+		}
+	}
+	return a.supervisor.hopeless()
+}
+
+// startedSession returns the session, or nil if there is none yet. Any goroutine may call it.
+func (a *Agent) startedSession() *session {
+	select {
+	case <-a.started:
+		return a.session
+	default:
+		return nil
+	}
+}
+
+// run is the driver's life. The first valid node config, or pods that have devices already, start a session that lasts
+// until the agent stops; later configs change its pools and device managers. While the API server does not answer, the config
+// that was at work last does for the first.
+func (a *Agent) run(ctx context.Context, health cell.Health) error {
+	a.Logger.Info("Network driver starts", "node", a.Config.NodeName, "sysfs", a.Config.SysfsPath)
+	cluster := make(chan *nodestatus.Problem, 1)
+	go func() {
+		tooOld := a.checkKubernetes(ctx)
+		a.node.wait(ctx)
+		cluster <- tooOld
+	}()
+	patience := time.NewTimer(apiPatience)
+	defer patience.Stop()
+	var events <-chan nodeconfig.Event // nil until the cluster is known
+	for ctx.Err() == nil {
+		watch := statedb.NewWatchSet()
+		a.report(watch, health)
+		waiting, cancel := context.WithCancel(ctx)
+		changed := make(chan struct{})
+		go func() {
+			defer close(changed)
+			_, _ = watch.Wait(waiting, reportInterval)
+		}()
+		select {
+		case a.tooOld = <-cluster:
+			a.waiting, events = nil, a.configs.Events()
+			if a.tooOld != nil {
+				patience.Stop()
+			}
+		case event := <-events:
+			patience.Stop()
+			a.config, a.last = event.Config, nil
+			a.metrics.node.LastConfig.Set(0)
+			if a.tooOld == nil {
+				a.apply(ctx)
+			}
+		case <-patience.C:
+			a.startFromLast()
+		case <-changed:
+		}
+		cancel()
+		<-changed
+	}
+	return nil
+}
+
+// checkKubernetes returns why the cluster is not supported, nil if it is. Nothing is registered then, and the rest of
+// the agent goes on.
+func (a *Agent) checkKubernetes(ctx context.Context) *nodestatus.Problem {
+	found, err := client.WaitForVersion(ctx, a.Clientset.Discovery(), minKubernetes, a.Logger)
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case err != nil:
+		a.Logger.Error("The network driver stays off", "error", err)
+		return &nodestatus.Problem{Reason: nodestatus.ReasonKubernetesVersion, Message: err.Error()}
+	}
+	a.Logger.Info("Kubernetes is supported", "version", found, "needed", minKubernetes)
+	return nil
+}

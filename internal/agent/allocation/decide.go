@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"slices"
+	"time"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// Phase is where a claim is in its life cycle. The package comment has the state machine.
+type Phase int
+
+const (
+	// PhaseAbsent means that the node knows nothing about the claim.
+	PhaseAbsent Phase = iota
+	// PhasePrepared means that the devices are set up and none is in a sandbox.
+	PhasePrepared
+	// PhaseAttached means that a device is in a sandbox.
+	PhaseAttached
+	// PhaseReleasing means that the release of a device has begun and has not succeeded yet.
+	PhaseReleasing
+	// PhaseReleased means that the devices are released while kubelet still believes that the claim is prepared.
+	// Kubelet would not call Prepare for the claim's next pod, so the agent has to prepare the claim by itself.
+	PhaseReleased
+	// PhaseUnprepared means that the answer to a successful Unprepare may still be on its way to kubelet.
+	PhaseUnprepared
+	// PhaseQuarantined means that a device's journal entry cannot be restored.
+	PhaseQuarantined
+)
+
+// Step is background work on one claim. When several steps are due, the one that is declared first runs first.
+type Step int
+
+const (
+	noStep Step = iota
+	// StepForget clears the needs-reprepare marker once kubelet must have received the answer to Unprepare.
+	StepForget
+	// StepRepair corrects drift that the periodic scan has found.
+	StepRepair
+	// StepRelease retries the release of Releasing devices.
+	StepRelease
+	// StepReassign attaches devices to a pod that waits for them, and prepares the claim for that pod if necessary.
+	StepReassign
+	// StepReleaseOrphan releases a claim that no pod has reserved any more and that kubelet does not unprepare.
+	StepReleaseOrphan
+	// StepRecheck tries again to restore a quarantined device.
+	StepRecheck
+	numSteps
+)
+
+// answerTime is longer than an answer takes to reach kubelet.
+const answerTime = 10 * time.Second
+
+// policies has the timing of each step. A step first runs after the delay first. While it stays necessary, it runs again
+// after retry, which doubles up to limit.
+var policies = [numSteps]struct {
+	name                string
+	first, retry, limit time.Duration
+}{
+	StepForget:        {name: "forget"},
+	StepRepair:        {name: "repair"},
+	StepRelease:       {"release", 0, time.Second, time.Minute},
+	StepReassign:      {"reassign", time.Second, 2 * time.Second, 10 * time.Second},
+	StepReleaseOrphan: {"release-orphan", 30 * time.Second, time.Minute, 10 * time.Minute},
+	StepRecheck:       {"recheck", 10 * time.Second, 20 * time.Second, 10 * time.Minute},
+}
+
+func (s Step) String() string { return policies[s].name }
+
+// timer is when a step runs next. The zero value means that the step is not scheduled.
+type timer struct {
+	due time.Time
+	// delay is the pause after the step's latest run, and 0 before its first.
+	delay time.Duration
+}
+
+// schedule has a timer for each step of one claim.
+type schedule [numSteps]timer
+
+// after returns the schedule after a run of the step that ended at now.
+func (s schedule) after(step Step, now time.Time) schedule {
+	policy := policies[step]
+	if policy.retry == 0 {
+		s[step] = timer{}
+		return s
+	}
+	delay := min(max(2*s[step].delay, policy.retry), policy.limit)
+	s[step] = timer{now.Add(delay), delay}
+	return s
+}
+
+// claimState is everything that the node knows about a claim.
+type claimState struct {
+	rows []*tables.DRAAllocation
+	// needsReprepare is the journal's marker for a claim that lost devices while kubelet believes it to be prepared.
+	needsReprepare bool
+	// unpreparedAt is when kubelet was told that the claim is unprepared, or zero.
+	unpreparedAt time.Time
+	quarantined  bool
+	schedule     schedule
+}
+
+func (c claimState) phase() Phase {
+	switch {
+	case c.quarantined:
+		return PhaseQuarantined
+	case slices.ContainsFunc(c.rows, isReleasing):
+		return PhaseReleasing
+	case slices.ContainsFunc(c.rows, isAttached):
+		return PhaseAttached
+	case len(c.rows) > 0:
+		return PhasePrepared
+	case !c.unpreparedAt.IsZero():
+		return PhaseUnprepared
+	case c.needsReprepare:
+		return PhaseReleased
+	}
+	return PhaseAbsent
+}
+
+// mustReprepare reports whether the agent has to prepare the claim by itself when a pod needs it.
+func (c claimState) mustReprepare() bool { return c.needsReprepare && c.unpreparedAt.IsZero() }
+
+func isReleasing(row *tables.DRAAllocation) bool { return row.Releasing }
+func isAttached(row *tables.DRAAllocation) bool  { return row.Attachment != nil }
+
+// observed is what has happened around a claim since the last decision.
+type observed struct {
+	now time.Time
+	// enabled has the steps whose preconditions the agent has reached since it started.
+	enabled [numSteps]bool
+	// drifted is true if the scan has found a device of the claim that differs from its row.
+	drifted bool
+	// sandboxEnded is true if a sandbox has ended that may have been blocking the release.
+	sandboxEnded bool
+}
+
+// decision is the result of [decide].
+type decision struct {
+	// step is to run now, unless it is noStep.
+	step Step
+	// requeueAfter is the time until the next step is due. It is 0 if a step is due now or none is scheduled.
+	requeueAfter time.Duration
+	schedule     schedule
+}
+
+// decide chooses the next background step for a claim. It is a pure function.
+func decide(c claimState, seen observed) decision {
+	phase := c.phase()
+	// Reassignment also covers a claim that lost only some devices, or whose release for the former pod is stuck.
+	outOfPod := len(c.rows) > 0 && !slices.ContainsFunc(c.rows, isAttached)
+	needed := [numSteps]bool{
+		StepForget:        !c.unpreparedAt.IsZero(),
+		StepRepair:        len(c.rows) > 0 && (seen.drifted || !c.schedule[StepRepair].due.IsZero()),
+		StepRelease:       phase == PhaseReleasing,
+		StepReassign:      outOfPod || c.mustReprepare(),
+		StepReleaseOrphan: phase == PhasePrepared,
+		StepRecheck:       phase == PhaseQuarantined,
+	}
+	var d decision
+	for step := noStep + 1; step < numSteps; step++ {
+		if !needed[step] || !seen.enabled[step] {
+			continue
+		}
+		t := c.schedule[step]
+		switch {
+		case step == StepForget:
+			t.due = c.unpreparedAt.Add(answerTime)
+		case step == StepRelease && seen.sandboxEnded:
+			t.due = seen.now
+		case t.due.IsZero():
+			t.due = seen.now.Add(policies[step].first)
+		}
+		d.schedule[step] = t
+		switch wait := t.due.Sub(seen.now); {
+		case d.step != noStep:
+		case wait <= 0:
+			d.step, d.requeueAfter = step, 0
+		case d.requeueAfter == 0 || wait < d.requeueAfter:
+			d.requeueAfter = wait
+		}
+	}
+	return d
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"fmt"
+
+	"github.com/cilium/statedb"
+
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// Admit says why a container with this environment and these CDI devices must not start in the sandbox: it uses a claim
+// whose devices are in another one. That is how a pod is recognised that shares the claim of another pod, since kubelet
+// prepares a claim once.
+func (e *Executor) Admit(s Sandbox, environment, devices []string) error {
+	for _, marker := range e.deps.Gate.ReadMarkers(environment, devices) {
+		rows := statedb.Collect(e.table.List(e.db.ReadTxn(), tables.AllocationsByClaim(marker.Claim)))
+		// A pod can forge a marker. Another namespace's claim gets the same error as an unknown one, which names nothing.
+		foreign := len(rows) > 0 && rows[0].ClaimNamespace != s.PodNamespace
+		if foreign || len(rows) == 0 && marker.Sandbox != s.ID {
+			return fmt.Errorf("the claim with uid %s is not prepared, or not by this driver any more", marker.Claim)
+		}
+		for _, row := range rows {
+			if err := CheckInPlace(e.deps.Events, row, s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// CheckInPlace says why the row's device is not in the sandbox to stay. That another pod has it is said in an event too.
+func CheckInPlace(events Events, row *tables.DRAAllocation, s Sandbox) error {
+	switch {
+	case attachedTo(row, s.ID) && !row.Releasing:
+		return nil
+	case row.PodUID == s.PodUID:
+		return fmt.Errorf("%s is not in the sandbox yet", describe(row))
+	}
+	err := InUse(row)
+	events.Warn(s, ReasonClaimInUse, err.Error())
+	return err
+}
+
+// LocksMemory says whether a program of a container with this environment opens a device itself. The memory that the device
+// reaches is locked then, all that the program has for it.
+func (e *Executor) LocksMemory(environment []string) bool {
+	for _, marker := range cdi.MarkersIn(environment) {
+		for row := range e.table.List(e.db.ReadTxn(), tables.AllocationsByClaim(marker.Claim)) {
+			if device.InfoOf(row.PreparedDevice).Exposes(row.Config) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// InUse refuses a second pod of the row's claim.
+func InUse(row *tables.DRAAllocation) error {
+	return fmt.Errorf("claim %s is in use by pod %s (uid %s), which has device %s; a network device is in one pod at a time: "+
+		"give each pod a claim of its own by a ResourceClaimTemplate, or have a Deployment end the old pod first (strategy Recreate)",
+		row.Claim(), row.Pod(), row.PodUID, row.DeviceName)
+}

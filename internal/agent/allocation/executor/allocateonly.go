@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// A device that is allotted only is brought into its pod by a CNI plugin, before the runtime tells of the sandbox, and given back by
+// the plugin when that ends. Where the driver would move or change a device, it looks at such a one. When the claim ends it puts right
+// what the plugin has left, as after any pod.
+
+// errNotTaken refuses a sandbox that would run without its device.
+var errNotTaken = errors.New("no CNI plugin has brought the device into the pod: the pod's annotation k8s.v1.cni.cncf.io/networks has to name a " +
+	"NetworkAttachmentDefinition whose annotation k8s.v1.cni.cncf.io/resourceName is the device's pool")
+
+// Attach implements [World].
+func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (*types.Attachment, error) {
+	if !config.AllocateOnly {
+		return h.Mover.Attach(ctx, netns, dev, link, config)
+	}
+	seen, err := h.Locate(ctx, netns, dev)
+	if err == nil && seen.Place != podnet.InPod {
+		err = errNotTaken
+	}
+	return seen.Attachment, err
+}
+
+// checkTakeable says why no CNI plugin could take the device.
+func checkTakeable(dev types.Device) error {
+	if _, ok := dev.Attrs()[types.AttributeMultusDeviceID]; !ok || dev.Link().IsZero() {
+		return errors.New("the device's pool has the mode AllocateOnly, which is for devices with a PCI address and an interface that a CNI plugin can take")
+	}
+	return nil
+}
+
+// errNotBack is about a link that its CNI plugin has to fetch: whoever else did so would have the plugin's DEL fail, and the pod not end.
+var errNotReturned = errors.New("its interface is in another network namespace than the host's, where a CNI plugin has put it")
+
+// checkGivenBack says which CNI plugin has not done with the device yet.
+func (h *Host) checkReturned(ctx context.Context, dev types.Device) error {
+	if key := device.InfoOf(dev).OwnerKey; key != "" {
+		if err := h.Owners.CheckFree(key); err != nil {
+			return fmt.Errorf("it is not given back yet: %w", err)
+		}
+	}
+	seen, err := h.Locate(ctx, "", dev)
+	if err == nil && seen.Place == podnet.Elsewhere {
+		err = fmt.Errorf("it is not given back yet: %w", errNotReturned)
+	}
+	return err
+}
+
+// takeOver makes the driver the owner of a device that its CNI plugin has done with, and the link what it was before. A plugin that
+// was killed, or has lost its own record of the device, leaves to the kernel what comes home with the namespace: by the pod's name for it.
+func (h *Host) takeOver(ctx context.Context, dev types.Device) error {
+	if err := h.checkReturned(ctx, dev); err != nil {
+		return err
+	}
+	if key := device.InfoOf(dev).OwnerKey; key != "" {
+		if _, err := h.Owners.Take(key, dev.IfName()); err != nil {
+			return err
+		}
+	}
+	return h.Detach(ctx, "", dev)
+}

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cilium/statedb"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// rowsOf returns the claim's rows as they are to be once moves are committed.
+func (e *Executor) rowsOf(claim kubetypes.UID, moves []*move) []*tables.DRAAllocation {
+	rows := statedb.Collect(e.table.List(e.db.ReadTxn(), tables.AllocationsByClaim(claim)))
+	for i, row := range rows {
+		if j := slices.IndexFunc(moves, func(m *move) bool { return m.row.Pool == row.Pool && m.row.DeviceName == row.DeviceName }); j >= 0 {
+			rows[i] = moves[j].now
+		}
+	}
+	return rows
+}
+
+// openGates opens the gates of claims whose devices are all in the place once moves are committed. The claims' locks are needed.
+func (e *Executor) openGates(claims []kubetypes.UID, moves []*move, in *types.Attachment) error {
+	for _, claim := range claims {
+		gate, err := gateOf(claim, e.rowsOf(claim, moves), in)
+		if err != nil {
+			return err
+		}
+		if err := e.deps.Gate.OpenGate(gate); err != nil {
+			return fmt.Errorf("let containers use claim %s: %w", gate.ClaimName, err)
+		}
+	}
+	return nil
+}
+
+// gateOf describes the gate of the claim with the rows once its devices are in the place, which is when their nodes are known.
+func gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in *types.Attachment) (cdi.Gate, error) {
+	gate := cdi.Gate{Claim: claim, Sandbox: in.SandboxID, NetNS: in.NetNS}
+	for _, row := range rows {
+		gate.Requests = append(gate.Requests, row.Request)
+		gate.ClaimName, gate.Pod = row.Claim(), row.Pod()
+		e, err := device.ExposureOf(device.From(row.PreparedDevice), row.Config)
+		if err != nil {
+			return gate, fmt.Errorf("%s: %w", describe(row), err)
+		}
+		if e.Address != "" {
+			gate.Exposed = append(gate.Exposed, cdi.Exposed{Request: row.Request, PodClaim: cmp.Or(row.PodClaim, row.ClaimName), Exposure: e})
+		}
+		// Of a device with several links it is not known which one is meant.
+		if id := row.PreparedDevice.Link(); id.Device != "" && id.PermMAC == "" {
+			gate.Hardware = append(gate.Hardware, gatehook.Device{Bus: id.Bus, Name: id.Device})
+		}
+	}
+	return gate, nil
+}
+
+// describe has containers of the claims read what the rows say once moves are committed. It comes before the gates are opened, and needs
+// the claims' locks.
+func (e *Executor) describe(claims []kubetypes.UID, moves []*move) error {
+	for _, claim := range claims {
+		rows := e.rowsOf(claim, moves)
+		if len(rows) == 0 {
+			continue // unprepared meanwhile
+		}
+		if err := e.deps.Metadata.Update(rows); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Redescribe has containers of a claim read where its devices are, after something else may have been written.
+func (e *Executor) Redescribe(ctx context.Context, uid kubetypes.UID) error {
+	claim, err := e.Lock(ctx, uid)
+	if err != nil {
+		return err
+	}
+	defer claim.Unlock()
+	return e.describe([]kubetypes.UID{uid}, nil)
+}
+
+// Undescribe is for a claim that is gone.
+func (e *Executor) RemoveMetadata(claim tables.ClaimRef) { e.deps.Metadata.Remove(claim) }
+
+// UndescribeOthers is for when it is known which claims kubelet may take for prepared: the given ones, those with rows and those that are
+// owed. Their containers do not start without the files, which kubelet never has made again. No claim may be prepared meanwhile.
+func (e *Executor) RemoveOtherMetadata(claims []tables.ClaimRef) {
+	e.deps.Metadata.RemoveOthers(slices.Concat(claims, e.ClaimsToReprepare()))
+}
+
+// syncGates opens or closes the gates of the pod's claims by what the rows say, after what their containers read is put right. The
+// claims' locks are needed.
+func (e *Executor) syncGates(pod kubetypes.UID) error {
+	var failed error
+	for _, claim := range claimsOf(e.rowsOfPod(pod)) {
+		in := e.placeOf(claim)
+		var gate cdi.Gate
+		if in != nil {
+			err := e.describe([]kubetypes.UID{claim}, nil)
+			if err == nil {
+				gate, err = gateOf(claim, e.rowsOf(claim, nil), in)
+			}
+			if err != nil {
+				in, failed = nil, errors.Join(failed, err)
+			}
+		}
+		if in != nil {
+			_ = e.deps.Gate.OpenGate(gate) // it is tried again by itself
+		} else {
+			e.deps.Gate.CloseGate(claim)
+		}
+	}
+	return failed
+}
+
+// placeOf returns an attachment to the one sandbox that all devices of the claim are in, to stay.
+func (e *Executor) placeOf(claim kubetypes.UID) (in *types.Attachment) {
+	for row := range e.table.List(e.db.ReadTxn(), tables.AllocationsByClaim(claim)) {
+		if row.Releasing || row.Attachment == nil || in != nil && row.Attachment.SandboxID != in.SandboxID {
+			return nil
+		}
+		in = row.Attachment
+	}
+	return in
+}

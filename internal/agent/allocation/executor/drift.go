@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/util/stage"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// drifted begins the errors of devices that are not what Setup made of them and cannot be set up again.
+const driftErrorPrefix = "set the device up again, since "
+
+// secure is [Room.ensure] for links that are about to be moved. Which links those are is noted first: a VF that is made anew after it
+// was looked at has another one, outside its VLAN, which is not moved in its place.
+func (e *Executor) verifyBeforeMove(ctx context.Context, moves []*move) {
+	for _, m := range moves {
+		if id := m.now.PreparedDevice.Link(); id.IsZero() || !id.Physical() {
+			continue
+		}
+		if m.link, m.err = e.deps.Links.HostIndex(ctx, m.now.PreparedDevice); m.err != nil {
+			m.err = fmt.Errorf("look for the link on the host: %w", m.err)
+		}
+	}
+	e.repairDrift(ctx, moves)
+}
+
+// ensure asks the kernel whether the devices are what Setup made of them, and sets up again what is not. What is being
+// released is not set up any more. What fails is the move's error.
+func (e *Executor) repairDrift(ctx context.Context, moves []*move) {
+	var rows []*tables.DRAAllocation
+	var of []*move
+	for _, m := range moves {
+		if !m.row.Releasing {
+			rows, of = append(rows, m.now), append(of, m)
+		}
+	}
+	if len(rows) == 0 {
+		return
+	}
+	for i, drift := range e.deps.Devices.Check(ctx, rows) {
+		if drift != nil {
+			e.repair(ctx, of[i], drift)
+		}
+	}
+}
+
+func (e *Executor) repair(ctx context.Context, m *move, drift error) {
+	if err := e.setUpAgain(ctx, m); err != nil {
+		m.err = stage.In("setup", fmt.Errorf(driftErrorPrefix+"%w: %w", drift, err))
+		_, m.wrongVLAN = errors.AsType[types.AstrayError](drift)
+		return
+	}
+	e.log.Warn("Device was not as its claim has it and was set up again", "device", m.row.DeviceName, "claim", m.row.Claim(),
+		"pod", m.row.Pod(), "vlan", m.row.Config.VLAN(), "reason", drift)
+}
+
+// expel takes a device that is in its pod out of it if it sends into a network that is not its claim's and cannot be put right. It
+// comes back into the pod when it could be.
+func (e *Executor) expel(ctx context.Context, m *move) {
+	if !m.wrongVLAN || m.now.Attachment == nil {
+		return
+	}
+	if m.now.PreparedDevice.Link().IsZero() {
+		// A program of the pod has the device itself.
+		e.deps.Gate.CloseGate(m.row.ClaimUID)
+		m.err = fmt.Errorf("%w; the device has no interface that could be taken out of the pod: delete the pod", m.err)
+		if m.row.Error != m.err.Error() {
+			e.deps.Events.Warn(podOf(m.row), ReasonWrongVLAN, describe(m.row)+": its frames go astray: "+m.err.Error())
+		}
+		return
+	}
+	ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	if err := e.detach(ctx, m.now.Attachment.NetNS, m.now); err != nil {
+		m.err = fmt.Errorf("%w; and it could not be taken out of the pod: %w", m.err, err)
+		return
+	}
+	m.now.LostFrom, m.now.Attachment = m.now.Attachment.SandboxID, nil
+	e.log.Error("Device is taken out of its pod, since its frames would go astray", "device", m.row.DeviceName,
+		"claim", m.row.Claim(), "pod", m.row.Pod(), "error", m.err)
+	e.deps.Events.Warn(podOf(m.row), ReasonExpelled, describe(m.row)+" is taken out of the pod, since its frames would go astray: "+m.err.Error())
+}
+
+// ScanForDrift returns one row for each pod that has a device which seems to differ from its row. It reads each PF once
+// and takes no locks, so it delays no other work.
+func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
+	var rows []*tables.DRAAllocation
+	for row := range e.table.All(e.db.ReadTxn()) {
+		if !row.Releasing {
+			rows = append(rows, row)
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	var suspects []*tables.DRAAllocation
+	seen := map[kubetypes.UID]bool{}
+	for i, drift := range e.deps.Devices.Check(ctx, rows) {
+		if row := rows[i]; !seen[row.PodUID] && (drift != nil || row.Error != "" || e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row)) {
+			seen[row.PodUID] = true
+			suspects = append(suspects, row)
+		}
+	}
+	return suspects
+}
+
+// strayed says whether the device's link is not where the row says. A virtual link that only its pod can delete is not looked for: the
+// pod has no use for it then. A share also ends with the NIC that it is on, as when a bond is made anew; one that its pod has moved on
+// could be found only by a search of all namespaces.
+func (e *Executor) linkMisplaced(ctx context.Context, row *tables.DRAAllocation) bool {
+	link := row.PreparedDevice.Link()
+	if row.Attachment == nil || link.IsZero() {
+		return false
+	}
+	if !link.Physical() && (row.Inventoried() == row.DeviceName || row.Attachment.Moved) {
+		return false
+	}
+	place := podnet.InPod
+	if row.Attachment.Moved {
+		place = podnet.Elsewhere
+	}
+	seen, err := e.deps.Links.Locate(ctx, row.Attachment.NetNS, row.PreparedDevice)
+	return err != nil || seen.Place != place
+}
+
+// ended says that the sandbox with the row's device has ended: its namespace is gone, and the link with it, or it is on the host.
+// containerd tells plugins nothing of the end of sandboxes that it had before it was started again. A link in a third
+// namespace does not count: it may be the sandbox's, whose path merely cannot be seen.
+func (e *Executor) sandboxGone(ctx context.Context, row *tables.DRAAllocation) bool {
+	if row.Attachment == nil || e.deps.Links.CheckNetNS(row.Attachment.NetNS) == nil {
+		return false
+	}
+	seen, err := e.deps.Links.Locate(ctx, row.Attachment.NetNS, row.PreparedDevice)
+	return err == nil && (seen.Place == podnet.OnHost || seen.Place == podnet.Gone)
+}
+
+// RepairPod makes the kernel agree with the pod's rows after something else changed a device: it restores a VLAN on the
+// PF, and moves the link of a recreated VF into the pod's running sandbox. The rows record what it cannot repair.
+func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID, sandboxesOf func(kubetypes.UID) []Sandbox) error {
+	ctx, cancel := e.deps.Clock.WithTimeout(ctx, syncPodTimeout)
+	defer cancel()
+	rows, unlock, err := e.lockPod(ctx, pod)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	// Asked for with the locks held: a sandbox that was stopped meanwhile must not get its devices back.
+	known := sandboxesOf(pod)
+	var living []Sandbox
+	for _, s := range known {
+		if e.deps.Links.CheckNetNS(s.NetNS) == nil {
+			living = append(living, s)
+		}
+	}
+	// A link that could not be brought home when its sandbox ended, or of whose end nobody told, is brought home now.
+	left := slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool {
+		return row.Attachment != nil && row.Error != "" && !slices.ContainsFunc(known, func(s Sandbox) bool { return attachedTo(row, s.ID) }) ||
+			e.sandboxGone(ctx, row)
+	})
+	if len(living) > 0 || left {
+		return e.reconcilePod(ctx, rows, living)
+	}
+	// Nothing is to be moved, and what the rows say of the last move stays.
+	var moves []*move
+	for _, row := range rows {
+		m := begin(row)
+		if !strings.HasPrefix(row.Error, driftErrorPrefix) {
+			m.now.Error = row.Error
+		}
+		moves = append(moves, m)
+	}
+	e.repairDrift(ctx, moves)
+	var errs []error
+	for _, m := range moves {
+		if m.err != nil {
+			e.log.Log(ctx, m.level(slog.LevelError), "Device is not as its claim has it", "device", m.row.DeviceName,
+				"claim", m.row.Claim(), "pod", m.row.Pod(), "error", m.err)
+		}
+		errs = append(errs, m.err)
+	}
+	e.commit(moves)
+	return errors.Join(errs...)
+}

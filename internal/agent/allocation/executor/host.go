@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// errHostNetwork refuses a pod on the host network: attaching to it would rename and move the node's own interfaces.
+var errHostNetwork = errors.New("the pod runs on the host network, where a device cannot be attached; " +
+	"remove hostNetwork or the claim from the pod")
+
+// WhyRenew says why the link of the row's device is to be made anew after its pod, empty if it need not be.
+type RebindReason func(context.Context, *tables.DRAAllocation) string
+
+// DriftChecker is the method of a [device.Manager] that compares prepared devices with the kernel.
+type DriftChecker interface {
+	Check(ctx context.Context, devices []types.Prepared) []error
+}
+
+// HostParams are the dependencies of a [Host].
+type HostParams struct {
+	*podnet.Mover
+	*podnet.Announcer
+	// Checkers are the device managers that can detect drift.
+	Checkers     map[types.DeviceManagerType]DriftChecker
+	RebindReason RebindReason
+	// Owners records which program on the node owns each NIC.
+	Owners ownership.NICs
+	// HostNetNS is the result of [HostNetNS].
+	HostNetNS os.FileInfo
+}
+
+// Host implements [Links] and [Devices] on the real kernel.
+type Host struct{ HostParams }
+
+// NewHost returns a Host.
+func NewHost(p HostParams) *Host { return &Host{p} }
+
+// HostNetNS identifies the calling thread's network namespace as the host's. Call it at startup, because a thread may
+// be in a pod's namespace later.
+func HostNetNS() (os.FileInfo, error) {
+	host, err := os.Stat("/proc/thread-self/ns/net")
+	if err != nil {
+		return nil, fmt.Errorf("look up the host's network namespace: %w", err)
+	}
+	return host, nil
+}
+
+// CheckNetNS implements [World].
+func (h *Host) CheckNetNS(path string) error {
+	if path == "" {
+		return errHostNetwork
+	}
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("network namespace %s of the pod is gone", path)
+	case err != nil:
+		return fmt.Errorf("network namespace of the pod: %w", err)
+	case os.SameFile(info, h.HostNetNS):
+		return errHostNetwork
+	}
+	return nil
+}
+
+// Validate implements [World].
+func (h *Host) Validate(dev types.Device, config types.DeviceConfig) error {
+	if config.AllocateOnly {
+		return checkTakeable(dev)
+	}
+	return dev.Validate(config)
+}
+
+// Remember implements [World].
+func (h *Host) Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+	return device.RowResult(device.From(dev).Snapshot(ctx, config))
+}
+
+// Setup implements [World].
+func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+	if config.AllocateOnly {
+		return dev, h.checkReturned(ctx, dev)
+	}
+	return device.RowResult(device.From(dev).Prepare(ctx, config))
+}
+
+// Renew implements [World].
+func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation, beginRebind func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
+	dev := row.PreparedDevice
+	if !device.InfoOf(dev).Rebindable || dev.Link().IsZero() {
+		return row, nil
+	}
+	var why string
+	if row.Spent == 0 {
+		if why = h.RebindReason(ctx, row); why == "" {
+			return row, nil
+		}
+	}
+	if row.Config.AllocateOnly {
+		if err := h.takeOver(ctx, dev); err != nil {
+			return nil, err
+		}
+	}
+	index, err := h.HostIndex(ctx, dev)
+	if err != nil {
+		return nil, fmt.Errorf("look for the link on the host: %w", err)
+	}
+	var opts device.RebindOptions
+	switch {
+	case row.Spent != 0:
+		opts.Resume = index != row.Spent
+	case index == 0:
+		return row, nil // The link no longer exists, and neither does anything that was stacked on it.
+	default:
+		opts.Checkpoint = func(rebound device.Device) error {
+			row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice, r.Spent = device.Row(rebound), index })
+			return beginRebind(row, why)
+		}
+	}
+	if err := device.From(dev).Rebind(ctx, opts); err != nil {
+		return nil, err
+	}
+	return row, h.Detach(ctx, "", row.PreparedDevice)
+}
+
+// Free implements [World]. A device that had another driver has its link back before.
+func (h *Host) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+	if config.AllocateOnly {
+		if err := h.takeOver(ctx, dev); err != nil {
+			return err
+		}
+	}
+	return device.From(dev).Release(ctx, config, device.ReleaseOptions{
+		RestoreLink: func(restored device.Device) error { return h.Detach(ctx, "", device.Row(restored)) },
+	})
+}
+
+// Check implements [World]: each manager is asked once.
+func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error {
+	errs := make([]error, len(rows))
+	for manager, checker := range h.Checkers {
+		var devices []types.Prepared
+		var places []int
+		for i, row := range rows {
+			if row.Manager == manager && !row.Config.AllocateOnly {
+				devices, places = append(devices, types.Prepared{Device: row.PreparedDevice, Config: row.Config}), append(places, i)
+			}
+		}
+		if len(devices) == 0 {
+			continue
+		}
+		for i, err := range checker.Check(ctx, devices) {
+			errs[places[i]] = err
+		}
+	}
+	return errs
+}

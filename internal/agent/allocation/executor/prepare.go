@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cilium/statedb"
+
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/internal/util/stage"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Rows returns the claim's rows in the order of their keys.
+func (c *Claim) Rows() []*tables.DRAAllocation {
+	return statedb.Collect(c.exec.table.List(c.exec.db.ReadTxn(), tables.AllocationsByClaim(c.uid)))
+}
+
+// Plan is what becomes of a claim's rows.
+type Plan struct {
+	Claim tables.ClaimRef
+	// Stale are rows of the claim to give back first.
+	Stale []*tables.DRAAllocation
+	// Keep are rows of the claim whose devices stay as they are.
+	Keep []*tables.DRAAllocation
+	// SetUp are the rows to add or to replace. Their PreparedDevice is the device that is to be set up.
+	SetUp []*tables.DRAAllocation
+}
+
+// Prepare follows the plan: it sets the devices up, records them in the claim's status and then adds their rows. When
+// one of these fails, what this call has set up is freed again.
+func (c *Claim) Prepare(ctx context.Context, plan Plan) error {
+	err := c.releaseStale(ctx, plan.Stale)
+	if err == nil {
+		err = c.setUp(ctx, plan)
+	}
+	if err != nil && len(plan.Stale) > 0 {
+		c.exec.deps.Status.Withdraw(plan.Claim) // what was freed must not come back at the next restart
+	}
+	return err
+}
+
+// giveBack frees what an earlier pod had through this claim.
+func (c *Claim) releaseStale(ctx context.Context, stale []*tables.DRAAllocation) error {
+	for _, row := range stale {
+		c.exec.MarkNeedsReprepare(row.ClaimRef())
+		if err := c.free(ctx, row); err != nil {
+			return stage.In("give-back", fmt.Errorf("give back what pod %s (uid %s) had of this claim: %w", row.Pod(), row.PodUID, err))
+		}
+	}
+	return nil
+}
+
+func (c *Claim) setUp(ctx context.Context, plan Plan) error {
+	var rows, done []*tables.DRAAllocation
+	for _, row := range plan.Keep {
+		kept := row.With(func(r *tables.DRAAllocation) { r.Releasing = false })
+		if row.Releasing {
+			if err := c.exec.deps.Journal.Save(kept, true); err != nil {
+				return stage.In("journal", err)
+			}
+		}
+		rows = append(rows, kept)
+	}
+	for _, row := range plan.SetUp {
+		prepared, err := c.exec.setUp(ctx, row)
+		if prepared != nil {
+			done = append(done, prepared)
+		}
+		if err != nil {
+			return c.rollBack(ctx, plan.Claim, done, fmt.Errorf("request %q: set up device %s: %w", row.Request, row.DeviceName, err))
+		}
+	}
+	rows = append(rows, done...)
+	crashpoint.Here(crashpoint.StatusBefore)
+	err := c.exec.deps.Status.Apply(ctx, plan.Claim, rows)
+	crashpoint.Here(crashpoint.StatusAfter)
+	if err != nil {
+		err = stage.In("status", fmt.Errorf("record the devices in the claim's status: %w", err))
+	} else {
+		changes := make([]change, len(rows))
+		for i, row := range rows {
+			changes[i] = put(row)
+		}
+		crashpoint.Here(crashpoint.RowBefore)
+		err = c.exec.update(changes...)
+		crashpoint.Here(crashpoint.RowAfter)
+	}
+	if err != nil {
+		// The API server may have taken it although the answer says otherwise.
+		defer c.exec.deps.Status.Withdraw(plan.Claim)
+		return c.rollBack(ctx, plan.Claim, done, err)
+	}
+	for _, row := range done {
+		c.exec.log.Info("Device prepared", "device", row.DeviceName, "claim", plan.Claim, "pod", row.Pod(),
+			"podIfName", row.Config.PodIfName, "vlan", row.Config.VLAN())
+	}
+	return nil
+}
+
+// rollBack frees in reverse order what this call has set up, and returns the error to answer with. A device that
+// cannot be freed gets, or keeps, a row that says so: it is not given to anybody else, and the next Prepare or Release
+// of the claim deals with it.
+func (c *Claim) rollBack(ctx context.Context, claim tables.ClaimRef, done []*tables.DRAAllocation, cause error) error {
+	var changes []change
+	withdraw := false
+	for _, row := range slices.Backward(done) {
+		if err := c.exec.freeInTime(ctx, row); err != nil {
+			c.exec.log.Error("Device could not be freed after its claim failed to prepare; it stays with the claim until kubelet unprepares it",
+				"device", row.DeviceName, "claim", claim, "pod", row.Pod(), "error", err)
+			changes = append(changes, change{row, func(present *tables.DRAAllocation) *tables.DRAAllocation {
+				if present == nil || present.Spent == 0 {
+					present = row
+				}
+				return present.With(func(r *tables.DRAAllocation) {
+					setError(r, "roll back a failed prepare: "+err.Error())
+					r.Releasing = true
+				})
+			}})
+			cause = fmt.Errorf("%w; and device %s could not be freed again: %w", cause, row.DeviceName, err)
+			continue
+		}
+		changes = append(changes, change{row, func(present *tables.DRAAllocation) *tables.DRAAllocation {
+			withdraw = withdraw || present != nil
+			return nil
+		}})
+	}
+	if err := c.exec.update(changes...); err != nil {
+		cause = fmt.Errorf("%w; and %w", cause, err)
+	}
+	if withdraw {
+		c.exec.deps.Status.Withdraw(claim)
+	}
+	return cause
+}
+
+// setUp writes the device's original state to the journal, allocates its addresses and sets it up. After a failure it
+// returns the row if the caller has to release the device, and nil if nothing is left behind.
+func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*tables.DRAAllocation, error) {
+	found, err := e.deps.Devices.Snapshot(ctx, row.PreparedDevice, row.Config)
+	if err != nil {
+		return nil, stage.In("setup", err)
+	}
+	row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice = found })
+	// A device that is already prepared keeps a committed entry throughout: its pod may still get it if this attempt
+	// fails, and the next agent would release a device whose entry is not committed.
+	existing := e.existing(row)
+	committed := existing != nil && !existing.Releasing
+	checkpoint := func(row *tables.DRAAllocation) error { return e.deps.Journal.Save(row, committed) }
+	if err := checkpoint(row); err != nil {
+		return nil, stage.In("journal", err)
+	}
+	taken, err := e.deps.Addresses.Allocate(ctx, row, checkpoint)
+	if errors.Is(err, ipam.ErrUnavailable) {
+		e.deps.Events.Warn(podOf(row), ReasonWaitsForAddress, err.Error())
+	}
+	err = stage.In("addresses", err)
+	var prepared types.Device
+	if err == nil {
+		row = taken
+		crashpoint.Here(crashpoint.SetupBefore)
+		prepared, err = e.deps.Devices.Setup(ctx, row.PreparedDevice, row.Config)
+		err = stage.In("setup", err)
+		crashpoint.Here(crashpoint.SetupAfter)
+	}
+	if err != nil {
+		switch {
+		case committed:
+			return nil, errors.Join(err, checkpoint(existing))
+		case existing != nil:
+		case row.Config.Driver != "":
+			return row, err // which driver it has now is for Free to look at
+		default:
+			e.deps.Addresses.Release(context.WithoutCancel(ctx), row)
+			if failure := e.deps.Journal.Remove(row); failure != nil {
+				return row, errors.Join(err, failure) // the entry goes when the device is freed
+			}
+		}
+		return nil, err
+	}
+	row = row.With(func(r *tables.DRAAllocation) { r.PreparedDevice = prepared })
+	if err := e.deps.Journal.Save(row, true); err != nil {
+		return row, stage.In("journal", err)
+	}
+	return row, nil
+}
+
+// setUpAgain sets up a device that is prepared already. It may be another one afterwards, which the journal has before the
+// row: a row that knew better would not be set up again, and the next life of the agent would know of the former device only.
+func (e *Executor) setUpAgain(ctx context.Context, m *move) error {
+	dev, err := e.deps.Devices.Setup(ctx, m.now.PreparedDevice, m.now.Config)
+	if err != nil {
+		return err
+	}
+	now := m.now.With(func(r *tables.DRAAllocation) { r.PreparedDevice = dev })
+	m.setUpAgain = true
+	if err := e.deps.Journal.Save(now, true); err != nil {
+		return err
+	}
+	m.now = now
+	return nil
+}
+
+// existing returns the table's version of the row, or nil if the table does not have it.
+func (e *Executor) existing(row *tables.DRAAllocation) *tables.DRAAllocation {
+	for _, present := range e.rowsOfPod(row.PodUID) {
+		if present.ClaimUID == row.ClaimUID && present.Pool == row.Pool && present.DeviceName == row.DeviceName {
+			return present
+		}
+	}
+	return nil
+}
+
+// Restore adds the row of a device that an earlier life of the agent prepared. If it is there, it learns no more than that the
+// device is to be given back.
+func (c *Claim) Restore(row *tables.DRAAllocation) error {
+	return c.exec.update(change{row, func(present *tables.DRAAllocation) *tables.DRAAllocation {
+		if present == nil {
+			return row
+		}
+		if row.Releasing {
+			return present.With(beginRelease)
+		}
+		return present
+	}})
+}
+
+// Drop removes the row, if it is there, of a device that is another claim's, and gives its addresses back. Nothing is done to the
+// device.
+func (c *Claim) Drop(ctx context.Context, row *tables.DRAAllocation) error {
+	err := c.exec.update(remove(row))
+	if err == nil {
+		c.exec.deps.Addresses.Release(ctx, row)
+	}
+	return err
+}

@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/internal/util/stage"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+const (
+	// recordTimeout bounds how long a release waits for the claim status to be written.
+	recordTimeout = 2 * time.Second
+	// releaseTimeout bounds one background attempt to release a claim's devices.
+	releaseTimeout = 30 * time.Second
+	// claimCheckTimeout bounds the check whether a claim is orphaned, and the release that follows.
+	claimCheckTimeout = 10 * time.Second
+)
+
+// SandboxesOf returns the sandboxes of a pod, or an error until the container runtime has listed them.
+type SandboxesOf = func(pod kubetypes.UID) ([]Sandbox, error)
+
+// Release gives back every device of the claim, and makes the claim's status say what it still has. A device that
+// cannot be freed keeps its row, which says why, and the call can be repeated.
+func (c *Claim) Release(ctx context.Context) error {
+	c.exec.deps.Addresses.ReleaseRetained(c.uid)
+	rows := c.Rows()
+	if len(rows) == 0 {
+		return nil
+	}
+	var errs []error
+	for _, row := range rows {
+		errs = append(errs, c.free(ctx, row))
+	}
+	// Kubelet does not call again after a success, so that a record which a restart of the agent finds in the status
+	// would keep the device from everyone.
+	ctx, cancel := c.exec.deps.Clock.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	claim := rows[0].ClaimRef()
+	if err := c.exec.deps.Status.Apply(ctx, claim, c.Rows()); err != nil {
+		c.exec.deps.Status.Withdraw(claim) // the devices are free all the same
+	}
+	return errors.Join(errs...)
+}
+
+// free is the walk from wherever the device is to gone: its link comes home, the device is freed, the row is deleted.
+// When that fails the row says why, and the device stays out of its pod. A device that another claim has a row for as
+// well is left to that claim: nothing is done to it.
+func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
+	for other := range c.exec.table.List(c.exec.db.ReadTxn(), tables.AllocationsByDevice(row.DeviceName)) {
+		if other.ClaimUID != row.ClaimUID {
+			c.exec.log.Warn("Device is left as it is, since another claim has it too", "device", row.DeviceName,
+				"claim", row.Claim(), "pod", row.Pod(), "otherClaim", other.Claim(), "otherPod", other.Pod())
+			if err := c.exec.deps.Journal.Save(other, !other.Releasing); err != nil {
+				return err
+			}
+			return c.Drop(ctx, row)
+		}
+	}
+	row, err := c.exec.edit(row, beginRelease)
+	if row == nil || err != nil {
+		return err
+	}
+	c.exec.uncommit(row)
+	netns := ""
+	if row.Attachment != nil {
+		netns = row.Attachment.NetNS
+	}
+	if err := c.exec.detach(ctx, netns, row); err != nil {
+		return c.fail(row, stage.In("detach", fmt.Errorf("bring device %s back from pod %s: %w", row.DeviceName, row.Pod(), err)))
+	}
+	row, err = c.exec.edit(row, func(r *tables.DRAAllocation) { r.Attachment = nil })
+	if row == nil || err != nil {
+		return err
+	}
+	if err := c.exec.freeAndForget(ctx, row); err != nil {
+		return c.fail(row, stage.In("free", fmt.Errorf("free device %s: %w", row.DeviceName, err)))
+	}
+	c.exec.log.Info("Device freed", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod())
+	return c.exec.update(remove(row))
+}
+
+// fail notes the failure in the row and returns it.
+func (c *Claim) fail(row *tables.DRAAllocation, failure error) error {
+	_, err := c.exec.edit(row, func(r *tables.DRAAllocation) { setError(r, failure.Error()) })
+	return errors.Join(failure, err)
+}
+
+// beginRelease marks a row as being given back. What went wrong in the pod is over then, and not for the next claim to read.
+func beginRelease(row *tables.DRAAllocation) {
+	if !row.Releasing {
+		row.Releasing = true
+		setError(row, "")
+	}
+}
+
+// freeInTime frees the device also when the call's context has ended, which may be why it failed.
+func (e *Executor) freeInTime(ctx context.Context, row *tables.DRAAllocation) error {
+	ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	if _, err := e.edit(row, beginRelease); err != nil {
+		return err
+	}
+	e.uncommit(row)
+	return e.freeAndForget(ctx, row)
+}
+
+// unsettle has the device undone if the agent ends before that is done. A journal that cannot be written does not keep a
+// device from being given back.
+func (e *Executor) uncommit(row *tables.DRAAllocation) {
+	if err := e.deps.Journal.Save(row, false); err != nil {
+		e.log.Warn("The journal does not know that a device is being given back; if the agent ends before that is done, its claim decides",
+			"device", row.DeviceName, "claim", row.Claim(), "error", err)
+	}
+}
+
+// spend has table and journal know that the link of the row's device is about to be made anew, so that this is completed, and done once.
+func (e *Executor) beginRebind(row *tables.DRAAllocation, why string) error {
+	if err := e.deps.Journal.Save(row, false); err != nil {
+		return stage.In("journal", err) // a crash would leave the device without a driver
+	}
+	e.log.Info("Interface of a device is made anew", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "reason", why)
+	_, err := e.edit(row, func(r *tables.DRAAllocation) {
+		r.PreparedDevice, r.Spent, r.Releasing = row.PreparedDevice, row.Spent, true
+	})
+	return err
+}
+
+// freeAndForget frees the device, whose link is home. The entry goes last: until then a restart of the agent does it again.
+func (e *Executor) freeAndForget(ctx context.Context, row *tables.DRAAllocation) (err error) {
+	start := e.deps.Clock.Now()
+	defer func() { e.metrics.observe("free", e.deps.Clock.Now().Sub(start), err) }()
+	crashpoint.Here(crashpoint.FreeBefore)
+	if e.existing(row) != nil { // else no pod has got it
+		if row, err = e.deps.Devices.Rebind(ctx, row, e.beginRebind); err != nil {
+			return stage.In("free", err)
+		}
+	}
+	if err := e.deps.Devices.Free(ctx, row.PreparedDevice, row.Config); err != nil {
+		return stage.In("free", err)
+	}
+	crashpoint.Here(crashpoint.FreeAfter)
+	e.deps.Addresses.Release(ctx, row)
+	err = stage.In("journal", e.deps.Journal.Remove(row))
+	crashpoint.Here(crashpoint.Forgotten)
+	return err
+}
+
+// RetryRelease makes one attempt to release the claim's Releasing devices. Kubelet need not repeat a failed Unprepare,
+// and never asks for what a previous run of the agent left behind. A device stays in a running sandbox (its pod was
+// force-deleted) until that sandbox ends, because a container may be about to start there.
+func (e *Executor) RetryRelease(ctx context.Context, uid kubetypes.UID, sandboxesOf SandboxesOf) error {
+	ctx, cancel := e.deps.Clock.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	claim, err := e.Lock(ctx, uid)
+	if err != nil {
+		return err
+	}
+	defer claim.Unlock()
+	var errs []error
+	for _, row := range claim.Rows() {
+		if !row.Releasing {
+			continue
+		}
+		if err := e.mayLeave(ctx, row, sandboxesOf); err != nil {
+			errs = append(errs, fmt.Errorf("claim %s: device %s of pod %s: %w", row.Claim(), row.DeviceName, row.Pod(), err))
+			continue
+		}
+		e.MarkNeedsReprepare(row.ClaimRef())
+		if err := claim.free(ctx, row); err != nil {
+			errs = append(errs, fmt.Errorf("claim %s: %w", row.Claim(), err))
+			continue
+		}
+		e.deps.Status.Withdraw(row.ClaimRef())
+	}
+	return errors.Join(errs...)
+}
+
+// ReleaseIfOrphaned releases the claim that the rows belong to if it is no longer reserved for any pod. Kubelet may have
+// lost its checkpoint, and would then never unprepare the claim.
+func (e *Executor) ReleaseIfOrphaned(ctx context.Context, rows []*tables.DRAAllocation) error {
+	ctx, cancel := e.deps.Clock.WithTimeout(ctx, claimCheckTimeout)
+	defer cancel()
+	for _, row := range rows {
+		held, err := e.deps.Claims.IsHeld(ctx, row)
+		if err != nil {
+			return fmt.Errorf("read the claim: %w", err)
+		}
+		if held {
+			return nil
+		}
+	}
+	claim, err := e.Lock(ctx, rows[0].ClaimUID)
+	if err != nil {
+		return err
+	}
+	defer claim.Unlock()
+	if !slices.Equal(claim.Rows(), rows) {
+		return nil // something has happened to the claim meanwhile
+	}
+	e.log.Warn("Devices of a claim that is no pod's any more are given back, without kubelet having asked for it",
+		"claim", rows[0].Claim(), "pod", rows[0].Pod())
+	e.MarkNeedsReprepare(rows[0].ClaimRef())
+	return claim.Release(ctx)
+}
+
+// OwedClaims returns the claims that kubelet may take for prepared although their devices were given back.
+func (e *Executor) ClaimsToReprepare() []tables.ClaimRef { return e.deps.Journal.ClaimsToReprepare() }
+
+// Settle ends that for a claim: it is prepared, kubelet has unprepared it, or it is gone. Without devices it is not described any more.
+func (e *Executor) ClearNeedsReprepare(claim kubetypes.UID) {
+	marked := slices.DeleteFunc(e.deps.Journal.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.UID != claim })
+	err := e.deps.Journal.ClearNeedsReprepare(claim)
+	if len(e.rowsOf(claim, nil)) == 0 {
+		for _, c := range marked {
+			e.deps.Metadata.Remove(c)
+		}
+	}
+	if err != nil {
+		e.log.Warn("A claim is settled, and the journal still has it as owed", "claimUID", claim, "error", err)
+	}
+}
+
+// Owe is for before the claim loses devices, as long as kubelet takes it for prepared. A journal that cannot be written does
+// not keep a device from being given back.
+func (e *Executor) MarkNeedsReprepare(claim tables.ClaimRef) {
+	if err := e.deps.Journal.MarkNeedsReprepare(claim); err != nil {
+		e.log.Warn("The journal does not know that a claim loses its devices while kubelet takes it for prepared; if a pod comes that uses it "+
+			"before kubelet has unprepared it or was restarted, the pod waits", "claim", claim, "error", err)
+	}
+}

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	resourceapi "k8s.io/api/resource/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/workqueue"
+
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/util/inflight"
+)
+
+// ClaimGetter reads one claim from the API server.
+type ClaimGetter interface {
+	GetClaim(ctx context.Context, namespace, name string) (*resourceapi.ResourceClaim, error)
+}
+
+// Params are the dependencies of a [Manager].
+type Params struct {
+	Logger    *slog.Logger
+	Executor  *executor.Executor
+	Admission *admission.Checker
+	// Restorer rechecks quarantined devices.
+	Restorer *Restorer
+	Claims   ClaimGetter
+	// Sandboxes and SandboxesOf list the node's sandboxes by namespace and by pod.
+	Sandboxes   admission.Sandboxes
+	SandboxesOf executor.SandboxesOf
+	Events      executor.Events
+	// Metrics may be nil.
+	Metrics *Metrics
+	// Now is the clock for the schedule of steps. Nil means [time.Now].
+	Now func() time.Time
+	// BeforeWork, if not nil, runs whenever a worker takes a key from the queue, and returns the context for that work.
+	// The simulation uses it to run the workers in an order that its seed chooses.
+	BeforeWork func(context.Context, Key) context.Context
+}
+
+// Manager prepares and unprepares claims for kubelet, and runs their background steps. Work on different claims runs
+// concurrently, and work on one claim runs in sequence.
+type Manager struct {
+	Params
+	running inflight.Tracker
+
+	mu sync.Mutex // guards the fields below
+	// tracked has the claims and quarantined devices that have a step scheduled or an observation pending.
+	tracked map[Key]tracked
+	// unpreparedAt maps a claim UID to when kubelet was told that Unprepare succeeded.
+	unpreparedAt map[kubetypes.UID]time.Time
+	enabled      [numSteps]bool
+	// queue is nil until [Manager.Run] starts.
+	queue workqueue.TypedDelayingInterface[Key]
+}
+
+// New returns a Manager. It runs no background step before [Manager.Run] and [Manager.Enable] are called.
+func New(p Params) *Manager {
+	if p.Now == nil {
+		p.Now = time.Now
+	}
+	return &Manager{Params: p, tracked: map[Key]tracked{}, unpreparedAt: map[kubetypes.UID]time.Time{}}
+}
+
+// Stuck describes a background step or scan that has been running for longer than limit. It returns "" if there is none.
+func (m *Manager) Stuck(limit time.Duration) string { return m.running.OlderThan(limit) }

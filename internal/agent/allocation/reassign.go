@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// reassignTimeout bounds one attempt to reassign a claim.
+const reassignTimeout = 30 * time.Second
+
+// reassign gives a claim's devices to the pod that waits for them. Kubelet prepares a claim only once, and the runtime
+// rejects a container whose devices are not in its sandbox without calling the driver, so neither reports that it is
+// time to attach. reassign therefore retries the attach to the pod's own sandbox, and moves the devices to the claim's
+// next pod once the claim is no longer reserved for the former one.
+//
+// A pod has a sandbox only if kubelet believes that all of its claims are prepared.
+func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claimState) error {
+	rows, reprepare := state.rows, state.mustReprepare()
+	sandboxes := m.Admission.LiveSandboxes(ref.Namespace)
+	if len(sandboxes) == 0 && !reprepare {
+		return nil // A marked claim is read even if no pod runs, to find out whether it was deleted.
+	}
+	ctx, cancel := context.WithTimeout(ctx, reassignTimeout)
+	defer cancel()
+	if len(rows) > 0 && !reprepare {
+		if own := admission.NewestSandbox(sandboxes, rows[0].PodUID); own != nil && !rows[0].Releasing {
+			return m.attach(ctx, *own)
+		}
+	}
+	claim, err := m.Claims.GetClaim(ctx, ref.Namespace, ref.Name)
+	switch {
+	case apierrors.IsNotFound(err) || err == nil && claim.UID != ref.UID:
+		if len(m.Executor.RowsOfClaim(ref.UID)) > 0 {
+			return nil // what its pods have read cannot be removed yet, and nobody would come back for that
+		}
+		m.Executor.ClearNeedsReprepare(ref.UID)
+		m.Executor.RemoveMetadata(ref)
+		return nil
+	case err != nil:
+		return err
+	}
+	waits := func(c resourceapi.ResourceClaimConsumerReference) bool {
+		return admission.NewestSandbox(sandboxes, c.UID) != nil
+	}
+	if !slices.ContainsFunc(claim.Status.ReservedFor, waits) {
+		return nil // the other pods have nothing to do with the claim
+	}
+	pod, err := m.Admission.ChoosePod(claim, rows)
+	if err != nil {
+		return err
+	}
+	if len(rows) > 0 && pod.UID == rows[0].PodUID && !reprepare {
+		m.warnWaitingPods(claim, rows[0], sandboxes)
+		return nil
+	}
+	err = m.moveToNextPod(ctx, claim)
+	if s := admission.NewestSandbox(sandboxes, pod.UID); err != nil && s != nil {
+		m.Events.Warn(*s, executor.ReasonFailedPrepare, err.Error())
+	}
+	return err
+}
+
+// tell tells the pods that wait whom they wait for.
+func (m *Manager) warnWaitingPods(claim *resourceapi.ResourceClaim, holder *tables.DRAAllocation, sandboxes []executor.Sandbox) {
+	for _, c := range claim.Status.ReservedFor {
+		if s := admission.NewestSandbox(sandboxes, c.UID); s != nil && c.UID != holder.PodUID {
+			m.Events.Warn(*s, executor.ReasonClaimInUse, executor.InUse(holder).Error())
+		}
+	}
+}
+
+// passOn frees what the former pod had, sets up what the claim is allotted now, and attaches it to the pod that is next.
+func (m *Manager) moveToNextPod(ctx context.Context, claim *resourceapi.ResourceClaim) error {
+	pod, err := m.prepareNext(ctx, claim)
+	if err != nil {
+		return err
+	}
+	s := admission.NewestSandbox(m.Admission.LiveSandboxes(claim.Namespace), pod)
+	if s == nil {
+		return nil // unprepared meanwhile, or its next sandbox will ask
+	}
+	m.Logger.Info("Claim is passed on to the next pod that it is reserved for", "claim", claiminfo.Ref(claim), "pod", s.Pod())
+	return m.attach(ctx, *s)
+}
+
+// prepareNext prepares the claim for the pod that is next, and returns that; none if the claim was unprepared meanwhile.
+func (m *Manager) prepareNext(ctx context.Context, claim *resourceapi.ResourceClaim) (kubetypes.UID, error) {
+	held, err := m.Executor.Lock(ctx, claim.UID)
+	if err != nil {
+		return "", err
+	}
+	defer held.Unlock()
+	if state, _ := m.stateOf(Key{Claim: claim.UID}); len(state.rows) == 0 && !state.mustReprepare() {
+		return "", nil
+	}
+	if _, err := m.prepareLocked(ctx, claim, held); err != nil {
+		return "", err
+	}
+	return held.Rows()[0].PodUID, nil
+}
+
+// attach attaches to a sandbox that may have ended meanwhile.
+func (m *Manager) attach(ctx context.Context, s executor.Sandbox) error {
+	err := m.Executor.AttachLate(ctx, s, func() bool {
+		return slices.ContainsFunc(m.Sandboxes.Sandboxes(s.PodNamespace), func(o executor.Sandbox) bool { return o.ID == s.ID })
+	})
+	if err != nil {
+		m.Events.Warn(s, executor.ReasonFailedAttach, err.Error())
+	}
+	return err
+}

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	resourceapi "k8s.io/api/resource/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	apiclient "github.com/cilium/networkdriver/pkg/client"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// rowsOf returns the rows of the claim that the journal or the claim's records prove, and logs why others do not. What
+// the journal has to be given back is not among them. upToDate is false when the claim's status has other records than it should.
+// The error is the context's.
+func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string]*tables.DRAAllocation) (rows []*tables.DRAAllocation, upToDate bool, err error) {
+	claim := c.object
+	log := r.Logger.With("claim", claiminfo.Ref(claim))
+	results := claiminfo.Results(claim, r.DriverName)
+	upToDate = true
+	if !r.isHere(claim) {
+		return nil, upToDate, nil
+	}
+	configs, configErr := admission.ResolveConfigs(claim, r.DriverName)
+
+	entries := map[string]*resourceapi.AllocatedDeviceStatus{}
+	for i, entry := range claim.Status.Devices {
+		if entry.Driver == r.DriverName {
+			entries[entry.Pool+"/"+types.ShareName(entry.Device, kubetypes.UID(ptr.Deref(entry.ShareID, "")))] = &claim.Status.Devices[i]
+		}
+	}
+	for i, result := range results {
+		pool, ours := pools.Configured(r.NodeName, result.Pool)
+		name := claiminfo.DeviceName(result)
+		entry := entries[result.Pool+"/"+name]
+		delete(entries, result.Pool+"/"+name)
+		if !ours || ptr.Deref(result.AdminAccess, false) {
+			continue
+		}
+		noted := journaled[name]
+		if noted != nil && noted.ClaimUID == claim.UID {
+			if !noted.Releasing {
+				noted.Held = true // whether it was in the pod is not known
+				rows = append(rows, noted)
+				upToDate = upToDate && r.namesJournal(entry)
+			}
+			continue
+		}
+		if entry == nil || entry.Data == nil || len(entry.Data.Raw) == 0 {
+			c.left = c.left || r.isQuarantined(name) // else it gets no row but by Prepare, which writes its files
+			log.Warn("Device is allotted to a pod of this node, but there is no record that it was prepared; if the agent was stopped "+
+				"while it did, the device may require manual cleanup", "device", name, "pods", podNames(c))
+			continue
+		}
+		row, err := r.restore(c, name, entry.Data.Raw)
+		if err == nil {
+			row.Pool, row.Request, row.ShareID = pool, result.Request, ptr.Deref(result.ShareID, "")
+			row.PodClaim = c.podClaim(row)
+		}
+		switch {
+		case errors.Is(err, errReleased):
+			log.Info("Device was given back, its record does not count any more", "device", name)
+			upToDate = false
+			continue
+		case errors.As(err, &otherBootError{}):
+			log.Info("Device was prepared before the node was booted; it will be set up again", "device", name)
+			continue
+		case err == nil && configErr == nil && !reflect.DeepEqual(row.Config.Asked(), configs[i].DeviceConfig):
+			err = errors.New("the record's configuration is not what the claim asks for")
+		case err == nil:
+			asked := retryWithBackoff(ctx, func() (again bool) {
+				switch rule, limited := r.Pools.ClaimParameters(pool); {
+				case !limited || rule == v2alpha1.ClaimsAny:
+					err = nil // also for parameters of a newer version, or without a node config: there is nothing that claims may not ask for
+				case configErr != nil:
+					err = configErr
+				default:
+					err = admission.CheckPermission(ctx, r.Pools, r.Classes, r.DriverName, pool, configs[i])
+				}
+				if err == nil && row.Config.Joined != nil {
+					err = r.proveNetwork(ctx, row)
+				}
+				return apiclient.IsUnanswered(err)
+			}, func(delay time.Duration) {
+				log.Warn("What the record of a device says cannot be compared; the driver starts when it could be", "device", name,
+					"retryIn", delay, "error", err)
+			})
+			if asked != nil {
+				return nil, false, errors.Join(asked, err)
+			}
+		}
+		if err != nil {
+			c.left = true
+			r.Addresses.Retain(claim.UID, name)
+			log.Warn("Record of a device does not count; the device is left to its pod and may require manual cleanup",
+				"device", name, "pods", podNames(c), "error", err)
+			continue
+		}
+		rows = append(rows, row)
+	}
+	for _, entry := range entries {
+		log.Warn("Record of a device that the claim is not allocated is ignored", "device", entry.Device, "pool", entry.Pool)
+	}
+	return rows, upToDate, nil
+}
+
+// namesJournal says whether the entry, which may be nil, has a record that names the journal.
+func (r *Restorer) namesJournal(entry *resourceapi.AllocatedDeviceStatus) bool {
+	if entry == nil || entry.Data == nil {
+		return false
+	}
+	record, err := types.DecodeRecord(entry.Data.Raw)
+	return err == nil && record.Journal == r.Journal.ID()
+}
+
+// proveNetwork says why the record's network is not to be believed. That the journal, which is, has no entry happens when
+// somebody has removed it.
+func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation) error {
+	found, err := r.Networks.Resolve(ctx, []ipam.Query{{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}})
+	if err != nil {
+		return fmt.Errorf("the record's network cannot be compared: %w", err)
+	}
+	now, recorded := *found[0], *row.Config.Joined
+	now.Offer, recorded.Addresses, recorded.Routes, recorded.Reservation = nil, nil, nil, nil
+	if !reflect.DeepEqual(now, recorded) {
+		return fmt.Errorf("the record has network %s other than it is", row.Config.Network)
+	}
+	return r.Addresses.CheckOwnership(ctx, row)
+}
+
+// otherBootError is a record of a device that was set up before the node was booted.
+type otherBootError struct{}
+
+func (otherBootError) Error() string { return "the record is from another boot" }
+
+// errGivenBack is a record whose device the journal knows to be given back, or to be another claim's.
+var errReleased = errors.New("the node's journal says otherwise")
+
+// restore returns the row that the record proves, without pool and request.
+func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAllocation, error) {
+	record, err := types.DecodeRecord(data)
+	if err != nil {
+		return nil, err
+	}
+	podName, former, err := c.user(record.PodUID)
+	if err != nil {
+		return nil, err
+	}
+	manager := r.managers[record.Manager]
+	if manager == nil {
+		return nil, fmt.Errorf("the record names device manager %.64q, which this agent does not have", record.Manager)
+	}
+	if record.BootID != r.BootID {
+		return nil, otherBootError{}
+	}
+	if record.Journal != "" && record.Journal == r.Journal.ID() && !r.isQuarantined(name) {
+		return nil, errReleased
+	}
+	prepared, err := device.RowResult(manager.Decode(record.Device, device.ClaimStatus))
+	if err != nil {
+		return nil, fmt.Errorf("restore the device: %w", err)
+	}
+	if recorded := prepared.IfName(); recorded != name {
+		return nil, fmt.Errorf("the record is for device %.64q", recorded)
+	}
+	if err := prepared.Validate(record.Config); err != nil {
+		return nil, fmt.Errorf("the device cannot have been prepared for the record's configuration: %w", err)
+	}
+	return &tables.DRAAllocation{
+		DeviceName:     name,
+		Manager:        record.Manager,
+		PreparedDevice: prepared,
+		PodUID:         record.PodUID,
+		ClaimUID:       c.object.UID,
+		Config:         record.Config,
+		ClaimNamespace: c.object.Namespace,
+		ClaimName:      c.object.Name,
+		PodName:        podName,
+		Held:           true,
+		Releasing:      former,
+	}, nil
+}
+
+// user returns the name of the pod of this UID if the claim is reserved for it. If it is reserved for another pod of this
+// node by now, former is true: the device is to be given back by the one and passed on to the other, which kubelet does
+// not ask for. The former pod may be gone, and its UID has to do for a name then. A pod that has nothing to do with the claim is
+// not believed to have had it: what is done about a claim holds up its pod.
+func (c *podClaim) user(uid kubetypes.UID) (name string, former bool, err error) {
+	uses := false
+	name = string(uid)
+	err = fmt.Errorf("the record is for a pod with uid %.64q, which does not use the claim on this node", uid)
+	for _, use := range c.pods {
+		if use.generated {
+			if ownerErr := resourceclaim.IsForPod(use.pod, c.object, false); ownerErr != nil {
+				if use.pod.UID == uid {
+					return "", false, ownerErr
+				}
+				continue
+			}
+		}
+		reserved := resourceclaim.IsReservedForPod(use.pod, c.object, false)
+		switch {
+		case use.pod.UID == uid && reserved:
+			return use.pod.Name, false, nil
+		case use.pod.UID == uid:
+			uses, name = true, use.pod.Name
+			err = fmt.Errorf("the claim is not reserved for pod %s/%s (uid %s)", use.pod.Namespace, use.pod.Name, uid)
+		case reserved:
+			former = true
+		}
+	}
+	if former && (uses || !c.live[uid]) {
+		return name, true, nil
+	}
+	return "", false, err
+}
+
+// podClaim is what the pod calls the claim of the row's device, as [Preparer] finds it.
+func (c *podClaim) podClaim(row *tables.DRAAllocation) string {
+	if row.Config.Driver == "" && !row.Config.RDMA {
+		return ""
+	}
+	for _, use := range c.pods {
+		status := use.pod.Status.ExtendedResourceClaimStatus
+		if status == nil || status.ResourceClaimName != c.name {
+			continue
+		}
+		for _, m := range status.RequestMappings {
+			if m.RequestName == resourceclaim.BaseRequestRef(row.Request) {
+				return m.ResourceName
+			}
+		}
+	}
+	return c.object.Annotations[resourceapi.PodResourceClaimAnnotation]
+}
+
+func podNames(c *podClaim) []string {
+	var names []string
+	for _, use := range c.pods {
+		names = append(names, use.pod.Namespace+"/"+use.pod.Name)
+	}
+	return names
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// fakeShared is a device with shares.
+type fakeShared struct {
+	*fakeDevice
+	shares int
+}
+
+func (d fakeShared) Shares() int { return d.shares }
+func (d fakeShared) Share(name, owner string) types.Device {
+	return &fakeDevice{host: d.host, Name: name, Of: d.Name, Owner: owner}
+}
+
+func (f *fixture) addShared(name string, shares int) {
+	f.t.Helper()
+	txn := f.db.WriteTxn(f.devices)
+	_, _, err := f.devices.Insert(txn, &tables.DRADevice{Name: name, Manager: types.DeviceManagerTypeSRIOV,
+		Dev: fakeShared{&fakeDevice{host: f.host, Name: name}, shares}})
+	require.NoError(f.t, err)
+	txn.Commit()
+}
+
+func withShare(request, device string, id kubetypes.UID) claimOption {
+	return func(c *resourceapi.ResourceClaim) {
+		with(request, device)(c)
+		c.Status.Allocation.Devices.Results[len(c.Status.Allocation.Devices.Results)-1].ShareID = &id
+	}
+}
+
+const (
+	share1 kubetypes.UID = "aaaaaaaa-0000-4000-8000-000000000001"
+	share2 kubetypes.UID = "aaaaaaaa-0000-4000-8000-000000000002"
+	share3 kubetypes.UID = "aaaaaaaa-0000-4000-8000-000000000003"
+)
+
+// Each share of a device is a device of its own on the node, in the claim's status, and after a restart.
+func TestShares(t *testing.T) {
+	// The requests' devices have the same name in the allocation.
+	one := newClaim("one", withShare("x", "nic", share1), withShare("y", "nic", share2))
+	two := newClaim("two", withShare("x", "nic", share3))
+	f := newWriterFixture(t, newFakeAPI(one, two))
+	f.addShared("nic", 3)
+	result, err := f.Prepare(t.Context(), one)
+	require.NoError(t, err)
+	require.Equal(t, []admission.PreparedDevice{
+		{Request: "x", Pool: testNode + "/pool", Device: "nic", ShareID: share1},
+		{Request: "y", Pool: testNode + "/pool", Device: "nic", ShareID: share2},
+	}, result.Devices)
+	_, err = f.Prepare(t.Context(), two)
+	require.NoError(t, err)
+	require.Equal(t, []string{"setup nic-" + string(share1), "setup nic-" + string(share2), "setup nic-" + string(share3)}, f.host.takeCalls())
+	row := f.row("nic-" + string(share2))
+	require.Equal(t, "nic", row.Published())
+	require.Equal(t, "nic", row.Inventoried())
+	require.Equal(t, "uid-one/y/0", row.PreparedDevice.(*fakeDevice).Owner)
+
+	r := newRestored(t, f.api)
+	require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("pod-one", "one"), podWith("pod-two", "two")}))
+	require.Len(t, r.rows(), 3)
+	for i, row := range r.rows() {
+		want := f.rows()[i]
+		want.PreparedDevice.(*fakeDevice).host = r.host
+		require.Equal(t, want.With(func(r *tables.DRAAllocation) { r.Held = true }), row)
+	}
+	require.Zero(t, r.log.Count("level=WARN"), r.log.String())
+	_, err = r.Prepare(t.Context(), one)
+	require.NoError(t, err)
+	require.Empty(t, r.host.takeCalls())
+	require.NoError(t, r.Unprepare(t.Context(), one.UID))
+	require.Equal(t, []string{
+		"return nic-" + string(share1), "free nic-" + string(share1), "return nic-" + string(share2), "free nic-" + string(share2),
+	}, r.host.takeCalls())
+	require.Len(t, r.rows(), 1, "the other claim keeps its share")
+}
+
+// Where the API server knows of no shares they are offered as devices with numbers.
+func TestNumberedShares(t *testing.T) {
+	f := newFixture(t)
+	f.addShared("nic", 2)
+	_, err := f.Prepare(t.Context(), newClaim("one", with("net", "nic-1")))
+	require.NoError(t, err)
+	require.Equal(t, "nic", f.row("nic-1").Inventoried())
+	require.Equal(t, "nic-1", f.row("nic-1").Published())
+
+	for device, want := range map[string]string{
+		"nic":    "device nic was allocated as a whole, but is shared",
+		"nic-2":  "device nic-2 is gone",
+		"nic-01": "device nic-01 is gone",
+		"nic--1": "device nic--1 is gone",
+		"nic-":   "device nic- is gone",
+	} {
+		_, err := f.Prepare(t.Context(), newClaim("two", with("net", device)))
+		require.ErrorContains(t, err, want)
+	}
+
+	// The API server was upgraded: the scheduler counts shares from one again.
+	_, err = f.Prepare(t.Context(), newClaim("two", withShare("net", "nic", share1)))
+	require.NoError(t, err)
+	_, err = f.Prepare(t.Context(), newClaim("three", withShare("net", "nic", share2)))
+	require.ErrorContains(t, err, `request "net": device nic has 2 shares, and other claims have them all`)
+}

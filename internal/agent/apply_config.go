@@ -1,0 +1,227 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package agent
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/cilium/hive/cell"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/allocation"
+	"github.com/cilium/networkdriver/internal/agent/claimstatus"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/nodestatus"
+	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// apply brings the newest config to work, as far as it is valid.
+func (a *Agent) apply(ctx context.Context) {
+	a.invalid, a.restart = nil, nil
+	if a.config == nil {
+		a.Logger.Info("There is no node config: nothing is advertised, devices in pods stay there")
+		a.active = nil
+		if a.session == nil {
+			a.forgetLast()
+			a.serveExisting(ctx, v2alpha1.DefaultDriverName)
+		} else {
+			a.session.configure(nil)
+		}
+		a.applied.Set(&applied{})
+		return
+	}
+	spec := a.config.Spec.DeepCopy()
+	spec.Default()
+	log := a.Logger.With("nodeConfig", a.config.Name, "generation", a.config.Generation)
+	if err := spec.Validate(); err != nil {
+		log.Error("Node config is invalid, what was at work before stays", "error", err)
+		a.invalid = &nodestatus.Problem{Reason: nodestatus.ReasonInvalidConfig, Message: err.Error()}
+		if a.session == nil {
+			a.serveExisting(ctx, spec.DriverName)
+		}
+		return
+	}
+	if a.session == nil {
+		a.startSession(spec, spec)
+	} else {
+		a.session.configure(spec)
+	}
+	if s := a.session; !s.registersAs(spec) {
+		message := fmt.Sprintf("driverName and draRegistration settings are read when the agent starts: it is registered as %s, restart it to change them", s.spec.DriverName)
+		log.Warn("Node config asks for a restart of the agent", "reason", message)
+		a.restart = &nodestatus.Problem{Reason: nodestatus.ReasonRestartRequired, Message: message}
+	}
+	a.active = spec
+	a.applied.Set(&applied{a.config})
+	log.Info("Node config is applied", "pools", len(spec.Pools))
+}
+
+// startFromLast starts a session from the node config that was at work last, if there was one: the pods that have devices must not
+// wait for the API server. What that says later is applied as a change.
+func (a *Agent) startFromLast() {
+	last, err := a.newJournal("").LastConfig()
+	if err != nil || last == nil {
+		if err != nil {
+			a.Logger.Error("The API server does not answer, and what was configured last cannot be told; nothing is served", "error", err)
+		}
+		return
+	}
+	spec := last.Config.Spec.DeepCopy()
+	spec.Default()
+	log := a.Logger.With("nodeConfig", last.Config.Name, "generation", last.Config.Generation)
+	if err := spec.Validate(); err != nil {
+		log.Error("The API server does not answer, and the last node config is none of this version; nothing is served", "error", err)
+		return
+	}
+	a.last = &nodestatus.Problem{Reason: nodestatus.ReasonLastConfig, Message: fmt.Sprintf("running from the last node config, of generation %d: the API server has not said what it is now since the agent was started",
+		last.Config.Generation)}
+	log.Warn("Running from the last node config", "reason", a.last.Message)
+	a.metrics.node.LastConfig.Set(1)
+	a.node.assume(last.Addresses)
+	a.config, a.active = last.Config, spec
+	a.startSession(spec, spec)
+}
+
+// forgetLast has an agent that is started while the API server is away not go by a node config that is gone.
+func (a *Agent) forgetLast() {
+	if err := a.newJournal("").SaveConfig(nil, nil); err != nil {
+		a.Logger.Error("An agent that is started while the API server is away would go by a node config that is gone", "error", err)
+	}
+}
+
+// startSession starts the driver under the spec's name, with the pools and device managers of config, none for nil.
+func (a *Agent) startSession(spec, config *v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
+	a.session = a.newSession(spec)
+	a.session.configure(config)
+	a.session.expectManagers()
+	close(a.started)
+}
+
+// serveHeld starts a session that offers nothing when pods of this node have devices of the driver from before the agent
+// was started: without a valid config too they have to be attached to new sandboxes and, above all, given back.
+//
+// The driver's name is never taken from the pods' claims. Whoever may write a claim's status could have the agent
+// register with kubelet in the place of another driver.
+func (a *Agent) serveExisting(ctx context.Context, driverName string) {
+	spec := &v2alpha1.CiliumNetworkDriverNodeConfigSpec{DriverName: driverName}
+	spec.Default()
+	if spec.Validate() != nil {
+		return // the name is what is invalid
+	}
+	held, err := a.hasDevices(ctx, spec.DriverName)
+	switch {
+	case ctx.Err() != nil || err == nil && !held:
+		return
+	case err != nil:
+		a.Logger.Warn("Cannot find out whether pods of this node have devices, and there is no valid node config: taken for granted",
+			"driver", spec.DriverName, "error", err)
+	default:
+		a.Logger.Warn("Pods of this node are allotted devices, and there is no valid node config: their devices are looked after, none are offered",
+			"driver", spec.DriverName)
+	}
+	a.startSession(spec, nil)
+}
+
+// holds says whether there are devices to look after: the journal has some, or pods of this node are allotted some.
+func (a *Agent) hasDevices(ctx context.Context, driverName string) (bool, error) {
+	book := a.newJournal("")
+	if err := book.Open(); err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(book.Entries(), func(e *journal.Entry) bool { return e.Driver == driverName }) {
+		return true, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, hasDevicesTimeout)
+	defer cancel()
+	pods, err := a.listPods(ctx)
+	if err != nil {
+		return false, err
+	}
+	return allocation.NewRestorer(allocation.RestorerParams{
+		Logger: a.Logger, Claims: claimstatus.NewClaimClient(a.Clientset.ResourceV1()),
+		DriverName: driverName, NodeName: a.Config.NodeName,
+	}).HasAllocatedClaims(ctx, pods)
+}
+
+// listPods lists the pods of this node. The error is the context's.
+func (a *Agent) listPods(ctx context.Context) ([]*corev1.Pod, error) {
+	selector := fields.OneTermEqualSelector("spec.nodeName", a.Config.NodeName).String()
+	var failing logonce.Problems[metav1.StatusReason]
+	for {
+		list, err := a.Clientset.CoreV1().Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: selector})
+		if err == nil {
+			pods := make([]*corev1.Pod, len(list.Items))
+			for i := range list.Items {
+				pods[i] = &list.Items[i]
+			}
+			return pods, nil
+		}
+		level := failing.Level(apierrors.ReasonForError(err), slog.LevelWarn)
+		a.Logger.Log(ctx, level, "Cannot list the node's pods, trying again", "error", err)
+		if !pause.For(ctx, listRetryDelay) {
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// registersAs says whether the spec asks for the name and the registration that the session was started with.
+func (s *session) registersAs(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) bool {
+	return spec.DriverName == s.spec.DriverName &&
+		spec.DraRegistrationRetryInterval == s.spec.DraRegistrationRetryInterval &&
+		spec.DraRegistrationTimeout == s.spec.DraRegistrationTimeout &&
+		spec.DraRegistrationMaxAttempts == s.spec.DraRegistrationMaxAttempts
+}
+
+// configure gives the session the pools and device managers of the spec, or none of them for nil.
+func (s *session) configure(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
+	if spec == nil {
+		spec = &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}
+	}
+	s.pools.set(spec.Pools)
+	s.kubelet.SetPools(spec.Pools)
+	s.configs.Set(spec.DeviceManagerConfigs)
+}
+
+// expectManagers tells the inventory which managers will publish, so that it knows when it is complete.
+func (s *session) expectManagers() {
+	wanted, _ := s.configs.Get()
+	var enabled []types.DeviceManagerType
+	for _, r := range s.managers {
+		if r.Config(wanted) != nil {
+			enabled = append(enabled, r.Type)
+		}
+	}
+	s.inventory.Expect(enabled...)
+}
+
+// keepConfig has the journal keep what the driver is configured by, once no other agent is at work.
+func (s *session) keepConfig(ctx context.Context, health cell.Health) error {
+	_, restored := s.allocations.Initialized(s.db.ReadTxn())
+	for ok := wait(ctx, restored); ok; {
+		applied, changed := s.agent.applied.Get()
+		addresses, moved := s.agent.node.addresses()
+		if applied != nil {
+			if err := s.journal.SaveConfig(applied.config, addresses); err != nil {
+				return err
+			}
+			health.OK("Kept")
+		}
+		select {
+		case <-changed:
+		case <-moved:
+		case <-ctx.Done():
+			ok = false
+		}
+	}
+	return nil
+}

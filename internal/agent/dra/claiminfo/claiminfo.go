@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package claiminfo answers simple questions about a ResourceClaim object.
+package claiminfo
+
+import (
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Ref returns the reference to a claim.
+func Ref(claim *resourceapi.ResourceClaim) tables.ClaimRef {
+	return tables.ClaimRef{Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID}
+}
+
+// Results returns the claim's allocation results for the driver.
+func Results(claim *resourceapi.ResourceClaim, driver string) []resourceapi.DeviceRequestAllocationResult {
+	if claim.Status.Allocation == nil {
+		return nil
+	}
+	var ours []resourceapi.DeviceRequestAllocationResult
+	for _, result := range claim.Status.Allocation.Devices.Results {
+		if result.Driver == driver {
+			ours = append(ours, result)
+		}
+	}
+	return ours
+}
+
+// DeviceName returns the node's name for an allocated device, or for the allocated share of it.
+func DeviceName(result resourceapi.DeviceRequestAllocationResult) string {
+	return types.ShareName(result.Device, ptr.Deref(result.ShareID, ""))
+}
+
+// IsPod reports whether a claim's consumer is a pod.
+func IsPod(consumer resourceapi.ResourceClaimConsumerReference) bool {
+	return consumer.APIGroup == "" && consumer.Resource == "pods"
+}
+
+// IsAllocatedOn reports whether the claim is allocated any device of the driver on the node.
+func IsAllocatedOn(claim *resourceapi.ResourceClaim, driver, node string) bool {
+	return slices.ContainsFunc(Results(claim, driver), func(result resourceapi.DeviceRequestAllocationResult) bool {
+		_, ours := pools.Configured(node, result.Pool)
+		return ours
+	})
+}
+
+// Device identifies a device that was prepared for a claim.
+type Device struct {
+	Claim                    kubetypes.UID
+	Driver, Node, Pool, Name string
+}
+
+// Holds reports whether the claim, which may be nil, is the device's claim, is still allocated the device, and is
+// reserved for a pod. That may be another pod than before: the devices are then reassigned together with the claim.
+func Holds(claim *resourceapi.ResourceClaim, d Device) bool {
+	if claim == nil || claim.UID != d.Claim {
+		return false
+	}
+	allocated := slices.ContainsFunc(Results(claim, d.Driver), func(r resourceapi.DeviceRequestAllocationResult) bool {
+		pool, ours := pools.Configured(d.Node, r.Pool)
+		return ours && pool == d.Pool && DeviceName(r) == d.Name
+	})
+	return allocated && slices.ContainsFunc(claim.Status.ReservedFor, IsPod)
+}

@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package agent
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cilium/hive/cell"
+	"github.com/cilium/hive/job"
+
+	"github.com/cilium/networkdriver/internal/agent/allocation"
+	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/pause"
+)
+
+// ensureInterval is how long a change that somebody makes to a prepared device goes unnoticed.
+const driftScanInterval = 10 * time.Second
+
+// repairInterval is how often links that came home without their name, because it was taken, are looked at again.
+const repairInterval = 10 * time.Second
+
+const restoreJob = "restore"
+
+// reasonDeviceQuarantined is the reason of the Node event about a quarantined device.
+const reasonDeviceQuarantined = "DeviceQuarantined"
+
+// room is a part of a session that runs as a job of its own, and is started again if it ends before its time.
+type sessionJob struct {
+	name string
+	// run runs the room until the context ends.
+	run func(*session, context.Context, cell.Health) error
+	// outside is true for a room that fails for reasons outside of the agent, which its restart would not change.
+	external bool
+}
+
+// rooms are the parts of a session in the order in which they open: the allocations are restored, the device managers
+// fill the inventory, the devices are looked at, the runtime is connected, what others change is put back, and then kubelet may call. They close in the reverse order.
+var sessionJobs = slices.Concat([]sessionJob{
+	{"inventory", func(s *session, ctx context.Context, _ cell.Health) error { return s.inventory.Run(ctx) }, false},
+	{"claim-status", func(s *session, ctx context.Context, _ cell.Health) error { return s.writer.Run(ctx) }, false},
+	{restoreJob, (*session).restore, false},
+	{"consumers", func(s *session, ctx context.Context, h cell.Health) error { return s.guard.Follow(ctx, h, s.log) }, true},
+	{"last-config", (*session).keepConfig, true},
+	{"container-gate", func(s *session, ctx context.Context, _ cell.Health) error { return s.gate.Run(ctx) }, true},
+	{"device-metadata", func(s *session, ctx context.Context, _ cell.Health) error { return s.metadata.Run(ctx) }, true},
+	{"claim-queue", func(s *session, ctx context.Context, _ cell.Health) error { return s.Manager.Run(ctx) }, false},
+	{"give-back", (*session).enableRelease, false},
+	{"quarantine", (*session).watchQuarantine, false},
+	{"addresses", (*session).keepAddresses, true},
+	{"announce", func(s *session, ctx context.Context, _ cell.Health) error { return s.announcer.Run(ctx) }, false},
+	{"release-unclaimed", enableWhenConnected(allocation.StepReleaseOrphan), false},
+}, managerJobs(), []sessionJob{
+	{"health", func(s *session, ctx context.Context, _ cell.Health) error { return s.health.Run(ctx) }, false},
+	{"nri", (*session).connectRuntime, false},
+	{"hand-over", enableWhenConnected(allocation.StepReassign, allocation.StepForget), false},
+	{"ensure", (*session).scanForDrift, false},
+	{"kubelet", (*session).serveKubelet, true},
+})
+
+// restartHelps says whether a restart of the agent may mend a part that goes on failing.
+func restartHelps(name string) bool {
+	return !slices.ContainsFunc(sessionJobs, func(r sessionJob) bool { return r.name == name && r.external })
+}
+
+// jobs are what runs, in the order in which it is started. It is stopped in the reverse order, so that what ends is not
+// reported as a problem by what still runs.
+func (a *Agent) Jobs() []job.Job {
+	jobs := []job.Job{
+		a.Job("node", a.node.Run),
+		a.Job("events", a.events.Run),
+		a.Job("node-config-watcher", a.configs.Run),
+		a.Job("node-config-status", a.statuses.Run),
+		job.Timer("link-names", a.repairLinkNames, repairInterval),
+	}
+	for _, r := range sessionJobs {
+		jobs = append(jobs, a.Job(r.name, func(ctx context.Context, health cell.Health) error {
+			if !wait(ctx, a.started) {
+				return nil
+			}
+			return r.run(a.session, ctx, health)
+		}))
+	}
+	return append(jobs, a.Job("driver", a.run))
+}
+
+// job is a job that runs until the agent stops.
+func (a *Agent) Job(name string, run job.OneShotFunc) job.Job {
+	return job.OneShot(name, func(ctx context.Context, health cell.Health) error {
+		a.supervisor.run(ctx, health, name, func(ctx context.Context) error { return run(ctx, health) })
+		return nil
+	})
+}
+
+// repairLinkNames retries the renames of links that returned to the host while their name was taken.
+func (a *Agent) repairLinkNames(ctx context.Context) error {
+	if s := a.startedSession(); s != nil {
+		return s.mover.Repair(ctx)
+	}
+	return nil
+}
+
+// enableRelease allows background releases once the restored devices have been compared with the claims.
+func (s *session) enableRelease(ctx context.Context, _ cell.Health) error {
+	if wait(ctx, s.compared) {
+		s.Manager.Enable(allocation.StepRelease)
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// enableWhenConnected returns a job that allows the steps once the runtime has also listed its sandboxes.
+func enableWhenConnected(steps ...allocation.Step) func(*session, context.Context, cell.Health) error {
+	return func(s *session, ctx context.Context, _ cell.Health) error {
+		if err := (comparedRuntime{s.nri, s.compared}).WaitConnected(ctx); err != nil {
+			return err
+		}
+		s.Manager.Enable(steps...)
+		<-ctx.Done()
+		return nil
+	}
+}
+
+// watchQuarantine reports each newly quarantined device in a Node event, and to the manager, which rechecks it.
+func (s *session) watchQuarantine(ctx context.Context, _ cell.Health) error {
+	s.Manager.Enable(allocation.StepRecheck)
+	var reported logonce.Problems[string]
+	for ok := wait(ctx, s.compared); ok; {
+		reasons, changed := s.quarantine()
+		for _, device := range reported.Replace(slices.Sorted(maps.Keys(reasons))...) {
+			s.agent.events.WarnNode(reasonDeviceQuarantined,
+				fmt.Sprintf("device %s is not offered: %s", device, reasons[device]))
+		}
+		for device := range reasons {
+			s.Manager.Quarantined(device)
+		}
+		ok = wait(ctx, changed)
+	}
+	return nil
+}
+
+// scanForDrift periodically compares the prepared devices with the kernel, from the moment that they are restored.
+func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
+	_, restored := s.allocations.Initialized(s.db.ReadTxn())
+	s.Manager.Enable(allocation.StepRepair)
+	for ok := wait(ctx, restored); ok; ok = pause.For(ctx, driftScanInterval) {
+		s.Manager.ScanForDrift(ctx)
+		s.guard.Review(s.Hooks.Running())
+	}
+	return nil
+}
+
+// keepAddresses gives back addresses that no device has, once it is known what the devices are: the claims may tell of some that the
+// journal has lost.
+func (s *session) keepAddresses(ctx context.Context, _ cell.Health) error {
+	if !wait(ctx, s.compared) {
+		return nil
+	}
+	return s.keeper.Run(ctx)
+}
+
+// manage runs a device manager once what is prepared is restored, since discovery has to know it.
+func (s *session) manage(ctx context.Context, health cell.Health, r *managerRunner) error {
+	_, restored := s.allocations.Initialized(s.db.ReadTxn())
+	if wait(ctx, restored) {
+		r.run(ctx, health)
+	}
+	return nil
+}
+
+// connectRuntime connects to the runtime when both tables are complete.
+func (s *session) connectRuntime(ctx context.Context, _ cell.Health) error {
+	txn := s.db.ReadTxn()
+	_, restored := s.allocations.Initialized(txn)
+	_, discovered := s.devices.Initialized(txn)
+	if !wait(ctx, restored) || !wait(ctx, discovered) {
+		return nil
+	}
+	return s.nri.Run(ctx)
+}
+
+// serveKubelet connects to kubelet when the runtime is connected: a claim must not be prepared that nobody would then
+// move into its pod.
+func (s *session) serveKubelet(ctx context.Context, _ cell.Health) error {
+	if err := s.nri.WaitConnected(ctx); err != nil {
+		return err
+	}
+	return s.kubelet.Run(ctx)
+}
+
+// wait waits until the channel is closed, and returns false when the context ends before.
+func wait(ctx context.Context, closed <-chan struct{}) bool {
+	select {
+	case <-closed:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package agent
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/cilium/statedb"
+
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/allocation"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/nri"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/rdma"
+)
+
+// LifecycleParams are the dependencies of a [Lifecycle].
+type LifecycleParams struct {
+	Logger             *slog.Logger
+	DB                 *statedb.DB
+	Devices            statedb.Table[*tables.DRADevice]
+	Allocations        statedb.RWTable[*tables.DRAAllocation]
+	Config             Config
+	DriverName, BootID string
+
+	// Node is what the executor changes.
+	Node executor.Dependencies
+	// The remaining fields are passed on to the fields of the same name in packages admission, allocation and nri.
+	Claims      allocation.ClaimGetter
+	Networks    admission.Networks
+	Pools       admission.Pools
+	Classes     admission.Classes
+	Permit      func(context.Context, *tables.DRAAllocation) error
+	Events      admission.Events
+	Managers    []device.Manager
+	Observer    allocation.Observer
+	Journal     allocation.Journal
+	Addresses   allocation.RestoredAddresses
+	Restored    func([]*tables.DRAAllocation)
+	AdmitBySpec nri.AdmitBySpec
+	BeforeWork  func(context.Context, allocation.Key) context.Context
+
+	ClaimMetrics *allocation.Metrics
+	MoveMetrics  *executor.Metrics
+}
+
+// Lifecycle is the set of components that take a claim from Prepare to release.
+type Lifecycle struct {
+	Manager  *allocation.Manager
+	Restorer *allocation.Restorer
+	Hooks    *nri.Hooks
+}
+
+// NewLifecycle connects the components. The agent calls it with the real kernel and API server, and the simulation
+// with simulated ones.
+func NewLifecycle(p LifecycleParams) *Lifecycle {
+	exec := executor.New(p.Logger, p.DB, p.Allocations, p.Node, p.MoveMetrics)
+	hooks := nri.New(exec, p.AdmitBySpec, p.Logger)
+	restorer := allocation.NewRestorer(allocation.RestorerParams{
+		Logger: p.Logger, Executor: exec, Claims: p.Claims, Managers: p.Managers, Observer: p.Observer,
+		Journal: p.Journal, DriverName: p.DriverName, NodeName: p.Config.NodeName, BootID: p.BootID,
+		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Addresses: p.Addresses, Restored: p.Restored,
+	})
+	checker := admission.New(admission.Params{
+		Logger: p.Logger, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Node: exec,
+		DriverName: p.DriverName, NodeName: p.Config.NodeName, Sandboxes: hooks,
+		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Permit: p.Permit, Events: p.Events,
+		Unhooked: p.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: p.Config.AllowSharedRDMA,
+	})
+	manager := allocation.New(allocation.Params{
+		Logger: p.Logger, Executor: exec, Admission: checker, Restorer: restorer, Claims: p.Claims,
+		Sandboxes: hooks, SandboxesOf: hooks.KnownSandboxesOf, Events: p.Node.Events, Metrics: p.ClaimMetrics,
+		BeforeWork: p.BeforeWork,
+	})
+	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks}
+}

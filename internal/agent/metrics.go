@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package agent
+
+import (
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/cilium/networkdriver/internal/agent/allocation"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/dra"
+	"github.com/cilium/networkdriver/internal/agent/health"
+	"github.com/cilium/networkdriver/internal/agent/health/counters"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/nodestatus"
+	"github.com/cilium/networkdriver/internal/agent/nri"
+	"github.com/cilium/networkdriver/internal/util/watchable"
+)
+
+// metrics are those of all components. They are registered before the session exists, so that they are exported on a
+// node without a configuration too.
+type metrics struct {
+	nri    *nri.Metrics
+	moves  *executor.Metrics
+	claims *allocation.Metrics
+	dra    *dra.Metrics
+	ipam   *ipam.Metrics
+	health *health.Metrics
+	node   *nodestatus.Metrics
+}
+
+// registerMetrics creates and registers all metrics. silent receives the PFs that report no VF counters.
+func registerMetrics(p Params, silent *watchable.Value[[]string]) (*metrics, error) {
+	nriMetrics, err := nri.NewMetrics(p.Metrics)
+	if err != nil {
+		return nil, err
+	}
+	moves, err := executor.NewMetrics(p.Metrics)
+	if err != nil {
+		return nil, err
+	}
+	m := &metrics{
+		nri: nriMetrics, moves: moves, claims: allocation.NewMetrics(), dra: dra.NewMetrics(), ipam: ipam.NewMetrics(),
+		health: health.NewMetrics(), node: nodestatus.NewMetrics(),
+	}
+	traffic := counters.New(counters.Params{
+		Logger: p.Logger, DB: p.DB, Allocations: p.Allocations, Silent: silent.Set, Now: time.Now,
+		Open: func() (counters.Kernel, error) { return counters.OpenHost(p.Logger) },
+	})
+	for _, c := range slices.Concat(m.claims.Collectors(), m.dra.Collectors(), m.ipam.Collectors(),
+		m.health.Collectors(), m.node.Collectors(), []prometheus.Collector{traffic}) {
+		if err := p.Metrics.Register(c); err != nil {
+			return nil, err
+		}
+	}
+	return m, nil
+}

@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package agent
+
+import (
+	"iter"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/cilium/statedb"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// nodeState answers the components' questions about the node from the tables, the journal and the configured pools.
+type nodeState struct {
+	node        string
+	db          *statedb.DB
+	devices     statedb.Table[*tables.DRADevice]
+	allocations statedb.Table[*tables.DRAAllocation]
+	journal     *journal.Journal
+	pools       *configuredPools
+}
+
+// held returns the devices that the journal has, without what their managers know of them, and those that have rows of further claims:
+// the journal has one claim for each.
+func (s nodeState) held() []*tables.DRAAllocation {
+	var rows []*tables.DRAAllocation
+	for _, e := range s.journal.Entries() {
+		row := e.Row(nil)
+		row.Releasing = !e.Settled
+		rows = append(rows, row)
+	}
+	for row := range s.allocations.All(s.db.ReadTxn()) {
+		if !slices.ContainsFunc(rows, func(r *tables.DRAAllocation) bool {
+			return r.DeviceName == row.DeviceName && r.ClaimUID == row.ClaimUID
+		}) {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// wires says which pools are one wire, by the devices that the node has. It is a [v2alpha1.Wires].
+func (s nodeState) sharedSegment(some, others []string) string {
+	txn := s.db.ReadTxn()
+	assignment, _ := pools.Assign(statedb.ToSeq(s.devices.All(txn)), statedb.ToSeq(s.allocations.All(txn)), s.pools.get())
+	table := l2segment.NewTable()
+	table.Set(s.node, assignment.PFs())
+	return table.Between(some, others)
+}
+
+// prepared says whether a device is prepared for a claim.
+func (s nodeState) prepared(device string) bool {
+	for range s.allocations.List(s.db.ReadTxn(), tables.AllocationsByDevice(device)) {
+		return true
+	}
+	return false
+}
+
+// shared says whether claims have shares of a device.
+func (s nodeState) shared(device string) bool {
+	for row := range s.allocations.All(s.db.ReadTxn()) {
+		if row.DeviceName != device && row.Inventoried() == device {
+			return true
+		}
+	}
+	return false
+}
+
+// quarantine says why devices must not be given to anybody, by the device, and returns a channel that is closed when that may
+// be otherwise.
+func (s nodeState) quarantine() (map[string]string, <-chan struct{}) {
+	entries, changed := s.journal.Table.AllWatch(s.db.ReadTxn())
+	return quarantined(entries), changed
+}
+
+func quarantined(entries iter.Seq2[*journal.Entry, statedb.Revision]) map[string]string {
+	reasons := map[string]string{}
+	for e := range entries {
+		if e.Quarantine != "" {
+			reasons[e.Name] = e.Quarantine
+		}
+	}
+	return reasons
+}
+
+// reclaimNICs makes the agent the owner of the restored devices' NICs, and deletes the owner files that a crash left.
+func (s nodeState) reclaimNICs(log *slog.Logger, owners ownership.NICs, rows []*tables.DRAAllocation) {
+	var prepared []types.Device
+	for _, row := range rows {
+		if !row.Config.AllocateOnly { // which is for another program to take
+			prepared = append(prepared, row.PreparedDevice)
+		}
+	}
+	quarantined, _ := s.quarantine()
+	owners.Reclaim(log, prepared, slices.Collect(maps.Keys(quarantined)))
+}
+
+// configuredPools are the pools that are in force.
+type configuredPools struct {
+	// configs are replaced as a whole; nil before the first.
+	configs atomic.Pointer[[]v2alpha1.CiliumNetworkDriverDevicePoolConfig]
+}
+
+var _ admission.Pools = (*configuredPools)(nil)
+
+func (p *configuredPools) set(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) {
+	p.configs.Store(&configs)
+}
+
+func (p *configuredPools) get() []v2alpha1.CiliumNetworkDriverDevicePoolConfig {
+	if configs := p.configs.Load(); configs != nil {
+		return *configs
+	}
+	return nil
+}
+
+// attributes are what the administrator gives a pool's devices.
+func (p *configuredPools) attributes(pool string) pools.Attributes {
+	return pools.AttributesOf(p.get())[pool]
+}
+
+// named returns a pool's configuration, zero for one that is not configured.
+func (p *configuredPools) named(pool string) v2alpha1.CiliumNetworkDriverDevicePoolConfig {
+	for _, c := range p.get() {
+		if c.PoolName == pool {
+			return c
+		}
+	}
+	return v2alpha1.CiliumNetworkDriverDevicePoolConfig{}
+}
+
+// ClaimParameters implements [claims.Pools].
+func (p *configuredPools) ClaimParameters(pool string) (string, bool) {
+	c := p.named(pool)
+	return c.Claims, c.PoolName != ""
+}
+
+// AllocateOnly implements [claims.Pools].
+func (p *configuredPools) AllocateOnly(pool string) bool {
+	return p.named(pool).Mode == v2alpha1.ModeAllocateOnly
+}
+
+// Of implements [claims.Pools].
+func (p *configuredPools) Of(device *tables.DRADevice, rows iter.Seq[*tables.DRAAllocation]) string {
+	return pools.Of(device, rows, p.get())
+}

@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package nodestatus reports the state of the agent to users: in the status of the node's NodeConfig, in Kubernetes
+// events, and in metrics.
+package nodestatus
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/dra"
+	"github.com/cilium/networkdriver/internal/agent/nodeconfig"
+	"github.com/cilium/networkdriver/internal/util/truncate"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// Reasons of the conditions Ready and Degraded.
+const (
+	ReasonServing            = "Serving"
+	ReasonStarting           = "Starting"
+	ReasonInvalidConfig      = "InvalidConfig"
+	ReasonKubernetesVersion  = "UnsupportedKubernetes"
+	ReasonLastConfig         = "LastConfig"
+	ReasonRestoring          = "Restoring"
+	ReasonDiscovering        = "Discovering"
+	ReasonWaitingForNRI      = "WaitingForNRI"
+	ReasonRegistering        = "Registering"
+	ReasonRegistrationFailed = "RegistrationFailed"
+	ReasonPublicationFailed  = "PublicationFailed"
+
+	ReasonAsConfigured     = "AsConfigured"
+	ReasonRestartRequired  = "RestartRequired"
+	ReasonConfigNotMet     = "ConfigNotMet"
+	ReasonPoolConflict     = "PoolConflict"
+	ReasonNotRepresentable = "NotRepresentable"
+	ReasonDeviceFailed     = "DeviceFailed"
+	ReasonGateFailed       = "ContainerGateFailed"
+	ReasonGateHolds        = "Resolved"
+	ReasonGateNotSeen      = "NotSeen"
+	ReasonJobFailed        = "PartFailed"
+	ReasonOtherAgent       = "OtherAgent"
+	ReasonQuarantined      = "Quarantined"
+	ReasonRDMA             = "RDMAUnknown"
+)
+
+// problem is one reason for a condition, with its message.
+type Problem struct{ Reason, Message string }
+
+// view is what the node config's status is made of.
+type View struct {
+	// generation is the node config's that the rest speaks of.
+	Generation int64
+	DriverName string
+	// notReady are the reasons for not serving, the first cause first.
+	NotReady []Problem
+	// noMetadata is why pods read nothing about their devices, nil if they do.
+	NoMetadata error
+	// gate is whether containers are held back and let go as their devices are.
+	Gate cdi.State
+	// rdmaMode is what [rdma.Mode] says.
+	RDMAMode string
+	// features says of each whether the node has it.
+	Features map[string]bool
+	// degraded are the parts that do not work while the rest does.
+	Degraded []Problem
+
+	Reports     []*inventory.Report
+	Allocations []*tables.DRAAllocation
+	// pools are the configured pools' names.
+	Pools []string
+	// withoutCounters are the PFs that tell no counters of VFs that programs drive.
+	WithoutCounters []string
+	// advertised counts the devices that each pool advertises.
+	Advertised map[string]int
+	// free counts those of them that are not prepared.
+	Free map[string]int
+	// pfs are the physical functions that each pool's devices come from.
+	PFs map[string][]string
+}
+
+// AddFailedJob adds a job of the agent that has failed and is being restarted.
+func (v *View) AddFailedJob(job string, err error) {
+	v.Degraded = append(v.Degraded, Problem{ReasonJobFailed, fmt.Sprintf("job %s failed and is restarting: %v", job, err)})
+}
+
+// addKubelet adds how the driver stands with kubelet and the API server.
+func (v *View) AddKubelet(k dra.State) {
+	switch {
+	case k.GaveUp:
+		v.NotReady = append(v.NotReady, Problem{ReasonRegistrationFailed,
+			fmt.Sprintf("kubelet has not registered the driver in the configured number of attempts, it is tried again less often: %v", k.RegistrationError)})
+	case !k.Registered && k.RegistrationError != nil:
+		v.NotReady = append(v.NotReady, Problem{ReasonRegistering,
+			fmt.Sprintf("attempt %d to register with kubelet failed: %v", k.Attempts, k.RegistrationError)})
+	case !k.Registered:
+		v.NotReady = append(v.NotReady, Problem{ReasonRegistering, "registering with kubelet"})
+	}
+	if p := k.PublicationProblem; p != nil {
+		v.NotReady = append(v.NotReady, Problem{ReasonPublicationFailed, p.Message})
+	}
+	if k.Publication == nil {
+		return
+	}
+	v.PFs = k.Publication.PFs
+	v.Advertised, v.Free = k.Publication.Pools, k.Publication.Free
+	for _, c := range k.Publication.Conflicts {
+		if c.Prepared {
+			v.Degraded = append(v.Degraded, Problem{ReasonPoolConflict,
+				fmt.Sprintf("device %s is prepared in the pools %v and is not advertised", c.Device, c.Pools)})
+		} else {
+			v.Degraded = append(v.Degraded, Problem{ReasonPoolConflict,
+				fmt.Sprintf("device %s matches the pools %v and is in %s", c.Device, c.Pools, c.Pool)})
+		}
+	}
+	for _, o := range k.Publication.Omissions {
+		v.Degraded = append(v.Degraded, Problem{ReasonNotRepresentable,
+			fmt.Sprintf("pool %s, device %q, attribute %q is left out: %s", o.Pool, o.Device, o.Attribute, o.Reason)})
+	}
+}
+
+// keepPFs takes the PFs of pools from the status that is there, which the agent before has left, until all devices are known: pools that
+// are one wire would be several meanwhile.
+func (v *View) KeepPFs(before []v2alpha1.DevicePoolStatus) {
+	if v.PFs != nil {
+		return
+	}
+	v.PFs = map[string][]string{}
+	for _, p := range before {
+		if len(p.PFs) > 0 {
+			v.PFs[p.Name] = p.PFs
+		}
+	}
+}
+
+// status makes the node config's status. The writer sorts and bounds its lists.
+func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
+	s := v2alpha1.CiliumNetworkDriverNodeConfigStatus{
+		ObservedGeneration: v.Generation,
+		DriverName:         v.DriverName,
+		RDMAMode:           v.RDMAMode,
+		AllocatedDevices:   int32(len(v.Allocations)),
+	}
+	s.Features = slices.DeleteFunc(slices.Sorted(maps.Keys(v.Features)), func(name string) bool { return !v.Features[name] })
+	degraded := slices.Clone(v.Degraded)
+	for _, r := range v.Reports {
+		s.Managers = append(s.Managers, v2alpha1.DeviceManagerStatus{
+			Manager: r.Manager.String(), Devices: int32(r.Devices), Skipped: int32(len(r.Skipped)),
+		})
+		s.SkippedDevices = append(s.SkippedDevices, skippedDevices(r)...)
+		for _, p := range r.Problems {
+			degraded = append(degraded, Problem{ReasonConfigNotMet, p.Field + ": " + p.Message})
+		}
+	}
+	for _, a := range v.Allocations {
+		if a.Error != "" && !a.PodFault {
+			degraded = append(degraded, Problem{ReasonDeviceFailed,
+				fmt.Sprintf("device %s of claim %s: %s", a.DeviceName, a.Claim(), a.Error)})
+		}
+	}
+	if err := v.Gate.Problem; err != nil {
+		degraded = append(degraded, Problem{ReasonGateFailed, err.Error()})
+	}
+	s.Pools = v.PoolStatus()
+	var uses []string
+	for _, p := range s.Pools {
+		s.Devices += p.Devices
+		uses = append(uses, fmt.Sprintf("%s %d/%d", p.Name, p.Free, p.Devices))
+	}
+	s.PoolUse = truncate.UTF8(strings.Join(uses, ", "), maxPoolUse)
+	s.WithoutCounters = v.WithoutCounters
+
+	ready := Problem{ReasonServing, fmt.Sprintf("%d devices are offered in %d pools", s.Devices, len(v.Advertised))}
+	if len(v.NotReady) > 0 {
+		ready = v.NotReady[0]
+	}
+	s.Conditions = []metav1.Condition{
+		nodeconfig.Condition(v2alpha1.ConditionReady, len(v.NotReady) == 0, ready.Reason, ready.Message),
+		degradedCondition(degraded),
+		v.gateCondition(),
+	}
+	return s
+}
+
+// gateCondition is unknown before a container with a claim was created.
+func (v View) gateCondition() metav1.Condition {
+	if err := v.Gate.Problem; err != nil {
+		return nodeconfig.Condition(v2alpha1.ConditionContainerGate, false, ReasonGateFailed, err.Error())
+	}
+	c := nodeconfig.Condition(v2alpha1.ConditionContainerGate, true, ReasonGateHolds, "containers that list a claim start while its devices are in their pod")
+	if !v.Gate.Resolved {
+		c.Status, c.Reason, c.Message = metav1.ConditionUnknown, ReasonGateNotSeen, "the runtime has not created a container that lists a claim since the agent was started"
+	}
+	if v.NoMetadata != nil {
+		c.Message += "; " + v.NoMetadata.Error()
+	}
+	return c
+}
+
+// maxPoolUse is the longest text that the API takes for the use of pools.
+const maxPoolUse = 1024
+
+// maxDeviceName is the longest name that the API takes for a skipped device.
+const maxDeviceName = 63
+
+// skippedDevices lists each skipped device once, as the API's list is keyed by it.
+func skippedDevices(r *inventory.Report) []v2alpha1.SkippedDevice {
+	seen := map[string]bool{}
+	var list []v2alpha1.SkippedDevice
+	for _, d := range r.Skipped {
+		name := truncate.UTF8(d.Device, maxDeviceName)
+		if name == "" || seen[name] {
+			continue
+		}
+		seen[name] = true
+		list = append(list, v2alpha1.SkippedDevice{Manager: r.Manager.String(), Device: name, Reason: d.Reason})
+	}
+	return list
+}
+
+// degradedCondition has the reason of the first problem and the messages of all.
+func degradedCondition(problems []Problem) metav1.Condition {
+	if len(problems) == 0 {
+		return nodeconfig.Condition(v2alpha1.ConditionDegraded, false, ReasonAsConfigured, "all of the configuration is applied")
+	}
+	messages := make([]string, len(problems))
+	for i, p := range problems {
+		messages[i] = p.Message
+	}
+	return nodeconfig.Condition(v2alpha1.ConditionDegraded, true, problems[0].Reason, strings.Join(messages, "; "))
+}
+
+// poolStatus counts the devices of configured pools, and of former ones that still have devices.
+func (v View) PoolStatus() []v2alpha1.DevicePoolStatus {
+	counts := map[string]*v2alpha1.DevicePoolStatus{}
+	pool := func(name string) *v2alpha1.DevicePoolStatus {
+		if counts[name] == nil {
+			counts[name] = &v2alpha1.DevicePoolStatus{Name: name}
+		}
+		return counts[name]
+	}
+	for _, name := range v.Pools {
+		pool(name)
+	}
+	for name, n := range v.Advertised {
+		pool(name).Devices, pool(name).Free = int32(n), int32(v.Free[name])
+	}
+	for _, a := range v.Allocations {
+		pool(a.Pool).Allocated++
+	}
+	for name, pfs := range v.PFs {
+		pool(name).PFs = pfs
+	}
+	list := make([]v2alpha1.DevicePoolStatus, 0, len(counts))
+	for _, p := range counts {
+		list = append(list, *p)
+	}
+	slices.SortFunc(list, func(a, b v2alpha1.DevicePoolStatus) int { return cmp.Compare(a.Name, b.Name) })
+	return list
+}

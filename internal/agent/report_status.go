@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package agent
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/cilium/hive/cell"
+	"github.com/cilium/statedb"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/nodestatus"
+	"github.com/cilium/networkdriver/pkg/rdma"
+)
+
+// report updates the node config's status, and adds to the watch set what tells of something new to report.
+func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
+	v := nodestatus.View{}
+	if a.session != nil {
+		v = a.view(watch)
+	}
+	failures, failuresChanged := a.supervisor.state()
+	watch.Add(failuresChanged)
+	for _, f := range failures {
+		v.AddFailedJob(f.name, f.err)
+	}
+	for _, p := range []*nodestatus.Problem{a.tooOld, a.invalid} {
+		if p != nil {
+			v.NotReady = append([]nodestatus.Problem{*p}, v.NotReady...)
+		}
+	}
+	if a.waiting != nil && a.session == nil {
+		v.NotReady = append(v.NotReady, *a.waiting)
+	}
+	for _, p := range []*nodestatus.Problem{a.restart, a.last} {
+		if p != nil {
+			v.Degraded = append(v.Degraded, *p)
+		}
+	}
+	switch {
+	case len(v.NotReady) > 0:
+		health.Degraded(v.NotReady[0].Reason, errors.New(v.NotReady[0].Message))
+		a.notReady.Store(&v.NotReady[0])
+	case a.session == nil:
+		// A node without configuration has nothing to serve, which is no failure of the agent.
+		health.OK("Waiting for a CiliumNetworkDriverNodeConfig named " + a.Config.NodeName)
+		a.notReady.Store(nil)
+	default:
+		health.OK("Serving")
+		a.notReady.Store(nil)
+	}
+	if a.active != nil {
+		for _, p := range a.active.Pools {
+			v.Pools = append(v.Pools, p.PoolName)
+		}
+	}
+	a.metrics.node.CountDevices(v.Allocations, v.PoolStatus())
+	if a.config == nil {
+		return
+	}
+	v.Generation = a.config.Generation
+	v.KeepPFs(a.config.Status.Pools)
+	a.statuses.Update(a.config, v.Status())
+}
+
+// view describes the session for the node config's status, and adds to the watch set what tells of another view.
+func (a *Agent) view(watch *statedb.WatchSet) nodestatus.View {
+	txn := a.DB.ReadTxn()
+	allocations, allocationsChanged := a.Allocations.AllWatch(txn)
+	reports, reportsChanged := a.Reports.AllWatch(txn)
+	journaled, journalChanged := a.Journal.AllWatch(txn)
+	restored, restoredChanged := a.Allocations.Initialized(txn)
+	discovered, discoveredChanged := a.Devices.Initialized(txn)
+	runtime, runtimeChanged := a.session.nri.Status()
+	kubelet, kubeletChanged := a.session.kubelet.State()
+	gate, gateChanged := a.session.gate.State()
+
+	v := nodestatus.View{
+		DriverName:  a.session.spec.DriverName,
+		Gate:        gate,
+		NoMetadata:  a.session.metadata.Disabled(),
+		Allocations: statedb.Collect(allocations),
+		Reports:     statedb.Collect(reports),
+		Features: map[string]bool{
+			v2alpha1.FeatureNRI: runtime.Connected, v2alpha1.FeatureCDI: gate.Resolved,
+			v2alpha1.FeatureConsumableCapacity: kubelet.Features.Sharing, v2alpha1.FeatureDeviceTaints: kubelet.Features.Taints,
+		},
+	}
+	var err error
+	if v.RDMAMode, err = rdma.Mode(); err != nil {
+		v.Degraded = append(v.Degraded, nodestatus.Problem{Reason: nodestatus.ReasonRDMA, Message: err.Error()})
+	}
+	otherAgent, otherAgentChanged := a.session.otherAgent.Get()
+	if restored && otherAgent != "" {
+		v.Degraded = append(v.Degraded, nodestatus.Problem{Reason: nodestatus.ReasonOtherAgent, Message: otherAgent})
+	}
+	journalOnly, journalOnlyChanged := a.session.journalOnly.Get()
+	if journalOnly != "" {
+		v.Degraded = append(v.Degraded, nodestatus.Problem{Reason: nodestatus.ReasonLastConfig, Message: journalOnly})
+	}
+	switch {
+	case !restored:
+		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonRestoring, Message: cmp.Or(otherAgent, "reading the claims of the node's pods")})
+	case !discovered:
+		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonDiscovering, Message: fmt.Sprintf("waiting for the first inventory of the device managers %s, the log says what keeps them",
+			strings.Join(a.Devices.PendingInitializers(txn), ", "))})
+	}
+	if !runtime.Connected {
+		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonWaitingForNRI, Message: runtime.Reason})
+	}
+	v.AddKubelet(kubelet)
+
+	reasons := quarantined(journaled)
+	for _, device := range slices.Sorted(maps.Keys(reasons)) {
+		v.Degraded = append(v.Degraded, nodestatus.Problem{Reason: nodestatus.ReasonQuarantined, Message: fmt.Sprintf("device %s: %s", device, reasons[device])})
+	}
+	a.metrics.node.Quarantined.Set(float64(len(reasons)))
+
+	var silentChanged <-chan struct{}
+	v.WithoutCounters, silentChanged = a.silent.Get()
+	watch.Add(silentChanged)
+	watch.Add(otherAgentChanged, journalOnlyChanged, journalChanged)
+	watch.Add(allocationsChanged, reportsChanged, runtimeChanged, kubeletChanged, gateChanged)
+	if !restored {
+		watch.Add(restoredChanged)
+	}
+	if !discovered {
+		watch.Add(discoveredChanged)
+	}
+	return v
+}

@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package agent
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/admission/consumers"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/claimstatus"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/agent/dra"
+	"github.com/cilium/networkdriver/internal/agent/health"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/nri"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/util/watchable"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nicowner"
+)
+
+// placesDir is the folder in the journal's directory with what the gate hook reads.
+const gatesDir = "gates"
+
+// session holds the components that depend on the driver's name. It lasts until the agent stops.
+type session struct {
+	*Lifecycle
+	nodeState
+	agent *Agent
+	log   *slog.Logger
+	// spec is the one that the session was started with, and that it registers with kubelet by.
+	spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
+
+	inventory *inventory.Inventory
+	mover     *podnet.Mover
+	announcer *podnet.Announcer
+	writer    *claimstatus.Writer
+	gate      *cdi.Files
+	metadata  *metadata.Files
+	keeper    *ipam.Keeper
+	guard     *consumers.Guard
+	health    *health.Room
+	nri       *nri.Plugin
+	kubelet   *dra.Driver
+
+	// configs is what the device managers are told.
+	configs  *managerConfigs
+	managers []*managerRunner
+
+	// fromLast says that the session was started from the last node config, since the API server does not answer.
+	fromLast bool
+	// otherAgent says what there is to say of another agent on the node, and alone that the API server has not answered;
+	// empty for nothing.
+	otherAgent, journalOnly watchable.Value[string]
+	// compared is closed once the restored devices have been compared with the claims.
+	compared chan struct{}
+}
+
+// newSession makes the session of a spec, which offers nothing before [session.configure]. Nothing runs yet.
+func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *session {
+	log, driver, node := a.Logger.With("driver", spec.DriverName), spec.DriverName, a.Config.NodeName
+	book := a.newJournal(driver)
+	state := nodeState{
+		node: node, db: a.DB, devices: a.Devices, allocations: a.Allocations, journal: book, pools: &configuredPools{},
+	}
+	devices := inventory.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations)
+	configs := &managerConfigs{}
+	runners, managers := a.newManagers(log, state, devices, configs)
+
+	claims := claimstatus.NewClaimClient(a.PriorityClient.ResourceV1())
+	writer := claimstatus.NewWriter(claimstatus.WriterParams{
+		Logger: log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
+		Client: claims, Background: claimstatus.NewClaimClient(a.Clientset.ResourceV1()),
+		DriverName: driver, NodeName: node, BootID: a.bootID, JournalID: book.ID,
+	})
+	gate := cdi.NewFiles(cdi.Params{
+		Logger: log, Folder: a.Config.CDISpecDir, Driver: driver,
+		Hook: a.Config.GateHookPath, Places: filepath.Join(a.Config.JournalDir, gatesDir),
+	})
+	files := metadata.New(metadata.Params{
+		Logger: log, Driver: driver, Node: node,
+		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
+		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
+		Owed: book.ClaimsToReprepare, Attributes: state.pools.attributes,
+	})
+	keeper := ipam.NewKeeper(ipam.Params{
+		Logger: log, Objects: a.networks, Node: node, Held: state.held, Metrics: a.metrics.ipam,
+	})
+	guard := &consumers.Guard{
+		Driver: driver, Node: node, Client: a.Clientset.CoreV1(), Prompt: a.PriorityClient.CoreV1(),
+		DB: a.DB, Allocations: a.Allocations, Owed: book.ClaimsToReprepare, Events: a.events, Pool: state.pools.named,
+	}
+	checkers := map[types.DeviceManagerType]executor.DriftChecker{}
+	for _, m := range managers {
+		checkers[m.Type()] = m
+	}
+	owners := ownership.NICs{Dir: nicowner.Default}
+	host := executor.NewHost(executor.HostParams{
+		Mover: podnet.New(a.Logger, podnet.Config{
+			Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: book,
+		}),
+		Announcer: podnet.NewAnnouncer(a.Logger), Checkers: checkers, Owners: owners, HostNetNS: a.hostNetNS,
+		RebindReason: a.Config.rebindReason(guard.Administered),
+	})
+	lifecycle := NewLifecycle(LifecycleParams{
+		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Config: a.Config,
+		DriverName: driver, BootID: a.bootID,
+		Node: executor.Dependencies{
+			Links: host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
+			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{},
+		},
+		Claims: claims, Networks: ipam.NewResolver(a.networks, a.node.labels, state.sharedSegment), Pools: state.pools,
+		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: guard.Permit, Events: a.events,
+		Managers: managers, Observer: writer, Journal: book, Addresses: keeper, AdmitBySpec: guard.Admit,
+		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
+		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
+	})
+	monitor := health.New(health.Params{
+		Logger: log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
+		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: log}, Quarantine: state.quarantine,
+		Events: a.events, Metrics: a.metrics.health,
+	})
+	plugin := nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, lifecycle.Hooks, a.metrics.nri, a.Logger)
+	compared := make(chan struct{})
+	kubelet := dra.New(dra.Params{
+		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Pools: a.Pools,
+		Client: a.Clientset, Prompt: a.PriorityClient, Claims: lifecycle.Manager, Metadata: files,
+		Runtime: comparedRuntime{plugin, compared}, Metrics: a.metrics.dra, Faults: a.Faults, Health: monitor,
+		Config: dra.Config{
+			DriverName: spec.DriverName, NodeName: a.Config.NodeName, KubeletRootDir: a.Config.KubeletRootDir,
+			RetryInterval: time.Duration(spec.DraRegistrationRetryInterval) * time.Second,
+			Timeout:       time.Duration(spec.DraRegistrationTimeout) * time.Second,
+			MaxAttempts:   int(spec.DraRegistrationMaxAttempts),
+		},
+	})
+	return &session{
+		Lifecycle: lifecycle, nodeState: state, agent: a, log: log, spec: *spec,
+		inventory: devices, mover: host.Mover, announcer: host.Announcer, writer: writer, gate: gate, metadata: files,
+		keeper: keeper, guard: guard, health: monitor, nri: plugin, kubelet: kubelet,
+		configs: configs, managers: runners, fromLast: a.last != nil, compared: compared,
+	}
+}
+
+// comparedRuntime is the container runtime as claims may be prepared for it: not before what is restored was compared with the
+// claims.
+type comparedRuntime struct {
+	dra.Runtime
+	compared <-chan struct{}
+}
+
+// WaitConnected implements [dra.Runtime].
+func (r comparedRuntime) WaitConnected(ctx context.Context) error {
+	if !wait(ctx, r.compared) {
+		return fmt.Errorf("the API server has not answered since the agent was started, so that it is not known which claims have devices: %w", ctx.Err())
+	}
+	return r.Runtime.WaitConnected(ctx)
+}

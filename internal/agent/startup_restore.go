@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package agent
+
+import (
+	"context"
+
+	"github.com/cilium/hive/cell"
+)
+
+// restore takes the node's agent lock and rebuilds the allocation table from the journal and the claims. It keeps the
+// lock until the agent stops, even while it retries: other jobs may already be changing devices by then.
+func (s *session) restore(ctx context.Context, health cell.Health) error {
+	unlock, err := s.journal.Lock(ctx, s.otherAgent.Set)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	s.agent.supervisor.run(ctx, health, restoreJob, func(ctx context.Context) error {
+		return s.restoreLocked(ctx, health)
+	})
+	return nil
+}
+
+func (s *session) restoreLocked(ctx context.Context, health cell.Health) error {
+	if err := s.journal.Open(); err != nil {
+		return err
+	}
+	renames, err := s.journal.PendingRenames()
+	if err != nil {
+		return err
+	}
+	s.mover.LoadPendingRenames(renames)
+	if err := s.restoreClaims(ctx); err != nil {
+		return err
+	}
+	close(s.compared)
+	health.OK("Restored")
+	<-ctx.Done()
+	return nil
+}
+
+// restoreClaims restores what the journal and the claims tell. If the API server does not answer, and the driver was at work on
+// this node before, the journal alone has to do at first, so that pods that have devices are served.
+func (s *session) restoreClaims(ctx context.Context) error {
+	if !s.fromLast {
+		last, err := s.journal.LastConfig()
+		if err != nil {
+			s.log.Warn("Whether the driver was at work on this node before cannot be told; without the API server nothing is restored", "error", err)
+		}
+		if last == nil {
+			return s.readClaims(ctx)
+		}
+		patient, cancel := context.WithTimeout(ctx, apiPatience)
+		defer cancel()
+		err = s.readClaims(patient)
+		if err == nil || patient.Err() == nil || ctx.Err() != nil {
+			return err
+		}
+	}
+	if err := s.Restorer.RestoreFromJournal(); err != nil {
+		return err
+	}
+	s.journalOnly.Set("the API server has not answered since the agent was started: devices are restored from the node's journal alone, claims are " +
+		"not prepared, and what is left over is not given back, until the claims could be read")
+	defer s.journalOnly.Set("")
+	return s.readClaims(ctx)
+}
+
+func (s *session) readClaims(ctx context.Context) error {
+	pods, err := s.agent.listPods(ctx)
+	if err != nil {
+		return err
+	}
+	s.guard.Assume(pods)
+	return s.Restorer.Restore(ctx, pods)
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package inflight tracks running operations, so that a caller can wait for them and a liveness check can find one that
+// hangs.
+package inflight
+
+import (
+	"fmt"
+	"sync"
+	"time"
+)
+
+// Tracker is a set of running operations. The zero value is ready to use.
+type Tracker struct {
+	mu      sync.Mutex // guards the fields below
+	next    int
+	current map[int]operation
+	idle    chan struct{} // closed when the last one ends; nil when nobody waits
+}
+
+type operation struct {
+	what  string
+	start time.Time
+}
+
+// Begin records the start of an operation and returns the function that records its end.
+func (o *Tracker) Begin(what string) (end func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.current == nil {
+		o.current = map[int]operation{}
+	}
+	id := o.next
+	o.next++
+	o.current[id] = operation{what, time.Now()}
+	return func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		delete(o.current, id)
+		if len(o.current) == 0 && o.idle != nil {
+			close(o.idle)
+			o.idle = nil
+		}
+	}
+}
+
+// Wait returns when no operation is running.
+func (o *Tracker) Wait() {
+	o.mu.Lock()
+	if len(o.current) == 0 {
+		o.mu.Unlock()
+		return
+	}
+	if o.idle == nil {
+		o.idle = make(chan struct{})
+	}
+	idle := o.idle
+	o.mu.Unlock()
+	<-idle
+}
+
+// OlderThan describes an operation that has been running for longer than limit. It returns "" if there is none.
+func (o *Tracker) OlderThan(limit time.Duration) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, op := range o.current {
+		if age := time.Since(op.start); age > limit {
+			return fmt.Sprintf("%s has been running for %s", op.what, age.Round(time.Second))
+		}
+	}
+	return ""
+}

@@ -1,0 +1,379 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// simNode is the simulated node as the executor sees it. Each of its calls is a step of the simulation.
+type simNode struct{ *agentRun }
+
+var errKernel = errors.New("injected: the kernel does not do it now")
+
+// kernelTime is how long the kernel takes, seldom long enough for hooks to give up.
+func (w *simNode) kernelTime() span { return span{100 * time.Microsecond, 10 * time.Millisecond} }
+
+// ask has the kernel do something. A call to the kernel cannot be given up, and does nothing for a context that has ended.
+func (w *simNode) ask(ctx context.Context, what string, ready func() bool, work func() error) error {
+	s := w.sim
+	var err error
+	s.do(&call{process: w.process, key: actorOf(ctx) + ": " + what, takes: w.kernelTime(), ready: ready, effect: func() {
+		switch {
+		case ctx.Err() != nil:
+			err = ctx.Err()
+		case s.chance(s.faults.kernel):
+			err = errKernel
+		default:
+			err = work()
+		}
+		if err != nil {
+			s.note("  %v", err)
+		}
+	}})
+	// Now and then the kernel takes long, which is drawn with the call's place in the order.
+	long := false
+	s.do(&call{process: w.process, key: actorOf(ctx) + ": done: " + what, effect: func() { long = s.chance(s.faults.slow) }})
+	if long {
+		s.sleep(w.process, actorOf(ctx)+": slow: "+what, span{100 * time.Millisecond, 3 * time.Second}, nil)
+	}
+	return err
+}
+
+func (w *simNode) HostIndex(ctx context.Context, dev types.Device) (index int, err error) {
+	err = w.ask(ctx, "which link "+dev.IfName()+" has", nil, func() error {
+		index = w.sim.kernel.hostIndex(dev)
+		return nil
+	})
+	return index, err
+}
+
+func (w *simNode) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (found *types.Attachment, err error) {
+	if config.AllocateOnly {
+		return w.awaitTaken(ctx, netns, dev)
+	}
+	err = w.ask(ctx, "attach "+dev.IfName()+" to "+netns, nil, func() (err error) {
+		if w.sim.mutant.anyLink {
+			link = w.sim.kernel.hostIndex(dev)
+		}
+		found, err = w.sim.kernel.attach(actorOf(ctx), netns, dev, link, config)
+		return err
+	})
+	return found, err
+}
+
+func (w *simNode) Detach(ctx context.Context, netns string, dev types.Device) error {
+	if w.sim.mutant.returnFirst {
+		for row := range w.allocations.List(w.db.ReadTxn(), tables.AllocationsByDevice(dev.IfName())) {
+			if row.Releasing {
+				w.keeper.Release(ctx, row)
+			}
+		}
+	}
+	return w.ask(ctx, "detach "+dev.IfName(), func() bool { return w.sim.kernel.vf(dev.IfName()).netns != limbo }, func() error {
+		return w.sim.kernel.detach(dev)
+	})
+}
+
+// Of networks the VLAN and the addresses are simulated.
+func (w *simNode) RemoveRules(string, types.Device, types.DeviceConfig) error { return nil }
+func (w *simNode) Announce(*types.Attachment, types.DeviceConfig)             {}
+func (w *simNode) Of(d *tables.DRADevice, _ iter.Seq[*tables.DRAAllocation]) string {
+	return poolOf(d.Name)
+}
+func (w *simNode) ClaimParameters(string) (string, bool) { return v2alpha1.ClaimsAny, true }
+func (w *simNode) AllocateOnly(pool string) bool         { return pool == takenNIC }
+
+func (w *simNode) Allocate(ctx context.Context, row *tables.DRAAllocation, note func(*tables.DRAAllocation) error) (*tables.DRAAllocation, error) {
+	return w.sim.mutant.take(ctx, w.keeper, row, note)
+}
+
+func (w *simNode) Release(ctx context.Context, row *tables.DRAAllocation) { w.keeper.Release(ctx, row) }
+
+func (w *simNode) ReleaseRetained(claim kubetypes.UID) { w.keeper.ReleaseRetained(claim) }
+
+func (w *simNode) Locate(ctx context.Context, netns string, dev types.Device) (seen podnet.Location, err error) {
+	err = w.ask(ctx, "where is "+dev.IfName()+", "+netns, nil, func() error {
+		seen = w.sim.kernel.where(netns, dev)
+		w.sim.note("  %d %s", seen.Place, seen.Why)
+		return nil
+	})
+	return seen, err
+}
+
+func (w *simNode) CheckNetNS(netns string) (err error) {
+	if netns == "" {
+		return errors.New("the pod runs on the host network")
+	}
+	w.sim.do(&call{process: w.process, key: "check " + netns, effect: func() { err = w.sim.kernel.checkNetNS(netns) }})
+	return err
+}
+
+func (w *simNode) Validate(dev types.Device, config types.DeviceConfig) error { return nil }
+
+func (w *simNode) Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (found types.Device, err error) {
+	err = w.ask(ctx, "remember "+dev.IfName(), nil, func() error {
+		d, err := w.sim.kernel.remember(dev, config)
+		if err == nil {
+			found = d.known()
+		}
+		return err
+	})
+	return found, err
+}
+
+func (w *simNode) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (prepared types.Device, err error) {
+	err = w.ask(ctx, fmt.Sprintf("set up %s in VLAN %d", dev.IfName(), config.VLAN()), nil, func() (err error) {
+		prepared, err = w.sim.kernel.setup(actorOf(ctx), dev, config)
+		return err
+	})
+	if err == nil && config.Driver != "" {
+		err = w.bindAway(ctx, prepared.(*device), config.Driver)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return prepared, nil
+}
+
+// Renew does nothing: the pods here stack no links.
+func (w *simNode) Rebind(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
+	return row, nil
+}
+
+func (w *simNode) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+	if config.AllocateOnly {
+		return w.takeOver(ctx, dev)
+	}
+	home, err := dev, error(nil)
+	if d, ok := dev.(*device); ok && !w.sim.mutant.keepDriver {
+		home, err = w.bindBack(ctx, d)
+	}
+	if err == nil && home != dev {
+		err = w.Detach(ctx, "", home)
+	}
+	if err != nil {
+		return err
+	}
+	return w.ask(ctx, "free "+dev.IfName(), nil, func() error {
+		delete(w.away, dev.IfName())
+		return w.sim.kernel.free(home)
+	})
+}
+
+func (w *simNode) Check(ctx context.Context, rows []*tables.DRAAllocation) []error {
+	errs := make([]error, len(rows))
+	var names []string
+	for _, row := range rows {
+		names = append(names, row.DeviceName)
+	}
+	err := w.ask(ctx, "check "+strings.Join(names, ","), nil, func() error {
+		for i, row := range rows {
+			if errs[i] = w.sim.kernel.check(actorOf(ctx), row); errs[i] != nil {
+				w.sim.note("  %s: %v", row.DeviceName, errs[i])
+			}
+		}
+		if w.sim.chance(w.sim.faults.remade) {
+			w.sim.remakeVFs(span{time.Microsecond, 10 * time.Millisecond})
+		}
+		return nil
+	})
+	for i, row := range rows {
+		// The kernel is not asked about shares, whose manager is no [types.Checker], or about what a CNI plugin takes.
+		if err != nil && !plain(row.PreparedDevice).Share && !row.Config.AllocateOnly {
+			errs[i] = err
+		}
+		if w.sim.mutant.blind {
+			errs[i] = nil
+		}
+	}
+	return errs
+}
+
+// file has a file of the node changed, which fails on a full disk.
+func (w *simNode) file(what string, work func() error) (err error) {
+	s := w.sim
+	s.do(&call{process: w.process, key: what, takes: span{10 * time.Microsecond, time.Millisecond}, effect: func() {
+		if s.chance(s.faults.disk) {
+			err = fmt.Errorf("injected: %w", syscall.ENOSPC)
+		} else {
+			err = work()
+		}
+		if err != nil {
+			s.note("  %v", err)
+		}
+	}})
+	return err
+}
+
+func (w *simNode) OpenGate(g cdi.Gate) error {
+	return w.file("open the gate of "+string(g.Claim)+" for "+g.Sandbox, func() error { return w.gate.OpenGate(g) })
+}
+
+func (w *simNode) CloseGate(claim kubetypes.UID) {
+	w.sim.do(&call{process: w.process, key: "close the gate of " + string(claim), effect: func() {
+		if !w.sim.mutant.openGates {
+			w.gate.CloseGate(claim)
+		}
+	}})
+}
+
+func (w *simNode) WasOpened(claim kubetypes.UID, sandbox string) bool {
+	return w.gate.WasOpened(claim, sandbox)
+}
+
+func (w *simNode) CloseOtherGates(claims []kubetypes.UID) {
+	w.sim.do(&call{process: w.process, key: fmt.Sprint("close gates but ", claims), effect: func() { w.gate.CloseOtherGates(claims) }})
+}
+
+func (w *simNode) ReadMarkers(environment, devices []string) []cdi.Marker {
+	return w.gate.ReadMarkers(environment, devices)
+}
+
+func (w *simNode) Update(rows []*tables.DRAAllocation) error {
+	return w.file("describe claim "+rows[0].ClaimName, func() error {
+		if w.sim.mutant.undescribed {
+			return nil
+		}
+		return w.metadata.Update(rows)
+	})
+}
+
+func (w *simNode) RemoveMetadata(claim tables.ClaimRef) {
+	w.sim.do(&call{process: w.process, key: "undescribe claim " + claim.Name, effect: func() {
+		if !w.sim.mutant.keepFiles {
+			w.metadata.Remove(claim)
+		}
+	}})
+}
+
+func (w *simNode) RemoveOtherMetadata(claims []tables.ClaimRef) {
+	w.sim.do(&call{process: w.process, key: "undescribe others", effect: func() {
+		if !w.sim.mutant.keepFiles {
+			w.metadata.RemoveOthers(claims)
+		}
+	}})
+}
+
+func (w *simNode) RestoreSpecs() {
+	w.sim.do(&call{process: w.process, key: "keep descriptions", effect: w.metadata.RestoreSpecs})
+}
+
+func (w *simNode) Save(row *tables.DRAAllocation, committed bool) error {
+	return w.file(fmt.Sprintf("note %s for claim %s, settled %v", row.DeviceName, row.ClaimName, committed), func() error {
+		if w.sim.mutant.forgetful {
+			return nil
+		}
+		return w.journal.Save(w.sim.mutant.noted(row), committed && !w.sim.mutant.neverCommits)
+	})
+}
+
+func (w *simNode) Remove(row *tables.DRAAllocation) error {
+	return w.file(fmt.Sprintf("forget %s of claim %s", row.DeviceName, row.ClaimName), func() error { return w.journal.Remove(row) })
+}
+
+func (w *simNode) MarkNeedsReprepare(claim tables.ClaimRef) (err error) {
+	// A disk that is full just then, and an agent that ends before it has made up for it, is more than the driver bears.
+	w.sim.do(&call{process: w.process, key: "owe " + claim.Name, effect: func() {
+		if !w.sim.mutant.noReprepareMarker {
+			err = w.journal.MarkNeedsReprepare(claim)
+		}
+	}})
+	return err
+}
+
+func (w *simNode) ClearNeedsReprepare(claim kubetypes.UID) error {
+	if !slices.ContainsFunc(w.journal.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.UID == claim }) {
+		return nil
+	}
+	return w.file("settle "+string(claim), func() error { return w.journal.ClearNeedsReprepare(claim) })
+}
+
+func (w *simNode) ClaimsToReprepare() []tables.ClaimRef { return w.journal.ClaimsToReprepare() }
+
+func (w *simNode) Warn(sb executor.Sandbox, reason, message string) {
+	w.sim.log("event for %s: %s: %s", sb.PodName, reason, message)
+}
+
+// logHandler puts what the driver logs into the trace.
+type logHandler struct {
+	sim     *sim
+	process *process
+	attrs   string
+}
+
+func (h *logHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelInfo && !h.process.dead
+}
+
+func (h *logHandler) Handle(_ context.Context, record slog.Record) error {
+	var b strings.Builder
+	b.WriteString(record.Message + h.attrs)
+	record.Attrs(func(a slog.Attr) bool {
+		b.WriteString(" " + a.String())
+		return true
+	})
+	h.sim.log("%s", b.String())
+	return nil
+}
+
+func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	with := *h
+	for _, a := range attrs {
+		with.attrs += " " + a.String()
+	}
+	return &with
+}
+
+func (h *logHandler) WithGroup(string) slog.Handler { return h }
+
+// log adds to the trace what the driver says. It comes from goroutines that run side by side.
+func (s *sim) log(format string, args ...any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.said = append(s.said, strings.ReplaceAll(fmt.Sprintf(format, args...), s.dir, ""))
+}
+
+// restoredJournal turns the journal writes of a restore into steps.
+type restoredJournal struct {
+	*journal.Journal
+	node *simNode
+}
+
+func (j restoredJournal) Save(row *tables.DRAAllocation, committed bool) error {
+	return j.node.Save(row, committed)
+}
+func (j restoredJournal) Remove(row *tables.DRAAllocation) error { return j.node.Remove(row) }
+
+// simMetadata separates the metadata's Remove from the journal's.
+type simMetadata struct{ *simNode }
+
+func (m simMetadata) Remove(claim tables.ClaimRef)          { m.RemoveMetadata(claim) }
+func (m simMetadata) RemoveOthers(claims []tables.ClaimRef) { m.RemoveOtherMetadata(claims) }
+
+// dependencies returns the executor's dependencies, with the real claim status writer.
+func (w *simNode) dependencies() executor.Dependencies {
+	return executor.Dependencies{
+		Links: w, Devices: w, Journal: w, Addresses: w, Status: w.writer, Claims: w.writer, Gate: w,
+		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
+	}
+}
