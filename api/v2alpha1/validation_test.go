@@ -273,7 +273,7 @@ func TestMessages(t *testing.T) {
 		require.NotEmpty(t, messages)
 		for _, message := range messages {
 			require.True(t, slices.ContainsFunc(said, func(detail string) bool { return strings.HasPrefix(detail, message) }),
-				"no case makes Validate say %q", message)
+				"no case makes Validate return %q", message)
 		}
 	}
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command amd-host-device is a CNI plugin that gives pods NICs of the host with their addresses and policy routes.
+// Command amd-host-device is a CNI plugin that moves host NICs into pods, keeps their addresses and adds policy routes.
 package main
 
 import (

@@ -23,16 +23,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/program"
 )
 
-// gcPercent has the heap, most of which is caches that stay, grow by a quarter before it is collected. It is idle time of one node that this costs, and
-// memory of every node that it saves. GOGC in the environment says otherwise.
+// gcPercent lets the heap grow by only a quarter between collections. The heap is mostly long-lived caches, so this
+// trades a little idle CPU time for less memory on every node. The GOGC environment variable overrides it.
 const gcPercent = 25
 
 func main() {
-	shedHugePages()
+	disableHugePages()
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
-	// Libraries link the profiler in, whose samples nobody can ask for here.
+	// Libraries link in the memory profiler, but the agent has no endpoint that serves its samples.
 	runtime.MemProfileRate = 0
 	cmd := program.Command("cilium-agent", "The network driver's agent, one on each node",
 		infrastructure,
@@ -43,9 +43,10 @@ func main() {
 	}
 }
 
-// shedHugePages starts the program anew, in the same process, without transparent huge pages. Where the kernel gives them unasked it has done
-// so before main: megabytes of which the agent uses next to nothing. If that fails the agent is larger, no more.
-func shedHugePages() {
+// disableHugePages re-executes the agent with transparent huge pages disabled. A kernel that enables them by default
+// has already allocated several mostly unused megabytes before main runs, and only an exec releases those. If the exec
+// fails, the agent merely uses more memory.
+func disableHugePages() {
 	if off, err := unix.PrctlRetInt(unix.PR_GET_THP_DISABLE, 0, 0, 0, 0); err != nil || off != 0 {
 		return
 	}
@@ -54,7 +55,7 @@ func shedHugePages() {
 	}
 }
 
-// infrastructure is what the driver takes from the application it is in.
+// infrastructure provides the dependencies of the driver's cell.
 var infrastructure = cell.Group(
 	job.Cell,
 	cell.SimpleHealthCell,
@@ -62,7 +63,7 @@ var infrastructure = cell.Group(
 	client.Cell,
 	metrics.Cell,
 	health.Cell,
-	// The socket directory is made by the local API, which therefore comes before the shell.
+	// debugapi creates the socket directory, so it must come before the shell.
 	debugapi.Cell,
 	shell.ServerCell(debugapi.DefaultShellSocketPath),
 )

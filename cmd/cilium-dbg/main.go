@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command cilium-dbg looks into a running agent or operator.
+// Command cilium-dbg inspects a running agent or operator.
 package main
 
 import (
@@ -27,7 +27,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/version"
 )
 
-// Where the agent has its files if its flags say nothing else.
+// Default directories of the agent.
 const (
 	defaultJournalDir = "/run/cilium/networkdriver"
 	defaultCDIDir     = "/var/run/cdi"
@@ -41,7 +41,7 @@ func main() {
 
 func command() *cobra.Command {
 	root := &cobra.Command{
-		Use: "cilium-dbg", Short: "Look into a running agent or operator",
+		Use: "cilium-dbg", Short: "Inspect a running agent or operator",
 		Version: version.String(), SilenceUsage: true,
 	}
 	socket := root.PersistentFlags().String("socket-path", debugapi.DefaultSocketPath, "Path of the unix socket of the agent or operator")
@@ -99,7 +99,7 @@ func devicesCommand(program func() *debugapi.Client) *cobra.Command {
 func statusCommand(program func() *debugapi.Client) *cobra.Command {
 	liveness := false
 	cmd := &cobra.Command{
-		Use: "status", Short: "Say whether the program can serve, and if not why; fails when it cannot",
+		Use: "status", Short: "Report whether the agent or operator is ready, and fail with the reasons if not",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := program().Status(cmd.Context())
@@ -128,7 +128,7 @@ func bugreportCommand(program func() *debugapi.Client) *cobra.Command {
 	output := ""
 	params := bugreport.Params{JournalDir: defaultJournalDir, CDIDir: defaultCDIDir, Links: bugreport.ReadLinks}
 	cmd := &cobra.Command{
-		Use: "bugreport", Short: "Pack what is to be known of the program and the node into one archive, without secrets",
+		Use: "bugreport", Short: "Collect diagnostics of the program and the node into an archive, without secrets",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			out := cmd.OutOrStdout()
@@ -141,7 +141,8 @@ func bugreportCommand(program func() *debugapi.Client) *cobra.Command {
 				defer func() { err = errors.Join(err, file.Close()) }()
 				out = file
 			case out == os.Stdout && isTerminal(os.Stdout):
-				return errors.New("the archive is not for a terminal: name a file with --output, or write into one, as with > bugreport.tar.gz")
+				return errors.New("refusing to write the archive to a terminal: use --output or redirect it, as in " +
+					"> bugreport.tar.gz")
 			}
 			params.Program, params.Now = program(), time.Now()
 			missing, err := bugreport.Write(cmd.Context(), out, params)
@@ -153,8 +154,10 @@ func bugreportCommand(program func() *debugapi.Client) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVarP(&output, "output", "o", "-", "File to write, or - for the standard output")
-	flags.StringVar(&params.JournalDir, "journal-dir", params.JournalDir, "The agent's journal, if the agent does not answer")
-	flags.StringVar(&params.CDIDir, "cdi-spec-dir", params.CDIDir, "The folder of CDI spec files, if the agent does not answer")
+	flags.StringVar(&params.JournalDir, "journal-dir", params.JournalDir,
+		"Journal directory to read if the agent does not respond")
+	flags.StringVar(&params.CDIDir, "cdi-spec-dir", params.CDIDir,
+		"CDI spec directory to read if the agent does not respond")
 	return cmd
 }
 
@@ -172,7 +175,8 @@ func shellCommand() *cobra.Command {
 			return err
 		}
 		if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("neither agent nor operator is running here: the shell's socket %s does not exist (--%s names another)",
+			return fmt.Errorf("neither agent nor operator is running here: the shell's socket %s does not exist "+
+				"(set another path with --%s)",
 				path, shell.ShellSockPathName)
 		}
 		return nil
@@ -183,7 +187,7 @@ func shellCommand() *cobra.Command {
 func printJSON(w io.Writer, raw json.RawMessage) error {
 	var out bytes.Buffer
 	if err := json.Indent(&out, bytes.TrimSpace(raw), "", "  "); err != nil {
-		return fmt.Errorf("the answer is not JSON: %w", err)
+		return fmt.Errorf("the response is not JSON: %w", err)
 	}
 	out.WriteByte('\n')
 	_, err := out.WriteTo(w)
@@ -216,7 +220,7 @@ func printDevices(w io.Writer, devices []debugapi.Device) error {
 	return printPools(w, devices)
 }
 
-// printPools says how many devices of each pool are left.
+// printPools prints the number of prepared and free devices in each pool.
 func printPools(w io.Writer, devices []debugapi.Device) error {
 	free, prepared, pools := map[string]int{}, map[string]int{}, map[string]bool{}
 	for _, d := range devices {

@@ -35,7 +35,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// device is a device of a name and no more.
+// device is a fake device that has only a name.
 type device string
 
 func (d device) MarshalJSON() ([]byte, error)                                         { return json.Marshal(string(d)) }
@@ -50,7 +50,7 @@ func (d device) Setup(context.Context, types.DeviceConfig) (types.Device, error)
 func (d device) Free(context.Context, types.DeviceConfig) error                       { return nil }
 func (d device) Merge(types.Device) types.Device                                      { return d }
 
-// startAgent serves the local API over the real tables, filled.
+// startAgent serves the local API over real tables with test data.
 func startAgent(t *testing.T, socket string) *health.Checks {
 	t.Helper()
 	var checks *health.Checks
@@ -123,7 +123,7 @@ func dbg(t *testing.T, args ...string) (string, error) {
 }
 
 func TestAgainstAgent(t *testing.T) {
-	// A socket that a killed agent left, in a directory that is there.
+	// Simulate the stale socket of a killed agent.
 	socket := filepath.Join(t.TempDir(), "run", "cilium.sock")
 	require.NoError(t, os.MkdirAll(filepath.Dir(socket), 0o755))
 	left, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
@@ -140,7 +140,7 @@ func TestAgainstAgent(t *testing.T) {
 
 	out, err := dbg(t, "--socket-path", socket, "statedb")
 	require.NoError(t, err)
-	// What the documented jq filter asks for.
+	// These are the fields that the documented jq filter reads.
 	var all struct {
 		Inventory []struct {
 			Name    string
@@ -204,7 +204,7 @@ sriov-pool   3          1
 	require.EqualError(t, err, "the program hangs and must be restarted")
 }
 
-// TestBugreport: what is packed of an agent that answers is what it answers.
+// TestBugreport checks that the report contains the responses of a running agent.
 func TestBugreport(t *testing.T) {
 	dir := t.TempDir()
 	socket, file := filepath.Join(dir, "run", "cilium.sock"), filepath.Join(dir, "bugreport.tar.gz")
@@ -214,7 +214,7 @@ func TestBugreport(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, out)
 	_, err = dbg(t, append(args, "-o", file)...)
-	require.ErrorIs(t, err, os.ErrExist, "a file that is there is not written over")
+	require.ErrorIs(t, err, os.ErrExist, "an existing file is not overwritten")
 	packed, err := os.ReadFile(file)
 	require.NoError(t, err)
 	out, err = dbg(t, args...)

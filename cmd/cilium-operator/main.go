@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command cilium-operator makes the network driver's node configs from cluster configs, looks after networks, and can serve a map of all
-// devices. Two replicas are the norm, of which one works.
+// Command cilium-operator creates the network driver's node configs from cluster configs, maintains networks, and can
+// serve a map of all devices. It normally runs as two replicas, of which one is the leader.
 package main
 
 import (
@@ -35,7 +35,7 @@ func main() {
 	}
 }
 
-// infrastructure is what the network driver's cell takes from the application it is in.
+// infrastructure provides the dependencies of the network driver's cells.
 var infrastructure = cell.Group(
 	job.Cell,
 	cell.SimpleHealthCell,
@@ -44,7 +44,7 @@ var infrastructure = cell.Group(
 	metrics.Cell,
 	health.Cell,
 	health.ServerCell,
-	// The socket directory is made by the local API, which therefore comes before the shell.
+	// debugapi creates the socket directory, so it must come before the shell.
 	debugapi.Cell,
 	shell.ServerCell(debugapi.DefaultShellSocketPath),
 )

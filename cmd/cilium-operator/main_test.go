@@ -33,7 +33,7 @@ import (
 )
 
 const (
-	// runEnv makes the test's program the operator.
+	// runEnv makes the test binary run as the operator.
 	runEnv  = "NETWORKDRIVER_TEST_RUN_OPERATOR"
 	timeout = time.Minute
 	count   = 200
@@ -81,14 +81,14 @@ func start(t *testing.T, kubeconfig, name string) *operator {
 	return o
 }
 
-// leads says whether the operator has begun to write.
+// leads reports whether the operator has become the leader.
 func (o *operator) leads() bool {
 	data, err := os.ReadFile(o.log)
 	return err == nil && strings.Contains(string(data), "This replica leads")
 }
 
-// TestAPILeaderKilled kills the replica that leads in the middle of its work. The other one goes on: no node config is
-// lost, made twice or deleted, and no condition is anything else on the way.
+// TestAPILeaderKilled kills the leader while it is writing. The other replica must finish the work without losing,
+// duplicating or deleting a node config, and without reporting a wrong condition in between.
 func TestAPILeaderKilled(t *testing.T) {
 	server, err := lab.StartControlPlane(t.Context(), lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}})
 	require.NoError(t, err)
@@ -117,7 +117,7 @@ func TestAPILeaderKilled(t *testing.T) {
 		_, err := nodes.Create(t.Context(), node, metav1.CreateOptions{})
 		require.NoError(t, err)
 	}
-	for _, name := range []string{"winner", "younger"} {
+	for _, name := range []string{"winner", "newer"} {
 		_, err := clusterConfigs.Create(t.Context(), object(v2alpha1.SchemeGroupVersion.String(), v2alpha1.ClusterConfigKind, name,
 			`{"spec": {"deviceManagerConfigs": {"dummy": {"enabled": true, "count": 1}}}}`), metav1.CreateOptions{})
 		require.NoError(t, err)
@@ -150,21 +150,22 @@ func TestAPILeaderKilled(t *testing.T) {
 	require.Eventually(t, other.leads, timeout, 10*time.Millisecond)
 	t.Logf("%d of %d node configs were written when the leader was killed", written, count)
 
-	// The condition of the winner goes to Ready once, that of the other to conflict.
+	// The winner becomes Ready once, and the other config becomes conflicting once.
 	seen := map[string][]string{}
-	for len(seen["winner"]) == 0 || len(seen["younger"]) == 0 || seen["winner"][len(seen["winner"])-1] != "Configured" {
+	for len(seen["winner"]) == 0 || len(seen["newer"]) == 0 || seen["winner"][len(seen["winner"])-1] != "Configured" {
 		seen = record(t, statuses, seen)
 	}
 	require.LessOrEqual(t, len(seen["winner"]), 2, "Configuring at most once, then Configured: %v", seen)
-	require.Equal(t, []string{v2alpha1.ReasonConfigurationConflict}, seen["younger"], "%v", seen)
+	require.Equal(t, []string{v2alpha1.ReasonConfigurationConflict}, seen["newer"], "%v", seen)
 	require.Equal(t, count, length())
 	events := map[watch.EventType]int{}
 	for range count {
 		events[(<-watched.ResultChan()).Type]++
 	}
-	require.Equal(t, map[watch.EventType]int{watch.Added: count}, events, "each was made once, none was deleted or written again")
+	require.Equal(t, map[watch.EventType]int{watch.Added: count}, events,
+		"each node config is created once, and never updated or deleted")
 
-	// What the replica that is left knows can be seen through its socket.
+	// The surviving replica serves its tables on its socket.
 	raw, err := debugapi.NewClient(other.socket).DumpTable(t.Context(), config.NodeConfigTableName)
 	require.NoError(t, err)
 	var rows []config.NodeConfig
@@ -179,7 +180,7 @@ func TestAPILeaderKilled(t *testing.T) {
 	require.True(t, status.Ready, "%v", status)
 }
 
-// record adds the reason of Ready in the next event to those seen, if it is another one.
+// record reads the next event and appends its Ready reason to seen, if the reason has changed.
 func record(t *testing.T, statuses watch.Interface, seen map[string][]string) map[string][]string {
 	t.Helper()
 	select {

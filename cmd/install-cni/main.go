@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command install-cni copies programs into a directory of the node, such as that of CNI plugins. Its image has no shell and
-// no cp.
+// Command install-cni copies programs into a directory on the node, such as the CNI plugin directory. It exists because
+// the image has no shell and no cp.
 package main
 
 import (
@@ -40,11 +40,13 @@ func command() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "/host/opt/cni/bin", "Directory of the node, by default that of CNI plugins")
+	cmd.Flags().StringVar(&to, "to", "/host/opt/cni/bin",
+		"Target directory, by default the node's CNI plugin directory")
 	return cmd
 }
 
-// install replaces the target in one step: the runtime may be about to run it, and a running program cannot be written to.
+// install replaces the target atomically, because the runtime may be about to run it, and the kernel refuses writes to
+// a running executable.
 func install(program, target string) error {
 	in, err := os.Open(program)
 	if err != nil {

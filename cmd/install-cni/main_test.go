@@ -38,10 +38,10 @@ func TestInstall(t *testing.T) {
 	old := make([]byte, 3)
 	_, err = running.ReadAt(old, 0)
 	require.NoError(t, err)
-	require.Equal(t, "old", string(old), "what runs is not written to")
+	require.Equal(t, "old", string(old), "the running executable is not modified")
 	files, err := os.ReadDir(bin)
 	require.NoError(t, err)
-	require.Len(t, files, 1, "nothing else is left")
+	require.Len(t, files, 1, "no temporary file remains")
 
 	require.ErrorContains(t, run("--to", filepath.Join(dir, "missing"), program), filepath.Join(dir, "missing"))
 	require.Error(t, run("--to", bin))

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command kubectl-ndev is the kubectl plugin ndev: the network driver's devices of all nodes, and what becomes of a pod's.
+// Command kubectl-ndev is a kubectl plugin that lists the network devices of all nodes and diagnoses a pod's devices.
 package main
 
 import (

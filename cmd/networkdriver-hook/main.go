@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command networkdriver-hook is an OCI createRuntime hook of containers that list a claim. It refuses one that is not
-// in the sandbox that has the claim's devices. Its arguments are the file that says which that is, and the IOMMU groups whose nodes the
-// container gets.
+// Command networkdriver-hook is the OCI createRuntime hook of containers that list a claim. It refuses a container
+// whose sandbox does not have the claim's devices. Its arguments are the file that names the right sandbox, followed by
+// the IOMMU groups whose device files the container receives.
 package main
 
 import (

@@ -21,7 +21,7 @@ import (
 
 const asHook = "NETWORKDRIVER_TEST_AS_HOOK"
 
-// TestMain makes the test's program the hook.
+// TestMain lets the test binary run as the hook.
 func TestMain(m *testing.M) {
 	if os.Getenv(asHook) != "" {
 		main()
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestExit is what a runtime sees of the hook.
+// TestExit checks the exit status and the output that a runtime gets from the hook.
 func TestExit(t *testing.T) {
 	testenv.Privileged(t)
 	ns, err := netnamespace.Open("/proc/self/ns/net")

@@ -23,7 +23,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 )
 
-// agent is an agent that answers, or not.
+// agent is a fake agent that responds or fails.
 type agent struct {
 	err    error
 	config map[string]string
@@ -44,7 +44,7 @@ func (a *agent) Log(context.Context) ([]byte, error)               { return []by
 
 func links() ([]Link, error) { return []Link{{Index: 1, Name: "lo"}}, nil }
 
-// report returns the files of a report in their order, and by name.
+// report returns a report's file names in order, and the contents by name.
 func report(t *testing.T, p Params) (names []string, files map[string]string, missing []string) {
 	t.Helper()
 	p.Now = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
@@ -71,10 +71,10 @@ func report(t *testing.T, p Params) (names []string, files map[string]string, mi
 
 const key = "-----BEGIN RSA PRIVATE KEY-----\nMIIEplantedkey\n-----END RSA PRIVATE KEY-----"
 
-// planted are secrets, none of which may be anywhere in a report.
+// planted lists the secrets that must not appear in a report.
 var planted = []string{"planted", "eyJhbGciOiJSUzI1NiJ9", "LS0tLS1CRUdJTiBSU0EgUFJJVkFURSBLRVktLS0tLQo"}
 
-// TestReport lists what is in a report, and plants secrets in all that it is made from and beside that.
+// TestReport checks the contents of a report, with secrets planted in every source and in neighboring files.
 func TestReport(t *testing.T) {
 	dir := t.TempDir()
 	journal, cdi := filepath.Join(dir, "journal"), filepath.Join(dir, "cdi")
@@ -84,10 +84,10 @@ func TestReport(t *testing.T) {
 		"journal/1f3c.claim":        `{"name": "net"}`,
 		"journal/id":                "5c0f",
 		"journal/config":            `{"version": 1, "config": {"spec": {"driverName": "other.example.com"}}}`,
-		// What the journal has not written.
+		// The journal did not write these files.
 		"journal/kubeconfig":                        "users: [{user: {token: plantedtoken}}]",
 		"journal/.0000-03-00-1.tmp":                 "planted",
-		"journal/folder.json/x":                     "planted",
+		"journal/directory.json/x":                     "planted",
 		"secret":                                    "planted",
 		"cdi/gpu.example.com-gpu.json":              `{"cdiVersion": "0.5.0", "kind": "gpu.example.com/gpu", "containerEdits": {"env": ["LICENCE=planted"]}}`,
 		"cdi/nics.example.com.evil-claim_1f3c.json": `{"kind": "nics.example.com.evil/claim", "containerEdits": {"env": ["LICENCE=planted"]}}`,
@@ -137,7 +137,7 @@ func TestReport(t *testing.T) {
 			require.True(t, json.Valid([]byte(content)), "%s: %s", name, content)
 		}
 	}
-	// The rest is there.
+	// Everything else is preserved.
 	for _, line := range []string{"msg=one", "msg=two", "msg=three url=https://user:[removed]@proxy.example.com/",
 		"msg=five pod=default/app"} {
 		require.Contains(t, files["bugreport/log.txt"], line)
@@ -149,24 +149,27 @@ func TestReport(t *testing.T) {
 	require.Contains(t, files["bugreport/version.txt"], "program: v1.2.3\nkernel: ")
 }
 
-// TestWithoutAgent: with the agent away the report has what is on the node, and says what it has not.
+// TestWithoutAgent checks that, while the agent is down, the report contains the node's files and lists what is
+// missing.
 func TestWithoutAgent(t *testing.T) {
 	journal := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(journal, "id"), []byte("5c0f"), 0o600))
-	away := errors.New("neither agent nor operator is running")
+	down := errors.New("neither agent nor operator is running")
 	names, files, missing := report(t, Params{
-		Program: &agent{err: away}, JournalDir: journal, CDIDir: filepath.Join(journal, "none"),
+		Program: &agent{err: down}, JournalDir: journal, CDIDir: filepath.Join(journal, "none"),
 		Links: func() ([]Link, error) { return nil, errors.New("no netlink") },
 	})
 	require.Equal(t, []string{"bugreport/version.txt", "bugreport/journal/id", "bugreport/missing.txt"}, names)
 	require.Equal(t, []string{
-		"cdi: there is no folder " + filepath.Join(journal, "none") + " here", "config.json: " + away.Error(), "status.json: " + away.Error(),
-		"devices.json: " + away.Error(), "tables.json: " + away.Error(), "log.txt: " + away.Error(), "links.json: no netlink",
+		"cdi: directory " + filepath.Join(journal, "none") + " does not exist", "config.json: " + down.Error(),
+		"status.json: " + down.Error(),
+		"devices.json: " + down.Error(), "tables.json: " + down.Error(), "log.txt: " + down.Error(),
+		"links.json: no netlink",
 	}, missing)
-	require.Contains(t, files["bugreport/version.txt"], "program: not known: "+away.Error())
+	require.Contains(t, files["bugreport/version.txt"], "program: not known: "+down.Error())
 }
 
-// full is a disk that is full.
+// full is a writer that fails like a full disk.
 type full struct{}
 
 func (full) Write([]byte) (int, error) { return 0, errors.New("no space left on device") }

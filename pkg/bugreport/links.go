@@ -11,7 +11,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// Link is what the kernel says of a link.
+// Link is the kernel's description of a network interface.
 type Link struct {
 	Index     int      `json:"index"`
 	Name      string   `json:"name"`
@@ -21,18 +21,18 @@ type Link struct {
 	MTU       int      `json:"mtu"`
 	Flags     string   `json:"flags"`
 	OperState string   `json:"operState"`
-	// Master is the index of the link that this one belongs to, such as a bond, and Parent that of the link it stands on.
+	// Master is the index of the link's master, such as a bond. Parent is the index of its lower link.
 	Master int `json:"master,omitempty"`
 	Parent int `json:"parent,omitempty"`
-	// Device is the address of the hardware on its bus.
+	// Device is the bus address of the hardware.
 	Device string `json:"device,omitempty"`
-	// VFs are those of a PF, as its driver has them on record.
+	// VFs is a PF's VF table, as its driver reports it.
 	VFs []netlink.VfInfo `json:"vfs,omitempty"`
-	// VFError says why they could not be read.
+	// VFError is the error from reading the VF table.
 	VFError string `json:"vfError,omitempty"`
 }
 
-// ReadLinks returns the links of the own network namespace, which is the node's for the agent.
+// ReadLinks returns the links in the current network namespace. In the agent's pod, that is the host's.
 func ReadLinks() ([]Link, error) {
 	conn, err := rtlink.DialPath(slog.New(slog.DiscardHandler), "")
 	if err != nil {

@@ -21,17 +21,17 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// Cell provides a [*rest.Config], a [kubernetes.Interface] and a [Prompt]. They are made only when something asks for them, so
-// that a program with nothing to do in the cluster starts without one.
+// Cell provides a [*rest.Config], a [kubernetes.Interface] and a [PriorityClient]. Hive constructs them only on demand,
+// so a program that does not use them starts without a cluster.
 var Cell = cell.Module(
 	"k8s-client",
 	"Kubernetes API client",
 
 	cell.Config(defaultConfig),
-	cell.Provide(newCountedConfig, newClientset, newPrompt),
+	cell.Provide(newCountedConfig, newClientset, newPriorityClient),
 )
 
-// Config says how to reach the API server.
+// Config specifies how to reach the API server.
 type Config struct {
 	K8sKubeconfigPath string
 	K8sClientQPS      float32
@@ -43,8 +43,8 @@ var defaultConfig = Config{K8sClientQPS: 10, K8sClientBurst: 20}
 // Flags implements [cell.Flagger].
 func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.String("k8s-kubeconfig-path", c.K8sKubeconfigPath, "Path of a kubeconfig file (default: the pod's service account)")
-	flags.Float32("k8s-client-qps", c.K8sClientQPS, "Requests per second to the Kubernetes API, on average")
-	flags.Int("k8s-client-burst", c.K8sClientBurst, "Requests to the Kubernetes API in a burst")
+	flags.Float32("k8s-client-qps", c.K8sClientQPS, "Average rate limit for Kubernetes API requests, per second")
+	flags.Int("k8s-client-burst", c.K8sClientBurst, "Burst limit for Kubernetes API requests")
 }
 
 // newCountedConfig returns a configuration whose requests are counted, if the program has metrics.
@@ -66,7 +66,7 @@ func newCountedConfig(p struct {
 	return cfg, nil
 }
 
-// newRESTConfig returns a configuration for JSON, which every API group speaks.
+// newRESTConfig returns a configuration that uses JSON, which every API group supports.
 func newRESTConfig(c Config) (*rest.Config, error) {
 	cfg, err := load(c.K8sKubeconfigPath)
 	if err != nil {
@@ -81,7 +81,7 @@ func load(path string) (*rest.Config, error) {
 	if path == "" {
 		cfg, err := rest.InClusterConfig()
 		if errors.Is(err, rest.ErrNotInCluster) {
-			return nil, errors.New("not in a Kubernetes pod: --k8s-kubeconfig-path is needed")
+			return nil, errors.New("not running in a Kubernetes pod: set --k8s-kubeconfig-path")
 		}
 		return cfg, err
 	}
@@ -92,7 +92,8 @@ func load(path string) (*rest.Config, error) {
 	return cfg, nil
 }
 
-// newClientset speaks protobuf, which costs both ends a fraction of what JSON does. Only built-in API groups have it.
+// newClientset returns a client that uses protobuf, which is much cheaper than JSON for both client and server. Only
+// built-in API groups support it.
 func newClientset(cfg *rest.Config) (kubernetes.Interface, error) {
 	cfg = rest.CopyConfig(cfg)
 	cfg.ContentType = k8sruntime.ContentTypeProtobuf

@@ -63,7 +63,7 @@ func TestWaitForVersion(t *testing.T) {
 func TestConfig(t *testing.T) {
 	t.Setenv("KUBERNETES_SERVICE_HOST", "")
 	_, err := newRESTConfig(defaultConfig)
-	require.EqualError(t, err, "not in a Kubernetes pod: --k8s-kubeconfig-path is needed")
+	require.EqualError(t, err, "not running in a Kubernetes pod: set --k8s-kubeconfig-path")
 
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	_, err = newRESTConfig(Config{K8sKubeconfigPath: path})

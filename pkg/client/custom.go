@@ -13,8 +13,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// NewCustom returns a client for the driver's own resources at the API server of the configuration, which is not changed, and
-// what encodes the parameters of its requests.
+// NewCustom returns a client for the driver's custom resources, and the codec for its request parameters. It does not
+// modify config.
 func NewCustom(config *rest.Config) (rest.Interface, runtime.ParameterCodec, error) {
 	scheme := runtime.NewScheme()
 	if err := v2alpha1.AddToScheme(scheme); err != nil {

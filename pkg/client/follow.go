@@ -33,26 +33,25 @@ type ListWatcher struct {
 	Watch func(context.Context, metav1.ListOptions) (watch.Interface, error)
 }
 
-// Follower follows the one object of a kind that has a name, at a cost for the API server that does not grow with the
-// number of objects.
+// Follower watches a single named object. Its load on the API server does not grow with the number of objects.
 //
-// While the API server cannot be asked, or does not know the resource, nothing changes: not knowing is no reason to drop
-// what was known.
+// While the API server is unreachable or does not serve the resource, Follower reports no change, so the caller keeps
+// the last known state.
 type Follower[T runtime.Object] struct {
 	Logger *slog.Logger
-	// What the object is called in messages, such as "the node config".
+	// What names the object in log messages, such as "the node config".
 	What     string
 	Resource schema.GroupResource
 	Name     string
 	ListWatcher
-	// Changed is called with the object as soon as it is known, and again whenever it may have changed; with the zero
-	// value, which is nil, when there is none. It must not change the object. Calls come one after the other.
+	// Changed is called with the object after the first list and whenever the object may have changed, or with nil if
+	// the object does not exist. It must not modify the object. Calls are never concurrent.
 	Changed func(T)
-	// Backoff is the delay between two attempts to list and watch; zero for the usual one.
+	// Backoff is the delay between attempts to list and watch. The zero value selects a default.
 	Backoff wait.Backoff
 }
 
-// Run follows the object until the context ends. It is a job for Hive and tells health what it waits for.
+// Run follows the object until ctx is canceled. It is a Hive job and reports errors to health.
 func (f *Follower[T]) Run(ctx context.Context, health cell.Health) error {
 	r := Reflector{
 		Logger: f.Logger, What: f.What, Resource: f.Resource, ListWatcher: f.ListWatcher, Backoff: f.Backoff,
@@ -61,7 +60,8 @@ func (f *Follower[T]) Run(ctx context.Context, health cell.Health) error {
 	return r.Run(ctx, health)
 }
 
-// Reflector keeps the few objects of a kind in a store that a selector of their fields takes. The rest is as with a [Follower].
+// Reflector keeps a store in sync with the few objects that match a field selector. It otherwise behaves like a
+// [Follower].
 type Reflector struct {
 	Logger   *slog.Logger
 	What     string
@@ -72,7 +72,7 @@ type Reflector struct {
 	Store    cache.ReflectorStore
 }
 
-// Run keeps the store until the context ends.
+// Run keeps the store in sync until ctx is canceled.
 func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 	backoff := f.Backoff
 	if backoff == (wait.Backoff{}) {
@@ -82,7 +82,7 @@ func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 	check := func(err error) {
 		switch {
 		case ctx.Err() != nil:
-		case apierrors.IsResourceExpired(err), apierrors.IsGone(err): // cured by a new list
+		case apierrors.IsResourceExpired(err), apierrors.IsGone(err): // The reflector recovers by listing again.
 		case err == nil:
 			health.OK("Watching")
 			if failing.Solved() {
@@ -102,8 +102,8 @@ func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 			options.FieldSelector = selector
 			if options.ResourceVersion == "0" {
-				// A few objects cost little to read from the source, and a replica's cache may be older than what this
-				// program has seen before it was started again.
+				// Ask for a consistent read. It is cheap for a few objects, and an API server's cache may be older than
+				// what this program saw before it restarted.
 				options.ResourceVersion = ""
 			}
 			list, err := f.List(ctx, options)
@@ -119,7 +119,7 @@ func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 			return w, err
 		},
 	}
-	// What the reflector has to say is said by check, to the right log and once.
+	// Silence the reflector, because check already logs each error once, to the right logger.
 	silent := klog.Logger(logr.Discard())
 	cache.NewReflectorWithOptions(cache.ToListWatcherWithWatchListSemantics(requests, listFirst{}), nil, f.Store,
 		cache.ReflectorOptions{Name: f.What, Logger: &silent, Backoff: &backoff},
@@ -127,13 +127,13 @@ func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 	return nil
 }
 
-// listFirst has the reflector list before it watches, since a short list is simpler than its stream.
+// listFirst makes the reflector list before it watches. For a short list that is simpler than streaming.
 type listFirst struct{}
 
-// IsWatchListSemanticsUnSupported is what client-go asks.
+// IsWatchListSemanticsUnSupported tells client-go not to stream the initial list.
 func (listFirst) IsWatchListSemanticsUnSupported() bool { return true }
 
-// one is a reflector's store for one object, which it hands on.
+// one is a reflector store that passes a single object to [Follower.Changed].
 type one[T runtime.Object] Follower[T]
 
 var _ cache.ReflectorStore = (*one[*metav1.PartialObjectMetadata])(nil)

@@ -18,7 +18,8 @@ type counted struct {
 func newRequestCounter() *prometheus.CounterVec {
 	return prometheus.NewCounterVec(prometheus.CounterOpts{
 		Namespace: "cilium", Subsystem: "networkdriver", Name: "api_requests_total",
-		Help: "Requests to the API server, by method and result: success, refused, or retry for one that is tried again, since there was no answer or the server was busy.",
+		Help: "Requests to the API server, by method and result: success, refused, or retry if the server did not " +
+			"respond or was busy.",
 	}, []string{"method", "result"})
 }
 

@@ -37,7 +37,7 @@ func TestRequestsAreCounted(t *testing.T) {
 		}
 	}
 	const name = "cilium_networkdriver_api_requests_total"
-	require.NoError(t, testutil.CollectAndCompare(requests, strings.NewReader(`# HELP `+name+` Requests to the API server, by method and result: success, refused, or retry for one that is tried again, since there was no answer or the server was busy.
+	require.NoError(t, testutil.CollectAndCompare(requests, strings.NewReader(`# HELP `+name+` Requests to the API server, by method and result: success, refused, or retry if the server did not respond or was busy.
 # TYPE `+name+` counter
 `+name+`{method="PATCH",result="refused"} 2
 `+name+`{method="PATCH",result="retry"} 3

@@ -11,8 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// IsPatchTestFailed says whether a JSON patch was refused because it does not fit the object, above all because a test
-// in it failed. The API server gives the same code to a patch whose result is invalid, but names fields only for that.
+// IsPatchTestFailed reports whether a JSON patch could not be applied to the object, usually because a test operation
+// failed. The API server uses the same status code for a patch with an invalid result, but names fields only in that
+// case.
 func IsPatchTestFailed(err error) bool {
 	var status apierrors.APIStatus
 	if !apierrors.IsInvalid(err) || !errors.As(err, &status) {

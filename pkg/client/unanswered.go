@@ -9,13 +9,13 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// unanswered is the error of a question that the API server has not answered.
+// unanswered wraps the error of a read that the API server did not answer.
 type unanswered struct{ error }
 
 func (e unanswered) Unwrap() error { return e.error }
 
-// Unanswered marks the error of a read, for those who decide by what was read: nothing follows from one that the API server did not
-// answer. That there is no such object is an answer, and no error is none.
+// Unanswered marks the error of a failed read, so that callers draw no conclusion about the object from it. It returns
+// nil and NotFound errors unchanged, because both are answers.
 func Unanswered(err error) error {
 	if err == nil || apierrors.IsNotFound(err) {
 		return err
@@ -23,7 +23,7 @@ func Unanswered(err error) error {
 	return unanswered{err}
 }
 
-// IsUnanswered says whether the error is, or wraps, one that was marked.
+// IsUnanswered reports whether err is, or wraps, an error marked by [Unanswered].
 func IsUnanswered(err error) bool {
 	var e unanswered
 	return errors.As(err, &e)

@@ -12,21 +12,21 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/version"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/discovery"
 
+	"github.com/cilium/networkdriver/internal/util/backoff"
 	"github.com/cilium/networkdriver/internal/util/logonce"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
-// WaitForVersion asks the API server for its version until it answers, and returns it when it is at least needed, which is
-// written like 1.34. The error is the context's, or says that the cluster has to be upgraded.
+// WaitForVersion polls the API server until it reports its version. It returns an error if ctx is canceled or the
+// version is older than needed, which has the form 1.34.
 func WaitForVersion(ctx context.Context, server discovery.ServerVersionInterface, needed string, log *slog.Logger) (*version.Version, error) {
 	least, err := version.ParseGeneric(needed)
 	if err != nil {
-		return nil, fmt.Errorf("needed version: %w", err)
+		return nil, fmt.Errorf("parse the minimum Kubernetes version: %w", err)
 	}
-	backoff := wait.Backoff{Duration: time.Second, Factor: 2, Steps: 1 << 10, Cap: 30 * time.Second, Jitter: 0.1}
+	delays := backoff.New(time.Second, 30*time.Second)
 	var failing logonce.Problems[metav1.StatusReason]
 	for {
 		info, err := server.ServerVersion()
@@ -40,7 +40,7 @@ func WaitForVersion(ctx context.Context, server discovery.ServerVersionInterface
 			}
 			return found, nil
 		}
-		delay := backoff.Step()
+		delay := delays.Next()
 		log.Log(ctx, failing.Level(apierrors.ReasonForError(err), slog.LevelWarn), "Kubernetes API does not answer yet",
 			"error", err, "retryAfter", delay.Round(time.Second))
 		if !pause.For(ctx, delay) {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package clusterdevices tells from the API server alone, without access to a node, which network devices the nodes have and who has
-// them, and of one pod why it has its devices or has not. It only reads. kubectl ndev and the operator's map show what it tells.
+// Package clusterdevices reports the network devices of all nodes and the pods that use them, and diagnoses why a pod
+// lacks its devices. It only reads from the API server and needs no access to nodes. kubectl ndev and the operator's
+// device map display its results.
 //
-// It imports nothing of the agent, whose packages are for Linux alone.
+// It must not import the agent's packages, which build only on Linux.
 package clusterdevices
 
 import (
@@ -25,24 +26,24 @@ import (
 	"github.com/cilium/networkdriver/pkg/version"
 )
 
-// pageSize is how many objects are asked for at once. A slice of 64 devices has about 50 kB.
+// pageSize is the number of objects per list request. A ResourceSlice with 64 devices is about 50 kB.
 const pageSize = 100
 
-// ViewerRole is the ClusterRole that the chart makes for those who ask for what this package tells.
+// ViewerRole is the chart's ClusterRole that grants the permissions that this package needs.
 const ViewerRole = "cilium-network-driver-viewer"
 
-// Cluster reads the API server.
+// Cluster reads from the API server.
 type Cluster struct {
 	kube       kubernetes.Interface
 	custom     rest.Interface
 	parameters runtime.ParameterCodec
 }
 
-// Connect returns a client of the API server of the configuration, which is not changed. To the server it is the agent of that name.
+// Connect returns a client that identifies itself as userAgent. It does not modify config.
 func Connect(config *rest.Config, userAgent string) (*Cluster, error) {
 	config = rest.CopyConfig(config)
 	config.UserAgent = userAgent + "/" + version.Version
-	// One page is asked for after the other; the API server limits by itself what is too much for it.
+	// Disable client-side rate limiting: pages are requested sequentially, and the API server throttles if needed.
 	config.QPS = -1
 	custom, parameters, err := client.NewCustom(config)
 	if err != nil {
@@ -57,7 +58,8 @@ func Connect(config *rest.Config, userAgent string) (*Cluster, error) {
 	return &Cluster{kube: kube, custom: custom, parameters: parameters}, nil
 }
 
-// each visits the objects that a list has, page by page, so that no more than two pages are in memory. What it visits must not be kept.
+// each lists objects page by page and calls visit for each, with at most two pages in memory. visit must not retain the
+// object.
 func each[T any](ctx context.Context, what string, options metav1.ListOptions,
 	list func(context.Context, metav1.ListOptions) (runtime.Object, error), visit func(*T),
 ) error {
@@ -66,7 +68,7 @@ func each[T any](ctx context.Context, what string, options metav1.ListOptions,
 	err := pages.EachListItem(ctx, options, func(object runtime.Object) error {
 		item, ok := any(object).(*T)
 		if !ok {
-			return fmt.Errorf("%T is not what was asked for", object)
+			return fmt.Errorf("unexpected object type %T", object)
 		}
 		visit(item)
 		return nil
@@ -83,7 +85,7 @@ func (c *Cluster) customList(resource string, into func() runtime.Object) func(c
 	}
 }
 
-// nodeConfigs visits that of the node, or all of them where the node is empty.
+// nodeConfigs visits the node's config, or all node configs if node is empty.
 func (c *Cluster) nodeConfigs(ctx context.Context, node string, visit func(*v2alpha1.CiliumNetworkDriverNodeConfig)) error {
 	var options metav1.ListOptions
 	if node != "" {
@@ -98,27 +100,28 @@ func (c *Cluster) networks(ctx context.Context, visit func(*v2alpha1.CiliumNetwo
 	return each(ctx, "Networks", metav1.ListOptions{}, list, visit)
 }
 
-// addresses visits those of the node.
+// addresses visits the addresses of a node.
 func (c *Cluster) addresses(ctx context.Context, node string, visit func(*v2alpha1.CiliumNetworkDriverAddress)) error {
 	options := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector("spec.node", node).String()}
 	list := c.customList(v2alpha1.AddressResource, func() runtime.Object { return &v2alpha1.CiliumNetworkDriverAddressList{} })
 	return each(ctx, "Addresses", options, list, visit)
 }
 
-// explain says what to do about a refusal.
+// explain wraps an API error with the operation that failed and, if known, the fix.
 func explain(attempt string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err):
-		return fmt.Errorf("%s: %w; whoever asks needs the ClusterRole %s", attempt, err, ViewerRole)
+		return fmt.Errorf("%s: %w; you need the ClusterRole %s", attempt, err, ViewerRole)
 	case apierrors.IsResourceExpired(err):
-		return fmt.Errorf("%s: it took longer than the API server keeps a list, try again: %w", attempt, err)
+		return fmt.Errorf("%s: the list expired before all pages were read; try again: %w", attempt, err)
 	case isAbsent(err):
-		return fmt.Errorf("%s: the cluster does not have this resource, is the network driver installed? %w", attempt, err)
+		return fmt.Errorf("%s: the cluster does not have this resource; check that the network driver is installed: %w",
+			attempt, err)
 	}
 	return fmt.Errorf("%s: %w", attempt, err)
 }
 
-// isAbsent says whether a list failed for want of the resource as such.
+// isAbsent reports whether a list failed because the API server does not serve the resource.
 func isAbsent(err error) bool { return apierrors.IsNotFound(err) || meta.IsNoMatchError(err) }

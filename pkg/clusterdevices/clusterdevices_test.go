@@ -20,7 +20,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// TestRecord: of the driver's own record, what is read is what the driver writes.
+// TestRecord checks that this package decodes the claim status data that the agent writes.
 func TestRecord(t *testing.T) {
 	for name, tt := range map[string]struct {
 		config  types.DeviceConfig
@@ -41,15 +41,15 @@ func TestRecord(t *testing.T) {
 			require.Equal(t, tt.vlan, use.VLAN)
 		})
 	}
-	// Whoever may write the status may write anything there.
+	// Anyone who can write the status can store arbitrary data there.
 	for _, raw := range []string{"", "null", "[]", `{"config": 1}`, `{"config": {"vlan": "x"}}`} {
 		require.Zero(t, recordOf(&resourceapi.AllocatedDeviceStatus{Data: &runtime.RawExtension{Raw: []byte(raw)}}))
 	}
 }
 
-// TestSections: the sections that findings point to exist.
+// TestSections checks that the documentation sections that findings link to exist.
 func TestSections(t *testing.T) {
-	source, err := os.ReadFile("find.go")
+	source, err := os.ReadFile("findings.go")
 	require.NoError(t, err)
 	found := regexp.MustCompile(`"(\w+\.md)#([-\w]+)"`).FindAllStringSubmatch(string(source), -1)
 	require.Greater(t, len(found), 10)

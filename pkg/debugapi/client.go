@@ -20,10 +20,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 )
 
-// clientTimeout bounds a request, so that a hung program does not hang those who look into it.
+// clientTimeout limits each request, so that cilium-dbg does not hang when the program does.
 const clientTimeout = 30 * time.Second
 
-// Client asks a running agent or operator. It does not know which of the two answers, so its errors name the socket.
+// Client queries a running agent or operator. It cannot tell which one it talks to, so its errors name the socket.
 type Client struct {
 	socketPath string
 	http       http.Client
@@ -118,7 +118,7 @@ func (c *Client) get(ctx context.Context, path string, want ...int) ([]byte, err
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if err != nil {
-		return nil, fmt.Errorf("read the answer of %s: %w", c.socketPath, err)
+		return nil, fmt.Errorf("read the response from %s: %w", c.socketPath, err)
 	}
 	if slices.Contains(want, response.StatusCode) {
 		return body, nil
@@ -127,19 +127,20 @@ func (c *Client) get(ctx context.Context, path string, want ...int) ([]byte, err
 	if json.Unmarshal(body, &answer) == nil && answer.Message != "" {
 		return nil, errors.New(answer.Message)
 	}
-	return nil, fmt.Errorf("%s answers %s to %s", c.socketPath, response.Status, path)
+	return nil, fmt.Errorf("%s returned %s for %s", c.socketPath, response.Status, path)
 }
 
 func (c *Client) explain(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("neither agent nor operator is running here: the socket %s does not exist (--socket-path names another)", c.socketPath)
+		return fmt.Errorf("neither agent nor operator is running here: the socket %s does not exist (set another "+
+			"path with --socket-path)", c.socketPath)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Errorf("neither agent nor operator is running: nothing listens on the socket %s", c.socketPath)
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("the socket %s is for root alone", c.socketPath)
+		return fmt.Errorf("permission denied on the socket %s: run as root", c.socketPath)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("no answer on %s within %s", c.socketPath, clientTimeout)
+		return fmt.Errorf("no response on %s within %s", c.socketPath, clientTimeout)
 	}
-	return fmt.Errorf("ask on %s: %w", c.socketPath, err)
+	return fmt.Errorf("request on %s: %w", c.socketPath, err)
 }

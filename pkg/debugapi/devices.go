@@ -14,11 +14,11 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Device is a device and what it is used for, in a form for people.
+// Device summarizes a device and its use for display.
 type Device struct {
 	Device  string `json:"device"`
 	Manager string `json:"manager"`
-	// Pool is the one that the device was allotted from or is offered in; empty for none.
+	// Pool is the pool that the device was allocated from or is published in, if any.
 	Pool string `json:"pool,omitempty"`
 	// Claim and Pod are empty for a device that is not prepared.
 	Claim string `json:"claim,omitempty"`
@@ -26,20 +26,22 @@ type Device struct {
 	// Interface is the name in the pod while the device is attached, else the name on the host.
 	Interface string `json:"interface,omitempty"`
 	VLAN      int    `json:"vlan,omitempty"`
-	// Network is the network that the claim joined, and Addresses are what that gave the device, with prefix length.
+	// Network is the network that the claim joined. Addresses are the device's addresses in it, in CIDR notation.
 	Network   string   `json:"network,omitempty"`
 	Addresses []string `json:"addresses,omitempty"`
-	// State is Free, Prepared, Attached, Moved, Releasing, Failed, Missing (prepared, but its manager does not see it) or NotOffered. A
-	// NIC that pods share is there beside the links on it: Free, or Full when all are taken.
+	// State is Free, Prepared, Attached, Moved, Releasing, Failed, Missing (prepared, but not found by its manager) or
+	// NotOffered. A macvlan or ipvlan parent is listed besides its subinterfaces, as Free or, if it has reached its
+	// limit, as Full.
 	State string `json:"state"`
-	// Reason says why, for Failed and NotOffered.
+	// Reason explains the states Failed and NotOffered.
 	Reason string `json:"reason,omitempty"`
-	// Faults are the causes of its faults, the heaviest first; none for a healthy device. Fault says what is wrong.
+	// Faults lists the causes of the device's health conditions, most severe first. Fault describes them. Both are
+	// empty for a healthy device.
 	Faults []string `json:"faults,omitempty"`
 	Fault  string   `json:"fault,omitempty"`
 }
 
-// Devices joins inventory, allocations and reports. Tables that the program does not have count as empty.
+// Devices joins the inventory, the prepared devices and the managers' reports. It treats a missing table as empty.
 func Devices(db *statedb.DB) []Device {
 	txn := db.ReadTxn()
 	devices := []Device{}
@@ -93,7 +95,7 @@ func Devices(db *statedb.DB) []Device {
 	for report := range rows[*inventory.Report](db, txn, inventory.ReportTableName) {
 		for _, s := range report.Skipped {
 			if inventoried[s.Device] != nil {
-				continue // it has a fault
+				continue // The device is already listed, with a health condition.
 			}
 			devices = append(devices, Device{
 				Device: s.Device, Manager: report.Manager.String(), State: "NotOffered", Reason: s.Reason,

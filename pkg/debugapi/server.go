@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package debugapi is the local API of the agent and the operator for people and probes: HTTP over a unix socket, for root alone.
+// Package debugapi is the local API of the agent and the operator, for administrators and probes. It serves HTTP on a
+// Unix socket that only root can access.
 //
 //	GET /dump          all StateDB tables, {"table": [rows]}
 //	GET /dump/TABLE    one table, {"table": [rows]}
@@ -40,7 +41,7 @@ import (
 const (
 	// DefaultSocketPath is where the program serves this API.
 	DefaultSocketPath = "/var/run/cilium/cilium.sock"
-	// DefaultShellSocketPath is where it serves Hive's shell.
+	// DefaultShellSocketPath is where the program serves Hive's shell.
 	DefaultShellSocketPath = "/var/run/cilium/shell.sock"
 )
 
@@ -53,7 +54,7 @@ var Cell = cell.Module(
 	cell.Invoke(serve),
 )
 
-// Config says where the API listens.
+// Config specifies where the API listens.
 type Config struct {
 	SocketPath string
 }
@@ -63,14 +64,14 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.String("socket-path", c.SocketPath, "Path of the unix socket for cilium-dbg")
 }
 
-// Params are what the API tells of.
+// Params are the sources of the API's data.
 type Params struct {
 	cell.In
 
 	DB       *statedb.DB
 	Checks   *health.Checks
 	Settings cell.AllSettings
-	// LastLog is the end of the program's log, nil where the program keeps none.
+	// LastLog holds the most recent log lines. It is nil if the program does not retain any.
 	LastLog *lastlog.Ring `optional:"true"`
 }
 
@@ -80,7 +81,7 @@ func NewHandler(p Params) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", db.HTTPHandler())
 	mux.HandleFunc("GET /dump/{table}", func(w http.ResponseWriter, r *http.Request) {
-		// StateDB answers for a table that does not exist as for an empty one.
+		// StateDB would treat an unknown table as an empty one.
 		if name := r.PathValue("table"); db.GetTable(db.ReadTxn(), name) == nil {
 			writeJSON(w, http.StatusNotFound, unknownTable(db, name))
 			return
@@ -100,7 +101,7 @@ func NewHandler(p Params) http.Handler {
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, r *http.Request) { writeText(w, []byte(version.String())) })
 	mux.HandleFunc("GET /log", func(w http.ResponseWriter, r *http.Request) {
 		if p.LastLog == nil {
-			writeJSON(w, http.StatusNotFound, Error{"the program keeps no lines of its log"})
+			writeJSON(w, http.StatusNotFound, Error{"the program does not retain its log"})
 			return
 		}
 		writeText(w, p.LastLog.Lines())
@@ -111,11 +112,11 @@ func NewHandler(p Params) http.Handler {
 
 func writeText(w http.ResponseWriter, text []byte) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	// The client has gone away when this fails.
+	// This fails only if the client has disconnected.
 	_, _ = w.Write(text)
 }
 
-// Error is the body of an answer with an error.
+// Error is the body of an error response.
 type Error struct {
 	Message string `json:"message"`
 }
@@ -131,7 +132,7 @@ func unknownTable(db *statedb.DB, name string) Error {
 func writeJSON(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	// The client has gone away when this fails.
+	// This fails only if the client has disconnected.
 	_ = json.NewEncoder(w).Encode(body)
 }
 
@@ -145,7 +146,7 @@ func serve(c Config, p Params, lc cell.Lifecycle, log *slog.Logger) {
 	}.Append(lc, log)
 }
 
-// listen replaces a socket that a former process has left, and refuses to replace one that a process still listens on.
+// listen replaces a stale socket left by a previous process, but refuses to replace one that is still in use.
 func listen(ctx context.Context, path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
@@ -157,7 +158,7 @@ func listen(ctx context.Context, path string) (net.Listener, error) {
 		return nil, fmt.Errorf("another process listens on %s: is the program running twice?", path)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("remove the socket that a former process left: %w", err)
+			return nil, fmt.Errorf("remove the stale socket: %w", err)
 		}
 	}
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "unix", path)

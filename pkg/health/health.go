@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package health collects what the parts of a program say about themselves, for probes.
+// Package health collects the liveness and readiness checks of a program's components, for probes.
 package health
 
 import (
@@ -20,7 +20,7 @@ var Cell = cell.Module(
 	cell.Provide(func() *Checks { return &Checks{} }),
 )
 
-// Check returns nil when all is well, else an error that says what is not and what to do.
+// Check returns nil if the component is healthy, or an error that states the problem and the fix.
 type Check func() error
 
 // Checks are the checks of a program.
@@ -60,7 +60,7 @@ type Failure struct {
 	Reason string `json:"reason"`
 }
 
-// Status runs the checks. What is not live is not ready.
+// Status runs the checks. A program that is not live is also not ready.
 func (c *Checks) Status() Status {
 	c.mu.Lock()
 	checks := slices.Clone(c.checks)

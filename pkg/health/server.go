@@ -25,7 +25,7 @@ var ServerCell = cell.Module(
 	cell.Invoke(serve),
 )
 
-// ServerConfig says where to serve.
+// ServerConfig specifies the address of the health endpoints.
 type ServerConfig struct {
 	OperatorAPIServeAddr string
 }
@@ -52,7 +52,7 @@ func write(w http.ResponseWriter, ok bool, status Status) {
 	if !ok {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	// The client has gone away when this fails.
+	// This fails only if the client has disconnected.
 	_ = json.NewEncoder(w).Encode(status)
 }
 

@@ -16,33 +16,34 @@ import (
 	"github.com/cilium/hive/cell"
 )
 
-// Server is what to serve, and where.
+// Server describes an HTTP server.
 type Server struct {
-	// Name says in the log what is served, such as "metrics".
+	// Name identifies the server in the log, such as "metrics".
 	Name string
-	// Flag is the name of the flag with the address. The error of an address that cannot be listened on names it.
+	// Flag is the name of the flag that sets the address. A listen error names it.
 	Flag    string
 	Handler http.Handler
-	// Local says that nobody can connect who is not trusted, such as root of this node, or who may forward a port to the pod: answers may take
-	// their time, and connections are not counted.
+	// Local means that only trusted clients can connect, such as root on the node or a user with port-forward
+	// permission. A local server has no read or write timeout and no connection limit.
 	Local  bool
 	Listen func(context.Context) (net.Listener, error)
 }
 
 const (
-	// maxConnections is many times what the Prometheus servers and probes of a cluster keep open.
+	// maxConnections is far more than a cluster's Prometheus servers and probes keep open.
 	maxConnections = 64
 	maxHeaderBytes = 16 << 10
-	// headerTimeout, readTimeout and writeTimeout bound a request, its body and its answer. A scrape takes ten seconds
-	// at most by default.
+	// These timeouts limit a request's header, its body and the response. By default, Prometheus gives up on a scrape
+	// after ten seconds.
 	headerTimeout = 5 * time.Second
 	readTimeout   = 10 * time.Second
 	writeTimeout  = 30 * time.Second
-	// idleTimeout lets a client that comes every minute keep its connection.
+	// idleTimeout lets a client that polls every minute keep its connection.
 	idleTimeout = 90 * time.Second
 )
 
-// server is what serves. Whoever can reach the node's network can connect, without a name.
+// server builds the HTTP server. Unless it is local, anyone who can reach the node can connect without authentication,
+// so it needs limits.
 func (s Server) server() *http.Server {
 	server := &http.Server{
 		Handler: s.Handler, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
@@ -54,7 +55,7 @@ func (s Server) server() *http.Server {
 	return server
 }
 
-// Append serves from the program's start to its stop, at which requests get a second to end.
+// Append runs the server for the lifetime of the program. At shutdown, requests get one second to finish.
 func (s Server) Append(lc cell.Lifecycle, log *slog.Logger) {
 	server := s.server()
 	lc.Append(cell.Hook{
@@ -66,7 +67,7 @@ func (s Server) Append(lc cell.Lifecycle, log *slog.Logger) {
 			log.Info("Serving "+s.Name, "address", listener.Addr())
 			go func() {
 				if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-					log.Error("Not serving "+s.Name+" any more", "error", err)
+					log.Error("Stopped serving "+s.Name, "error", err)
 				}
 			}()
 			return nil

@@ -10,13 +10,13 @@ import (
 	"sync"
 )
 
-// connections bounds how many connections a server has. When there is one too many, the one goes that nothing has
-// happened on for longest: who only holds connections loses them, and keeps nobody out.
+// connections limits the number of a server's connections. At the limit it closes the connection that has been inactive
+// the longest, so a client that merely holds connections open cannot lock others out.
 type connections struct {
 	max int
 
 	mu sync.Mutex // guards the fields below
-	// order has connections by their last change of state, the oldest first.
+	// order lists the connections by their last state change, oldest first.
 	order list.List
 	known map[net.Conn]*list.Element
 }
@@ -28,11 +28,11 @@ func newConnections(most int) *connections {
 // changed is the server's [http.Server.ConnState].
 func (c *connections) changed(conn net.Conn, state http.ConnState) {
 	if victim := c.note(conn, state); victim != nil {
-		_ = victim.Close() // it is of no use either way
+		_ = victim.Close() // The connection is dropped even if Close fails.
 	}
 }
 
-// note returns the connection that has to go.
+// note records a state change and returns the connection to close, if any.
 func (c *connections) note(conn net.Conn, state http.ConnState) net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +47,7 @@ func (c *connections) note(conn net.Conn, state http.ConnState) net.Conn {
 		c.order.MoveToBack(element)
 		return nil
 	case state != http.StateNew:
-		return nil // it was closed for another one
+		return nil // The connection was already evicted.
 	}
 	c.known[conn] = c.order.PushBack(conn)
 	if c.order.Len() <= c.max {

@@ -22,7 +22,7 @@ func start(t *testing.T, s Server) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	server := s.server()
-	server.ReadHeaderTimeout, server.ReadTimeout = 0, 0 // what closes connections here is their number
+	server.ReadHeaderTimeout, server.ReadTimeout = 0, 0 // Only the connection limit closes connections here.
 	done := make(chan error)
 	go func() { done <- server.Serve(listener) }()
 	t.Cleanup(func() {
@@ -53,7 +53,8 @@ func scrape(t *testing.T, address string) {
 	require.Equal(t, "scraped", string(body))
 }
 
-// Whoever holds connections, without a word or with half a request, keeps nobody out, and holds a limited number.
+// TestIdleConnections checks that a client that holds silent or half-open requests cannot lock others out or exceed the
+// limit.
 func TestIdleConnections(t *testing.T) {
 	for name, sent := range map[string]string{"silent": "", "half a request": "GET /metrics HTTP/1.1\r\nHost: "} {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +68,7 @@ func TestIdleConnections(t *testing.T) {
 				held = append(held, dial(t, address, sent))
 			}
 			scrape(t, address)
-			// The first ones were closed for the later ones.
+			// The oldest connections were closed to admit the newer ones.
 			for _, conn := range held[:50] {
 				require.NoError(t, conn.SetReadDeadline(time.Now().Add(30*time.Second)))
 				_, err := io.ReadAll(conn)
@@ -80,14 +81,14 @@ func TestIdleConnections(t *testing.T) {
 	}
 }
 
-// traced is the request's context, which notes the local address of the connection that is used.
+// traced returns a context for r that records the local address of the connection used.
 func traced(r *http.Request, into map[string]bool) context.Context {
 	return httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
 		GotConn: func(info httptrace.GotConnInfo) { into[info.Conn.LocalAddr().String()] = true },
 	})
 }
 
-// A connection that is used stays, whatever others hold.
+// TestUsedConnectionStays checks that an active connection survives while other clients hold idle ones.
 func TestUsedConnectionStays(t *testing.T) {
 	address := start(t, Server{})
 	client := &http.Client{Transport: &http.Transport{}}
@@ -97,7 +98,7 @@ func TestUsedConnectionStays(t *testing.T) {
 		for range maxConnections / 2 {
 			dial(t, address, "")
 		}
-		scrape(t, address) // connections are accepted in their order
+		scrape(t, address) // Connections are accepted in order.
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/metrics", nil)
 		require.NoError(t, err)
 		response, err := client.Do(request.WithContext(traced(request, local)))
@@ -109,7 +110,7 @@ func TestUsedConnectionStays(t *testing.T) {
 	require.Len(t, local, 1, "one connection for all requests")
 }
 
-// Every wait for a client has an end.
+// TestTimeouts checks that every wait for a client has a timeout.
 func TestTimeouts(t *testing.T) {
 	for _, s := range []*http.Server{Server{}.server(), Server{Local: true}.server()} {
 		require.NotZero(t, s.ReadHeaderTimeout)
@@ -118,7 +119,7 @@ func TestTimeouts(t *testing.T) {
 	}
 	require.NotZero(t, Server{}.server().ReadTimeout)
 	require.NotZero(t, Server{}.server().WriteTimeout)
-	// Changes of a table are streamed; the end of the time to read ends a request's context as well.
+	// A local server streams table changes, and a read timeout would also cancel the request's context.
 	require.Zero(t, Server{Local: true}.server().ReadTimeout)
 	require.Zero(t, Server{Local: true}.server().WriteTimeout)
 }
@@ -131,7 +132,7 @@ func TestConnectionsAreForgotten(t *testing.T) {
 	c.changed(a, http.StateNew)
 	c.changed(a, http.StateActive)
 	c.changed(a, http.StateClosed)
-	c.changed(b, http.StateActive) // it was closed for another one
+	c.changed(b, http.StateActive) // b was already evicted.
 	require.Empty(t, c.known)
 	require.Zero(t, c.order.Len())
 }

@@ -29,7 +29,7 @@ var Cell = cell.Module(
 	cell.Invoke(serve),
 )
 
-// Config says where to serve.
+// Config specifies the address of the metrics endpoint.
 type Config struct {
 	PrometheusServeAddr string
 }
@@ -53,7 +53,7 @@ func serve(c Config, registry *prometheus.Registry, lc cell.Lifecycle, log *slog
 		return
 	}
 	mux := http.NewServeMux()
-	// A compressor takes a megabyte, many times what there is to compress.
+	// A compressor needs a megabyte of memory, far more than the size of the response.
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry, DisableCompression: true}))
 	httpserver.Server{
 		Name: "metrics", Flag: "prometheus-serve-addr", Handler: mux,

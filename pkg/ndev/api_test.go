@@ -32,7 +32,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestAPI reads from the real API server, by pages and selectors, with the rights of the documented role and no others.
+// TestAPI reads from a real API server with paging and selectors, using only the permissions of the documented role.
 func TestAPI(t *testing.T) {
 	server, err := lab.StartControlPlane(t.Context(), lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}})
 	require.NoError(t, err)
@@ -96,7 +96,7 @@ func TestAPI(t *testing.T) {
 	create(pod)
 	claim := claimOf("net", 0)
 	create(claim)
-	allot(claim, node1, "dev-1", pod.Name, pod.UID)
+	allocate(claim, node1, "dev-1", pod.Name, pod.UID)
 	require.NoError(t, c.Status().Update(t.Context(), claim))
 	create(claimOf("pending", 0))
 	create(&corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "pending", Namespace: "default"}, Spec: corev1.PodSpec{
@@ -112,7 +112,7 @@ func TestAPI(t *testing.T) {
 	create(addressOf("storage", "192.0.2.8", "node2", "app", "another"))
 
 	_, _, err = run()
-	require.ErrorContains(t, err, "whoever asks needs the ClusterRole "+clusterdevices.ViewerRole)
+	require.ErrorContains(t, err, "you need the ClusterRole "+clusterdevices.ViewerRole)
 
 	role := &rbacv1.ClusterRole{}
 	require.NoError(t, yaml.UnmarshalStrict(kubernetes.ViewerRBAC, role))
@@ -123,7 +123,7 @@ func TestAPI(t *testing.T) {
 		RoleRef: rbacv1.RoleRef{Kind: "ClusterRole", Name: clusterdevices.ViewerRole},
 	})
 	var list clusterdevices.DeviceList
-	require.Eventually(t, func() bool { // the API server learns of the binding a little later
+	require.Eventually(t, func() bool { // The API server applies the binding after a short delay.
 		out, errOut, err := run("-o", "json")
 		list = clusterdevices.DeviceList{}
 		return err == nil && errOut == "" && json.Unmarshal([]byte(out), &list) == nil
@@ -145,19 +145,20 @@ func TestAPI(t *testing.T) {
 	require.Equal(t, "node1 pool dev-1 Attached default/net default/app sriov0 storage agent=False(WaitingForNRI)",
 		strings.Join(strings.Fields(out), " "))
 
-	var story clusterdevices.Story
+	var diagnosis clusterdevices.Diagnosis
 	out, _, err = run("pod", "default/app", "-o", "json")
 	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal([]byte(out), &story))
-	require.Empty(t, story.Unread)
-	require.Len(t, story.Events, 1)
-	require.Equal(t, []clusterdevices.HeldAddress{{Address: "192.0.2.7", State: "InUse", Node: node1, PodUID: string(pod.UID)}}, story.Networks[0].Addresses)
-	require.Len(t, story.Missing, 1, "%+v", story.Missing)
-	require.Equal(t, "node node1: Ready is False (WaitingForNRI): NRI is away", story.Missing[0].What)
+	require.NoError(t, json.Unmarshal([]byte(out), &diagnosis))
+	require.Empty(t, diagnosis.Unread)
+	require.Len(t, diagnosis.Events, 1)
+	require.Equal(t, []clusterdevices.HeldAddress{{Address: "192.0.2.7", State: "InUse", Node: node1,
+		PodUID: string(pod.UID)}}, diagnosis.Networks[0].Addresses)
+	require.Len(t, diagnosis.Missing, 1, "%+v", diagnosis.Missing)
+	require.Equal(t, "node node1: Ready is False (WaitingForNRI): NRI is away", diagnosis.Missing[0].What)
 
 	out, _, err = run("pod", "default/pending")
 	require.NoError(t, err)
-	require.NotContains(t, out, "Not told")
+	require.NotContains(t, out, "Could not read")
 	require.Contains(t, out, fmt.Sprintf("of %d devices %d match: 1 in use, 0 tainted, %d free on %d nodes", nodes*perNode, nodes*perNode,
 		nodes*perNode-1, nodes))
 }

@@ -30,7 +30,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// sliceOf is a slice of VFs with all the attributes that the driver gives them.
+// sliceOf returns a ResourceSlice of VFs with all attributes that the driver publishes.
 func sliceOf(node, pool string, devices int) *resourceapi.ResourceSlice {
 	text := func(s string) resourceapi.DeviceAttribute { return resourceapi.DeviceAttribute{StringValue: &s} }
 	number := func(n int64) resourceapi.DeviceAttribute { return resourceapi.DeviceAttribute{IntValue: &n} }
@@ -55,7 +55,7 @@ func sliceOf(node, pool string, devices int) *resourceapi.ResourceSlice {
 	return slice
 }
 
-// claimOf is a claim for a device of the pool, in the number of a benchmark's namespaces.
+// claimOf returns a claim for one device, in the benchmark namespace with the given number.
 func claimOf(name string, namespace int) *resourceapi.ResourceClaim {
 	in := "default"
 	if namespace > 0 {
@@ -74,8 +74,8 @@ func claimOf(name string, namespace int) *resourceapi.ResourceClaim {
 	}
 }
 
-// allot gives a device to the claim, as the scheduler and the node do.
-func allot(claim *resourceapi.ResourceClaim, node, device, pod string, uid kubetypes.UID) {
+// allocate assigns a device to the claim, as the scheduler and the agent would.
+func allocate(claim *resourceapi.ResourceClaim, node, device, pod string, uid kubetypes.UID) {
 	claim.Status = resourceapi.ResourceClaimStatus{
 		Allocation: &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{
 			Results: []resourceapi.DeviceRequestAllocationResult{{Request: "net", Driver: v2alpha1.DefaultDriverName, Pool: node + "/pool",
@@ -87,7 +87,7 @@ func allot(claim *resourceapi.ResourceClaim, node, device, pod string, uid kubet
 		ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: pod, UID: uid}},
 		Devices: []resourceapi.AllocatedDeviceStatus{{
 			Driver: v2alpha1.DefaultDriverName, Pool: node + "/pool", Device: device,
-			// Of the length that the driver's records have.
+			// The data has the same length as the driver's real claim status data.
 			Data: &runtime.RawExtension{Raw: fmt.Appendf(nil,
 				`{"podUID":%q,"config":{"network":"storage","joined":{"vlan":1001}},"device":{"state":%q}}`, uid, strings.Repeat("x", 800))},
 			Conditions: []metav1.Condition{{
@@ -100,7 +100,7 @@ func allot(claim *resourceapi.ResourceClaim, node, device, pod string, uid kubet
 	}
 }
 
-// large is an API server of as many nodes as one likes.
+// large is a fake API server with any number of nodes.
 type large struct {
 	nodes, perNode, claims int
 	encoder                runtime.Encoder
@@ -138,8 +138,9 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		claims := &resourceapi.ResourceClaimList{ListMeta: m}
 		for i := from; i < to; i++ {
 			claim := claimOf(fmt.Sprintf("app-%d-net-x7k2p", i), 1+i%100)
-			allot(claim, nodeName(i%l.nodes), fmt.Sprintf("dev-%d", i/l.nodes), fmt.Sprintf("app-%d", i), kubetypes.UID(fmt.Sprintf("pod-uid-%d",
-				i)))
+			allocate(claim, nodeName(i%l.nodes), fmt.Sprintf("dev-%d", i/l.nodes), fmt.Sprintf("app-%d", i),
+				kubetypes.UID(fmt.Sprintf("pod-uid-%d",
+					i)))
 			claims.Items = append(claims.Items, *claim)
 		}
 		list = claims
@@ -191,7 +192,7 @@ func (e withKind) Encode(object runtime.Object, w io.Writer) error {
 	return e.Encoder.Encode(object, w)
 }
 
-// childEnv has the test program be kubectl ndev.
+// childEnv makes the test binary run as kubectl ndev.
 const childEnv = "NETWORKDRIVER_TEST_NDEV"
 
 func TestMain(m *testing.M) {
@@ -206,7 +207,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestMany: of more devices than fit a page each has one line.
+// TestMany checks that each device gets one line when the devices span several pages.
 func TestMany(t *testing.T) {
 	const nodes, perNode, claims = 201, 2, 350
 	url := newLarge(t, nodes, perNode, claims)
@@ -218,8 +219,8 @@ func TestMany(t *testing.T) {
 	require.Equal(t, claims, strings.Count(out.String(), "Attached"))
 }
 
-// BenchmarkNdev lists 5,000 nodes of 64 devices, a tenth of which claims have, in a process of its own: it tells that one's processor
-// time and highest resident memory.
+// BenchmarkNdev lists 5,000 nodes with 64 devices each, a tenth of them allocated. It runs the command in a child
+// process and reports that process's CPU time and peak resident memory.
 func BenchmarkNdev(b *testing.B) {
 	const nodes, perNode = 5000, 64
 	url := newLarge(b, nodes, perNode, nodes*perNode/10)

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package ndev is kubectl's plugin ndev, which prints what [clusterdevices] tells.
+// Package ndev implements the kubectl plugin ndev, which prints the results of [clusterdevices].
 //
-// It imports nothing of the agent, whose packages are for Linux alone.
+// It must not import the agent's packages, which build only on Linux.
 package ndev
 
 import (
@@ -29,16 +29,16 @@ func command(streams genericiooptions.IOStreams, print *printing) *cobra.Command
 	var options clusterdevices.Options
 	root := &cobra.Command{
 		Use:   "kubectl-ndev",
-		Short: "Network devices of all nodes, and who has them",
+		Short: "List the network devices of all nodes and the pods that use them",
 		Long: `Lists the network driver's devices of all nodes with pool, claim, pod, interface, network and health.
 
-All comes from the API server: no access to a node or to the agent is needed, but the right to list ResourceSlices,
-ResourceClaims and the driver's own resources. "kubectl ndev pod NAME" tells the story of one pod.`,
+All data comes from the API server. You need no access to nodes or agents, only permission to list ResourceSlices,
+ResourceClaims and the driver's own resources. "kubectl ndev pod NAME" diagnoses one pod.`,
 		Example: `  kubectl ndev                         # all devices
-  kubectl ndev --unhealthy             # what is wrong, and nothing else
+  kubectl ndev --unhealthy             # only devices with a problem
   kubectl ndev --node node1 -o wide    # one node, with PF, MAC, VLAN and addresses
-  kubectl ndev -n team-a               # what the claims of a namespace have
-  kubectl ndev pod team-a/app          # why a pod has its devices, or has not`,
+  kubectl ndev -n team-a               # the devices of a namespace's claims
+  kubectl ndev pod team-a/app          # diagnose a pod's devices`,
 		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl ndev"},
 		Version:     version.String(), SilenceUsage: true, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -59,12 +59,12 @@ ResourceClaims and the driver's own resources. "kubectl ndev pod NAME" tells the
 	config.AddFlags(root.PersistentFlags())
 	print.addFlags(root)
 	flags := root.Flags()
-	flags.StringVar(&options.Node, "node", "", "Only devices of the node")
-	flags.StringVar(&options.Pool, "pool", "", "Only devices of the pool, by its configured name")
-	flags.StringVar(&options.Network, "network", "", "Only devices that have joined the network")
-	flags.BoolVar(&options.Unhealthy, "unhealthy", false, "Only devices that something is wrong with")
+	flags.StringVar(&options.Node, "node", "", "Show only devices on this node")
+	flags.StringVar(&options.Pool, "pool", "", "Show only devices in this pool, by its configured name")
+	flags.StringVar(&options.Network, "network", "", "Show only devices that have joined this network")
+	flags.BoolVar(&options.Unhealthy, "unhealthy", false, "Show only devices that have a problem")
 	root.PersistentFlags().StringVar(&options.Driver, "driver", "",
-		"Only devices of the driver of this name; left out, of all drivers that the NodeConfigs name")
+		"Show only devices of this driver (default: all drivers that the NodeConfigs name)")
 	root.AddCommand(podCommand(config, print, streams, &options))
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
@@ -85,7 +85,7 @@ func podCommand(config *genericclioptions.ConfigFlags, print *printing, streams 
 	return &cobra.Command{
 		Use:     "pod [NAMESPACE/]NAME",
 		Aliases: []string{"pods", "po"},
-		Short:   "The whole story of a pod's devices: asked, allotted, status, events, what is missing and what to do",
+		Short:   "Diagnose a pod's devices: requests, allocation, status, events, problems and fixes",
 		Example: `  kubectl ndev pod team-a/app
   kubectl ndev pod app -n team-a -o yaml`,
 		Args: cobra.ExactArgs(1),
@@ -99,20 +99,20 @@ func podCommand(config *genericclioptions.ConfigFlags, print *printing, streams 
 				}
 			}
 			if namespace == "" || name == "" || strings.Contains(name, "/") {
-				return fmt.Errorf("%q is no pod: NAME or NAMESPACE/NAME is", args[0])
+				return fmt.Errorf("invalid pod %q: use NAME or NAMESPACE/NAME", args[0])
 			}
 			if flag := cmd.Flags().Lookup("namespace"); both && flag != nil && flag.Changed && *config.Namespace != namespace {
-				return errors.New("the pod's namespace is given twice, and not the same: leave out --namespace")
+				return errors.New("the pod's namespace differs from --namespace: remove one of them")
 			}
 			c, err := connect(config)
 			if err != nil {
 				return err
 			}
-			story, err := c.Story(cmd.Context(), namespace, name, options.Driver)
+			diagnosis, err := c.Diagnose(cmd.Context(), namespace, name, options.Driver)
 			if err != nil {
 				return err
 			}
-			return print.story(streams, story)
+			return print.diagnosis(streams, diagnosis)
 		},
 	}
 }

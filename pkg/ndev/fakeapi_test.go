@@ -26,13 +26,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 )
 
-// fakeAPI answers lists, by pages, and gets, as the API server does, from objects of a file.
+// fakeAPI serves paged lists and gets of the objects in a file.
 type fakeAPI struct {
 	t       *testing.T
 	objects map[string][]*unstructured.Unstructured // by resource
-	// denied are resources that the user may not read.
+	// denied lists the resources that the user may not read.
 	denied map[string]bool
-	// page is the most objects that a page has, if more are asked for.
+	// page limits the number of objects per page.
 	page int
 	// pages counts the pages of lists.
 	pages map[string]int
@@ -138,7 +138,7 @@ func (a *fakeAPI) list(r *http.Request, resource, namespace string, answer func(
 	answer(http.StatusOK, map[string]any{"kind": kind, "apiVersion": version, "metadata": metadata, "items": items[from:to]})
 }
 
-// emptyList is a list of no objects of a resource of which there are none.
+// emptyList returns an empty list of the given resource.
 func emptyList(path, resource string) map[string]any {
 	kinds := map[string]string{
 		"resourceslices": "ResourceSliceList", "resourceclaims": "ResourceClaimList", "events": "EventList",
@@ -153,7 +153,7 @@ func emptyList(path, resource string) map[string]any {
 	return map[string]any{"kind": kinds[resource], "apiVersion": version, "metadata": metav1.ListMeta{}, "items": []any{}}
 }
 
-// only leaves the API with the objects of the resource that keep says.
+// only removes the objects of the resource for which keep returns false.
 func (a *fakeAPI) only(resource string, keep func(*unstructured.Unstructured) bool) {
 	a.objects = maps.Clone(a.objects)
 	var kept []*unstructured.Unstructured

@@ -45,7 +45,7 @@ func requireGolden(t *testing.T, name, got string) {
 	want, err := os.ReadFile(path)
 	require.NoError(t, err)
 	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s, write it with -update if it is wanted (-want +got):\n%s", path, diff)
+		t.Errorf("%s differs; run with -update if the change is intended (-want +got):\n%s", path, diff)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestOutput(t *testing.T) {
 		{"pod-app.txt", "pod default/app -o wide"},
 		{"pod-app.yaml", "pod app -n default -o yaml"},
 		{"pod-second.txt", "pod default/second"},
-		{"pod-away.txt", "pod default/away"},
+		{"pod-agent-down.txt", "pod default/away"},
 		{"pod-pending.txt", "pod default/pending"},
 		{"pod-plain.txt", "pod default/plain"},
 	} {
@@ -72,17 +72,18 @@ func TestOutput(t *testing.T) {
 	}
 }
 
-// A claim of a pod group is not told to wait for another pod.
+// TestGroup checks that a PodGroup's claim is not diagnosed as waiting for another pod.
 func TestGroup(t *testing.T) {
 	out, _, err := newFakeAPI(t, "testdata/group.yaml").run("pod", "default/member")
 	require.NoError(t, err)
 	require.Contains(t, out, "claim net: it is reserved for podgroup workers, and a network device can only be given to one pod\n"+
-		"   -> take the claim out of spec.resourceClaims of the PodGroup, and name a ResourceClaimTemplate in that of the pods alone\n"+
+		"   -> remove the claim from the PodGroup's spec.resourceClaims, and reference a ResourceClaimTemplate in "+
+		"each pod's spec.resourceClaims instead\n"+
 		"   see Documentation/use.md#pod-groups\n")
 	require.NotContains(t, out, "another pod uses the claim")
 }
 
-// TestSelectors: each selector leaves the devices that it names.
+// TestSelectors checks that each filter flag selects the right devices.
 func TestSelectors(t *testing.T) {
 	for _, tt := range []struct {
 		args string
@@ -111,7 +112,7 @@ func TestSelectors(t *testing.T) {
 	}
 }
 
-// TestPages: lists are read by pages, and all of them.
+// TestPages checks that all pages of a list are read.
 func TestPages(t *testing.T) {
 	api := newFakeAPI(t, "testdata/cluster.yaml")
 	_, _, err := api.run()
@@ -119,21 +120,23 @@ func TestPages(t *testing.T) {
 	require.Equal(t, map[string]int{"ciliumnetworkdrivernodeconfigs": 1, "resourceslices": 2, "resourceclaims": 4}, api.pages)
 }
 
-// TestRights: what the reader may not read is said; only what would make the answer wrong ends it.
-func TestRights(t *testing.T) {
-	for _, tt := range []struct{ denied, args, told, fails string }{
-		{denied: "ciliumnetworkdrivernodeconfigs", args: "--unhealthy", told: "whether the nodes' agents are at work"},
+// TestPermissions checks that forbidden reads are reported, and that the command fails only if the result would be
+// wrong.
+func TestPermissions(t *testing.T) {
+	for _, tt := range []struct{ denied, args, reported, fails string }{
+		{denied: "ciliumnetworkdrivernodeconfigs", args: "--unhealthy", reported: "the agents' state"},
 		{denied: "resourceslices", fails: "list ResourceSlices: "},
 		{denied: "resourceclaims", fails: "list ResourceClaims: "},
-		{denied: "resourceslices", args: "pod default/app", told: "what the node offers"},
-		{denied: "ciliumnetworkdrivernetworks", args: "pod default/app", told: "the networks that the claims name"},
-		{denied: "ciliumnetworkdriveraddresses", args: "pod default/app", told: "the addresses of the node's devices"},
-		{denied: "events", args: "pod default/app", told: "events"},
-		{denied: "namespaces", args: "pod default/app", told: "the labels of the pod's namespace"},
-		{denied: "ciliumnetworkdrivernodeconfigs", args: "pod default/app", told: "the driver on the pod's node"},
-		{denied: "deviceclasses", args: "pod default/pending", told: "device class sriov"},
-		{denied: "resourceslices", args: "pod default/pending", told: "which devices there are"},
-		{denied: "resourceclaimtemplates", args: "pod default/pending", told: "claim template ghost"},
+		{denied: "resourceslices", args: "pod default/app", reported: "the node's published devices"},
+		{denied: "ciliumnetworkdrivernetworks", args: "pod default/app", reported: "the networks that the claims name"},
+		{denied: "ciliumnetworkdriveraddresses", args: "pod default/app",
+			reported: "the addresses of the node's devices"},
+		{denied: "events", args: "pod default/app", reported: "events"},
+		{denied: "namespaces", args: "pod default/app", reported: "the labels of the pod's namespace"},
+		{denied: "ciliumnetworkdrivernodeconfigs", args: "pod default/app", reported: "the driver on the pod's node"},
+		{denied: "deviceclasses", args: "pod default/pending", reported: "device class sriov"},
+		{denied: "resourceslices", args: "pod default/pending", reported: "the published devices"},
+		{denied: "resourceclaimtemplates", args: "pod default/pending", reported: "claim template ghost"},
 		{denied: "pods", args: "pod default/app", fails: "get pod default/app: "},
 		{denied: "resourceclaims", args: "pod default/app", fails: "get claim app-net: "},
 	} {
@@ -143,24 +146,24 @@ func TestRights(t *testing.T) {
 			out, errOut, err := api.run(strings.Fields(tt.args)...)
 			if tt.fails != "" {
 				require.ErrorContains(t, err, tt.fails)
-				require.ErrorContains(t, err, "needs the ClusterRole "+clusterdevices.ViewerRole)
+				require.ErrorContains(t, err, "need the ClusterRole "+clusterdevices.ViewerRole)
 				return
 			}
 			require.NoError(t, err)
-			require.Contains(t, out+errOut, "Not told: "+tt.told)
+			require.Contains(t, out+errOut, "Could not read "+tt.reported)
 			require.NotContains(t, out, "Nothing is missing")
 		})
 	}
 }
 
-// TestWrongArguments: what cannot be meant is refused with what can be.
+// TestWrongArguments checks that invalid arguments are refused with a hint at the valid ones.
 func TestWrongArguments(t *testing.T) {
 	api := newFakeAPI(t, "testdata/cluster.yaml")
 	for args, want := range map[string]string{
-		"-o xml":                `--output: "xml" is none of wide, json, `,
-		"pod a/b/c":             `"a/b/c" is no pod: NAME or NAMESPACE/NAME is`,
-		"pod /b":                `"/b" is no pod: NAME or NAMESPACE/NAME is`,
-		"pod default/app -n x":  "the pod's namespace is given twice",
+		"-o xml":                `--output: "xml" is not one of wide, json, `,
+		"pod a/b/c":             `invalid pod "a/b/c": use NAME or NAMESPACE/NAME`,
+		"pod /b":                `invalid pod "/b": use NAME or NAMESPACE/NAME`,
+		"pod default/app -n x":  "the pod's namespace differs from --namespace",
 		"pod default/app other": "accepts 1 arg(s), received 2",
 		"pod default/ghost":     `get pod default/ghost: `,
 		"devices":               `unknown command "devices"`,
@@ -170,7 +173,7 @@ func TestWrongArguments(t *testing.T) {
 	}
 }
 
-// TestNoDriver: a cluster without devices is told where devices come from.
+// TestNoDriver checks that an empty list points the user to NodeConfigs.
 func TestNoDriver(t *testing.T) {
 	api := newFakeAPI(t, "testdata/cluster.yaml")
 	for resource := range api.objects {
@@ -182,7 +185,7 @@ func TestNoDriver(t *testing.T) {
 	require.Contains(t, errOut, "kubectl get ndnc")
 }
 
-// TestSafe: nothing that a terminal acts on, or that pretends to be another line, is left.
+// TestSafe checks that terminal control characters and line breaks are escaped.
 func TestSafe(t *testing.T) {
 	for text, want := range map[string]string{
 		"net0":                 "net0",
@@ -196,7 +199,7 @@ func TestSafe(t *testing.T) {
 	} {
 		require.Equal(t, want, clusterdevices.Safe(text))
 	}
-	// In JSON the same characters are spelt out, and it stays the same document.
+	// JSON output escapes the same characters without changing the document's meaning.
 	texts := []string{"\x1b[31m", "\u009b31m", "a\u202eb", "\U000e0001", "Zürich 網"}
 	raw, err := json.MarshalIndent(texts, "", "  ")
 	require.NoError(t, err)
@@ -211,7 +214,7 @@ func TestSafe(t *testing.T) {
 	require.Equal(t, texts, got)
 }
 
-// TestKrew: Krew's manifest is for the platforms that are built, and leads to what each is packed as.
+// TestKrew checks that the Krew manifest covers the platforms that are built, with the right archive for each.
 func TestKrew(t *testing.T) {
 	manifest, err := os.ReadFile("../../install/krew/ndev.yaml")
 	require.NoError(t, err)

@@ -23,7 +23,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
-// printing is how the answers are printed.
+// printing holds the output flags.
 type printing struct {
 	output    string
 	noHeaders bool
@@ -42,15 +42,15 @@ func (p *printing) addFlags(cmd *cobra.Command) {
 	formats := append([]string{"wide"}, append(p.jsonYAML.AllowedFormats(), p.templates.AllowedFormats()...)...)
 	flags := cmd.PersistentFlags()
 	flags.StringVarP(&p.output, "output", "o", "", "Output format. One of: "+strings.Join(formats, ", "))
-	cmd.Flags().BoolVar(&p.noHeaders, "no-headers", false, "Print no line with the names of the columns")
-	// The printers' own flags, which they add to one command alone.
+	cmd.Flags().BoolVar(&p.noHeaders, "no-headers", false, "Do not print column headers")
+	// The printers register their flags on a single command, so copy them to make them persistent.
 	printerFlags := &cobra.Command{}
 	p.jsonYAML.AddFlags(printerFlags)
 	p.templates.AddFlags(printerFlags)
 	flags.AddFlagSet(printerFlags.Flags())
 }
 
-// object prints the object if a format for programs was asked for.
+// object prints the object if the user chose a machine-readable format.
 func (p *printing) object(w io.Writer, object runtime.Object) (printed bool, err error) {
 	if p.output == "" || p.output == "wide" {
 		return false, nil
@@ -60,7 +60,7 @@ func (p *printing) object(w io.Writer, object runtime.Object) (printed bool, err
 		printer, err = p.templates.ToPrinter(p.output)
 	}
 	if genericclioptions.IsNoCompatiblePrinterError(err) {
-		return true, fmt.Errorf("--output: %q is none of wide, %s", p.output,
+		return true, fmt.Errorf("--output: %q is not one of wide, %s", p.output,
 			strings.Join(append(p.jsonYAML.AllowedFormats(), p.templates.AllowedFormats()...), ", "))
 	}
 	if err != nil {
@@ -72,14 +72,14 @@ func (p *printing) object(w io.Writer, object runtime.Object) (printed bool, err
 	return true, printer.PrintObj(object, w)
 }
 
-// column is one of a table for people.
+// column is a column of the device table.
 type column struct {
 	name string
 	wide bool
 	cell func(*clusterdevices.Device) string
 }
 
-// ofUse returns a cell that is empty for a device without use.
+// ofUse returns a cell function that yields "" for an unused device.
 func ofUse(text func(*clusterdevices.Use) string) func(*clusterdevices.Device) string {
 	return func(d *clusterdevices.Device) string {
 		if d.Use == nil {
@@ -116,27 +116,29 @@ var columns = []column{
 // devices prints a list of devices.
 func (p *printing) devices(streams genericiooptions.IOStreams, list *clusterdevices.DeviceList) error {
 	for _, unread := range list.Unread {
-		fmt.Fprintf(streams.ErrOut, "Not told: %s\n", clusterdevices.Safe(unread))
+		fmt.Fprintf(streams.ErrOut, "Could not read %s\n", clusterdevices.Safe(unread))
 	}
 	if printed, err := p.object(streams.Out, list); printed {
 		return err
 	}
 	if len(list.Items) == 0 {
-		fmt.Fprintln(streams.ErrOut, "There is no such device. What the nodes are to offer is said by NodeConfigs: kubectl get ndnc")
+		fmt.Fprintln(streams.ErrOut, "No devices found. NodeConfigs specify which devices the nodes publish: "+
+			"kubectl get ndnc")
 		return nil
 	}
 	return p.table(streams.Out, list.Items)
 }
 
-// story prints a story.
-func (p *printing) story(streams genericiooptions.IOStreams, s *clusterdevices.Story) error {
+// diagnosis prints a pod's diagnosis.
+func (p *printing) diagnosis(streams genericiooptions.IOStreams, s *clusterdevices.Diagnosis) error {
 	if printed, err := p.object(streams.Out, s); printed {
 		return err
 	}
-	return s.Tell(streams.Out, p.output == "wide", p.now())
+	return s.Print(streams.Out, p.output == "wide", p.now())
 }
 
-// table prints devices in columns. It goes over them twice instead of keeping their cells, since there may be very many.
+// table prints devices in columns. It makes two passes instead of storing the cells, because there may be very many
+// devices.
 func (p *printing) table(w io.Writer, devices []clusterdevices.Device) error {
 	var shown []column
 	for _, c := range columns {
@@ -173,7 +175,7 @@ func (p *printing) table(w io.Writer, devices []clusterdevices.Device) error {
 	for i := range devices {
 		line(func(c column) string { return cell(c, &devices[i]) })
 	}
-	// The writer keeps its first error.
+	// bufio.Writer remembers its first error, so checking Flush is enough.
 	return out.Flush()
 }
 
@@ -184,8 +186,9 @@ func cell(c column, d *clusterdevices.Device) string {
 	return "-"
 }
 
-// jsonWriter spells out, in JSON that is written as a whole, what [clusterdevices.Safe] does in texts. It is the same document: such characters are
-// nowhere but in strings, as JSON has line ends outside of them and none inside.
+// jsonWriter escapes the characters in a JSON document that [clusterdevices.Safe] escapes in text. Each Write must
+// contain a whole document. The meaning does not change: apart from line breaks, which are kept, such characters can
+// occur only inside strings.
 type jsonWriter struct{ io.Writer }
 
 // Write implements [io.Writer].

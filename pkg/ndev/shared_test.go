@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A NIC that pods share is listed once for each link on it and once for itself.
+// TestShared checks that a macvlan or ipvlan parent is listed once for itself and once for each subinterface.
 func TestShared(t *testing.T) {
 	out, errOut, err := newFakeAPI(t, "testdata/shared.yaml").run("--no-headers")
 	require.NoError(t, err)

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// readConfigDir reads the files of a directory whose names are known, and names those that are not. Kubernetes
-// mounts a ConfigMap as links beside hidden directories, which are not looked at.
+// readConfigDir reads the files with known names and returns the names of the others. It skips hidden entries and
+// directories, because Kubernetes mounts a ConfigMap as symbolic links into hidden directories.
 func readConfigDir(dir string, known func(name string) bool) (values map[string]any, unknown []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

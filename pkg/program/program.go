@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package program turns a Hive into a command with flags, environment, configuration directory, logging and signals,
-// the same for each of the project's daemons.
+// Package program turns a Hive into a command, so that all daemons handle flags, environment variables, the
+// configuration directory, logging and signals in the same way.
 //
-// A flag is taken from the command line, else from the environment as CILIUM_<FLAG>, else from the file of its name
-// in --config-dir (a mounted ConfigMap), else it has its default.
+// A flag's value comes from the first of these that sets it: the command line, the environment variable CILIUM_<FLAG>,
+// the file with the flag's name in --config-dir (a mounted ConfigMap), and the default.
 package program
 
 import (
@@ -31,11 +31,11 @@ import (
 
 const (
 	envPrefix = "CILIUM_"
-	// slowHook is how long a cell may take to start or stop before that is worth a line in the log.
+	// slowHook is the duration above which a cell's start or stop hook is logged.
 	slowHook = 100 * time.Millisecond
 )
 
-// Command returns the command that runs the cells until a signal or a cell ends it.
+// Command returns a command that runs the cells until a signal arrives or a cell requests shutdown.
 func Command(name, short string, cells ...cell.Cell) *cobra.Command {
 	opts := hive.DefaultOptions()
 	opts.EnvPrefix = envPrefix
@@ -69,11 +69,11 @@ const (
 
 func registerFlags(flags *pflag.FlagSet, settings *viper.Viper) {
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
-	own.String(flagConfigDir, "", "Directory with a file for each flag to set, named as the flag, such as a mounted ConfigMap")
+	own.String(flagConfigDir, "", "Directory with one file per flag, named after the flag, such as a mounted ConfigMap")
 	own.Bool(flagDebug, false, "Log debug messages too")
 	own.String(flagLogFormat, formatText, "Format of the log: text or json")
 	own.VisitAll(func(f *pflag.Flag) {
-		// Neither fails with a name given.
+		// Both calls fail only without a name.
 		_ = settings.BindPFlag(f.Name, f)
 		_ = settings.BindEnv(f.Name, envPrefix+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_")))
 	})
@@ -99,15 +99,15 @@ func run(h *hive.Hive, flags *pflag.FlagSet, stderr io.Writer) error {
 	}
 	klog.SetSlogLogger(log)
 	if len(unknown) > 0 {
-		log.Debug("Ignoring files of the configuration directory that are not named as a flag", "files", unknown)
+		log.Debug("Ignoring files in the configuration directory that match no flag", "files", unknown)
 	}
-	// The sockets are for root alone from the moment they are made.
+	// The umask restricts the sockets to root from the moment they are created.
 	syscall.Umask(0o077)
 	log.Info("Starting", "version", version.String())
 	err = h.Run(log)
 	var populate hive.ErrPopulate
 	if errors.As(err, &populate) {
-		log.Debug("The cells cannot be put together", "error", populate.Pretty())
+		log.Debug("Cannot resolve the dependencies of the Hive cells", "error", populate.Pretty())
 	}
 	return err
 }

@@ -32,7 +32,7 @@ func (c config) Flags(flags *pflag.FlagSet) {
 	flags.Int("number", 1, "")
 }
 
-// execute runs a program of one cell and returns the configuration that it got and what it logged.
+// execute runs a program with one cell, and returns the cell's configuration and the log.
 func execute(t *testing.T, args ...string) (got config, log string, err error) {
 	t.Helper()
 	mask := syscall.Umask(0)
@@ -73,7 +73,7 @@ func TestPrecedence(t *testing.T) {
 	require.Contains(t, log, "files=[stranger]")
 }
 
-// TestLastLog: what a program logs it can tell itself.
+// TestLastLog checks that a program retains its own log lines.
 func TestLastLog(t *testing.T) {
 	mask := syscall.Umask(0)
 	syscall.Umask(mask)
@@ -83,14 +83,14 @@ func TestLastLog(t *testing.T) {
 	cmd := Command("test", "A test", cell.SimpleHealthCell, job.Cell, cell.Module("test", "Test",
 		cell.Invoke(func(r *lastlog.Ring, log *slog.Logger, s hive.Shutdowner) {
 			ring = r
-			log.Warn("A word of the test's")
+			log.Warn("Test message")
 			s.Shutdown()
 		}),
 	))
 	cmd.SetArgs(nil)
 	cmd.SetErr(&out)
 	require.NoError(t, cmd.Execute())
-	require.Contains(t, out.String(), "A word of the test's")
+	require.Contains(t, out.String(), "Test message")
 	require.Equal(t, out.String(), string(ring.Lines()))
 }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package version says what was built.
+// Package version reports the version of the build.
 package version
 
 import (
@@ -13,7 +13,7 @@ import (
 // Version is set by the linker: -X github.com/cilium/networkdriver/pkg/version.Version=v1.2.3.
 var Version = "dev"
 
-// String names the version, the Go release and, where Go has noted it, the commit.
+// String returns the version, the Go release and, if the build recorded it, the commit.
 func String() string {
 	commit, dirty := "", ""
 	if info, ok := debug.ReadBuildInfo(); ok {

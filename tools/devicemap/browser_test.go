@@ -31,15 +31,16 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
-// patience is for what a browser does on a machine that has much else to do.
-const patience = 2 * time.Minute
+// waitTimeout is generous, because the browser may run on a busy machine.
+const waitTimeout = 2 * time.Minute
 
-// startBrowser starts one that keeps to itself.
+// startBrowser starts an isolated browser.
 func startBrowser(t *testing.T) context.Context {
 	t.Helper()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.Chromium(t)), chromedp.DisableGPU, chromedp.StartTimeout(patience),
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.Chromium(t)),
+		chromedp.DisableGPU, chromedp.StartTimeout(waitTimeout),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("no-sandbox", os.Geteuid() == 0))
-	// The test's context ends before its pages are asked for their faults.
+	// The test's context is canceled before the cleanup reads the pages' errors, so the browser must not use it.
 	ctx, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), options...)
 	t.Cleanup(stop)
 	browser, stopBrowser := chromedp.NewContext(ctx)
@@ -48,7 +49,7 @@ func startBrowser(t *testing.T) context.Context {
 	return browser
 }
 
-// TestBrowser looks at the map of clusters that are made up, with a tab for each test.
+// TestBrowser opens the map of fake clusters, with one tab per subtest.
 func TestBrowser(t *testing.T) {
 	browser := startBrowser(t)
 	for name, test := range map[string]func(*testing.T, context.Context){
@@ -64,30 +65,30 @@ type page struct {
 	ctx context.Context
 }
 
-// teller tells of a pod that waits.
-type teller struct{}
+// fakeDiagnoser returns the diagnosis of a pending pod.
+type fakeDiagnoser struct{}
 
-func (teller) Story(_ context.Context, namespace, pod, _ string) (*clusterdevices.Story, error) {
+func (fakeDiagnoser) Diagnose(_ context.Context, namespace, pod, _ string) (*clusterdevices.Diagnosis, error) {
 	if pod == "ghost" {
 		return nil, errors.New(`get pod: pods "ghost" not found`)
 	}
-	return &clusterdevices.Story{
+	return &clusterdevices.Diagnosis{
 		Pod:     clusterdevices.PodState{Namespace: namespace, Name: pod, Phase: "Pending"},
 		Missing: []clusterdevices.Finding{{What: "claim net: there is no ResourceClaim", Do: "create it <b>now</b>"}},
 	}, nil
 }
 
-// collectFaults has the page collect what its scripts stumble over, and what the policy refuses them.
-const collectFaults = `window.faults = [];
+// collectErrors makes the page record script errors and Content Security Policy violations.
+const collectErrors = `window.faults = [];
 addEventListener('error', (e) => faults.push(e.message || 'cannot load ' + e.target.src), true);
 addEventListener('unhandledrejection', (e) => faults.push(String(e.reason)));
 addEventListener('securitypolicyviolation', (e) => faults.push(e.violatedDirective + ': ' + e.blockedURI));`
 
 func open(t *testing.T, browser context.Context, c *fakecluster.Cluster, scheme string) *page {
 	t.Helper()
-	m := devicemap.New(slog.New(slog.DiscardHandler), devicemap.Sources{
+	m := devicemap.NewMap(slog.New(slog.DiscardHandler), devicemap.Sources{
 		Slices: c.SlicesOf, Claims: c.Claims, NodeConfigs: c.NodeConfigs, Networks: c.Networks, Nodes: c.Nodes,
-	}, teller{}, fakecluster.GroupLabel)
+	}, fakeDiagnoser{}, fakecluster.GroupLabel)
 	server := httptest.NewServer(m)
 	t.Cleanup(func() { server.CloseClientConnections(); server.Close(); m.Close() })
 	return visit(t, browser, server.URL, scheme)
@@ -105,7 +106,8 @@ func visit(t *testing.T, browser context.Context, url, scheme string) *page {
 	})
 	require.NoError(t, err)
 	_, err = chromedp.Run(ctx, func(ctx context.Context, t *chromedp.Target) (cdppage.AddScriptToEvaluateOnNewDocumentResult, error) {
-		return cdp.Call(ctx, t, cdppage.AddScriptToEvaluateOnNewDocument, cdppage.AddScriptToEvaluateOnNewDocumentParams{Source: collectFaults})
+		return cdp.Call(ctx, t, cdppage.AddScriptToEvaluateOnNewDocument,
+			cdppage.AddScriptToEvaluateOnNewDocumentParams{Source: collectErrors})
 	})
 	require.NoError(t, err)
 	require.NoError(t, chromedp.Do(ctx, chromedp.Navigate(url)))
@@ -124,8 +126,8 @@ func (p *page) scheme(scheme string) {
 	require.NoError(p, err)
 }
 
-// processorTime is how many seconds the page has worked, however busy the machine is with other things.
-func (p *page) processorTime() float64 {
+// cpuTime returns the page's CPU time in seconds, which does not depend on the machine's load.
+func (p *page) cpuTime() float64 {
 	p.Helper()
 	result, err := chromedp.Run(p.ctx, func(ctx context.Context, t *chromedp.Target) (performance.GetMetricsResult, error) {
 		return cdp.Call(ctx, t, performance.GetMetrics, cdp.Empty{})
@@ -136,7 +138,7 @@ func (p *page) processorTime() float64 {
 			return m.Value
 		}
 	}
-	require.Fail(p, "the browser does not tell how long it worked")
+	require.Fail(p, "the browser did not report its CPU time")
 	return 0
 }
 
@@ -149,9 +151,10 @@ func eval[T any](p *page, script string) T {
 
 func (p *page) until(condition string) {
 	p.Helper()
-	if _, err := chromedp.Run(p.ctx, chromedp.Poll[bool](condition, chromedp.WithPollingTimeout(patience))); err != nil {
+	if _, err := chromedp.Run(p.ctx, chromedp.Poll[bool](condition,
+		chromedp.WithPollingTimeout(waitTimeout))); err != nil {
 		text := eval[string](p, `document.body.innerText`)
-		require.NoError(p, err, "waiting for %s, the page says:\n%s", condition, text)
+		require.NoError(p, err, "waiting for %s, the page shows:\n%s", condition, text)
 	}
 }
 
@@ -162,7 +165,8 @@ func (p *page) press(keys ...string) {
 	}
 }
 
-// search presses the key that goes to the search. Other keys come as chromedp has them, with a character that no page can prevent.
+// search presses the search shortcut and types the words. chromedp sends other keys with a character event that a page
+// cannot suppress.
 func (p *page) search(words string) {
 	p.Helper()
 	_, err := chromedp.Run(p.ctx, func(ctx context.Context, t *chromedp.Target) (cdp.Empty, error) {
@@ -176,7 +180,7 @@ func (p *page) search(words string) {
 	}
 }
 
-// tabTo presses the tab key until what has the focus begins with the words.
+// tabTo presses Tab until the focused element's label begins with the words.
 func (p *page) tabTo(words string) {
 	p.Helper()
 	for range 40 {
@@ -188,7 +192,7 @@ func (p *page) tabTo(words string) {
 	p.Fatalf("the tab key does not get to %q", words)
 }
 
-// shoot takes a picture, which has to be more than a plain surface.
+// shoot takes a screenshot and checks that it is not blank.
 func (p *page) shoot() []byte {
 	p.Helper()
 	data, err := chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
@@ -198,10 +202,10 @@ func (p *page) shoot() []byte {
 	return data
 }
 
-// focused is what a screen reader says of what has the focus.
+// focused is a script that returns the accessible name of the focused element.
 const focused = `(document.activeElement.getAttribute('aria-label') || document.activeElement.textContent).replace(/\s+/g, ' ')`
 
-// sample is a cluster of two nodes as one looks.
+// sample returns a typical cluster with two nodes.
 func sample() *fakecluster.Cluster {
 	c := fakecluster.New()
 	for i, network := range []string{"storage", "market-data", "tenant-a"} {
@@ -232,7 +236,8 @@ func sample() *fakecluster.Cluster {
 	return c
 }
 
-// testLive: a pod gets its VF and a device becomes unhealthy while one looks. Both are seen, and told to those who listen.
+// testLive checks that attaching a VF and a device becoming unhealthy are both displayed and announced to screen
+// readers.
 func testLive(t *testing.T, browser context.Context) {
 	c := sample()
 	p := open(t, browser, c, "light")
@@ -250,7 +255,7 @@ func testLive(t *testing.T, browser context.Context) {
 	c.Taint("node1", "fast-pool", vf, "no-carrier")
 	p.until(tile + `.classList.contains('bad')`)
 	require.Equal(t, "new-podno-carrier", eval[string](p, tile+`.textContent`))
-	require.Equal(t, "problem", eval[string](p, tile+`.querySelector('.alarm use').getAttribute('href').slice(1)`), "told by a shape too")
+	require.Equal(t, "problem", eval[string](p, tile+`.querySelector('.alarm use').getAttribute('href').slice(1)`), "the problem is also shown by a shape")
 	p.until(`document.getElementById('said').textContent.includes('has a problem: networkdriver.cilium.io/no-carrier=pf:NoSchedule')`)
 
 	c.Networks.ListError = errors.New("forbidden")
@@ -261,10 +266,10 @@ func testLive(t *testing.T, browser context.Context) {
 	require.True(t, eval[bool](p, `document.getElementById('silent').hidden`))
 	c.AddNode("bare", "r12")
 	c.StopAgent("bare")
-	p.until(`document.querySelector('#silent:not([hidden])')?.textContent === 'No devices and no agent at work on 1 node: bare (AgentGone)'`)
+	p.until(`document.querySelector('#silent:not([hidden])')?.textContent === 'No devices and no ready agent on 1 node: bare (AgentGone)'`)
 }
 
-// testKeyboard: everything can be done without a mouse, and the focus is never lost.
+// testKeyboard checks that the page works without a mouse and never loses the focus.
 func testKeyboard(t *testing.T, browser context.Context) {
 	p := open(t, browser, sample(), "dark")
 	require.Equal(t, "rgb(22, 29, 39)", eval[string](p, `getComputedStyle(document.querySelector('header')).backgroundColor`))
@@ -290,17 +295,17 @@ func testKeyboard(t *testing.T, browser context.Context) {
 	p.until(focused + ` === '` + first + `'`)
 	require.True(t, eval[bool](p, `document.getElementById('detail').hidden`))
 
-	// A pod without a device is in no tile: its name is enough.
+	// A pod without a device has no tile, but can be looked up by name.
 	p.search("a/b")
 	p.press(kb.Enter)
 	p.until(`document.getElementById('detail').textContent.includes('→ create it <b>now</b>')`)
-	require.Contains(t, eval[string](p, `document.querySelector('#detail pre').textContent`), "Pod a/b: Pending, on no node yet")
+	require.Contains(t, eval[string](p, `document.querySelector('#detail pre').textContent`), "Pod a/b: Pending, not scheduled yet")
 	p.press(kb.Escape)
 	_ = eval[bool](p, `(location.hash = '#pod=a/ghost') !== ''`)
 	p.until(`document.getElementById('detail').textContent.includes('"ghost" not found')`)
 }
 
-// testHostileNames: whatever the cluster has is text.
+// testHostileNames checks that strings from the cluster are always rendered as text.
 func testHostileNames(t *testing.T, browser context.Context) {
 	c := sample()
 	const hostile = `<img src=x onerror="document.title='gone'"><script>document.title='gone'</script>`
@@ -317,10 +322,10 @@ func testHostileNames(t *testing.T, browser context.Context) {
 	p.until(`document.querySelector('#detail pre, #detail li') !== null`)
 	require.Equal(t, "Network devices", eval[string](p, `document.title`))
 	require.Zero(t, eval[int](p, `document.querySelectorAll('img, body script').length`))
-	require.NotContains(t, eval[string](p, `document.documentElement.outerHTML`), "\u202e", "what turns the direction of a text is spelt out")
+	require.NotContains(t, eval[string](p, `document.documentElement.outerHTML`), "\u202e", "bidirectional controls are escaped")
 }
 
-// testLarge: a map of 1,000 nodes with 16,000 devices begins folded, and stays usable.
+// testLarge checks that a map of 1,000 nodes with 16,000 devices starts collapsed and stays responsive.
 func testLarge(t *testing.T, browser context.Context) {
 	c := fakecluster.New()
 	c.Fill(1000, 16)
@@ -330,12 +335,13 @@ func testLarge(t *testing.T, browser context.Context) {
 	require.Zero(t, eval[int](p, `document.querySelectorAll('.tile').length`))
 	paint := eval[float64](p, `performance.getEntriesByName('first-contentful-paint')[0].startTime`)
 	drawn := eval[float64](p, `performance.getEntriesByName('draw')[0].startTime + performance.getEntriesByName('draw')[0].duration`)
-	before := p.processorTime()
-	t.Logf("first paint after %.0f ms, all devices after %.0f ms, which took the page %.0f ms of a processor", paint, drawn, 1000*before)
+	before := p.cpuTime()
+	t.Logf("first paint after %.0f ms, all devices after %.0f ms, which took the page %.0f ms of CPU time", paint,
+		drawn, 1000*before)
 	const keys = "app-77-"
 	p.search(keys)
 	p.until(`document.querySelectorAll('.tile').length === 8`)
-	t.Logf("each key takes the page %.0f ms of a processor", 1000*(p.processorTime()-before)/float64(len(keys)))
+	t.Logf("each key takes the page %.0f ms of CPU time", 1000*(p.cpuTime()-before)/float64(len(keys)))
 	_ = eval[bool](p, `Boolean(document.getElementById('clear').click()) || true`)
 	p.until(`document.querySelectorAll('.tile').length === 0`)
 	_ = eval[bool](p, `Boolean(document.querySelector('.group h2 button').click()) || true`)

@@ -18,11 +18,11 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// screenshotEnv names a file for the picture of the map that README and Documentation have.
+// screenshotEnv names the file for the screenshot that the README and the documentation show.
 const screenshotEnv = "NETWORKDRIVER_MAP_SCREENSHOT"
 
-// TestLab goes through every view of the map of two real nodes by the keyboard alone, while pods get their devices and a cable is pulled.
-// TestChart of test/e2e runs it, with the chart installed and the operator's port forwarded.
+// TestLab uses only the keyboard to visit every view of the map of two real nodes, while pods get their devices and a
+// link goes down. TestChart in test/e2e runs it, with the chart installed and the operator's port forwarded.
 func TestLab(t *testing.T) {
 	l, err := lab.Open(lab.Options{State: testenv.LabUp(t)})
 	require.NoError(t, err)
@@ -35,21 +35,21 @@ func TestLab(t *testing.T) {
 		return out
 	}
 	p := visit(t, startBrowser(t), "http://localhost:12200/", "light")
-	says := func(id, text string) {
+	shows := func(id, text string) {
 		t.Helper()
 		p.until(fmt.Sprintf(`document.getElementById(%q).textContent.includes(%q)`, id, text))
 	}
-	says("totals", "11 devices on 2 nodes, 0 in use")
+	shows("totals", "11 devices on 2 nodes, 0 in use")
 
 	const examples = " -f examples/networks.yaml -f examples/pods-network.yaml -f examples/pod-dummy.yaml"
 	user("kubectl apply" + examples)
 	const tile = `document.querySelector('.tile[aria-label*="pod default/server"]')`
 	p.until(tile + `?.textContent === 'serverstorage'`)
 	user("kubectl wait --for=condition=Ready --timeout=3m pods --all")
-	says("legend", "Attached4")
-	says("legend", "storage · VLAN 1001")
+	shows("legend", "Attached4")
+	shows("legend", "storage · VLAN 1001")
 
-	// The first letters of a choice choose it.
+	// Typing the first letters of an option selects it.
 	p.search("")
 	for _, filter := range []struct{ id, keys, totals string }{
 		{"namespace", "d", "4 devices"}, {"pool", "f", "3 devices on 1 node, 1 in use"}, {"network", "s", "2 devices"}, {"state", "F", "7 devices"},
@@ -57,9 +57,9 @@ func TestLab(t *testing.T) {
 		p.press(kb.Tab)
 		require.Equal(t, filter.id, eval[string](p, `document.activeElement.id`))
 		p.press(filter.keys)
-		says("totals", filter.totals)
+		shows("totals", filter.totals)
 		p.press(kb.Home)
-		says("totals", "11 devices")
+		shows("totals", "11 devices")
 	}
 	p.press(kb.Tab)
 	for _, groups := range []string{"fast-net,sriov-pool", "no network,not in use,storage,VLAN 1002", "All nodes"} {
@@ -71,20 +71,21 @@ func TestLab(t *testing.T) {
 	p.scheme("dark")
 	require.Equal(t, "rgb(22, 29, 39)", eval[string](p, `getComputedStyle(document.querySelector('header')).backgroundColor`))
 	p.search("10.77.1.10")
-	says("totals", "1 device on 1 node")
+	shows("totals", "1 device on 1 node")
 	p.tabTo("0000-")
 	p.press(kb.Enter)
-	says("detail", "interface sriov0 is in the pod")
-	p.tabTo("What is there to know of pod default/server")
+	shows("detail", "interface sriov0 is in the pod")
+	p.tabTo("Diagnose pod default/server")
 	p.press(kb.Enter)
-	says("detail", "Nothing is missing.")
-	story, _, _ := strings.Cut(user("kubectl ndev pod default/server -o wide"), "Network storage") // what follows changes by itself
-	says("detail", story)
+	shows("detail", "Nothing is missing.")
+	// The rest of the output changes over time.
+	diagnosis, _, _ := strings.Cut(user("kubectl ndev pod default/server -o wide"), "Network storage")
+	shows("detail", diagnosis)
 	p.tabTo("0000-")
 	p.press(kb.Enter)
-	says("detail", "On the host")
+	shows("detail", "On the host")
 	p.search(kb.Backspace)
-	says("totals", "11 devices")
+	shows("totals", "11 devices")
 
 	p.scheme("light")
 	node := l.Node(eval[string](p, tile+`.dataset.id.split('/')[0]`))
@@ -92,8 +93,8 @@ func TestLab(t *testing.T) {
 	defer carrier(true)
 	carrier(false)
 	p.until(tile + `.textContent === 'serverno-carrier'`)
-	says("detail", "has no carrier: look at the cable and the switch")
-	says("legend", "with a problem4")
+	shows("detail", "has no carrier: look at the cable and the switch")
+	shows("legend", "with a problem4")
 	if file := os.Getenv(screenshotEnv); file != "" {
 		require.NoError(t, os.WriteFile(file, p.shoot(), 0o644))
 	}
@@ -102,5 +103,5 @@ func TestLab(t *testing.T) {
 	require.True(t, eval[bool](p, `document.getElementById('unread').hidden`), "the operator may read all that it shows")
 
 	user("kubectl delete" + examples)
-	says("totals", "11 devices on 2 nodes, 0 in use")
+	shows("totals", "11 devices on 2 nodes, 0 in use")
 }

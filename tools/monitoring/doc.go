@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package monitoring tests the chart's dashboard and alerts: Prometheus' own engine evaluates each query over series of the metrics
-// that agent and operator have.
+// Package monitoring tests the chart's dashboard and alerts. The Prometheus engine evaluates each query over series of
+// the metrics that the agent and the operator export.
 package monitoring

@@ -44,14 +44,14 @@ const (
 	root   = "../.."
 	files  = root + "/install/helm/cilium-network-driver/files/monitoring/"
 	prefix = "cilium_networkdriver_"
-	// step is the time between two scrapes, and length that of all of them.
+	// step is the scrape interval, and length is the duration of each series.
 	step, length = 30 * time.Second, 2 * time.Hour
 )
 
-// targetLabels are those that the chart's monitors give each series.
+// targetLabels are the labels that the chart's monitors add to each series.
 var targetLabels = []string{"namespace", "pod", "job", "instance", "node"}
 
-// described registers what a program registers, and notes the metrics with their labels.
+// described is a registerer that records the name and labels of each metric.
 type described struct {
 	prometheus.Registerer
 	metrics map[string][]string
@@ -100,7 +100,7 @@ func metrics(t *testing.T) map[string][]string {
 	return all
 }
 
-// query is one of the dashboard or of an alert.
+// query is a PromQL query from the dashboard or an alert.
 type query struct{ where, expr string }
 
 func dashboard(t *testing.T) (queries []query) {
@@ -147,7 +147,7 @@ func alerts(t *testing.T) []rulefmt.Rule {
 	return groups.Groups[0].Rules
 }
 
-// exposed returns the names of series of which a metric consists, with the labels of each.
+// exposed returns the series that the metrics consist of, with the labels of each.
 func exposed(metrics map[string][]string) map[string][]string {
 	all := map[string][]string{}
 	for name, names := range metrics {
@@ -165,7 +165,7 @@ func isHistogram(name string) bool {
 	return strings.HasSuffix(name, "_seconds") && !strings.HasSuffix(name, "_timestamp_seconds")
 }
 
-// selectors returns what a query selects.
+// selectors returns the vector selectors in a query.
 func selectors(t *testing.T, q query) (found []*parser.VectorSelector) {
 	t.Helper()
 	expr, err := parser.ParseExpr(q.expr)
@@ -179,7 +179,7 @@ func selectors(t *testing.T, q query) (found []*parser.VectorSelector) {
 	return found
 }
 
-// Each query asks for metrics, labels and values of labels that there are, and gives an answer over them.
+// TestQueries checks that each query uses only existing metrics, labels and label values, and returns a result.
 func TestQueries(t *testing.T) {
 	there := exposed(metrics(t))
 	reference, err := os.ReadFile(root + "/Documentation/reference.md")
@@ -189,7 +189,7 @@ func TestQueries(t *testing.T) {
 	for _, rule := range alerts(t) {
 		queries = append(queries, query{"alert " + rule.Alert, rule.Expr})
 	}
-	values := map[string]map[string][]string{} // of labels, by metric
+	values := map[string]map[string][]string{} // Label values, by metric and label.
 	for _, q := range queries {
 		for _, s := range selectors(t, q) {
 			require.Contains(t, there, s.Name, "%s: there is no such metric", q.where)
@@ -244,7 +244,7 @@ func explanation(t *testing.T, page, series string) string {
 	return ""
 }
 
-// combinations returns sets of labels with each of the values, and another one, for those names that have some.
+// combinations returns label sets that cover each known value of each label, plus one other value.
 func combinations(names []string, values map[string][]string) []map[string]string {
 	sets := []map[string]string{{}}
 	for _, name := range names {
@@ -265,7 +265,7 @@ func combinations(names []string, values map[string][]string) []map[string]strin
 	return sets
 }
 
-// Each alert is quiet while all is well, and fires when what it is about has lasted for its time.
+// TestAlerts checks that each alert is silent in a healthy cluster, and fires once its problem has lasted long enough.
 func TestAlerts(t *testing.T) {
 	there := exposed(metrics(t))
 	constant := func(name string, value float64, pairs ...string) *series {
@@ -305,7 +305,7 @@ func TestAlerts(t *testing.T) {
 	counter := func(name string, well, ill float64, pairs ...string) [2][]*series {
 		return [2][]*series{{growing(name, well, pairs...)}, {growing(name, ill, pairs...)}}
 	}
-	states := map[string][2][]*series{ // well and ill
+	states := map[string][2][]*series{ // The healthy series, then the unhealthy ones.
 		"NetworkDriverDeviceFailed":         gauge("allocations", 0, 1, "state", "Failed"),
 		"NetworkDriverDeviceUnhealthy":      gauge("unhealthy_devices", 0, 1, "cause", "CarrierLost"),
 		"NetworkDriverDeviceQuarantined":    gauge("quarantined_devices", 0, 1),
@@ -355,7 +355,7 @@ func TestAlerts(t *testing.T) {
 
 var metricName = regexp.MustCompile(prefix + `\w+`)
 
-// Each metric that a page names in full is there.
+// TestMetricsOnPages checks that every metric named in the documentation exists.
 func TestMetricsOnPages(t *testing.T) {
 	there := exposed(metrics(t))
 	pages, err := filepath.Glob(root + "/Documentation/*.md")
@@ -375,7 +375,7 @@ func TestMetricsOnPages(t *testing.T) {
 	require.NotZero(t, found)
 }
 
-// evaluate has Prometheus' engine evaluate the query at each scrape.
+// evaluate evaluates the query at each scrape with the Prometheus engine.
 func evaluate(t *testing.T, q query, data []*series) promql.Matrix {
 	t.Helper()
 	engine := promql.NewEngine(promql.EngineOpts{MaxSamples: 50_000_000, Timeout: time.Minute, LookbackDelta: 5 * time.Minute})
@@ -401,7 +401,7 @@ func evaluate(t *testing.T, q query, data []*series) promql.Matrix {
 	return copied
 }
 
-// series is one whose value is a function of the time.
+// series is a time series whose value is a function of time.
 type series struct {
 	labels labels.Labels
 	at     func(minute float64) float64

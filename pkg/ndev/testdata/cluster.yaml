@@ -1,4 +1,4 @@
-# Two nodes with devices of the same names, of which the second one's agent is away.
+# Two nodes with identical device names. The second node's agent is down.
 apiVersion: v1
 kind: Namespace
 metadata: {name: default, labels: {kubernetes.io/metadata.name: default}}
@@ -171,7 +171,7 @@ status:
     conditions:
     - {type: Ready, status: "True", reason: Attached, message: interface sriov0 is in the pod, lastTransitionTime: "2026-12-01T00:00:00Z"}
 ---
-# A second pod of a claim whose devices another one has, of whose device the node says that something is wrong.
+# A second pod of a claim whose device another pod holds. The agent reports the device as unhealthy.
 apiVersion: v1
 kind: Pod
 metadata: {name: second, namespace: default, uid: pod-second}
@@ -206,7 +206,7 @@ status:
     - {type: Ready, status: "False", reason: Failed, message: "the PF is busy\nReady True", lastTransitionTime: "2026-12-01T00:00:00Z"}
     - {type: Healthy, status: "False", reason: NoCarrier, message: the link has no carrier, lastTransitionTime: "2026-12-01T00:00:00Z"}
 ---
-# Devices of a node whose agent is away: one that it does not offer any more, and one that it has not prepared.
+# Devices on the node whose agent is down: one that is no longer published, and one that is not prepared.
 apiVersion: v1
 kind: Pod
 metadata: {name: away, namespace: default, uid: pod-away}
@@ -261,7 +261,7 @@ type: Warning
 reason: Old
 message: an event of an earlier pod
 ---
-# A pod that the scheduler has no devices for.
+# A pod for which the scheduler finds no devices.
 apiVersion: v1
 kind: Pod
 metadata: {name: pending, namespace: default, uid: pod-pending}

@@ -1,4 +1,4 @@
-# A pod of a group that has the claim for all of its pods.
+# A pod in a PodGroup that reserves the claim for all its pods.
 apiVersion: v1
 kind: Pod
 metadata: {name: member, namespace: default, uid: pod-member}

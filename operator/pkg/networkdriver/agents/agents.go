@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package agents says in the status of a node config that nobody stands behind it any more. An agent that ends says so itself; one
-// that was killed for good, or whose node is gone, cannot.
+// Package agents sets a node config's Ready condition to Unknown when the node has no running agent. An agent that
+// exits cleanly reports that itself, but one that was killed, or whose node failed, cannot.
 package agents
 
 import (
@@ -26,15 +26,16 @@ import (
 )
 
 const (
-	// patience is how long an agent's pod has to be gone, or not ready, until its word counts for nothing: an upgrade takes less.
-	patience = time.Minute
-	// reasonAgentGone is that of Ready then, and reasonAgentStopped what an agent says that ends.
+	// gracePeriod is how long an agent's pod must be missing or not ready before its status counts as stale. An upgrade
+	// takes less time.
+	gracePeriod = time.Minute
+	// The operator sets the Ready reason reasonAgentGone. An exiting agent sets reasonAgentStopped.
 	reasonAgentGone, reasonAgentStopped = "AgentGone", "AgentStopped"
-	// nodeField is the index of pods by the name of their node.
+	// nodeField is the cache index of pods by node name.
 	nodeField = "spec.nodeName"
 )
 
-// StripPod leaves of a pod what is looked at here.
+// StripPod is a cache transform that keeps only the pod fields that this package reads.
 func StripPod(obj any) (any, error) {
 	pod, ok := obj.(*corev1.Pod)
 	if !ok {
@@ -52,7 +53,7 @@ func StripPod(obj any) (any, error) {
 	return stripped, nil
 }
 
-// Add has the manager look after the node configs' Ready. Of pods its cache has to have the agents', and no others.
+// Add adds the controller to the manager. The manager's cache must contain the agents' pods and no other pods.
 func Add(ctx context.Context, mgr manager.Manager, log *slog.Logger) error {
 	err := mgr.GetFieldIndexer().IndexField(ctx, &corev1.Pod{}, nodeField, func(o client.Object) []string { return []string{o.(*corev1.Pod).Spec.NodeName} })
 	if err != nil {
@@ -72,7 +73,7 @@ type reconciler struct {
 	now    func() time.Time
 
 	mu sync.Mutex // guards since
-	// since is from when on a node has no agent that is ready, or was last said to have none.
+	// since maps a node to the start of its current grace period.
 	since map[string]time.Time
 }
 
@@ -80,7 +81,7 @@ func newReconciler(log *slog.Logger, c client.Client, now func() time.Time) *rec
 	return &reconciler{log: log, client: c, now: now, since: map[string]time.Time{}}
 }
 
-// Reconcile implements [reconcile.Reconciler], for the name of a node, which is that of its config.
+// Reconcile implements [reconcile.Reconciler]. The request names a node and thus its node config.
 func (r *reconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
 	node := request.Name
 	config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
@@ -93,7 +94,7 @@ func (r *reconciler) Reconcile(ctx context.Context, request reconcile.Request) (
 		return reconcile.Result{}, fmt.Errorf("list the agent's pods on node %s: %w", node, err)
 	}
 	ready := meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionReady)
-	// What else an agent says is bad news, which its pod is not ready for either.
+	// Keep any other Ready=False reason. The agent reported a real problem, which also makes its pod not ready.
 	if isReady(pods.Items) || ready == nil || ready.Status != metav1.ConditionTrue && ready.Reason != reasonAgentStopped {
 		r.forget(node)
 		return reconcile.Result{}, nil
@@ -104,13 +105,15 @@ func (r *reconciler) Reconcile(ctx context.Context, request reconcile.Request) (
 	before := config.DeepCopy()
 	meta.SetStatusCondition(&config.Status.Conditions, metav1.Condition{
 		Type: v2alpha1.ConditionReady, Status: metav1.ConditionUnknown, Reason: reasonAgentGone, ObservedGeneration: ready.ObservedGeneration,
-		Message: fmt.Sprintf("no agent's pod on the node has been ready for %v: what else the status says is what it was then", patience),
+		Message: fmt.Sprintf("no agent pod on the node has been ready for %v; the rest of this status may be out of "+
+			"date", gracePeriod),
 	})
 	if err := r.client.Status().Patch(ctx, config, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})); err != nil {
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
-	r.log.Warn("A node has no agent that is ready, its node config is not ready any more", "node", node, "podsOnNode", len(pods.Items))
-	r.forget(node) // an agent that lives after all corrects it, and has as long again
+	r.log.Warn("The node has no ready agent; marked its node config as not ready", "node", node, "podsOnNode",
+		len(pods.Items))
+	r.forget(node) // If the agent is alive after all, it resets Ready and gets a new grace period.
 	return reconcile.Result{}, nil
 }
 
@@ -125,14 +128,14 @@ func isReady(pods []corev1.Pod) bool {
 	return false
 }
 
-// wait returns how much longer to wait for the node's agent, which begins now if it has not begun.
+// wait returns the rest of the node's grace period, which it starts if necessary.
 func (r *reconciler) wait(node string) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.since[node].IsZero() {
 		r.since[node] = r.now()
 	}
-	return patience - r.now().Sub(r.since[node])
+	return gracePeriod - r.now().Sub(r.since[node])
 }
 
 func (r *reconciler) forget(node string) {

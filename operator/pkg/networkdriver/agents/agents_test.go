@@ -45,15 +45,17 @@ func TestAgents(t *testing.T) {
 		name   string
 		config *v2alpha1.CiliumNetworkDriverNodeConfig
 		pod    *corev1.Pod
-		want   string // status and reason of Ready, a minute later
+		want   string // The status and reason of Ready after the grace period.
 	}{
 		{"gone", config(metav1.ConditionTrue, "Serving"), nil, "Unknown AgentGone"},
-		{"another node's", config(metav1.ConditionTrue, "Serving"), pod("m", corev1.ConditionTrue), "Unknown AgentGone"},
+		{"pod on another node", config(metav1.ConditionTrue, "Serving"), pod("m", corev1.ConditionTrue),
+			"Unknown AgentGone"},
 		{"not ready", config(metav1.ConditionTrue, "Serving"), pod("n", corev1.ConditionFalse), "Unknown AgentGone"},
 		{"ended", config(metav1.ConditionFalse, "AgentStopped"), nil, "Unknown AgentGone"},
 		{"ready", config(metav1.ConditionTrue, "Serving"), pod("n", corev1.ConditionTrue), "True Serving"},
-		{"has a reason of its own", config(metav1.ConditionFalse, "WaitingForNRI"), pod("n", corev1.ConditionFalse), "False WaitingForNRI"},
-		{"never there", config("", ""), nil, ""},
+		{"agent reports its own reason", config(metav1.ConditionFalse, "WaitingForNRI"),
+			pod("n", corev1.ConditionFalse), "False WaitingForNRI"},
+		{"agent never reported", config("", ""), nil, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			scheme := runtime.NewScheme()
@@ -70,7 +72,7 @@ func TestAgents(t *testing.T) {
 			ready := func() string {
 				now := &v2alpha1.CiliumNetworkDriverNodeConfig{}
 				require.NoError(t, api.Get(t.Context(), request.NamespacedName, now))
-				require.EqualValues(t, 9, now.Status.Devices, "the rest stays")
+				require.EqualValues(t, 9, now.Status.Devices, "the rest of the status is unchanged")
 				require.NotNil(t, meta.FindStatusCondition(now.Status.Conditions, v2alpha1.ConditionDegraded))
 				if c := meta.FindStatusCondition(now.Status.Conditions, v2alpha1.ConditionReady); c != nil {
 					return string(c.Status) + " " + c.Reason
@@ -82,11 +84,11 @@ func TestAgents(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, before, ready(), "an upgrade takes less than a minute")
 			if before != tt.want {
-				require.Equal(t, patience, first.RequeueAfter)
+				require.Equal(t, gracePeriod, first.RequeueAfter)
 			} else {
 				require.Zero(t, first)
 			}
-			now = now.Add(patience)
+			now = now.Add(gracePeriod)
 			_, err = r.Reconcile(t.Context(), request)
 			require.NoError(t, err)
 			require.Equal(t, tt.want, ready())
@@ -94,7 +96,7 @@ func TestAgents(t *testing.T) {
 	}
 }
 
-// A pod that was ready in between has the whole time again.
+// TestAgentThatComesBack checks that the grace period restarts when the pod becomes ready in between.
 func TestAgentThatComesBack(t *testing.T) {
 	scheme := runtime.NewScheme()
 	require.NoError(t, v2alpha1.AddToScheme(scheme))
@@ -108,12 +110,12 @@ func TestAgentThatComesBack(t *testing.T) {
 		require.NoError(t, err)
 		return result.RequeueAfter
 	}
-	require.Equal(t, patience, look())
+	require.Equal(t, gracePeriod, look())
 	require.NoError(t, api.Create(t.Context(), pod("n", corev1.ConditionTrue)))
-	now = now.Add(patience)
+	now = now.Add(gracePeriod)
 	require.Zero(t, look())
 	require.NoError(t, api.Delete(t.Context(), pod("n", corev1.ConditionTrue)))
-	require.Equal(t, patience, look())
+	require.Equal(t, gracePeriod, look())
 }
 
 func TestStripPod(t *testing.T) {

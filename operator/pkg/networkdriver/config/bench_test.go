@@ -36,17 +36,17 @@ func nodeEvent(node, group int) event[*metav1.PartialObjectMetadata] {
 	}}}
 }
 
-func newTestLedger(tb testing.TB) *ledger {
+func newTestTracker(tb testing.TB) *tracker {
 	tb.Helper()
 	tables, err := newTables(statedb.New())
 	require.NoError(tb, err)
-	l, err := newLedger(slog.New(slog.DiscardHandler), tables, definitions{})
+	l, err := newTracker(slog.New(slog.DiscardHandler), tables, definitions{})
 	require.NoError(tb, err)
 	return l
 }
 
-// serve answers a change as an API server would, and returns the work that follows.
-func serve(l *ledger, c change, version int) work {
+// serve responds to a change as an API server would, and returns the resulting work.
+func serve(l *tracker, c change, version int) work {
 	if c.operation == opDelete {
 		return l.wrote(c, nil)
 	}
@@ -74,8 +74,8 @@ func clusterConfigEvent(name string, second int, selector map[string]v2alpha1.La
 	}}
 }
 
-// settled returns a ledger over a cluster in which all is written, and the heap that it holds.
-func settled(tb testing.TB, nodes, configs int) (l *ledger, bytes uint64) {
+// syncedTracker returns a tracker for a cluster without pending writes, and its heap size.
+func syncedTracker(tb testing.TB, nodes, configs int) (l *tracker, bytes uint64) {
 	tb.Helper()
 	b := newBatch()
 	for i := range configs {
@@ -87,7 +87,7 @@ func settled(tb testing.TB, nodes, configs int) (l *ledger, bytes uint64) {
 		b.nodes[e.object.Name] = e
 	}
 	before := heap()
-	l = newTestLedger(tb)
+	l = newTestTracker(tb)
 	for node := range l.apply(b).nodes {
 		serve(l, l.plan(node), 1)
 	}
@@ -104,12 +104,12 @@ func heap() uint64 {
 	return stats.HeapAlloc
 }
 
-// BenchmarkRelabel takes one node from one config to another, with all that the operator does beside the write itself:
-// assignment, tables, planning the write, taking in the answer, and the two statuses.
+// BenchmarkRelabel moves one node between configs. It measures everything except the API request: the assignment, the
+// tables, planning the write, recording the response, and computing both statuses.
 func BenchmarkRelabel(b *testing.B) {
 	for _, size := range []struct{ nodes, configs int }{{5_000, 50}, {100_000, 50}, {100_000, 200}} {
 		b.Run(fmt.Sprintf("nodes=%d/configs=%d", size.nodes, size.configs), func(b *testing.B) {
-			l, bytes := settled(b, size.nodes, size.configs)
+			l, bytes := syncedTracker(b, size.nodes, size.configs)
 			events := []*batch{newBatch(), newBatch()}
 			for i, e := range events {
 				e.nodes["node-000007"] = nodeEvent(7, 8-i)
@@ -125,7 +125,7 @@ func BenchmarkRelabel(b *testing.B) {
 					}
 				}
 				for name := range w.configs {
-					l.verdict(name).status()
+					l.summary(name).status()
 				}
 			}
 			b.ReportMetric(float64(bytes)/float64(size.nodes), "heap-B/node")
@@ -134,7 +134,7 @@ func BenchmarkRelabel(b *testing.B) {
 	}
 }
 
-// cpu is the time that this process has computed.
+// cpu returns the CPU time that this process has used.
 func cpu() time.Duration {
 	var usage unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &usage) != nil {
@@ -143,8 +143,8 @@ func cpu() time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// BenchmarkAPI is a cluster of 5,000 nodes and 50 configs on a real API server: from nothing to settled, relabels, and
-// restarts. It takes minutes, and each figure is of one run; make bench-api runs it.
+// BenchmarkAPI measures the initial sync, relabels and restarts with 5,000 nodes and 50 configs on a real API server.
+// It takes minutes, so each figure comes from a single run. "make bench-api" runs it.
 func BenchmarkAPI(b *testing.B) {
 	const nodes, configs = 5000, 50
 	c := startCluster(b)
@@ -162,7 +162,7 @@ func BenchmarkAPI(b *testing.B) {
 		require.NoError(b, err)
 		return r
 	}
-	// report gives the figures of one thing, in place of those of the benchmark's loop.
+	// report reports the metrics of one phase instead of those of the benchmark loop.
 	report := func(name string, run func(b *testing.B) (r *replica, n int)) {
 		b.Run(name, func(b *testing.B) {
 			before, began := cpu(), time.Now()
@@ -177,7 +177,7 @@ func BenchmarkAPI(b *testing.B) {
 			b.ReportMetric(float64(r.traffic.count("GET", v2alpha1.NodeConfigResource)), "reads")
 		})
 	}
-	settled := func(b *testing.B) {
+	waitInSync := func(b *testing.B) {
 		b.Helper()
 		require.Eventually(b, func() bool {
 			for i := range configs {
@@ -191,10 +191,10 @@ func BenchmarkAPI(b *testing.B) {
 	var r *replica
 	report("settle", func(b *testing.B) (*replica, int) {
 		r = start()
-		settled(b)
+		waitInSync(b)
 		return r, 1
 	})
-	// relabel moves one node to another group, and returns when its node config is that group's.
+	// relabel moves one node to another group and waits until its node config has been updated.
 	relabel := func(b *testing.B, i int) {
 		b.Helper()
 		name := fmt.Sprintf("node-%04d", i)
@@ -216,7 +216,7 @@ func BenchmarkAPI(b *testing.B) {
 		r.traffic.reset()
 		const n = 20
 		for i := range n {
-			// Each takes a node from one config and gives it to another, whose statuses change.
+			// Each relabel moves a node between two configs and changes the status of both.
 			relabel(b, 2*i)
 		}
 		require.Eventually(b, func() bool {
@@ -230,7 +230,7 @@ func BenchmarkAPI(b *testing.B) {
 		require.Eventually(b, func() bool { return r.checks.Status().Ready }, time.Minute, time.Millisecond)
 		return r, 1
 	})
-	// What the restarted operator writes is for the next relabel only.
+	// The restarted operator must write only for the next relabel.
 	report("relabel-after-restart", func(b *testing.B) (*replica, int) {
 		relabel(b, 101) // to config-02, which has lost a node to config-03 before
 		require.Eventually(b, func() bool { return c.ready(b, "config-02", nodes/configs) }, time.Minute, 10*time.Millisecond)

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package config makes CiliumNetworkDriverNodeConfigs from CiliumNetworkDriverClusterConfigs and the labels of
+// Package config creates CiliumNetworkDriverNodeConfigs from CiliumNetworkDriverClusterConfigs and the labels of
 // CiliumNodes.
 //
-// Data flows one way. Informers put the newest state of each object into an inbox. Events that come while a batch is
-// worked on make up the next batch, so that a burst of events is no burst of work. The ledger takes in a batch: its
-// assignment decides which cluster config governs which node, and what differs from the existing node configs is the
-// work. Every replica does this much. The one that leads writes: a change is one request to the API server, made from
-// what the ledger knows, and its answer goes into the ledger, so that nothing is read before a write or after it.
+// Data flows one way. Informers put the latest state of each object into an inbox. Events that arrive while one batch
+// is being processed form the next batch, so a burst of events causes little work. The tracker applies each batch: it
+// decides which cluster config manages which node, and compares the result with the existing node configs. Every
+// replica does this, but only the leader writes. Each change is a single API request built from the tracker's state,
+// and the response goes back into the tracker, so no read is needed before or after a write.
 //
-// A replica that loses its lease, as in an outage of the API server, drops all of this and starts over.
+// A replica that loses its lease, for example during an API server outage, discards this state and starts again.
 package config
 
 import (
@@ -28,7 +28,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/health"
 )
 
-// Cell is the network driver's part of the operator. What it needs from the application around it is listed in [Params].
+// Cell creates node configs from cluster configs. [Params] lists its dependencies.
 var Cell = cell.Module(
 	"network-driver-config",
 	"Makes node configs from cluster configs",
@@ -38,7 +38,7 @@ var Cell = cell.Module(
 	cell.Invoke(register),
 )
 
-// Config are the flags.
+// Config holds the operator's flags.
 type Config struct {
 	EnableNetworkDriver       bool
 	EnableCiliumNetworkDriver bool
@@ -71,20 +71,29 @@ var defaultConfig = Config{
 
 // Flags implements [cell.Flagger].
 func (c Config) Flags(flags *pflag.FlagSet) {
-	flags.Bool("enable-network-driver", c.EnableNetworkDriver, "Make node configs from cluster configs")
+	flags.Bool("enable-network-driver", c.EnableNetworkDriver, "Create node configs from cluster configs")
 	flags.Bool("enable-cilium-network-driver", c.EnableCiliumNetworkDriver, "Alias of --enable-network-driver")
 	flags.String("k8s-namespace", c.K8sNamespace, "Namespace of the operator's lease")
-	flags.Duration("leader-election-lease-duration", c.LeaderElectionLeaseDuration, "Time after which another replica takes over from one that is silent")
-	flags.Duration("leader-election-renew-deadline", c.LeaderElectionRenewDeadline, "Time for which the leading replica tries to renew its lease, then it stops writing")
-	flags.Duration("leader-election-retry-period", c.LeaderElectionRetryPeriod, "Time between attempts to get or renew the lease")
-	flags.Duration("network-driver-refresh-interval", c.NetworkDriverRefreshInterval, "How often all node configs are read, to find changes that no watch has told of")
-	flags.Float64("network-driver-write-qps", c.NetworkDriverWriteQPS, "Writes of node configs and statuses per second, on average")
-	flags.Int("network-driver-write-burst", c.NetworkDriverWriteBurst, "Writes of node configs and statuses in a burst")
-	flags.Duration("network-driver-address-grace-period", c.NetworkDriverAddressGracePeriod, "Time for which a Node has to be deleted or out of service before its addresses are given to others")
-	flags.String("network-driver-agent-selector", c.NetworkDriverAgentSelector, "Labels of the agents' pods in --k8s-namespace, by which a NodeConfig is not ready any more when its node has none; empty: nobody looks")
+	flags.Duration("leader-election-lease-duration", c.LeaderElectionLeaseDuration,
+		"Time after which another replica takes over from a leader that has stopped renewing its lease")
+	flags.Duration("leader-election-renew-deadline", c.LeaderElectionRenewDeadline,
+		"Time for which the leader tries to renew its lease before it stops writing")
+	flags.Duration("leader-election-retry-period", c.LeaderElectionRetryPeriod,
+		"Time between attempts to acquire or renew the lease")
+	flags.Duration("network-driver-refresh-interval", c.NetworkDriverRefreshInterval,
+		"Interval at which all node configs are listed, to find changes that the watch missed")
+	flags.Float64("network-driver-write-qps", c.NetworkDriverWriteQPS,
+		"Average rate limit for writes of node configs and statuses, per second")
+	flags.Int("network-driver-write-burst", c.NetworkDriverWriteBurst,
+		"Burst limit for writes of node configs and statuses")
+	flags.Duration("network-driver-address-grace-period", c.NetworkDriverAddressGracePeriod,
+		"Time for which a Node must be deleted or out of service before its addresses are released")
+	flags.String("network-driver-agent-selector", c.NetworkDriverAgentSelector,
+		"Label selector of the agent pods in --k8s-namespace, used to mark a NodeConfig as not ready when its node "+
+			"has no ready agent; empty disables the check")
 }
 
-// Enabled is true for either spelling of the flag.
+// Enabled reports whether either spelling of the flag is set.
 func (c Config) Enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
 
 func isSelector(s string) bool {
@@ -116,7 +125,7 @@ func (c Config) validate() error {
 	return nil
 }
 
-// Params are what the cell takes from the application. Another Hive application provides these and adds [Cell].
+// Params are the cell's dependencies. Another Hive application can provide them and add [Cell].
 type Params struct {
 	cell.In
 

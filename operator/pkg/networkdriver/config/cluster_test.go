@@ -41,7 +41,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// account is whom the operator is for the API server, with the rights in install/kubernetes and no other.
+// account is the operator's identity. It has exactly the RBAC permissions in install/kubernetes.
 const account = "system:serviceaccount:kube-system:cilium-network-driver-operator"
 
 var (
@@ -50,7 +50,7 @@ var (
 	clusterConfigResource = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.ClusterConfigResource)
 )
 
-// cluster is a real API server, and the administrator's hands on it.
+// cluster is a real API server with an administrator's clients.
 type cluster struct {
 	server  *lab.ControlPlane
 	client  kubernetes.Interface
@@ -77,7 +77,7 @@ func startCluster(tb testing.TB) *cluster {
 	return c
 }
 
-// installCRDs installs what the operator works with.
+// installCRDs installs the CRDs that the operator needs.
 func (c *cluster) installCRDs(ctx context.Context) error {
 	if err := crds.Install(ctx, c.crds); err != nil {
 		return err
@@ -126,19 +126,19 @@ func (c *cluster) clear(tb testing.TB) {
 	}
 }
 
-// traffic is what the operator's client does, seen from outside.
+// traffic records and intercepts the operator's API requests.
 type traffic struct {
 	mu sync.Mutex // guards the fields below
 	// requests counts by verb and resource, total counts all.
 	requests map[string]int
 	total    int
-	// withheld is closed when watches of node configs may go on; nil when they are not held up.
+	// withheld is closed to resume the watches of node configs. It is nil while they are not paused.
 	withheld chan struct{}
 }
 
 func newTraffic() *traffic { return &traffic{requests: map[string]int{}} }
 
-// wrap makes a client go through the traffic.
+// wrap routes a client's requests through t.
 func (t *traffic) wrap(config *rest.Config) {
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return roundTripper{t, next} })
 }
@@ -180,7 +180,7 @@ type heldBody struct {
 	ctx     context.Context
 }
 
-// Read keeps what has come back while watches are withheld.
+// Read delays the received data while the watches are paused.
 func (b *heldBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.traffic.mu.Lock()
@@ -195,7 +195,7 @@ func (b *heldBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// withhold holds the watches of node configs up, or lets them go on.
+// withhold pauses or resumes the watches of node configs.
 func (t *traffic) withhold(on bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -229,14 +229,14 @@ func (t *traffic) count(verb, resource string) int {
 	return t.requests[verb+" "+resource]
 }
 
-// writes prints the writes, and the reads of single objects, which there should be none of.
+// writes formats the number of writes of each kind.
 func (t *traffic) writes() string {
 	return fmt.Sprintf("create=%d update=%d delete=%d status=%d\n",
 		t.count("POST", v2alpha1.NodeConfigResource), t.count("PATCH", v2alpha1.NodeConfigResource),
 		t.count("DELETE", v2alpha1.NodeConfigResource), t.count("PATCH", v2alpha1.ClusterConfigResource))
 }
 
-// replica is an operator in this process, as in its program but for the client.
+// replica is an in-process operator. It differs from the real program only in its client.
 type replica struct {
 	hive    *hive.Hive
 	log     *testenv.LogBuffer
@@ -245,7 +245,7 @@ type replica struct {
 	checks  *health.Checks
 }
 
-// testConfig is the configuration of operators in tests: they refresh when asked to only, and get a free lease soon.
+// testConfig configures an operator for tests: it refreshes only on request, and acquires a free lease quickly.
 func testConfig(c *Config) {
 	c.EnableNetworkDriver = true
 	c.NetworkDriverRefreshInterval = time.Hour

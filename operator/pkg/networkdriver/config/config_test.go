@@ -39,36 +39,37 @@ func TestConfigMistakes(t *testing.T) {
 	require.True(t, Config{EnableCiliumNetworkDriver: true}.Enabled())
 }
 
-// TestGate: an API server that is away closes the gate, for longer each time, and an answer of any kind opens it.
-func TestGate(t *testing.T) {
+// TestThrottle checks that an unavailable API server blocks writes for increasing delays, and that any response
+// unblocks them.
+func TestThrottle(t *testing.T) {
 	ctx := t.Context()
-	away := errors.New("connection refused")
+	down := errors.New("connection refused")
 	refused := apierrors.NewForbidden(nodeConfigResource.GroupResource(), "n", errors.New("no"))
-	require.True(t, unavailable(fmt.Errorf("write: %w", away)))
+	require.True(t, unavailable(fmt.Errorf("write: %w", down)))
 	require.True(t, unavailable(apierrors.NewServiceUnavailable("starting")))
 	require.True(t, unavailable(apierrors.NewTooManyRequests("slow down", 1)))
 	require.False(t, unavailable(refused))
 	require.False(t, unavailable(nil))
 
 	log := &testenv.LogBuffer{}
-	g := newGate(slog.New(slog.NewTextHandler(log, nil)), 1000, 1000)
-	require.NoError(t, g.pass(ctx))
-	g.report(ctx, away)
-	first := time.Until(g.closed)
+	g := newThrottle(slog.New(slog.NewTextHandler(log, nil)), 1000, 1000)
+	require.NoError(t, g.wait(ctx))
+	g.report(ctx, down)
+	first := time.Until(g.blockedUntil)
 	require.Positive(t, first)
-	g.report(ctx, away)
-	require.LessOrEqual(t, time.Until(g.closed), first, "many writes that fail together count once")
+	g.report(ctx, down)
+	require.LessOrEqual(t, time.Until(g.blockedUntil), first, "many writes that fail together count once")
 	stopped, cancel := context.WithCancel(ctx)
 	cancel()
-	require.ErrorIs(t, g.pass(stopped), context.Canceled)
+	require.ErrorIs(t, g.wait(stopped), context.Canceled)
 	for range 10 {
-		g.closed = time.Time{}
-		g.report(ctx, away)
+		g.blockedUntil = time.Time{}
+		g.report(ctx, down)
 	}
-	require.Greater(t, time.Until(g.closed), 8*time.Second)
-	require.Less(t, time.Until(g.closed), 13*time.Second)
+	require.Greater(t, time.Until(g.blockedUntil), 8*time.Second)
+	require.Less(t, time.Until(g.blockedUntil), 13*time.Second)
 	g.report(ctx, refused)
-	require.NoError(t, g.pass(ctx))
+	require.NoError(t, g.wait(ctx))
 	require.Equal(t, 1, strings.Count(log.String(), "does not answer"), "%s", log)
 	require.Equal(t, 1, strings.Count(log.String(), "answers again"), "%s", log)
 }

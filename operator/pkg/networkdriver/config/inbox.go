@@ -19,7 +19,7 @@ type event[T client.Object] struct {
 	gone   bool
 }
 
-// listing has all node configs as they were at one time.
+// listing is a consistent snapshot of all node configs.
 type listing struct {
 	items           []*nodeConfig
 	resourceVersion string
@@ -27,7 +27,7 @@ type listing struct {
 	newestKnown string
 }
 
-// batch has the events since the last batch, for each object the newest one only.
+// batch holds the latest event for each object since the previous batch.
 type batch struct {
 	nodes          map[string]event[*metav1.PartialObjectMetadata]
 	clusterConfigs map[string]event[*clusterConfig]
@@ -43,10 +43,10 @@ func newBatch() *batch {
 	}
 }
 
-// losesAny says whether a CiliumNode or a cluster config is gone.
-func (b *batch) losesAny() bool { return losesAny(b.nodes) || losesAny(b.clusterConfigs) }
+// hasDeletions reports whether the batch deletes a CiliumNode or a cluster config.
+func (b *batch) hasDeletions() bool { return hasDeletions(b.nodes) || hasDeletions(b.clusterConfigs) }
 
-func losesAny[T client.Object](events map[string]event[T]) bool {
+func hasDeletions[T client.Object](events map[string]event[T]) bool {
 	for _, event := range events {
 		if event.gone {
 			return true
@@ -55,11 +55,11 @@ func losesAny[T client.Object](events map[string]event[T]) bool {
 	return false
 }
 
-// inbox collects events until the ledger takes them.
+// inbox collects events until the tracker applies them.
 type inbox struct {
 	mu    sync.Mutex // guards batch
 	batch *batch
-	// wake has an element when there is something in the batch.
+	// wake holds a value when the batch is not empty.
 	wake chan struct{}
 }
 
@@ -75,7 +75,7 @@ func (i *inbox) add(change func(*batch)) {
 	}
 }
 
-// take returns the batch, and begins another one.
+// take returns the current batch and starts a new one.
 func (i *inbox) take() *batch {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -84,8 +84,8 @@ func (i *inbox) take() *batch {
 	return b
 }
 
-// handler returns an event handler that puts what it is told into one of the batch's maps. Updates that do not matter
-// are left out.
+// handler returns an informer event handler that stores events in one of the batch's maps. It drops updates for which
+// matters returns false.
 func handler[T client.Object](i *inbox, events func(*batch) map[string]event[T], matters func(old, new T) bool) cache.ResourceEventHandler {
 	put := func(object T) {
 		i.add(func(b *batch) { events(b)[object.GetName()] = event[T]{object: object} })
@@ -110,7 +110,7 @@ func handler[T client.Object](i *inbox, events func(*batch) map[string]event[T],
 			case T:
 				gone.object, name = deleted, deleted.GetName()
 			case cache.DeletedFinalStateUnknown:
-				name = deleted.Key // the objects have no namespace
+				name = deleted.Key // The objects are cluster-scoped, so the key is the name.
 			}
 			i.add(func(b *batch) { events(b)[name] = gone })
 		},
@@ -119,6 +119,6 @@ func handler[T client.Object](i *inbox, events func(*batch) map[string]event[T],
 
 func always[T any](T, T) bool { return true }
 
-func otherLabels(old, new *metav1.PartialObjectMetadata) bool {
+func labelsChanged(old, new *metav1.PartialObjectMetadata) bool {
 	return !maps.Equal(old.Labels, new.Labels) || old.UID != new.UID
 }

@@ -28,13 +28,15 @@ func newMetrics(registerer prometheus.Registerer) (*metrics, error) {
 			[]string{"resource", "operation", "result"}),
 		clusterConfigs: prometheus.NewGaugeVec(prometheus.GaugeOpts(opts("cluster_configs",
 			"Cluster configs, by state: active, conflict or invalid.")), []string{"state"}),
-		nodes:   prometheus.NewGauge(prometheus.GaugeOpts(opts("nodes", "CiliumNodes in the cluster."))),
-		pending: prometheus.NewGauge(prometheus.GaugeOpts(opts("pending_node_configs", "Node configs that are to be written."))),
+		nodes: prometheus.NewGauge(prometheus.GaugeOpts(opts("nodes", "CiliumNodes in the cluster."))),
+		pending: prometheus.NewGauge(prometheus.GaugeOpts(opts("pending_node_configs",
+			"Node configs that are waiting to be written."))),
 		frozen: prometheus.NewGauge(prometheus.GaugeOpts(opts("frozen_node_configs",
-			"Node configs that stay as they are, since what they were made from is in conflict or invalid, or the CiliumNode is missing."))),
+			"Node configs that are no longer updated, because their cluster config is conflicting or invalid, or "+
+				"their CiliumNode is missing."))),
 		drifts: prometheus.NewCounter(prometheus.CounterOpts(opts("drifts_total",
-			"Node configs that someone else changed and that are put right."))),
-		leader: prometheus.NewGauge(prometheus.GaugeOpts(opts("leader", "1 while this replica is the one that writes."))),
+			"Node configs that someone else changed and that the operator restored."))),
+		leader: prometheus.NewGauge(prometheus.GaugeOpts(opts("leader", "1 while this replica is the leader."))),
 	}
 	for _, c := range []prometheus.Collector{m.writes, m.clusterConfigs, m.nodes, m.pending, m.frozen, m.drifts, m.leader} {
 		if err := registerer.Register(c); err != nil {
@@ -53,14 +55,14 @@ func (m *metrics) wrote(resource, operation string, err error) {
 	m.writes.WithLabelValues(resource, operation, result).Inc()
 }
 
-// totals is what the ledger counts.
+// totals holds the tracker's counters.
 type totals struct {
 	nodes, pending, frozen, active, conflicts, invalid int
 	drifts                                             uint64
 }
 
-// totals returns the counts, and resets that of drifts.
-func (l *ledger) totals() totals {
+// totals returns the counters and resets the drift counter.
+func (l *tracker) totals() totals {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t := totals{nodes: l.assignment.Len(), pending: l.pending, frozen: l.frozen, drifts: l.drifts}

@@ -18,8 +18,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// The operator has its own view of the two kinds: it takes a spec from one object to the other as it is, with fields that
-// it does not know, and it never looks at the status of a node config, which can be long.
+// This package has its own Go types for the two kinds, for two reasons. It copies a spec verbatim, including fields
+// that it does not know. It also never needs the status of a node config, which can be large.
 
 // clusterConfig is a CiliumNetworkDriverClusterConfig.
 type clusterConfig struct {
@@ -47,11 +47,11 @@ type nodeConfig struct {
 	// Spec is empty after trim.
 	Spec json.RawMessage `json:"spec,omitempty"`
 
-	// digest is that of the spec, from trim.
+	// digest is the digest of the spec. trim sets it.
 	digest digest
-	// answers is the digest of the spec that the API server was given when it answered with this one. They differ when
-	// it adds or drops fields on the way.
-	answers digest
+	// writtenDigest is the digest of the spec that the operator sent when the API server returned this object. It
+	// differs from digest if the server added or dropped fields.
+	writtenDigest digest
 }
 
 type nodeConfigList struct {
@@ -60,7 +60,7 @@ type nodeConfigList struct {
 	Items           []nodeConfig `json:"items"`
 }
 
-// newScheme returns a scheme with the operator's view of its kinds.
+// newScheme returns a scheme with this package's types for the two kinds.
 func newScheme() *runtime.Scheme {
 	scheme := runtime.NewScheme()
 	for kind, object := range map[string]runtime.Object{
@@ -93,7 +93,8 @@ func (l *clusterConfigList) DeepCopyObject() runtime.Object {
 
 // DeepCopyObject implements [runtime.Object].
 func (n *nodeConfig) DeepCopyObject() runtime.Object {
-	out := &nodeConfig{TypeMeta: n.TypeMeta, Spec: slices.Clone(n.Spec), digest: n.digest, answers: n.answers}
+	out := &nodeConfig{TypeMeta: n.TypeMeta, Spec: slices.Clone(n.Spec), digest: n.digest,
+		writtenDigest: n.writtenDigest}
 	n.ObjectMeta.DeepCopyInto(&out.ObjectMeta)
 	return out
 }
@@ -107,12 +108,12 @@ func (l *nodeConfigList) DeepCopyObject() runtime.Object {
 	return out
 }
 
-// digest stands for a spec. Specs with the same content have the same one.
+// digest is a hash of a spec's content.
 type digest [16]byte
 
 func (d digest) String() string { return hex.EncodeToString(d[:]) }
 
-// digestOf returns the digest of a spec, whatever the order of its fields.
+// digestOf returns the digest of a spec. The order of the fields does not matter.
 func digestOf(spec json.RawMessage) (digest, error) {
 	var value any
 	if len(spec) > 0 {
@@ -130,7 +131,7 @@ func digestOf(spec json.RawMessage) (digest, error) {
 	return digest(sum[:len(digest{})]), nil
 }
 
-// selector returns the selector of nodes, which matches all of them when none is given.
+// selector returns the node selector. An unset selector matches all nodes.
 func (c *clusterConfig) selector() (labels.Selector, error) {
 	if c.Spec.NodeSelector == nil {
 		return labels.Everything(), nil
@@ -138,7 +139,7 @@ func (c *clusterConfig) selector() (labels.Selector, error) {
 	return metav1.LabelSelectorAsSelector(c.Spec.NodeSelector.AsLabelSelector())
 }
 
-// lastValidSelector returns the last selector that was valid, from the status; nil when that is not known.
+// lastValidSelector returns the last valid selector recorded in the status, or nil if there is none.
 func (c *clusterConfig) lastValidSelector() labels.Selector {
 	if c.Status.LastValidSelector == nil {
 		return nil
@@ -150,7 +151,7 @@ func (c *clusterConfig) lastValidSelector() labels.Selector {
 	return selector
 }
 
-// validate returns what is wrong with the config, or nil.
+// validate returns the config's validation error, or nil.
 func (c *clusterConfig) validate() error {
 	typed := v2alpha1.CiliumNetworkDriverClusterConfig{
 		ObjectMeta: metav1.ObjectMeta{Name: c.Name},
@@ -163,8 +164,8 @@ func (c *clusterConfig) validate() error {
 	return typed.Validate()
 }
 
-// trim drops what is not compared from a node config, and replaces the spec by its digest. Doing so again changes
-// nothing: an informer may transform an object twice.
+// trim drops the fields that the operator does not compare, and replaces the spec with its digest. It is idempotent,
+// because an informer may transform an object twice.
 func (n *nodeConfig) trim() error {
 	if n.digest != (digest{}) {
 		return nil
@@ -183,7 +184,7 @@ func (n *nodeConfig) trim() error {
 	return nil
 }
 
-// only returns the map with these keys alone. The result is nil only for a nil map.
+// only returns a copy of m that contains at most the given key. The result is nil only if m is nil.
 func only(m map[string]string, key string) map[string]string {
 	if m == nil {
 		return nil
@@ -194,20 +195,20 @@ func only(m map[string]string, key string) map[string]string {
 	return map[string]string{}
 }
 
-// generated says whether the operator has made the node config, or has taken it over.
+// generated reports whether the operator created or took over the node config.
 func (n *nodeConfig) generated() bool {
 	return n.Labels[v2alpha1.LabelManagedBy] == v2alpha1.ManagedByOperator
 }
 
-// clusterConfig is the name of the cluster config that it was made from.
+// clusterConfig returns the name of the cluster config from which the node config was created.
 func (n *nodeConfig) clusterConfig() string { return n.Annotations[v2alpha1.AnnotationClusterConfig] }
 
-// is says whether the node config is as the cluster config wants it.
+// is reports whether the node config matches the given cluster config and spec.
 func (n *nodeConfig) is(clusterConfig string, spec digest) bool {
-	return n.generated() && n.clusterConfig() == clusterConfig && (n.digest == spec || n.answers == spec)
+	return n.generated() && n.clusterConfig() == clusterConfig && (n.digest == spec || n.writtenDigest == spec)
 }
 
-// transformNodeConfig trims what enters the cache.
+// transformNodeConfig trims a node config before it enters the cache.
 func transformNodeConfig(object any) (any, error) {
 	if n, ok := object.(*nodeConfig); ok {
 		if err := n.trim(); err != nil {
@@ -217,7 +218,7 @@ func transformNodeConfig(object any) (any, error) {
 	return object, nil
 }
 
-// transformClusterConfig drops from what enters the cache the records of who set which field.
+// transformClusterConfig drops managed fields and annotations before a cluster config enters the cache.
 func transformClusterConfig(object any) (any, error) {
 	if c, ok := object.(*clusterConfig); ok {
 		c.ManagedFields, c.Annotations = nil, nil
@@ -225,7 +226,7 @@ func transformClusterConfig(object any) (any, error) {
 	return object, nil
 }
 
-// transformCiliumNode drops from what enters the cache everything but the labels.
+// transformCiliumNode keeps only a CiliumNode's identity and labels in the cache.
 func transformCiliumNode(object any) (any, error) {
 	if n, ok := object.(*metav1.PartialObjectMetadata); ok {
 		n.ObjectMeta = metav1.ObjectMeta{Name: n.Name, UID: n.UID, ResourceVersion: n.ResourceVersion, Labels: n.Labels}

@@ -32,7 +32,7 @@ import (
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
-// TestAPIScripts runs the scripts, each on empty resources of one API server.
+// TestAPIScripts runs the scripts against one API server, and deletes all objects between scripts.
 func TestAPIScripts(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)
@@ -53,7 +53,7 @@ func TestAPIScripts(t *testing.T) {
 	scripttest.Test(t, ctx, newEngine, nil, "testdata/*.txtar", scripttest.NoParallel)
 }
 
-// scripted has the commands of one script.
+// scripted implements the commands of one script.
 type scripted struct {
 	*cluster
 	tb       testing.TB
@@ -84,9 +84,10 @@ func (s *scripted) commands() map[string]script.Cmd {
 		})
 	}
 	return map[string]script.Cmd{
-		"operator":       command("Start an operator and wait until it is ready, or stop it", "start|start-unready|stop [name] [refresh]", 1, s.operator),
-		"crds":           command("Install the definitions, install an older one of cluster configs that lets every selector pass, or delete all or some", "install|older|delete [node|nodeconfig|cluster...]", 1, s.definitions),
-		"node":           command("Make a CiliumNode or set its labels", "name [key=value]...", 1, s.node),
+		"operator": command("Start an operator and wait until it is ready, or stop it", "start|start-unready|stop [name] [refresh]", 1, s.operator),
+		"crds": command("Install the CRDs, install an older cluster config CRD that accepts any selector, "+
+			"or delete CRDs", "install|older|delete [node|nodeconfig|cluster...]", 1, s.definitions),
+		"node":           command("Create a CiliumNode or set its labels", "name [key=value]...", 1, s.node),
 		"apply":          command("Create or replace objects, each cluster config in a later second than those before", "file...", 1, s.apply),
 		"apply-together": command("Create cluster configs in the same second", "file...", 2, s.applyTogether),
 		"delete":         command("Delete objects", "node|cluster|nodeconfig name...", 2, s.delete),
@@ -94,24 +95,25 @@ func (s *scripted) commands() map[string]script.Cmd {
 		"clusters":       command("Print the cluster configs' status: name, ready, reason, conflict, configured/matched nodes", "", 0, s.clusters),
 		"message":        command("Print a condition's message", "cluster type", 2, s.message),
 		"nodeconfigs":    command("Print the node configs: name, cluster config, number of dummies", "", 0, s.nodeConfigs),
-		"spec":           command("Print a spec, of a cluster config that for nodes", "cluster|nodeconfig name", 2, s.spec),
-		"metadata":       command("Print the labels and annotations of a node config", "name", 1, s.metadata),
-		"events":         command("Print object, type and reason of the events about cluster configs and node configs, each once", "", 0, s.events),
-		"event-count":    command("Print how many events there are with a reason", "reason", 1, s.eventCount),
-		"writes":         command("Print the operator's writes since its start or reset", "[name]", 0, s.writes),
-		"reads":          command("Print how often the operator has read a single node config", "[name]", 0, s.reads),
-		"reset":          command("Count writes anew", "[name]", 0, s.reset),
-		"withhold":       command("Withhold the watch events of node configs from the operator", "on|off", 1, s.withhold),
-		"table":          command("Print a table of the operator", "name", 1, s.table),
-		"logged":         command("Print how many of the operator's log lines have all the parts", "part...", 1, s.logged),
-		"ready":          command("Print why the operator is not ready", "", 0, s.ready),
+		"spec": command("Print the node spec of a cluster config or node config", "cluster|nodeconfig name",
+			2, s.spec),
+		"metadata":    command("Print the labels and annotations of a node config", "name", 1, s.metadata),
+		"events":      command("Print object, type and reason of the events about cluster configs and node configs, each once", "", 0, s.events),
+		"event-count": command("Print how many events there are with a reason", "reason", 1, s.eventCount),
+		"writes":      command("Print the operator's writes since its start or reset", "[name]", 0, s.writes),
+		"reads":       command("Print how often the operator has read a single node config", "[name]", 0, s.reads),
+		"reset":       command("Reset the write counters", "[name]", 0, s.reset),
+		"withhold":    command("Withhold the watch events of node configs from the operator", "on|off", 1, s.withhold),
+		"table":       command("Print a table of the operator", "name", 1, s.table),
+		"logged":      command("Print how many of the operator's log lines have all the parts", "part...", 1, s.logged),
+		"ready":       command("Print why the operator is not ready", "", 0, s.ready),
 	}
 }
 
-// patience is how long a script waits for what should be there soon.
-const patience = 30 * time.Second
+// waitTimeout is how long a script waits for an expected result.
+const waitTimeout = 30 * time.Second
 
-// until returns a command that runs another one until that prints what is expected.
+// until returns a command that repeats another command until it prints the expected output.
 func until(cmds map[string]script.Cmd) script.Cmd {
 	return script.Command(script.CmdUsage{Summary: "Run a command until it prints what is in the file", Args: "file|empty command [args...]"},
 		func(state *script.State, args ...string) (script.WaitFunc, error) {
@@ -135,7 +137,7 @@ func until(cmds map[string]script.Cmd) script.Cmd {
 				if err == nil && got == want {
 					return func(*script.State) (string, string, error) { return got, "", nil }, nil
 				}
-				if time.Since(start) > patience || !pause.For(state.Context(), 10*time.Millisecond) {
+				if time.Since(start) > waitTimeout || !pause.For(state.Context(), 10*time.Millisecond) {
 					return nil, fmt.Errorf("%v: error %v, printed\n%s\nwanted\n%s", args[1:], err, got, want)
 				}
 			}
@@ -205,7 +207,7 @@ func (s *scripted) definitions(state *script.State, args []string) (string, erro
 	return "", nil
 }
 
-// replaceDefinition replaces the definition of cluster configs, if there is one, and returns when it is in effect.
+// replaceDefinition replaces the cluster config CRD, if it exists, and waits until the change is in effect.
 func (s *scripted) replaceDefinition(ctx context.Context, older bool) error {
 	definitions := s.crds.CustomResourceDefinitions()
 	object, err := definitions.Get(ctx, clusterConfigResource.GroupResource().String(), metav1.GetOptions{})
@@ -302,7 +304,7 @@ func (s *scripted) apply(state *script.State, args []string) (string, error) {
 	return "", nil
 }
 
-// later returns when a new cluster config would be younger than the newest one.
+// later waits until a new cluster config would get a later timestamp than the newest one.
 func (s *scripted) later(ctx context.Context, object *unstructured.Unstructured) error {
 	for {
 		made, err := s.dynamic.Resource(clusterConfigResource).Create(ctx, object, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
@@ -366,7 +368,7 @@ func (s *scripted) patch(state *script.State, args []string) (string, error) {
 	return "", err
 }
 
-// clusters prints a status only when it speaks of the newest generation.
+// clusters prints a status only if it describes the latest generation.
 func (s *scripted) clusters(state *script.State, _ []string) (string, error) {
 	list, err := s.dynamic.Resource(clusterConfigResource).List(state.Context(), metav1.ListOptions{})
 	if err != nil {
@@ -385,7 +387,8 @@ func (s *scripted) clusters(state *script.State, _ []string) (string, error) {
 		ready, conflict := metav1.Condition{}, metav1.Condition{}
 		for _, c := range config.Status.Conditions {
 			if c.ObservedGeneration != config.Generation {
-				return "", fmt.Errorf("condition %s of %s speaks of generation %d", c.Type, config.Name, c.ObservedGeneration)
+				return "", fmt.Errorf("condition %s of %s describes generation %d", c.Type, config.Name,
+					c.ObservedGeneration)
 			}
 			switch c.Type {
 			case v2alpha1.ConditionReady:
@@ -489,7 +492,7 @@ func (s *scripted) eventCount(state *script.State, args []string) (string, error
 	return fmt.Sprintln(len(list)), err
 }
 
-// eventsOfPresent leaves out the events of earlier scripts, which are about objects that are gone.
+// eventsOfPresent returns the events of existing objects, which excludes the events of earlier scripts.
 func (s *scripted) eventsOfPresent(ctx context.Context) ([]eventsv1.Event, error) {
 	list, err := s.client.EventsV1().Events(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err != nil {

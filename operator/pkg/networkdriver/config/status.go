@@ -4,32 +4,19 @@
 package config
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
-	"log/slog"
 	"strings"
-	"sync"
-	"time"
 	"unicode/utf8"
 
-	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/tools/events"
-	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config/assignment"
-	k8sclient "github.com/cilium/networkdriver/pkg/client"
 )
 
-// Reasons of the condition Ready of a cluster config, beside configurationConflict.
+// Reasons of a cluster config's conditions, besides configurationConflict.
 const (
 	reasonConfigured  = "Configured"
 	reasonNoNodes     = "NoMatchingNodes"
@@ -39,10 +26,10 @@ const (
 	reasonNoConflict  = "NoConflict"
 )
 
-// reasonTakenOver is the reason of the events about a node config that the operator did not make and now keeps.
+// reasonTakenOver is the event reason for taking over a node config that the operator did not create.
 const reasonTakenOver = "TakenOver"
 
-// Limits of the API for texts, in bytes.
+// Kubernetes limits for the length of messages, in bytes.
 const (
 	maxConditionLength = 32768
 	maxEventLength     = 1024
@@ -51,34 +38,31 @@ const (
 // frozenSampleSize is how many frozen node configs a message names.
 const frozenSampleSize = 3
 
-// progressInterval is how often the status of a cluster config is written while its node configs are being written.
-const progressInterval = 30 * time.Second
-
-// verdict is all that the status of a cluster config is made of.
-type verdict struct {
+// summary holds everything that is needed to compute a cluster config's status.
+type summary struct {
 	assignment.Verdict
 	object  *clusterConfig
 	invalid error
-	// selector is the last valid one, nil for not known.
+	// selector is the last valid node selector, or nil if it is unknown.
 	selector labels.Selector
 	inSync   int
 	failed   int
-	// frozen is the number of node configs that stay as they are, frozenSample the first of them by name.
+	// frozen counts the node configs that are no longer reconciled. frozenSample lists the first few by name.
 	frozen       int
 	frozenSample []string
-	// failure is an example of a node config that was refused.
+	// failure describes one of the refused writes.
 	failure string
 }
 
-// verdict returns how a cluster config fares, nil for one that does not exist.
-func (l *ledger) verdict(name string) *verdict {
+// summary returns the summary of a cluster config, or nil if the config does not exist.
+func (l *tracker) summary(name string) *summary {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	g := l.configs[name]
 	if g == nil {
 		return nil
 	}
-	v := &verdict{
+	v := &summary{
 		Verdict: l.assignment.Verdict(name), object: g.object, invalid: g.invalid, selector: g.selector,
 		inSync: g.inSync, failed: g.failed.Len(), frozen: g.frozen.Len(),
 	}
@@ -94,8 +78,8 @@ func (l *ledger) verdict(name string) *verdict {
 	return v
 }
 
-// wroteStatus takes in the answer to a write of a status.
-func (l *ledger) wroteStatus(object *clusterConfig) {
+// wroteStatus records the API server's response to a status write.
+func (l *tracker) wroteStatus(object *clusterConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if g := l.configs[object.Name]; g != nil && g.object.UID == object.UID && older(g.object.ResourceVersion, object.ResourceVersion) {
@@ -105,13 +89,13 @@ func (l *ledger) wroteStatus(object *clusterConfig) {
 	}
 }
 
-// settled says whether the status will not change by itself.
-func (v *verdict) settled() bool {
+// isFinal reports whether the status no longer depends on pending writes.
+func (v *summary) isFinal() bool {
 	return v.invalid != nil || v.Winner != "" || v.inSync+v.failed == v.Matched
 }
 
 // status returns the status that the cluster config should have.
-func (v *verdict) status() v2alpha1.CiliumNetworkDriverClusterConfigStatus {
+func (v *summary) status() v2alpha1.CiliumNetworkDriverClusterConfigStatus {
 	status := v2alpha1.CiliumNetworkDriverClusterConfigStatus{
 		ObservedGeneration: v.object.Generation,
 		Conditions:         append([]metav1.Condition(nil), v.object.Status.Conditions...),
@@ -158,38 +142,42 @@ func (v *verdict) status() v2alpha1.CiliumNetworkDriverClusterConfigStatus {
 	return status
 }
 
-// conflict names the winner of a conflict and the nodes that it is about, and says what stays and what to do. It is empty
-// without a conflict.
-func (v *verdict) conflict() string {
+// conflict describes a conflict: the winner, the contested nodes, the node configs that are kept, and the fix. It
+// returns "" if there is no conflict.
+func (v *summary) conflict() string {
 	if v.Winner == "" {
 		return ""
 	}
-	message := fmt.Sprintf("Cluster config %s comes first and governs nodes that this one also selects: %s. This one configures no node.",
+	message := fmt.Sprintf("Cluster config %s takes precedence and manages nodes that this one also selects: %s. "+
+		"This one configures no node.",
 		v.Winner, sample(v.Sample, v.Contested))
 	if v.frozen > 0 {
-		message += v.frozenMessage() + fmt.Sprintf(" To end the conflict, change a selector or label so that no node is selected by both, or delete %s.", v.Winner)
+		message += v.frozenMessage() + fmt.Sprintf(" To resolve the conflict, change a selector or label so that no "+
+			"node is selected by both, or delete %s.", v.Winner)
 	}
 	return message
 }
 
-// frozenMessage says which node configs stay as they are. It is empty when there are none.
-func (v *verdict) frozenMessage() string {
+// frozenMessage lists the node configs that are no longer reconciled, or returns "" if there are none.
+func (v *summary) frozenMessage() string {
 	if v.frozen == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" What it has made before stays as it is. Frozen node configs: %d (%s).", v.frozen, sample(v.frozenSample, v.frozen))
-}
-
-// missing says which node configs stay though their node is missing. It is empty when there are none.
-func (v *verdict) missing() string {
-	if v.frozen == 0 {
-		return ""
-	}
-	return fmt.Sprintf(". Frozen node configs: %d (%s). Their CiliumNodes have not come back after the definition of these was made anew; delete those whose node is gone for good.",
+	return fmt.Sprintf(" Its existing node configs are kept but no longer updated. Frozen node configs: %d (%s).",
 		v.frozen, sample(v.frozenSample, v.frozen))
 }
 
-// sample lists the first of so many nodes.
+// missing lists the node configs that are kept although their CiliumNode is missing, or returns "" if there are none.
+func (v *summary) missing() string {
+	if v.frozen == 0 {
+		return ""
+	}
+	return fmt.Sprintf(". Frozen node configs: %d (%s). Their CiliumNodes are missing since the CiliumNode CRD was "+
+		"recreated; delete the node configs of nodes that no longer exist.",
+		v.frozen, sample(v.frozenSample, v.frozen))
+}
+
+// sample lists the first nodes, followed by the number of remaining ones.
 func sample(first []string, all int) string {
 	list := strings.Join(first, ", ")
 	if more := all - len(first); more > 0 {
@@ -198,7 +186,7 @@ func sample(first []string, all int) string {
 	return list
 }
 
-// shorten cuts a text to a length.
+// shorten truncates text to at most length bytes, without splitting a character.
 func shorten(text string, length int) string {
 	if len(text) <= length {
 		return text
@@ -208,115 +196,4 @@ func shorten(text string, length int) string {
 		cut--
 	}
 	return text[:cut] + "..."
-}
-
-// statusWriter writes the status of cluster configs when it has changed.
-type statusWriter struct {
-	log     *slog.Logger
-	ledger  *ledger
-	gate    *gate
-	client  client.SubResourceWriter
-	events  events.EventRecorder
-	metrics *metrics
-
-	mu sync.Mutex // guards unsettled
-	// unsettled has the time from which on a status has waited for its node configs to be written.
-	unsettled map[string]time.Time
-}
-
-// Reconcile implements [reconcile.TypedReconciler] for the status of a cluster config.
-func (s *statusWriter) Reconcile(ctx context.Context, name string) (reconcile.Result, error) {
-	v := s.ledger.verdict(name)
-	if v == nil || equality.Semantic.DeepEqual(v.status(), v.object.Status) {
-		s.forget(name)
-		return reconcile.Result{}, nil
-	}
-	if delay := s.delay(name, v); delay > 0 {
-		return reconcile.Result{RequeueAfter: delay}, nil
-	}
-	if err := s.gate.pass(ctx); err != nil {
-		return reconcile.Result{}, nil // the operator stops
-	}
-	if v = s.ledger.verdict(name); v == nil {
-		return reconcile.Result{}, nil
-	}
-	status := v.status()
-	if equality.Semantic.DeepEqual(status, v.object.Status) {
-		return reconcile.Result{}, nil
-	}
-	answer, err := s.write(ctx, v.object, status)
-	s.gate.report(ctx, err)
-	s.metrics.wrote("clusterconfig", "status", err)
-	switch {
-	case ctx.Err() != nil:
-		return reconcile.Result{}, nil
-	case apierrors.IsNotFound(err), k8sclient.IsPatchTestFailed(err):
-		return reconcile.Result{}, nil // it is gone, and the watch will tell so
-	case err != nil:
-		return reconcile.Result{}, fmt.Errorf("status of %s %s: %w", v2alpha1.ClusterConfigKind, name, err)
-	}
-	s.forget(name)
-	s.ledger.wroteStatus(answer)
-	s.tell(v, status)
-	return reconcile.Result{}, nil
-}
-
-// delay returns how long the status has to wait until its node configs are written.
-func (s *statusWriter) delay(name string, v *verdict) time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if v.settled() {
-		delete(s.unsettled, name)
-		return 0
-	}
-	since, ok := s.unsettled[name]
-	if !ok {
-		since = time.Now()
-		s.unsettled[name] = since
-	}
-	return time.Until(since.Add(progressInterval))
-}
-
-func (s *statusWriter) forget(name string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.unsettled, name)
-}
-
-// write replaces the status of this object, not of a successor by the same name.
-func (s *statusWriter) write(ctx context.Context, object *clusterConfig, status v2alpha1.CiliumNetworkDriverClusterConfigStatus) (*clusterConfig, error) {
-	patch, err := json.Marshal([]patchOperation{
-		{"test", "/metadata/uid", object.UID},
-		{"add", "/status", status},
-	})
-	if err != nil {
-		return nil, err
-	}
-	answer := &clusterConfig{ObjectMeta: metav1.ObjectMeta{Name: object.Name}}
-	return answer, s.client.Patch(ctx, answer, client.RawPatch(types.JSONPatchType, patch), &client.SubResourcePatchOptions{
-		PatchOptions: client.PatchOptions{FieldManager: fieldManager},
-	})
-}
-
-// tell reports by events and in the log which conflict or fault has begun or ended with a status.
-func (s *statusWriter) tell(v *verdict, status v2alpha1.CiliumNetworkDriverClusterConfigStatus) {
-	regarding := &corev1.ObjectReference{
-		APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.ClusterConfigKind, Name: v.object.Name, UID: v.object.UID,
-	}
-	log := s.log.With("clusterConfig", v.object.Name)
-	before := meta.FindStatusCondition(v.object.Status.Conditions, v2alpha1.ConditionConflicting)
-	wasConflict := before != nil && before.Status == metav1.ConditionTrue
-	conflict := meta.FindStatusCondition(status.Conditions, v2alpha1.ConditionConflicting)
-	switch {
-	case conflict.Status == metav1.ConditionTrue && !wasConflict:
-		log.Warn("Cluster config is in conflict", "winner", v.Winner, "nodes", v.Contested)
-		s.events.Eventf(regarding, nil, corev1.EventTypeWarning, "ConfigurationConflict", "Assign", "%s", shorten(conflict.Message, maxEventLength))
-	case conflict.Status != metav1.ConditionTrue && wasConflict && v.invalid == nil:
-		log.Info("Cluster config is no longer in conflict")
-		s.events.Eventf(regarding, nil, corev1.EventTypeNormal, "ConflictResolved", "Assign", "The conflict is resolved: this cluster config governs the %d nodes that it matches", v.Matched)
-	}
-	was := meta.FindStatusCondition(v.object.Status.Conditions, v2alpha1.ConditionReady)
-	if v.invalid != nil && (was == nil || was.Reason != reasonInvalid) {
-		s.events.Eventf(regarding, nil, corev1.EventTypeWarning, reasonInvalid, "Validate", "%s", shorten(v.invalid.Error(), maxEventLength))
-	}
 }

@@ -18,19 +18,19 @@ const (
 	ClusterConfigTableName = "networkdriver-cluster-configs"
 )
 
-// State is how far a node config is.
+// State is the reconciliation state of a node config.
 type State string
 
 // States of a node config.
 const (
-	// StateInSync means that it is as desired.
+	// StateInSync means that the node config is up to date.
 	StateInSync State = "InSync"
-	// StatePending means that it is to be written.
+	// StatePending means that the node config is waiting to be written.
 	StatePending State = "Pending"
-	// StateFailed means that the API server has refused it. It is tried again.
+	// StateFailed means that the API server refused the write. The operator retries it.
 	StateFailed State = "Failed"
-	// StateFrozen means that it stays as it is: the cluster config that it was made from is in conflict or invalid, or
-	// its node has had no CiliumNode since the definition of these was made anew.
+	// StateFrozen means that the node config is no longer reconciled: its cluster config is conflicting or invalid, or
+	// its CiliumNode has been missing since the CiliumNode CRD was recreated.
 	StateFrozen State = "Frozen"
 )
 
@@ -38,13 +38,13 @@ const (
 type NodeConfig struct {
 	// Node is the name of the node and of its node config.
 	Node string
-	// ClusterConfig is the config that governs the node, or from which a frozen node config was made. It is empty for a
-	// node config that is to be deleted.
+	// ClusterConfig is the config that manages the node, or from which a frozen node config was created. It is empty if
+	// the node config must be deleted.
 	ClusterConfig string
-	// Spec is the digest of the desired spec, of a frozen node config that of its own.
+	// Spec is the digest of the desired spec, or of the actual spec if the node config is frozen.
 	Spec  string
 	State State
-	// Error says why the state is Failed.
+	// Error explains the state Failed.
 	Error string `json:",omitempty"`
 }
 
@@ -58,7 +58,7 @@ func (n *NodeConfig) TableRow() []string {
 	return []string{n.Node, n.ClusterConfig, n.Spec, string(n.State), n.Error}
 }
 
-// ClusterConfig is a cluster config and how it fares. Rows are immutable.
+// ClusterConfig is the state of a cluster config. Rows are immutable.
 type ClusterConfig struct {
 	Name       string
 	Created    time.Time
@@ -67,11 +67,12 @@ type ClusterConfig struct {
 	Selector string
 	// Spec is the digest of the spec for nodes.
 	Spec string
-	// Matched, Governed, InSync, Failed and Frozen count nodes. A config in conflict governs none.
+	// Matched, Governed, InSync, Failed and Frozen count nodes. Governed counts the managed ones, and is 0 in a
+	// conflict.
 	Matched, Governed, InSync, Failed, Frozen int
-	// Winner is the config that it is in conflict with.
+	// Winner is the config that takes precedence in a conflict.
 	Winner string `json:",omitempty"`
-	// Invalid says what is wrong with it.
+	// Invalid is the validation error, if any.
 	Invalid string `json:",omitempty"`
 }
 

@@ -20,7 +20,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
-	"sigs.k8s.io/controller-runtime/pkg/metrics/server"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
@@ -32,12 +31,13 @@ const (
 	leaseName = "cilium-network-driver-operator"
 	// burstTime is how long events are collected after the first one.
 	burstTime = 20 * time.Millisecond
-	// writers is how many node configs are written at the same time.
+	// writers is the number of node configs that are written concurrently.
 	writers = 8
-	// A refused write is tried again after firstRetry, and then after twice the time each, up to lastRetry.
+	// A refused write is retried with exponential back-off, from firstRetry up to lastRetry.
 	firstRetry = 200 * time.Millisecond
 	lastRetry  = 30 * time.Second
-	// reportInterval is how often metrics are set, and progressLogInterval how often many pending writes are told of.
+	// Metrics are updated every reportInterval. While at least manyPending writes are pending, progress is logged every
+	// progressLogInterval.
 	reportInterval      = time.Second
 	progressLogInterval = 10 * time.Second
 	manyPending         = 100
@@ -45,58 +45,47 @@ const (
 	pageSize = 500
 )
 
-// term is what lives from one synchronization with the API server to the loss of the lease.
+// term holds the state that lasts from a synchronization with the API server until the lease is lost.
 type term struct {
 	o       *operator
 	log     *slog.Logger
 	manager manager.Manager
-	ledger  *ledger
+	tracker *tracker
 	inbox   *inbox
-	// definitions are as they were when the term began.
+	// definitions identifies the CRDs at the start of the term.
 	definitions definitions
-	// synced says that the informers have delivered all that there was at the start.
+	// synced reports whether each informer has delivered its initial list.
 	synced []toolscache.InformerSynced
-	// planned is closed when that has been taken in.
+	// planned is closed once the tracker has applied the initial lists.
 	planned chan struct{}
 
 	mu sync.Mutex // guards the fields below
-	// nodeQueue has the node configs to write, statusQueue the cluster configs; nil until the term leads.
+	// nodeQueue holds the node configs to write, and statusQueue the cluster configs whose status to write. Both are
+	// nil until this replica is the leader.
 	nodeQueue   workqueue.TypedRateLimitingInterface[string]
 	statusQueue workqueue.TypedRateLimitingInterface[string]
-	// ended is true when no write may begin any more; writes counts those under way.
+	// ended prevents new writes from starting. writes tracks those in flight.
 	ended  bool
 	writes sync.WaitGroup
 }
 
 func newTerm(o *operator, definitions definitions) (*term, error) {
 	log := o.Logger
-	ledger, err := newLedger(log, o.Tables, definitions)
+	tracker, err := newTracker(log, o.Tables, definitions)
 	if err != nil {
 		return nil, err
 	}
-	t := &term{o: o, log: log, ledger: ledger, inbox: newInbox(), definitions: definitions, planned: make(chan struct{})}
-	c := o.Config
-	t.manager, err = manager.New(o.client, manager.Options{
-		Scheme: newScheme(),
-		Logger: logr.FromSlogHandler(log.Handler()),
-		Cache: cache.Options{
-			ByObject: map[client.Object]cache.ByObject{
-				&clusterConfig{}:     {Transform: transformClusterConfig},
-				&nodeConfig{}:        {Transform: transformNodeConfig},
-				ciliumNodeMetadata(): {Transform: transformCiliumNode},
-			},
+	t := &term{o: o, log: log, tracker: tracker, inbox: newInbox(), definitions: definitions,
+		planned: make(chan struct{})}
+	t.manager, err = o.runner.NewManager(newScheme(), cache.Options{
+		ByObject: map[client.Object]cache.ByObject{
+			&clusterConfig{}:     {Transform: transformClusterConfig},
+			&nodeConfig{}:        {Transform: transformNodeConfig},
+			ciliumNodeMetadata(): {Transform: transformCiliumNode},
 		},
-		Metrics:                       server.Options{BindAddress: "0"},
-		LeaderElection:                true,
-		LeaderElectionID:              leaseName,
-		LeaderElectionNamespace:       c.K8sNamespace,
-		LeaderElectionReleaseOnCancel: true, // safe, since end waits for the writes
-		LeaseDuration:                 &c.LeaderElectionLeaseDuration,
-		RenewDeadline:                 &c.LeaderElectionRenewDeadline,
-		RetryPeriod:                   &c.LeaderElectionRetryPeriod,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("manager: %w", err)
+		return nil, err
 	}
 	return t, nil
 }
@@ -107,20 +96,21 @@ func ciliumNodeMetadata() *metav1.PartialObjectMetadata {
 	return object
 }
 
-// run returns when the lease is lost or the context ends. It calls ready when all there is has been taken in.
+// run runs until the lease is lost or ctx is canceled. It calls ready once the initial lists have been applied.
 func (t *term) run(ctx context.Context, ready func()) error {
 	if err := t.watch(ctx); err != nil {
 		return err
 	}
-	gate := newGate(t.log, t.o.Config.NetworkDriverWriteQPS, t.o.Config.NetworkDriverWriteBurst)
+	throttle := newThrottle(t.log, t.o.Config.NetworkDriverWriteQPS, t.o.Config.NetworkDriverWriteBurst)
 	recorder := t.manager.GetEventRecorder("cilium-operator")
 	nodes := &writer{
-		log: t.log, ledger: t.ledger, gate: gate, client: t.manager.GetClient(), live: t.manager.GetAPIReader(),
+		log: t.log, tracker: t.tracker, throttle: throttle, client: t.manager.GetClient(),
+		live:   t.manager.GetAPIReader(),
 		events: recorder, metrics: t.o.metrics, enqueue: t.enqueue,
 	}
 	statuses := &statusWriter{
-		log: t.log, ledger: t.ledger, gate: gate, client: t.manager.GetClient().Status(),
-		events: recorder, metrics: t.o.metrics, unsettled: map[string]time.Time{},
+		log: t.log, tracker: t.tracker, throttle: throttle, client: t.manager.GetClient().Status(),
+		events: recorder, metrics: t.o.metrics, waitingSince: map[string]time.Time{},
 	}
 	if err := t.control("node-configs", nodes, writers, &t.nodeQueue); err != nil {
 		return err
@@ -129,8 +119,8 @@ func (t *term) run(ctx context.Context, ready func()) error {
 		return err
 	}
 	for _, add := range []manager.Runnable{
-		everywhere(func(ctx context.Context) error { return t.plan(ctx, ready) }),
-		everywhere(t.report),
+		onEveryReplica(func(ctx context.Context) error { return t.plan(ctx, ready) }),
+		onEveryReplica(t.report),
 		manager.RunnableFunc(t.refresh),
 	} {
 		if err := t.manager.Add(add); err != nil {
@@ -140,15 +130,15 @@ func (t *term) run(ctx context.Context, ready func()) error {
 	return t.manager.Start(ctx)
 }
 
-// everywhere runs on each replica, not only on the one that leads.
-type everywhere func(context.Context) error
+// onEveryReplica is a runnable that also runs on replicas that are not the leader.
+type onEveryReplica func(context.Context) error
 
-func (f everywhere) Start(ctx context.Context) error { return f(ctx) }
+func (f onEveryReplica) Start(ctx context.Context) error { return f(ctx) }
 
 // NeedLeaderElection implements [manager.LeaderElectionRunnable].
-func (everywhere) NeedLeaderElection() bool { return false }
+func (onEveryReplica) NeedLeaderElection() bool { return false }
 
-// watch lets the informers fill the inbox.
+// watch connects the informers to the inbox.
 func (t *term) watch(ctx context.Context) error {
 	for _, kind := range []struct {
 		object  client.Object
@@ -156,7 +146,8 @@ func (t *term) watch(ctx context.Context) error {
 	}{
 		{&clusterConfig{}, handler(t.inbox, func(b *batch) map[string]event[*clusterConfig] { return b.clusterConfigs }, always)},
 		{&nodeConfig{}, handler(t.inbox, func(b *batch) map[string]event[*nodeConfig] { return b.nodeConfigs }, always)},
-		{ciliumNodeMetadata(), handler(t.inbox, func(b *batch) map[string]event[*metav1.PartialObjectMetadata] { return b.nodes }, otherLabels)},
+		{ciliumNodeMetadata(), handler(t.inbox,
+			func(b *batch) map[string]event[*metav1.PartialObjectMetadata] { return b.nodes }, labelsChanged)},
 	} {
 		informer, err := t.manager.GetCache().GetInformer(ctx, kind.object, cache.BlockUntilSynced(false))
 		if err != nil {
@@ -171,12 +162,9 @@ func (t *term) watch(ctx context.Context) error {
 	return nil
 }
 
-// control makes a controller that works off a queue of names while the term leads.
+// control adds a controller that processes a queue of names while this replica is the leader.
 func (t *term) control(name string, reconciler reconcile.TypedReconciler[string], workers int, queue *workqueue.TypedRateLimitingInterface[string]) error {
-	// The library wants each name once in a process, for its metrics, which are not served; a process has many terms.
-	skip := true
 	c, err := controller.NewTyped(name, t.manager, controller.TypedOptions[string]{
-		SkipNameValidation:      &skip,
 		MaxConcurrentReconciles: workers,
 		Reconciler:              &guarded{t, reconciler},
 		RateLimiter:             workqueue.NewTypedItemExponentialFailureRateLimiter[string](firstRetry, lastRetry),
@@ -204,13 +192,13 @@ func (t *term) control(name string, reconciler reconcile.TypedReconciler[string]
 		if lead {
 			t.o.metrics.leader.Set(1)
 			t.log.Info("This replica leads and writes")
-			t.enqueue(t.ledger.unsettled())
+			t.enqueue(t.tracker.pendingWork())
 		}
 		return nil
 	}))
 }
 
-// guarded lets no write begin after the end of the term.
+// guarded wraps a reconciler so that no write starts after the term has ended.
 type guarded struct {
 	term *term
 	next reconcile.TypedReconciler[string]
@@ -229,7 +217,7 @@ func (g *guarded) Reconcile(ctx context.Context, name string) (reconcile.Result,
 	return g.next.Reconcile(ctx, name)
 }
 
-// end returns when nothing is written any more. The manager does not wait for that when the lease is lost.
+// end waits for the writes in flight. The manager does not wait for them when the lease is lost.
 func (t *term) end() {
 	t.mu.Lock()
 	t.ended = true
@@ -237,7 +225,7 @@ func (t *term) end() {
 	t.writes.Wait()
 }
 
-// enqueue hands work to the writers. While another replica leads there are none; the ledger remembers the work.
+// enqueue passes work to the writers. It does nothing unless this replica is the leader; the tracker keeps the work.
 func (t *term) enqueue(w work) {
 	t.mu.Lock()
 	nodes, statuses := t.nodeQueue, t.statusQueue
@@ -253,7 +241,7 @@ func (t *term) enqueue(w work) {
 	}
 }
 
-// plan takes in batches of events, one after the other.
+// plan applies batches of events, one at a time.
 func (t *term) plan(ctx context.Context, ready func()) error {
 	if !toolscache.WaitForCacheSync(ctx.Done(), t.synced...) {
 		return nil
@@ -261,14 +249,15 @@ func (t *term) plan(ctx context.Context, ready func()) error {
 	for first := true; ; first = false {
 		start := time.Now()
 		b := t.inbox.take()
-		if first || b.losesAny() {
-			if err := t.confirm(ctx); err != nil {
+		if first || b.hasDeletions() {
+			if err := t.checkCRDsUnchanged(ctx); err != nil {
 				return err
 			}
 		}
-		w := t.ledger.apply(b)
+		w := t.tracker.apply(b)
 		if first {
-			t.log.Info("Synchronized", "duration", time.Since(start), "nodeConfigsToWrite", len(w.nodes), "frozen", t.ledger.totals().frozen)
+			t.log.Info("Synchronized", "duration", time.Since(start), "nodeConfigsToWrite", len(w.nodes), "frozen",
+				t.tracker.totals().frozen)
 			close(t.planned)
 			ready()
 		}
@@ -284,9 +273,9 @@ func (t *term) plan(ctx context.Context, ready func()) error {
 	}
 }
 
-// confirm returns an error when the objects that were seen, or seen to go, are not of the definitions with which the
-// term began. What is asked after an event has happened cannot be older than the event.
-func (t *term) confirm(ctx context.Context) error {
+// checkCRDsUnchanged returns an error if a CRD was deleted or recreated since the term began. It runs after the events
+// were received, so it cannot miss a CRD deletion that caused them.
+func (t *term) checkCRDsUnchanged(ctx context.Context) error {
 	now, err := readDefinitions(ctx, t.o.client)
 	switch {
 	case ctx.Err() != nil:
@@ -294,19 +283,19 @@ func (t *term) confirm(ctx context.Context) error {
 	case err != nil:
 		return err
 	case now.nodes.uid != t.definitions.nodes.uid:
-		return errors.New("the CustomResourceDefinition of CiliumNodes was made anew")
+		return errors.New("the CustomResourceDefinition of CiliumNodes was recreated")
 	case now.clusterConfigs.uid != t.definitions.clusterConfigs.uid:
-		return errors.New("the CustomResourceDefinition of cluster configs was made anew")
+		return errors.New("the CustomResourceDefinition of cluster configs was recreated")
 	}
 	return nil
 }
 
-// report sets the metrics, and logs how a large number of writes goes on.
+// report updates the metrics and logs the progress of a large number of writes.
 func (t *term) report(ctx context.Context) error {
 	var logged time.Time
 	many := false
 	for pause.For(ctx, reportInterval) {
-		totals := t.ledger.totals()
+		totals := t.tracker.totals()
 		t.o.metrics.set(totals)
 		switch {
 		case totals.pending >= manyPending && time.Since(logged) >= progressLogInterval:
@@ -320,13 +309,13 @@ func (t *term) report(ctx context.Context) error {
 	return nil
 }
 
-// refresh reads all node configs now and then, since a watch may miss something.
+// refresh periodically lists all node configs, because a watch may miss events.
 func (t *term) refresh(ctx context.Context) error {
 	interval := t.o.Config.NetworkDriverRefreshInterval
 	for pause.For(ctx, interval-rand.N(interval/10)) {
 		list, err := t.list(ctx)
 		if err != nil {
-			t.log.Warn("Node configs cannot be read, trying again", "error", err, "retryAfter", interval)
+			t.log.Warn("Cannot list node configs; will retry", "error", err, "retryAfter", interval)
 			continue
 		}
 		t.inbox.add(func(b *batch) { b.listing = list })
@@ -334,9 +323,9 @@ func (t *term) refresh(ctx context.Context) error {
 	return nil
 }
 
-// list reads all node configs from the API server, in pages of one state.
+// list reads a consistent snapshot of all node configs from the API server, page by page.
 func (t *term) list(ctx context.Context) (*listing, error) {
-	list := &listing{newestKnown: t.ledger.newest()}
+	list := &listing{newestKnown: t.tracker.newest()}
 	next := ""
 	for {
 		page := &nodeConfigList{}

@@ -22,36 +22,36 @@ import (
 	k8sclient "github.com/cilium/networkdriver/pkg/client"
 )
 
-// fieldManager is on record for what the operator writes.
+// fieldManager is the field manager of the operator's writes.
 const fieldManager = "cilium-network-driver-operator"
 
-// writer brings node configs to what is desired, one API write for each change and no read before it.
+// writer reconciles node configs. Each change costs one API write and no read.
 type writer struct {
-	log     *slog.Logger
-	ledger  *ledger
-	gate    *gate
-	client  client.Writer
-	live    client.Reader // asks the API server, not the cache
-	events  events.EventRecorder
-	metrics *metrics
-	// enqueue takes the work that follows from a write.
+	log      *slog.Logger
+	tracker  *tracker
+	throttle *throttle
+	client   client.Writer
+	live     client.Reader // reads from the API server, bypassing the cache
+	events   events.EventRecorder
+	metrics  *metrics
+	// enqueue receives the work that results from a write.
 	enqueue func(work)
 }
 
-// Reconcile implements [reconcile.TypedReconciler] for the node config of a node. An error makes it try again later.
+// Reconcile implements [reconcile.TypedReconciler] for a node's config. An error causes a retry.
 func (w *writer) Reconcile(ctx context.Context, node string) (reconcile.Result, error) {
-	if w.ledger.plan(node).operation == opNone {
+	if w.tracker.plan(node).operation == opNone {
 		return reconcile.Result{}, nil
 	}
-	if err := w.gate.pass(ctx); err != nil {
-		return reconcile.Result{}, nil // the operator stops
+	if err := w.throttle.wait(ctx); err != nil {
+		return reconcile.Result{}, nil // The operator is stopping.
 	}
-	c := w.ledger.plan(node)
+	c := w.tracker.plan(node)
 	if c.operation == opNone {
 		return reconcile.Result{}, nil
 	}
 	answer, err := w.write(ctx, c)
-	w.gate.report(ctx, err)
+	w.throttle.report(ctx, err)
 	w.metrics.wrote("nodeconfig", string(c.operation), err)
 	switch {
 	case ctx.Err() != nil:
@@ -59,21 +59,21 @@ func (w *writer) Reconcile(ctx context.Context, node string) (reconcile.Result, 
 	case err == nil, c.operation == opDelete && apierrors.IsNotFound(err):
 		w.log.Debug("Node config is written", "nodeConfig", node, "operation", c.operation, "clusterConfig", c.clusterConfig)
 		if c.operation == opUpdate && !c.actual.generated() {
-			w.tellTakenOver(c)
+			w.reportTakeover(c)
 		}
-		w.enqueue(w.ledger.wrote(c, answer))
+		w.enqueue(w.tracker.wrote(c, answer))
 		return reconcile.Result{}, nil
 	case unavailable(err):
 		return reconcile.Result{}, fmt.Errorf("%s %s %s: %w", c.operation, v2alpha1.NodeConfigKind, node, err)
-	case surprised(c, err):
+	case isStale(c, err):
 		return reconcile.Result{}, w.reread(ctx, c, err)
 	}
-	w.enqueue(w.ledger.failed(c, err))
+	w.enqueue(w.tracker.failed(c, err))
 	return reconcile.Result{}, fmt.Errorf("%s %s %s: %w", c.operation, v2alpha1.NodeConfigKind, node, err)
 }
 
-// surprised says whether the API server has something else than what the change was made for.
-func surprised(c change, err error) bool {
+// isStale reports whether a write failed because it was based on an outdated view of the object.
+func isStale(c change, err error) bool {
 	switch c.operation {
 	case opCreate:
 		return apierrors.IsAlreadyExists(err)
@@ -85,7 +85,7 @@ func surprised(c change, err error) bool {
 	return false
 }
 
-// reread asks for what there is, since the watch may be late or broken. The change is then planned anew.
+// reread reads the node config directly, because the watch may be late or broken. The tracker then plans again.
 func (w *writer) reread(ctx context.Context, c change, cause error) error {
 	object := &nodeConfig{}
 	err := w.live.Get(ctx, client.ObjectKey{Name: c.node}, object)
@@ -93,18 +93,18 @@ func (w *writer) reread(ctx context.Context, c change, cause error) error {
 	case apierrors.IsNotFound(err):
 		object = nil
 	case err != nil:
-		w.gate.report(ctx, err)
+		w.throttle.report(ctx, err)
 		return fmt.Errorf("read %s %s after %q: %w", v2alpha1.NodeConfigKind, c.node, cause, err)
 	default:
 		if err := object.trim(); err != nil {
 			return err
 		}
 	}
-	w.enqueue(w.ledger.reread(c.node, object))
+	w.enqueue(w.tracker.reread(c.node, object))
 	return nil
 }
 
-// write makes the change, and returns what the API server answers.
+// write performs the change and returns the API server's response.
 func (w *writer) write(ctx context.Context, c change) (*nodeConfig, error) {
 	object := &nodeConfig{ObjectMeta: metav1.ObjectMeta{Name: c.node}}
 	var err error
@@ -128,19 +128,21 @@ func (w *writer) write(ctx context.Context, c change) (*nodeConfig, error) {
 	return object, object.trim()
 }
 
-// tellTakenOver reports on both objects that a node config which the operator did not make is a cluster config's now. The
-// recorder makes one event of those that differ in the text alone, so names without UID keep a loop from making many.
-func (w *writer) tellTakenOver(c change) {
-	w.log.Warn("Node config made by hand is taken over", "nodeConfig", c.node, "clusterConfig", c.clusterConfig)
+// reportTakeover records an event on both objects when a cluster config takes over a manually created node config. The
+// related object is referenced without its UID, so that the recorder merges the events of repeated takeovers.
+func (w *writer) reportTakeover(c change) {
+	w.log.Warn("Took over a manually created node config", "nodeConfig", c.node, "clusterConfig", c.clusterConfig)
 	reference := func(kind, name string, uid types.UID) *corev1.ObjectReference {
 		return &corev1.ObjectReference{APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: kind, Name: name, UID: uid}
 	}
 	w.events.Eventf(reference(v2alpha1.NodeConfigKind, c.node, c.actual.UID), reference(v2alpha1.ClusterConfigKind, c.clusterConfig, ""),
 		corev1.EventTypeWarning, reasonTakenOver, "TakeOver",
-		"Cluster config %s selects this node and has taken over this node config, which was made by hand: the operator has replaced its spec", c.clusterConfig)
+		"Cluster config %s selects this node and has taken over this manually created node config: the operator has "+
+			"replaced its spec", c.clusterConfig)
 	w.events.Eventf(reference(v2alpha1.ClusterConfigKind, c.clusterConfig, c.clusterConfigUID), reference(v2alpha1.NodeConfigKind, c.node, ""),
 		corev1.EventTypeWarning, reasonTakenOver, "TakeOver",
-		"Node config %s was made by hand; as this cluster config selects its node, the operator has taken it over and replaced its spec", c.node)
+		"Node config %s was created manually; because this cluster config selects its node, the operator has taken "+
+			"it over and replaced its spec", c.node)
 }
 
 // patchOperation is an operation of a JSON patch.
@@ -150,15 +152,16 @@ type patchOperation struct {
 	Value any    `json:"value"`
 }
 
-// updatePatch replaces the spec and sets the marks; other labels and annotations stay. It holds for the object and the
-// generation that the change was made for.
+// updatePatch returns a JSON patch that replaces the spec and sets the operator's label and annotation, keeping all
+// others. The patch fails unless the object has the UID and generation that the change was planned for.
 func updatePatch(c change) ([]byte, error) {
 	patch := []patchOperation{
 		{"test", "/metadata/uid", c.actual.UID},
 		{"test", "/metadata/generation", c.actual.Generation},
 	}
 	if c.actual.Labels == nil || c.actual.Annotations == nil {
-		// A map that is made here must not replace one that has come since, which the generation does not tell.
+		// The patch creates a map, which must not replace one that was added in the meantime. Metadata changes do not
+		// increment the generation, so test the resource version.
 		patch = append(patch, patchOperation{"test", "/metadata/resourceVersion", c.actual.ResourceVersion})
 	}
 	return json.Marshal(append(patch,
@@ -168,7 +171,7 @@ func updatePatch(c change) ([]byte, error) {
 	))
 }
 
-// setKey sets a key of a map, which has to be made if there is none.
+// setKey returns the operation that sets a key in a map, creating the map if necessary.
 func setKey(path string, existing map[string]string, key, value string) patchOperation {
 	if existing == nil {
 		return patchOperation{"add", path, map[string]string{key: value}}

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package devicemap serves a map of the cluster's network devices, as a page for a browser: which node has which devices, who has them
-// and in which network, and what is wrong. It only reads.
+// Package devicemap serves a read-only web page that shows the cluster's network devices: the devices of each node, the
+// pods and networks that use them, and their problems.
 //
-// It shows the pods of all tenants, so that it listens on the loopback address of its pod alone: whoever may use kubectl port-forward
-// sees it. The objects are watched only while somebody looks, and each replica serves by itself.
+// The page shows the pods of all tenants, so the server listens only on its pod's loopback address, and viewers need
+// permission for kubectl port-forward. The operator watches the objects only while the page has a viewer. Each replica
+// serves the page independently.
 //
-// The data goes one way: watches fill the [model], which knows what of it has changed since when; each viewer is sent the nodes that have
-// changed, as [clusterdevices] joins them. What is told of a pod is asked for when somebody wants it.
+// Data flows one way. Watches fill the [model], which versions every change. Each viewer receives the nodes that have
+// changed, as joined by [clusterdevices]. A pod's diagnosis is fetched on demand.
 package devicemap
 
 import (
@@ -37,7 +38,7 @@ var Cell = cell.Module(
 	cell.Invoke(register),
 )
 
-// Config are the flags.
+// Config holds the map's flags.
 type Config struct {
 	NetworkDriverMapPort       int
 	NetworkDriverMapGroupLabel string
@@ -45,9 +46,11 @@ type Config struct {
 
 // Flags implements [cell.Flagger].
 func (c Config) Flags(flags *pflag.FlagSet) {
-	// A port and no address: the map is for nobody who has only reached the pod.
-	flags.Int("network-driver-map-port", c.NetworkDriverMapPort, "Port of 127.0.0.1 on which kubectl port-forward finds the map of all devices (default: off)")
-	flags.String("network-driver-map-group-label", c.NetworkDriverMapGroupLabel, "Label of Nodes by which the map puts them together, such as that of the rack")
+	// The address is not configurable, because network access to the pod must not be enough to see the map.
+	flags.Int("network-driver-map-port", c.NetworkDriverMapPort,
+		"Port on 127.0.0.1 that serves the device map, for use with kubectl port-forward (default: off)")
+	flags.String("network-driver-map-group-label", c.NetworkDriverMapGroupLabel,
+		"Node label by which the device map groups nodes, such as a rack label")
 }
 
 func (c Config) validate() error {
@@ -55,12 +58,13 @@ func (c Config) validate() error {
 		return fmt.Errorf("--network-driver-map-port: %d is not in 0..65535", c.NetworkDriverMapPort)
 	}
 	if errs := validation.IsQualifiedName(c.NetworkDriverMapGroupLabel); len(errs) > 0 {
-		return fmt.Errorf("--network-driver-map-group-label: %q is not the name of a label: %s", c.NetworkDriverMapGroupLabel, errs[0])
+		return fmt.Errorf("--network-driver-map-group-label: %q is not a valid label key: %s",
+			c.NetworkDriverMapGroupLabel, errs[0])
 	}
 	return nil
 }
 
-// Params are what the cell takes from the application.
+// Params are the cell's dependencies.
 type Params struct {
 	cell.In
 
@@ -86,11 +90,11 @@ func register(p Params) error {
 	if err != nil {
 		return fmt.Errorf("map of devices: %w", err)
 	}
-	m := New(p.Logger, sources, cluster, p.Config.NetworkDriverMapGroupLabel)
+	m := NewMap(p.Logger, sources, cluster, p.Config.NetworkDriverMapGroupLabel)
 	if err := p.Metrics.Register(m.metrics()); err != nil {
 		return fmt.Errorf("map of devices: register metrics: %w", err)
 	}
-	// Hooks stop in the other order: first nobody looks any more.
+	// Stop hooks run in reverse order, so the server stops before the watches do.
 	p.Lifecycle.Append(cell.Hook{OnStop: func(cell.HookContext) error { m.Close(); return nil }})
 	httpserver.Server{
 		Name: "the map of devices", Flag: "network-driver-map-port", Handler: m, Local: true,

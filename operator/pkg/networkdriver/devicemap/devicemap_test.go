@@ -31,20 +31,20 @@ func sourcesOf(c *fakecluster.Cluster) Sources {
 	return Sources{Slices: c.SlicesOf, Claims: c.Claims, NodeConfigs: c.NodeConfigs, Networks: c.Networks, Nodes: c.Nodes}
 }
 
-// teller tells one story.
-type teller struct{}
+// fakeDiagnoser returns a fixed diagnosis.
+type fakeDiagnoser struct{}
 
-func (teller) Story(_ context.Context, namespace, pod, _ string) (*clusterdevices.Story, error) {
+func (fakeDiagnoser) Diagnose(_ context.Context, namespace, pod, _ string) (*clusterdevices.Diagnosis, error) {
 	if pod == "ghost" {
 		return nil, errors.New("get pod: not found \u202e")
 	}
-	return &clusterdevices.Story{
+	return &clusterdevices.Diagnosis{
 		Pod:     clusterdevices.PodState{Namespace: namespace, Name: pod, Phase: "Pending"},
 		Missing: []clusterdevices.Finding{{What: "claim net: there is no ResourceClaim", Do: "create it"}},
 	}, nil
 }
 
-// viewer is a browser that looks at the map.
+// viewer simulates a browser that has the map open.
 type viewer struct {
 	tb    testing.TB
 	lines *bufio.Reader
@@ -55,7 +55,7 @@ type viewer struct {
 
 func serve(tb testing.TB, cluster *fakecluster.Cluster) (*Map, string) {
 	tb.Helper()
-	m := New(slog.New(slog.DiscardHandler), sourcesOf(cluster), teller{}, fakecluster.GroupLabel)
+	m := NewMap(slog.New(slog.DiscardHandler), sourcesOf(cluster), fakeDiagnoser{}, fakecluster.GroupLabel)
 	server := httptest.NewServer(m)
 	tb.Cleanup(func() { server.Close(); m.Close() })
 	return m, server.URL
@@ -66,14 +66,14 @@ func look(tb testing.TB, url string) (*viewer, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(tb.Context())
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/events", nil)
 	require.NoError(tb, err)
-	response, err := http.DefaultClient.Do(request) // which asks for gzip by itself
+	response, err := http.DefaultClient.Do(request) // The client requests gzip by default.
 	require.NoError(tb, err)
 	tb.Cleanup(func() { cancel(); _ = response.Body.Close() })
 	require.Equal(tb, "text/event-stream", response.Header.Get("Content-Type"))
 	return &viewer{tb: tb, lines: bufio.NewReader(response.Body), nodes: map[string]Node{}}, cancel
 }
 
-// until reads updates until what is seen is as wanted.
+// until reads updates until isSeen returns true.
 func (v *viewer) until(isSeen func() bool) {
 	v.tb.Helper()
 	for !isSeen() {
@@ -117,7 +117,7 @@ func twoNodes() *fakecluster.Cluster {
 	return c
 }
 
-// TestLive: a viewer sees the devices joined, and then what becomes of them.
+// TestLive checks that a viewer receives the joined devices and then their changes.
 func TestLive(t *testing.T) {
 	c := twoNodes()
 	_, url := serve(t, c)
@@ -137,7 +137,7 @@ func TestLive(t *testing.T) {
 	v.until(func() bool { return v.device("node1", vf).State == "Attached" })
 	require.Equal(t, "app", v.device("node1", vf).Use.Pod)
 	require.Equal(t, "storage", v.device("node1", vf).Use.Network)
-	require.Equal(t, "Free", v.device("node2", vf).State, "the device of the same name of the other node")
+	require.Equal(t, "Free", v.device("node2", vf).State, "the device with the same name on the other node")
 
 	c.Taint("node1", "blue", vf, "no-carrier")
 	v.until(func() bool {
@@ -146,7 +146,7 @@ func TestLive(t *testing.T) {
 	c.Taint("node1", "blue", vf, "")
 	v.until(func() bool { return v.device("node1", vf).Health == "ok" })
 
-	// Another claim has the device before the former one's end is known.
+	// Another claim gets the device before the deletion of the first claim is observed.
 	other := use
 	other.Pod = "next"
 	c.Claim(other)
@@ -160,15 +160,16 @@ func TestLive(t *testing.T) {
 	v.until(func() bool { return v.device("node1", vf).State == "Free" })
 }
 
-// TestOnlyWhileSomebodyLooks: nothing is watched before the first viewer and after the last.
-func TestOnlyWhileSomebodyLooks(t *testing.T) {
+// TestWatchesOnlyWithViewers checks that nothing is watched before the first viewer arrives or after the last one
+// leaves.
+func TestWatchesOnlyWithViewers(t *testing.T) {
 	m, url := serve(t, twoNodes())
 	watched := func() bool {
-		m.watching.mu.Lock()
-		defer m.watching.mu.Unlock()
-		return m.watching.model != nil
+		m.watches.mu.Lock()
+		defer m.watches.mu.Unlock()
+		return m.watches.model != nil
 	}
-	m.watching.linger = 0
+	m.watches.linger = 0
 	response, err := http.Get(url)
 	require.NoError(t, err)
 	require.NoError(t, response.Body.Close())
@@ -177,16 +178,17 @@ func TestOnlyWhileSomebodyLooks(t *testing.T) {
 	second, leaveToo := look(t, url)
 	first.until(func() bool { return len(first.nodes) == 2 })
 	leave()
-	require.Eventually(t, func() bool { return m.watching.count() == 1 }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return m.watches.count() == 1 }, time.Minute, 10*time.Millisecond)
 	require.True(t, watched())
 	second.until(func() bool { return len(second.nodes) == 2 })
 	leaveToo()
-	require.Eventually(t, func() bool { return !watched() }, time.Minute, 10*time.Millisecond, "nobody looks, and all is watched")
+	require.Eventually(t, func() bool { return !watched() }, time.Minute, 10*time.Millisecond,
+		"the watches still run without a viewer")
 	again, _ := look(t, url)
 	again.until(func() bool { return len(again.nodes) == 2 })
 }
 
-// TestUnread: what cannot be read is said, and the rest is shown.
+// TestUnread checks that read errors are reported and that the remaining data is shown.
 func TestUnread(t *testing.T) {
 	c := twoNodes()
 	c.Networks.ListError = errors.New("networks are forbidden")
@@ -197,9 +199,9 @@ func TestUnread(t *testing.T) {
 	require.Equal(t, "Networks: networks are forbidden", v.last.Unread[0])
 }
 
-// TestWhoMayAsk: a page of another site gets nothing, by whatever name it has the browser come.
-func TestWhoMayAsk(t *testing.T) {
-	m := New(slog.New(slog.DiscardHandler), sourcesOf(twoNodes()), teller{}, fakecluster.GroupLabel)
+// TestCrossSiteRequests checks that another site's page cannot read the map, whichever host name it uses.
+func TestCrossSiteRequests(t *testing.T) {
+	m := NewMap(slog.New(slog.DiscardHandler), sourcesOf(twoNodes()), fakeDiagnoser{}, fakecluster.GroupLabel)
 	defer m.Close()
 	for _, tt := range []struct {
 		host, path, site string
@@ -209,7 +211,7 @@ func TestWhoMayAsk(t *testing.T) {
 		{"LOCALHOST", "/map.js", "same-origin", 200},
 		{"127.0.0.1:8080", "/map.css", "same-origin", 200},
 		{"[::1]:8080", "/", "none", 200},
-		{"[::1]", "/", "cross-site", 200}, // a link that somebody follows
+		{"[::1]", "/", "cross-site", 200}, // The user follows a link.
 		{"localhost:1", "/pods/a/b", "", 200},
 		{"localhost:1", "/pods/a/b", "cross-site", 403},
 		{"localhost:1", "/events", "same-site", 403},
@@ -232,7 +234,7 @@ func TestWhoMayAsk(t *testing.T) {
 		require.Equal(t, policy, answer.Header().Get("Content-Security-Policy"))
 		require.NotContains(t, answer.Body.String(), "\u202e")
 	}
-	require.Zero(t, m.watching.count())
+	require.Zero(t, m.watches.count())
 }
 
 func TestPod(t *testing.T) {
@@ -245,17 +247,17 @@ func TestPod(t *testing.T) {
 	var pod Pod
 	require.NoError(t, json.Unmarshal(data, &pod))
 	require.Equal(t, "create it", pod.Missing[0].Do)
-	require.True(t, strings.HasPrefix(pod.Text, "Pod team-a/app: Pending, on no node yet\n"), pod.Text)
+	require.True(t, strings.HasPrefix(pod.Text, "Pod team-a/app: Pending, not scheduled yet\n"), pod.Text)
 }
 
 func TestConfig(t *testing.T) {
 	require.NoError(t, Config{0, "rack"}.validate())
 	require.ErrorContains(t, Config{70000, "rack"}.validate(), "--network-driver-map-port: 70000 is not in 0..65535")
-	require.ErrorContains(t, Config{1, "a b"}.validate(), `--network-driver-map-group-label: "a b" is not the name of a label`)
+	require.ErrorContains(t, Config{1, "a b"}.validate(), `--network-driver-map-group-label: "a b" is not a valid label key`)
 }
 
-// BenchmarkMap has somebody look at 1,000 nodes of 16 VFs, half of them in use: the processor's time until all has been sent, to which the
-// made-up API adds some, how much that is, and the memory that is held while somebody looks.
+// BenchmarkMap opens the map on 1,000 nodes with 16 VFs each, half of them in use. It reports the CPU time to send
+// everything (including the fake API's share), the bytes sent, and the memory held while the map is open.
 func BenchmarkMap(b *testing.B) {
 	const nodes, vfs = 1000, 16
 	c := fakecluster.New()
@@ -284,10 +286,10 @@ func BenchmarkMap(b *testing.B) {
 		start := worked()
 		done := make(chan struct{}, 5)
 		sourcesOf(c).start(fakecluster.GroupLabel)(ctx, m, func(r *cache.Reflector) { go func() { r.RunWithContext(ctx); done <- struct{}{} }() })
-		var told cursor
+		var position cursor
 		seen := 0
 		for sent = 0; seen < nodes; {
-			update, changed := m.since(&told)
+			update, changed := m.since(&position)
 			data, err := json.Marshal(update)
 			require.NoError(b, err)
 			sent += len(data)

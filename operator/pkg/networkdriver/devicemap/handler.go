@@ -24,44 +24,45 @@ import (
 var files embed.FS
 
 const (
-	// together is how long changes are collected for a viewer: devices come and go in crowds.
-	together = 250 * time.Millisecond
-	// heartbeat is how often a viewer hears something, by which both ends learn of a broken connection.
+	// batchDelay is how long changes are collected before they are sent, because devices change in bursts.
+	batchDelay = 250 * time.Millisecond
+	// heartbeat is the interval of keepalive messages, which let both ends detect a broken connection.
 	heartbeat = 20 * time.Second
-	// writeTimeout is that of one update.
+	// writeTimeout limits the time to send one update.
 	writeTimeout = 30 * time.Second
-	// storyTimeout bounds how long a pod's story may take: for one that is allotted nothing, all devices are counted.
-	storyTimeout = time.Minute
+	// diagnosisTimeout limits a pod's diagnosis. Diagnosing an unallocated claim counts all devices in the cluster.
+	diagnosisTimeout = time.Minute
 )
 
-// policy lets the page load its own files and nothing else, and keeps scripts from making HTML of texts.
+// policy is the Content Security Policy. It lets the page load only its own files, and prevents scripts from turning
+// strings into HTML.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// Teller tells what there is to know of a pod's devices.
-type Teller interface {
-	Story(ctx context.Context, namespace, pod, driver string) (*clusterdevices.Story, error)
+// Diagnoser diagnoses a pod's devices.
+type Diagnoser interface {
+	Diagnose(ctx context.Context, namespace, pod, driver string) (*clusterdevices.Diagnosis, error)
 }
 
-// Map serves the page and what it shows.
+// Map serves the page and its data.
 type Map struct {
 	mux        *http.ServeMux
-	watching   *watching
-	teller     Teller
+	watches    *watches
+	diagnoser  Diagnoser
 	groupLabel string
-	// telling bounds how many stories are told at once.
-	telling chan struct{}
+	// diagnosing is a semaphore that limits concurrent diagnoses.
+	diagnosing chan struct{}
 }
 
-// New returns the map of what the sources have. Nodes are put together by the label. The caller closes it.
-func New(log *slog.Logger, sources Sources, teller Teller, groupLabel string) *Map {
+// NewMap returns a map of the objects in sources, with nodes grouped by groupLabel. The caller must close it.
+func NewMap(log *slog.Logger, sources Sources, diagnoser Diagnoser, groupLabel string) *Map {
 	m := &Map{
-		mux: http.NewServeMux(), teller: teller, groupLabel: groupLabel, telling: make(chan struct{}, 2),
-		watching: &watching{log: log, start: sources.start(groupLabel), linger: linger},
+		mux: http.NewServeMux(), diagnoser: diagnoser, groupLabel: groupLabel, diagnosing: make(chan struct{}, 2),
+		watches: &watches{log: log, start: sources.start(groupLabel), linger: linger},
 	}
 	page, err := fs.Sub(files, "page")
 	if err != nil {
-		panic(err) // the folder is embedded
+		panic(err) // The directory is embedded, so it always exists.
 	}
 	m.mux.Handle("GET /", http.FileServerFS(page))
 	m.mux.HandleFunc("GET /events", m.events)
@@ -69,8 +70,8 @@ func New(log *slog.Logger, sources Sources, teller Teller, groupLabel string) *M
 	return m
 }
 
-// Close ends the watches. Nobody is served any more.
-func (m *Map) Close() { m.watching.close() }
+// Close stops the watches.
+func (m *Map) Close() { m.watches.close() }
 
 // ServeHTTP implements [http.Handler].
 func (m *Map) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -82,18 +83,19 @@ func (m *Map) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Cross-Origin-Opener-Policy", "same-origin")
 	header.Set("Cache-Control", "no-store")
 	if !isLocal(r.Host) {
-		// A page of another site whose name leads to the user's own machine would otherwise be let read all.
-		http.Error(w, "the map answers to localhost alone: open the address that kubectl port-forward prints", http.StatusForbidden)
+		// This prevents DNS rebinding: another site whose name resolves to the user's machine could read the map.
+		http.Error(w, "the map is served only to localhost: open the address that kubectl port-forward prints",
+			http.StatusForbidden)
 		return
 	}
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "" && site != "same-origin" && site != "none" && r.URL.Path != "/" {
-		http.Error(w, "the map answers to its own page alone", http.StatusForbidden)
+		http.Error(w, "the map refuses cross-site requests", http.StatusForbidden)
 		return
 	}
 	m.mux.ServeHTTP(w, r)
 }
 
-// isLocal says whether the Host of a request is a name that only the user's own machine has.
+// isLocal reports whether a request's Host header names the loopback interface.
 func isLocal(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -105,28 +107,28 @@ func isLocal(host string) bool {
 	return false
 }
 
-// events sends what the map shows, and then what changes, as server-sent events of one [Update] each.
+// events streams the current state and then every change, as server-sent events with one [Update] each.
 func (m *Map) events(w http.ResponseWriter, r *http.Request) {
-	model := m.watching.enter()
-	defer m.watching.leave()
+	model := m.watches.enter()
+	defer m.watches.leave()
 	w.Header().Set("Content-Type", "text/event-stream")
 	out := &stream{response: http.NewResponseController(w), plain: w}
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		w.Header().Set("Content-Encoding", "gzip")
-		out.packed, _ = gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is one
+		out.packed, _ = gzip.NewWriterLevel(w, gzip.BestSpeed) // The level is valid.
 	}
 	beat := time.NewTicker(heartbeat)
 	defer beat.Stop()
-	var told cursor
+	var sent cursor
 	for {
-		update, changed := model.since(&told)
+		update, changed := model.since(&sent)
 		if update.General != nil {
 			update.General.GroupLabel = m.groupLabel
 		}
 		if update.General != nil || len(update.Nodes) > 0 {
 			data, err := json.Marshal(update)
 			if err != nil || out.send(append(append([]byte("data: "), data...), "\n\n"...)) != nil {
-				return // the viewer has left
+				return // The viewer has disconnected.
 			}
 		}
 		if update.More {
@@ -135,7 +137,7 @@ func (m *Map) events(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-changed:
 			select {
-			case <-time.After(together):
+			case <-time.After(batchDelay):
 			case <-r.Context().Done():
 				return
 			}
@@ -149,7 +151,7 @@ func (m *Map) events(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// stream writes to a viewer at once.
+// stream writes to a viewer and flushes after each write.
 type stream struct {
 	response *http.ResponseController
 	plain    io.Writer
@@ -175,7 +177,7 @@ func (s *stream) send(data []byte) error {
 	return s.response.Flush()
 }
 
-// Pod is what there is to know of a pod's devices: what is missing and what to do, and all that kubectl ndev pod prints.
+// Pod is the diagnosis of a pod: the findings, and the full output of kubectl ndev pod.
 type Pod struct {
 	Missing []clusterdevices.Finding `json:"missing"`
 	Unread  []string                 `json:"unread"`
@@ -183,25 +185,26 @@ type Pod struct {
 }
 
 func (m *Map) pod(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), storyTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), diagnosisTimeout)
 	defer cancel()
 	select {
-	case m.telling <- struct{}{}:
-		defer func() { <-m.telling }()
+	case m.diagnosing <- struct{}{}:
+		defer func() { <-m.diagnosing }()
 	case <-ctx.Done():
-		http.Error(w, "others ask for pods too, try again", http.StatusServiceUnavailable)
+		http.Error(w, "too many pods are being diagnosed; try again", http.StatusServiceUnavailable)
 		return
 	}
-	story, err := m.teller.Story(ctx, r.PathValue("namespace"), r.PathValue("name"), "")
+	diagnosis, err := m.diagnoser.Diagnose(ctx, r.PathValue("namespace"), r.PathValue("name"), "")
 	if err != nil {
 		http.Error(w, clusterdevices.Safe(err.Error()), http.StatusBadGateway)
 		return
 	}
 	var text bytes.Buffer
-	if err := story.Tell(&text, true, time.Now()); err != nil {
+	if err := diagnosis.Print(&text, true, time.Now()); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(Pod{Missing: story.Missing, Unread: story.Unread, Text: text.String()}) // the viewer has left when this fails
+	// This fails only if the viewer has left.
+	_ = json.NewEncoder(w).Encode(Pod{Missing: diagnosis.Missing, Unread: diagnosis.Unread, Text: text.String()})
 }

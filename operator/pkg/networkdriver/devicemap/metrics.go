@@ -8,6 +8,7 @@ import "github.com/prometheus/client_golang/prometheus"
 func (m *Map) metrics() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Namespace: "cilium", Subsystem: "networkdriver_operator", Name: "map_viewers",
-		Help: "Browsers that show the map of devices. While there are any, the operator watches what it shows.",
-	}, func() float64 { return float64(m.watching.count()) })
+		Help: "Browsers that have the device map open. The operator watches the map's objects only while there are " +
+			"any.",
+	}, func() float64 { return float64(m.watches.count()) })
 }

@@ -26,12 +26,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
-// Sources are where the objects come from.
+// Sources list and watch the objects that the map shows.
 type Sources struct {
-	// Slices are those of one driver. A cluster may have as many of GPUs.
+	// Slices selects the ResourceSlices of one driver, because a cluster may have as many again for GPUs.
 	Slices                        func(driver string) cache.ListerWatcher
 	Claims, NodeConfigs, Networks cache.ListerWatcher
-	// Nodes are metadata alone.
+	// Nodes provides only the metadata of Nodes.
 	Nodes cache.ListerWatcher
 }
 
@@ -73,10 +73,11 @@ func newSources(config *rest.Config) (Sources, error) {
 	}, nil
 }
 
-// start has reflectors fill the model. Slices are followed of each driver that an agent has, from when the first one says so.
+// start returns a function that starts the reflectors that fill the model. It starts watching a driver's slices when
+// the first node config reports that driver name.
 func (s Sources) start(groupLabel string) func(context.Context, *model, func(*cache.Reflector)) {
 	return func(_ context.Context, m *model, run func(*cache.Reflector)) {
-		m.mu.Lock() // a reflector must not find a kind read before the others are known to be wanted
+		m.mu.Lock() // Mark every kind as unsynced before any reflector can finish its first list.
 		defer m.mu.Unlock()
 		follow := func(driver string) {
 			m.drivers[driver] = true
@@ -95,11 +96,13 @@ func (s Sources) start(groupLabel string) func(context.Context, *model, func(*ca
 	}
 }
 
-// newReflector returns what brings the objects of a kind into the model, whose lock is held. Of each object T it keeps V.
+// newReflector returns a reflector that stores a summary V of each object T in the model. The caller holds the model's
+// lock.
 func newReflector[T, V any](m *model, kind string, from cache.ListerWatcher, keep func(*T) V, put func(string, *V)) *cache.Reflector {
 	m.unsynced[kind] = true
 	note := func(ctx context.Context, err error) {
-		// Lists that expire are read again, and an API server that does not stream lists is asked for one.
+		// The reflector recovers from these errors: it lists again after an expiry, and falls back to a plain list if
+		// the API server cannot stream one.
 		if ctx.Err() == nil && !apierrors.IsResourceExpired(err) && !apierrors.IsGone(err) && !apierrors.IsInvalid(err) {
 			m.change(func() { m.putUnread(kind, err) })
 		}
@@ -122,17 +125,17 @@ func newReflector[T, V any](m *model, kind string, from cache.ListerWatcher, kee
 		&store[T, V]{model: m, kind: kind, keep: keep, put: put, names: map[string]bool{}}, cache.ReflectorOptions{Name: kind, Logger: &silent})
 }
 
-// store is a reflector's, which hands on what is kept of the objects.
+// store is a reflector store that passes the summary of each object to the model.
 type store[T, V any] struct {
 	model *model
 	kind  string
 	keep  func(*T) V
 	put   func(name string, kept *V)
-	// names are those of the objects that there are. The model's lock guards them.
+	// names is the set of existing objects. The model's lock guards it.
 	names map[string]bool
 }
 
-// kept stands for an object while a reflector collects the first ones, which may be very many.
+// kept replaces an object with its summary while the reflector buffers the initial list, which can be very large.
 type kept[V any] struct {
 	metav1.ObjectMeta
 	value V
@@ -149,7 +152,7 @@ func (s *store[T, V]) read(object any) (name string, value *V, err error) {
 		value := s.keep(object)
 		return name, &value, nil
 	}
-	return "", nil, fmt.Errorf("%s: %T is none", s.kind, object)
+	return "", nil, fmt.Errorf("%s: unexpected object type %T", s.kind, object)
 }
 
 // Transformer implements [cache.TransformingStore].

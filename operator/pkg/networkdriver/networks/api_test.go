@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cilium/hive/cell"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
@@ -29,8 +30,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestAPINetworks has the real API server say what of a network is used, which of two networks is in conflict, and which
-// addresses are given back.
+// TestAPINetworks checks address counts, conflicts and the release of addresses against a real API server.
 func TestAPINetworks(t *testing.T) {
 	server, err := lab.StartControlPlane(t.Context(), lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}})
 	require.NoError(t, err)
@@ -48,13 +48,14 @@ func TestAPINetworks(t *testing.T) {
 
 	m, err := newMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)
-	o := &operator{metrics: m}
-	o.Logger, o.RESTConfig = slog.New(slog.DiscardHandler), restConfig
-	o.Config = config.Config{K8sNamespace: "kube-system", LeaderElectionLeaseDuration: 3 * time.Second, LeaderElectionRenewDeadline: 2 * time.Second, LeaderElectionRetryPeriod: 500 * time.Millisecond,
+	var p Params
+	p.Logger, p.RESTConfig = slog.New(slog.DiscardHandler), restConfig
+	p.Config = config.Config{K8sNamespace: "kube-system", LeaderElectionLeaseDuration: 3 * time.Second, LeaderElectionRenewDeadline: 2 * time.Second, LeaderElectionRetryPeriod: 500 * time.Millisecond,
 		NetworkDriverAddressGracePeriod: 2 * time.Second}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- o.term(ctx) }()
+	health, _ := cell.NewSimpleHealth()
+	go func() { done <- newOperator(p, m).term(ctx, health) }()
 	t.Cleanup(func() {
 		cancel()
 		require.NoError(t, <-done)
@@ -79,7 +80,7 @@ func TestAPINetworks(t *testing.T) {
 		t.Helper()
 		require.Eventually(t, check, 30*time.Second, 100*time.Millisecond, what)
 	}
-	eventually("counted, and the address of a node that never was is given back", func() bool {
+	eventually("addresses are counted, and that of a nonexistent node is released", func() bool {
 		s := status("storage")
 		return s.UsedAddresses == 3 && s.FreeAddresses == 251 && s.Claims == 3 && meta.IsStatusConditionTrue(s.Conditions, v2alpha1.ConditionReady)
 	})
@@ -93,19 +94,20 @@ func TestAPINetworks(t *testing.T) {
 		return meta.IsStatusConditionTrue(status("xlater").Conditions, v2alpha1.ConditionNetworkConflicting)
 	})
 
-	// A node that is deleted, and one that is out of service; not one that is merely silent.
+	// The addresses of a deleted node and of an out-of-service node are released, but not those of an unresponsive
+	// node.
 	require.NoError(t, c.Delete(t.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "node1"}}))
 	node2 := &corev1.Node{}
 	require.NoError(t, c.Get(t.Context(), client.ObjectKey{Name: "node2"}, node2))
 	node2.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeOutOfService, Value: "nodeshutdown", Effect: corev1.TaintEffectNoExecute}}
 	require.NoError(t, c.Update(t.Context(), node2))
-	eventually("given back", func() bool { return status("storage").UsedAddresses == 1 })
+	eventually("addresses are released", func() bool { return status("storage").UsedAddresses == 1 })
 	left := &v2alpha1.CiliumNetworkDriverAddressList{}
 	require.NoError(t, c.List(t.Context(), left))
 	require.Len(t, left.Items, 1)
 	require.Equal(t, "node3", left.Items[0].Spec.Node)
 
-	// Those that are kept for a pod: the nodes that are gone release them, and they stay for as long as the network keeps them.
+	// Reserved addresses of such nodes become Released, and remain until their reservation expires.
 	kept := network("kept", 0, 8, nil, "198.51.100.0/24")
 	kept.ObjectMeta = metav1.ObjectMeta{Name: "kept"}
 	kept.Spec.AddressReuse = &v2alpha1.NetworkAddressReuse{Mode: v2alpha1.AddressReusePodName}
@@ -114,7 +116,7 @@ func TestAPINetworks(t *testing.T) {
 		require.NoError(t, c.Create(t.Context(), reserve(addressObject("kept", fmt.Sprintf("198.51.100.%d", i+1), node, node), time.Time{})))
 	}
 	require.NoError(t, c.Create(t.Context(), reserve(addressObject("kept", "198.51.100.4", "node3", "old"), time.Now().Add(-25*time.Hour))))
-	eventually("released, and what was kept for a day is deleted", func() bool {
+	eventually("reserved addresses are released, and an expired one is deleted", func() bool {
 		s := status("kept")
 		return s.UsedAddresses == 1 && s.ReservedAddresses == 2 && s.FreeAddresses == 251 && s.Claims == 1
 	})
@@ -130,7 +132,8 @@ func TestAPINetworks(t *testing.T) {
 	}
 	require.Equal(t, 2.0, testutil.ToFloat64(m.addresses.WithLabelValues("kept", "ipv4", "reserved")))
 
-	// The next pod's node takes one over; then the network keeps none any more, and releases the last one after that.
+	// The next pod's node takes one address over. Then the network stops reserving addresses, and the last one is
+	// released.
 	first.Spec.State, first.Spec.ReleasedAt, first.Spec.Node = v2alpha1.AddressInUse, metav1.Time{}, "node3"
 	require.NoError(t, c.Update(t.Context(), first))
 	require.NoError(t, c.Get(t.Context(), client.ObjectKey{Name: "kept"}, &kept))
@@ -142,9 +145,9 @@ func TestAPINetworks(t *testing.T) {
 	})
 	require.Equal(t, "node3", get("kept.198.51.100.1").Spec.Node)
 	require.NoError(t, c.Delete(t.Context(), &kept))
-	require.Equal(t, v2alpha1.AddressInUse, get("kept.198.51.100.1").Spec.State, "pods keep theirs")
+	require.Equal(t, v2alpha1.AddressInUse, get("kept.198.51.100.1").Spec.State, "pods keep their addresses")
 	require.NoError(t, c.Update(t.Context(), reserve(get("kept.198.51.100.1"), time.Now())))
-	eventually("what is released of a network that is gone is deleted", func() bool {
+	eventually("the released addresses of a deleted network are deleted", func() bool {
 		return apierrors.IsNotFound(c.Get(t.Context(), client.ObjectKey{Name: "kept.198.51.100.1"}, &v2alpha1.CiliumNetworkDriverAddress{}))
 	})
 	require.Equal(t, v2alpha1.AddressInUse, get("kept.198.51.100.3").Spec.State)
@@ -154,10 +157,10 @@ func TestAPINetworks(t *testing.T) {
 		return meta.IsStatusConditionTrue(status("xlater").Conditions, v2alpha1.ConditionReady)
 	})
 
-	// It is changed to what a younger network has, a pod of which has an address.
-	young := network("young", 0, 9, nil, "192.0.2.128/25")
-	young.ObjectMeta = metav1.ObjectMeta{Name: "young"}
-	require.NoError(t, c.Create(t.Context(), &young))
+	// The older network is changed to overlap a newer one, in which a pod holds an address.
+	newer := network("young", 0, 9, nil, "192.0.2.128/25")
+	newer.ObjectMeta = metav1.ObjectMeta{Name: "young"}
+	require.NoError(t, c.Create(t.Context(), &newer))
 	used := addressObject("young", "192.0.2.200", "node3", "young")
 	used.Spec.Vlan = 9
 	require.NoError(t, c.Create(t.Context(), used))
@@ -170,7 +173,7 @@ func TestAPINetworks(t *testing.T) {
 		return s.ObservedGeneration == two.Generation && conflict.Status == metav1.ConditionTrue && strings.Contains(conflict.Message, "still has address 192.0.2.200")
 	})
 
-	// Two networks on different pools, which a node's agent finds to have devices of one PF.
+	// Two networks use different pools, but an agent reports that the pools share a PF.
 	for _, name := range []string{"left", "right"} {
 		n := network(name, 0, 10, []string{name}, "192.0.2.0/24")
 		n.ObjectMeta = metav1.ObjectMeta{Name: name}
@@ -186,11 +189,13 @@ func TestAPINetworks(t *testing.T) {
 		require.NoError(t, c.Status().Patch(t.Context(), node, client.MergeFrom(before)))
 	}
 	report("eth0")
-	eventually("the wire is seen", func() bool {
+	eventually("the shared segment is detected", func() bool {
 		conflict := meta.FindStatusCondition(status("right").Conditions, v2alpha1.ConditionNetworkConflicting)
 		return conflict.Status == metav1.ConditionTrue && strings.Contains(conflict.Message, "pools right and left have devices of PF eth0 on node node3")
 	})
 	require.True(t, meta.IsStatusConditionTrue(status("left").Conditions, v2alpha1.ConditionReady), "it is the older one")
 	report("eth1")
-	eventually("ports of their own", func() bool { return meta.IsStatusConditionTrue(status("right").Conditions, v2alpha1.ConditionReady) })
+	eventually("the pools no longer share a PF", func() bool {
+		return meta.IsStatusConditionTrue(status("right").Conditions, v2alpha1.ConditionReady)
+	})
 }

@@ -37,10 +37,10 @@ func network(name string, age int, vlan int32, pools []string, cidrs ...string) 
 	return n
 }
 
-// none are no addresses.
+// none is an empty sequence of addresses.
 func none(func(*address) bool) {}
 
-// apart are wires of their own for all pools.
+// apart puts every pool on its own L2 segment.
 func apart([]string, []string) string { return "" }
 
 func TestConflict(t *testing.T) {
@@ -65,7 +65,7 @@ func TestConflict(t *testing.T) {
 			n.Status.ObservedGeneration = n.Generation
 			message := n.Conflict([]v2alpha1.CiliumNetworkDriverNetwork{n, old}, apart)
 			require.Equal(t, tt.with != "", strings.HasPrefix(message, "the older network old has addresses of "+tt.with+" too"), message)
-			judge(&n, []v2alpha1.CiliumNetworkDriverNetwork{n, old}, none, apart)
+			setConditions(&n, []v2alpha1.CiliumNetworkDriverNetwork{n, old}, none, apart)
 			require.Equal(t, tt.with == "", meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionReady))
 			require.Equal(t, tt.with != "", meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionNetworkConflicting))
 		})
@@ -73,64 +73,69 @@ func TestConflict(t *testing.T) {
 
 	invalid := network("bad", 10, 7, nil, "192.0.2.0/24")
 	invalid.Spec.Subnets[0].Gateway = "192.0.2.0"
-	judge(&invalid, nil, none, apart)
+	setConditions(&invalid, nil, none, apart)
 	ready := meta.FindStatusCondition(invalid.Status.Conditions, v2alpha1.ConditionReady)
 	require.Equal(t, reasonInvalid, ready.Reason)
 	require.Contains(t, ready.Message, "spec.subnets[0].gateway")
 	require.NotEmpty(t, old.Conflict([]v2alpha1.CiliumNetworkDriverNetwork{invalid}, apart), "pods may have its addresses from when it was valid")
 
-	// What a pod still has of a network that is gone is nobody else's.
+	// An address that a pod still holds from a deleted network causes a conflict.
 	left := func(vlan int32, pool string) *address {
 		return &address{network: "gone", addr: netip.MustParseAddr("192.0.2.9"), vlan: vlan, pool: pool, namespace: "default", pod: "p"}
 	}
 	released := left(7, "a")
 	released.released = time.Now()
-	judge(&old, nil, slices.Values([]*address{left(7, "a")}), apart)
+	setConditions(&old, nil, slices.Values([]*address{left(7, "a")}), apart)
 	require.Contains(t, meta.FindStatusCondition(old.Status.Conditions, v2alpha1.ConditionNetworkConflicting).Message,
 		"pod default/p still has address 192.0.2.9, from network gone")
 	for _, addresses := range [][]*address{nil, {left(8, "a")}, {left(7, "c")}, {released}} {
-		judge(&old, nil, slices.Values(addresses), apart)
+		setConditions(&old, nil, slices.Values(addresses), apart)
 		require.True(t, meta.IsStatusConditionTrue(old.Status.Conditions, v2alpha1.ConditionReady))
 	}
 	require.Len(t, truncated(strings.Repeat("x", 5000)), 1024)
 }
 
-// Pools that have devices of one PF are one wire, over other pools too, whatever the networks list.
-func TestConflictOnOneWire(t *testing.T) {
-	old, young := network("old", 9, 7, []string{"a"}, "192.0.2.0/24"), network("young", 1, 7, []string{"c", "d"}, "192.0.2.128/25")
-	all := []v2alpha1.CiliumNetworkDriverNetwork{old, young}
+// TestConflictOnSharedSegment checks that pools that share a PF, even through other pools, are on one L2 segment,
+// whichever pools the networks list.
+func TestConflictOnSharedSegment(t *testing.T) {
+	old, newer := network("old", 9, 7, []string{"a"}, "192.0.2.0/24"),
+		network("young", 1, 7, []string{"c", "d"}, "192.0.2.128/25")
+	all := []v2alpha1.CiliumNetworkDriverNetwork{old, newer}
 	conflict := func(n v2alpha1.CiliumNetworkDriverNetwork, table *l2segment.Table, addresses ...*address) string {
-		judge(&n, all, slices.Values(addresses), table.Between)
+		setConditions(&n, all, slices.Values(addresses), table.Between)
 		return meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionNetworkConflicting).Message
 	}
 	used := &address{network: "young", addr: netip.MustParseAddr("192.0.2.200"), vlan: 7, pool: "c", namespace: "default", pod: "p"}
 	table := l2segment.NewTable()
 	table.Set("n1", map[string][]string{"a": {"eth0"}, "b": {"eth0"}, "c": {"eth1"}, "d": {"eth1"}})
-	require.Empty(t, conflict(young, table))
-	require.Empty(t, conflict(old, table, used), "ports of their own")
+	require.Empty(t, conflict(newer, table))
+	require.Empty(t, conflict(old, table, used), "the pools share no PF")
 
 	table.Set("n2", map[string][]string{"b": {"eth0"}, "c": {"eth0"}})
 	require.Equal(t, "the older network old has addresses of 192.0.2.128/25 too, in the same VLAN and on one wire: "+
-		"pools c and b have devices of PF eth0 on node n2, pools b and a have devices of PF eth0 on node n1", conflict(young, table))
+		"pools c and b have devices of PF eth0 on node n2, pools b and a have devices of PF eth0 on node n1",
+		conflict(newer, table))
 	old.Status.ObservedGeneration = old.Generation
 	require.Empty(t, conflict(old, table), "it is the older one")
 	require.Equal(t, "pod default/p still has address 192.0.2.200, from network young, in the same VLAN and on one wire: "+
 		"pools a and b have devices of PF eth0 on node n1, pools b and c have devices of PF eth0 on node n2", conflict(old, table, used))
 	table.Set("n2", nil)
-	require.Empty(t, conflict(young, table))
+	require.Empty(t, conflict(newer, table))
 	require.Empty(t, conflict(old, table, used))
 }
 
-// Networks are looked at again when pools come to share PFs, or cease to, and not for anything else that is written to node configs.
+// TestNodeConfigEvents checks that networks are reconciled when pools start or stop sharing PFs, and not for other
+// updates to node configs.
 func TestNodeConfigEvents(t *testing.T) {
 	scheme := runtime.NewScheme()
 	require.NoError(t, v2alpha1.AddToScheme(scheme))
 	one, two := network("one", 1, 0, nil), network("two", 1, 0, nil)
-	r := &statusReconciler{log: slog.New(slog.DiscardHandler), wires: l2segment.NewTable(), client: fake.NewClientBuilder().WithScheme(scheme).WithObjects(&one, &two).Build()}
+	r := &statusReconciler{log: slog.New(slog.DiscardHandler), segments: l2segment.NewTable(),
+		client: fake.NewClientBuilder().WithScheme(scheme).WithObjects(&one, &two).Build()}
 	q := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[reconcile.Request]())
 	defer q.ShutDown()
 	h := r.nodeConfigs()
-	told := func() (names []string) {
+	notified := func() (names []string) {
 		for q.Len() > 0 {
 			request, _ := q.Get()
 			names = append(names, request.Name)
@@ -150,32 +155,33 @@ func TestNodeConfigEvents(t *testing.T) {
 		stripped, err := stripNodeConfig(c)
 		require.NoError(t, err)
 		h.Update(t.Context(), event.UpdateEvent{ObjectNew: stripped.(client.Object)}, q)
-		return told()
+		return notified()
 	}
 	both := []string{"one", "two"}
 	h.Create(t.Context(), event.CreateEvent{Object: config(1, "eth0", "eth1")}, q)
-	require.Empty(t, told(), "nothing is shared")
+	require.Empty(t, notified(), "nothing is shared")
 	require.Equal(t, both, update(config(1, "eth0", "eth0")))
-	require.Empty(t, update(config(2, "eth0", "eth0")), "other numbers")
+	require.Empty(t, update(config(2, "eth0", "eth0")), "only the device counts changed")
 	require.Equal(t, both, update(config(2, "eth0", "eth1")))
 	h.Delete(t.Context(), event.DeleteEvent{Object: config(2, "eth0", "eth1")}, q)
-	require.Empty(t, told())
+	require.Empty(t, notified())
 	h.Create(t.Context(), event.CreateEvent{Object: config(1, "eth0", "eth0")}, q)
-	require.Equal(t, both, told())
+	require.Equal(t, both, notified())
 	h.Delete(t.Context(), event.DeleteEvent{Object: config(1, "eth0", "eth0")}, q)
-	require.Equal(t, both, told())
+	require.Equal(t, both, notified())
 }
 
-// On a network without a VLAN pods may tag, which whoever looks at it has to know.
+// TestUntagged checks that a network without a VLAN warns that pods can tag their own frames.
 func TestUntagged(t *testing.T) {
 	for _, vlan := range []int32{0, 7} {
 		n := network("n", 1, vlan, nil)
-		judge(&n, nil, slices.Values[[]*address](nil), apart)
+		setConditions(&n, nil, slices.Values[[]*address](nil), apart)
 		c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionNetworkUntagged)
 		require.NotNil(t, c)
 		require.Equal(t, vlan == 0, c.Status == metav1.ConditionTrue)
-		require.Equal(t, vlan == 0, strings.Contains(c.Message, "may tag them itself"))
-		require.True(t, meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionReady), "claims can join all the same")
+		require.Equal(t, vlan == 0, strings.Contains(c.Message, "can add VLAN tags"))
+		require.True(t, meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionReady),
+			"claims can still join")
 	}
 }
 

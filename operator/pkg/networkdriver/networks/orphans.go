@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 )
 
-// stripNode leaves of a Node what is looked at here.
+// stripNode is a cache transform that keeps only the Node fields that this package reads.
 func stripNode(obj any) (any, error) {
 	node, ok := obj.(*corev1.Node)
 	if !ok {
@@ -30,28 +30,28 @@ func stripNode(obj any) (any, error) {
 	}, nil
 }
 
-// orphanReconciler gives back the addresses of nodes that have been gone for a while.
+// orphanReconciler releases the addresses of nodes that have been gone for the grace period.
 type orphanReconciler struct {
 	log    *slog.Logger
 	client client.Client
-	ledger *ledger
-	// live reads from the API server and not from what is cached.
+	index  *addressIndex
+	// live reads from the API server, bypassing the cache.
 	live client.Reader
-	// after is how long a node has to be gone before its addresses are given to others: one that was deleted by
-	// mistake comes back, and its kubelet ends the pods of one that was not.
+	// after is the grace period. It lets a Node that was deleted by mistake register again, and lets the kubelet of a
+	// Node that was deleted on purpose terminate its pods.
 	after time.Duration
 
 	mu sync.Mutex // guards since
-	// since is when a node was seen to be gone.
+	// since maps a node to the time when it was first seen to be gone.
 	since map[string]time.Time
 }
 
-// Reconcile implements [reconcile.Reconciler], for the name of a node.
+// Reconcile implements [reconcile.Reconciler]. The request names a node.
 func (r *orphanReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
-	if !r.ledger.ready() {
+	if !r.index.ready() {
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
-	used := r.ledger.usedOn(request.Name)
+	used := r.index.usedOn(request.Name)
 	why, err := goneNode(ctx, r.client, request.Name)
 	if err != nil {
 		return reconcile.Result{}, err
@@ -63,24 +63,24 @@ func (r *orphanReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	if left := r.after - time.Since(r.seen(request.Name, true)); left > 0 {
 		return reconcile.Result{RequeueAfter: left}, nil
 	}
-	// The cache may be behind: what is deleted here cannot be taken back.
+	// Confirm with the API server, because the cache may be stale and a release cannot be undone.
 	if why, err = goneNode(ctx, r.live, request.Name); err != nil || why == "" {
 		r.seen(request.Name, false)
 		return reconcile.Result{}, err
 	}
 	var errs []error
 	for _, a := range used {
-		if err := a.giveBack(ctx, r.client); err != nil {
-			errs = append(errs, fmt.Errorf("give address %s of network %s back: %w", a.addr, a.network, err))
+		if err := a.release(ctx, r.client); err != nil {
+			errs = append(errs, fmt.Errorf("release address %s of network %s: %w", a.addr, a.network, err))
 			continue
 		}
-		r.log.Info("Address of a node that is gone is given back", "network", a.network, "address", a.addr,
+		r.log.Info("Released an address of a deleted or out-of-service node", "network", a.network, "address", a.addr,
 			"node", request.Name, "reason", why, "claim", a.namespace+"/"+a.claim)
 	}
 	return reconcile.Result{}, errors.Join(errs...)
 }
 
-// seen notes whether the node is gone, and returns since when.
+// seen records whether the node is gone, and returns the time since which it has been.
 func (r *orphanReconciler) seen(node string, gone bool) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +94,7 @@ func (r *orphanReconciler) seen(node string, gone bool) time.Time {
 	return r.since[node]
 }
 
-// goneNode says why nothing of the node can use an address any more; empty for a node that may.
+// goneNode returns the reason why a node can no longer use addresses, or "" if it still can.
 func goneNode(ctx context.Context, reader client.Reader, name string) (string, error) {
 	node := &corev1.Node{}
 	err := reader.Get(ctx, client.ObjectKey{Name: name}, node)

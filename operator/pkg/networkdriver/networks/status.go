@@ -9,13 +9,9 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
-	"maps"
-	"math"
-	"math/big"
 	"net/netip"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -32,7 +28,7 @@ import (
 	"github.com/cilium/networkdriver/internal/l2segment"
 )
 
-// conflictDelay is how often a network in conflict is looked at again.
+// conflictDelay is the interval at which a conflicting network is reevaluated.
 const conflictDelay = 15 * time.Second
 
 // Reasons of the conditions.
@@ -46,15 +42,15 @@ const (
 
 // statusReconciler writes the status of networks.
 type statusReconciler struct {
-	log     *slog.Logger
-	client  client.Client
-	ledger  *ledger
-	wires   *l2segment.Table
-	metrics *metrics
-	events  events.EventRecorder
+	log      *slog.Logger
+	client   client.Client
+	index    *addressIndex
+	segments *l2segment.Table
+	metrics  *metrics
+	events   events.EventRecorder
 }
 
-// stripNodeConfig leaves of a node config what is looked at here and in package agents.
+// stripNodeConfig is a cache transform that keeps only the fields that this package and package agents read.
 func stripNodeConfig(obj any) (any, error) {
 	c, ok := obj.(*v2alpha1.CiliumNetworkDriverNodeConfig)
 	if !ok {
@@ -66,15 +62,15 @@ func stripNodeConfig(obj any) (any, error) {
 	}, nil
 }
 
-// nodeConfigs follows which pools share PFs, and has all networks looked at when that is something else. Of the many other writes to
-// node configs nothing follows.
+// nodeConfigs returns a handler that tracks which pools share PFs, and enqueues all networks when that changes. It
+// ignores the many other updates to node configs.
 func (r *statusReconciler) nodeConfigs() handler.EventHandler {
 	set := func(ctx context.Context, node client.Object, pools []v2alpha1.DevicePoolStatus, q queue) {
 		pfs := map[string][]string{}
 		for i := range pools {
 			pfs[pools[i].Name] = pools[i].PFs
 		}
-		if !r.wires.Set(node.GetName(), pfs) {
+		if !r.segments.Set(node.GetName(), pfs) {
 			return
 		}
 		for _, request := range r.all(ctx, node) {
@@ -93,11 +89,11 @@ func (r *statusReconciler) nodeConfigs() handler.EventHandler {
 	}
 }
 
-// all has all networks looked at, since a conflict is one of two.
+// all returns a request for every network, because a change to one network can start or resolve another's conflict.
 func (r *statusReconciler) all(ctx context.Context, _ client.Object) []reconcile.Request {
 	list := &v2alpha1.CiliumNetworkDriverNetworkList{}
 	if err := r.client.List(ctx, list); err != nil {
-		r.log.Error("Networks cannot be listed", "error", err)
+		r.log.Error("Cannot list networks", "error", err)
 		return nil
 	}
 	var requests []reconcile.Request
@@ -109,7 +105,7 @@ func (r *statusReconciler) all(ctx context.Context, _ client.Object) []reconcile
 
 // Reconcile implements [reconcile.Reconciler].
 func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
-	if !r.ledger.ready() {
+	if !r.index.ready() {
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
 	networks := &v2alpha1.CiliumNetworkDriverNetworkList{}
@@ -124,12 +120,13 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	network := &networks.Items[i]
 	before := network.DeepCopy()
 	network.Status.ObservedGeneration = network.Generation
-	count(network, r.ledger.ofNetwork(network.Name), r.ledger.claimsOf(network.Name))
-	judge(network, networks.Items, r.ledger.ofNetworks(func(name string) bool { return name != network.Name }), r.wires.Between)
+	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name))
+	setConditions(network, networks.Items, r.index.ofNetworks(func(name string) bool { return name != network.Name }),
+		r.segments.Between)
 	r.metrics.set(network)
 	var result reconcile.Result
 	if meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
-		result.RequeueAfter = conflictDelay // nobody tells when another network's address is given back
+		result.RequeueAfter = conflictDelay // No event arrives when another network's address is released.
 	}
 	if reflect.DeepEqual(before.Status, network.Status) {
 		return result, nil
@@ -139,7 +136,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	}
 	was, is := readyOf(before), readyOf(network)
 	if was != is {
-		r.log.Info("Network's state has changed", "network", network.Name, "before", was, "now", is)
+		r.log.Info("Network readiness changed", "network", network.Name, "before", was, "now", is)
 		kind := corev1.EventTypeWarning
 		if is == reasonReady {
 			kind = corev1.EventTypeNormal
@@ -160,96 +157,17 @@ func readyOf(n *v2alpha1.CiliumNetworkDriverNetwork) string {
 	return ""
 }
 
-// count counts the network's addresses.
-func count(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address], claims int) {
-	status := &network.Status
-	status.UsedAddresses, status.ReservedAddresses, status.FreeAddresses, status.Subnets = 0, 0, 0, nil
-	status.Claims = int32(min(claims, math.MaxInt32))
-	prefixes := prefixesOf(network)
-	used, reserved := map[netip.Prefix]int64{}, map[netip.Prefix]int64{}
-	left := map[string]*big.Int{} // by family
-	for a := range addresses {
-		of := used
-		if a.inUse() {
-			status.UsedAddresses++
-		} else {
-			status.ReservedAddresses++
-			of = reserved
-		}
-		if i := slices.IndexFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a.addr) }); i >= 0 {
-			of[prefixes[i]]++
-		}
-	}
-	for i := range network.Spec.Subnets {
-		s := &network.Spec.Subnets[i]
-		set, err := network.Spec.Addresses(i)
-		if err != nil {
-			continue // the condition says so
-		}
-		prefix, err := netip.ParsePrefix(s.CIDR)
-		if err != nil {
-			continue
-		}
-		// An address that is no longer given out may still be used.
-		free := max(v2alpha1.CountAddresses(set)-used[prefix]-reserved[prefix], 0)
-		status.Subnets = append(status.Subnets, v2alpha1.NetworkSubnetStatus{CIDR: s.CIDR, Used: used[prefix], Reserved: reserved[prefix], Free: free})
-		if free > math.MaxInt64-status.FreeAddresses {
-			status.FreeAddresses = math.MaxInt64
-		} else {
-			status.FreeAddresses += free
-		}
-		family := "IPv4"
-		if prefix.Addr().Is6() {
-			family = "IPv6"
-		}
-		if left[family] == nil {
-			left[family] = new(big.Int)
-		}
-		if exact := new(big.Int).Sub(v2alpha1.SizeOfSet(set), big.NewInt(used[prefix]+reserved[prefix])); exact.Sign() > 0 {
-			left[family].Add(left[family], exact)
-		}
-	}
-	var words []string
-	for _, family := range slices.Sorted(maps.Keys(left)) {
-		words = append(words, rounded(left[family])+" "+family)
-	}
-	status.Free = strings.Join(words, ", ")
-}
-
-// large is the first number of which the nearest power of two says enough.
-const large = 1_000_000
-
-// rounded is the number, or if it is large the power of two that is nearest.
-func rounded(n *big.Int) string {
-	if n.Cmp(big.NewInt(large)) < 0 {
-		return n.String()
-	}
-	power := n.BitLen() - 1
-	if n.Bit(power-1) == 1 {
-		power++
-	}
-	return fmt.Sprintf("2^%d", power)
-}
-
-// prefixesOf returns the network's subnets.
-func prefixesOf(network *v2alpha1.CiliumNetworkDriverNetwork) (prefixes []netip.Prefix) {
-	for _, s := range network.Spec.Subnets {
-		if prefix, err := netip.ParsePrefix(s.CIDR); err == nil {
-			prefixes = append(prefixes, prefix)
-		}
-	}
-	return prefixes
-}
-
-// judge sets the network's conditions. The addresses are those of other networks, of younger ones too: those came by them before the
-// network was changed to what it is.
-func judge(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address],
-	wires v2alpha1.Wires) {
+// setConditions sets the network's conditions. addresses holds the addresses of all other networks. Newer networks
+// count too, because they may have allocated addresses before this network was changed to overlap them.
+func setConditions(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.CiliumNetworkDriverNetwork,
+	addresses iter.Seq[*address],
+	segments v2alpha1.SharedSegment) {
 	ready := metav1.Condition{Type: v2alpha1.ConditionReady, Status: metav1.ConditionTrue, Reason: reasonReady, Message: "claims can join"}
 	conflicting := metav1.Condition{Type: v2alpha1.ConditionNetworkConflicting, Status: metav1.ConditionFalse, Reason: reasonReady}
 	if err := network.Validate(); err != nil {
 		ready.Status, ready.Reason, ready.Message = metav1.ConditionFalse, reasonInvalid, truncated(err.Error())
-	} else if message := cmp.Or(network.Conflict(all, wires), stillUsed(network, addresses, wires)); message != "" {
+	} else if message := cmp.Or(network.Conflict(all, segments),
+		stillUsed(network, addresses, segments)); message != "" {
 		message = truncated(message)
 		ready.Status, ready.Reason, ready.Message = metav1.ConditionFalse, reasonConflicting, message
 		conflicting.Status, conflicting.Reason, conflicting.Message = metav1.ConditionTrue, reasonConflicting, message
@@ -257,7 +175,8 @@ func judge(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.CiliumNe
 	untagged := metav1.Condition{Type: v2alpha1.ConditionNetworkUntagged, Status: metav1.ConditionFalse, Reason: reasonVLAN}
 	if network.Spec.Vlan == 0 {
 		untagged.Status, untagged.Reason = metav1.ConditionTrue, reasonNoVLAN
-		untagged.Message = "a VF's frames go out as its pod makes them: the pod may tag them itself, and reach every VLAN that the PF's port on the switch carries"
+		untagged.Message = "VFs send the pod's frames unchanged, so a pod can add VLAN tags and reach every VLAN " +
+			"that the PF's switch port carries"
 	}
 	for _, c := range []metav1.Condition{ready, conflicting, untagged} {
 		c.ObservedGeneration = network.Generation
@@ -265,9 +184,11 @@ func judge(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.CiliumNe
 	}
 }
 
-// stillUsed says which address of the network, on its wire, a device has from another network, which may be gone or have been
-// changed since.
-func stillUsed(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address], wires v2alpha1.Wires) string {
+// stillUsed describes an address in the network's subnets and L2 segment that a device obtained from another network,
+// or returns "". That other network may have been changed or deleted since.
+func stillUsed(
+	network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address], segments v2alpha1.SharedSegment,
+) string {
 	prefixes := prefixesOf(network)
 	reaches := map[string]string{} // by pool
 	for a := range addresses {
@@ -276,7 +197,7 @@ func stillUsed(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[
 		}
 		how, known := reaches[a.pool]
 		if !known {
-			how = network.Spec.Reaches(a.vlan, []string{a.pool}, wires)
+			how = network.Spec.Reaches(a.vlan, []string{a.pool}, segments)
 			reaches[a.pool] = how
 		}
 		if how != "" {
@@ -286,5 +207,5 @@ func stillUsed(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[
 	return ""
 }
 
-// truncated cuts what a condition's message may not hold.
+// truncated limits the length of a condition or event message.
 func truncated(message string) string { return message[:min(len(message), 1024)] }

@@ -7,7 +7,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "{{ $value }} devices of claims on {{ $labels.node }} could not be attached or freed."
+      summary: "{{ $value }} prepared devices on {{ $labels.node }} could not be attached or released."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverdevicefailed
   - alert: NetworkDriverDeviceQuarantined
     expr: cilium_networkdriver_quarantined_devices > 0
@@ -15,7 +15,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "{{ $value }} devices of {{ $labels.node }} are not offered, since nobody knows in what state they are."
+      summary: "{{ $value }} devices on {{ $labels.node }} are not published, because their state is unknown."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverdevicequarantined
   - alert: NetworkDriverDeviceUnhealthy
     expr: sum by (node, cause) (cilium_networkdriver_unhealthy_devices) > 0
@@ -23,7 +23,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "{{ $value }} devices of {{ $labels.node }} have the fault {{ $labels.cause }}."
+      summary: "{{ $value }} devices on {{ $labels.node }} are unhealthy: {{ $labels.cause }}."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverdeviceunhealthy
   - alert: NetworkDriverPublicationStale
     expr: cilium_networkdriver_publication_failing == 1
@@ -31,7 +31,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "The ResourceSlices of {{ $labels.node }} are not what they should be, and the scheduler goes by old ones."
+      summary: "The ResourceSlices of {{ $labels.node }} cannot be updated, so the scheduler uses stale data."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpublicationstale
   - alert: NetworkDriverNotRegistered
     expr: cilium_networkdriver_registered == 0
@@ -39,7 +39,7 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: "The agent of {{ $labels.node }} is not registered with kubelet; pods with claims do not start."
+      summary: "The agent on {{ $labels.node }} is not registered with kubelet; pods with claims do not start."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivernotregistered
   - alert: NetworkDriverRuntimeAway
     expr: cilium_networkdriver_nri_connected == 0
@@ -47,7 +47,7 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: "The agent of {{ $labels.node }} has no connection to the container runtime; pods with claims do not start."
+      summary: "The agent on {{ $labels.node }} has no connection to the container runtime; pods with claims do not start."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverruntimeaway
   - alert: NetworkDriverLastConfig
     expr: cilium_networkdriver_last_config == 1
@@ -55,7 +55,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "The agent of {{ $labels.node }} runs from the last NodeConfig, since the API server has not answered."
+      summary: "The agent on {{ $labels.node }} uses its last saved NodeConfig, because the API server has not responded."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverlastconfig
   - alert: NetworkDriverPrepareSlow
     expr: histogram_quantile(0.9, sum by (node, le) (rate(cilium_networkdriver_claim_operation_duration_seconds_bucket{operation="prepare",stage="none"}[15m]))) > 10
@@ -71,7 +71,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "Claims on {{ $labels.node }} cannot be prepared, again and again."
+      summary: "Claims on {{ $labels.node }} repeatedly fail to be prepared."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpreparefails
   - alert: NetworkDriverMovesFail
     expr: sum by (node, operation) (increase(cilium_networkdriver_moves_total{result="failure"}[15m])) > 3
@@ -79,7 +79,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "Devices on {{ $labels.node }} fail to {{ $labels.operation }}, again and again."
+      summary: "Devices on {{ $labels.node }} repeatedly fail to {{ $labels.operation }}."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivermovesfail
   - alert: NetworkDriverPoolConflict
     expr: cilium_networkdriver_pool_conflicts > 0
@@ -87,7 +87,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "{{ $value }} devices of {{ $labels.node }} match more than one pool."
+      summary: "{{ $value }} devices on {{ $labels.node }} match more than one pool."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpoolconflict
   - alert: NetworkDriverPoolFull
     expr: sum by (pool) (cilium_networkdriver_pool_devices{state="free"}) == 0 and sum by (pool) (cilium_networkdriver_pool_devices{state="offered"}) > 0
@@ -95,7 +95,7 @@ groups:
     labels:
       severity: info
     annotations:
-      summary: "No device of pool {{ $labels.pool }} is free on any node; further pods stay pending."
+      summary: "Pool {{ $labels.pool }} has no free device on any node; new pods stay Pending."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpoolfull
   - alert: NetworkDriverNetworkNearlyFull
     expr: sum by (network, family) (cilium_networkdriver_operator_network_addresses{state="free"}) / sum by (network, family) (cilium_networkdriver_operator_network_addresses) < 0.1
@@ -119,7 +119,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "{{ $value }} replicas of the operator lead, instead of one."
+      summary: "The operator has {{ $value }} leaders instead of one."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivernoleader
   - alert: NetworkDriverAPIRetries
     expr: sum by (job) (rate(cilium_networkdriver_api_requests_total{result="retry"}[15m])) > 1
@@ -127,5 +127,5 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: "{{ $value | humanize }} requests a second of {{ $labels.job }} are not answered by the API server and are tried again."
+      summary: "{{ $labels.job }} retries {{ $value | humanize }} requests per second, because the API server is unavailable or busy."
       runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverapiretries

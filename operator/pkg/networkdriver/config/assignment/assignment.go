@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package assignment decides which cluster config governs which node. It is plain Go without Kubernetes clients.
+// Package assignment decides which cluster config manages which node. It has no dependency on Kubernetes clients.
 //
-// Configs have an order: the one created first comes first, then the one whose name comes first. In that order each
-// config either gets all nodes that its selector matches or, when an earlier config got one of them already, none: it is
-// in conflict. A config in conflict occupies nothing, so it hides nothing from those that come after it.
+// Configs are ordered by creation time, then by name. In that order, each config gets all nodes that its selector
+// matches. If an earlier config already has one of them, the config is in conflict and gets none. A conflicting config
+// holds no nodes, so it never blocks a later config.
 //
-// Nodes that are matched by the same configs make up a class. Conflicts are a matter of classes alone, and there are as
-// many of them as there are different overlaps of configs, however many nodes there are. The costs:
+// Nodes that match the same set of configs form a class. Conflicts depend only on classes, and the number of classes
+// depends on how the selectors overlap, not on the number of nodes. The costs are:
 //
-//   - a node event: one evaluation of each selector, and a move between two classes. Only when that makes the first
-//     node of a class or takes the last one are owners computed anew, in the number of configs and classes.
+//   - a node event: one evaluation of each selector, and a move between two classes. Only when that adds the first
+//     node of a class or removes the last one are the owners recomputed, in time linear in configs and classes.
 //   - a config event: one evaluation of its selector for each node.
 package assignment
 
@@ -27,30 +27,29 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 )
 
-// Config is what counts of a cluster config.
+// Config holds the fields of a cluster config that affect the assignment.
 type Config struct {
 	Name     string
 	Created  time.Time
 	Selector labels.Selector
 }
 
-// before is the order of configs.
+// before compares configs by creation time, then by name.
 func (c Config) before(other Config) int {
 	return cmp.Or(c.Created.Compare(other.Created), strings.Compare(c.Name, other.Name))
 }
 
-// Assignment assigns nodes to configs. Its methods must not be called concurrently. What they change takes effect with
-// Resolve.
+// Assignment assigns nodes to configs. Changes take effect when Resolve is called. It is not safe for concurrent use.
 type Assignment struct {
 	nodes   map[string]*node
 	configs map[string]*config
 	order   []*config
-	// slots are the configs by their bit in a class's key; nil for a free bit.
+	// slots maps each bit of a class key to its config, or to nil if the bit is unused.
 	slots   []*config
 	classes map[string]*class
-	// stale says that owners have to be computed again.
+	// stale is true if the owners must be recomputed.
 	stale bool
-	// moved and touched are the nodes and configs that may have changed since Resolve.
+	// moved and touched are the nodes and the configs that may have changed since the last Resolve.
 	moved   map[string]struct{}
 	touched map[string]struct{}
 	scratch []byte
@@ -60,7 +59,7 @@ type node struct {
 	labels labels.Set
 	// class is nil for a node that was removed after the last Resolve.
 	class *class
-	// owner is the config that Resolve last told of, "" for none.
+	// owner is the config that Resolve last reported for the node, or "".
 	owner string
 }
 
@@ -69,7 +68,7 @@ type config struct {
 	slot    int
 	matched int
 	classes map[*class]struct{}
-	// winner is the first config that occupies one of the nodes; nil without a conflict.
+	// winner is the earliest config that holds one of this config's nodes, or nil if there is no conflict.
 	winner *config
 }
 
@@ -77,7 +76,7 @@ type class struct {
 	key     string
 	members []*config
 	nodes   *btree.BTreeG[string]
-	// owner is the config that governs the nodes; nil for none. next is the owner to be, while it is computed.
+	// owner is the config that manages the nodes, or nil. next holds the new owner while Resolve computes it.
 	owner, next *config
 }
 
@@ -89,7 +88,7 @@ func New() *Assignment {
 	}
 }
 
-// SetNode adds a node or changes its labels, which must not be changed afterwards.
+// SetNode adds a node or updates its labels. The caller must not modify the map afterwards.
 func (a *Assignment) SetNode(name string, set map[string]string) {
 	n := a.nodes[name]
 	if n == nil {
@@ -167,9 +166,9 @@ func (a *Assignment) freeSlot() int {
 	return len(a.slots) - 1
 }
 
-// rematch brings each node to the class that it is in according to matches.
+// rematch moves each node to the right class after the selector of c has changed to matches.
 func (a *Assignment) rematch(c *config, matches func(labels.Labels) bool) {
-	// Many nodes make the same move.
+	// Cache the target classes, because many nodes make the same move.
 	moves := map[*class]*class{}
 	for name, n := range a.nodes {
 		if n.class == nil || matches(n.labels) == n.class.has(c.slot) {
@@ -188,10 +187,10 @@ func (a *Assignment) rematch(c *config, matches func(labels.Labels) bool) {
 	}
 }
 
-// keyWord is what the length of a key is a multiple of, so that it seldom changes.
+// keyWord is the unit of a key's length in bytes. Rounding up to it means that the length rarely changes.
 const keyWord = 8
 
-// key returns a key without a bit. It is valid until the next call.
+// key returns a key with all bits cleared. It is valid until the next call.
 func (a *Assignment) key() []byte {
 	size := (len(a.slots) + 8*keyWord - 1) / (8 * keyWord) * keyWord
 	a.scratch = slices.Grow(a.scratch[:0], size)[:size]
@@ -199,7 +198,7 @@ func (a *Assignment) key() []byte {
 	return a.scratch
 }
 
-// class returns the class of a key. Keys are compared without the zeros at their end, as the number of configs grows.
+// class returns the class for a key. It trims trailing zeros, so that keys stay equal as the number of configs grows.
 func (a *Assignment) class(key []byte) *class {
 	for len(key) > 0 && binary.LittleEndian.Uint64(key[len(key)-keyWord:]) == 0 {
 		key = key[:len(key)-keyWord]
@@ -220,7 +219,7 @@ func (c *class) has(slot int) bool {
 	return slot/8 < len(c.key) && c.key[slot/8]&(1<<(slot%8)) != 0
 }
 
-// move takes a node from its class to another, each of which may be nil.
+// move moves a node from its current class to another. Either class may be nil.
 func (a *Assignment) move(name string, n *node, to *class) {
 	from := n.class
 	if from == to {
@@ -258,15 +257,15 @@ func (a *Assignment) move(name string, n *node, to *class) {
 	}
 }
 
-// Changes are what Resolve has changed.
+// Changes lists what Resolve changed.
 type Changes struct {
-	// Nodes have another owner than before, or none any more.
+	// Nodes lists the nodes whose owner changed.
 	Nodes []string
-	// Configs may have another [Verdict] than before.
+	// Configs lists the configs whose [Verdict] may have changed.
 	Configs []string
 }
 
-// Resolve makes all changes since the last call effective, and returns them.
+// Resolve applies all changes since the last call and returns their effects.
 func (a *Assignment) Resolve() Changes {
 	var changes Changes
 	if a.stale {
@@ -302,12 +301,12 @@ func (a *Assignment) Resolve() Changes {
 		}
 	}
 	changes.Configs = slices.Collect(maps.Keys(a.touched))
-	// Clearing a map costs what it once held.
+	// Allocate new maps, because the cost of clearing a map depends on its peak size.
 	a.moved, a.touched = map[string]struct{}{}, map[string]struct{}{}
 	return changes
 }
 
-// occupy gives all classes of a config to it, or none when one of them is taken.
+// occupy assigns all classes of a config to that config, or none if an earlier config holds one of them.
 func (a *Assignment) occupy(c *config) {
 	var winner *config
 	for class := range c.classes {
@@ -339,7 +338,7 @@ func (a *Assignment) Labels(name string) (labels.Set, bool) {
 // Len returns the number of nodes.
 func (a *Assignment) Len() int { return len(a.nodes) }
 
-// Owner returns the config that governs a node, or "".
+// Owner returns the config that manages a node, or "".
 func (a *Assignment) Owner(name string) string {
 	if n := a.nodes[name]; n != nil {
 		return n.owner
@@ -347,7 +346,7 @@ func (a *Assignment) Owner(name string) string {
 	return ""
 }
 
-// Nodes calls yield with the nodes that a config governs, class by class.
+// Nodes calls yield for each node that a config manages, class by class.
 func (a *Assignment) Nodes(configName string, yield func(name string)) {
 	c := a.configs[configName]
 	if c == nil || c.winner != nil {
@@ -361,13 +360,13 @@ func (a *Assignment) Nodes(configName string, yield func(name string)) {
 	}
 }
 
-// Verdict says how a config fares.
+// Verdict is the result of the assignment for one config.
 type Verdict struct {
-	// Matched is the number of nodes that its selector matches. It governs all of them, or none in a conflict.
+	// Matched is the number of nodes that the selector matches. The config manages all of them, or none in a conflict.
 	Matched int
-	// Winner is the first of the configs that occupy one of its nodes; empty when there is no conflict.
+	// Winner is the earliest config that holds one of those nodes, or "" if there is no conflict.
 	Winner string
-	// Contested is the number of its nodes that the winner governs, and Sample the first of them by name.
+	// Contested is the number of matched nodes that the winner manages. Sample lists the first few by name.
 	Contested int
 	Sample    []string
 }
@@ -375,7 +374,7 @@ type Verdict struct {
 // sampleSize is the number of nodes in a sample.
 const sampleSize = 3
 
-// Verdict returns how a config fares, the zero value for one that does not exist.
+// Verdict returns the result for a config, or the zero value if the config does not exist.
 func (a *Assignment) Verdict(name string) Verdict {
 	c := a.configs[name]
 	if c == nil {

@@ -17,7 +17,7 @@ import (
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// conf is a config created so many seconds after the epoch.
+// conf returns a config created the given number of seconds after the epoch.
 func conf(t testing.TB, name string, second int, selector string) Config {
 	t.Helper()
 	s, err := labels.Parse(selector)
@@ -77,10 +77,10 @@ func TestPriority(t *testing.T) {
 			a.SetConfig(configs[name])
 			a.Resolve()
 		}
-		require.Equal(t, "b", a.Owner("n"), "older before the name, name before the order of arrival")
+		require.Equal(t, "b", a.Owner("n"), "age takes precedence over name, and name over the order of arrival")
 		require.Equal(t, Verdict{Matched: 1, Winner: "b", Contested: 1, Sample: []string{"n"}}, a.Verdict("a"))
 		require.Equal(t, "b", a.Verdict("c").Winner)
-		// A config that is deleted and made again comes last.
+		// A config that is deleted and recreated comes last.
 		a.SetConfig(conf(t, "b", 9, ""))
 		a.Resolve()
 		require.Equal(t, "c", a.Owner("n"))
@@ -88,8 +88,8 @@ func TestPriority(t *testing.T) {
 	}
 }
 
-// TestWhole: one contested node is enough for the younger config to lose all of its nodes.
-func TestWhole(t *testing.T) {
+// TestConflictLosesAllNodes checks that one contested node makes the newer config lose all its nodes.
+func TestConflictLosesAllNodes(t *testing.T) {
 	a := New()
 	for i := range 6 {
 		a.SetNode(fmt.Sprint("n", i), map[string]string{"a": fmt.Sprint(i < 4), "b": fmt.Sprint(i >= 2)})
@@ -112,7 +112,7 @@ func TestWhole(t *testing.T) {
 	require.ElementsMatch(t, []string{"n4", "n5"}, nodes)
 }
 
-// TestChain: A hides B, B hid C. Without A, B is back and C is hidden.
+// TestChain checks a chain of conflicts: A blocks B, which frees C. Without A, B is active and blocks C.
 func TestChain(t *testing.T) {
 	a := New()
 	a.SetNode("n1", map[string]string{"a": "", "b": ""})
@@ -132,7 +132,8 @@ func TestChain(t *testing.T) {
 	require.Equal(t, []string{"B", "B", ""}, []string{a.Owner("n1"), a.Owner("n2"), a.Owner("n3")})
 }
 
-// TestNodeComesBack: of a node that was deleted and made again between two calls counts what it is at the end.
+// TestNodeComesBack checks that only the final state counts if a node is deleted and recreated between two calls to
+// Resolve.
 func TestNodeComesBack(t *testing.T) {
 	a := New()
 	a.SetConfig(conf(t, "a", 0, "a"))
@@ -148,7 +149,7 @@ func TestNodeComesBack(t *testing.T) {
 	require.Empty(t, a.Owner("n"))
 }
 
-// reference is the rule as it reads, without anything incremental.
+// reference is a simple, non-incremental implementation of the assignment rule.
 func reference(nodes map[string]map[string]string, configs []Config) (owners map[string]string, winners map[string]string) {
 	owners, winners = map[string]string{}, map[string]string{}
 	configs = slices.SortedFunc(slices.Values(configs), Config.before)
@@ -177,7 +178,7 @@ func reference(nodes map[string]map[string]string, configs []Config) (owners map
 	return owners, winners
 }
 
-// TestAgainstReference takes random events through both, and checks that each change was told of.
+// TestAgainstReference compares both implementations on random events, and checks that every change is reported.
 func TestAgainstReference(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -219,17 +220,17 @@ func TestAgainstReference(t *testing.T) {
 			}
 			owners, winners := reference(nodes, slices.Collect(maps.Values(configs)))
 			require.Equal(t, owners, told, "seed %d", seed)
-			governed := 0
+			managed := 0
 			for name := range configs {
 				v := a.Verdict(name)
-				require.Equal(t, v, verdicts[name], "seed %d: a verdict that changed and was not told of", seed)
+				require.Equal(t, v, verdicts[name], "seed %d: a verdict changed but was not reported", seed)
 				require.Equal(t, winners[name], v.Winner)
 				a.Nodes(name, func(node string) {
-					governed++
+					managed++
 					require.Equal(t, name, owners[node])
 				})
 			}
-			require.Equal(t, len(owners), governed)
+			require.Equal(t, len(owners), managed)
 		}
 	}
 }

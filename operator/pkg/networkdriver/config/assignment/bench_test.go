@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// nodeLabels are labels as a node has them: ten, of which one says its group.
+// nodeLabels returns ten typical node labels, one of which is the node's group.
 func nodeLabels(node, group int) map[string]string {
 	name := fmt.Sprintf("node-%06d", node)
 	return map[string]string{
@@ -22,7 +22,7 @@ func nodeLabels(node, group int) map[string]string {
 	}
 }
 
-// filled has nodes in one group for each config. The memory is what it holds, without the labels.
+// filled returns an assignment with one group of nodes per config, and its heap size excluding the labels.
 func filled(tb testing.TB, nodes, configs int) (a *Assignment, bytes uint64) {
 	sets := make([]map[string]string, nodes)
 	for i := range sets {
@@ -52,7 +52,7 @@ func heap() uint64 {
 
 var sizes = []struct{ nodes, configs int }{{5_000, 50}, {100_000, 50}, {100_000, 200}}
 
-// BenchmarkFill is a start over a cluster: all nodes, all configs, owners.
+// BenchmarkFill measures a cold start: adding all nodes and configs and computing the owners.
 func BenchmarkFill(b *testing.B) {
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("nodes=%d/configs=%d", size.nodes, size.configs), func(b *testing.B) {
@@ -83,7 +83,7 @@ func BenchmarkNodeEvent(b *testing.B) {
 	}
 }
 
-// BenchmarkSelectorMoves is an edit of a config's selector: half of its nodes go, and come back.
+// BenchmarkSelectorMoves measures a selector edit that removes half of a config's nodes, and its reversal.
 func BenchmarkSelectorMoves(b *testing.B) {
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("nodes=%d/configs=%d", size.nodes, size.configs), func(b *testing.B) {
@@ -98,7 +98,8 @@ func BenchmarkSelectorMoves(b *testing.B) {
 	}
 }
 
-// BenchmarkAllConflict is the worst overlap: every config selects every node, and the first one goes and comes back.
+// BenchmarkAllConflict measures the worst case: every config selects every node, and the winner is deleted and added
+// again.
 func BenchmarkAllConflict(b *testing.B) {
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("nodes=%d/configs=%d", size.nodes, size.configs), func(b *testing.B) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// What the server has told: nodes with their devices, and networks. The words are those of kubectl ndev.
+// The state received from the server: nodes with their devices, and networks. It uses the same terms as kubectl ndev.
 
 import { natural } from './dom.js';
 
@@ -10,25 +10,25 @@ export const general = { networks: [], unread: [], groupLabel: '' };
 export const PROBLEM = 'with a problem';
 export const NONE = 'no network';
 
-// states are in the order of a device's life.
+// states lists the device states in life cycle order.
 const states = ['Free', 'Full', 'Allotted', 'Prepared', 'Attached', 'Moved', 'Releasing', 'Failed', 'NotOffered', PROBLEM];
 export const byLife = (a, b) => states.indexOf(a) - states.indexOf(b) || natural(a, b);
 
 const colours = new Map();
 
-// colour is the class of a network's colour. There are ten: a name stands beside each.
+// colour returns the CSS class of a network's color. There are only ten colors, so each is shown with a name.
 export function colour(network) {
   if (network === NONE) return 'c';
   if (!colours.has(network)) colours.set(network, `c${colours.size % 10}`);
   return colours.get(network);
 }
 
-// networkOf names what keeps a device apart from others: its network, or its VLAN.
+// networkOf returns the name of what isolates a device: its network or its VLAN.
 export const networkOf = (d) => d.use?.network || (d.use?.vlan ? `VLAN ${d.use.vlan}` : NONE);
 
 export const podOf = (d) => (d.use?.pod ? `${d.use.namespace}/${d.use.pod}` : '');
 
-// take takes in an update, and returns what is news: devices whose state, pod or health is another one.
+// take applies an update and returns the devices whose state, pod or health changed.
 export function take(update) {
   const news = [];
   known = undefined;
@@ -58,7 +58,7 @@ export function take(update) {
   return news;
 }
 
-// selects returns whether a device is asked for.
+// selects returns whether the filter matches a device.
 export function selector(filter) {
   const words = filter.text.toLowerCase().split(/\s+/).filter(Boolean);
   return (d) =>
@@ -69,7 +69,7 @@ export function selector(filter) {
     words.every((w) => d.words.includes(w));
 }
 
-// choices are the values that a filter can have. They change with the devices alone.
+// choices returns the possible values of a filter. They change only when the devices change.
 let known;
 export function choices() {
   if (known) return known;
@@ -87,7 +87,7 @@ export function choices() {
   return known;
 }
 
-// find returns the device of the id, and ofPod those of a pod.
+// find returns the device with the given ID, and ofPod returns the devices of a pod.
 export function find(id) {
   return nodes.get(id.slice(0, id.indexOf('/')))?.devices.find((d) => d.id === id);
 }

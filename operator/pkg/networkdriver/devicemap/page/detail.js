@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// The view of one device, or of one pod, beside the map. The address bar has which one, so that it can be sent to others.
+// The side panel with the details of one device or pod. The selection is stored in the URL, so that it can be shared.
 
 import { count, el, shape } from './dom.js';
 import { NONE, find, general, ofPod, podOf } from './cluster.js';
@@ -16,11 +16,11 @@ export function chosen() {
   try {
     return kind ? { kind, id: decodeURIComponent(id) } : {};
   } catch {
-    return {}; // no address that this page has made
+    return {}; // This page did not produce the URL.
   }
 }
 
-// open shows what the address bar has; focus moves there when somebody has just chosen it.
+// open shows the selection in the URL. The focus moves to the panel if the user has just made the selection.
 export function open(focus) {
   const { kind, id } = chosen();
   panel.hidden = !kind;
@@ -60,20 +60,20 @@ function device(id, d) {
   const pod = podOf(d);
   panel.replaceChildren(head(d.device, `${d.node}${d.pool ? ` · pool ${d.pool}` : ''}`),
     facts([['State', [shape(d.state), d.state]], ['Says', use?.message || d.reason], ['Health', d.problems ? '' : d.health]]),
-    d.problems ? el('h3', {}, 'What is wrong') : '',
+    d.problems ? el('h3', {}, 'Problems') : '',
     d.problems ? el('ul', {}, ...d.problems.map((p) => el('li', {}, el('p', {}, [p.name, p.value, p.effect].filter(Boolean).join(' · ')),
       el('p', {}, [p.message, p.since && `since ${new Date(p.since).toLocaleString()}`].filter(Boolean).join(', '))))) : '',
     use ? el('h3', {}, 'In use') : '',
     use ? facts([['Pod', pod], ['Waiting', use.waiting?.join(', ')], ['Claim', `${use.namespace}/${use.claim}`], ['Request', use.request], ['Interface', use.interface],
-      ['Addresses', use.addresses?.join(', ')], ['MAC', use.mac], ['Network', d.network !== NONE ? d.network : ''], ['VLAN', use.vlan], ['Network is', network?.problem]]) : '',
+      ['Addresses', use.addresses?.join(', ')], ['MAC', use.mac], ['Network', d.network !== NONE ? d.network : ''], ['VLAN', use.vlan], ['Network problem', network?.problem]]) : '',
     el('h3', {}, 'Device'),
     facts([['Node', d.node], ['PF', d.pf], ['On the host', d.hostInterface], ['Manager', d.manager], ['Driver', d.driver]]),
-    pod ? el('button', { type: 'button', class: 'pod', click: go('pod', pod) }, `What is there to know of pod ${pod}`) : '');
+    pod ? el('button', { type: 'button', class: 'pod', click: go('pod', pod) }, `Diagnose pod ${pod}`) : '');
 }
 
 let asked = 0;
 
-// pod asks the server, again whenever the pod's devices are another story.
+// pod fetches a pod's diagnosis, and fetches it again whenever the pod's devices change.
 async function pod(name, devices, isNew) {
   const all = el('div', { 'aria-live': 'polite' }, el('p', {}, 'Asking the cluster …'));
   const list = devices.length ? [el('h3', {}, count(devices.length, 'device')), el('ul', {}, ...devices.map((d) => el('li', { class: 'plain' },
@@ -85,21 +85,21 @@ async function pod(name, devices, isNew) {
     const response = await fetch(`pods/${name.split('/').map(encodeURIComponent).join('/')}`);
     answer = response.ok ? await response.json() : { error: await response.text() };
   } catch (err) {
-    answer = { error: `The operator does not answer: ${err.message}` };
+    answer = { error: `The operator does not respond: ${err.message}` };
   }
   if (mine !== asked || chosen().id !== name) return;
   if (answer.error) {
     all.replaceChildren(el('ul', {}, el('li', {}, answer.error.trim())));
   } else {
-    const text = el('pre', { tabindex: 0, 'aria-label': 'All that kubectl ndev pod tells' });
-    text.textContent = answer.text; // has its lines, and the server has made the rest safe
+    const text = el('pre', { tabindex: 0, 'aria-label': 'Output of kubectl ndev pod' });
+    text.textContent = answer.text; // The server has escaped everything except line breaks.
     all.replaceChildren(
-      answer.missing.length ? el('h3', {}, 'What is missing, and what to do') : el('p', {}, answer.unread?.length ? 'Not all could be read: see below.' : 'Nothing is missing.'),
+      answer.missing.length ? el('h3', {}, 'What is missing, and what to do') : el('p', {}, answer.unread?.length ? 'Some data could not be read: see below.' : 'Nothing is missing.'),
       el('ol', {}, ...answer.missing.map((m) => el('li', {}, el('p', {}, m.what), el('p', {}, `→ ${m.do}`)))),
       ...list, el('h3', {}, 'kubectl ndev pod'), text);
   }
-  // What a pod without devices waits for changes nothing that the server tells of by itself.
+  // The server sends no update when a pod without devices changes, so the user needs a refresh button.
   const again = () => pod(name, devices, false).then(() => panel.querySelector('.again')?.focus());
-  all.append(el('button', { type: 'button', class: 'pod again', click: again }, `As of ${new Date().toLocaleTimeString()}: ask again`));
+  all.append(el('button', { type: 'button', class: 'pod again', click: again }, `As of ${new Date().toLocaleTimeString()}: refresh`));
   if (!panel.contains(all)) panel.replaceChildren(head(name, 'pod'), all);
 }

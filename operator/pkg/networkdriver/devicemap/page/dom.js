@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// What makes elements. Texts of the cluster are never HTML, and what would pretend to be another text is spelt out.
+// DOM helpers. Strings from the cluster are never parsed as HTML, and characters that could disguise them are escaped.
 
 const hidden = /[\p{C}\p{Zl}\p{Zp}]/gu;
 
 export const safe = (text) => String(text).replace(hidden, (c) => `\\u{${c.codePointAt(0).toString(16)}}`);
 
-// el makes an element. Of its properties, those that are functions are listeners, and what is undefined is left out.
+// el creates an element. Function properties become event listeners, and undefined properties are skipped.
 export function el(tag, properties = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(properties)) {
@@ -18,7 +18,7 @@ export function el(tag, properties = {}, ...children) {
   return element;
 }
 
-// shape is the picture of a state.
+// shape returns the icon of a state.
 export function shape(name, kind = '') {
   const svg = document.createElementNS('http://www.w3.org/2000/svg', 'svg');
   svg.setAttribute('class', `shape ${kind}`);
@@ -29,7 +29,7 @@ export function shape(name, kind = '') {
   return svg;
 }
 
-// arrange makes the children those of the list, and moves no more than it must: what has the focus keeps it.
+// arrange sets an element's children with as few moves as possible, so that the focused element keeps the focus.
 export function arrange(parent, list) {
   const wanted = new Set(list);
   for (const child of [...parent.children]) if (!wanted.has(child)) child.remove();

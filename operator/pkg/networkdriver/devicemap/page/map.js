@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// The page: it follows the server, and draws what the filter selects.
+// The main module. It follows the server's updates and draws the devices that match the filter.
 
 import { count, el, natural, safe, shape } from './dom.js';
 import { PROBLEM, byLife, choices, colour, general, nodes, podOf, take } from './cluster.js';
@@ -16,7 +16,7 @@ let cameFrom;
 
 const filter = () => ({ text: $('text').value, group: $('group').value || 'pool', ...Object.fromEntries(fields.map((f) => [f, $(f).value])) });
 
-// say tells those who listen.
+// say announces a message to screen readers.
 let saying;
 function say(text) {
   clearTimeout(saying);
@@ -48,10 +48,10 @@ function legend(all) {
   if (focus) $('legend').querySelector(`[data-chip="${CSS.escape(focus)}"]`)?.focus();
 }
 
-// silent names the nodes that no tile tells of: kubelet withdraws the devices of an agent that is away.
+// silent lists the nodes that have no tiles, because kubelet removes the ResourceSlices of an agent that is down.
 function silent() {
   const names = [...nodes.values()].filter((n) => n.agent && n.devices.length === 0).map((n) => `${n.name} (${n.agent.value || n.agent.effect})`).sort(natural);
-  const text = safe(`No devices and no agent at work on ${count(names.length, 'node')}: ${names.slice(0, 10).join(', ')}${names.length > 10 ? ' … (kubectl get ndnc)' : ''}`);
+  const text = safe(`No devices and no ready agent on ${count(names.length, 'node')}: ${names.slice(0, 10).join(', ')}${names.length > 10 ? ' … (kubectl get ndnc)' : ''}`);
   $('silent').hidden = names.length === 0;
   if ($('silent').textContent !== text) $('silent').textContent = text;
 }
@@ -76,15 +76,15 @@ function redraw() {
   $('ask').hidden = !isPod.test(f.text);
   $('ask').textContent = `Pod ${f.text}`;
   $('nothing').hidden = all.devices > 0;
-  $('nothing').textContent = isFiltered ? 'No device is like that.' : 'No node offers a device. What the nodes are to offer is said by NodeConfigs: kubectl get ndnc';
+  $('nothing').textContent = isFiltered ? 'No device matches the filter.' : 'No devices found. NodeConfigs specify which devices the nodes publish: kubectl get ndnc';
   $('unread').hidden = general.unread.length === 0;
-  $('unread').textContent = safe(`Cannot be read, so that what is shown may be old or not all: ${general.unread.join('; ')}`);
+  $('unread').textContent = safe(`The map may be stale or incomplete because of read errors: ${general.unread.join('; ')}`);
   silent();
   document.documentElement.style.setProperty('--top', `${document.querySelector('header').offsetHeight}px`);
   performance.measure('draw', { start: started });
 }
 
-// Many changes are drawn once.
+// Draw a burst of changes only once.
 let isDue = false;
 function soon() {
   if (isDue) return;
@@ -111,7 +111,7 @@ function follow() {
   events.onopen = () => { isFirst = true; };
   events.onmessage = (message) => {
     const update = JSON.parse(message.data);
-    if (isFirst) nodes.clear(); // each connection begins with all
+    if (isFirst) nodes.clear(); // Each connection starts with the full state.
     isFirst = false;
     const news = take(update);
     if (update.reading || update.more) return;
@@ -121,8 +121,8 @@ function follow() {
     soon();
   };
   events.onerror = () => {
-    status('lost', 'Connection lost: what is shown is old. Is kubectl port-forward running?');
-    if (events.readyState === EventSource.CLOSED) setTimeout(follow, 3000); // else the browser tries again
+    status('lost', 'Connection lost: the map is out of date. Is kubectl port-forward running?');
+    if (events.readyState === EventSource.CLOSED) setTimeout(follow, 3000); // Otherwise the browser reconnects by itself.
   };
 }
 

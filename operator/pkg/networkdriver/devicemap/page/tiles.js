@@ -1,21 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// The devices as tiles, by group, node and PF. What is folded has no elements, and what has not changed keeps those it has.
+// Draws the devices as tiles, by group, node and PF. Collapsed groups have no elements, and unchanged ones keep theirs.
 
 import { arrange, count, el, natural, shape } from './dom.js';
 import { NONE, colour, general, nodes, podOf, selector } from './cluster.js';
 
-// Of more devices than unfolded, groups begin folded; of a group this many nodes are shown at first, and with each "more".
+// With more than `unfolded` devices, groups start collapsed. A group shows `atOnce` nodes at first, and as many again
+// for each click on "more".
 const unfolded = 600;
 const atOnce = 40;
 
-const groups = new Map(); // by name: the elements of a group, and how much of it is shown
-const folded = new Map(); // by name: what somebody has chosen
+const groups = new Map(); // By name: a group's elements and the number of nodes shown.
+const folded = new Map(); // By name: whether the user collapsed the group.
 
 const groupings = {
   label: { name: (node) => node.group || 'without the label' },
-  pool: { name: (node, d) => d.pool || 'not offered' },
+  pool: { name: (node, d) => d.pool || 'not published' },
   network: { name: (node, d) => (d.use ? d.network : 'not in use') },
   node: { name: () => 'All nodes' },
 };
@@ -25,7 +26,7 @@ export function groupingChoices() {
   return [...(labelled ? [['label', general.groupLabel.split('/').pop()]] : []), ['pool', 'pool'], ['network', 'network'], ['node', 'nothing']];
 }
 
-// gather puts what the filter selects together: group, node, devices.
+// gather arranges the matching devices by group and node.
 function gather(filter) {
   const wanted = selector(filter);
   const naming = groupings[filter.group].name;
@@ -43,7 +44,7 @@ function gather(filter) {
   return found;
 }
 
-// draw shows what the filter selects, and returns the devices and nodes that it has counted.
+// draw shows the matching devices, and returns the devices and nodes that it counted.
 export function draw(map, filter, selected) {
   const found = gather(filter);
   const all = { devices: 0, nodes: new Set(), used: 0, problems: 0, states: new Map(), networks: new Map() };
@@ -64,7 +65,7 @@ export function draw(map, filter, selected) {
   for (const name of groups.keys()) if (!found.has(name)) groups.delete(name);
   const focus = document.activeElement?.dataset?.id;
   arrange(map, names.map((name) => group(kind, name, found.get(name), folded.get(name) ?? all.devices > unfolded, selected)));
-  // A tile that was made anew is still the one that somebody was on.
+  // Restore the focus if the focused tile was recreated.
   if (focus && !document.activeElement?.dataset?.id) tile(map, focus)?.focus({ preventScroll: true });
   return all;
 }
@@ -112,7 +113,7 @@ function group(kind, name, rows, isFolded, selected) {
     g.rows.set(node.name, row);
     return row.element;
   }));
-  // One tile of a group is a stop of the tab key; from there go the arrows.
+  // Each group has one tab stop. The arrow keys move between its tiles.
   const tiles = [...g.body.querySelectorAll('.tile')];
   const stop = tiles.find((t) => t === document.activeElement) ?? tiles.find((t) => t.dataset.id === selected) ?? tiles.find((t) => t.tabIndex === 0) ?? tiles[0];
   for (const t of tiles) {
@@ -122,7 +123,7 @@ function group(kind, name, rows, isFolded, selected) {
   return g.element;
 }
 
-// bar shows how much of a group is in use, by networks.
+// bar shows how much of a group is in use, by network.
 function bar(devices, used) {
   const element = el('span', { class: 'bar', 'aria-hidden': 'true' });
   const networks = Map.groupBy(used, (d) => d.network);
@@ -147,7 +148,7 @@ function nodeRow(node, devices) {
       el('span', { class: 'pf', title: pf, 'aria-hidden': 'true' }, pf), el('div', { class: 'tiles', role: 'none' }, ...of.map(tileOf))))));
 }
 
-// causes says in few words what is wrong. A taint has the cause in its key, and the claim's condition Healthy says the same once more.
+// causes summarizes a device's problems. A taint's key contains the cause, which the claim's Healthy condition repeats.
 function causes(problems) {
   const isTainted = problems.some((p) => p.kind === 'taint');
   return problems.filter((p) => !(isTainted && p.name === 'Healthy')).map((p) => (p.kind === 'taint' ? p.name.split('/').pop() : p.value || p.name)).join(', ');
@@ -167,7 +168,7 @@ function tileOf(d) {
   return button;
 }
 
-// move goes from a tile to its neighbour, by what the eye sees.
+// move moves the focus to the visually adjacent tile.
 export function move(from, key) {
   const tiles = [...from.closest('[role=grid]').querySelectorAll('.tile')];
   const at = tiles.indexOf(from);

@@ -14,41 +14,41 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 )
 
-// Offered answers whether a class matches nothing, or its devices are in use.
-type Offered struct {
-	// All are the driver's devices of all nodes.
+// Availability counts the devices for a request. It shows whether a class matches nothing or its devices are in use.
+type Availability struct {
+	// All counts the driver's devices on all nodes.
 	All int `json:"all"`
-	// Matching are those that fit the class and the request.
+	// Matching counts the devices that match the class and the request.
 	Matching int `json:"matching"`
-	// InUse are matching ones that claims have, Tainted those that are kept from new claims, Free the rest.
+	// InUse, Tainted and Free divide the matching devices into allocated ones, tainted ones and the rest.
 	InUse   int `json:"inUse"`
 	Tainted int `json:"tainted"`
 	Free    int `json:"free"`
-	// FreeOn is the number of nodes with free ones.
+	// FreeOn is the number of nodes that have a free matching device.
 	FreeOn int `json:"freeOn"`
-	// Error is the first error of a selector, which the scheduler meets too.
+	// Error is the first selector error. The scheduler gets the same error.
 	Error string `json:"error,omitempty"`
-	// NoClass says that the class does not exist.
+	// NoClass is true if the class does not exist.
 	NoClass bool `json:"noClass,omitempty"`
 }
 
-// counting counts the devices for one request.
-type counting struct {
+// counter counts the devices for one request.
+type counter struct {
 	request   *Request
 	selectors []cel.CompilationResult
 	nodes     map[string]bool
 }
 
-// count counts the driver's devices for the requests of claims that are allotted nothing.
-func (t *teller) count(ctx context.Context) {
-	var all []*counting
+// count fills in the availability of each request of the unallocated claims.
+func (t *diagnoser) count(ctx context.Context) {
+	var all []*counter
 	for i := range t.Claims {
 		claim := t.claims[t.Claims[i].PodClaim]
 		if claim == nil || claim.Status.Allocation != nil {
 			continue
 		}
 		for j := range t.Claims[i].Requests {
-			c, err := t.newCounting(ctx, &t.Claims[i].Requests[j])
+			c, err := t.newCounter(ctx, &t.Claims[i].Requests[j])
 			if err != nil {
 				t.unread("device class "+t.Claims[i].Requests[j].Class, err)
 				continue
@@ -66,7 +66,7 @@ func (t *teller) count(ctx context.Context) {
 	}
 	uses, err := t.uses(ctx, "", drivers)
 	if err != nil {
-		t.unread("which devices other claims have", err)
+		t.unread("the devices of other claims", err)
 		return
 	}
 	shares := SharesOf(uses)
@@ -78,14 +78,14 @@ func (t *teller) count(ctx context.Context) {
 				if uses[k] != nil {
 					taken++
 				}
-				inUse := taken >= room(&d)
+				inUse := taken >= maxClaims(&d)
 				for _, c := range all {
 					c.add(ctx, slice, &d, inUse)
 				}
 			}
 		})
 		if err != nil {
-			t.unread("which devices there are", err)
+			t.unread("the published devices", err)
 			for _, c := range all {
 				c.request.Offered = nil
 			}
@@ -94,9 +94,9 @@ func (t *teller) count(ctx context.Context) {
 	}
 }
 
-func (t *teller) newCounting(ctx context.Context, r *Request) (*counting, error) {
-	r.Offered = &Offered{}
-	c := &counting{request: r, nodes: map[string]bool{}}
+func (t *diagnoser) newCounter(ctx context.Context, r *Request) (*counter, error) {
+	r.Offered = &Availability{}
+	c := &counter{request: r, nodes: map[string]bool{}}
 	class, err := t.kube.ResourceV1().DeviceClasses().Get(ctx, r.Class, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		r.Offered.NoClass = true
@@ -124,7 +124,7 @@ func (t *teller) newCounting(ctx context.Context, r *Request) (*counting, error)
 }
 
 // add counts one device.
-func (c *counting) add(ctx context.Context, slice *resourceapi.ResourceSlice, d *resourceapi.Device, inUse bool) {
+func (c *counter) add(ctx context.Context, slice *resourceapi.ResourceSlice, d *resourceapi.Device, inUse bool) {
 	o := c.request.Offered
 	o.All++
 	if o.NoClass || o.Error != "" {
@@ -146,7 +146,7 @@ func (c *counting) add(ctx context.Context, slice *resourceapi.ResourceSlice, d 
 	switch {
 	case inUse:
 		o.InUse++
-	case c.isKeptAway(d):
+	case c.isTainted(d):
 		o.Tainted++
 	default:
 		o.Free++
@@ -157,8 +157,8 @@ func (c *counting) add(ctx context.Context, slice *resourceapi.ResourceSlice, d 
 	}
 }
 
-// isKeptAway says whether a taint that the request does not tolerate keeps the device from it.
-func (c *counting) isKeptAway(d *resourceapi.Device) bool {
+// isTainted reports whether the device has a taint that the request does not tolerate.
+func (c *counter) isTainted(d *resourceapi.Device) bool {
 taints:
 	for _, taint := range d.Taints {
 		if taint.Effect != resourceapi.DeviceTaintEffectNoSchedule && taint.Effect != resourceapi.DeviceTaintEffectNoExecute {

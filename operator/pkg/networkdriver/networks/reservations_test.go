@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A namespace whose pods have ever new names loses its own addresses, and nobody else's.
+// TestOverdue checks that a namespace whose pods keep changing names loses only its own reservations.
 func TestOverdue(t *testing.T) {
 	until := time.Now()
 	released := func(namespace string, after time.Duration) *address {

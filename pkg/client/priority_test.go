@@ -21,7 +21,7 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// claimServer answers requests about claims at once, and counts them by method.
+// claimServer responds immediately to requests for claims, and counts reads and writes.
 type claimServer struct{ reads, writes atomic.Int64 }
 
 func (s *claimServer) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -36,15 +36,16 @@ func (s *claimServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	}, nil
 }
 
-// After a reboot 100 claims are prepared at once, while the background has more to do than it may.
-func TestPromptIsNotStarvedByTheBackground(t *testing.T) {
+// TestPriorityClientIsNotStarved simulates a reboot: 100 claims are prepared at once while background requests exceed
+// their rate limit.
+func TestPriorityClientIsNotStarved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const claims, requests = 100, 4
 		server := &claimServer{}
 		cfg := &rest.Config{Host: "http://api.example", Transport: server, QPS: defaultConfig.K8sClientQPS, Burst: defaultConfig.K8sClientBurst}
 		background, err := newClientset(cfg)
 		require.NoError(t, err)
-		prompt, err := newPrompt(cfg)
+		priority, err := newPriorityClient(cfg)
 		require.NoError(t, err)
 
 		ctx, cancel := context.WithCancel(t.Context())
@@ -57,7 +58,7 @@ func TestPromptIsNotStarvedByTheBackground(t *testing.T) {
 		for range claims {
 			prepares.Go(func() {
 				for range requests {
-					_, err := prompt.ResourceV1().ResourceClaims("default").Patch(ctx, "c", types.MergePatchType, []byte(`{}`), metav1.PatchOptions{}, "status")
+					_, err := priority.ResourceV1().ResourceClaims("default").Patch(ctx, "c", types.MergePatchType, []byte(`{}`), metav1.PatchOptions{}, "status")
 					if err != nil {
 						t.Errorf("write the status: %v", err)
 					}
@@ -66,22 +67,24 @@ func TestPromptIsNotStarvedByTheBackground(t *testing.T) {
 		}
 		prepares.Wait()
 		took := time.Since(started)
-		require.LessOrEqual(t, took, 10*time.Second, "of the 45 that kubelet gives")
+		require.LessOrEqual(t, took, 10*time.Second, "kubelet allows 45 seconds")
 		require.EqualValues(t, claims*requests, server.writes.Load())
-		require.LessOrEqual(t, server.reads.Load(), int64(cfg.Burst)+int64(took.Seconds()*float64(cfg.QPS))+1, "the background keeps its limit")
+		require.LessOrEqual(t, server.reads.Load(), int64(cfg.Burst)+int64(took.Seconds()*float64(cfg.QPS))+1,
+			"background requests stay within their limit")
 		cancel()
 		others.Wait()
 	})
 }
 
-// The limit of one is not the other's, also where the configuration has a limiter.
-func TestPromptHasItsOwnLimit(t *testing.T) {
+// TestPriorityClientHasItsOwnLimit checks that the clients do not share a rate limiter, even if the configuration has
+// one.
+func TestPriorityClientHasItsOwnLimit(t *testing.T) {
 	cfg := &rest.Config{Host: "http://api.example", QPS: 1, Burst: 1}
 	shared, err := kubernetes.NewForConfig(cfg)
 	require.NoError(t, err)
 	cfg.RateLimiter = shared.ResourceV1().RESTClient().GetRateLimiter()
-	prompt, err := newPrompt(cfg)
+	priority, err := newPriorityClient(cfg)
 	require.NoError(t, err)
-	require.EqualValues(t, promptQPS, prompt.ResourceV1().RESTClient().GetRateLimiter().QPS())
+	require.EqualValues(t, priorityQPS, priority.ResourceV1().RESTClient().GetRateLimiter().QPS())
 	require.EqualValues(t, 1, cfg.QPS, "the shared configuration stays")
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// addressObject is an address that a claim of its node has.
+// addressObject returns an address that a claim on the given node holds.
 func addressObject(network, addr, node, claim string) *v2alpha1.CiliumNetworkDriverAddress {
 	return &v2alpha1.CiliumNetworkDriverAddress{
 		ObjectMeta: metav1.ObjectMeta{Name: network + "." + addr, Labels: map[string]string{v2alpha1.LabelNetwork: network}},
@@ -28,7 +28,7 @@ func addressObject(network, addr, node, claim string) *v2alpha1.CiliumNetworkDri
 	}
 }
 
-// reserve has it kept for its pod, and released if it was at a time.
+// reserve adds a reservation to the address, and marks it as Released if released is not zero.
 func reserve(a *v2alpha1.CiliumNetworkDriverAddress, released time.Time) *v2alpha1.CiliumNetworkDriverAddress {
 	a.Spec.Reservation = v2alpha1.AddressReservation{Claim: "net", Request: "net"}
 	if !released.IsZero() {
@@ -37,11 +37,11 @@ func reserve(a *v2alpha1.CiliumNetworkDriverAddress, released time.Time) *v2alph
 	return a
 }
 
-// TestLedger counts what comes, goes, changes and is listed anew, and tells whom it concerns.
-func TestLedger(t *testing.T) {
-	l := newLedger()
-	told := map[string]int{}
-	l.subscribers = append(l.subscribers, func(a *address) { told[a.network+" "+a.node]++ })
+// TestAddressIndex checks the counts and the notifications as addresses are added, changed, deleted and listed again.
+func TestAddressIndex(t *testing.T) {
+	l := newAddressIndex()
+	notified := map[string]int{}
+	l.subscribers = append(l.subscribers, func(a *address) { notified[a.network+" "+a.node]++ })
 	names := func(network string) (names []string) {
 		for a := range l.ofNetwork(network) {
 			names = append(names, a.name)
@@ -55,35 +55,36 @@ func TestLedger(t *testing.T) {
 	require.Equal(t, []string{"a.192.0.2.1", "a.192.0.2.2"}, names("a"))
 	require.Equal(t, 1, l.claimsOf("a"))
 	require.Len(t, l.usedOn("n1"), 2)
-	require.Equal(t, map[string]int{"a n1": 2, "b n2": 1}, told)
+	require.Equal(t, map[string]int{"a n1": 2, "b n2": 1}, notified)
 
-	// One is released, and taken over by another node.
-	clear(told)
+	// One address is released and then taken over by another node.
+	clear(notified)
 	ahead := time.Now().Add(time.Hour)
 	require.NoError(t, l.Update(reserve(addressObject("a", "192.0.2.1", "n1", "c"), ahead)))
 	require.Len(t, l.usedOn("n1"), 1)
 	require.Equal(t, 1, l.claimsOf("a"))
-	require.True(t, l.byName["a.192.0.2.1"].released.Before(ahead), "a clock that is ahead keeps nothing for longer")
+	require.True(t, l.byName["a.192.0.2.1"].released.Before(ahead),
+		"a timestamp in the future does not extend the reservation")
 	require.NoError(t, l.Update(reserve(addressObject("a", "192.0.2.1", "n2", "e"), time.Time{})))
 	require.Equal(t, 2, l.claimsOf("a"))
 	require.Len(t, l.usedOn("n2"), 2)
-	require.Equal(t, map[string]int{"a n1": 3, "a n2": 1}, told)
+	require.Equal(t, map[string]int{"a n1": 3, "a n2": 1}, notified)
 
 	require.NoError(t, l.Delete(addressObject("a", "192.0.2.2", "n1", "c")))
 	require.Equal(t, []string{"a.192.0.2.1"}, names("a"))
 	require.Empty(t, l.usedOn("n1"))
-	clear(told)
+	clear(notified)
 	require.NoError(t, l.Replace([]any{addressObject("b", "192.0.2.1", "n2", "d")}, "2"))
-	require.Equal(t, map[string]int{"a n2": 1, "b n2": 2}, told, "those that are gone too")
+	require.Equal(t, map[string]int{"a n2": 1, "b n2": 2}, notified, "deleted addresses are reported too")
 	require.Empty(t, names("a"))
 	require.NoError(t, l.Delete(addressObject("b", "192.0.2.1", "n2", "d")))
 	require.Zero(t, len(l.byName)+len(l.byNetwork)+len(l.byNode)+len(l.claims), "nothing is left")
 }
 
-// BenchmarkLedger counts the addresses of a network, as a change of one of them makes it, and says what an address costs.
-func BenchmarkLedger(b *testing.B) {
+// BenchmarkAddressIndex measures recounting a network's addresses after a change, and the memory per address.
+func BenchmarkAddressIndex(b *testing.B) {
 	const hosts = 101000
-	l := newLedger()
+	l := newAddressIndex()
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
@@ -99,7 +100,7 @@ func BenchmarkLedger(b *testing.B) {
 	n := network("storage", 0, 7, nil, "10.0.0.0/8")
 	for b.Loop() {
 		count(&n, l.ofNetwork("storage"), l.claimsOf("storage"))
-		judge(&n, nil, l.ofNetworks(func(name string) bool { return name != "storage" }), apart)
+		setConditions(&n, nil, l.ofNetworks(func(name string) bool { return name != "storage" }), apart)
 	}
 	if n.Status.UsedAddresses != hosts {
 		b.Fatal(n.Status.UsedAddresses)

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package l2segment knows which pools are one wire, as they have devices of one physical function (PF) on some node: frames of these
-// leave by one port, or are switched within the NIC.
+// Package l2segment finds the pools that are on the same L2 segment because they have devices of the same physical
+// function (PF) on some node. Frames of such devices leave through the same port or are switched inside the NIC.
 package l2segment
 
 import (
@@ -21,31 +21,33 @@ func (p port) compare(other port) int {
 	return cmp.Or(cmp.Compare(p.node, other.node), cmp.Compare(p.pf, other.pf))
 }
 
-// Table has the pools of nodes by the PFs that they have devices of. A pool is one wire on all nodes: so is what pools share anywhere.
+// Table records which pools share a PF on each node. A pool counts as one segment across all nodes, so pools that share
+// a PF on any node are on the same segment everywhere.
 type Table struct {
 	mu sync.RWMutex // guards the fields below
-	// ofNode are the ports that several pools share, with the names of those, joined.
+	// ofNode maps a node to its shared ports, and each port to the comma-separated names of the pools that share it.
 	ofNode map[string]map[port]string
-	// sharing are the same ports by the pools. All nodes of a kind have the same, so that there are few of these.
+	// sharing is the inverse of ofNode: it maps a list of pools to their shared ports. It has few keys, because nodes
+	// of the same type have the same pools.
 	sharing map[string]map[port]struct{}
-	// links are the keys of sharing in order, each with the first of its ports.
+	// links has one entry for each key of sharing, sorted by key.
 	links []link
 }
 
-// link is what makes pools one wire.
+// link connects pools into one segment. port is the first port that they share.
 type link struct {
 	key   string
 	pools []string
 	port  port
 }
 
-// NewTable returns a table of no nodes.
+// NewTable returns an empty table.
 func NewTable() *Table {
 	return &Table{ofNode: map[string]map[port]string{}, sharing: map[string]map[port]struct{}{}}
 }
 
-// Set replaces what is known of a node: the PFs of each of its pools' devices, none for a node that is gone. It returns whether
-// [Table.Between] answers otherwise than before.
+// Set replaces a node's data with the PFs of each of its pools. Pass nil for a deleted node. Set reports whether the
+// results of [Table.Between] may have changed.
 func (t *Table) Set(node string, pfs map[string][]string) (changed bool) {
 	now := shared(node, pfs)
 	t.mu.Lock()
@@ -73,7 +75,7 @@ func (t *Table) Set(node string, pfs map[string][]string) (changed bool) {
 	return changed
 }
 
-// shared returns the node's ports that have devices of several pools, with those.
+// shared returns the node's ports that several pools use, with the names of those pools.
 func shared(node string, pfs map[string][]string) map[port]string {
 	pools := map[port][]string{}
 	for _, pool := range slices.Sorted(maps.Keys(pfs)) {
@@ -85,14 +87,14 @@ func shared(node string, pfs map[string][]string) map[port]string {
 	ports := map[port]string{}
 	for p, names := range pools {
 		if len(names) > 1 {
-			ports[p] = strings.Join(names, ",") // which no name has
+			ports[p] = strings.Join(names, ",") // A pool name cannot contain a comma.
 		}
 	}
 	return ports
 }
 
-// relink brings the link of the pools up to date after the port was put into their ports or taken out, and returns whether it is
-// another. The lock is held.
+// relink updates the link for key after a port was added or removed, and reports whether the link changed. The caller
+// holds the lock.
 func (t *Table) relink(key string, touched port) bool {
 	i, found := slices.BinarySearchFunc(t.links, key, func(l link, key string) int { return cmp.Compare(l.key, key) })
 	ports := t.sharing[key]
@@ -112,14 +114,14 @@ func (t *Table) relink(key string, touched port) bool {
 	return true
 }
 
-// hop is how a pool was reached: from another one, by a port.
+// hop records the pool and the port through which the search reached another pool.
 type hop struct {
 	from string
 	by   port
 }
 
-// Between says in words how devices of one of the pools reach one of the others, by the ports that pools share; empty where they do
-// not. It is a [v2alpha1.Wires].
+// Between describes the shortest chain of shared ports from one of pools to one of others, or returns "" if there is
+// none. It is a [v2alpha1.SharedSegment].
 func (t *Table) Between(pools, others []string) string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -149,7 +151,7 @@ func (t *Table) Between(pools, others []string) string {
 	return ""
 }
 
-// describe tells the way to the pool.
+// describe describes the chain of hops that leads to pool.
 func describe(reached map[string]hop, pool string) string {
 	var words []string
 	for h := reached[pool]; h.from != ""; h = reached[pool] {

@@ -16,14 +16,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 )
 
-// page is a story for people. What it writes of the cluster is safe to be shown.
+// page prints a diagnosis as text. It escapes all strings that come from the cluster.
 type page struct {
 	io.Writer
 	wide bool
 	now  time.Time
 }
 
-// line writes one line; texts among the arguments are made safe.
+// line writes one line, and escapes the string arguments with [Safe].
 func (p page) line(format string, args ...any) {
 	for i, a := range args {
 		if text, ok := a.(string); ok {
@@ -33,8 +33,8 @@ func (p page) line(format string, args ...any) {
 	fmt.Fprintf(p.Writer, format+"\n", args...)
 }
 
-// Tell writes the story for people, as of now; wide has more of the devices.
-func (s *Story) Tell(w io.Writer, wide bool, now time.Time) error {
+// Print writes the diagnosis as text. Event ages are relative to now, and wide adds device details.
+func (s *Diagnosis) Print(w io.Writer, wide bool, now time.Time) error {
 	var out bytes.Buffer
 	to := page{&out, wide, now}
 	to.pod(s)
@@ -51,14 +51,14 @@ func (s *Story) Tell(w io.Writer, wide bool, now time.Time) error {
 	return err
 }
 
-func (p page) pod(s *Story) {
-	where := ", on no node yet"
+func (p page) pod(s *Diagnosis) {
+	where := ", not scheduled yet"
 	if s.Pod.Node != "" {
 		where = " on " + s.Pod.Node
 	}
 	p.line("Pod %s/%s: %s%s", s.Pod.Namespace, s.Pod.Name, s.Pod.Phase, where)
 	for _, w := range s.Pod.Waiting {
-		p.line("  waits    %s", w)
+		p.line("  waiting   %s", w)
 	}
 }
 
@@ -66,33 +66,35 @@ func (p page) claim(c *ClaimState) {
 	from := ""
 	switch {
 	case c.Name == "":
-		from = "not made yet, template " + c.Template
+		from = "not created yet, template " + c.Template
 	case c.Template != "":
 		from = c.Name + ", from template " + c.Template
 	default:
 		from = c.Name
 	}
 	p.line("\nClaim %s: %s", c.PodClaim, from)
-	p.line("  for      %s", list(c.Containers, "container", "no container"))
+	p.line("  used by   %s", list(c.Containers, "container", "no container"))
 	for _, r := range c.Requests {
 		count := fmt.Sprintf("%d of", r.Count)
 		if r.Count == 0 {
 			count = "all of"
 		}
-		p.line("  asked    request %s: %s class %s", r.Name, count, r.Class)
+		p.line("  requested %s: %s class %s", r.Name, count, r.Class)
 		for _, s := range r.Selectors {
-			p.line("           where %s", strings.Join(strings.Fields(s), " "))
+			p.line("            where %s", strings.Join(strings.Fields(s), " "))
 		}
 		if o := r.Offered; o != nil && !o.NoClass && o.Error == "" {
-			p.line("           of %d devices %d match: %d in use, %d tainted, %d free on %d nodes", o.All, o.Matching, o.InUse, o.Tainted,
+			p.line("            of %d devices %d match: %d in use, %d tainted, %d free on %d nodes", o.All, o.Matching,
+				o.InUse, o.Tainted,
 				o.Free, o.FreeOn)
 		}
 	}
 	for _, v := range c.Parameters {
-		p.line("  asked    by %s, for %s, of driver %s: %s", v.Source, list(v.Requests, "request", "all requests"), v.Driver, oneLine(v))
+		p.line("  config    from the %s, for %s, driver %s: %s", v.Source, list(v.Requests, "request", "all requests"),
+			v.Driver, oneLine(v))
 	}
 	if len(c.Devices) == 0 {
-		p.line("  allotted nothing")
+		p.line("  allocated nothing")
 	}
 	for i := range c.Devices {
 		p.device(&c.Devices[i])
@@ -103,19 +105,22 @@ func (p page) claim(c *ClaimState) {
 }
 
 func (p page) device(d *Device) {
-	p.line("  allotted %s of pool %s on %s, for request %s", d.Device, cmp.Or(d.Pool, "-"), cmp.Or(d.Node, "-"), d.Use.Request)
+	p.line("  allocated %s from pool %s on %s, for request %s", d.Device, cmp.Or(d.Pool, "-"), cmp.Or(d.Node, "-"),
+		d.Use.Request)
 	if p.wide {
-		p.line("           driver %s, manager %s, PF %s, on the host %s", d.Driver, cmp.Or(d.Manager, "-"), cmp.Or(d.PF, "-"),
+		p.line("            driver %s, manager %s, PF %s, on the host %s", d.Driver, cmp.Or(d.Manager, "-"),
+			cmp.Or(d.PF, "-"),
 			cmp.Or(d.HostInterface, "-"))
 	}
-	p.line("  status   %s", strings.TrimSuffix(d.State+": "+d.Use.Message, ": "))
+	p.line("  status    %s", strings.TrimSuffix(d.State+": "+d.Use.Message, ": "))
 	if u := d.Use; u.Interface != "" {
-		p.line("           interface %s, MAC %s, addresses %s", u.Interface, cmp.Or(u.MAC, "-"), cmp.Or(strings.Join(u.Addresses, ", "), "-"))
+		p.line("            interface %s, MAC %s, addresses %s", u.Interface, cmp.Or(u.MAC, "-"),
+			cmp.Or(strings.Join(u.Addresses, ", "), "-"))
 	}
 	if u := d.Use; u.Network != "" || u.VLAN != 0 {
-		p.line("           network %s, VLAN %d", cmp.Or(u.Network, "-"), u.VLAN)
+		p.line("            network %s, VLAN %d", cmp.Or(u.Network, "-"), u.VLAN)
 	}
-	p.line("  health   %s", d.Health())
+	p.line("  health    %s", d.Health())
 }
 
 func (p page) network(n *NetworkState) {
@@ -149,16 +154,16 @@ func (p page) events(events []Event) {
 	if len(events) == 0 {
 		return
 	}
-	p.line("\nEvents, the latest last:")
+	p.line("\nEvents, oldest first:")
 	for _, e := range events {
 		p.line("  %s ago  %s  %s  %s (x%d, %s): %s", duration.HumanDuration(p.now.Sub(e.Last.Time)), e.Type, e.Object, e.Reason, e.Count,
 			e.From, e.Message)
 	}
 }
 
-func (p page) missing(s *Story) {
+func (p page) missing(s *Diagnosis) {
 	for _, u := range s.Unread {
-		p.line("\nNot told: %s", u)
+		p.line("\nCould not read %s", u)
 	}
 	if len(s.Missing) == 0 {
 		if len(s.Unread) == 0 {
@@ -186,7 +191,7 @@ func list(names []string, what, none string) string {
 	return what + "s " + strings.Join(names, ", ")
 }
 
-// oneLine returns parameters without blanks.
+// oneLine returns the parameters as compact JSON.
 func oneLine(p Parameter) string {
 	var out bytes.Buffer
 	if p.Values == nil || json.Compact(&out, p.Values.Raw) != nil {

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// PodName returns the pod that has the device, and how many wait for it.
+// PodName returns the pod that has the device, followed by the number of pods waiting for it.
 func (u *Use) PodName() string {
 	switch {
 	case u.Pod == "":
@@ -22,10 +22,10 @@ func (u *Use) PodName() string {
 	return u.Namespace + "/" + u.Pod
 }
 
-// Health returns what is wrong with the device, a word for each problem, or ok.
+// Health returns the short forms of the device's problems, or "ok".
 func (d *Device) Health() string {
 	if len(d.Problems) == 0 {
-		if d.State == StateNotOffered {
+		if d.State == StateNotPublished {
 			return d.Reason
 		}
 		return "ok"
@@ -37,8 +37,8 @@ func (d *Device) Health() string {
 	return strings.Join(words, ",")
 }
 
-// Safe makes a text from the cluster fit to be shown in one line: what a terminal would act on, or what would pretend to be another
-// text, such as escape sequences, line ends and changes of direction, is spelt out.
+// Safe escapes text from the cluster for display on one line. It escapes everything that a terminal would interpret or
+// that could disguise the text, such as escape sequences, line breaks and bidirectional controls.
 func Safe(text string) string {
 	if strings.IndexFunc(text, func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }) < 0 {
 		return text

@@ -21,152 +21,35 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// maxEvents is how many of the last events a story has.
-const maxEvents = 20
-
-// Story is all that the API server knows of a pod's devices.
-type Story struct {
-	metav1.TypeMeta `json:",inline"`
-
-	Pod PodState `json:"pod"`
-	// Node is the driver on the pod's node, nil where the pod has none yet or the node has no NodeConfig.
-	Node   *NodeState   `json:"node,omitempty"`
-	Claims []ClaimState `json:"claims"`
-	// Networks are those that the claims name.
-	Networks []NetworkState `json:"networks,omitempty"`
-	// Events are the last ones of pod and claims, the latest last.
-	Events []Event `json:"events,omitempty"`
-	// Missing says what is not as it should be. Nothing in it: the pod has all that it asks for.
-	Missing []Finding `json:"missing"`
-	// Unread is what could not be read, and so is not told.
-	Unread []string `json:"unread,omitempty"`
-}
-
-// DeepCopyObject implements [runtime.Object]. Printers do not change what they print: what the story points to is the same.
-func (s *Story) DeepCopyObject() runtime.Object {
-	c := *s
-	return &c
-}
-
-// PodState is the pod.
-type PodState struct {
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	Node      string `json:"node,omitempty"`
-	Phase     string `json:"phase"`
-	// Waiting are reason and message of what the pod or a container waits for.
-	Waiting []string `json:"waiting,omitempty"`
-}
-
-// NodeState is the driver on a node.
-type NodeState struct {
-	Name       string             `json:"name"`
-	Driver     string             `json:"driver"`
-	Conditions []metav1.Condition `json:"conditions,omitempty"`
-}
-
-// ClaimState is a claim of the pod.
-type ClaimState struct {
-	// PodClaim is the name that the pod has for the claim, and Containers those that list it.
-	PodClaim   string   `json:"podClaim"`
-	Containers []string `json:"containers,omitempty"`
-	// Template is the template that the claim is made from, if any, and Name the claim's name, empty while there is none.
-	Template string `json:"template,omitempty"`
-	Name     string `json:"name,omitempty"`
-	// Requests and Parameters are what was asked.
-	Requests   []Request   `json:"requests,omitempty"`
-	Parameters []Parameter `json:"parameters,omitempty"`
-	// Devices are those that were allotted.
-	Devices []Device `json:"devices,omitempty"`
-	// ReservedFor are the pods that may use the claim.
-	ReservedFor []string `json:"reservedFor,omitempty"`
-}
-
-// Request is what a claim asks for.
-type Request struct {
-	Name  string `json:"name"`
-	Class string `json:"class"`
-	// Count is the number of devices, 0 for all that match.
-	Count     int64    `json:"count"`
-	Selectors []string `json:"selectors,omitempty"`
-	// Offered counts the driver's devices, of a claim that is allotted none.
-	Offered *Offered `json:"offered,omitempty"`
-
-	tolerations []resourceapi.DeviceToleration
-}
-
-// Parameter is a configuration of the claim or of a class.
-type Parameter struct {
-	// Source is the claim, or the device class.
-	Source string `json:"source"`
-	// Requests are those that it is for, none for all.
-	Requests []string              `json:"requests,omitempty"`
-	Driver   string                `json:"driver"`
-	Values   *runtime.RawExtension `json:"values,omitempty"`
-}
-
-// NetworkState is a network that a claim names.
-type NetworkState struct {
-	Name  string   `json:"name"`
-	Found bool     `json:"found"`
-	VLAN  int32    `json:"vlan,omitempty"`
-	Pools []string `json:"pools,omitempty"`
-	// Used and Free count its addresses.
-	Used int64 `json:"used,omitempty"`
-	Free int64 `json:"free,omitempty"`
-	// FreeByFamily is the same for people, as kubectl get ndnet has it: an IPv6 subnet has more than Free can count.
-	FreeByFamily string             `json:"-"`
-	Conditions   []metav1.Condition `json:"conditions,omitempty"`
-	// Addresses are those that the pod's claims have, Released ones are kept for the pod's name.
-	Addresses []HeldAddress `json:"addresses,omitempty"`
-}
-
-// HeldAddress is an address that a claim of the pod has, or that is kept for the pod's name.
-type HeldAddress struct {
-	Address string `json:"address"`
-	State   string `json:"state"`
-	Node    string `json:"node"`
-	PodUID  string `json:"podUID"`
-}
-
-// Event is something that was said of the pod or a claim.
-type Event struct {
-	Last    metav1.Time `json:"last"`
-	Type    string      `json:"type"`
-	Object  string      `json:"object"`
-	Reason  string      `json:"reason"`
-	From    string      `json:"from,omitempty"`
-	Count   int32       `json:"count"`
-	Message string      `json:"message"`
-}
-
-// teller gathers a story.
-type teller struct {
+// diagnoser collects the data for a [Diagnosis].
+type diagnoser struct {
 	*Cluster
-	*Story
+	*Diagnosis
 	pod     *corev1.Pod
 	drivers []string
-	claims  map[string]*resourceapi.ResourceClaim // by the pod's name for them
+	claims  map[string]*resourceapi.ResourceClaim // Keyed by the claim's name in the pod spec.
 	config  *v2alpha1.CiliumNetworkDriverNodeConfig
-	// noTemplate are the pod's claims whose template does not exist.
+	// noTemplate is the set of the pod's claims whose template does not exist.
 	noTemplate map[string]bool
 	namespace  *corev1.Namespace
-	// networks are all that there are; read says whether that is known.
+	// networks holds the existing networks that the claims name. It is valid only if networksRead is true.
 	networks     map[string]*v2alpha1.CiliumNetworkDriverNetwork
 	networksRead bool
 	configRead   bool
 }
 
-// Story tells what there is to know of the pod. What the reader may not read is left out, and said to be.
-func (c *Cluster) Story(ctx context.Context, namespace, name, driver string) (*Story, error) {
+// Diagnose collects the state of a pod's devices and looks for problems. Data that the caller is not permitted to read
+// is omitted and listed in [Diagnosis.Unread].
+func (c *Cluster) Diagnose(ctx context.Context, namespace, name, driver string) (*Diagnosis, error) {
 	pod, err := c.kube.CoreV1().Pods(namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return nil, explain(fmt.Sprintf("get pod %s/%s", namespace, name), err)
 	}
-	t := &teller{
+	t := &diagnoser{
 		Cluster: c, pod: pod, claims: map[string]*resourceapi.ResourceClaim{}, noTemplate: map[string]bool{},
 		networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{},
-		Story:    &Story{TypeMeta: metav1.TypeMeta{APIVersion: APIVersion, Kind: "Story"}, Claims: []ClaimState{}, Missing: []Finding{}},
+		Diagnosis: &Diagnosis{TypeMeta: metav1.TypeMeta{APIVersion: APIVersion, Kind: "Story"}, Claims: []ClaimState{},
+			Missing: []Finding{}},
 	}
 	t.Pod = podState(pod)
 	t.readNode(ctx)
@@ -181,16 +64,16 @@ func (c *Cluster) Story(ctx context.Context, namespace, name, driver string) (*S
 	t.readNetworks(ctx)
 	t.readEvents(ctx)
 	t.find()
-	return t.Story, nil
+	return t.Diagnosis, nil
 }
 
-func (t *teller) unread(what string, err error) {
+func (t *diagnoser) unread(what string, err error) {
 	if err != nil {
 		t.Unread = append(t.Unread, what+": "+err.Error())
 	}
 }
 
-func (t *teller) isOurs(driver string) bool { return slices.Contains(t.drivers, driver) }
+func (t *diagnoser) isOurs(driver string) bool { return slices.Contains(t.drivers, driver) }
 
 func podState(pod *corev1.Pod) PodState {
 	state := PodState{Namespace: pod.Namespace, Name: pod.Name, Node: pod.Spec.NodeName, Phase: string(pod.Status.Phase)}
@@ -217,7 +100,7 @@ func podState(pod *corev1.Pod) PodState {
 	return state
 }
 
-func (t *teller) readNode(ctx context.Context) {
+func (t *diagnoser) readNode(ctx context.Context) {
 	if t.pod.Spec.NodeName == "" {
 		return
 	}
@@ -231,8 +114,8 @@ func (t *teller) readNode(ctx context.Context) {
 	}
 }
 
-// readClaims reads the claims that the pod names, and the one that was made for its extended resources.
-func (t *teller) readClaims(ctx context.Context) error {
+// readClaims reads the claims that the pod references, and the claim created for its extended resources.
+func (t *diagnoser) readClaims(ctx context.Context) error {
 	names := map[string]string{}
 	for _, s := range t.pod.Status.ResourceClaimStatuses {
 		if s.ResourceClaimName != nil {
@@ -271,7 +154,7 @@ func (t *teller) readClaims(ctx context.Context) error {
 	return nil
 }
 
-func (t *teller) readClaim(ctx context.Context, state *ClaimState) error {
+func (t *diagnoser) readClaim(ctx context.Context, state *ClaimState) error {
 	if state.Name == "" {
 		_, err := t.kube.ResourceV1().ResourceClaimTemplates(t.pod.Namespace).Get(ctx, state.Template, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
@@ -314,11 +197,6 @@ func (t *teller) readClaim(ctx context.Context, state *ClaimState) error {
 	return nil
 }
 
-const (
-	sourceClaim = "claim"
-	sourceClass = "device class"
-)
-
 func sourceOf(source resourceapi.AllocationConfigSource) string {
 	if source == resourceapi.AllocationConfigSourceClass {
 		return sourceClass
@@ -330,7 +208,7 @@ func parameterOf(source string, requests []string, opaque *resourceapi.OpaqueDev
 	return Parameter{Source: source, Requests: requests, Driver: opaque.Driver, Values: &opaque.Parameters}
 }
 
-// requestsOf returns the request, or its alternatives.
+// requestsOf returns the request, or its subrequests if it has any.
 func requestsOf(r resourceapi.DeviceRequest) []Request {
 	if r.Exactly != nil {
 		return []Request{newRequest(r.Name, r.Exactly.DeviceClassName, r.Exactly.AllocationMode, r.Exactly.Count, r.Exactly.Selectors,
@@ -359,9 +237,10 @@ func newRequest(name, class string, mode resourceapi.DeviceAllocationMode, count
 	return r
 }
 
-// readDevices completes what was allotted by the slices of the node, and counts what there is for claims that are allotted nothing.
-func (t *teller) readDevices(ctx context.Context) {
-	offered := map[Key]Offer{}
+// readDevices adds the ResourceSlice data to the allocated devices, and counts the available devices for unallocated
+// claims.
+func (t *diagnoser) readDevices(ctx context.Context) {
+	published := map[Key]PublishedDevice{}
 	nodes := map[string]bool{}
 	for _, claim := range t.claims {
 		for k := range UsesOf(claim) {
@@ -374,13 +253,13 @@ func (t *teller) readDevices(ctx context.Context) {
 	for node := range nodes {
 		for _, driver := range slices.Compact(slices.Sorted(slices.Values(t.drivers))) {
 			err := t.slices(ctx, driver, node, func(slice *resourceapi.ResourceSlice) {
-				for _, o := range OffersOf(slice) {
-					offered[o.Key()] = o
+				for _, o := range PublishedDevices(slice) {
+					published[o.Key()] = o
 				}
 			})
 			if err != nil {
 				slicesRead = false
-				t.unread("what the node offers, and so the devices' health", err)
+				t.unread("the node's published devices and their health", err)
 			}
 		}
 	}
@@ -394,23 +273,23 @@ func (t *teller) readDevices(ctx context.Context) {
 		for _, k := range slices.SortedFunc(maps.Keys(uses), func(a, b Key) int {
 			return cmp.Or(cmp.Compare(uses[a].Request, uses[b].Request), cmp.Compare(a.Device, b.Device), cmp.Compare(a.Pool, b.Pool))
 		}) {
-			o, ok := offered[k.Whole()]
+			o, ok := published[k.Whole()]
 			switch {
 			case ok:
 				state.Devices = append(state.Devices, o.with(k, uses[k]))
 			case slicesRead && t.isOurs(k.Driver):
-				state.Devices = append(state.Devices, Withdrawn(k, uses[k]))
-			default: // another driver's, whose slices are not looked at
+				state.Devices = append(state.Devices, Unpublished(k, uses[k]))
+			default: // The device belongs to another driver, or the slices could not be read.
 				node, pool := split(k.Pool)
 				d := Device{Node: node, Pool: pool, Driver: k.Driver}
-				state.Devices = append(state.Devices, Offer{Device: d}.with(k, uses[k]))
+				state.Devices = append(state.Devices, PublishedDevice{Device: d}.with(k, uses[k]))
 			}
 		}
 	}
 	t.count(ctx)
 }
 
-func (t *teller) readNetworks(ctx context.Context) {
+func (t *diagnoser) readNetworks(ctx context.Context) {
 	names := map[string]bool{}
 	for _, claim := range t.Claims {
 		for _, p := range claim.Parameters {
@@ -454,8 +333,9 @@ func (t *teller) readNetworks(ctx context.Context) {
 	}
 }
 
-// readEvents reads what was said of the pod and its claims, by their UIDs: another pod of the name may have had events too.
-func (t *teller) readEvents(ctx context.Context) {
+// readEvents reads the events of the pod and its claims. It selects them by UID, because an earlier pod with the same
+// name may also have events.
+func (t *diagnoser) readEvents(ctx context.Context) {
 	subjects := map[kubetypes.UID]string{t.pod.UID: "pod"}
 	for _, claim := range t.claims {
 		subjects[claim.UID] = "claim " + claim.Name

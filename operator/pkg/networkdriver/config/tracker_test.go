@@ -18,10 +18,11 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// oneNode is a ledger with node n, labelled a=1, and the config a for it, whose node config has to be made.
-func oneNode(t *testing.T) *ledger {
+// oneNode returns a tracker with node n, labeled a=1, and config a, which selects it. The node config does not exist
+// yet.
+func oneNode(t *testing.T) *tracker {
 	t.Helper()
-	l := newTestLedger(t)
+	l := newTestTracker(t)
 	b := newBatch()
 	b.clusterConfigs["a"] = clusterConfigEvent("a", 0, map[string]v2alpha1.LabelValue{"a": "1"}, 1)
 	b.nodes["n"] = labelled("n", "1")
@@ -37,7 +38,7 @@ func labelled(name, value string) event[*metav1.PartialObjectMetadata] {
 	}}}
 }
 
-// state is a node config as a watch tells of it.
+// state returns a node config as a watch reports it.
 func state(name, uid string, version int, digest digest) *nodeConfig {
 	return &nodeConfig{
 		ObjectMeta: metav1.ObjectMeta{
@@ -49,32 +50,32 @@ func state(name, uid string, version int, digest digest) *nodeConfig {
 	}
 }
 
-func told(l *ledger, object *nodeConfig, gone bool) work {
+func watched(l *tracker, object *nodeConfig, gone bool) work {
 	b := newBatch()
 	b.nodeConfigs[object.Name] = event[*nodeConfig]{object: object, gone: gone}
 	return l.apply(b)
 }
 
-func listed(l *ledger, version int, items ...*nodeConfig) work {
+func listed(l *tracker, version int, items ...*nodeConfig) work {
 	b := newBatch()
 	b.listing = &listing{items: items, resourceVersion: strconv.Itoa(version), newestKnown: l.newest()}
 	return l.apply(b)
 }
 
-// TestLateEvents: what the watch tells late, of a state before a write, is not taken for a change.
+// TestLateEvents checks that a late watch event from before a write does not count as a change.
 func TestLateEvents(t *testing.T) {
 	l := oneNode(t)
 	c := l.plan("n")
 	l.wrote(c, state("n", "u", 10, c.digest))
 	require.Equal(t, opNone, l.plan("n").operation)
-	require.Empty(t, told(l, state("n", "u", 9, digest{1}), false).nodes, "an older state")
-	require.Empty(t, told(l, state("n", "u", 10, c.digest), false).nodes, "the same state")
+	require.Empty(t, watched(l, state("n", "u", 9, digest{1}), false).nodes, "an older state")
+	require.Empty(t, watched(l, state("n", "u", 10, c.digest), false).nodes, "the same state")
 	require.Zero(t, l.totals().drifts)
-	require.Contains(t, told(l, state("n", "u", 11, digest{1}), false).nodes, "n", "a newer state is a drift")
+	require.Contains(t, watched(l, state("n", "u", 11, digest{1}), false).nodes, "n", "a newer state is a drift")
 	require.EqualValues(t, 1, l.totals().drifts)
 	require.Equal(t, opUpdate, l.plan("n").operation)
 
-	// Of one that was deleted here, the watch tells again before it tells of the end.
+	// After the operator deletes a node config, the watch reports an earlier update before it reports the deletion.
 	l = oneNode(t)
 	c = l.plan("n")
 	l.wrote(c, state("n", "u", 10, c.digest))
@@ -84,13 +85,13 @@ func TestLateEvents(t *testing.T) {
 	c = l.plan("n")
 	require.Equal(t, opDelete, c.operation)
 	l.wrote(c, nil)
-	require.Empty(t, told(l, state("n", "u", 12, c.digest), false).nodes)
-	require.Empty(t, told(l, state("n", "u", 13, c.digest), true).nodes)
+	require.Empty(t, watched(l, state("n", "u", 12, c.digest), false).nodes)
+	require.Empty(t, watched(l, state("n", "u", 13, c.digest), true).nodes)
 	require.Empty(t, l.deleted)
-	require.Contains(t, told(l, state("n", "v", 14, c.digest), false).nodes, "n", "a successor is another object")
+	require.Contains(t, watched(l, state("n", "v", 14, c.digest), false).nodes, "n", "a successor is another object")
 }
 
-// TestListing: a listing tells of what no watch has told, and is not older than what was written before it began.
+// TestListing checks that a listing reveals changes that the watch missed, but does not undo newer writes.
 func TestListing(t *testing.T) {
 	l := oneNode(t)
 	c := l.plan("n")
@@ -99,37 +100,37 @@ func TestListing(t *testing.T) {
 	require.Contains(t, listed(l, 12).nodes, "n", "it is gone")
 	require.Equal(t, opCreate, l.plan("n").operation)
 
-	// Written while the listing was read.
+	// The node config is written while the listing is being read.
 	b := newBatch()
 	b.listing = &listing{resourceVersion: "14", newestKnown: ""}
 	l.wrote(c, state("n", "v", 15, c.digest))
 	require.Empty(t, l.apply(b).nodes)
 	require.Equal(t, opNone, l.plan("n").operation)
 
-	// The API server's data were restored from a backup: versions are lower than before.
+	// etcd was restored from a backup, so the resource versions are lower than before.
 	require.Contains(t, listed(l, 7, state("n", "u", 5, digest{1})).nodes, "n")
 	require.Equal(t, opUpdate, l.plan("n").operation)
 	l.wrote(l.plan("n"), state("n", "u", 8, c.digest))
 	require.Equal(t, opNone, l.plan("n").operation)
 }
 
-// TestAnswerThatDiffers: an API server that makes something else of a spec is not asked again and again.
+// TestAnswerThatDiffers checks that the operator does not write repeatedly if the API server modifies the spec.
 func TestAnswerThatDiffers(t *testing.T) {
 	l := oneNode(t)
 	c := l.plan("n")
 	require.Empty(t, l.wrote(c, state("n", "u", 10, digest{1})).nodes)
 	require.Equal(t, opNone, l.plan("n").operation)
-	require.Empty(t, told(l, state("n", "u", 10, digest{1}), false).nodes)
+	require.Empty(t, watched(l, state("n", "u", 10, digest{1}), false).nodes)
 	drifted := state("n", "u", 11, digest{2})
-	require.Contains(t, told(l, drifted, false).nodes, "n")
-	// Here the watch is faster than the answer.
+	require.Contains(t, watched(l, drifted, false).nodes, "n")
+	// Here the watch event arrives before the response.
 	c = l.plan("n")
-	require.Contains(t, told(l, state("n", "u", 12, digest{1}), false).nodes, "n")
+	require.Contains(t, watched(l, state("n", "u", 12, digest{1}), false).nodes, "n")
 	require.Empty(t, l.wrote(c, state("n", "u", 12, digest{1})).nodes)
 }
 
-// TestTerminating: a node config that something holds back from its end is made anew when it is gone, and a cluster
-// config that is being deleted governs no more.
+// TestTerminating checks that a node config with a finalizer is recreated once it is gone, and that a terminating
+// cluster config manages no nodes.
 func TestTerminating(t *testing.T) {
 	l := oneNode(t)
 	c := l.plan("n")
@@ -137,14 +138,14 @@ func TestTerminating(t *testing.T) {
 	now := metav1.Now()
 	ending := state("n", "u", 11, c.digest)
 	ending.DeletionTimestamp = &now
-	require.Empty(t, told(l, ending, false).nodes)
+	require.Empty(t, watched(l, ending, false).nodes)
 	require.Equal(t, 1, l.totals().pending, "it is not as desired")
-	require.Contains(t, told(l, ending, true).nodes, "n")
+	require.Contains(t, watched(l, ending, true).nodes, "n")
 	require.Equal(t, opCreate, l.plan("n").operation)
 	l.wrote(l.plan("n"), state("n", "v", 12, c.digest))
 
-	// The node is selected again while its node config, deleted here, is held back. The watch tells of that before or
-	// after the API server has answered.
+	// The node is selected again while a finalizer delays the deletion of its node config. The watch reports that
+	// either before or after the API server responds.
 	for i, watchFirst := range []bool{true, false} {
 		uid := l.plan("n").actual.UID
 		b := newBatch()
@@ -155,16 +156,16 @@ func TestTerminating(t *testing.T) {
 		ending := state("n", string(uid), 13+10*i, digest{1})
 		ending.DeletionTimestamp = &now
 		if watchFirst {
-			told(l, ending, false)
+			watched(l, ending, false)
 			l.wrote(c, nil)
 		} else {
 			l.wrote(c, nil)
-			told(l, ending, false)
+			watched(l, ending, false)
 		}
 		b = newBatch()
 		b.nodes["n"] = labelled("n", "1")
 		require.Empty(t, l.apply(b).nodes, "watch first: %t", watchFirst)
-		require.Contains(t, told(l, ending, true).nodes, "n")
+		require.Contains(t, watched(l, ending, true).nodes, "n")
 		c = l.plan("n")
 		require.Equal(t, opCreate, c.operation)
 		l.wrote(c, state("n", "w"+strconv.Itoa(i), 14+10*i, c.digest))
@@ -176,10 +177,10 @@ func TestTerminating(t *testing.T) {
 	b.clusterConfigs["a"] = config
 	require.Contains(t, l.apply(b).nodes, "n")
 	require.Equal(t, opDelete, l.plan("n").operation)
-	require.Nil(t, l.verdict("a"))
+	require.Nil(t, l.summary("a"))
 }
 
-// TestRefused: a node config that the API server refuses does not hold up the others, and the status names it.
+// TestRefused checks that a refused node config does not block the others, and that the status names it.
 func TestRefused(t *testing.T) {
 	l := oneNode(t)
 	b := newBatch()
@@ -187,24 +188,24 @@ func TestRefused(t *testing.T) {
 	l.apply(b)
 	c := l.plan("n")
 	require.Contains(t, l.failed(c, errors.New("metadata.name: too long")).configs, "a")
-	require.False(t, l.verdict("a").settled())
+	require.False(t, l.summary("a").isFinal())
 	c = l.plan("m")
 	l.wrote(c, state("m", "u", 10, c.digest))
-	v := l.verdict("a")
-	require.True(t, v.settled())
+	v := l.summary("a")
+	require.True(t, v.isFinal())
 	ready := v.status().Conditions[0]
 	require.Equal(t, reasonWriteFailed, ready.Reason)
 	require.Equal(t, "1 of 2 node configs cannot be written, trying again; n: metadata.name: too long", ready.Message)
 	require.EqualValues(t, 1, v.status().ConfiguredNodes)
 	c = l.plan("n")
 	l.wrote(c, state("n", "v", 11, c.digest))
-	require.Equal(t, reasonConfigured, l.verdict("a").status().Conditions[0].Reason)
+	require.Equal(t, reasonConfigured, l.summary("a").status().Conditions[0].Reason)
 	require.Zero(t, l.totals().pending)
 }
 
-// TestInvalidSpec: the schema refuses such a spec today, but an older one may have let it pass.
+// TestInvalidSpec checks specs that the current schema refuses but that an older schema may have accepted.
 func TestInvalidSpec(t *testing.T) {
-	l := newTestLedger(t)
+	l := newTestTracker(t)
 	b := newBatch()
 	bad := clusterConfigEvent("a", 0, map[string]v2alpha1.LabelValue{"a": "1"}, 5000)
 	odd := clusterConfigEvent("odd", 0, map[string]v2alpha1.LabelValue{"a": "2"}, 1)
@@ -214,17 +215,17 @@ func TestInvalidSpec(t *testing.T) {
 	b.nodes["n"] = labelled("n", "1")
 	l.apply(b)
 	require.Equal(t, "b", l.plan("n").clusterConfig)
-	ready := l.verdict("a").status().Conditions[0]
+	ready := l.summary("a").status().Conditions[0]
 	require.Equal(t, reasonInvalid, ready.Reason)
 	require.Contains(t, ready.Message, "spec.spec.deviceManagerConfigs.dummy.count: Invalid value: 5000: must be 0 to 1024")
-	require.Contains(t, l.verdict("odd").status().Conditions[0].Message, "spec.spec")
+	require.Contains(t, l.summary("odd").status().Conditions[0].Message, "spec.spec")
 	totals := l.totals()
 	require.Equal(t, []int{1, 0, 2}, []int{totals.active, totals.conflicts, totals.invalid})
 }
 
-// TestVerbatim: fields that this version does not know are mirrored too.
+// TestVerbatim checks that fields unknown to this version are copied too.
 func TestVerbatim(t *testing.T) {
-	l := newTestLedger(t)
+	l := newTestTracker(t)
 	b := newBatch()
 	config := clusterConfigEvent("a", 0, nil, 1)
 	config.object.Spec.Spec = json.RawMessage(`{"future": {"big": 12345678901234567890, "half": 0.5}, "driverName": "x"}`)
@@ -240,28 +241,28 @@ func TestVerbatim(t *testing.T) {
 	require.NotEqual(t, other, same)
 }
 
-// TestConditions: the time of a transition stays while the status does, and conditions of others stay.
+// TestConditions checks that an unchanged status keeps its transition times and other controllers' conditions.
 func TestConditions(t *testing.T) {
 	l := oneNode(t)
 	c := l.plan("n")
 	l.wrote(c, state("n", "u", 10, c.digest))
-	first := l.verdict("a").status()
+	first := l.summary("a").status()
 	hour := metav1.NewTime(time.Now().Add(-time.Hour))
 	for i := range first.Conditions {
 		first.Conditions[i].LastTransitionTime = hour
 	}
 	first.Conditions = append(first.Conditions, metav1.Condition{Type: "Theirs", Status: metav1.ConditionTrue})
-	written := *l.verdict("a").object
+	written := *l.summary("a").object
 	written.Status, written.ResourceVersion = first, "2"
 	l.wroteStatus(&written)
-	require.Equal(t, first, l.verdict("a").status())
+	require.Equal(t, first, l.summary("a").status())
 	require.Equal(t, 5, len(shorten(strings.Repeat("ä", 10), 5)))
 }
 
-// settledByAB is a ledger in which config b governs n2 and n3, and a governs n1 and comes first.
-func settledByAB(t *testing.T) *ledger {
+// syncedAB returns a tracker in which the older config a manages n1, and config b manages n2 and n3.
+func syncedAB(t *testing.T) *tracker {
 	t.Helper()
-	l := newTestLedger(t)
+	l := newTestTracker(t)
 	b := newBatch()
 	b.clusterConfigs["a"] = clusterConfigEvent("a", 0, map[string]v2alpha1.LabelValue{"a": "1"}, 1)
 	b.clusterConfigs["b"] = clusterConfigEvent("b", 1, map[string]v2alpha1.LabelValue{"b": "1"}, 2)
@@ -275,7 +276,7 @@ func settledByAB(t *testing.T) *ledger {
 	return l
 }
 
-// withLabels is a node with these labels, of the value 1.
+// withLabels returns a node that has the given labels, each with the value 1.
 func withLabels(name string, keys ...string) event[*metav1.PartialObjectMetadata] {
 	labels := map[string]string{}
 	for _, key := range keys {
@@ -284,29 +285,29 @@ func withLabels(name string, keys ...string) event[*metav1.PartialObjectMetadata
 	return event[*metav1.PartialObjectMetadata]{object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}}
 }
 
-func relabelled(l *ledger, name string, keys ...string) work {
+func relabelled(l *tracker, name string, keys ...string) work {
 	b := newBatch()
 	b.nodes[name] = withLabels(name, keys...)
 	return l.apply(b)
 }
 
-// TestFrozen: one label of one node takes away nothing from the others, and a fresh ledger sees the same.
+// TestFrozen checks that a conflict on one node does not delete the node configs of the others, even after a restart.
 func TestFrozen(t *testing.T) {
-	l := settledByAB(t)
+	l := syncedAB(t)
 	w := relabelled(l, "n2", "a", "b")
 	require.Equal(t, map[string]struct{}{"n2": {}}, w.nodes)
 	require.Equal(t, opNone, l.plan("n3").operation)
 	require.Equal(t, 1, l.totals().frozen)
 	require.Equal(t, 1, l.totals().pending)
-	v := l.verdict("b")
+	v := l.summary("b")
 	require.Equal(t, []string{"n3"}, v.frozenSample)
 	require.EqualValues(t, 1, v.status().FrozenNodes)
 	require.Zero(t, v.status().ConfiguredNodes)
-	require.True(t, v.settled())
+	require.True(t, v.isFinal())
 	serve(l, l.plan("n2"), 20)
-	require.Empty(t, l.unsettled().nodes, "a replica that begins to lead does not write it")
+	require.Empty(t, l.pendingWork().nodes, "a new leader does not write a frozen node config")
 
-	// A restart.
+	// Simulate a restart.
 	b := newBatch()
 	for name, g := range l.configs {
 		b.clusterConfigs[name] = event[*clusterConfig]{object: g.object}
@@ -315,26 +316,27 @@ func TestFrozen(t *testing.T) {
 		b.nodeConfigs[name] = event[*nodeConfig]{object: actual}
 	}
 	b.nodes["n1"], b.nodes["n2"], b.nodes["n3"] = withLabels("n1", "a"), withLabels("n2", "a", "b"), withLabels("n3", "b")
-	fresh := newTestLedger(t)
+	fresh := newTestTracker(t)
 	require.Empty(t, fresh.apply(b).nodes)
-	require.Equal(t, v.status().Conditions[0].Message, fresh.verdict("b").status().Conditions[0].Message)
+	require.Equal(t, v.status().Conditions[0].Message, fresh.summary("b").status().Conditions[0].Message)
 
-	// A write that was under way when the conflict came does not make it fail.
+	// A write that was in flight when the conflict began does not mark the node config as failed.
 	c := change{operation: opUpdate, node: "n3", clusterConfig: "b"}
 	l.failed(c, errors.New("refused"))
 	require.Equal(t, 1, l.totals().frozen)
 
-	require.Contains(t, relabelled(l, "n3").nodes, "n3", "it does not select the node any more")
+	require.Contains(t, relabelled(l, "n3").nodes, "n3", "the config no longer selects the node")
 	require.Equal(t, opDelete, l.plan("n3").operation)
 	require.Zero(t, l.totals().frozen)
 	relabelled(l, "n3", "b")
 	require.Equal(t, 1, l.totals().frozen)
-	require.Empty(t, relabelled(l, "n2", "a").nodes, "the conflict is over, and all is as it was")
+	require.Empty(t, relabelled(l, "n2", "a").nodes, "resolving the conflict needs no write")
 	require.Zero(t, l.totals().frozen)
-	require.EqualValues(t, 1, l.verdict("b").status().ConfiguredNodes)
+	require.EqualValues(t, 1, l.summary("b").status().ConfiguredNodes)
 }
 
-// TestFrozenEnds: what is frozen goes with its node and with its cluster config.
+// TestFrozenEnds checks that a frozen node config is deleted with its node or its cluster config, or when the selector
+// stops matching.
 func TestFrozenEnds(t *testing.T) {
 	for what, end := range map[string]func(*batch){
 		"node":           func(b *batch) { b.nodes["n3"] = event[*metav1.PartialObjectMetadata]{gone: true} },
@@ -344,7 +346,7 @@ func TestFrozenEnds(t *testing.T) {
 			b.clusterConfigs["b"].object.Generation = 2
 		},
 	} {
-		l := settledByAB(t)
+		l := syncedAB(t)
 		relabelled(l, "n2", "a", "b")
 		require.Equal(t, opNone, l.plan("n3").operation)
 		b := newBatch()
@@ -355,11 +357,11 @@ func TestFrozenEnds(t *testing.T) {
 	}
 }
 
-// TestInvalidKeepsWhatItSelected: an invalid cluster config keeps the nodes that its last valid selector matches. After a
-// restart its status tells which these are; when that does not tell either, it keeps all.
+// TestInvalidKeepsWhatItSelected checks that an invalid cluster config keeps the nodes that its last valid selector
+// matches. After a restart, that selector comes from the status. If the status has none, the config keeps all nodes.
 func TestInvalidKeepsWhatItSelected(t *testing.T) {
-	l := settledByAB(t)
-	status := l.verdict("b").status()
+	l := syncedAB(t)
+	status := l.summary("b").status()
 	require.Equal(t, "b=1", *status.LastValidSelector)
 	bad := clusterConfigEvent("b", 1, nil, 2)
 	bad.object.Generation, bad.object.Status = 2, status
@@ -368,7 +370,7 @@ func TestInvalidKeepsWhatItSelected(t *testing.T) {
 	b.clusterConfigs["b"] = bad
 	require.Empty(t, l.apply(b).nodes)
 	require.Equal(t, 2, l.totals().frozen)
-	require.Equal(t, "b=1", *l.verdict("b").status().LastValidSelector)
+	require.Equal(t, "b=1", *l.summary("b").status().LastValidSelector)
 
 	for what, restart := range map[string]bool{"running": false, "restarted": true} {
 		if restart {
@@ -378,7 +380,7 @@ func TestInvalidKeepsWhatItSelected(t *testing.T) {
 				b.nodeConfigs[name] = event[*nodeConfig]{object: actual}
 			}
 			b.nodes["n2"], b.nodes["n3"] = withLabels("n2", "b"), withLabels("n3", "b")
-			l = newTestLedger(t)
+			l = newTestTracker(t)
 			l.apply(b)
 		}
 		require.Contains(t, relabelled(l, "n3").nodes, "n3", what)
@@ -394,22 +396,23 @@ func TestInvalidKeepsWhatItSelected(t *testing.T) {
 	b = newBatch()
 	b.clusterConfigs["b"] = unknown
 	l.apply(b)
-	require.Nil(t, l.verdict("b").status().LastValidSelector)
+	require.Nil(t, l.summary("b").status().LastValidSelector)
 	require.Empty(t, relabelled(l, "n3").nodes)
 	require.Equal(t, opNone, l.plan("n3").operation)
 }
 
-// TestClusterConfigsMadeAnew: what is older than the definition of cluster configs stays, with a CiliumNode or without, until its
-// cluster config is back. From then on it goes with that.
-func TestClusterConfigsMadeAnew(t *testing.T) {
-	born := time.Unix(1000, 0)
-	old, young := state("old", "u", 10, digest{1}), state("young", "v", 11, digest{1})
-	old.CreationTimestamp, young.CreationTimestamp = metav1.NewTime(born.Add(-time.Hour)), metav1.NewTime(born.Add(time.Second))
-	l := newTestLedger(t)
-	l.definitions.clusterConfigs.born = born
+// TestClusterConfigCRDRecreated checks that a node config older than the cluster config CRD is kept until its cluster
+// config returns. After that, deleting the cluster config deletes it.
+func TestClusterConfigCRDRecreated(t *testing.T) {
+	created := time.Unix(1000, 0)
+	old, newer := state("old", "u", 10, digest{1}), state("young", "v", 11, digest{1})
+	old.CreationTimestamp, newer.CreationTimestamp = metav1.NewTime(created.Add(-time.Hour)),
+		metav1.NewTime(created.Add(time.Second))
+	l := newTestTracker(t)
+	l.definitions.clusterConfigs.created = created
 	b := newBatch()
 	b.nodes["old"], b.nodes["young"] = labelled("old", "1"), labelled("young", "1")
-	b.nodeConfigs["old"], b.nodeConfigs["young"] = event[*nodeConfig]{object: old}, event[*nodeConfig]{object: young}
+	b.nodeConfigs["old"], b.nodeConfigs["young"] = event[*nodeConfig]{object: old}, event[*nodeConfig]{object: newer}
 	require.Equal(t, map[string]struct{}{"young": {}}, l.apply(b).nodes)
 	require.Equal(t, opDelete, l.plan("young").operation)
 	require.Equal(t, opNone, l.plan("old").operation)
@@ -417,7 +420,7 @@ func TestClusterConfigsMadeAnew(t *testing.T) {
 
 	b = newBatch()
 	b.clusterConfigs["a"] = clusterConfigEvent("a", 0, map[string]v2alpha1.LabelValue{"a": "1"}, 1)
-	require.Contains(t, l.apply(b).nodes, "old", "it is back, and the spec is put right")
+	require.Contains(t, l.apply(b).nodes, "old", "the cluster config has returned, so the spec is updated")
 	serve(l, l.plan("old"), 20)
 	b = newBatch()
 	b.clusterConfigs["a"] = event[*clusterConfig]{gone: true}
@@ -425,27 +428,70 @@ func TestClusterConfigsMadeAnew(t *testing.T) {
 	require.Equal(t, opDelete, l.plan("old").operation)
 }
 
-// TestDefinitionMadeAnew: what is older than the definition of CiliumNodes stays until its CiliumNode is back. From then
-// on it goes with that.
-func TestDefinitionMadeAnew(t *testing.T) {
-	born := time.Unix(1000, 0)
-	old, young := state("old", "u", 10, digest{1}), state("young", "v", 11, digest{1})
-	old.CreationTimestamp, young.CreationTimestamp = metav1.NewTime(born.Add(-time.Hour)), metav1.NewTime(born.Add(time.Second))
-	l := newTestLedger(t)
-	l.definitions.nodes.born = born
+// TestCiliumNodeCRDRecreated checks that a node config older than the CiliumNode CRD is kept until its CiliumNode
+// returns. After that, deleting the CiliumNode deletes it.
+func TestCiliumNodeCRDRecreated(t *testing.T) {
+	created := time.Unix(1000, 0)
+	old, newer := state("old", "u", 10, digest{1}), state("young", "v", 11, digest{1})
+	old.CreationTimestamp, newer.CreationTimestamp = metav1.NewTime(created.Add(-time.Hour)),
+		metav1.NewTime(created.Add(time.Second))
+	l := newTestTracker(t)
+	l.definitions.nodes.created = created
 	b := newBatch()
 	b.clusterConfigs["a"] = clusterConfigEvent("a", 0, nil, 1)
-	b.nodeConfigs["old"], b.nodeConfigs["young"] = event[*nodeConfig]{object: old}, event[*nodeConfig]{object: young}
+	b.nodeConfigs["old"], b.nodeConfigs["young"] = event[*nodeConfig]{object: old}, event[*nodeConfig]{object: newer}
 	require.Equal(t, map[string]struct{}{"young": {}}, l.apply(b).nodes)
 	require.Equal(t, opDelete, l.plan("young").operation)
 	require.Equal(t, 1, l.totals().frozen)
-	ready := l.verdict("a").status().Conditions[0]
-	require.Contains(t, ready.Message, "Frozen node configs: 1 (old). Their CiliumNodes have not come back")
+	ready := l.summary("a").status().Conditions[0]
+	require.Contains(t, ready.Message, "Frozen node configs: 1 (old). Their CiliumNodes are missing")
 
-	require.Contains(t, relabelled(l, "old").nodes, "old", "it is back, and the spec is put right")
+	require.Contains(t, relabelled(l, "old").nodes, "old", "the CiliumNode has returned, so the spec is updated")
 	serve(l, l.plan("old"), 20)
 	b = newBatch()
 	b.nodes["old"] = event[*metav1.PartialObjectMetadata]{gone: true}
 	require.Contains(t, l.apply(b).nodes, "old")
 	require.Equal(t, opDelete, l.plan("old").operation)
+}
+
+// TestChurnLeavesNothingBehind checks that the tracker forgets deleted nodes and cluster configs once their node
+// configs are gone. Autoscalers never reuse a name, so anything that is remembered by name would grow without bound.
+func TestChurnLeavesNothingBehind(t *testing.T) {
+	l := newTestTracker(t)
+	for i := range 3 {
+		name, unselected := "autoscaled-"+strconv.Itoa(i), "unselected-"+strconv.Itoa(i)
+		b := newBatch()
+		b.clusterConfigs[name] = clusterConfigEvent(name, 0, map[string]v2alpha1.LabelValue{"a": "1"}, 1)
+		b.nodes[name], b.nodes[unselected] = labelled(name, "1"), labelled(unselected, "2")
+		l.apply(b)
+		serve(l, l.plan(name), 10+i)
+
+		b = newBatch()
+		b.clusterConfigs[name] = event[*clusterConfig]{gone: true}
+		b.nodes[name] = event[*metav1.PartialObjectMetadata]{gone: true}
+		b.nodes[unselected] = event[*metav1.PartialObjectMetadata]{gone: true}
+		l.apply(b)
+		c := l.plan(name)
+		require.Equal(t, opDelete, c.operation)
+		l.wrote(c, nil)
+	}
+	require.Empty(t, l.nodeDeleted)
+	require.Empty(t, l.configDeleted)
+}
+
+// TestDeletionDuringCreate checks that a node config is deleted if its node or its cluster config is deleted while the
+// create request is in flight, even if its timestamp, which has a resolution of one second, equals that of the CRDs.
+func TestDeletionDuringCreate(t *testing.T) {
+	for what, remove := range map[string]func(*batch){
+		"node":           func(b *batch) { b.nodes["n"] = event[*metav1.PartialObjectMetadata]{gone: true} },
+		"cluster config": func(b *batch) { b.clusterConfigs["a"] = event[*clusterConfig]{gone: true} },
+	} {
+		l := oneNode(t)
+		c := l.plan("n")
+		b := newBatch()
+		remove(b)
+		l.apply(b)
+		l.wrote(c, state("n", "u", 10, c.digest))
+		require.Equal(t, opDelete, l.plan("n").operation, what)
+	}
 }

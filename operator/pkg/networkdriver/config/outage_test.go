@@ -21,7 +21,7 @@ import (
 
 const faultTimeout = 2 * time.Minute
 
-// nodes makes CiliumNodes node-0000 to node-<count-1>, each with its number modulo groups as the label group.
+// nodes creates the CiliumNodes node-0000 to node-<count-1>. The label "group" is the node's number modulo groups.
 func (c *cluster) nodes(tb testing.TB, count, groups int) {
 	tb.Helper()
 	var g errgroup.Group
@@ -38,7 +38,7 @@ func (c *cluster) nodes(tb testing.TB, count, groups int) {
 	require.NoError(tb, g.Wait())
 }
 
-// config makes or replaces a cluster config for a group of nodes.
+// config creates or replaces a cluster config for a group of nodes.
 func (c *cluster) config(tb testing.TB, name string, group, count int) {
 	tb.Helper()
 	s := scripted{cluster: c}
@@ -51,7 +51,7 @@ func (c *cluster) config(tb testing.TB, name string, group, count int) {
 	}}))
 }
 
-// dummies returns how many node configs have which number of dummies.
+// dummies counts the node configs by their number of dummy devices.
 func (c *cluster) dummies(tb testing.TB) map[int64]int {
 	tb.Helper()
 	list, err := c.dynamic.Resource(nodeConfigResource).List(context.Background(), metav1.ListOptions{})
@@ -65,7 +65,7 @@ func (c *cluster) dummies(tb testing.TB) map[int64]int {
 	return counts
 }
 
-// ready says whether a cluster config is ready with so many nodes.
+// ready reports whether a cluster config is ready with the given number of nodes.
 func (c *cluster) ready(tb testing.TB, name string, nodes int) bool {
 	tb.Helper()
 	item, err := c.dynamic.Resource(clusterConfigResource).Get(context.Background(), name, metav1.GetOptions{})
@@ -81,17 +81,17 @@ func (c *cluster) ready(tb testing.TB, name string, nodes int) bool {
 	return false
 }
 
-// outageEnv names the variable for an outage of another length.
+// outageEnv is the environment variable that overrides the length of the outage.
 const outageEnv = "NETWORKDRIVER_TEST_OUTAGE"
 
-// TestAPIOutage takes the API server away in the middle of 1,000 changes, for longer than a lease lasts.
+// TestAPIOutage stops the API server in the middle of 1,000 changes, for longer than the lease duration.
 func TestAPIOutage(t *testing.T) {
 	t.Parallel()
 	const count = 1000
-	away := 15 * time.Second
+	down := 15 * time.Second
 	if value := os.Getenv(outageEnv); value != "" {
 		var err error
-		away, err = time.ParseDuration(value)
+		down, err = time.ParseDuration(value)
 		require.NoError(t, err, outageEnv)
 	}
 	c := startCluster(t)
@@ -108,19 +108,20 @@ func TestAPIOutage(t *testing.T) {
 	})
 	require.Eventually(t, func() bool { return c.dummies(t)[1] >= 100 }, faultTimeout, 20*time.Millisecond)
 	require.NoError(t, c.server.StopProgram(lab.APIServer))
-	require.Less(t, r.traffic.count("POST", v2alpha1.NodeConfigResource), count, "the API server went in the middle")
+	require.Less(t, r.traffic.count("POST", v2alpha1.NodeConfigResource), count,
+		"the API server stopped before all writes were done")
 
-	// The operator loses its lease, and asks now and then whether the API server is back.
+	// The operator loses its lease and polls the API server at a low rate.
 	r.traffic.reset()
-	<-time.After(away)
+	<-time.After(down)
 	require.Contains(t, r.log.String(), "leader election lost")
 	requests := r.traffic.all()
-	t.Logf("%d requests in %v without an API server", requests, away)
-	require.Less(t, requests, 10*int(away.Seconds()), "no hot loop")
+	t.Logf("%d requests in %v without an API server", requests, down)
+	require.Less(t, requests, 10*int(down.Seconds()), "no hot loop")
 	require.NoError(t, c.server.Start(context.Background(), lab.APIServer))
 
 	start := time.Now()
 	require.Eventually(t, func() bool { return c.ready(t, "all", count) }, faultTimeout, 50*time.Millisecond)
-	t.Logf("settled %v after the API server was back", time.Since(start).Round(time.Millisecond))
+	t.Logf("in sync %v after the API server was back", time.Since(start).Round(time.Millisecond))
 	require.Equal(t, map[int64]int{1: count}, c.dummies(t))
 }

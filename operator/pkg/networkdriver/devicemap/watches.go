@@ -14,11 +14,12 @@ import (
 	"k8s.io/klog/v2"
 )
 
-// linger is how long the objects are watched after the last viewer has left, who may be back soon.
+// linger is how long the watches continue after the last viewer has left, in case a viewer returns.
 const linger = time.Minute
 
-// watching has the objects watched while there are viewers. All of a cluster of 5,000 nodes is too much to be kept for nobody.
-type watching struct {
+// watches runs the reflectors only while there are viewers. The state of a 5,000-node cluster is too large to keep when
+// nobody needs it.
+type watches struct {
 	log    *slog.Logger
 	start  func(ctx context.Context, m *model, run func(*cache.Reflector))
 	linger time.Duration
@@ -27,12 +28,12 @@ type watching struct {
 	viewers int
 	model   *model
 	stop    func()
-	// idle ends the watches, when the last viewer has left.
+	// idle stops the watches after the last viewer has left.
 	idle *time.Timer
 }
 
-// enter returns the model for one more viewer, who has to leave.
-func (w *watching) enter() *model {
+// enter registers a viewer and returns the model. The caller must call leave afterwards.
+func (w *watches) enter() *model {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.viewers++
@@ -40,9 +41,9 @@ func (w *watching) enter() *model {
 		w.idle.Stop()
 	}
 	if w.model == nil {
-		w.log.Info("Somebody looks at the map of devices, watching what it shows")
+		w.log.Info("The device map has a viewer; starting its watches")
 		ctx, cancel := context.WithCancel(context.Background())
-		// The viewers are told what cannot be read.
+		// Read errors are shown to the viewers instead of being logged.
 		silent := klog.Logger(logr.Discard())
 		ctx = klog.NewContext(ctx, silent)
 		var running sync.WaitGroup
@@ -53,27 +54,27 @@ func (w *watching) enter() *model {
 	return w.model
 }
 
-func (w *watching) leave() {
+func (w *watches) leave() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.viewers--
 	if w.viewers == 0 {
-		w.idle = time.AfterFunc(w.linger, w.end)
+		w.idle = time.AfterFunc(w.linger, w.stopIfIdle)
 	}
 }
 
-// end ends the watches, if nobody has come meanwhile.
-func (w *watching) end() {
+// stopIfIdle stops the watches unless a viewer has arrived in the meantime.
+func (w *watches) stopIfIdle() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.viewers == 0 && w.model != nil {
-		w.log.Info("Nobody looks at the map of devices, not watching any more")
+		w.log.Info("The device map has no viewers; stopping its watches")
 		w.drop()
 	}
 }
 
-// close ends the watches whoever still looks.
-func (w *watching) close() {
+// close stops the watches even if there are viewers.
+func (w *watches) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.model != nil {
@@ -81,12 +82,12 @@ func (w *watching) close() {
 	}
 }
 
-func (w *watching) drop() {
+func (w *watches) drop() {
 	w.stop()
 	w.model, w.stop = nil, nil
 }
 
-func (w *watching) count() int {
+func (w *watches) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.viewers

@@ -26,12 +26,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
-// countDelay is how long addresses are collected that come and go, before they are looked at again.
+// countDelay is how long address changes are collected before they are reconciled.
 const countDelay = 2 * time.Second
 
 type queue = workqueue.TypedRateLimitingInterface[reconcile.Request]
 
-// address is what the operator keeps of a CiliumNetworkDriverAddress. It is immutable.
+// address is an immutable summary of a CiliumNetworkDriverAddress.
 type address struct {
 	name                            string
 	uid                             types.UID
@@ -40,22 +40,23 @@ type address struct {
 	network, pool, node             string
 	vlan                            int32
 	namespace, pod, claim, claimUID string
-	// reserved says that the address is kept when its device is free, and released since when that is so; zero while it is in use.
+	// reserved is true if the address stays reserved after release. released is the time of the release, or zero while
+	// the address is in use.
 	reserved bool
 	released time.Time
 }
 
-// summary returns what is kept of an object. What many have in common is there once.
+// summary summarizes an object. It interns the strings that many addresses share.
 func summary(o *v2alpha1.CiliumNetworkDriverAddress) *address {
 	common := func(s string) string { return unique.Make(s).Value() }
 	spec := &o.Spec
-	addr, _ := netip.ParseAddr(spec.Address) // the schema lets no other through; the zero value is in no subnet
+	addr, _ := netip.ParseAddr(spec.Address) // The schema validates it, and the zero value matches no subnet.
 	a := &address{
 		name: o.Name, uid: o.UID, version: o.ResourceVersion, addr: addr, network: common(spec.Network), pool: common(spec.Pool), node: common(spec.Node),
 		vlan: spec.Vlan, namespace: common(spec.Namespace), pod: spec.Pod.Name, claim: spec.Claim.Name, claimUID: common(spec.Claim.UID), reserved: spec.IsReserved(),
 	}
 	if spec.State == v2alpha1.AddressReleased {
-		// A node's clock may be ahead.
+		// The node's clock may be ahead of the operator's.
 		a.released = spec.ReleasedAt.Time
 		if now := time.Now(); a.released.After(now) {
 			a.released = now
@@ -64,37 +65,37 @@ func summary(o *v2alpha1.CiliumNetworkDriverAddress) *address {
 	return a
 }
 
-// inUse says whether a device has the address.
+// inUse reports whether a device has the address.
 func (a *address) inUse() bool { return a.released.IsZero() }
 
-// ledger knows all addresses, by one list and one watch, and counts them. There may be a hundred thousand: it keeps a part of each,
-// and whoever asks reads that in place.
-type ledger struct {
+// addressIndex holds all addresses, from one list and one watch. There may be 100,000 of them, so it stores only
+// summaries, and readers iterate over them without copying.
+type addressIndex struct {
 	mu     sync.RWMutex // guards the fields below
 	synced bool
-	// byName are all addresses, byNetwork and byNode the same by the names of networks and nodes.
+	// byName holds all addresses. byNetwork and byNode index them by network and by node.
 	byName            map[string]*address
 	byNetwork, byNode map[string]map[string]*address
-	// claims are the numbers of addresses in use of claims, by networks.
+	// claims counts the addresses in use, by network and claim UID.
 	claims map[string]map[string]int
-	// subscribers are told of each address that comes, goes or changes.
+	// subscribers are called for each address that is added, changed or deleted.
 	subscribers []func(*address)
 }
 
-var _ toolscache.ReflectorStore = (*ledger)(nil)
+var _ toolscache.ReflectorStore = (*addressIndex)(nil)
 
-func newLedger() *ledger {
-	l := &ledger{}
+func newAddressIndex() *addressIndex {
+	l := &addressIndex{}
 	l.clear()
 	return l
 }
 
-func (l *ledger) clear() {
+func (l *addressIndex) clear() {
 	l.byName, l.byNetwork, l.byNode, l.claims = map[string]*address{}, map[string]map[string]*address{}, map[string]map[string]*address{}, map[string]map[string]int{}
 }
 
-// run follows the addresses of the API server until the context ends.
-func (l *ledger) run(ctx context.Context, log logr.Logger, config *rest.Config) error {
+// run watches the addresses until ctx is canceled.
+func (l *addressIndex) run(ctx context.Context, log logr.Logger, config *rest.Config) error {
 	custom, _, err := client.NewCustom(config)
 	if err != nil {
 		return fmt.Errorf("addresses: %w", err)
@@ -104,34 +105,34 @@ func (l *ledger) run(ctx context.Context, log logr.Logger, config *rest.Config) 
 	return nil
 }
 
-// source has what an address belongs to looked at some time after the address came, went or changed: those that come and go together
-// are one look.
-func (l *ledger) source(nameOf func(*address) string) source.Source {
+// source returns an event source that enqueues nameOf(address) after an address changes. The delay merges a burst of
+// changes into one reconciliation.
+func (l *addressIndex) source(nameOf func(*address) string) source.Source {
 	return source.Func(func(ctx context.Context, q queue) error {
-		tell := func(a *address) {
+		notify := func(a *address) {
 			if name := nameOf(a); name != "" && ctx.Err() == nil {
 				q.AddAfter(reconcile.Request{NamespacedName: types.NamespacedName{Name: name}}, countDelay)
 			}
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.subscribers = append(l.subscribers, tell)
+		l.subscribers = append(l.subscribers, notify)
 		for _, a := range l.byName {
-			tell(a)
+			notify(a)
 		}
 		return nil
 	})
 }
 
-// ready says whether all addresses are known.
-func (l *ledger) ready() bool {
+// ready reports whether the initial list has been loaded.
+func (l *addressIndex) ready() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.synced
 }
 
-// ofNetwork returns the network's addresses. The ledger stands still meanwhile.
-func (l *ledger) ofNetwork(network string) iter.Seq[*address] {
+// ofNetwork iterates over a network's addresses. The index is read-locked during the iteration.
+func (l *addressIndex) ofNetwork(network string) iter.Seq[*address] {
 	return l.read(func(yield func(*address) bool) {
 		for _, a := range l.byNetwork[network] {
 			if !yield(a) {
@@ -141,8 +142,9 @@ func (l *ledger) ofNetwork(network string) iter.Seq[*address] {
 	})
 }
 
-// ofNetworks returns the addresses of those networks whose names are asked for, which need not exist. The ledger stands still meanwhile.
-func (l *ledger) ofNetworks(asked func(network string) bool) iter.Seq[*address] {
+// ofNetworks iterates over the addresses of the selected networks, including deleted networks. The index is read-locked
+// during the iteration.
+func (l *addressIndex) ofNetworks(asked func(network string) bool) iter.Seq[*address] {
 	return l.read(func(yield func(*address) bool) {
 		for network, addresses := range l.byNetwork {
 			if !asked(network) {
@@ -157,7 +159,7 @@ func (l *ledger) ofNetworks(asked func(network string) bool) iter.Seq[*address] 
 	})
 }
 
-func (l *ledger) read(seq iter.Seq[*address]) iter.Seq[*address] {
+func (l *addressIndex) read(seq iter.Seq[*address]) iter.Seq[*address] {
 	return func(yield func(*address) bool) {
 		l.mu.RLock()
 		defer l.mu.RUnlock()
@@ -166,14 +168,14 @@ func (l *ledger) read(seq iter.Seq[*address]) iter.Seq[*address] {
 }
 
 // claimsOf returns the number of claims that use addresses of the network.
-func (l *ledger) claimsOf(network string) int {
+func (l *addressIndex) claimsOf(network string) int {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return len(l.claims[network])
 }
 
-// usedOn returns the addresses that devices of the node have.
-func (l *ledger) usedOn(node string) (used []*address) {
+// usedOn returns the addresses in use on a node.
+func (l *addressIndex) usedOn(node string) (used []*address) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for _, a := range l.byNode[node] {
@@ -184,8 +186,8 @@ func (l *ledger) usedOn(node string) (used []*address) {
 	return used
 }
 
-// put replaces the address of a name; nil removes it. The lock is held.
-func (l *ledger) put(name string, a *address) {
+// put stores the named address, or removes it if a is nil. The caller holds the lock.
+func (l *addressIndex) put(name string, a *address) {
 	if before := l.byName[name]; before != nil {
 		delete(l.byName, name)
 		drop(l.byNetwork, before.network, name)
@@ -195,7 +197,7 @@ func (l *ledger) put(name string, a *address) {
 				drop(l.claims, before.network, before.claimUID)
 			}
 		}
-		l.tell(before)
+		l.notify(before)
 	}
 	if a == nil {
 		return
@@ -206,10 +208,10 @@ func (l *ledger) put(name string, a *address) {
 	if a.inUse() {
 		into(l.claims, a.network)[a.claimUID]++
 	}
-	l.tell(a)
+	l.notify(a)
 }
 
-func (l *ledger) tell(a *address) {
+func (l *addressIndex) notify(a *address) {
 	for _, subscriber := range l.subscribers {
 		subscriber(a)
 	}
@@ -229,13 +231,13 @@ func drop[V any](index map[string]map[string]V, key, name string) {
 }
 
 // Add implements [toolscache.ReflectorStore].
-func (l *ledger) Add(obj any) error { return l.Update(obj) }
+func (l *addressIndex) Add(obj any) error { return l.Update(obj) }
 
 // Update implements [toolscache.ReflectorStore].
-func (l *ledger) Update(obj any) error {
+func (l *addressIndex) Update(obj any) error {
 	o, ok := obj.(*v2alpha1.CiliumNetworkDriverAddress)
 	if !ok {
-		return fmt.Errorf("addresses: %T is none", obj)
+		return fmt.Errorf("addresses: unexpected object type %T", obj)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -244,10 +246,10 @@ func (l *ledger) Update(obj any) error {
 }
 
 // Delete implements [toolscache.ReflectorStore].
-func (l *ledger) Delete(obj any) error {
+func (l *addressIndex) Delete(obj any) error {
 	o, ok := obj.(*v2alpha1.CiliumNetworkDriverAddress)
 	if !ok {
-		return fmt.Errorf("addresses: %T is none", obj)
+		return fmt.Errorf("addresses: unexpected object type %T", obj)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -256,17 +258,17 @@ func (l *ledger) Delete(obj any) error {
 }
 
 // Replace implements [toolscache.ReflectorStore].
-func (l *ledger) Replace(list []any, _ string) error {
+func (l *addressIndex) Replace(list []any, _ string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range l.byName {
-		l.tell(a) // it may be gone
+		l.notify(a) // The new list may no longer contain it.
 	}
 	l.clear()
 	for _, obj := range list {
 		o, ok := obj.(*v2alpha1.CiliumNetworkDriverAddress)
 		if !ok {
-			return fmt.Errorf("addresses: %T is none", obj)
+			return fmt.Errorf("addresses: unexpected object type %T", obj)
 		}
 		l.put(o.Name, summary(o))
 	}
@@ -275,10 +277,10 @@ func (l *ledger) Replace(list []any, _ string) error {
 }
 
 // Resync implements [toolscache.ReflectorStore].
-func (l *ledger) Resync() error { return nil }
+func (l *addressIndex) Resync() error { return nil }
 
-// Transformer has the reflector keep no more than that of what it collects for Replace.
-func (l *ledger) Transformer() toolscache.TransformFunc {
+// Transformer drops unused metadata from the objects that the reflector buffers for Replace.
+func (l *addressIndex) Transformer() toolscache.TransformFunc {
 	return func(obj any) (any, error) {
 		if o, ok := obj.(*v2alpha1.CiliumNetworkDriverAddress); ok {
 			o.ManagedFields, o.Labels, o.Annotations = nil, nil, nil

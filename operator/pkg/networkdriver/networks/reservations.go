@@ -21,53 +21,56 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// maxDeletes is how many addresses are deleted at once, so that one network keeps no other one waiting.
+// maxDeletes limits the deletions per reconciliation, so that one network does not delay the others.
 const maxDeletes = 100
 
-// keptReconciler deletes addresses that were kept for as long as their network says: for no time, if it is gone.
-type keptReconciler struct {
+// reservationReconciler deletes released addresses whose reservation has expired. If the network was deleted, its
+// reservations expire immediately.
+type reservationReconciler struct {
 	log    *slog.Logger
 	client client.Client
-	ledger *ledger
+	index  *addressIndex
 }
 
-// Reconcile implements [reconcile.Reconciler], for the name of a network.
-func (r *keptReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
-	if !r.ledger.ready() {
+// Reconcile implements [reconcile.Reconciler]. The request names a network.
+func (r *reservationReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
+	if !r.index.ready() {
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
-	keep, limit, why := time.Duration(0), 0, "the network is gone"
+	keep, limit, why := time.Duration(0), 0, "the network was deleted"
 	switch err := r.client.Get(ctx, request.NamespacedName, network); {
 	case err == nil:
 		keep = network.Spec.KeepFor()
-		why = fmt.Sprintf("the network keeps it for %s", keep)
+		why = fmt.Sprintf("the network reserves addresses for %s", keep)
 		if reuse := network.Spec.AddressReuse; reuse != nil && reuse.MaxPerNamespace > 0 {
 			limit = int(reuse.MaxPerNamespace)
-			why += fmt.Sprintf(", and %d for a namespace", limit)
+			why += fmt.Sprintf(", and at most %d per namespace", limit)
 		}
 	case !apierrors.IsNotFound(err):
 		return reconcile.Result{}, err
 	}
-	over, next := overdue(r.ledger.ofNetwork(request.Name), time.Now().Add(-keep), limit)
+	over, next := overdue(r.index.ofNetwork(request.Name), time.Now().Add(-keep), limit)
 	if len(over) > maxDeletes {
 		over, next = over[:maxDeletes], time.Millisecond
 	}
 	for _, a := range over {
-		// Not one that was taken over meanwhile.
+		// The preconditions protect an address that was taken over in the meantime.
 		err := r.client.Delete(ctx, a.object(), client.Preconditions{UID: &a.uid, ResourceVersion: &a.version})
 		if client.IgnoreNotFound(err) != nil && !apierrors.IsConflict(err) {
-			return reconcile.Result{}, fmt.Errorf("delete address %s of network %s, which was kept: %w", a.addr, a.network, err)
+			return reconcile.Result{}, fmt.Errorf("delete the expired address %s of network %s: %w", a.addr, a.network,
+				err)
 		}
 		if err == nil {
-			r.log.Info("Address is kept no longer", "network", a.network, "address", a.addr, "pod", a.namespace+"/"+a.pod, "reason", why)
+			r.log.Info("Deleted an address whose reservation expired", "network", a.network, "address", a.addr, "pod",
+				a.namespace+"/"+a.pod, "reason", why)
 		}
 	}
 	return reconcile.Result{RequeueAfter: next}, nil
 }
 
-// overdue returns the addresses that were released until a time or are beyond the limit of their namespace, 0 for none, and how long after
-// that time the next one was released, 0 if none was.
+// overdue returns the addresses that were released at or before until, or that exceed their namespace's limit (0 means
+// no limit). next is the time until the next reservation expires, or 0 if none remains.
 func overdue(all iter.Seq[*address], until time.Time, limit int) (over []*address, next time.Duration) {
 	var released []*address
 	for a := range all {
@@ -88,14 +91,14 @@ func overdue(all iter.Seq[*address], until time.Time, limit int) (over []*addres
 	return over, next
 }
 
-// object names the address's object.
+// object returns an API object that has only the address's name set.
 func (a *address) object() *v2alpha1.CiliumNetworkDriverAddress {
 	return &v2alpha1.CiliumNetworkDriverAddress{ObjectMeta: metav1.ObjectMeta{Name: a.name}}
 }
 
-// giveBack gives an address back that no device has any more: it is deleted, or released if it is reserved. One that was changed
-// or deleted meanwhile is no error.
-func (a *address) giveBack(ctx context.Context, c client.Client) error {
+// release deletes an address that no device uses any more, or marks it as Released if it is reserved. It ignores an
+// address that was changed or deleted in the meantime.
+func (a *address) release(ctx context.Context, c client.Client) error {
 	var err error
 	if !a.reserved {
 		err = c.Delete(ctx, a.object(), client.Preconditions{UID: &a.uid})

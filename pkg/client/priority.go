@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package client
+
+import (
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+)
+
+const (
+	// priorityQPS and priorityBurst match kubelet's default API rate limits. After a reboot, kubelet prepares all pods
+	// at once and allows 45 seconds per call. At these limits, 100 claims with up to four requests each take six
+	// seconds. At the general limit of 10 per second they would take nearly all 45 seconds, and longer if anything else
+	// were written.
+	priorityQPS   = 50
+	priorityBurst = 100
+)
+
+// PriorityClient is the client for requests that a caller with a deadline, such as kubelet, is waiting for. It has its
+// own rate limit, so background requests through [kubernetes.Interface] cannot delay it.
+type PriorityClient struct{ kubernetes.Interface }
+
+func newPriorityClient(cfg *rest.Config) (PriorityClient, error) {
+	cfg = rest.CopyConfig(cfg)
+	cfg.QPS, cfg.Burst, cfg.RateLimiter = priorityQPS, priorityBurst, nil
+	clientset, err := newClientset(cfg)
+	return PriorityClient{clientset}, err
+}

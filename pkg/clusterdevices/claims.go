@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package clusterdevices
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/utils/ptr"
+)
+
+// uses returns how claims use the given drivers' devices, in one namespace or, if namespace is empty, in all.
+func (c *Cluster) uses(ctx context.Context, namespace string, drivers []string) (map[Key]*Use, error) {
+	uses := map[Key]*Use{}
+	err := c.claims(ctx, namespace, func(claim *resourceapi.ResourceClaim) {
+		for k, use := range UsesOf(claim) {
+			if slices.Contains(drivers, k.Driver) {
+				uses[k] = use
+			}
+		}
+	})
+	return uses, err
+}
+
+func (c *Cluster) claims(ctx context.Context, namespace string, visit func(*resourceapi.ResourceClaim)) error {
+	return each(ctx, "ResourceClaims", metav1.ListOptions{}, func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+		return c.kube.ResourceV1().ResourceClaims(namespace).List(ctx, options)
+	}, visit)
+}
+
+// UsesOf returns the devices that a claim holds. It skips results with admin access, which only monitor a device.
+func UsesOf(claim *resourceapi.ResourceClaim) map[Key]*Use {
+	if claim.Status.Allocation == nil {
+		return nil
+	}
+	uses := make(map[Key]*Use, len(claim.Status.Allocation.Devices.Results))
+	for _, r := range claim.Status.Allocation.Devices.Results {
+		if r.AdminAccess != nil && *r.AdminAccess {
+			continue
+		}
+		share := string(ptr.Deref(r.ShareID, ""))
+		use := &Use{Namespace: intern(claim.Namespace), Claim: claim.Name, Request: intern(r.Request),
+			state: StateAllocated}
+		var holder string
+		for i := range claim.Status.Devices {
+			if s := &claim.Status.Devices[i]; s.Driver == r.Driver && s.Pool == r.Pool && s.Device == r.Device && ptr.Deref(s.ShareID, "") == share {
+				holder = use.read(s)
+			}
+		}
+		for _, consumer := range claim.Status.ReservedFor {
+			switch {
+			case consumer.Resource != "pods":
+			case use.Pod == "" && (holder == "" || holder == string(consumer.UID)):
+				use.Pod = consumer.Name
+			default:
+				use.Waiting = append(use.Waiting, consumer.Name)
+			}
+		}
+		uses[Key{intern(r.Driver), intern(r.Pool), r.Device, share}] = use
+	}
+	return uses
+}
+
+// read copies the device's entry in the claim status into u. It returns the UID of the pod that the device was prepared
+// for, if known.
+func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
+	if n := s.NetworkData; n != nil {
+		u.Interface, u.MAC, u.Addresses = n.InterfaceName, n.HardwareAddress, n.IPs
+	}
+	for _, c := range s.Conditions {
+		if c.Type == conditionReady {
+			u.state, u.Message = intern(c.Reason), intern(c.Message)
+		}
+		if c.Status == metav1.ConditionTrue || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
+			continue
+		}
+		u.problems = append(u.problems, Problem{
+			Kind: "condition", Name: c.Type, Value: c.Reason, Effect: string(c.Status), Message: c.Message, Since: c.LastTransitionTime,
+		})
+	}
+	r := recordOf(s)
+	u.Network = intern(r.Config.Network)
+	switch {
+	case r.Config.Joined != nil:
+		u.VLAN = r.Config.Joined.VLAN
+	case r.Config.Vlan != nil:
+		u.VLAN = *r.Config.Vlan
+	}
+	return r.PodUID
+}
+
+// record is the part of the driver's claim status data that this package displays. It is untrusted, because anyone who
+// can write the claim's status can change it.
+type record struct {
+	PodUID string `json:"podUID"`
+	Config struct {
+		Network string `json:"network"`
+		Vlan    *int   `json:"vlan"`
+		Joined  *struct {
+			VLAN int `json:"vlan"`
+		} `json:"joined"`
+	} `json:"config"`
+}
+
+// recordOf decodes the claim status data. It returns the zero value for invalid data.
+func recordOf(s *resourceapi.AllocatedDeviceStatus) (r record) {
+	if s.Data != nil && json.Unmarshal(s.Data.Raw, &r) != nil {
+		return record{}
+	}
+	return r
+}
