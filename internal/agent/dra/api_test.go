@@ -26,8 +26,8 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestAPITaints: the API server takes a taint of each cause, only the slice is written whose device has another, and a taint keeps the
-// time from when it was added, when its slice is written for something else and when the agent is started again.
+// The API server accepts a taint for each cause, and only the slice of the changed device is written. A taint keeps its
+// time when its slice is rewritten and when the agent restarts.
 func TestAPITaints(t *testing.T) {
 	server, err := lab.StartControlPlane(t.Context(), lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}})
 	require.NoError(t, err)
@@ -68,7 +68,7 @@ func TestAPITaints(t *testing.T) {
 			require.Nil(t, state.PublicationProblem)
 		}
 	}
-	// added returns since when each device's taints are there, once the devices have that many.
+	// added waits until each device has the wanted number of taints, and returns the times of those taints.
 	added := func(want map[string]int) map[string][]time.Time {
 		t.Helper()
 		var times map[string][]time.Time
@@ -91,7 +91,7 @@ func TestAPITaints(t *testing.T) {
 		return times
 	}
 
-	// other returns the version of the slice with the last device alone.
+	// other returns the resource version of the slice that holds only the last device.
 	other := func() (version string) {
 		t.Helper()
 		require.Eventually(t, func() bool {
@@ -109,27 +109,27 @@ func TestAPITaints(t *testing.T) {
 
 	stop := start()
 	untouched := other()
-	faulty(t, db, faults, "d0", types.Causes()...)
+	setFaults(t, db, faults, "d0", types.Causes()...)
 	first := added(map[string]int{"d0": len(types.Causes()) - 1})
 	nextSecond(t, first["d0"][0])
-	faulty(t, db, faults, "d63", types.CauseNoCarrier)
+	setFaults(t, db, faults, "d63", types.CauseNoCarrier)
 	both := added(map[string]int{"d0": len(types.Causes()) - 1, "d63": 1})
 	require.Equal(t, first["d0"], both["d0"])
 	require.Equal(t, untouched, other())
-	require.True(t, both["d63"][0].After(first["d0"][0]), "the test could not see another time")
+	require.True(t, both["d63"][0].After(first["d0"][0]), "the timestamps must differ for the test to be meaningful")
 	stop()
 
 	stop = start()
 	defer stop()
 	nextSecond(t, both["d63"][0])
-	faulty(t, db, faults, "d1", types.CauseNoCarrier)
+	setFaults(t, db, faults, "d1", types.CauseNoCarrier)
 	all := added(map[string]int{"d0": len(types.Causes()) - 1, "d1": 1, "d63": 1})
 	require.Equal(t, both["d0"], all["d0"])
 	require.Equal(t, both["d63"], all["d63"])
 	require.False(t, slices.Equal(all["d1"], all["d63"]))
 }
 
-// nextSecond waits until the second of the time is over: the API has no finer times.
+// nextSecond waits until the clock has passed the given second, because API timestamps have a resolution of one second.
 func nextSecond(t *testing.T, since time.Time) {
 	t.Helper()
 	ctx, cancel := context.WithDeadline(t.Context(), since.Add(2*time.Second))

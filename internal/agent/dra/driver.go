@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package dra connects the driver to kubelet and to the scheduler: it registers as a kubelet plugin for Dynamic
-// Resource Allocation, hands kubelet's calls on, and publishes the devices as ResourceSlices.
+// Package dra connects the driver to kubelet and to the scheduler. It registers a kubelet plugin for Dynamic Resource
+// Allocation, forwards kubelet's calls, and publishes the devices as ResourceSlices.
 package dra
 
 import (
@@ -18,24 +18,25 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/util/backoff"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 const (
-	// stableAfter is how long a registration has to last for the next loss to be mended at once.
+	// stableAfter is how long a registration must last before the back-off is reset.
 	stableAfter = time.Minute
-	// maxLossBackoff is the longest wait before a lost registration is mended.
+	// maxLossBackoff is the longest delay before the driver registers again after a lost registration.
 	maxLossBackoff = time.Minute
 )
 
-// Config are the driver's names and how patiently it registers.
+// Config holds the driver's names and its settings for registration with kubelet.
 type Config struct {
 	// DriverName is the DRA driver name.
 	DriverName string
 	// NodeName is the Kubernetes node.
 	NodeName string
-	// KubeletRootDir is kubelet's data directory, at the same path as kubelet sees it.
+	// KubeletRootDir is kubelet's data directory. The path must be the same on the node and in the agent's container.
 	KubeletRootDir string
 
 	// RetryInterval is the time between two attempts to register.
@@ -46,11 +47,11 @@ type Config struct {
 	MaxAttempts int
 }
 
-// Params are what a driver is made of.
+// Params are the dependencies of a [Driver].
 type Params struct {
 	Logger *slog.Logger
 	Config Config
-	// Client publishes, Prompt reads claims while kubelet waits.
+	// Client publishes ResourceSlices. Prompt is the priority client, which reads claims while kubelet waits.
 	Client, Prompt kubernetes.Interface
 	Claims         Claims
 	Metadata       Metadata
@@ -58,16 +59,16 @@ type Params struct {
 	DB             *statedb.DB
 	Devices        statedb.Table[*tables.DRADevice]
 	Allocations    statedb.Table[*tables.DRAAllocation]
-	// Faults are devices that are not healthy, and Health looks for them. Both may be nil.
+	// Faults lists the unhealthy devices, and Health checks the devices. Both may be nil.
 	Faults statedb.Table[*tables.DeviceHealth]
 	Health Health
-	// Pools is filled with what is offered; it may be nil.
+	// Pools receives the published pools. It may be nil.
 	Pools statedb.RWTable[*tables.Pool]
 	// Metrics may be nil.
 	Metrics *Metrics
 }
 
-// Driver registers and publishes.
+// Driver registers with kubelet and publishes ResourceSlices.
 type Driver struct {
 	log       *slog.Logger
 	config    Config
@@ -84,45 +85,48 @@ type Driver struct {
 
 // New returns a driver that does nothing before [Driver.Run].
 func New(p Params) *Driver {
-	state := newTracker()
+	state := &tracker{}
 	taintless := make(chan struct{})
 	writer := &sliceWriter{
 		log: p.Logger, client: p.Client, driver: p.Config.DriverName, node: p.Config.NodeName,
 		state: state, metrics: p.Metrics,
 		taintless: sync.OnceFunc(func() {
-			p.Logger.Warn("The API server keeps no taints of devices (feature gate " + featureTaints +
-				"): devices that cannot serve are withdrawn, others with a fault stay as they are")
+			p.Logger.Warn("The API server does not store device taints (feature gate " + featureTaints +
+				"): unusable devices are unpublished, and other unhealthy devices stay published")
 			close(taintless)
 		}),
 		failing: map[string]error{}, dropped: map[string]error{},
 	}
 	return &Driver{
-		log: p.Logger, config: p.Config, prompt: p.Prompt, claims: p.Claims, metadata: p.Metadata, runtime: p.Runtime, state: state,
-		metrics: p.Metrics, reporter: newReporter(p), writer: writer,
+		log: p.Logger, config: p.Config, prompt: p.Prompt, claims: p.Claims,
+		metadata: p.Metadata, runtime: p.Runtime, state: state, metrics: p.Metrics, reporter: newReporter(p), writer: writer,
 		publisher: &publisher{
-			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults, taintless: taintless, table: p.Pools,
+			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults,
+			taintless: taintless, table: p.Pools,
 			node: p.Config.NodeName, describer: pools.NewDescriber(p.Config.NodeName),
-			state: state, metrics: p.Metrics, begin: writer.begin, features: writer.features, write: writer.write,
-			changed: make(chan struct{}),
+			state: state, metrics: p.Metrics, waitForAccess: writer.waitForAccess, features: writer.features, write: writer.write,
 		},
 	}
 }
 
-// SetPools sets the configured pools. It may be called again at any time; nothing is published before the first.
+// SetPools sets the configured pools. It may be called at any time. Nothing is published before the first call.
 func (d *Driver) SetPools(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig) {
 	d.publisher.setPools(configs)
 }
 
-// State returns the present state, and a channel that is closed when there is another.
+// State returns the current state, and a channel that is closed when the state changes.
 func (d *Driver) State() (State, <-chan struct{}) { return d.state.get() }
 
-// Run registers with kubelet, keeps registered, and publishes once it is: before that, the scheduler would send pods
-// that nobody can serve. It must be called after both tables were restored, as kubelet's calls come at once.
+// Run registers with kubelet, and registers again whenever the registration is lost. It publishes only after the first
+// registration, because the scheduler would otherwise send pods that the node cannot start. Call Run after the device
+// and allocation tables are restored, because kubelet's calls arrive immediately.
 //
-// It returns nil when the context ends, and an error when kubelet does not register the driver in the configured number
-// of attempts, or when the publication has ended. Either way the sockets are gone, while the slices stay for an agent
-// that comes back; kubelet removes them when none does. It may be called again when it has returned; the error of used up attempts
-// has a method AwaitChange(context.Context), which returns when kubelet's registration folder has changed.
+// Run returns nil when the context is done. It returns an error if all registration attempts fail or if the publisher
+// stops. In every case the sockets are removed. The ResourceSlices stay for a restarted agent; if none starts, kubelet
+// deletes them.
+//
+// Run may be called again after it returns. The error for failed registration has a method
+// AwaitChange(context.Context), which returns when kubelet's registration directory changes.
 func (d *Driver) Run(ctx context.Context) error {
 	if err := d.config.validate(); err != nil {
 		return err
@@ -134,8 +138,8 @@ func (d *Driver) Run(ctx context.Context) error {
 		cancel(nil)
 		publishing.Wait()
 		d.writer.stop()
-		if ended != nil { // not before the writer has stopped, whose last success would take it back
-			d.state.problem(problemOf(ended))
+		if ended != nil { // only after the writer has stopped, because its last success would clear the problem
+			d.state.setProblem(problemOf(ended))
 		}
 	}()
 	var once sync.Once
@@ -146,7 +150,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		}
 	}
 
-	backoff := d.config.RetryInterval
+	retry := backoff.New(d.config.RetryInterval, max(d.config.RetryInterval, maxLossBackoff))
 	for {
 		server, err := d.register(ctx)
 		if ctx.Err() != nil {
@@ -160,69 +164,24 @@ func (d *Driver) Run(ctx context.Context) error {
 		since := time.Now()
 		lost := server.watch(ctx)
 		server.stop()
-		d.metrics.isRegistered(false)
+		d.metrics.setRegistered(false)
 		d.state.update(func(s *State) { s.Registered, s.RegistrationError = false, lost })
 		if ctx.Err() != nil {
 			return causeOf(ctx)
 		}
 		if time.Since(since) > stableAfter {
-			backoff = d.config.RetryInterval
+			retry.Reset()
 		}
+		delay := retry.Next()
 		d.log.Error("Registration with kubelet was lost, registering again",
-			slog.String("error", lost.Error()), slog.Duration("wait", backoff))
-		if !pause.For(ctx, backoff) {
+			slog.String("error", lost.Error()), slog.Duration("wait", delay))
+		if !pause.For(ctx, delay) {
 			return causeOf(ctx)
 		}
-		backoff = min(2*backoff, maxLossBackoff)
 	}
 }
 
-// register makes sockets until kubelet registers the driver by one of them.
-func (d *Driver) register(ctx context.Context) (*server, error) {
-	d.state.update(func(s *State) { s.Attempts = 0 })
-	for attempt := 1; ; attempt++ {
-		d.state.update(func(s *State) { s.Attempts = attempt })
-		server, err := d.attempt(ctx)
-		if ctx.Err() != nil {
-			if server != nil {
-				server.stop()
-			}
-			return nil, ctx.Err()
-		}
-		d.metrics.attempted(err)
-		log := d.log.With(slog.Int("attempt", attempt), slog.Int("maxAttempts", d.config.MaxAttempts))
-		if err == nil {
-			log.Info("Registered with kubelet")
-			d.metrics.isRegistered(true)
-			d.state.update(func(s *State) { s.Registered, s.Attempts, s.RegistrationError, s.GaveUp = true, 0, nil, false })
-			return server, nil
-		}
-		log.Warn("Registration with kubelet failed", slog.String("error", err.Error()))
-		gaveUp := attempt >= d.config.MaxAttempts
-		d.state.update(func(s *State) { s.RegistrationError, s.GaveUp = err, s.GaveUp || gaveUp })
-		if gaveUp {
-			return nil, d.config.gaveUp(fmt.Errorf("not registered with kubelet after %d attempts: %w", attempt, err))
-		}
-		if !pause.For(ctx, d.config.RetryInterval) {
-			return nil, ctx.Err()
-		}
-	}
-}
-
-// attempt makes new sockets and waits for kubelet. The sockets of a failed attempt are removed.
-func (d *Driver) attempt(ctx context.Context) (*server, error) {
-	server, err := d.startServer(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := server.waitRegistered(ctx, d.config.Timeout); err != nil {
-		server.stop()
-		return nil, err
-	}
-	return server, nil
-}
-
-// causeOf returns the error that the context was cancelled for, nil if it was cancelled by the caller of [Driver.Run].
+// causeOf returns the error that canceled the context, or nil if the caller of [Driver.Run] canceled it.
 func causeOf(ctx context.Context) error {
 	if cause := context.Cause(ctx); !errors.Is(cause, ctx.Err()) {
 		return cause

@@ -46,7 +46,7 @@ func TestRegisterAndServe(t *testing.T) {
 		},
 		unprepare: func(_ context.Context, uid kubetypes.UID) error {
 			if uid == "bad-uid" {
-				return errors.New("device dummy1 is not home")
+				return errors.New("device dummy1 is still in the pod")
 			}
 			return nil
 		},
@@ -87,7 +87,7 @@ func TestRegisterAndServe(t *testing.T) {
 	unprepared, err := client.NodeUnprepareResources(ctx, &drapb.NodeUnprepareResourcesRequest{Claims: refs})
 	require.NoError(t, err)
 	assert.Empty(t, unprepared.Claims["good-uid"].Error)
-	assert.Equal(t, "device dummy1 is not home", unprepared.Claims["bad-uid"].Error)
+	assert.Equal(t, "device dummy1 is still in the pod", unprepared.Claims["bad-uid"].Error)
 
 	// Kubelet restarts and finds the socket.
 	require.NoError(t, register(registrar, accepted))
@@ -115,7 +115,7 @@ func TestRegistrationGivesUp(t *testing.T) {
 	require.ErrorContains(t, err, "not registered with kubelet after 3 attempts")
 	var gaveUp *gaveUpError
 	require.ErrorAs(t, err, &gaveUp)
-	assert.False(t, gaveUp.changed(), "the driver's own sockets are no change of the folder")
+	assert.False(t, gaveUp.changed(), "the driver's own sockets do not count as a change")
 	registrar, plugin := f.config.socketPaths()
 	assert.NoFileExists(t, registrar)
 	assert.NoFileExists(t, plugin)
@@ -123,14 +123,14 @@ func TestRegistrationGivesUp(t *testing.T) {
 	assert.Equal(t, 3, f.log.Count("Registration with kubelet failed", "maxAttempts=3"))
 	slices, err := f.client.ResourceV1().ResourceSlices().List(context.Background(), metav1.ListOptions{})
 	require.NoError(t, err)
-	assert.Empty(t, slices.Items, "nothing is offered that cannot be prepared")
+	assert.Empty(t, slices.Items, "nothing is published before registration")
 
-	// Kubelet is back when the driver is started again.
+	// Kubelet is running when the driver starts again.
 	<-f.done
 	f.config.Timeout, f.config.MaxAttempts = 500*time.Millisecond, 100
 	f.start()
 	state = f.waitState("another failure", func(s State) bool { return s.Attempts == 2 })
-	assert.True(t, state.GaveUp, "as long as it is not registered")
+	assert.True(t, state.GaveUp, "GaveUp stays set until the driver is registered")
 	f.kubelet(nil, accepted)
 	state = f.waitState("registered", registered)
 	assert.False(t, state.GaveUp)
@@ -161,7 +161,7 @@ func TestLostSocketIsReplaced(t *testing.T) {
 	socket = f.kubelet(socket, accepted)
 	f.waitState("registered again", registered)
 
-	// Another process puts its own file in the place of the other socket.
+	// Another process replaces the plugin socket with its own file.
 	require.NoError(t, os.WriteFile(plugin+".new", nil, 0o600))
 	require.NoError(t, os.Rename(plugin+".new", plugin))
 	state = f.waitState("loss", func(s State) bool { return !s.Registered })
@@ -169,7 +169,7 @@ func TestLostSocketIsReplaced(t *testing.T) {
 	socket = f.kubelet(socket, accepted)
 	f.waitState("registered once more", registered)
 
-	// Kubelet, started anew, does not want the driver any more.
+	// A restarted kubelet rejects the driver.
 	require.NoError(t, register(registrar, refused))
 	f.waitState("loss", func(s State) bool { return !s.Registered })
 	f.kubelet(socket, accepted)

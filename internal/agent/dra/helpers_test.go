@@ -40,11 +40,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const (
 	testDriver = "networkdriver.cilium.io"
 	testNode   = "worker-node-1"
-	// patience is how long a test waits for what has to happen.
+	// patience is how long a test waits for an expected event.
 	patience = 30 * time.Second
 )
 
-// newClient returns a client whose apiserver holds objects, names slices and counts versions.
+// newClient returns a fake client that generates slice names and resource versions, like an API server.
 func newClient() *fake.Clientset {
 	client := fake.NewClientset(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: testNode, UID: "node-uid"}})
 	var version atomic.Int64
@@ -63,7 +63,7 @@ func newClient() *fake.Clientset {
 	return client
 }
 
-// fakeClaims answers for claims. Functions that are not set succeed.
+// fakeClaims implements Claims. A function that is not set succeeds.
 type fakeClaims struct {
 	await      func(context.Context, *resourceapi.ResourceClaim)
 	prepare    func(context.Context, *resourceapi.ResourceClaim) (admission.Result, error)
@@ -105,14 +105,14 @@ func (f fakeClaims) Unprepared(claims []kubetypes.UID) {
 	}
 }
 
-// noMetadata has pods read nothing.
+// noMetadata writes no metadata files.
 type noMetadata struct{}
 
 func (noMetadata) Options() []kubeletplugin.Option                { return nil }
 func (noMetadata) Complete(kubetypes.UID, []kubeletplugin.Device) {}
 func (noMetadata) Check(tables.ClaimRef, []string) error          { return nil }
 
-// fakeRuntime is a container runtime that is connected unless it is away.
+// fakeRuntime is a container runtime. It is connected unless a reason for being disconnected is set.
 type fakeRuntime struct{ away string }
 
 func (r fakeRuntime) WaitConnected(ctx context.Context) error {
@@ -191,7 +191,7 @@ func (f *fixture) stop() error {
 	}
 }
 
-// waitState waits for a state with the property and returns it.
+// waitState waits for a state that satisfies the predicate, and returns it.
 func (f *fixture) waitState(what string, is func(State) bool) State {
 	f.t.Helper()
 	timeout := time.After(patience)
@@ -208,7 +208,7 @@ func (f *fixture) waitState(what string, is func(State) bool) State {
 	}
 }
 
-// kubelet registers the driver by its socket once that is there and is not the file old, and returns the socket.
+// kubelet waits for a registration socket other than old, registers the driver through it, and returns the socket.
 func (f *fixture) kubelet(old os.FileInfo, status *registerapi.RegistrationStatus) os.FileInfo {
 	f.t.Helper()
 	path, _ := f.config.socketPaths()

@@ -3,11 +3,9 @@
 
 package dra
 
-import (
-	"github.com/prometheus/client_golang/prometheus"
-)
+import "github.com/prometheus/client_golang/prometheus"
 
-// Metrics counts registration and publication. A nil *Metrics counts nothing.
+// Metrics counts registrations and publications. A nil *Metrics counts nothing.
 type Metrics struct {
 	registrations *prometheus.CounterVec
 	registered    prometheus.Gauge
@@ -15,12 +13,12 @@ type Metrics struct {
 	devices       *prometheus.GaugeVec
 	conflicts     prometheus.Gauge
 	omissions     prometheus.Gauge
-	// upToDate and failing tell an old publication from one that there was nothing to change in.
+	// upToDate and failing together distinguish a stale publication from one that needed no change.
 	upToDate prometheus.Gauge
 	failing  prometheus.Gauge
 }
 
-// NewMetrics makes the metrics; they are not registered yet.
+// NewMetrics creates the metrics without registering them.
 func NewMetrics() *Metrics {
 	gauge := func(name, help string) prometheus.GaugeOpts {
 		return prometheus.GaugeOpts{Namespace: "cilium", Subsystem: "networkdriver", Name: name, Help: help}
@@ -33,23 +31,25 @@ func NewMetrics() *Metrics {
 			"Attempts to register with kubelet, by result: success or error."), []string{"result"}),
 		registered: prometheus.NewGauge(gauge("registered", "1 while the driver is registered with kubelet.")),
 		publications: prometheus.NewCounterVec(counter("publications_total",
-			"Times a pool's ResourceSlices were brought up to date, by result: success or the reason of the failure."),
+			"Attempts to sync a pool's ResourceSlices, by result: success or the reason for the failure."),
 			[]string{"result"}),
 		devices: prometheus.NewGaugeVec(gauge("published_devices", "Devices advertised in each pool."), []string{"pool"}),
 		conflicts: prometheus.NewGauge(gauge("pool_conflicts",
-			"Devices that more than one pool lays claim to.")),
+			"Devices that match more than one pool.")),
 		omissions: prometheus.NewGauge(gauge("publication_omissions",
 			"Pools and device attributes that are left out because ResourceSlices cannot express them.")),
 		upToDate: prometheus.NewGauge(gauge("last_publication_timestamp_seconds",
-			"When a pool's ResourceSlices were brought up to date last, in seconds since 1970; 0 before the first time.")),
+			"Unix time of the last successful sync of a pool's ResourceSlices; 0 before the first sync.")),
 		failing: prometheus.NewGauge(gauge("publication_failing",
-			"1 while ResourceSlices are not as they should be, since they cannot be published.")),
+			"1 while ResourceSlices are out of date because they cannot be published.")),
 	}
 }
 
-// Collectors returns what there is to register.
+// Collectors returns the metrics to register.
 func (m *Metrics) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.registrations, m.registered, m.publications, m.devices, m.conflicts, m.omissions, m.upToDate, m.failing}
+	return []prometheus.Collector{
+		m.registrations, m.registered, m.publications, m.devices, m.conflicts, m.omissions, m.upToDate, m.failing,
+	}
 }
 
 func (m *Metrics) attempted(err error) {
@@ -63,7 +63,7 @@ func (m *Metrics) attempted(err error) {
 	m.registrations.WithLabelValues(result).Inc()
 }
 
-func (m *Metrics) isRegistered(registered bool) {
+func (m *Metrics) setRegistered(registered bool) {
 	if m == nil {
 		return
 	}
@@ -73,7 +73,7 @@ func (m *Metrics) isRegistered(registered bool) {
 	}
 }
 
-func (m *Metrics) isFailing(failing bool) {
+func (m *Metrics) setFailing(failing bool) {
 	if m == nil {
 		return
 	}
@@ -83,7 +83,7 @@ func (m *Metrics) isFailing(failing bool) {
 	}
 }
 
-// synced counts one pool's slices brought up to date, or not.
+// synced counts one attempt to sync a pool's ResourceSlices. p is nil for a success.
 func (m *Metrics) synced(p *PublicationProblem) {
 	if m == nil {
 		return

@@ -54,7 +54,7 @@ func (f *fixture) waitSlices(n int) {
 
 func healthy(s State) bool { return s.PublicationProblem == nil }
 
-// refuse makes the apiserver refuse the verb on slices while the result is true.
+// refuse makes the API server reject the verb on slices, until the returned flag is cleared.
 func (f *fixture) refuse(verb string, err error) *atomic.Bool {
 	var on atomic.Bool
 	on.Store(true)
@@ -98,11 +98,11 @@ func TestPublicationProblems(t *testing.T) {
 			state := f.waitState("problem", func(s State) bool { return s.PublicationProblem != nil })
 			assert.Equal(t, tt.reason, state.PublicationProblem.Reason)
 			assert.Contains(t, state.PublicationProblem.Message, tt.err.Error())
-			assert.True(t, state.Registered, "pods that have devices are served all the same")
+			assert.True(t, state.Registered, "the driver still serves kubelet")
 			require.Eventually(t, func() bool {
 				return testutil.ToFloat64(f.metrics.publications.WithLabelValues(tt.reason)) >= 3
-			}, patience, 10*time.Millisecond, "it is tried again")
-			assert.Equal(t, 1, f.log.Count("ResourceSlices cannot be published", "reason="+tt.reason), "and logged once: %s", f.log)
+			}, patience, 10*time.Millisecond, "the write is retried")
+			assert.Equal(t, 1, f.log.Count("ResourceSlices cannot be published", "reason="+tt.reason), "the error is logged once: %s", f.log)
 
 			refused.Store(false)
 			f.waitState("recovery", healthy)
@@ -112,7 +112,8 @@ func TestPublicationProblems(t *testing.T) {
 	}
 }
 
-// A PF whose devices are away has its port all the same, until the pools are configured anew. Where its devices are there they say whose it is.
+// A PF whose devices have disappeared stays in its pool until the pools are reconfigured. If the PF has devices, they
+// decide its pools.
 func TestPublicationPFs(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, nil)
 	pools := func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig {
@@ -149,22 +150,22 @@ func TestPublicationPFs(t *testing.T) {
 	wait(map[string][]string{"b": {"eth1"}}, 1)
 }
 
-func TestDroppedFieldsStand(t *testing.T) {
+func TestDroppedFieldsPersist(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, nil)
 	dropped := &resourceslice.DroppedFieldsError{PoolName: testNode + "/fast"}
 	dropped.DesiredSlice, dropped.ActualSlice = &resourceapi.ResourceSlice{}, &resourceapi.ResourceSlice{}
 	f.writer.handleError(context.Background(), dropped, "create ResourceSlice")
-	f.writer.ended(testNode+"/fast", false)
+	f.writer.syncDone(testNode+"/fast", false)
 	state, _ := f.State()
 	require.NotNil(t, state.PublicationProblem)
 	assert.Equal(t, ReasonFieldsDropped, state.PublicationProblem.Reason)
-	f.writer.ended(testNode+"/other", false)
+	f.writer.syncDone(testNode+"/other", false)
 	state, _ = f.State()
-	assert.NotNil(t, state.PublicationProblem, "another pool's success does not mend it")
+	assert.NotNil(t, state.PublicationProblem, "another pool's success does not clear the problem")
 }
 
-// A publication that ends takes the driver with it, which publishes when it is started again.
-func TestPublicationEnds(t *testing.T) {
+// When the publisher stops, Run returns. The next Run publishes again.
+func TestPublisherStops(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, nil)
 	write := f.publisher.write
 	published := make(chan struct{})
@@ -194,7 +195,7 @@ func TestPublicationEnds(t *testing.T) {
 	f.waitState("recovery", healthy)
 }
 
-func TestDeletedSliceComesBack(t *testing.T) {
+func TestDeletedSliceIsRecreated(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, nil)
 	f.publishing()
 	for range 2 {

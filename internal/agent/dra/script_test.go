@@ -34,8 +34,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// publicationCell is inventory, tables and publication as in the agent, without kubelet, and the commands of the
-// scripts.
+// publicationCell wires the inventory, the tables and the publisher as the agent does, without kubelet. It also
+// provides the script commands.
 type publicationCell struct {
 	log         *testenv.LogBuffer
 	client      *fake.Clientset
@@ -97,7 +97,7 @@ func (c *publicationCell) commands() map[string]script.Cmd {
 		})
 	}
 	return map[string]script.Cmd{
-		"expect":   command("Say which managers will publish", "manager...", 0, c.expect),
+		"expect":   command("Declare which managers will publish", "manager...", 0, c.expect),
 		"publish":  command("Publish a manager's devices", "manager [name | n*prefix]...", 1, c.publish),
 		"withdraw": command("Withdraw a manager", "manager", 1, c.withdraw),
 		"pools":    command("Set the pools", "[name=none | name=all | name=ifname,...]...", 0, c.pools),
@@ -105,7 +105,7 @@ func (c *publicationCell) commands() map[string]script.Cmd {
 		"free":     command("Delete an allocation", "pool device", 2, c.free),
 		"slices":   command("Print the slices at the apiserver", "", 0, c.slices),
 		"writes":   command("Print how often the apiserver's slices were written", "", 0, c.writes),
-		"logged":   command("Print how many log lines have all the parts", "part...", 1, c.logged),
+		"logged":   command("Print how many log lines contain all the strings", "string...", 1, c.logged),
 	}
 }
 

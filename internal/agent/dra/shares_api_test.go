@@ -32,10 +32,11 @@ type shared struct{ *inventorytest.Device }
 func (shared) Shares() int                       { return 2 }
 func (shared) Share(string, string) types.Device { return nil }
 
-// A device that claims share has a capacity where the API server keeps that, and else each share is a device.
+// A shared device is published with a capacity if the API server supports that. Otherwise each share is published as a
+// device.
 func TestAPIShares(t *testing.T) {
 	for _, known := range []bool{true, false} {
-		t.Run(fmt.Sprint("known ", known), func(t *testing.T) {
+		t.Run(fmt.Sprint("consumable capacity ", known), func(t *testing.T) {
 			bin := []string{testenv.KubeBin(t)}
 			if !known {
 				dir := t.TempDir()
@@ -86,19 +87,19 @@ func TestAPIShares(t *testing.T) {
 				found = list.Items
 				return len(found) > 0
 			}, time.Minute, 20*time.Millisecond)
-			require.Len(t, found, 1, "what was asked is not kept")
-			offered := found[0].Spec.Devices
+			require.Len(t, found, 1, "the probe slice is not stored")
+			published := found[0].Spec.Devices
 			if !known {
-				require.Len(t, offered, 2)
-				require.Equal(t, "nic-0", offered[0].Name)
-				require.Equal(t, "nic-1", offered[1].Name)
-				require.Nil(t, offered[0].AllowMultipleAllocations)
+				require.Len(t, published, 2)
+				require.Equal(t, "nic-0", published[0].Name)
+				require.Equal(t, "nic-1", published[1].Name)
+				require.Nil(t, published[0].AllowMultipleAllocations)
 				return
 			}
-			require.Len(t, offered, 1)
-			require.Equal(t, "nic", offered[0].Name)
-			require.True(t, *offered[0].AllowMultipleAllocations)
-			links := offered[0].Capacity["links"]
+			require.Len(t, published, 1)
+			require.Equal(t, "nic", published[0].Name)
+			require.True(t, *published[0].AllowMultipleAllocations)
+			links := published[0].Capacity["links"]
 			require.Equal(t, "2", links.Value.String())
 			require.Equal(t, "1", links.RequestPolicy.Default.String())
 			require.Len(t, links.RequestPolicy.ValidValues, 1)

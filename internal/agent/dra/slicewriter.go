@@ -22,26 +22,26 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/internal/util/backoff"
 )
 
 const (
-	// syncDelay is how long after a change made by someone else the slices are checked. Kubelet removes all slices of
-	// the node when it starts, and people delete them by hand: they have to be back within seconds.
+	// syncDelay is how soon the slices are checked after someone else changes them. Kubelet deletes all of the node's
+	// slices when it starts, and administrators delete them manually. They must be back within seconds.
 	syncDelay = 2 * time.Second
 
-	// The backoff between two attempts to write a pool's slices. It ends soon enough that a right that was given
-	// back, or an apiserver that is up again, shows without a restart.
+	// minWriteBackoff and maxWriteBackoff bound the delay between attempts to write a pool's slices. The maximum is
+	// short, so that the agent soon recovers when an RBAC permission is restored or the API server is back.
 	minWriteBackoff = 100 * time.Millisecond
 	maxWriteBackoff = 30 * time.Second
 
-	// featureTaints is the feature gate of taints, as [resourceslice.DroppedFieldsError] calls it.
+	// featureTaints is the feature gate for device taints, as [resourceslice.DroppedFieldsError] names it.
 	featureTaints = "DRADeviceTaints"
 )
 
-// sliceWriter keeps the node's ResourceSlices at the apiserver as they should be, by way of the controller of the DRA
-// library. It uses the controller directly and not the kubelet plugin helper's, which has no way to learn that writing
-// works again, repairs after half a minute only, and starts anew with every attempt to register.
+// sliceWriter syncs the node's ResourceSlices to the API server through the DRA library's controller. It does not use
+// the controller inside the kubelet plugin helper, which cannot report that writes succeed again, repairs only after 30
+// seconds, and restarts with each registration attempt.
 type sliceWriter struct {
 	log     *slog.Logger
 	client  kubernetes.Interface
@@ -49,23 +49,23 @@ type sliceWriter struct {
 	node    string
 	state   *tracker
 	metrics *Metrics
-	// taintless is called once when the apiserver is found to keep no taints.
+	// taintless is called when the API server turns out not to store device taints.
 	taintless func()
 
 	controller *resourceslice.Controller
 
 	mu sync.Mutex // guards the fields below
-	// last is the error that the controller reported last. The next call of the queue says of which pool. It is nil for a request
-	// that the controller's own end has cut short.
+	// last is the controller's most recent error. The next call on the queue shows which pool it belongs to. It is nil
+	// if the request failed only because the controller was stopped.
 	last error
 	// failing has the error of each pool whose slices could not be written.
 	failing map[string]error
-	// dropped has the error of each pool of which the apiserver did not store everything. It stands until there is
-	// something else to write.
+	// dropped holds the error of each pool for which the API server dropped fields. The error stays until the desired
+	// slices change.
 	dropped map[string]error
 }
 
-// syncQueue tells the writer how the work on a pool ended.
+// syncQueue wraps the controller's work queue to tell the writer the result of each pool's sync.
 type syncQueue struct {
 	workqueue.TypedRateLimitingInterface[string]
 	writer *sliceWriter
@@ -73,20 +73,21 @@ type syncQueue struct {
 
 // Forget is called by the controller after it brought the pool's slices up to date.
 func (q syncQueue) Forget(pool string) {
-	q.writer.ended(pool, false)
+	q.writer.syncDone(pool, false)
 	q.TypedRateLimitingInterface.Forget(pool)
 }
 
-// AddRateLimited is called by the controller after it failed to.
+// AddRateLimited is called by the controller after it failed to sync the pool's slices.
 func (q syncQueue) AddRateLimited(pool string) {
-	q.writer.ended(pool, true)
+	q.writer.syncDone(pool, true)
 	q.TypedRateLimitingInterface.AddRateLimited(pool)
 }
 
-// begin returns once slices can be written, with the times of the taints in the present ones. The controller's informer would wait for
-// that in silence.
-func (w *sliceWriter) begin(ctx context.Context) (taintTimes, error) {
-	for backoff := minWriteBackoff; ; backoff = min(2*backoff, maxWriteBackoff) {
+// waitForAccess waits until the slices can be listed and watched, and reports each failure. The controller's informer
+// would wait silently. It returns the times of the taints in the existing slices.
+func (w *sliceWriter) waitForAccess(ctx context.Context) (taintTimes, error) {
+	retry := backoff.New(minWriteBackoff, maxWriteBackoff)
+	for {
 		present, err := w.checkAccess(ctx)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
@@ -96,27 +97,31 @@ func (w *sliceWriter) begin(ctx context.Context) (taintTimes, error) {
 			return timesIn(present), nil
 		}
 		w.metrics.synced(problemOf(err))
-		if !pause.For(ctx, backoff) {
+		if retry.Wait(ctx) != nil {
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// features says what the apiserver stores of devices. It is asked by a slice that it does not keep: one that is stored without sharing would
-// offer a shared device to a single claim for a moment. The error is the context's.
+// features probes which optional device fields the API server stores, by creating a slice in a dry run. A real slice
+// would not do: if the API server dropped the sharing fields, it would briefly publish a shared device as exclusive.
+// The only error is the context's.
 func (w *sliceWriter) features(ctx context.Context) (Features, error) {
 	probe := &resourceapi.ResourceSlice{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: w.node + "-"},
 		Spec: resourceapi.ResourceSliceSpec{
-			Driver: w.driver, NodeName: &w.node, Pool: resourceapi.ResourcePool{Name: w.node + "/probe", Generation: 1, ResourceSliceCount: 1},
+			Driver: w.driver, NodeName: &w.node,
+			Pool: resourceapi.ResourcePool{Name: w.node + "/probe", Generation: 1, ResourceSliceCount: 1},
 			Devices: []resourceapi.Device{{
 				Name: "probe", AllowMultipleAllocations: ptr.To(true),
 				Taints: []resourceapi.DeviceTaint{{Key: "probe", Effect: resourceapi.DeviceTaintEffectNoSchedule}},
 			}},
 		},
 	}
-	for backoff := minWriteBackoff; ; backoff = min(2*backoff, maxWriteBackoff) {
-		stored, err := w.client.ResourceV1().ResourceSlices().Create(ctx, probe, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+	retry := backoff.New(minWriteBackoff, maxWriteBackoff)
+	for {
+		stored, err := w.client.ResourceV1().ResourceSlices().Create(ctx, probe,
+			metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		if err == nil {
 			var has Features
 			for _, d := range stored.Spec.Devices {
@@ -130,14 +135,14 @@ func (w *sliceWriter) features(ctx context.Context) (Features, error) {
 			w.report(fmt.Errorf("create a ResourceSlice in a dry run, to see what the API server stores: %w", err))
 			w.metrics.synced(problemOf(err))
 		}
-		if !pause.For(ctx, backoff) {
+		if retry.Wait(ctx) != nil {
 			return Features{}, ctx.Err()
 		}
 	}
 }
 
-// write makes the apiserver's slices what resources say, some time later. The first call, after begin, blocks until the present slices are
-// known.
+// write sets the desired slices, which the controller syncs in the background. The first call must follow
+// waitForAccess, and blocks until the controller has listed the existing slices.
 func (w *sliceWriter) write(ctx context.Context, resources *resourceslice.DriverResources) error {
 	w.mu.Lock()
 	clear(w.dropped)
@@ -166,7 +171,7 @@ func (w *sliceWriter) write(ctx context.Context, resources *resourceslice.Driver
 	return nil
 }
 
-// stop ends the writing. The slices stay.
+// stop stops the controller. The slices stay on the API server.
 func (w *sliceWriter) stop() {
 	w.controller.Stop()
 	w.controller = nil
@@ -193,7 +198,7 @@ func (w *sliceWriter) checkAccess(ctx context.Context) ([]resourceapi.ResourceSl
 	return list.Items, nil
 }
 
-// handleError takes the errors of the controller, which tries again by itself.
+// handleError records an error of the controller, which retries on its own.
 func (w *sliceWriter) handleError(ctx context.Context, err error, msg string) {
 	err = fmt.Errorf("%s: %w", msg, err)
 	w.mu.Lock()
@@ -215,7 +220,7 @@ func (w *sliceWriter) handleError(ctx context.Context, err error, msg string) {
 	w.last = err
 }
 
-func (w *sliceWriter) ended(pool string, failed bool) {
+func (w *sliceWriter) syncDone(pool string, failed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if failed {
@@ -230,7 +235,7 @@ func (w *sliceWriter) ended(pool string, failed bool) {
 			w.metrics.synced(nil)
 		}
 	}
-	// A failure weighs more than a dropped field; of several, the first pool's is told.
+	// A failed write takes precedence over a dropped field. Of several errors, report that of the first pool by name.
 	w.report(cmp.Or(first(w.failing), first(w.dropped)))
 }
 
@@ -241,16 +246,16 @@ func first(errs map[string]error) error {
 	return errs[slices.Min(slices.Collect(maps.Keys(errs)))]
 }
 
-// report remembers the problem for the node config's status, and logs it when it is new.
+// report records the problem for the NodeConfig's status, and logs it if it is new.
 func (w *sliceWriter) report(err error) {
 	p := problemOf(err)
-	w.metrics.isFailing(p != nil)
+	w.metrics.setFailing(p != nil)
 	switch {
-	case !w.state.problem(p):
+	case !w.state.setProblem(p):
 	case p == nil:
 		w.log.Info("Publication of ResourceSlices works again")
 	default:
-		w.log.Error("ResourceSlices cannot be published, trying again",
+		w.log.Error("ResourceSlices cannot be published, retrying",
 			slog.String("reason", p.Reason), slog.String("error", p.Message))
 	}
 }

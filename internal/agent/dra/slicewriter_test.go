@@ -12,14 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOwnEndIsNoFailureToPublish(t *testing.T) {
+func TestShutdownIsNotAPublicationProblem(t *testing.T) {
 	d := New(Params{Logger: slog.New(slog.DiscardHandler), Config: Config{DriverName: testDriver, NodeName: testNode}})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	problemAfterFailure := func() *PublicationProblem {
-		d.writer.ended("pool", false)
+		d.writer.syncDone("pool", false)
 		d.writer.handleError(ctx, errors.New("no answer"), "update")
-		d.writer.ended("pool", true)
+		d.writer.syncDone("pool", true)
 		state, _ := d.State()
 		return state.PublicationProblem
 	}

@@ -11,69 +11,70 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceslice"
 
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/util/watchable"
 )
 
-// State is how the driver stands with kubelet and the apiserver. It is shared: readers do not change it.
+// State is the driver's state with kubelet and the API server. Readers share it and must not modify it.
 type State struct {
 	// Registered is true while kubelet knows the driver and its sockets are in place.
 	Registered bool
-	// Attempts counts the attempts to register since the driver was registered last.
+	// Attempts counts the registration attempts since the last successful one.
 	Attempts int
 	// RegistrationError is why the last attempt failed or the registration was lost; nil while registered.
 	RegistrationError error
-	// GaveUp is true from when the configured number of attempts was used up until the driver is registered.
+	// GaveUp is true after all configured attempts have failed, until the driver is registered.
 	GaveUp bool
 
-	// Features are none until the apiserver was asked.
+	// Features is the zero value until the API server has been probed.
 	Features Features
-	// Publication is what the ResourceSlices are meant to say; nil before the first publication.
+	// Publication describes the desired ResourceSlices. It is nil before the first publication.
 	Publication *Publication
-	// PublicationProblem is why they do not say it; nil when they do.
+	// PublicationProblem is why the actual ResourceSlices differ from the desired ones, or nil.
 	PublicationProblem *PublicationProblem
 }
 
-// Features are what not every apiserver stores of devices.
+// Features lists the optional device fields that the API server stores.
 type Features struct {
-	// Sharing is of the feature gate DRAConsumableCapacity, Taints of DRADeviceTaints.
+	// Sharing depends on the feature gate DRAConsumableCapacity, and Taints on DRADeviceTaints.
 	Sharing, Taints bool
 }
 
 // Publication describes a set of ResourceSlices.
 type Publication struct {
-	// Pools are the numbers of devices of the advertised pools, by the pools' configured names.
+	// Pools maps the configured name of each published pool to its number of devices.
 	Pools map[string]int
-	// Free are the numbers of those that are not prepared.
+	// Free maps each published pool to the number of its devices that can still be prepared.
 	Free map[string]int
-	// PFs are the names of the physical functions that the pools' devices come from, also those that cannot serve. One that no device of the
-	// node comes from any more is away, and its port still there: it stays until the pools are configured anew.
+	// PFs maps each pool to the PFs of its devices, including unusable devices. A PF whose devices have all disappeared
+	// stays listed until the pools are reconfigured, because its port is still connected.
 	PFs map[string][]string
-	// Conflicts are the devices that more than one pool lays claim to.
+	// Conflicts lists the devices that match more than one pool.
 	Conflicts []pools.Conflict
-	// Omissions are what ResourceSlices cannot express.
+	// Omissions lists the pools and attributes that ResourceSlices cannot express.
 	Omissions []pools.Omission
 }
 
 // The reasons of a [PublicationProblem].
 const (
-	// ReasonForbidden is a missing right. The message names the verb and the resource.
+	// ReasonForbidden means that an RBAC permission is missing. The message names the verb and the resource.
 	ReasonForbidden = "Forbidden"
-	// ReasonInvalid is a slice that the apiserver or a webhook refused.
+	// ReasonInvalid means that the API server or a webhook rejected a slice.
 	ReasonInvalid = "Invalid"
-	// ReasonFieldsDropped is a field that the apiserver did not store, as a feature gate is off.
+	// ReasonFieldsDropped means that the API server dropped a field because a feature gate is off.
 	ReasonFieldsDropped = "FieldsDropped"
 	// ReasonFailed is any other error.
 	ReasonFailed = "Failed"
 )
 
-// PublicationProblem is why ResourceSlices are not as they should be. Publication is tried again with backoff.
+// PublicationProblem explains why ResourceSlices are out of date. The driver retries with back-off.
 type PublicationProblem struct {
 	// Reason is one of the Reason constants.
 	Reason string
-	// Message is the error in words.
+	// Message is the error's text.
 	Message string
 }
 
-// problemOf says what kind of problem an error of publication is.
+// problemOf classifies a publication error. It returns nil for nil.
 func problemOf(err error) *PublicationProblem {
 	if err == nil {
 		return nil
@@ -91,35 +92,26 @@ func problemOf(err error) *PublicationProblem {
 	return &PublicationProblem{Reason: reason, Message: err.Error()}
 }
 
-// tracker holds the state and wakes who waits for it to change.
+// tracker holds the [State] and wakes its watchers. The zero value is ready to use.
 type tracker struct {
-	mu      sync.Mutex // guards the fields below
-	state   State
-	changed chan struct{}
+	mu    sync.Mutex // serializes updates
+	state watchable.Value[State]
 }
 
-func newTracker() *tracker { return &tracker{changed: make(chan struct{})} }
-
-func (t *tracker) get() (State, <-chan struct{}) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.state, t.changed
-}
+func (t *tracker) get() (State, <-chan struct{}) { return t.state.Get() }
 
 func (t *tracker) update(change func(*State)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	change(&t.state)
-	close(t.changed)
-	t.changed = make(chan struct{})
+	state, _ := t.state.Get()
+	change(&state)
+	t.state.Set(state)
 }
 
-// problem remembers the problem of the publication, nil for none, and says whether that is new.
-func (t *tracker) problem(p *PublicationProblem) bool {
-	t.mu.Lock()
-	old := t.state.PublicationProblem
-	t.mu.Unlock()
-	if (p == nil) == (old == nil) && (p == nil || *p == *old) {
+// setProblem sets the publication problem, which may be nil, and reports whether it changed.
+func (t *tracker) setProblem(p *PublicationProblem) bool {
+	state, _ := t.get()
+	if old := state.PublicationProblem; (p == nil) == (old == nil) && (p == nil || *p == *old) {
 		return false
 	}
 	t.update(func(s *State) { s.PublicationProblem = p })

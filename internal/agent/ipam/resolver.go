@@ -46,12 +46,12 @@ type Resolver struct {
 	// node returns the Node's labels, which select the subnets for this node.
 	node func() labels.Set
 	// sharedSegment reports which of this node's pools share an L2 segment.
-	sharedSegment v2alpha1.Wires
+	sharedSegment v2alpha1.SharedSegment
 }
 
 // NewResolver returns a Resolver for one node. node returns the Node's labels, and sharedSegment reports which of the
 // node's pools share an L2 segment.
-func NewResolver(reader Reader, node func() labels.Set, sharedSegment v2alpha1.Wires) *Resolver {
+func NewResolver(reader Reader, node func() labels.Set, sharedSegment v2alpha1.SharedSegment) *Resolver {
 	return &Resolver{reader, node, sharedSegment}
 }
 
@@ -86,7 +86,7 @@ func (r *Resolver) Resolve(ctx context.Context, queries []Query) ([]*types.Netwo
 			return nil, fmt.Errorf("network %s: %w", q.Network, err)
 		}
 		if network := read[q.Network]; found[i].Offer != nil {
-			found[i].Offer.Unjudged = network.Status.ObservedGeneration != network.Generation || network.HasRival(all, r.sharedSegment)
+			found[i].Offer.Unjudged = network.Status.ObservedGeneration != network.Generation || network.HasOverlap(all, r.sharedSegment)
 		}
 	}
 	return found, nil

@@ -27,10 +27,10 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/crashpoint"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 const (
@@ -174,13 +174,13 @@ func (j *Journal) Entries() []*Entry { return statedb.Collect(j.Table.All(j.DB.R
 
 // Save writes the entry for the row's device and returns once the file is durable. For committed, see [Entry.Settled].
 func (j *Journal) Save(row *tables.DRAAllocation, committed bool) error {
-	device, err := encode(row.PreparedDevice)
+	encoded, err := device.From(row.PreparedDevice).Encode(device.Journal)
 	if err != nil {
 		return fmt.Errorf("encode device %s for the journal: %w", row.DeviceName, err)
 	}
 	e := &Entry{
 		Version: version, Driver: j.DriverName, Node: j.NodeName, Pool: row.Pool, BootID: j.BootID,
-		Name: row.DeviceName, ShareID: row.ShareID, Manager: row.Manager, Device: device,
+		Name: row.DeviceName, ShareID: row.ShareID, Manager: row.Manager, Device: encoded,
 		ClaimNamespace: row.ClaimNamespace, ClaimName: row.ClaimName, ClaimUID: row.ClaimUID,
 		PodName: row.PodName, PodUID: row.PodUID, Request: row.Request, Config: row.Config, PodClaim: row.PodClaim,
 		Spent: row.Spent, Settled: committed,
@@ -204,13 +204,6 @@ func (j *Journal) Save(row *tables.DRAAllocation, committed bool) error {
 	}
 	crashpoint.Here(crashpoint.JournalAfter)
 	return j.insert(e)
-}
-
-func encode(device types.Device) ([]byte, error) {
-	if n, ok := device.(types.Noted); ok {
-		return n.MarshalNote()
-	}
-	return device.MarshalJSON()
 }
 
 // Quarantine records in the table why the device cannot be restored from its entry. It does not change the file.

@@ -25,16 +25,18 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-type device struct {
+type fakeDevice struct {
 	types.Device
 	pad string
 }
 
-func (d device) MarshalJSON() ([]byte, error) { return json.Marshal(map[string]string{"pad": d.pad}) }
+func (d fakeDevice) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]string{"pad": d.pad})
+}
 
 func row(name string) *tables.DRAAllocation {
 	return &tables.DRAAllocation{
-		DeviceName: name, Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: device{}, Pool: "pool", PodUID: "pod-uid", ClaimUID: "claim-uid",
+		DeviceName: name, Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: fakeDevice{}, Pool: "pool", PodUID: "pod-uid", ClaimUID: "claim-uid",
 		Config: types.DeviceConfig{PodIfName: "net1", Vlan: new(7)}, ClaimNamespace: "default", ClaimName: "claim", PodName: "pod", Request: "net",
 	}
 }
@@ -62,7 +64,7 @@ func TestJournal(t *testing.T) {
 	require.Equal(t, j.Entries(), again.Entries(), "the table mirrors the directory")
 	a := again.Entries()[0]
 	require.True(t, a.Settled)
-	require.Equal(t, row("a"), a.Row(device{}))
+	require.Equal(t, row("a"), a.Row(fakeDevice{}))
 	require.Equal(t, []string{"a", "sr-iov", "pool", "default/claim", "default/pod", "true", ""}, a.TableRow())
 	require.Len(t, a.TableHeader(), len(a.TableRow()))
 
@@ -70,7 +72,7 @@ func TestJournal(t *testing.T) {
 		r.Config, r.PodClaim = types.DeviceConfig{Driver: types.DriverVFIO}, "nets"
 	})
 	require.NoError(t, j.Save(driven, true))
-	require.Equal(t, driven, open(t, dir, "boot", log).Entries()[2].Row(device{}))
+	require.Equal(t, driven, open(t, dir, "boot", log).Entries()[2].Row(fakeDevice{}))
 	require.NoError(t, j.Remove(driven))
 
 	other := row("a").With(func(r *tables.DRAAllocation) { r.ClaimUID = "other" })
@@ -144,7 +146,7 @@ func (j *Journal) find(name string) *Entry {
 func TestRefusedEntries(t *testing.T) {
 	dir := t.TempDir()
 	j := open(t, dir, "boot", slog.New(slog.DiscardHandler))
-	huge := row("a").With(func(r *tables.DRAAllocation) { r.PreparedDevice = device{pad: strings.Repeat("x", maxSize)} })
+	huge := row("a").With(func(r *tables.DRAAllocation) { r.PreparedDevice = fakeDevice{pad: strings.Repeat("x", maxSize)} })
 	require.ErrorContains(t, j.Save(huge, true), "at most 65536 are allowed")
 	require.ErrorContains(t, j.Save(row("../a"), true), "is not a valid device name")
 	require.NoError(t, os.Mkdir(filepath.Join(dir, ".a.json.tmp"), 0o700))

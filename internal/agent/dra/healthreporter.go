@@ -18,20 +18,21 @@ import (
 )
 
 const (
-	// reportInterval is the longest time between two reports to kubelet, which takes what it has not heard of for 30 seconds as unknown.
+	// reportInterval is the longest time between two reports. Kubelet considers a device's health unknown after 30
+	// seconds without a report.
 	reportInterval = 20 * time.Second
-	// reportPause is the shortest: for each report the PFs are asked.
+	// reportPause is the shortest time between two reports, because each report queries the PFs.
 	reportPause = time.Second
 )
 
-// Health looks for faults of devices.
+// Health checks the health of devices.
 type Health interface {
-	// Look asks the kernel now, and returns when the table of faults has what there is to say. unknown is why it may lack something
-	// of single devices, by their names, and the error why it may of any.
+	// Look queries the kernel and returns when the health table is up to date. unknown maps the name of each device
+	// that could not be checked to the reason. An error means that the result for any device may be incomplete.
 	Look(ctx context.Context) (unknown map[string]error, _ error)
 }
 
-// reporter reports to kubelet how the devices are that pods have: kubelet has it in the pods' status.
+// reporter reports the health of prepared devices to kubelet, which shows it in the pods' status.
 type reporter struct {
 	db          *statedb.DB
 	allocations statedb.Table[*tables.DRAAllocation]
@@ -40,7 +41,7 @@ type reporter struct {
 	node        string
 }
 
-// newReporter returns nil where nobody looks for faults.
+// newReporter returns nil if there is no health checker.
 func newReporter(p Params) *reporter {
 	if p.Health == nil {
 		return nil
@@ -48,8 +49,9 @@ func newReporter(p Params) *reporter {
 	return &reporter{p.DB, p.Allocations, p.Faults, p.Health, p.Config.NodeName}
 }
 
-// run reports at once, at each change, and every [reportInterval], until the context ends. Before each report the kernel is asked. What
-// it does not say is not reported, so that kubelet comes to call it unknown; where no pod has a device a report says just that.
+// run reports immediately, after each change, and every [reportInterval], until the context is done. It queries the
+// kernel before each report. If that fails it sends no report, so that kubelet eventually marks the health as unknown.
+// If no device is prepared, the report is empty.
 func (r *reporter) run(ctx context.Context, reports chan<- kubeletplugin.DeviceHealthReport) {
 	for ctx.Err() == nil {
 		again, cancel := context.WithTimeout(ctx, reportInterval)
@@ -61,14 +63,14 @@ func (r *reporter) run(ctx context.Context, reports chan<- kubeletplugin.DeviceH
 			case <-ctx.Done():
 			}
 		}
-		// An error is logged where it comes from.
+		// The health checker logs its own errors.
 		pause.For(again, reportPause)
-		_, _ = watch.Wait(again, settleTime)
+		_, _ = watch.Wait(again, debounceTime)
 		cancel()
 	}
 }
 
-// report returns how the prepared devices are, and what tells of a change.
+// report returns the health of the prepared devices, and a watch set that fires when it may have changed.
 func (r *reporter) report(unknown map[string]error) (kubeletplugin.DeviceHealthReport, *statedb.WatchSet) {
 	txn := r.db.ReadTxn()
 	watch := statedb.NewWatchSet()
@@ -84,7 +86,7 @@ func (r *reporter) report(unknown map[string]error) (kubeletplugin.DeviceHealthR
 		}
 		h := tables.HealthOf(txn, r.faults, row)
 		if row.ShareID != "" {
-			// Kubelet tells shares of a device not apart: it hears how the device itself is.
+			// Kubelet does not distinguish the shares of a device, so report the shared device itself, once.
 			h, _, _ = r.faults.Get(txn, tables.HealthByDevice(row.Inventoried()))
 			if slices.ContainsFunc(report.Devices, func(d kubeletplugin.DeviceHealth) bool {
 				return d.PoolName == device.PoolName && d.DeviceName == device.DeviceName

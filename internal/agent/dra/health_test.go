@@ -27,8 +27,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// faulty gives a device faults, or none.
-func faulty(tb testing.TB, db *statedb.DB, table statedb.RWTable[*tables.DeviceHealth], device string, causes ...types.Cause) {
+// setFaults sets a device's health conditions. With no causes, the device is healthy.
+func setFaults(tb testing.TB, db *statedb.DB, table statedb.RWTable[*tables.DeviceHealth], device string, causes ...types.Cause) {
 	tb.Helper()
 	txn := db.WriteTxn(table)
 	defer txn.Commit()
@@ -45,45 +45,45 @@ func faulty(tb testing.TB, db *statedb.DB, table statedb.RWTable[*tables.DeviceH
 	require.NoError(tb, err)
 }
 
-// offered returns the devices of all slices with their taints.
-func (f *fixture) offered() map[string]string {
+// published returns the devices of all slices with their taints.
+func (f *fixture) published() map[string]string {
 	list, err := f.client.ResourceV1().ResourceSlices().List(context.Background(), metav1.ListOptions{})
 	require.NoError(f.t, err)
-	offered := map[string]string{}
+	published := map[string]string{}
 	for _, s := range list.Items {
 		for _, d := range s.Spec.Devices {
-			offered[d.Name] = ""
+			published[d.Name] = ""
 			for _, t := range d.Taints {
-				offered[d.Name] += fmt.Sprintf("%s=%s:%s ", t.Key, t.Value, t.Effect)
+				published[d.Name] += fmt.Sprintf("%s=%s:%s ", t.Key, t.Value, t.Effect)
 			}
 		}
 	}
-	return offered
+	return published
 }
 
-func (f *fixture) waitOffered(want map[string]string) {
+func (f *fixture) waitPublished(want map[string]string) {
 	f.t.Helper()
-	require.Eventually(f.t, func() bool { return fmt.Sprint(f.offered()) == fmt.Sprint(want) }, patience, 10*time.Millisecond,
+	require.Eventually(f.t, func() bool { return fmt.Sprint(f.published()) == fmt.Sprint(want) }, patience, 10*time.Millisecond,
 		"want %v; log:\n%s", want, f.log)
 }
 
-// A device with a fault has a taint, until it has none.
+// An unhealthy device has a taint until it recovers.
 func TestFaultsAreTaints(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, nil)
 	f.publishing()
-	f.waitOffered(map[string]string{"dummy0": "", "dummy1": ""})
-	faulty(t, f.db, f.faults, "dummy1", types.CauseNoCarrier, types.CauseQuarantined)
-	f.waitOffered(map[string]string{"dummy0": "", "dummy1": "networkdriver.cilium.io/no-carrier=pf:NoSchedule "})
+	f.waitPublished(map[string]string{"dummy0": "", "dummy1": ""})
+	setFaults(t, f.db, f.faults, "dummy1", types.CauseNoCarrier, types.CauseQuarantined)
+	f.waitPublished(map[string]string{"dummy0": "", "dummy1": "networkdriver.cilium.io/no-carrier=pf:NoSchedule "})
 	evicting := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{everything[0]}
 	evicting[0].FaultEffect = v2alpha1.FaultEffectNoExecute
 	f.SetPools(evicting)
-	f.waitOffered(map[string]string{"dummy0": "", "dummy1": "networkdriver.cilium.io/no-carrier=pf:NoExecute "})
-	faulty(t, f.db, f.faults, "dummy1")
-	f.waitOffered(map[string]string{"dummy0": "", "dummy1": ""})
+	f.waitPublished(map[string]string{"dummy0": "", "dummy1": "networkdriver.cilium.io/no-carrier=pf:NoExecute "})
+	setFaults(t, f.db, f.faults, "dummy1")
+	f.waitPublished(map[string]string{"dummy0": "", "dummy1": ""})
 }
 
-// A device that the node has lost under a pod is published for its taint, as long as there is a pod to end.
-func TestVanishedDeviceEndsItsPod(t *testing.T) {
+// A prepared device that has disappeared stays published with its taint, as long as there is a pod to evict.
+func TestVanishedDeviceEvictsItsPod(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, nil)
 	f.publishing()
 	evicting := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{everything[0]}
@@ -94,17 +94,17 @@ func TestVanishedDeviceEndsItsPod(t *testing.T) {
 	_, _, err := f.allocations.Insert(txn, row)
 	require.NoError(t, err)
 	txn.Commit()
-	faulty(t, f.db, f.faults, "lost", types.CauseLinkMissing)
-	f.waitOffered(map[string]string{"dummy0": "", "dummy1": "", "lost": "networkdriver.cilium.io/link-missing=pf:NoExecute "})
+	setFaults(t, f.db, f.faults, "lost", types.CauseLinkMissing)
+	f.waitPublished(map[string]string{"dummy0": "", "dummy1": "", "lost": "networkdriver.cilium.io/link-missing=pf:NoExecute "})
 	txn = f.db.WriteTxn(f.allocations)
 	require.NoError(t, f.allocations.DeleteAll(txn))
 	txn.Commit()
-	f.waitOffered(map[string]string{"dummy0": "", "dummy1": ""})
+	f.waitPublished(map[string]string{"dummy0": "", "dummy1": ""})
 }
 
-// Where the API server keeps no taints, a device that cannot serve is withdrawn, and one that may serve stays. That is no problem of the
-// publication.
-func TestNoTaintsKept(t *testing.T) {
+// If the API server stores no taints, an unusable device is unpublished and a degraded one stays. That is not a
+// publication problem.
+func TestTaintsNotSupported(t *testing.T) {
 	f := newFixture(t, fakeClaims{}, nil)
 	f.client.PrependReactor("update", "resourceslices", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		slice := action.(clienttesting.UpdateAction).GetObject().(*resourceapi.ResourceSlice).DeepCopy()
@@ -114,39 +114,39 @@ func TestNoTaintsKept(t *testing.T) {
 		return true, slice, f.client.Tracker().Update(resourceapi.SchemeGroupVersion.WithResource("resourceslices"), slice, "")
 	})
 	f.publishing()
-	f.waitOffered(map[string]string{"dummy0": "", "dummy1": ""})
-	faulty(t, f.db, f.faults, "dummy0", types.CauseNoCarrier)
-	require.Eventually(t, func() bool { return f.log.Count("keeps no taints") == 1 }, patience, 10*time.Millisecond)
-	faulty(t, f.db, f.faults, "dummy1", types.CauseDriverGone)
-	f.waitOffered(map[string]string{"dummy0": ""})
+	f.waitPublished(map[string]string{"dummy0": "", "dummy1": ""})
+	setFaults(t, f.db, f.faults, "dummy0", types.CauseNoCarrier)
+	require.Eventually(t, func() bool { return f.log.Count("does not store device taints") == 1 }, patience, 10*time.Millisecond)
+	setFaults(t, f.db, f.faults, "dummy1", types.CauseDriverGone)
+	f.waitPublished(map[string]string{"dummy0": ""})
 	state, _ := f.State()
 	require.Nil(t, state.PublicationProblem)
-	faulty(t, f.db, f.faults, "dummy1")
-	f.waitOffered(map[string]string{"dummy0": "", "dummy1": ""})
+	setFaults(t, f.db, f.faults, "dummy1")
+	f.waitPublished(map[string]string{"dummy0": "", "dummy1": ""})
 }
 
-// Faults that come and go cost one publication in two seconds at most.
-func TestFaultsCostLittle(t *testing.T) {
+// Flapping health causes at most one publication every two seconds.
+func TestHealthChangesAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := statedb.New()
 		table, err := tables.NewHealthTable(db)
 		require.NoError(t, err)
 		p := &publisher{db: db, faults: table, describer: pools.NewDescriber(testNode)}
-		shown, changes := p.faultsToShow(db.ReadTxn(), statedb.NewWatchSet()), 0
+		publishedFaults, changes := p.faultsToPublish(db.ReadTxn(), statedb.NewWatchSet()), 0
 		for i := range 600 {
 			time.Sleep(100 * time.Millisecond)
-			faulty(t, db, table, fmt.Sprint("d", i), types.CauseNoCarrier)
-			if now := p.faultsToShow(db.ReadTxn(), statedb.NewWatchSet()); len(now) != len(shown) {
-				shown, changes = now, changes+1
+			setFaults(t, db, table, fmt.Sprint("d", i), types.CauseNoCarrier)
+			if now := p.faultsToPublish(db.ReadTxn(), statedb.NewWatchSet()); len(now) != len(publishedFaults) {
+				publishedFaults, changes = now, changes+1
 			}
 		}
 		require.Equal(t, 30, changes, "in a minute")
 
-		// What had to wait is due at last, and the watch set says so.
-		faulty(t, db, table, "e", types.CauseNoCarrier)
+		// The watch set fires when a delayed change is due.
+		setFaults(t, db, table, "e", types.CauseNoCarrier)
 		for {
 			watch := statedb.NewWatchSet()
-			if p.faultsToShow(db.ReadTxn(), watch)["e"] != nil {
+			if p.faultsToPublish(db.ReadTxn(), watch)["e"] != nil {
 				break
 			}
 			_, err := watch.Wait(t.Context(), 0)
@@ -155,34 +155,35 @@ func TestFaultsCostLittle(t *testing.T) {
 	})
 }
 
-// looker looks for faults, in vain if there is an error.
-type looker struct {
+// fakeHealth is a health checker that returns the configured errors.
+type fakeHealth struct {
 	mu      sync.Mutex // guards the fields below
-	looks   int
+	checks  int
 	unknown map[string]error
 	err     error
 }
 
-func (l *looker) Look(context.Context) (map[string]error, error) {
+func (l *fakeHealth) Look(context.Context) (map[string]error, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.looks++
+	l.checks++
 	return l.unknown, l.err
 }
 
-func (l *looker) fail(unknown map[string]error, err error) {
+func (l *fakeHealth) fail(unknown map[string]error, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unknown, l.err = unknown, err
 }
 
-func (l *looker) count() int {
+func (l *fakeHealth) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.looks
+	return l.checks
 }
 
-// Kubelet hears of the prepared devices at once, at each change, and before what it knows is too old; and nothing that was not looked at.
+// Kubelet gets a report immediately, after each change, and before its last report expires. It gets none if the check
+// failed.
 func TestHealthReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := statedb.New()
@@ -197,7 +198,7 @@ func TestHealthReports(t *testing.T) {
 			require.NoError(t, err)
 		}
 		txn.Commit()
-		health := &looker{}
+		health := &fakeHealth{}
 		plugin := &kubeletPlugin{reporter: newReporter(Params{DB: db, Allocations: allocations, Faults: faults, Health: health, Config: Config{NodeName: testNode}})}
 		reports, done := make(chan kubeletplugin.DeviceHealthReport), make(chan error)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -220,11 +221,11 @@ func TestHealthReports(t *testing.T) {
 		require.Equal(t, reportInterval, after)
 
 		time.Sleep(2 * reportPause)
-		faulty(t, db, faults, "a", types.CauseNoCarrier)
+		setFaults(t, db, faults, "a", types.CauseNoCarrier)
 		a.Health, a.Message = kubeletplugin.HealthStatusUnhealthy, "message"
 		report, after = next()
 		require.Equal(t, []kubeletplugin.DeviceHealth{a, b}, report.Devices)
-		require.LessOrEqual(t, after, settleTime)
+		require.LessOrEqual(t, after, debounceTime)
 
 		health.fail(map[string]error{"b": errors.New("its PF does not answer")}, nil)
 		b.Health, b.Message = kubeletplugin.HealthStatusUnknown, "its PF does not answer"
@@ -234,7 +235,7 @@ func TestHealthReports(t *testing.T) {
 		health.fail(nil, errors.New("boom"))
 		select {
 		case <-reports:
-			t.Error("reported what was not looked at")
+			t.Error("a report was sent although the check failed")
 		case <-time.After(time.Minute):
 		}
 		require.GreaterOrEqual(t, health.count(), 4)
