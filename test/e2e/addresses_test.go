@@ -17,8 +17,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// written returns what the pod's container has written to the file, once it is there: a container that runs need not have got that far. It
-// is moved there when it is whole.
+// waitForFile waits until the pod's container has written the file, and returns its content. A running container may
+// not have got that far yet. The container must rename the file into place when it is complete.
 func (e *T) written(pod, file string) (content string) {
 	e.Helper()
 	e.eventually("file "+file+" of pod "+pod, func() string {
@@ -32,7 +32,7 @@ func (e *T) written(pod, file string) (content string) {
 	return content
 }
 
-// statusHas waits until the claim of the pod tells of the addresses.
+// waitForClaimIPs waits until the status of the pod's claim lists the addresses.
 func (e *T) statusHas(pod string, ips ...string) {
 	e.Helper()
 	e.eventually("claim of pod "+pod, func() string {
@@ -44,15 +44,16 @@ func (e *T) statusHas(pod string, ips ...string) {
 		}
 		for _, ip := range ips {
 			if !slices.Contains(last, ip) {
-				return fmt.Sprintf("its status has %v, not %s", last, ip)
+				return fmt.Sprintf("the status lists %v, want %s", last, ip)
 			}
 		}
 		return ""
 	})
 }
 
-// TestInlineAddresses: a claim without a network says what addresses and routes a VF and a dummy link have. They are there when
-// the pod's first container starts, also in a sandbox that is made anew by an agent that was started meanwhile, and reach others.
+// TestInlineAddresses checks inline IP configuration: a claim without a network sets the addresses and routes of a VF
+// and of a dummy link. They exist when the pod's first container starts, and they carry traffic. The same holds when
+// the sandbox is recreated after an agent restart.
 func TestInlineAddresses(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -77,7 +78,7 @@ func TestInlineAddresses(t *testing.T) {
 		})
 	}
 	e.running("one", "two", "dummy")
-	// It is what the first instruction saw.
+	// requireAtStart checks the addresses and routes that the container's first command saw.
 	had := func(pod string, all ...string) {
 		e.Helper()
 		seen := strings.Join(strings.Fields(e.written(pod, "/tmp/start")), " ")
@@ -95,7 +96,7 @@ func TestInlineAddresses(t *testing.T) {
 	e.statusHas("one", "10.78.21.1/24", "2001:db8:78:21::1/64")
 	e.statusHas("dummy", "10.78.22.1/24")
 
-	// The agent is started anew, and then a sandbox ends.
+	// Restart the agent, then kill a sandbox.
 	e.killAgent(n)
 	e.startAgent(n)
 	sandbox := e.allocationsOf("one")[0].Attachment.SandboxID
@@ -110,15 +111,17 @@ func TestInlineAddresses(t *testing.T) {
 	had("one", ofOne...)
 	e.reaches("two", "10.78.21.1")
 
-	// A route that the pod has from its own network is refused by name, and the VF goes home.
+	// The agent refuses a route that the pod network already provides. The event names the route, and the VF returns to
+	// the host network namespace.
 	e.pod("clash", n.Name(), "clash")
 	e.eventSays("clash", "route to 0.0.0.0/0: the pod has one already")
 	e.deletePods("clash", "one", "two", "dummy")
 	e.noAllocations(n)
 }
 
-// TestStaticAddresses: a claim gets the address of its network that it asks for. Another one that asks for it waits, is told who
-// has it, and gets it when that one has gone. What a network does not give, or no pod can have, is refused before anything is touched.
+// TestStaticAddresses checks that a claim gets the static IP that it requests from its network. A second claim for the
+// same address waits, gets an event that names the holder, and receives the address when the holder is deleted. The
+// agent refuses invalid requests, and addresses that the network does not allocate, before it changes any device.
 func TestStaticAddresses(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -132,15 +135,15 @@ func TestStaticAddresses(t *testing.T) {
 	e.waitDevices(n.Name(), "fast-net", dummies)
 	e.class("vf", "sriov-pool")
 	e.class("dummy", "fast-net")
-	e.network("certain", `{namespaceSelector: {}, pools: [sriov-pool], vlan: 1022, subnets: [{cidr: 10.78.24.0/24, gateway: 10.78.24.1}, {cidr: '2001:db8:78:24::/64'}]}`)
+	e.network("static", `{namespaceSelector: {}, pools: [sriov-pool], vlan: 1022, subnets: [{cidr: 10.78.24.0/24, gateway: 10.78.24.1}, {cidr: '2001:db8:78:24::/64'}]}`)
 	e.network("flat", `{namespaceSelector: {}, pools: [fast-net], subnets: [{cidr: 10.78.25.0/24, gateway: 10.78.25.1, exclude: [10.78.25.128/25]}], routes: [{to: 10.96.0.0/16}]}`)
-	e.networkTemplate("first", "vf", "certain", `{"network": %q, "podIfName": "sriov0", "addresses": ["10.78.24.10"]}`)
-	e.networkTemplate("peer", "vf", "certain", `{"network": %q, "podIfName": "sriov0", "addresses": ["2001:db8:78:24::20", "10.78.24.20"]}`)
+	e.networkTemplate("first", "vf", "static", `{"network": %q, "podIfName": "sriov0", "addresses": ["10.78.24.10"]}`)
+	e.networkTemplate("peer", "vf", "static", `{"network": %q, "podIfName": "sriov0", "addresses": ["2001:db8:78:24::20", "10.78.24.20"]}`)
 	e.pod("first", n.Name(), "first")
 	e.pod("peer", n.Name(), "peer")
 	e.running("first", "peer")
-	all := e.addressesOf("certain")
-	require.Len(e, all["first"], 2, "the other family is chosen: %v", all)
+	all := e.addressesOf("static")
+	require.Len(e, all["first"], 2, "IPAM must allocate the address of the other family: %v", all)
 	require.Equal(e, "10.78.24.10", all["first"][0])
 	require.Equal(e, []string{"10.78.24.20", "2001:db8:78:24::20"}, all["peer"])
 	e.reaches("first", "10.78.24.20")
@@ -162,7 +165,7 @@ func TestStaticAddresses(t *testing.T) {
 		"router":    {one, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.25.1"]}`, flat), "addresses[0]: 10.78.25.1 is an address of 10.78.25.0/24 that the network gives to no device"},
 		"several":   {[]resourceapi.DeviceRequest{two}, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.25.10"]}`, flat), "addresses: the request is for several devices"},
 		"routes":    {[]resourceapi.DeviceRequest{e.request("left", "dummy"), e.request("right", "dummy")}, fmt.Sprintf(`{"network": %q}`, flat), `request "right": routes: request "left" of claim `},
-		"by-hand":   {one, `{"addresses": ["10.78.26.1/24"]}`, "addresses: claims may not choose the addresses of devices of pool fast-net (its claims field is NetworkOnly)"},
+		"inline": {one, `{"addresses": ["10.78.26.1/24"]}`, "addresses: claims may not choose the addresses of devices of pool fast-net (its claims field is NetworkOnly)"},
 		"mixed":     {one, fmt.Sprintf(`{"network": %q, "routes": [{"to": "10.0.0.0/8", "via": "10.78.25.1"}]}`, flat), "routes: cannot be asked for together with network " + flat},
 	}
 	for name, r := range refused {
@@ -178,9 +181,9 @@ func TestStaticAddresses(t *testing.T) {
 	e.eventSays("second", "address 10.78.24.10 is taken: claim "+e.ns+"/first-", "for pod first on node "+n.Name())
 	e.deletePods("first")
 	e.running("second")
-	require.Equal(e, "10.78.24.10", e.addressesOf("certain")["second"][0])
+	require.Equal(e, "10.78.24.10", e.addressesOf("static")["second"][0])
 	e.reaches("peer", "10.78.24.10")
 	e.deletePods("second", "peer")
 	e.noAllocations(n)
-	require.Empty(e, e.addressesOf("certain"))
+	require.Empty(e, e.addressesOf("static"))
 }

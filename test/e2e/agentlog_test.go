@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// mixedSpec offers the VFs of the PF in the pool sriov-pool and dummies in the pool fast-net.
+// mixedSpec publishes the PF's VFs in the pool sriov-pool, and dummy devices in the pool fast-net.
 func mixedSpec(dummies int32) v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	spec := sriovSpec()
 	other := dummySpec(dummies)
@@ -27,13 +27,14 @@ func mixedSpec(dummies int32) v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	return spec
 }
 
-// logMark is a place in a daemon's log: what was written there later is what a test caused.
+// logMark is a position in a daemon's log. A test reads only the lines after it, which are the lines that the test
+// caused.
 type logMark struct {
 	path   string
 	offset int64
 }
 
-// mark returns the present end of a daemon's log.
+// markLog returns the current end of a daemon's log.
 func (e *T) mark(n *lab.Node, daemon string) logMark {
 	e.Helper()
 	m := logMark{path: n.Log(daemon)}
@@ -43,7 +44,7 @@ func (e *T) mark(n *lab.Node, daemon string) logMark {
 	return m
 }
 
-// since returns what the log has after the mark.
+// logSince returns the log's content after the mark.
 func (e *T) since(m logMark) string {
 	e.Helper()
 	data, err := os.ReadFile(m.path)
@@ -51,7 +52,7 @@ func (e *T) since(m logMark) string {
 	return string(data[min(m.offset, int64(len(data))):])
 }
 
-// matching returns the lines after the mark that contain all the words.
+// matchingLogLines returns the lines after the mark that contain all the given strings.
 func (e *T) matching(m logMark, words ...string) []string {
 	e.Helper()
 	var lines []string
@@ -67,23 +68,23 @@ next:
 	return lines
 }
 
-// logSays waits for a line after the mark that contains all the words.
+// waitForLog waits for a line after the mark that contains all the given strings.
 func (e *T) logSays(m logMark, words ...string) {
 	e.Helper()
 	e.eventually("log "+m.path, func() string {
 		if len(e.matching(m, words...)) > 0 {
 			return ""
 		}
-		return fmt.Sprintf("no line says %q", words)
+		return fmt.Sprintf("no line contains %q", words)
 	})
 }
 
 // ipMonitor is the name of the daemon that prints changes of the host's links.
 const ipMonitor = "ip-monitor"
 
-// watchLinks records every change of the links in the node's own namespace, the PF's settings of its VFs among them.
-// The returned function says what changed until it is called. Links that the pod network makes count too: the test
-// must not start or stop pods meanwhile.
+// watchLinks records every link change in the host network namespace, including the VF settings on the PF. The returned
+// function stops the recording and returns the changes. The links of the pod network are recorded too, so the test must
+// not start or stop pods in between.
 func (e *T) watchLinks(n *lab.Node) (changes func() string) {
 	e.Helper()
 	m := e.mark(n, ipMonitor)
@@ -94,11 +95,11 @@ func (e *T) watchLinks(n *lab.Node) (changes func() string) {
 		defer cancel()
 		stop(ctx)
 	})
-	// A change of our own shows that the monitor listens.
+	// Create and delete a link to confirm that the monitor is listening.
 	e.eventually(ipMonitor, func() string {
 		e.onNode(n, "ip link add fence0 type veth peer name fence0p && ip link del fence0")
 		if len(e.matching(m, "Deleted", "fence0")) == 0 {
-			return "has not seen a link of the test's own"
+			return "has not reported the test's marker link yet"
 		}
 		return ""
 	})
@@ -117,7 +118,7 @@ func (e *T) watchLinks(n *lab.Node) (changes func() string) {
 	}
 }
 
-// killAgent ends the node's agent without a word, and starts it again when the test ends before it did so itself.
+// killAgent sends SIGKILL to the node's agent. If the test does not restart the agent, the test's cleanup does.
 func (e *T) killAgent(n *lab.Node) {
 	e.Helper()
 	_, err := n.Kill(e.ctx, deploy.Agent)
@@ -125,7 +126,7 @@ func (e *T) killAgent(n *lab.Node) {
 	e.startAgentFinally(n)
 }
 
-// stopAgent asks the node's agent to end.
+// stopAgent shuts the node's agent down gracefully. If the test does not restart the agent, the test's cleanup does.
 func (e *T) stopAgent(n *lab.Node) {
 	e.Helper()
 	state, err := n.Stop(e.ctx, deploy.Agent)
@@ -144,7 +145,7 @@ func (e *T) startAgentFinally(n *lab.Node) {
 	})
 }
 
-// startAgent starts the node's agent and waits until it serves.
+// startAgent starts the node's agent and waits until it has registered with kubelet.
 func (e *T) startAgent(n *lab.Node) {
 	e.Helper()
 	m := e.mark(n, deploy.Agent)
@@ -152,7 +153,7 @@ func (e *T) startAgent(n *lab.Node) {
 	e.logSays(m, "Registered with kubelet")
 }
 
-// pause stops a daemon where it is until resume is called, or the test ends.
+// pause suspends a daemon until resume is called or the test finishes.
 func (e *T) pause(n *lab.Node, daemon string) (resume func()) {
 	e.Helper()
 	require.NoError(e, n.Signal(e.ctx, daemon, unix.SIGSTOP))
@@ -167,8 +168,8 @@ func (e *T) pause(n *lab.Node, daemon string) (resume func()) {
 	}
 }
 
-// holdSandboxes keeps the node's sandboxes waiting for their network, which is after Prepare and before the hook, until
-// the function that it returns is called. To stop the whole runtime instead would stop kubelet's loop with it.
+// holdSandboxes blocks the CNI call of each new sandbox on the node until resume is called. The CNI call comes after
+// Prepare and before the NRI hook. Suspending the whole runtime instead would also block kubelet's sync loop.
 func (e *T) holdSandboxes(n *lab.Node) (resume func()) {
 	e.Helper()
 	e.onNode(n, `cd /opt/cni/bin && touch /run/hold && cp ptp ptp.real &&

@@ -16,10 +16,10 @@ import (
 	"github.com/cilium/networkdriver/test/otherdriver"
 )
 
-// gpuDriverEnv names the node on which the tests' program is to be gpuDriver.
+// gpuDriverEnv makes the test binary run as gpuDriver. Its value is the name of the node.
 const gpuDriverEnv = "NETWORKDRIVER_E2E_GPU_DRIVER"
 
-// gpuDriver has a device at the root complex of the lab's NICs, after one that is elsewhere.
+// gpuDriver returns a DRA driver with two devices. Only the second shares a PCIe root complex with the lab's NICs.
 func gpuDriver() otherdriver.Driver {
 	at := func(name, root string) resourceapi.Device {
 		return resourceapi.Device{Name: name, Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
@@ -29,8 +29,8 @@ func gpuDriver() otherdriver.Driver {
 	return otherdriver.Driver{Name: "gpu.example.com", Devices: []resourceapi.Device{at("far", "pci0000:80"), at("near", "pci0000:00")}}
 }
 
-// TestLongAligned runs examples/aligned.yaml: of another driver's devices a pod gets the one that is next to its VF, and the next pod waits
-// although both drivers have devices left.
+// TestLongAligned runs examples/aligned.yaml. The first pod gets the GPU that shares a PCIe root with its VF. The
+// second pod stays pending, although both drivers still have free devices.
 func TestLongAligned(t *testing.T) {
 	e := startSRIOV(t)
 	n, gpu := e.node, gpuDriver().Name

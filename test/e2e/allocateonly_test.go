@@ -20,8 +20,9 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestAllocateOnly: the CNI plugin brings the VF of a pod's claim into the pod and back, called by containerd with the VF's address as
-// Multus would call it. The driver tells of it, also after a restart, and has no pod run without it.
+// TestAllocateOnly checks a pool in AllocateOnly mode. The CNI plugin moves the claim's VF into the pod and back;
+// containerd passes it the VF's PCI address, as Multus would. The driver reports the attachment, also after a restart,
+// and does not let the pod run without the VF.
 func TestAllocateOnly(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -45,11 +46,11 @@ func TestAllocateOnly(t *testing.T) {
 		}
 		return ""
 	})
-	require.Contains(e, e.links(n.Name()), vf, "nobody has moved it")
+	require.Contains(e, e.links(n.Name()), vf, "the VF must still be on the host")
 
 	pciAddr := e.pciAddrOf(n, vf)
 	e.fabric(n, pciAddr, 1, 19)
-	e.running("fabric") // in its next sandbox
+	e.running("fabric") // The pod starts in its next sandbox.
 	require.Contains(e, e.mustInPod("fabric", "ip -4 addr show dev eth0"), address)
 	owner := "cat " + path.Join(string(nicowner.Default), "pci-"+pciAddr+".json")
 	require.Contains(e, e.onNode(n, owner), hostDevice)
@@ -75,29 +76,30 @@ func TestAllocateOnly(t *testing.T) {
 	require.NoError(e, err)
 	require.Equal(e, corev1.PodRunning, pod.Status.Phase)
 
-	// As a plugin that ends before it has put the PF's record right, such as sriov-cni.
+	// Simulate a plugin, such as sriov-cni, that exits before it has restored the VF settings on the PF.
 	e.onNode(n, fmt.Sprintf("ip link set %s vf 0 vlan 5 spoofchk off", lab.Uplink))
 	e.deletePods("fabric")
 	e.noAllocations(n)
 	up, addrs := e.hostAddresses(n, vf)
 	require.True(e, up)
-	require.Equal(e, []string{address}, addrs, "by the plugin, before the driver took it for free")
-	require.Equal(e, found, e.hostState(n).VFs, "by the driver")
+	require.Equal(e, []string{address}, addrs, "the plugin must restore the address before the driver releases the VF")
+	require.Equal(e, found, e.hostState(n).VFs, "the driver must restore the VF settings")
 
-	// Not every plugin ends a link that a pod has hidden, so that such a pod needs the pool's leave.
+	// Not every CNI plugin removes a link that a pod has hidden on the VF, so the pool must explicitly allow NET_ADMIN.
 	e.changedPod("hostile", n.Name(), "cni", withNetAdmin)
 	e.eventSays("hostile", "container app has NET_ADMIN", "podCapabilities: NetAdmin")
 	e.deletePods("hostile")
 	pool.PodCapabilities = v2alpha1.CapabilitiesNetAdmin
 	e.configure(n.Name(), sriovPools(pool))
 
-	// The driver ends it then, and the new interface has what the plugin has given back.
+	// The driver removes the hidden link by a driver rebind. The new interface keeps the settings that the plugin
+	// restored.
 	e.changedPod("hostile", n.Name(), "cni", withNetAdmin)
 	e.running("hostile")
 	kept := e.keepLink(n, "hostile", "eth0")
 	e.deletePods("hostile")
 	e.noAllocations(n)
-	require.False(e, kept(), "a link of the pod is still on the VF")
+	require.False(e, kept(), "the pod's hidden link still exists on the VF")
 	up, addrs = e.hostAddresses(n, vf)
 	require.True(e, up)
 	require.Equal(e, []string{address}, addrs)

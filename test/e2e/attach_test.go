@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// changedPod makes a pod with a claim that is otherwise than those that pod makes.
+// customPod creates a pod with one claim from the template, after change has modified the pod.
 func (e *T) changedPod(name, node, template string, change func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, node)
@@ -23,7 +23,7 @@ func (e *T) changedPod(name, node, template string, change func(*corev1.Pod)) {
 	require.NoError(e, err)
 }
 
-// TestHostNetwork: a pod on the host's network has no namespace to give a device to, and is refused.
+// TestHostNetwork checks that a hostNetwork pod is refused, because it has no network namespace to move a device into.
 func TestHostNetwork(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -42,8 +42,7 @@ func TestHostNetwork(t *testing.T) {
 	e.requireRestored(n, before)
 }
 
-// TestSandboxAgain: when a pod's sandbox dies, the pod gets another one and its VF with it, in the VLAN and under the
-// name it had.
+// TestSandboxAgain kills a pod's sandbox. The VF must move into the new sandbox with the same VLAN and interface name.
 func TestSandboxAgain(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -76,17 +75,17 @@ func TestSandboxAgain(t *testing.T) {
 	e.requireRestored(n, before)
 }
 
-// cniConfig is the configuration of the pod network on a node.
+// cniConfig is the path of the pod network's CNI configuration on a node.
 const cniConfig = "/etc/cni/net.d/10-ptp.conflist"
 
-// TestSecondDeviceVanishes: of two VFs the second loses its driver after both were prepared and before the sandbox
-// starts. The sandbox is refused with that device named and the first VF is back on the host; when the second is back
-// the pod starts.
+// TestSecondDeviceVanishes unbinds the second of a pod's two VFs after Prepare and before the sandbox starts. The
+// sandbox must fail with an event that names that device, and the first VF must return to the host. The pod starts once
+// the second VF is bound again.
 func TestSecondDeviceVanishes(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	before := e.hostState(n)
-	// Sandboxes come as far as their network, until the configuration is good again.
+	// Break the CNI configuration, so that sandboxes fail in their network setup until it is repaired.
 	good, err := n.ReadFile(e.ctx, cniConfig)
 	require.NoError(e, err)
 	repair := func() { require.NoError(e, n.WriteFile(e.ctx, cniConfig, good, 0o600)) }

@@ -22,8 +22,9 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestNodeConfigNotMet: what only the node can know is in the config's condition, with the field, the limit and the
-// reason, while the rest of the configuration is at work. The agent lives and does not try hard again and again.
+// TestNodeConfigNotMet checks configuration errors that only the node can detect. The Degraded condition names the
+// field, the limit and the reason, and the rest of the configuration is applied. The agent keeps running and does not
+// retry in a busy loop.
 func TestNodeConfigNotMet(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -52,10 +53,10 @@ func TestNodeConfigNotMet(t *testing.T) {
 	e.pod("dummy", e.node.Name(), "dummy")
 	e.running("vf", "dummy")
 	used := e.cpuTime(n) - busy
-	require.Less(e, used, time.Since(since)/3, "the agent is busy")
-	require.Len(e, e.matching(m, "SR-IOV configuration cannot be met"), 3, "each problem is logged once")
+	require.Less(e, used, time.Since(since)/3, "the agent uses too much CPU")
+	require.Len(e, e.matching(m, "SR-IOV configuration cannot be met"), 3, "each problem must be logged once")
 
-	// Another number than the PF has: the VFs, some of them in use, are left alone.
+	// If vfCount differs from the PF's current number of VFs, the agent leaves the VFs alone. Some of them are in use.
 	more := mixedSpec(2)
 	more.DeviceManagerConfigs.SRIOV.Ifaces[0].VfCount = vfCount + 2
 	for range 2 {
@@ -69,9 +70,9 @@ func TestNodeConfigNotMet(t *testing.T) {
 		require.Len(e, e.allocations(n), 2)
 	}
 
-	// A configuration that can be met ends the condition.
+	// A valid configuration clears the condition.
 	e.configure(e.node.Name(), mixedSpec(2))
-	e.eventually("node config", func() string {
+	e.eventually("NodeConfig", func() string {
 		if c := meta.FindStatusCondition(e.configStatus(e.node.Name()).Conditions, v2alpha1.ConditionDegraded); c == nil || c.Status != metav1.ConditionFalse {
 			return fmt.Sprintf("is still degraded: %+v", c)
 		}
@@ -81,17 +82,17 @@ func TestNodeConfigNotMet(t *testing.T) {
 	e.noAllocations(n)
 }
 
-// degraded waits until the config's condition says all of the messages.
+// waitDegraded waits until the NodeConfig is Degraded and the condition's message contains all the given strings.
 func (e *T) degraded(node string, messages ...string) {
 	e.Helper()
-	e.eventually("node config of "+node, func() string {
+	e.eventually("NodeConfig of "+node, func() string {
 		c := meta.FindStatusCondition(e.configStatus(node).Conditions, v2alpha1.ConditionDegraded)
 		if c == nil || c.Status != metav1.ConditionTrue {
 			return fmt.Sprintf("is not degraded: %+v", c)
 		}
 		for _, message := range messages {
 			if !strings.Contains(c.Message, message) {
-				return fmt.Sprintf("does not say %q but %q", message, c.Message)
+				return fmt.Sprintf("the message does not contain %q: %q", message, c.Message)
 			}
 		}
 		return ""
@@ -103,7 +104,7 @@ func (e *T) cpuTime(n *lab.Node) time.Duration {
 	e.Helper()
 	state, err := n.Process(e.ctx, deploy.Agent)
 	require.NoError(e, err)
-	require.True(e, state.Running, "the agent has ended")
+	require.True(e, state.Running, "the agent has exited")
 	// utime and stime of proc(5), in ticks of 10 ms.
 	stat := strings.Fields(e.onNode(n, fmt.Sprintf("cat /proc/%d/stat", state.PID)))
 	user, err := strconv.Atoi(stat[13])
@@ -113,8 +114,8 @@ func (e *T) cpuTime(n *lab.Node) time.Duration {
 	return time.Duration(user+system) * 10 * time.Millisecond
 }
 
-// TestBadParameters: parameters that cannot be met are refused before anything is touched, and the pod's event names
-// the request and the field.
+// TestBadParameters checks that the agent refuses invalid parameters before it changes any device. The pod's event
+// names the request and the field.
 func TestBadParameters(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -162,13 +163,14 @@ func TestBadParameters(t *testing.T) {
 	require.Empty(e, e.allocations(n))
 	require.Empty(e, e.difference(n, before))
 	require.Empty(e, e.matching(m, "Device prepared"))
-	require.True(e, e.cpuTime(n) > 0, "the agent lives")
+	require.True(e, e.cpuTime(n) > 0, "the agent must still be running")
 
-	// Kubelet need not try them again.
+	// Delete the pods so that kubelet stops retrying them.
 	e.deletePods(slices.Collect(maps.Keys(pods))...)
 	e.deletePods("same-name")
 
-	// Two claims of one pod with one name: the second is refused, and nothing of it is set up.
+	// Two claims of one pod request the same interface name. The agent refuses the second claim and prepares none of
+	// its devices.
 	for _, name := range []string{"first", "second"} {
 		e.template(name, []resourceapi.DeviceRequest{e.request("net", "dummy")}, config(`{"podIfName": "same0"}`))
 	}
@@ -180,8 +182,9 @@ func TestBadParameters(t *testing.T) {
 	require.Empty(e, e.difference(n, before))
 }
 
-// TestMisspeltDriver: parameters for a driver that none of the claim's devices has are no error to the API server. A pod that would
-// be in another network without them is not started, and claim and pod say why; one that loses nothing starts, and is told too.
+// TestMisspeltDriver checks parameters with a misspelled driver name, which the API server accepts. If ignoring them
+// would put the pod in a different network, the pod does not start, and events on the claim and the pod explain why. If
+// ignoring them changes nothing, the pod starts and gets a warning event.
 func TestMisspeltDriver(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -212,9 +215,9 @@ func TestMisspeltDriver(t *testing.T) {
 				return ""
 			}
 		}
-		return fmt.Sprintf("none among %d", len(events.Items))
+		return fmt.Sprintf("none of the %d events matches", len(events.Items))
 	})
-	require.Len(e, e.allocations(n), 1, "nothing of the claim is set up")
+	require.Len(e, e.allocations(n), 1, "no device of the refused claim may be prepared")
 
 	e.deletePods("misspelt", "harmless")
 	e.cleanUp()

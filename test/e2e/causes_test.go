@@ -18,17 +18,17 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// cause is a line of the table of faults in Documentation/reference.md, and how to bring it about for VF 0, which the pod "user" has.
+// cause is one of the documented health conditions, with a way to trigger it for VF 0, which the pod "user" holds.
 type cause struct {
 	name string
-	// taint is key and value, without the domain.
+	// taint is the taint's key and value, without the domain.
 	taint string
-	// stays says that the device is offered all the same where the API server keeps no taints.
+	// staysPublished is true if the device remains published when the API server does not support device taints.
 	stays bool
 	begin func(e *T) (end func())
 }
 
-// byScripts is a fault that one script on the node begins and another one ends.
+// byScripts returns a trigger that runs one script on the node to start a health condition and another to clear it.
 func byScripts(begin, end string) func(*T) func() {
 	return func(e *T) func() {
 		e.onNode(e.node, begin)
@@ -43,9 +43,10 @@ var causes = []cause{
 	}},
 	{"PFDown", "pf-down=pf", true, byScripts("ip link set down dev "+lab.Uplink, "ip link set up dev "+lab.Uplink)},
 	{"LinkMissing", "link-missing=pf", false, byScripts(
-		"ip netns add away && ip link set netns away dev "+lab.Uplink,
-		"ip -n away link set netns 1 up dev "+lab.Uplink+" && ip netns del away")},
-	// QEMU's igb has 1000 Mbit/s whatever it is told: here alone it is not the kernel that speaks.
+		"ip netns add other && ip link set netns other dev "+lab.Uplink,
+		"ip -n other link set netns 1 up dev "+lab.Uplink+" && ip netns del other")},
+	// QEMU's igb always reports 1000 Mbit/s, so this case fakes the sysfs file. All other cases change real kernel
+	// state.
 	{"SlowLink", "slow-link=pf", true, byScripts(
 		"echo 100 > /run/speed && mount --bind /run/speed /sys/class/net/"+lab.Uplink+"/speed",
 		"umount -l /sys/class/net/"+lab.Uplink+"/speed && rm /run/speed")},
@@ -59,7 +60,7 @@ var causes = []cause{
 		e.bindVF(e.node, addr, "")
 		return func() { e.bindVF(e.node, addr, "igbvf") }
 	}},
-	// The interface is taken out of the pod, where something else takes its name.
+	// Move the interface out of the pod, and give its name in the pod to another link.
 	{"Failing", "failing=attach", false, func(e *T) func() {
 		e.onNode(e.node, "nsenter --net="+e.allocationsOf("user")[0].Attachment.NetNS+
 			" sh -ec 'ip link set sriov0 down; ip link set sriov0 name taken; ip link add sriov0 type dummy; ip link set taken netns 1'")
@@ -67,8 +68,8 @@ var causes = []cause{
 	}},
 }
 
-// TestLongCauses: of each cause of a fault the claim's condition, the pod's status and event, the taint, the metric and kubectl ndev say the
-// same, and all of them that it is over when it is.
+// TestLongCauses triggers each health condition. The claim's condition, the pod's status and event, the taint, the
+// metric and kubectl ndev must all report the same cause, and all must report the recovery.
 func TestLongCauses(t *testing.T) {
 	t.Parallel()
 	for _, c := range causes {
@@ -106,7 +107,8 @@ func TestLongCauses(t *testing.T) {
 	t.Run("Quarantined", testQuarantined)
 }
 
-// testQuarantined has a free VF, since the journal's entry of a pod's is made again of its claim's record.
+// testQuarantined corrupts the journal entry of an unused VF. For a VF in use, the agent would rebuild the entry from
+// the claim status.
 func testQuarantined(t *testing.T) {
 	e := startSRIOV(t)
 	node := e.node.Name()
@@ -125,7 +127,7 @@ func testQuarantined(t *testing.T) {
 		} {
 			e.eventually(command, func() string {
 				if out := e.user(command); !strings.Contains(out, entry+" cannot be read") {
-					return "says " + out
+					return "printed " + out
 				}
 				return ""
 			})
@@ -136,7 +138,8 @@ func testQuarantined(t *testing.T) {
 	e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthy("Quarantined"), "0") })
 }
 
-// missingInSlice says how the device is not published as it should be.
+// sliceProblem returns an empty string if the device is published as this cause requires. Otherwise it describes the
+// problem.
 func (c cause) missingInSlice(e *T, device string) string {
 	d, offered := devices(e.slices(e.node.Name()))[device]
 	right := offered == c.stays
@@ -144,12 +147,12 @@ func (c cause) missingInSlice(e *T, device string) string {
 		right = slices.ContainsFunc(d.Taints, func(t resourceapi.DeviceTaint) bool { return t.Key+"="+t.Value == "networkdriver.cilium.io/"+c.taint })
 	}
 	if !right {
-		return fmt.Sprintf("offered: %t, with the taints %v", offered, d.Taints)
+		return fmt.Sprintf("published: %t, with the taints %v", offered, d.Taints)
 	}
 	return ""
 }
 
-// unhealthy returns the agent's number of devices with the cause.
+// unhealthyMetric returns the agent's metric for the number of devices that are unhealthy with the given cause.
 func (e *T) unhealthy(cause string) string {
 	e.Helper()
 	metrics, err := e.Metrics(e.ctx, e.node)
@@ -159,7 +162,8 @@ func (e *T) unhealthy(cause string) string {
 	return found[1]
 }
 
-// TestLongAgentGone: of a node that has lost its power, and whose agent has said nothing, the operator says that nothing is known.
+// TestLongAgentGone powers a node off, so that its agent cannot update the status. The operator must set the
+// NodeConfig's Ready condition to Unknown.
 func TestLongAgentGone(t *testing.T) {
 	e := startChart(t)
 	e.offerOnBoth()

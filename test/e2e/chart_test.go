@@ -21,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// install installs the driver as the manual does, and waits for it.
+// installScript installs the driver as the manual describes, and waits for the rollout.
 const install = `
 helm upgrade --install network-driver ./install/helm/cilium-network-driver -n kube-system \
   --set networkDriver.enabled=true` + rolledOut
@@ -64,19 +64,19 @@ func (e *T) runSteps(steps []step) {
 	}
 }
 
-// removeAgents changes the release so that no node runs an agent. Running install again undoes that.
+// removeAgents changes the release so that no node runs an agent. Running installScript again undoes that.
 func (e *T) removeAgents() {
 	e.Helper()
 	e.user(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set agent.nodeSelector.none=here
 kubectl -n kube-system wait pod -l app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent --for=delete --timeout=3m`)
 }
 
-// startChart begins a test with the driver installed by its chart, and the examples' classes and templates.
+// startChart begins a test with the driver installed from the chart, and with the example DeviceClasses and templates.
 func startChart(t *testing.T) *T {
 	t.Helper()
 	e := startWithoutDriver(t)
 	out := e.user(install)
-	require.Contains(e, out, "kubectl get ndcc,ndnc", "the notes tell what to do next")
+	require.Contains(e, out, "kubectl get ndcc,ndnc", "the chart's notes must show the next steps")
 	e.user("kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml")
 	return e
 }
@@ -116,7 +116,7 @@ kubectl label nodes --all node-role-`)
 	return e
 }
 
-// user runs what a user of the cluster would, in the repository's directory; it must succeed.
+// mustShell runs a script in the repository's root, as a cluster user would. It fails the test if the script fails.
 func (e *T) user(script string) string {
 	e.Helper()
 	out, err := e.Shell(e.ctx, repository, script, nil)
@@ -124,13 +124,14 @@ func (e *T) user(script string) string {
 	return out
 }
 
-// exampleInterfaces are pods of the examples and their interfaces: more VFs than one node has, and a dummy link.
+// exampleInterfaces maps example pods to their interfaces. Together they use a dummy link and more VFs than one node
+// has.
 var exampleInterfaces = map[string][]string{
 	"dummy": {"net1"}, "two-vfs": {"left0", "right0"}, "app-a": {"sriov0"}, "app-b": {"sriov0"}, "app-c": {"sriov0"},
 }
 
-// changeUnderPods configures the nodes as the examples do, one by hand and one by the operator, and changes a value of the
-// release while pods on both use their devices.
+// testValueChange configures the nodes as the examples do, and changes a Helm value while pods on both nodes use their
+// devices.
 func (e *T) changeUnderPods() {
 	e.offerOnBoth()
 	e.user("kubectl wait --for=condition=Ready --timeout=3m ndcc/sriov-workers ndnc/" + e.node.Name() + " ndnc/" + e.nodes[1].Name())
@@ -138,7 +139,7 @@ func (e *T) changeUnderPods() {
 	for _, n := range e.nodes {
 		before[n.Name()] = e.hostState(n)
 	}
-	// The pod that wants two VFs of one node comes first.
+	// Create the pod that needs two VFs on one node first, while both nodes have enough free VFs.
 	e.user("for example in two-requests pod-dummy pods-vlan; do kubectl apply -f examples/$example.yaml; done")
 	e.running(slices.Sorted(maps.Keys(exampleInterfaces))...)
 	for pod, names := range exampleInterfaces {
@@ -152,7 +153,7 @@ func (e *T) changeUnderPods() {
 
 	e.upgradeUnderPods()
 
-	// The new agents free what the old ones have attached.
+	// The new agents release the devices that the old agents attached.
 	e.deleteUsers(slices.Collect(maps.Keys(exampleInterfaces))...)
 	for _, n := range e.nodes {
 		e.requireRestored(n, before[n.Name()])
@@ -160,7 +161,8 @@ func (e *T) changeUnderPods() {
 	}
 }
 
-// underPolicies has the agents serve a new pod with what the admission policies leave to them, and these refuse a bad claim.
+// testAdmissionPolicies checks that the admission policies let the agents prepare a new pod's claim, and that they
+// reject an invalid claim.
 func (e *T) underPolicies() {
 	e.offerOnBoth()
 	e.user("kubectl apply -f examples/class-parameters.yaml")
@@ -178,7 +180,7 @@ spec:
 END`), "parameters for the network driver: addresses: the request is for several devices")
 }
 
-// offerOnBoth configures one node by hand and the other by the operator.
+// publishOnBothNodes configures the first node with a NodeConfig, and the second with a ClusterConfig.
 func (e *T) offerOnBoth() {
 	e.Helper()
 	e.user("kubectl label --overwrite node " + e.nodes[1].Name() + " node-role=sriov-worker; kubectl apply -f examples/clusterconfig.yaml -f examples/nodeconfig-both.yaml")
@@ -198,7 +200,7 @@ func (e *T) vlans(n *lab.Node) []int {
 	return vlans
 }
 
-// upgradeUnderPods changes a value of the release while the examples' pods on both nodes use devices.
+// upgradeWithRunningPods changes a Helm value while the example pods on both nodes use devices.
 func (e *T) upgradeUnderPods() {
 	e.reaches("app-a", "192.0.2.2")
 	e.doesNotReach("app-a", "192.0.2.3")
@@ -224,15 +226,16 @@ func (e *T) upgradeUnderPods() {
 	e.user(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set debug=true
 kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=5m`)
 	for node, pod := range e.agentPods() {
-		require.NotEqual(e, agents[node].UID, pod.UID, "the agent of %s is another", node)
+		require.NotEqual(e, agents[node].UID, pod.UID, "the agent pod on %s must be replaced", node)
 		require.Zero(e, pod.Status.ContainerStatuses[0].RestartCount)
 	}
-	require.Empty(e, cmp.Diff(was, used()), "what pods use, and what the agents know of it")
+	require.Empty(e, cmp.Diff(was, used()), "the pods' devices and the agents' allocation tables must not change")
 	e.reaches("app-a", "192.0.2.2")
 	e.doesNotReach("app-a", "192.0.2.3")
 }
 
-// rows returns the allocation table of the agent in its pod on a node, without what pods make of their devices.
+// podAgentAllocations returns the allocation table of the agent pod on a node. It omits the fields that depend on what
+// pods do with their devices.
 func (e *T) rows(n *lab.Node) []allocation {
 	e.Helper()
 	pod := e.agentPods()[n.Name()].Name
@@ -242,14 +245,14 @@ func (e *T) rows(n *lab.Node) []allocation {
 	return rows
 }
 
-// deleteUsers deletes pods and waits until their devices are free.
+// deletePodsAndWaitForRelease deletes pods and waits until no node has a prepared device.
 func (e *T) deleteUsers(pods ...string) {
 	e.Helper()
 	e.deletePods(pods...)
 	e.user("kubectl wait ndnc --all --for=jsonpath='{.status.allocatedDevices}'=0 --timeout=3m")
 }
 
-// agentPods returns the agents of all nodes by these.
+// agentPods returns the agent pods by node name.
 func (e *T) agentPods() map[string]corev1.Pod {
 	e.Helper()
 	list, err := e.Client.CoreV1().Pods("kube-system").List(e.ctx, metav1.ListOptions{
@@ -264,25 +267,25 @@ func (e *T) agentPods() map[string]corev1.Pod {
 	return pods
 }
 
-// uninstall removes the release: it says what stays, and the nodes are as they were.
+// uninstall removes the release. It checks that Helm lists the resources that it keeps, and that nothing else remains.
 func (e *T) uninstall() {
 	e.user("kubectl wait ndnc --all --for=jsonpath='{.status.allocatedDevices}'=0 --timeout=3m")
 	out := e.user("helm uninstall network-driver -n kube-system --wait --timeout=3m")
 	for _, name := range []string{"ciliumnetworkdrivernodeconfigs.cilium.io", "ciliumnetworkdriverclusterconfigs.cilium.io", "ciliumnetworkdrivernetworks.cilium.io", "ciliumnetworkdriveraddresses.cilium.io"} {
-		require.Contains(e, out, name, "it is said to stay")
+		require.Contains(e, out, name, "Helm must list the CRD as kept")
 	}
-	// The CRD of CiliumNodes is made once, where there is none, and belongs to no release after the first.
+	// The chart creates the CiliumNode CRD only if it is missing, and later releases do not own it.
 	e.user("kubectl get crd ciliumnodes.cilium.io")
 	e.user("kubectl get ndnc/node1 ndcc/sriov-workers")
 	for _, n := range e.nodes {
 		e.eventually("slices of "+n.Name(), func() string {
 			if s := e.slices(n.Name()); len(s) > 0 {
-				return fmt.Sprintf("%d are left", len(s))
+				return fmt.Sprintf("%d ResourceSlices still exist", len(s))
 			}
 			return ""
 		})
 	}
-	// A pod that still ran would need it.
+	// The gate hook stays on the node, because pods that are still running need it.
 	for _, n := range e.nodes {
 		require.Equal(e, "networkdriver-hook", e.onNode(n, "ls -A "+filepath.Dir(deploy.HookPath)))
 	}
@@ -291,6 +294,6 @@ func (e *T) uninstall() {
 	require.ElementsMatch(e, []string{
 		"lease.coordination.k8s.io/cilium-network-driver-operator",
 		"lease.coordination.k8s.io/cilium-network-driver-networks",
-	}, left, "the operator's own objects")
+	}, left, "only the leases that the operator created may remain")
 	require.Empty(e, e.user("kubectl get clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings -l app.kubernetes.io/name=cilium-network-driver -o name"))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestLongChartKinds has each kind of device in a pod by an agent with no more than the chart's mounts, capabilities and rights. The
-// kinds' own tests have one that is root on its node.
+// TestLongChartKinds attaches each kind of device with an agent that has only the chart's mounts, capabilities and RBAC
+// permissions. The tests for the individual kinds use an agent that runs as root on the node.
 func TestLongChartKinds(t *testing.T) {
 	e := startChart(t)
 	n := e.node
@@ -35,19 +35,19 @@ func TestLongChartKinds(t *testing.T) {
 	e.running("hostile")
 	kept := e.keepLink(n, "hostile", "rail0")
 	e.deleteUsers("hostile")
-	e.eventually("its address", func() string {
-		return e.onNode(n, "ip -4 address show dev "+virtio+" | grep -q 10.1.2.5/31 || echo it is not back")
+	e.eventually("address of the NIC", func() string {
+		return e.onNode(n, "ip -4 address show dev "+virtio+" | grep -q 10.1.2.5/31 || echo is not restored")
 	})
-	require.False(e, kept(), "a link of the pod is still on the NIC")
+	require.False(e, kept(), "the pod's hidden link still exists on the NIC")
 
-	// One that is gone under its pod is freed all the same.
+	// The agent also releases a NIC that disappears while a pod uses it.
 	device := e.onNode(n, "basename $(readlink /sys/class/net/"+virtio+"/device)")
-	e.pod("bereft", n.Name(), "rail")
-	e.running("bereft")
+	e.pod("loses-nic", n.Name(), "rail")
+	e.running("loses-nic")
 	e.onNode(n, "echo "+device+" > /sys/bus/virtio/drivers/virtio_net/unbind")
-	e.deleteUsers("bereft")
+	e.deleteUsers("loses-nic")
 	e.onNode(n, "echo "+device+" > /sys/bus/virtio/drivers/virtio_net/bind")
-	e.eventually("its name", func() string {
+	e.eventually("name of the NIC", func() string {
 		return e.onNode(n, "ip link set dev $(ls /sys/bus/virtio/devices/"+device+"/net) name "+virtio+" up 2>&1 || true")
 	})
 
@@ -57,18 +57,18 @@ func TestLongChartKinds(t *testing.T) {
 	e.atEnd(func() { e.onNode(n, "rdma link delete rxe0; modprobe -r vhost_net rdma_rxe rdma_ucm || true") })
 	e.eventually("RDMA device", func() string {
 		if attribute(deviceOf(e, n.Name(), 1), "rdmaDevice") != "rxe0" {
-			return "is not offered"
+			return "is not published"
 		}
 		return ""
 	})
 	e.class("one", "one")
 	e.class("two", "two")
-	e.template("programs", []resourceapi.DeviceRequest{e.request("dpdk", "one"), e.request("verbs", "two")},
+	e.template("userspace", []resourceapi.DeviceRequest{e.request("dpdk", "one"), e.request("verbs", "two")},
 		config(`{"driver": "vfio-pci", "vhost": true, "vlan": 1001}`, "dpdk"), config(`{"rdma": true}`, "verbs"))
-	e.pod("programs", n.Name(), "programs")
-	e.running("programs")
-	e.mustInPod("programs", "set -e; for node in /dev/vfio/[0-9]* /dev/vhost-net /dev/net/tun /dev/infiniband/uverbs*; do true < $node; done")
+	e.pod("userspace", n.Name(), "userspace")
+	e.running("userspace")
+	e.mustInPod("userspace", "set -e; for node in /dev/vfio/[0-9]* /dev/vhost-net /dev/net/tun /dev/infiniband/uverbs*; do true < $node; done")
 	require.Equal(e, "shared", e.configStatus(n.Name()).RDMAMode)
-	e.deleteUsers("programs")
+	e.deleteUsers("userspace")
 	require.Equal(e, "igbvf", e.driverOf(n, pciAddr(deviceOf(e, n.Name(), 0).Name)))
 }

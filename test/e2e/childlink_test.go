@@ -18,7 +18,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// sharedSpec offers links on the nodes' NIC, or their bond, in the pool shared.
+// subinterfaceSpec publishes subinterfaces of the node's NIC or bond in the pool "shared".
 func sharedSpec(managers v2alpha1.CiliumNetworkDriverDeviceManagerConfig) v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	return v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 		DeviceManagerConfigs: &managers,
@@ -28,7 +28,8 @@ func sharedSpec(managers v2alpha1.CiliumNetworkDriverDeviceManagerConfig) v2alph
 	}
 }
 
-// startWithPlainPFs is startEverywhere on nodes without VFs. With them a PF is not offered as a whole, and QEMU's gets no tagged frames itself.
+// startWithPlainPFs is startOnAllNodes for nodes without VFs. A PF that has VFs is not published as a physical NIC, and
+// QEMU does not deliver tagged frames to it.
 func startWithPlainPFs(t *testing.T) *T {
 	t.Helper()
 	e := startEverywhere(t)
@@ -38,8 +39,8 @@ func startWithPlainPFs(t *testing.T) *T {
 	return e
 }
 
-// waitShared waits until the node offers a NIC with so many links: one device, or one for each link where Kubernetes has no consumable
-// capacity.
+// waitSubinterfaces waits until the node publishes a parent NIC with the given number of subinterfaces. That is one
+// device, or one device per subinterface if Kubernetes does not support consumable capacity.
 func (e *T) waitShared(n *lab.Node, links int) {
 	e.Helper()
 	if e.hasKubernetes("1.36.0") {
@@ -48,8 +49,9 @@ func (e *T) waitShared(n *lab.Node, links int) {
 	e.waitDevices(n.Name(), "shared", links)
 }
 
-// TestSharedNIC has pods of two nodes share one NIC of each by macvlan links, in a VLAN and in none, and then by ipvlan links. They reach
-// each other across the nodes, a pod too many waits until another is deleted by force, and afterwards the NICs are as they were.
+// TestSharedNIC attaches macvlan subinterfaces, tagged and untagged, and then ipvlan subinterfaces to pods on two
+// nodes. The pods reach each other across the nodes. A pod that exceeds the parent's capacity waits until another pod
+// is force-deleted. Afterwards the parent NICs are unchanged.
 func TestSharedNIC(t *testing.T) {
 	e := startWithPlainPFs(t)
 	e.guard()
@@ -65,7 +67,8 @@ func TestSharedNIC(t *testing.T) {
 	}
 	e.pod("a1", "node1", "plain")
 	e.pod("a2", "node2", "plain")
-	// Not all at once: the scheduler counts a share twice while it writes the allocation, and looks again at whom it refused after five minutes.
+	// Start the pods in two batches. The scheduler counts a share twice while it writes the allocation, and retries a
+	// pod that it rejected only after five minutes.
 	e.running("a1", "a2")
 	e.pod("b1", "node1", "tagged")
 	e.pod("b2", "node2", "tagged")
@@ -102,7 +105,7 @@ func TestSharedNIC(t *testing.T) {
 					}
 				}
 			}
-			return "not offered"
+			return "is not published"
 		})
 	}
 	e.pod("d1", "node1", "plain")
@@ -114,9 +117,10 @@ func TestSharedNIC(t *testing.T) {
 	e.reaches("d1", "10.79.0.6")
 }
 
-// TestLongFullNICs has 20 pods share a bond of one node by macvlan links, and 20 a PF of the other by ipvlan links, all in one network. Each
-// reaches one of the other node, and there is no room for one more. The agents are killed while the pods start, and are away while they are
-// deleted by force; nothing is left on bond and PF.
+// TestLongFullNICs fills a bond on one node with 20 macvlan pods, and a PF on the other node with 20 ipvlan pods, all
+// in one network. Each pod exchanges pings with a pod on the other node, and one more pod cannot be scheduled. The
+// agents are killed while the pods start, and are down while the pods are force-deleted. Nothing may remain on the bond
+// or the PF.
 func TestLongFullNICs(t *testing.T) {
 	const links = 20
 	e := startWithPlainPFs(t)
@@ -124,7 +128,7 @@ func TestLongFullNICs(t *testing.T) {
 	e.atEnd(func() { e.onNode(one, removeBond) })
 	e.onNode(one, "set -e; "+makeBond)
 	e.guard()
-	// Links leave addresses in the filter of the NIC that they were on, if anything.
+	// A leaked subinterface would show as a MAC address in the parent's address filter.
 	filters := func() string {
 		return e.onNode(one, "bridge fdb show dev bond0 | grep -v ^33:33 | sort") + e.onNode(two, "bridge fdb show dev "+lab.Uplink+" | grep -v ^33:33 | sort")
 	}
@@ -151,7 +155,7 @@ func TestLongFullNICs(t *testing.T) {
 				e.startAgent(n)
 			}
 		}
-		e.running(pods[max(0, len(pods)-8)]) // more at once are too many for an emulated node
+		e.running(pods[max(0, len(pods)-8)]) // An emulated node cannot start more pods at once.
 	}
 	e.running(pods...)
 	e.Logf("%d pods run after %s", len(pods), time.Since(began).Round(time.Second))

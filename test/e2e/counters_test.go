@@ -15,7 +15,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// metric returns the value of the agent's metric for a pod; false if there is no such series.
+// metric returns the value of the agent's metric for a pod, and whether the series exists.
 func (e *T) metric(n *lab.Node, name, pod string) (float64, bool) {
 	e.Helper()
 	metrics, err := e.Metrics(e.ctx, n)
@@ -30,8 +30,8 @@ func (e *T) metric(n *lab.Node, name, pod string) (float64, bool) {
 	return 0, false
 }
 
-// TestCounters: what two pods have sent each other is in the metrics of both of their VFs, with their names. A VF that a program drives has
-// no series, since the PF's driver keeps no counters, and the NodeConfig says so.
+// TestCounters checks that the traffic between two pods appears in the metrics of both VFs, labeled with the pods'
+// names.
 func TestCounters(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -69,11 +69,12 @@ func TestCounters(t *testing.T) {
 		}
 	}
 	out := e.mustInPod("a", fmt.Sprintf("ping -q -c %d -i 0.01 -s 1400 %s", pings, ips["b"]))
-	require.Contains(e, out, fmt.Sprintf("%d packets transmitted, %d", pings, pings), "all of them are answered")
+	require.Contains(e, out, fmt.Sprintf("%d packets transmitted, %d", pings, pings), "every ping must be answered")
 	for pod := range ips {
 		for direction, name := range names {
 			bytes := 0.
-			e.eventually("counter of what was "+direction, func() string { // the agent tells what it has read in the last 5 seconds
+			// The agent caches the counters for 5 seconds.
+			e.eventually("counter of bytes "+direction, func() string {
 				if bytes = read(name, pod) - start[pod+direction]; bytes < 0.98*pings*frame {
 					return fmt.Sprintf("%.0f bytes", bytes)
 				}
@@ -89,8 +90,8 @@ func TestCounters(t *testing.T) {
 	require.Empty(e, e.difference(n, before))
 }
 
-// TestNoCounters: the kernel tells zeros of VFs whose PF keeps no counters, as igb does. A VF that a program drives has no series then, and
-// the NodeConfig names the PF.
+// TestNoCounters checks a PF that keeps no VF counters, such as igb, for which the kernel reports zeros. A VF that is
+// bound to a userspace driver then has no series, and the NodeConfig's status names the PF.
 func TestNoCounters(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -98,12 +99,12 @@ func TestNoCounters(t *testing.T) {
 	e.waitDevices(n.Name(), "sriov-pool", vfCount)
 	e.class("vf", "sriov-pool")
 	before := e.hostState(n)
-	e.vfioTemplate("driven", "vf", 1001)
-	e.pod("driven", n.Name(), "driven")
-	e.running("driven")
+	e.vfioTemplate("userspace", "vf", 1001)
+	e.pod("userspace", n.Name(), "userspace")
+	e.running("userspace")
 	e.eventually("NodeConfig names the PF", func() string {
-		_, found := e.metric(n, "cilium_networkdriver_device_receive_bytes_total", "driven")
-		require.False(e, found, "a series of what nobody counts")
+		_, found := e.metric(n, "cilium_networkdriver_device_receive_bytes_total", "userspace")
+		require.False(e, found, "a VF without counters must have no series")
 		object, err := e.Dynamic.Resource(nodeConfigs).Get(e.ctx, n.Name(), metav1.GetOptions{})
 		require.NoError(e, err)
 		status, _ := object.Object["status"].(map[string]any)
@@ -112,7 +113,7 @@ func TestNoCounters(t *testing.T) {
 		}
 		return fmt.Sprint("withoutCounters is ", status["withoutCounters"])
 	})
-	e.deletePods("driven")
+	e.deletePods("userspace")
 	e.cleanUp()
 	require.Empty(e, e.difference(n, before))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// twoVFs starts a pod with the VFs 0 and 1 as sriov0 and sriov1 in VLAN 1001.
+// createPodWithTwoVFs creates the pod "two" with VFs 0 and 1 as sriov0 and sriov1 in VLAN 1001.
 func twoVFs(e *T) {
 	e.Helper()
 	e.configure(e.node.Name(), sriovPools(vfPool("first", 0), vfPool("second", 1)))
@@ -38,18 +38,19 @@ func (e *T) links(node string) []string {
 	return names
 }
 
-// settings is what ethtool says of an interface of the host, and the sizes of large packets.
+// nicSettings returns the ethtool settings and the GSO and GRO limits of a host interface.
 func (e *T) settings(n *lab.Node, link string) string {
 	e.Helper()
 	return e.onNode(n, fmt.Sprintf("for what in -g -c -k; do ethtool $what %s; done; ip -d link show %[1]s | grep -o 'g[sr]o_[a-z0-9_]* [0-9]*'", link))
 }
 
-// TestPodChangesInterface: a pod may do with its interface what it likes, and put another in its place. The VF comes
-// home as it went, and the pod's own link does not come at all.
+// TestPodChangesInterface lets a pod rename and reconfigure its interface, and create another link with the old name.
+// The VF must return to the host with its original settings, and the pod's own link must not move to the host.
 func TestPodChangesInterface(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	// What comes back is the host's, and not what the driver begins with.
+	// Change some settings first, to show that the agent restores the host's values and not the kernel driver's
+	// defaults.
 	drivers := e.settings(n, vfName(0))
 	e.onNode(n, fmt.Sprintf("ethtool -G %s rx 2048 && ethtool -K %[1]s gro off", vfName(0)))
 	settings := e.settings(n, vfName(0))
@@ -78,11 +79,11 @@ func TestPodChangesInterface(t *testing.T) {
 	e.deletePods("a")
 	e.requireRestored(n, before)
 	require.NotContains(e, e.onNode(n, "ip -d link show "+vfName(0)), "promiscuity 1")
-	// They come back when the device is freed, which is later than the interface.
+	// The agent restores these settings when it releases the device, which is after the interface returns to the host.
 	e.noAllocations(n)
 	require.Equal(e, settings, e.settings(n, vfName(0)))
 
-	// The next pod has what is the VF's own.
+	// The next pod gets the VF with its original MAC address.
 	e.pod("b", e.node.Name(), "first")
 	e.running("b")
 	require.Contains(e, e.mustInPod("b", "ip link show sriov0"), before.Links[vfName(0)].MAC)
@@ -93,8 +94,8 @@ func TestPodChangesInterface(t *testing.T) {
 	require.Equal(e, drivers, e.settings(n, vfName(0)))
 }
 
-// TestNamespaceGone: while the agent is away, the processes and the namespace of a pod are destroyed, so that the kernel
-// puts the VFs on the host under the names they had in the pod. The agent finds and repairs them.
+// TestNamespaceGone destroys a pod's processes and network namespace while the agent is down. The kernel then moves the
+// VFs to the host under the names that they had in the pod. The agent must find and restore them.
 func TestNamespaceGone(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -106,7 +107,8 @@ func TestNamespaceGone(t *testing.T) {
 	netns := rows[0].Attachment.NetNS
 
 	e.stopAgent(n)
-	// The kill comes last: once a process of the pod has died, kubelet has the runtime end the others and remove the namespace.
+	// Kill the processes last. Once one of them has died, kubelet makes the runtime stop the others and remove the
+	// namespace.
 	e.onNode(n, fmt.Sprintf(`set -e
 		for p in /proc/[0-9]*; do
 			if [ $p/ns/net -ef %[1]s ]; then set -- "$@" ${p#/proc/}; fi
@@ -130,8 +132,8 @@ func TestNamespaceGone(t *testing.T) {
 	e.requireRestored(n, before)
 }
 
-// TestNameTaken: the VF's name was given to another link of the host while the VF was in a pod. It comes home under
-// another name, and gets its own when that is free.
+// TestNameTaken gives a VF's name to another host link while the VF is in a pod. The VF returns to the host under a
+// temporary name, and gets its original name when that is available again.
 func TestNameTaken(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node

@@ -22,13 +22,13 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// vfioTemplate makes a claim template for a VF that a program drives, in a VLAN.
+// vfioTemplate creates a claim template for a VF that is bound to vfio-pci and is in a VLAN.
 func (e *T) vfioTemplate(name, class string, vlan int) {
 	e.Helper()
 	e.template(name, []resourceapi.DeviceRequest{e.request("vf", class)}, config(fmt.Sprintf(`{"driver": "vfio-pci", "vlan": %d}`, vlan)))
 }
 
-// dpdkPod makes a pod for DPDK's programs, with hugepages.
+// dpdkPod creates a pod with the DPDK image and hugepages.
 func (e *T) dpdkPod(name, node, template, script string) {
 	e.Helper()
 	e.userPod(name, node, template, lab.DPDKImage, script, func(pod *corev1.Pod) {
@@ -36,16 +36,17 @@ func (e *T) dpdkPod(name, node, template, script string) {
 	})
 }
 
-// reserveHugepages gives the node those of two such pods until the test's end.
+// reserveHugepages reserves enough hugepages on the node for two DPDK pods, until the test finishes.
 func (e *T) reserveHugepages(n *lab.Node) {
 	e.Helper()
 	const pages = "/proc/sys/vm/nr_hugepages"
 	e.atEnd(func() { e.onNode(n, "echo 0 > "+pages) })
 	require.Equal(e, "64", e.onNode(n, "echo 64 > "+pages+"; cat "+pages))
-	require.NoError(e, n.Restart(e.ctx, lab.Kubelet), "which counts them when it starts")
+	require.NoError(e, n.Restart(e.ctx, lab.Kubelet), "restart kubelet, which counts hugepages only at startup")
 }
 
-// userPod makes a pod without privileges, whose user is not root, that runs a script of an image and calls its claim nic.
+// unprivilegedPod creates an unprivileged, non-root pod that runs a script in the given image. Its claim is named
+// "nic".
 func (e *T) userPod(name, node, template, image, script string, changes ...func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, node)
@@ -53,7 +54,7 @@ func (e *T) userPod(name, node, template, image, script string, changes ...func(
 	c := &pod.Spec.Containers[0]
 	c.Image, c.Command = image, []string{"sh", "-c", script}
 	c.Resources.Claims = []corev1.ResourceClaim{{Name: "nic"}}
-	// A poll mode driver takes all that it gets of the node's one processor.
+	// Limit the CPU, because a poll mode driver would use all of the node's only CPU.
 	c.Resources.Limits = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("400m"), corev1.ResourceMemory: resource.MustParse("512Mi")}
 	c.SecurityContext = &corev1.SecurityContext{
 		RunAsUser: ptr.To[int64](1000), RunAsGroup: ptr.To[int64](1000), RunAsNonRoot: ptr.To(true),
@@ -66,7 +67,8 @@ func (e *T) userPod(name, node, template, image, script string, changes ...func(
 	require.NoError(e, err)
 }
 
-// testpmd is a script that has DPDK's program receive or send: to all, so that whoever is not in the VLAN would get it too.
+// testpmd returns a script that runs dpdk-testpmd in a forwarding mode. It sends broadcast frames, so that a VF in
+// another VLAN would receive them too if isolation failed.
 func testpmd(mode string) string {
 	return "exec dpdk-testpmd -a $PCIDEVICE_NIC_VF --lcores '(0,1)@0' --in-memory --no-telemetry -- --total-num-mbufs=4096 --burst=4 " +
 		"--eth-peer=0,ff:ff:ff:ff:ff:ff --stats-period 1 --forward-mode=" + mode
@@ -74,7 +76,7 @@ func testpmd(mode string) string {
 
 var packets = regexp.MustCompile(`(RX|TX)-packets: *([0-9]+)`)
 
-// packets returns how many packets the program of the pod says that it has received and sent.
+// packets returns the numbers of received and sent packets that testpmd in the pod has printed.
 func (e *T) packets(pod string) (received, sent int) {
 	e.Helper()
 	log := e.output(pod)
@@ -90,13 +92,13 @@ func (e *T) packets(pod string) (received, sent int) {
 	return received, sent
 }
 
-// output is what the pod's container has written.
+// containerLog returns the log of the pod's container.
 func (e *T) output(pod string) string {
 	e.Helper()
 	return e.onNode(e.podNode(pod), fmt.Sprintf("cat /var/log/pods/%s_%s_*/app/*.log", e.ns, pod))
 }
 
-// receives waits until the program of the pod has received packets.
+// waitForPackets waits until testpmd in the pod has received at least the given number of packets.
 func (e *T) receives(pod string, atLeast int) int {
 	e.Helper()
 	got := 0
@@ -105,14 +107,14 @@ func (e *T) receives(pod string, atLeast int) int {
 			return ""
 		}
 		log := e.output(pod)
-		return fmt.Sprintf("%d, want %d; the program says %s", got, atLeast, log[max(0, len(log)-2000):])
+		return fmt.Sprintf("%d, want %d; testpmd printed %s", got, atLeast, log[max(0, len(log)-2000):])
 	})
 	return got
 }
 
-// TestDPDK: programs of pods that are neither privileged nor root's drive VFs of two nodes by vfio-pci. What one sends the other
-// receives, and the one in another VLAN receives nothing. Containers see their own devices alone. Afterwards the VFs are as
-// they were.
+// TestDPDK runs testpmd in unprivileged, non-root pods on two nodes, with VFs that are bound to vfio-pci. The receiver
+// in the sender's VLAN gets its packets, and the receiver in another VLAN gets none. Each container sees only its own
+// device files. Afterwards the VFs are restored.
 func TestDPDK(t *testing.T) {
 	e := startEverywhere(t)
 	require.NoError(e, e.ImportDPDK(e.ctx))
@@ -141,7 +143,7 @@ func TestDPDK(t *testing.T) {
 	e.dpdkPod("blue-rx", two, "blue", testpmd("rxonly"))
 	e.dpdkPod("red-rx", two, "red", testpmd("rxonly"))
 	e.running("blue-rx", "red-rx")
-	e.eventually("programs", func() string {
+	e.eventually("start of testpmd", func() string {
 		for _, pod := range []string{"blue-rx", "red-rx"} {
 			if log := e.output(pod); !strings.Contains(log, "Port statistics") {
 				return pod + ": " + log[max(0, len(log)-2000):]
@@ -149,7 +151,7 @@ func TestDPDK(t *testing.T) {
 		}
 		return ""
 	})
-	// The VF's counters go on from what it received before, as an interface.
+	// The VF's counters still include the packets that it received while it had a kernel interface.
 	earlier, _ := e.packets("red-rx")
 	e.dpdkPod("blue-tx", one, "blue", testpmd("txonly"))
 	e.running("blue-tx")
@@ -167,10 +169,11 @@ func TestDPDK(t *testing.T) {
 			others++
 		}
 	}
-	e.Logf("sent %d, received %d, in the other VLAN %d and %d before; on the wire to the node %d frames of VLAN 1001 and %d others", sent, received, other-earlier, earlier,
-		blue, others)
+	e.Logf("sent %d packets, received %d in VLAN 1001 and %d in VLAN 1002 (plus %d before the test)",
+		sent, received, other-earlier, earlier)
+	e.Logf("the switch delivered %d frames in VLAN 1001 and %d other frames to the node", blue, others)
 	require.GreaterOrEqual(e, blue, 100)
-	require.LessOrEqual(e, other-earlier, others, "packets in VLAN 1002 that came in VLAN 1001")
+	require.LessOrEqual(e, other-earlier, others, "the VF in VLAN 1002 received packets from VLAN 1001")
 
 	for pod, vlan := range map[string]int{"blue-tx": 1001, "blue-rx": 1001, "red-rx": 1002} {
 		n := e.podNode(pod)
@@ -178,7 +181,7 @@ func TestDPDK(t *testing.T) {
 		require.Len(e, rows, 1)
 		group := groups[n.Name()+rows[0].DeviceName]
 		require.Equal(e, fmt.Sprintf("1000 1000 /dev/vfio/%s\n1000 1000 /dev/vfio/vfio", group),
-			e.mustInPod(pod, "stat -c '%u %g %n' /dev/vfio/*"), "its own devices, and no others")
+			e.mustInPod(pod, "stat -c '%u %g %n' /dev/vfio/*"), "the container must see only its own device files")
 		require.Contains(e, e.mustInPod(pod, "cat /proc/1/environ | tr '\\0' '\\n'"), "PCIDEVICE_NIC_VF="+pciAddr(rows[0].DeviceName))
 		require.Regexp(e, `HugetlbPages:\s+[1-9]`, e.mustInPod(pod, "cat /proc/1/status"))
 		require.Regexp(e, `Max locked memory +unlimited +unlimited`, e.mustInPod(pod, "cat /proc/1/limits"))
@@ -204,7 +207,8 @@ func (e *T) driverOf(n *lab.Node, addr string) string {
 	return strings.TrimSpace(e.onNode(n, "basename $(readlink /sys/bus/pci/devices/"+addr+"/driver)"))
 }
 
-// notOn says which of the node's VFs is not bound to the driver, or may be bound to no other one.
+// bindingProblem returns an empty string if every published VF of the node is bound to the driver and has no
+// driver_override. Otherwise it describes the first VF that differs.
 func (e *T) notOn(n *lab.Node, driver string) string {
 	e.Helper()
 	for name := range devices(e.slices(n.Name())) {
@@ -219,11 +223,11 @@ func (e *T) notOn(n *lab.Node, driver string) string {
 	return ""
 }
 
-// TestDriverRounds: one VF is a pod's interface, then a program's, then an interface again, over and over, and is each time as it
-// was. A claim of both has both. What somebody else has set of the VF is not overridden.
+// TestDriverRounds alternates one VF between its kernel driver and vfio-pci, and checks that it is restored each time.
+// One claim can hold a VF of each kind. The agent does not overwrite a driver_override that someone else has set.
 func TestDriverRounds(t *testing.T) { driverRounds(t, 2) }
 
-// TestLongDriverRounds is the same with enough rounds for what goes wrong now and then.
+// TestLongDriverRounds is TestDriverRounds with enough rounds to reveal intermittent failures.
 func TestLongDriverRounds(t *testing.T) { driverRounds(t, 50) }
 
 func driverRounds(t *testing.T, rounds int) {
@@ -237,7 +241,7 @@ func driverRounds(t *testing.T, rounds int) {
 	before := e.hostState(n)
 	e.class("one", "one")
 	e.class("two", "two")
-	e.vfioTemplate("program", "one", 1001)
+	e.vfioTemplate("userspace", "one", 1001)
 	e.vlanTemplate("interface", "one", 1002)
 	e.template("both", []resourceapi.DeviceRequest{e.request("vf", "one"), e.request("net", "two")},
 		config(`{"driver": "vfio-pci", "vlan": 1001}`, "vf"), config(`{"podIfName": "sriov0", "vlan": 1002}`, "net"))
@@ -246,10 +250,10 @@ func driverRounds(t *testing.T, rounds int) {
 		e.eventually("VF", func() string { return cmp.Or(gocmp.Diff(before, e.hostState(n)), e.notOn(n, "igbvf")) })
 	}
 	if !e.HasCDI() {
-		e.pod("program", n.Name(), "program")
-		e.eventSays("program", "reaches containers by CDI alone")
-		e.neverStarted("program")
-		e.deletePods("program")
+		e.pod("userspace", n.Name(), "userspace")
+		e.eventSays("userspace", "reaches containers by CDI alone")
+		e.neverStarted("userspace")
+		e.deletePods("userspace")
 		restored()
 	}
 	e.needsCDI()
@@ -259,11 +263,11 @@ func driverRounds(t *testing.T, rounds int) {
 		require.Empty(e, e.hasInterface("interface", "sriov0"))
 		e.deletePods("interface")
 		restored()
-		e.pod("program", n.Name(), "program")
-		e.running("program")
+		e.pod("userspace", n.Name(), "userspace")
+		e.running("userspace")
 		require.Equal(e, "vfio-pci", e.driverOf(n, addr))
-		require.Equal(e, attribute(device, "mac"), e.hostState(n).VFs[0].MAC, "the program finds the VF's address")
-		e.deletePods("program")
+		require.Equal(e, attribute(device, "mac"), e.hostState(n).VFs[0].MAC, "the userspace driver must get the VF's MAC address")
+		e.deletePods("userspace")
 		restored()
 	}
 	e.pod("both", n.Name(), "both")
@@ -272,10 +276,10 @@ func driverRounds(t *testing.T, rounds int) {
 	require.Equal(e, 1001, e.vlanOf(n, 0))
 	require.Equal(e, 1002, e.vlanOf(n, 1))
 
-	// The agent is away, and the pod's node is not touched when it is back.
+	// A restarted agent must leave the pod's devices unchanged.
 	e.killAgent(n)
 	e.startAgent(n)
-	e.eventually("rows", func() string {
+	e.eventually("allocation table", func() string {
 		for _, row := range e.allocations(n) {
 			if row.Attachment == nil || row.Error != "" {
 				return fmt.Sprintf("%+v", row)
@@ -289,7 +293,7 @@ func driverRounds(t *testing.T, rounds int) {
 
 	e.atEnd(func() { e.onNode(n, "echo > /sys/bus/pci/devices/"+addr+"/driver_override") })
 	e.onNode(n, "echo uio_pci_generic > /sys/bus/pci/devices/"+addr+"/driver_override")
-	e.pod("refused", n.Name(), "program")
+	e.pod("refused", n.Name(), "userspace")
 	e.eventSays("refused", "driver_override of the VF says", "uio_pci_generic", "somebody else")
 	require.Zero(e, e.vlanOf(n, 0))
 	e.onNode(n, "echo > /sys/bus/pci/devices/"+addr+"/driver_override")

@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// dummySpec offers count dummies in the pool fast-net.
+// dummySpec publishes count dummy devices in the pool fast-net.
 func dummySpec(count int32) v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	return v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 		DeviceManagerConfigs: &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{
@@ -25,8 +25,8 @@ func dummySpec(count int32) v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	}
 }
 
-// TestDummy is the minimal example of the documentation: three dummy devices in one slice, a pod gets its link under
-// the name it asked for, and afterwards there is neither a link nor an allocation.
+// TestDummy runs the manual's minimal example, with three dummy devices in one ResourceSlice. A pod gets its link under
+// the requested name, and neither the link nor the allocation remains afterwards.
 func TestDummy(t *testing.T) {
 	e := start(t)
 	e.configure(e.node.Name(), dummySpec(3))
@@ -41,7 +41,7 @@ func TestDummy(t *testing.T) {
 	require.Len(e, rows, 1)
 	out, err := e.Dbg(e.ctx, e.node, "statedb", "networkdriver-dra-allocations")
 	require.NoError(e, err)
-	require.JSONEq(e, string(e.table(e.node, "networkdriver-dra-allocations")), out, "what cilium-dbg prints")
+	require.JSONEq(e, string(e.table(e.node, "networkdriver-dra-allocations")), out, "cilium-dbg must print the same table")
 	require.Equal(e, "dummy", rows[0].Manager)
 	require.Equal(e, "fast-net", rows[0].Pool)
 	require.Equal(e, map[string]any{"podIfName": "fast0"}, rows[0].Config)
@@ -51,7 +51,8 @@ func TestDummy(t *testing.T) {
 	e.noAllocations(e.node)
 }
 
-// featuresListed waits until the status of a node that has started a container with a claim lists what its versions are known to have.
+// waitForFeatures waits until the NodeConfig's status lists the features that the cluster's versions support. The node
+// must already have started a container with a claim.
 func (e *T) featuresListed() {
 	want := "NRI"
 	if e.hasKubernetes("1.36.0") {

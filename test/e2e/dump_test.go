@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// requireAgents starts the agents that a failed test has stopped, for the sake of the tests after it.
+// restartStoppedAgents starts the agents that a failed test has stopped, so that later tests can run.
 func (e *T) requireAgents() {
 	for _, n := range e.nodes {
 		if state, err := n.Process(e.ctx, deploy.Agent); err == nil && !state.Running {
@@ -23,7 +23,7 @@ func (e *T) requireAgents() {
 	}
 }
 
-// dump shows what a failed test left, before it is cleaned up.
+// dump logs the state that a failed test left behind, before the cleanup removes it.
 func (e *T) dump() {
 	if pods, err := e.Client.CoreV1().Pods(e.ns).List(e.ctx, metav1.ListOptions{}); err == nil {
 		for _, p := range pods.Items {

@@ -15,8 +15,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// TestExtendedResource: a pod that knows nothing of claims, and asks for one of a resource, has a VF in the VLAN and under the name that the
-// class says, in its next sandbox too, and while the agent was away. What it reads about the device says the same, and afterwards nothing is left.
+// TestExtendedResource checks a pod that requests an extended resource instead of a claim. The pod gets a VF with the
+// VLAN and interface name from the DeviceClass, also after its sandbox is killed while the agent is down. The device
+// metadata file matches, and nothing remains afterwards.
 func TestExtendedResource(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -38,7 +39,7 @@ func TestExtendedResource(t *testing.T) {
 
 	pod := e.podObject("a", n.Name())
 	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceName(name): resource.MustParse("1")}
-	// The claim's name is not known before, and it is the only one.
+	// The claim's name is generated, but the pod has only one claim, so a wildcard finds it.
 	reads(attributesDir + "resourceclaims/*/container-0-request-0/" + driverName + "-metadata.json")(pod)
 	_, err = e.Client.CoreV1().Pods(e.ns).Create(e.ctx, pod, metav1.CreateOptions{})
 	require.NoError(e, err)
@@ -61,7 +62,7 @@ func TestExtendedResource(t *testing.T) {
 	}
 	check()
 
-	// The agent knows the claim again after a restart, and the pod's next sandbox has the VF.
+	// The agent recovers the claim after a restart, and attaches the VF to the pod's next sandbox.
 	old := e.sandboxOf("a")
 	e.killAgent(n)
 	e.onNode(n, "ctr -n k8s.io tasks kill -s SIGKILL "+old)

@@ -17,23 +17,23 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// bareDir is where containers write down on the node that they started without their interface.
-const bareDir = "/run/e2e-bare"
+// violationsDir is the directory on the node in which a container creates a file if it starts without its interface.
+const bareDir = "/run/e2e-violations"
 
-// witness makes a pod that is kept running, whose containers all list the claim and tell when they start without the
-// interface.
+// checkingPod creates a pod that always restarts and whose containers all list the claim. A container that starts
+// without the interface records that in violationsDir.
 func (e *T) witness(name string, claim corev1.PodResourceClaim, ifName string, change func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, e.node.Name())
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{claim}
-	pod.Spec.Volumes = []corev1.Volume{{Name: "bare", VolumeSource: corev1.VolumeSource{
+	pod.Spec.Volumes = []corev1.Volume{{Name: "violations", VolumeSource: corev1.VolumeSource{
 		HostPath: &corev1.HostPathVolumeSource{Path: bareDir, Type: ptr.To(corev1.HostPathDirectoryOrCreate)},
 	}}}
 	app := &pod.Spec.Containers[0]
 	app.Resources.Claims = []corev1.ResourceClaim{{Name: claim.Name}}
-	app.VolumeMounts = []corev1.VolumeMount{{Name: "bare", MountPath: "/bare"}}
-	app.Command = []string{"sh", "-c", fmt.Sprintf("ip link show dev %s || touch /bare/%s; exec sleep 1000000", ifName, name)}
+	app.VolumeMounts = []corev1.VolumeMount{{Name: "violations", MountPath: "/violations"}}
+	app.Command = []string{"sh", "-c", fmt.Sprintf("ip link show dev %s || touch /violations/%s; exec sleep 1000000", ifName, name)}
 	if change != nil {
 		change(pod)
 	}
@@ -41,30 +41,30 @@ func (e *T) witness(name string, claim corev1.PodResourceClaim, ifName string, c
 	require.NoError(e, err)
 }
 
-// noneBare asserts that no container has started without its interface.
+// requireNoViolations asserts that no container has started without its interface.
 func (e *T) noneBare() {
 	e.Helper()
 	require.Empty(e, e.onNode(e.node, "ls "+bareDir))
 }
 
-// seesBare shows that a container is noticed which starts without the interface: one of a pod that has no claim.
+// requireViolationIsDetected shows that checkingPod detects a missing interface, by starting a pod that has no claim.
 func (e *T) seesBare() {
 	e.Helper()
-	e.witness("bare", corev1.PodResourceClaim{Name: "none"}, "dum0", func(pod *corev1.Pod) {
+	e.witness("no-claim", corev1.PodResourceClaim{Name: "none"}, "dum0", func(pod *corev1.Pod) {
 		pod.Spec.ResourceClaims, pod.Spec.Containers[0].Resources.Claims = nil, nil
 	})
 	e.eventually(bareDir, func() string {
-		if seen := e.onNode(e.node, "ls "+bareDir+" 2>/dev/null || true"); seen != "bare" {
+		if seen := e.onNode(e.node, "ls "+bareDir+" 2>/dev/null || true"); seen != "no-claim" {
 			return fmt.Sprintf("has %q", seen)
 		}
 		return ""
 	})
-	e.deletePods("bare")
-	e.onNode(e.node, "rm "+bareDir+"/bare")
+	e.deletePods("no-claim")
+	e.onNode(e.node, "rm "+bareDir+"/no-claim")
 }
 
-// containerRuns returns what is wrong with the pod's container: nothing if it runs. The pod is called Running also while its containers
-// have ended, or were refused, and are to be started again.
+// containerProblem returns an empty string if the pod's container is running. Otherwise it describes the problem. The
+// pod's phase is not enough: it is also Running while exited or refused containers wait for a restart.
 func (e *T) containerRuns(pod string) string {
 	e.Helper()
 	object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
@@ -75,7 +75,7 @@ func (e *T) containerRuns(pod string) string {
 	return ""
 }
 
-// startedWith waits until the pod's container runs and has the interface.
+// waitRunningWithInterface waits until the pod's container is running and has the interface.
 func (e *T) startedWith(pod, ifName string) {
 	e.Helper()
 	e.eventually("container of pod "+pod, func() string {
@@ -86,7 +86,7 @@ func (e *T) startedWith(pod, ifName string) {
 	})
 }
 
-// beside adds a container like the pod's, before that.
+// withInitContainer adds an edited copy of the pod's container as an init container.
 func beside(edit func(*corev1.Container)) func(*corev1.Pod) {
 	return func(pod *corev1.Pod) {
 		first := *pod.Spec.Containers[0].DeepCopy()
@@ -96,9 +96,10 @@ func beside(edit func(*corev1.Container)) func(*corev1.Pod) {
 	}
 }
 
-// TestSecondPodWhileAgentIsAway: the file that lets containers of a claim start is there for another pod, and nobody but
-// the gate hook can tell. No container starts bare, of whatever kind it is, and each pod is told who has the device. When the
-// agent is back and the first pod has gone, the next one gets it.
+// TestSecondPodWhileAgentIsAway starts more pods with a claim that is in use, while the agent is down. The claim's CDI
+// spec exists for the first pod, so only the gate hook can stop the others. No container of any kind may start without
+// the device, and each pod gets an event that names the holder. When the agent is back and the first pod is deleted,
+// the next pod gets the device.
 func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	e := start(t)
 	e.needsCDI()
@@ -109,7 +110,7 @@ func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	e.witness("one", shared, "dum0", nil)
 	e.running("one")
 	require.Empty(e, e.hasInterface("one", "dum0"))
-	// A match is enough for -q, also when the bundle of the pod before goes while grep reads.
+	// With -q, grep succeeds on a match even if the previous pod's bundle is removed while grep reads it.
 	e.onNode(n, "grep -q "+deploy.HookPath+" /run/containerd/io.containerd.runtime.v2.task/k8s.io/*/config.json")
 
 	e.killAgent(n)
@@ -122,7 +123,7 @@ func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	for _, pod := range []string{"two", "init", "sidecar", "never"} {
 		e.eventSays(pod, "stderr: claim "+e.ns+"/shared is in use by pod "+e.ns+"/one,", "ResourceClaimTemplate", "Recreate")
 	}
-	// A pod that is not to be restarted has failed by that, and has not run.
+	// A pod with restartPolicy Never fails without having run.
 	e.eventually("pod never", func() string {
 		pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "never", metav1.GetOptions{})
 		require.NoError(e, err)
@@ -138,7 +139,7 @@ func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	require.Empty(e, e.hasInterface("one", "dum0"))
 
 	e.deletePods("init", "sidecar", "never")
-	// Nothing holds back a container that does not list the claim. Its pod is told.
+	// The gate does not stop a container that does not list the claim, but its pod gets an event.
 	e.podShared("unlisted", func(p *corev1.Pod) { p.Spec.Containers[0].Resources.Claims = nil })
 	e.running("unlisted")
 	e.startAgent(n)
@@ -154,8 +155,8 @@ func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	e.noGates(n)
 }
 
-// TestSandboxRecreatedWhileAgentIsAway ends the sandbox of a pod, as a runtime may, when there is nobody to move the
-// device into the next one. The pod's containers wait for the agent.
+// TestSandboxRecreatedWhileAgentIsAway kills a pod's sandbox while the agent is down, so nothing moves the device into
+// the new sandbox. The pod's containers must wait for the agent.
 func TestSandboxRecreatedWhileAgentIsAway(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -189,8 +190,8 @@ func TestSandboxRecreatedWhileAgentIsAway(t *testing.T) {
 	e.noGates(n)
 }
 
-// TestVFLostWhileAgentIsAway takes a VF from its pod, as a driver that is bound anew does, when there is nobody to put it back. A container
-// that is started again waits for the agent, and says what has become of the device.
+// TestVFLostWhileAgentIsAway removes a VF from its pod by a driver rebind while the agent is down. A restarted
+// container must wait for the agent, and its event must report the device's state.
 func TestVFLostWhileAgentIsAway(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -210,12 +211,12 @@ func TestVFLostWhileAgentIsAway(t *testing.T) {
 
 	e.killAgent(n)
 	restart()
-	e.eventually("container of pod vf, which has lost nothing", func() string {
+	e.eventually("container of pod vf, which still has its VF", func() string {
 		if c := container(); c.RestartCount != 1 || c.State.Running == nil {
-			return "was not started again: " + strings.Join(e.events("vf"), " | ")
+			return "has not restarted: " + strings.Join(e.events("vf"), " | ")
 		}
 		if _, ok := e.inPod("vf", "grep -q ^sleep /proc/1/cmdline"); !ok {
-			return "has not looked for its interface yet"
+			return "has not checked its interface yet"
 		}
 		return ""
 	})
@@ -236,7 +237,7 @@ func TestVFLostWhileAgentIsAway(t *testing.T) {
 	e.noGates(n)
 }
 
-// noGates waits until no file of a gate is left on the node.
+// waitNoGates waits until no gate file and no claim CDI spec remains on the node.
 func (e *T) noGates(n *lab.Node) {
 	e.Helper()
 	e.eventually("gates of "+n.Name(), func() string {

@@ -30,7 +30,7 @@ import (
 
 const (
 	driverName = v2alpha1.DefaultDriverName
-	// patience is how long something may take that takes seconds on an idle machine.
+	// waitTimeout limits each wait for something that takes only seconds on an idle machine.
 	patience = 3 * time.Minute
 	poll     = 200 * time.Millisecond
 )
@@ -39,19 +39,20 @@ var nodeConfigs = schema.GroupVersionResource{
 	Group: v2alpha1.GroupName, Version: "v2alpha1", Resource: v2alpha1.NodeConfigResource,
 }
 
-// T is one test with the cluster.
+// T is one test and its access to the cluster.
 type T struct {
 	*testing.T
 	ctx context.Context
 	*deploy.Cluster
-	// nodes are those that the test has for itself, and node is the first of them.
+	// nodes are reserved for this test, and node is the first of them.
 	nodes []*lab.Node
 	node  *lab.Node
-	// ns is the namespace of the pods and claims of tests on node.
+	// ns is the namespace for the test's pods and claims.
 	ns string
 }
 
-// start begins a test on a node without node config, claims and pods, and checks at its end that it left it so.
+// start begins a test on a node that has no NodeConfig, claims or pods. When the test finishes, it checks that the node
+// is back in that state.
 func start(t *testing.T) *T {
 	t.Helper()
 	e := take(t)
@@ -59,7 +60,7 @@ func start(t *testing.T) *T {
 	return e
 }
 
-// startEverywhere is start on all nodes, for a test that runs alone.
+// startOnAllNodes begins a test that uses all nodes and therefore does not run in parallel with other tests.
 func startEverywhere(t *testing.T) *T {
 	t.Helper()
 	needsLab(t)
@@ -70,11 +71,11 @@ func startEverywhere(t *testing.T) *T {
 func needsLab(t *testing.T) {
 	t.Helper()
 	if cluster == nil {
-		t.Skip("no lab")
+		t.Skip("the test needs the lab cluster")
 	}
 }
 
-// take waits for a node that no other test uses and takes it until the test's end.
+// reserveNode waits for a node that no other test uses, and reserves it until the test finishes.
 func take(t *testing.T) *T {
 	t.Helper()
 	needsLab(t)
@@ -92,7 +93,8 @@ func on(t *testing.T, nodes ...*lab.Node) *T {
 // namespaceOf returns the namespace of the tests that run on a node.
 func namespaceOf(n *lab.Node) string { return "e2e-" + n.Name() }
 
-// guard remembers how the test's nodes are, and at its end cleans up and checks that they are so again.
+// checkRestoredAtEnd records the network state of the test's nodes. When the test finishes, it cleans up and checks
+// that the nodes are back in that state.
 func (e *T) guard() {
 	e.Helper()
 	before := map[string]hostState{}
@@ -114,31 +116,32 @@ func (e *T) guard() {
 	})
 }
 
-// hasKubernetes says whether the cluster's is that one, or newer.
-func (e *T) hasKubernetes(least string) bool {
+// hasKubernetes reports whether the cluster runs the given Kubernetes version or a newer one.
+func (e *T) hasKubernetes(minVersion string) bool {
 	e.Helper()
 	info, err := e.Client.Discovery().ServerVersion()
 	require.NoError(e, err)
-	return version.MustParseGeneric(info.GitVersion).AtLeast(version.MustParseGeneric(least))
+	return version.MustParseGeneric(info.GitVersion).AtLeast(version.MustParseGeneric(minVersion))
 }
 
-// needsCDI skips a test of what reaches containers by CDI, where that is off.
+// needsCDI skips the test if CDI is disabled in the container runtime.
 func (e *T) needsCDI() {
 	e.Helper()
 	if !e.HasCDI() {
-		e.Skip("the runtime has CDI off")
+		e.Skip("CDI is disabled in the container runtime")
 	}
 }
 
-// needsKubernetes skips a test of what an older Kubernetes does not have.
-func (e *T) needsKubernetes(least, has string) {
+// needsKubernetes skips the test if Kubernetes is older than minVersion. The reason completes the skip message.
+func (e *T) needsKubernetes(minVersion, reason string) {
 	e.Helper()
-	if !e.hasKubernetes(least) {
-		e.Skipf("Kubernetes before %s %s", least, has)
+	if !e.hasKubernetes(minVersion) {
+		e.Skipf("Kubernetes before %s %s", minVersion, reason)
 	}
 }
 
-// eventually waits until check returns an empty string, which otherwise says what is missing.
+// eventually waits until check returns an empty string. Any other result describes what is still missing, and appears
+// in the failure message.
 func (e *T) eventually(what string, check func() string) {
 	e.Helper()
 	deadline := time.Now().Add(patience)
@@ -158,7 +161,7 @@ func (e *T) eventually(what string, check func() string) {
 	}
 }
 
-// configure gives a node a node config and waits until the agent has applied it.
+// configure applies a NodeConfig for the node and waits until the agent reports it as Ready.
 func (e *T) configure(node string, spec v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
 	e.Helper()
 	spec.Default()
@@ -173,7 +176,7 @@ func (e *T) configure(node string, spec v2alpha1.CiliumNetworkDriverNodeConfigSp
 	applied, err := e.Dynamic.Resource(nodeConfigs).Apply(e.ctx, node, &unstructured.Unstructured{Object: object},
 		metav1.ApplyOptions{FieldManager: "e2e", Force: true})
 	require.NoError(e, err)
-	e.eventually("node config of "+node, func() string {
+	e.eventually("NodeConfig of "+node, func() string {
 		status := e.configStatus(node)
 		if status.ObservedGeneration < applied.GetGeneration() {
 			return fmt.Sprintf("generation %d is not applied: %+v", applied.GetGeneration(), status)
@@ -225,10 +228,10 @@ func (e *T) waitDevices(node, pool string, count int) []resourceapi.ResourceSlic
 	return found
 }
 
-// className returns the name in the cluster of a device class of the test: tests on other nodes have their own.
+// className prefixes the name of a DeviceClass with the node's name, so that parallel tests do not collide.
 func (e *T) className(name string) string { return e.node.Name() + "-" + name }
 
-// class makes a device class for a pool, with parameters of the driver if given.
+// class creates a DeviceClass that selects a pool, with optional driver parameters.
 func (e *T) class(name, pool string, parameters ...string) {
 	e.Helper()
 	class := &resourceapi.DeviceClass{
@@ -252,12 +255,12 @@ func opaque(parameters string) resourceapi.DeviceConfiguration {
 	}}
 }
 
-// request is a request for one device of a class.
+// request returns a request for one device of a class.
 func (e *T) request(name, class string) resourceapi.DeviceRequest {
 	return resourceapi.DeviceRequest{Name: name, Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: e.className(class)}}
 }
 
-// named is the request for the one device whose attribute ifName has the value.
+// withIfName restricts a request to the device that has the given ifName attribute.
 func named(r resourceapi.DeviceRequest, ifName string) resourceapi.DeviceRequest {
 	r.Exactly.Selectors = append(r.Exactly.Selectors, resourceapi.DeviceSelector{CEL: &resourceapi.CELDeviceSelector{
 		Expression: fmt.Sprintf("device.attributes[%q].ifName == %q", driverName, ifName),
@@ -265,12 +268,12 @@ func named(r resourceapi.DeviceRequest, ifName string) resourceapi.DeviceRequest
 	return r
 }
 
-// config is parameters for requests, for all of them if none is named.
+// config returns claim parameters for the named requests, or for all requests if none is named.
 func config(parameters string, requests ...string) resourceapi.DeviceClaimConfiguration {
 	return resourceapi.DeviceClaimConfiguration{Requests: requests, DeviceConfiguration: opaque(parameters)}
 }
 
-// template makes a claim template.
+// template creates a ResourceClaimTemplate.
 func (e *T) template(name string, requests []resourceapi.DeviceRequest, configs ...resourceapi.DeviceClaimConfiguration) {
 	e.Helper()
 	_, err := e.Client.ResourceV1().ResourceClaimTemplates(e.ns).Create(e.ctx, &resourceapi.ResourceClaimTemplate{
@@ -282,7 +285,8 @@ func (e *T) template(name string, requests []resourceapi.DeviceRequest, configs 
 	require.NoError(e, err)
 }
 
-// pod makes a privileged pod on a node (any, if empty) with a claim from each template, and does not wait for it.
+// pod creates a privileged pod with one claim from each template, and does not wait for it to start. If node is empty,
+// the scheduler chooses the node.
 func (e *T) pod(name, node string, templates ...string) *corev1.Pod {
 	e.Helper()
 	pod := e.podObject(name, node)
@@ -298,7 +302,7 @@ func (e *T) pod(name, node string, templates ...string) *corev1.Pod {
 	return created
 }
 
-// podObject is a privileged pod on a node (any, if empty) without claims.
+// podObject returns a privileged pod without claims. If node is empty, the scheduler chooses the node.
 func (e *T) podObject(name, node string) *corev1.Pod {
 	pod := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Name: name},
@@ -318,7 +322,7 @@ func (e *T) podObject(name, node string) *corev1.Pod {
 	return pod
 }
 
-// running waits until the pods run.
+// waitRunning waits until the pods are in the Running phase.
 func (e *T) running(names ...string) {
 	e.Helper()
 	for _, name := range names {
@@ -333,7 +337,7 @@ func (e *T) running(names ...string) {
 	}
 }
 
-// events returns the messages of a pod's events, not of an earlier pod's of the same name.
+// events returns the reason and message of each event of a pod. It omits the events of earlier pods with the same name.
 func (e *T) events(pod string) []string {
 	selector := "involvedObject.name=" + pod
 	if p, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{}); err == nil {
@@ -350,7 +354,7 @@ func (e *T) events(pod string) []string {
 	return messages
 }
 
-// eventSays waits until an event of the pod contains all the words.
+// waitForEvent waits until one event of the pod contains all the given strings.
 func (e *T) eventSays(pod string, words ...string) {
 	e.Helper()
 	e.eventually("event of pod "+pod, func() string {
@@ -364,11 +368,11 @@ func (e *T) eventSays(pod string, words ...string) {
 			}
 			return ""
 		}
-		return fmt.Sprintf("none says %q: %s", words, strings.Join(events, " | "))
+		return fmt.Sprintf("no event contains %q: %s", words, strings.Join(events, " | "))
 	})
 }
 
-// deletePods deletes pods and waits until they and the claims made for them are gone.
+// deletePods deletes pods and waits until they are gone from the API server.
 func (e *T) deletePods(names ...string) {
 	e.Helper()
 	for _, name := range names {
@@ -381,7 +385,7 @@ func (e *T) deletePods(names ...string) {
 			if apierrors.IsNotFound(err) {
 				return ""
 			}
-			return "is not gone"
+			return "still exists"
 		})
 	}
 }
@@ -394,8 +398,8 @@ func (e *T) podNode(name string) *lab.Node {
 	return e.Node(pod.Spec.NodeName)
 }
 
-// inPod runs a script in the pod's container and returns its output and whether it succeeded. It costs the node much
-// less than an exec by the runtime, which does nothing else.
+// inPod runs a script in the pod's container, and returns its output and whether it succeeded. It uses nsenter, which
+// has the same effect as an exec through the runtime and is much cheaper for the node.
 func (e *T) inPod(pod, script string) (string, bool) {
 	e.Helper()
 	object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
@@ -418,7 +422,8 @@ func (e *T) mustInPod(pod, script string) string {
 	return out
 }
 
-// hasInterface returns what is wrong with the pod's interface: nothing if it is there and up.
+// interfaceProblem returns an empty string if the pod has the interface and it is up. Otherwise it describes the
+// problem.
 func (e *T) hasInterface(pod, name string) string {
 	e.Helper()
 	out, ok := e.inPod(pod, "ip -o link show up dev "+name+" | grep "+name)
@@ -428,7 +433,7 @@ func (e *T) hasInterface(pod, name string) string {
 	return ""
 }
 
-// onNode runs a script on the node that must succeed.
+// onNode runs a script on the node and fails the test if the script fails.
 func (e *T) onNode(n *lab.Node, script string) string {
 	e.Helper()
 	out, err := n.Run(e.ctx, script)
@@ -449,8 +454,9 @@ type allocation struct {
 	Error          string
 }
 
-// table returns a StateDB table of a node's agent as cilium-dbg prints it, without starting that on the node each time.
-// It waits for an agent that has just been started, as for the clean-up after a test that failed while it was away.
+// table returns a StateDB table of a node's agent in the format of cilium-dbg, without the cost of running cilium-dbg.
+// It retries, because the agent may still be starting, for example in the cleanup of a test that failed while the agent
+// was down.
 func (e *T) table(n *lab.Node, name string) (rows json.RawMessage) {
 	e.Helper()
 	e.eventually("table "+name, func() string {
@@ -471,7 +477,7 @@ func (e *T) allocations(n *lab.Node) []allocation {
 	return rows
 }
 
-// noAllocations waits until the node's allocation table is empty.
+// waitNoAllocations waits until the node's allocation table is empty.
 func (e *T) noAllocations(n *lab.Node) {
 	e.Helper()
 	e.eventually("allocation table of "+n.Name(), func() string {
@@ -482,7 +488,7 @@ func (e *T) noAllocations(n *lab.Node) {
 	})
 }
 
-// cleanUp deletes everything that tests make.
+// cleanUp deletes the pods, claims, templates, DeviceClasses and NodeConfigs of the test.
 func (e *T) cleanUp() {
 	e.Helper()
 	pods, err := e.Client.CoreV1().Pods(e.ns).List(e.ctx, metav1.ListOptions{})
@@ -505,12 +511,12 @@ func (e *T) cleanUp() {
 	for _, n := range e.nodes {
 		e.noAllocations(n)
 		err := e.Dynamic.Resource(nodeConfigs).Delete(e.ctx, n.Name(), metav1.DeleteOptions{})
-		require.True(e, err == nil || apierrors.IsNotFound(err), "delete node config %s: %v", n.Name(), err)
+		require.True(e, err == nil || apierrors.IsNotFound(err), "delete NodeConfig %s: %v", n.Name(), err)
 	}
 	for _, n := range e.nodes {
 		e.eventually("slices of "+n.Name(), func() string {
 			if s := e.slices(n.Name()); len(s) > 0 {
-				return fmt.Sprintf("%d are left", len(s))
+				return fmt.Sprintf("%d ResourceSlices still exist", len(s))
 			}
 			return ""
 		})

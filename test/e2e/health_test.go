@@ -19,16 +19,17 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// healthSince is the Kubernetes from which on devices have taints, and pods the health of their devices, by default.
+// minVersionForHealth is the first Kubernetes version that enables device taints and device health in the pod status by
+// default.
 const healthSince = "1.36.0"
 
-// taints waits until all VFs of the node have the taint, or none at all for an empty key.
+// waitForTaint waits until every VF of the node has the taint. With an empty key, it waits until no VF has any taint.
 func (e *T) taints(key, value string) {
 	e.Helper()
 	e.eventually(fmt.Sprintf("taint %q", key), func() string {
 		found := devices(e.slices(e.node.Name()))
 		if len(found) != vfCount {
-			return fmt.Sprintf("%d devices are offered", len(found))
+			return fmt.Sprintf("%d devices are published", len(found))
 		}
 		for name, d := range found {
 			has := len(d.Taints) == 1 && d.Taints[0].Key == key && d.Taints[0].Value == value &&
@@ -41,7 +42,8 @@ func (e *T) taints(key, value string) {
 	})
 }
 
-// healthy waits until claim and pod say that the pod's device is healthy, or not for the cause.
+// waitForHealth waits until the claim and the pod report the pod's device as unhealthy with the given cause, or as
+// healthy if cause is empty.
 func (e *T) healthy(pod, cause string) {
 	e.Helper()
 	want, kubelet := metav1.ConditionFalse, corev1.ResourceHealthStatusUnhealthy
@@ -53,7 +55,7 @@ func (e *T) healthy(pod, cause string) {
 		require.Len(e, claim.Status.Devices, 1)
 		c := meta.FindStatusCondition(claim.Status.Devices[0].Conditions, "Healthy")
 		if c == nil || c.Status != want || c.Reason != cause {
-			return fmt.Sprintf("the claim says %+v", claim.Status.Devices[0].Conditions)
+			return fmt.Sprintf("the claim has the conditions %+v", claim.Status.Devices[0].Conditions)
 		}
 		if !e.hasKubernetes(healthSince) {
 			return ""
@@ -69,18 +71,18 @@ func (e *T) healthy(pod, cause string) {
 				}
 			}
 		}
-		return fmt.Sprintf("kubelet says %+v", p.Status.ContainerStatuses)
+		return fmt.Sprintf("kubelet reports %+v", p.Status.ContainerStatuses)
 	})
 }
 
-// needsTaints skips a test where the API server drops taints of devices.
+// needsTaints skips the test if the API server drops device taints.
 func (e *T) needsTaints() {
 	e.Helper()
 	e.needsKubernetes(healthSince, "has the feature gate DRADeviceTaints off by default")
 }
 
-// TestHealth: a PF that an administrator has set down, and one whose cable was pulled, taint the VFs, the pod that has one hears of it, and
-// no other pod gets one. All is well again when the PF is.
+// TestHealth disconnects a PF's cable, and then sets the PF down. In both cases the VFs are tainted, the pod that holds
+// a VF gets an event, and no other pod is scheduled onto a VF. Everything recovers when the PF does.
 func TestHealth(t *testing.T) {
 	e := startSRIOV(t)
 	e.needsTaints()
@@ -115,7 +117,7 @@ func TestHealth(t *testing.T) {
 		e.taints(fault.taint, "pf")
 		e.Logf("%s: tainted after %s", fault.cause, time.Since(began))
 		e.healthy("user", fault.cause)
-		e.Logf("%s: claim and pod say so after %s", fault.cause, time.Since(began))
+		e.Logf("%s: the claim and the pod report it after %s", fault.cause, time.Since(began))
 		e.eventSays("user", "DeviceUnhealthy", "its physical function "+lab.Uplink)
 		waiting := "waiting-" + map[string]string{"NoCarrier": "carrier", "PFDown": "pf"}[fault.cause]
 		e.pod(waiting, n.Name(), "vf")
@@ -124,7 +126,7 @@ func TestHealth(t *testing.T) {
 		ended := time.Now()
 		fault.end()
 		e.taints("", "")
-		e.Logf("%s: no taint %s after the end", fault.cause, time.Since(ended))
+		e.Logf("%s: taint removed %s after the recovery", fault.cause, time.Since(ended))
 		e.healthy("user", "")
 		e.running(waiting)
 		e.deletePods(waiting)
@@ -133,8 +135,8 @@ func TestHealth(t *testing.T) {
 	e.Logf("the agent's memory: %s", e.onNode(n, "echo $(grep -E '^(VmRSS|RssAnon|RssFile)' /proc/$(pgrep -x "+deploy.Agent+")/status)"))
 }
 
-// TestFaultElsewhere: where the pool has it so, a cable that is pulled ends the pod that has a VF of the PF, and the next one gets a VF of
-// another node.
+// TestFaultElsewhere disconnects a PF's cable in a pool with faultEffect NoExecute. The pod that holds one of its VFs
+// is evicted, and the next pod gets a VF on another node.
 func TestFaultElsewhere(t *testing.T) {
 	e := startEverywhere(t)
 	e.needsTaints()
@@ -163,17 +165,19 @@ func TestFaultElsewhere(t *testing.T) {
 	e.taints("", "")
 }
 
-// TestLongVanishedVF: in such a pool a pod ends whose VF has left the bus, also while the agent was away.
+// TestLongVanishedVF checks that a pod in a NoExecute pool is evicted when its VF disappears from the PCI bus, even if
+// that happens while the agent is down.
 func TestLongVanishedVF(t *testing.T) {
 	e := take(t)
 	e.needsTaints()
-	e.atEnd(e.cleanUp) // not guard: new VFs have other addresses
+	// checkRestoredAtEnd would fail, because recreated VFs have new MAC addresses.
+	e.atEnd(e.cleanUp)
 	n := e.node
 	spec := sriovSpec()
 	spec.Pools[0].FaultEffect = v2alpha1.FaultEffectNoExecute
 	e.configure(n.Name(), spec)
 	e.waitDevices(n.Name(), "sriov-pool", vfCount)
-	spec.DeviceManagerConfigs.SRIOV.Ifaces = nil // or an agent that starts makes the VFs anew
+	spec.DeviceManagerConfigs.SRIOV.Ifaces = nil // Otherwise a restarted agent would recreate the VFs.
 	e.configure(n.Name(), spec)
 	e.class("vf", "sriov-pool")
 	e.vlanTemplate("vf", "vf", 1007)

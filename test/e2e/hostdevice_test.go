@@ -21,24 +21,24 @@ import (
 
 const (
 	hostDevice = "amd-host-device"
-	// fabricConfig comes before the node's own network in the order of names, which containerd goes by.
+	// fabricConfig sorts before the pod network's configuration, and containerd uses the first file by name.
 	fabricConfig = "/etc/cni/net.d/00-fabric.conflist"
 	hostRecords  = "/var/lib/cni/amd-host-device/attachments"
 )
 
-// installHostDevice puts the plugin beside the others of a node.
+// installHostDevice installs the amd-host-device plugin in the node's CNI binary directory.
 func (e *T) installHostDevice(n *lab.Node) {
 	e.Helper()
 	data, err := os.ReadFile(filepath.Join(nodePrograms(), hostDevice))
-	require.NoError(e, err, "make images makes it")
+	require.NoError(e, err, "run make images to build the plugin")
 	// Tests on the two nodes may do this at the same time.
 	name := hostDevice + "-" + n.Name()
 	require.NoError(e, os.WriteFile(filepath.Join(e.ShareDir(), name), data, 0o755))
-	// Beside and then in place, so that nobody runs half of it.
+	// Copy and then rename, so that the runtime never executes a partial file.
 	e.onNode(n, fmt.Sprintf("cp %s /opt/cni/bin/.%s && mv /opt/cni/bin/.%[2]s /opt/cni/bin/%[2]s", path.Join(lab.ShareDir, name), hostDevice))
 }
 
-// fabric makes pods of the node get a NIC as their network, until the test's end.
+// useNICAsPodNetwork makes a NIC the primary network of new pods on the node, until the test finishes.
 func (e *T) fabric(n *lab.Node, pciAddr string, offset, prefixLen int) {
 	e.Helper()
 	conf := fmt.Sprintf(`{"cniVersion": "1.0.0", "name": "fabric", "plugins": [
@@ -81,11 +81,11 @@ func (e *T) hostAddresses(n *lab.Node, link string) (up bool, addrs []string) {
 	return up, addrs
 }
 
-// podOnFabric starts the pod "fabric", which gets the address.
+// startFabricPod starts the pod "fabric" and waits until it has the address.
 func (e *T) podOnFabric(n *lab.Node, address string) {
 	e.Helper()
-	// containerd watches the directory of networks and may still be about to read it: a pod that came too early is on
-	// the other network.
+	// containerd may not have reloaded the CNI configuration yet. A pod that starts too early joins the ordinary pod
+	// network, so delete it and try again.
 	e.eventually("pod on the fabric", func() string {
 		e.pod("fabric", n.Name())
 		e.running("fabric")
@@ -93,19 +93,20 @@ func (e *T) podOnFabric(n *lab.Node, address string) {
 			return ""
 		}
 		e.deletePods("fabric")
-		return "it has another network"
+		return "joined the ordinary pod network"
 	})
 }
 
-// onFabric runs a pod of the node on the fabric: it has the NIC's address as its own, its policy route, and answers from
-// behind the leaf. When it is gone the NIC is home as it was. It returns the routes of the address's table.
+// checkFabricPod runs a pod whose primary network is the NIC. The pod must have the NIC's address and its policy route,
+// and must reach an address behind the leaf switch. After the pod is deleted, the NIC must be restored on the host.
+// checkFabricPod returns the routes in the address's routing table.
 func (e *T) onFabric(n *lab.Node, link, address, rule, route, far string) (routes []string) {
 	e.Helper()
 	e.podOnFabric(n, address)
 	pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "fabric", metav1.GetOptions{})
 	require.NoError(e, err)
 	own := strings.Split(address, "/")[0]
-	require.Equal(e, own, pod.Status.PodIP, "what kubelet knows is what the NIC had")
+	require.Equal(e, own, pod.Status.PodIP, "the pod IP must be the NIC's address")
 	require.NotContains(e, e.links(n.Name()), link)
 	require.Contains(e, e.mustInPod("fabric", "ip -4 addr show dev eth0"), address)
 	require.Contains(e, e.mustInPod("fabric", "ip rule"), rule)
@@ -125,12 +126,12 @@ func (e *T) onFabric(n *lab.Node, link, address, rule, route, far string) (route
 		}
 		return ""
 	})
-	e.eventually("records", func() string { return e.onNode(n, "ls -A "+hostRecords) })
+	e.eventually("the plugin's attachment records", func() string { return e.onNode(n, "ls -A "+hostRecords) })
 	return routes
 }
 
-// routesFrom returns, sorted, the routes that the pod has for what it sends from an address of an interface, in the table that its rule
-// names. Left out is what each program chooses for itself: the number of the table and the word for who made a route.
+// routesFrom returns the sorted routes of the table that the pod's rule selects for a source address. It omits the
+// table number and the route protocol, because the driver and the CNI plugin each choose their own.
 func (e *T) routesFrom(pod, name, addr string) (routes []string) {
 	e.Helper()
 	table := e.mustInPod(pod, fmt.Sprintf(`ip rule | sed -n 's/.*from %s lookup \([0-9]*\).*/\1/p'`, addr))
@@ -152,8 +153,9 @@ func (e *T) routesFrom(pod, name, addr string) (routes []string) {
 	return routes
 }
 
-// TestHostDeviceVF: through containerd, a pod's network is a VF with its address and a policy route through the PF. The driver gives
-// the same VF, where its network derives routes, the same table for the same address.
+// TestHostDeviceVF has containerd call the CNI plugin, so that a pod's primary network is a VF with its address and a
+// policy route through the PF. For the same VF and address, a network with derived routes must produce the same routing
+// table.
 func TestHostDeviceVF(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -185,10 +187,10 @@ func TestHostDeviceVF(t *testing.T) {
 	e.fabric(n, e.pciAddrOf(n, vf), 1, 19)
 	routes := e.onFabric(n, vf, own+"/25", "from "+own+" lookup 100", "10.1.0.0/19 via 10.1.2.129", "10.1.20.1")
 	require.Len(e, routes, 2)
-	require.Equal(e, routes, derived, "by amd-host-device and sbr, and by the driver")
+	require.Equal(e, routes, derived, "the driver must create the same routes as amd-host-device with sbr")
 }
 
-// TestHostDevicePF: the same with a PF, whose /31 ends at the other node's.
+// TestHostDevicePF is TestHostDeviceVF for a PF that shares a /31 with the other node's PF.
 func TestHostDevicePF(t *testing.T) {
 	e := startEverywhere(t)
 	n, leaf := e.Node("node2"), e.Node("node1")
@@ -213,5 +215,5 @@ func TestHostDevicePF(t *testing.T) {
 
 	e.fabric(n, e.pciAddrOf(n, lab.Uplink), 0, 16)
 	routes := e.onFabric(n, lab.Uplink, "10.1.2.5/31", "from 10.1.2.5 lookup 100", "10.1.0.0/16 via 10.1.2.4", "10.1.200.1")
-	require.Equal(e, routes, derived, "by amd-host-device and sbr, and by the driver")
+	require.Equal(e, routes, derived, "the driver must create the same routes as amd-host-device with sbr")
 }

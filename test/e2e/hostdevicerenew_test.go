@@ -13,8 +13,9 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestHostDeviceRenews: a link that a pod with a user namespace has hidden on its NIC ends with the attachment, also if the plugin is killed
-// while the NIC has no driver. After any other pod the NIC keeps its interface.
+// TestHostDeviceRenews checks that the CNI plugin removes a link that a pod with a user namespace has hidden on its
+// NIC. The plugin does so by a driver rebind, and must recover if it is killed while the NIC is unbound. After any
+// other pod, the NIC keeps its interface.
 func TestHostDeviceRenews(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -26,7 +27,7 @@ func TestHostDeviceRenews(t *testing.T) {
 	index := func() string { return e.onNode(n, "cat /sys/class/net/"+vf+"/ifindex") }
 	home := func() {
 		e.Helper()
-		e.eventually("records", func() string { return e.onNode(n, "ls -A "+hostRecords) })
+		e.eventually("the plugin's attachment records", func() string { return e.onNode(n, "ls -A "+hostRecords) })
 		up, addrs := e.hostAddresses(n, vf)
 		require.True(e, up)
 		require.Equal(e, []string{address}, addrs)
@@ -39,7 +40,8 @@ func TestHostDeviceRenews(t *testing.T) {
 	home()
 	require.Equal(e, first, index())
 
-	// The runc of Debian 12 starts no pod with hostUsers: false. Those that containerd starts stand in for such ones by the node's file.
+	// Debian 12's runc cannot start a pod with hostUsers: false. Instead, the plugin's node configuration file makes it
+	// treat ordinary pods the same way.
 	const nodeFile = "/etc/cni/amd-host-device.json"
 	renewInterfaces := func(when string) {
 		e.onNode(n, fmt.Sprintf(`umask 022; echo '{"renewInterfaces": %q}' > %s.new && mv %[2]s.new %[2]s`, when, nodeFile))
@@ -57,9 +59,9 @@ func TestHostDeviceRenews(t *testing.T) {
 	kept := hostile()
 	e.deletePods("fabric")
 	home()
-	require.False(e, kept(), "a link of the pod is still on the VF")
+	require.False(e, kept(), "the pod's hidden link still exists on the VF")
 
-	// The plugin waits for ever to open a pipe that stands in for the driver's file.
+	// Mount a FIFO over the driver's bind file, so that the plugin blocks indefinitely when it opens the file.
 	const bind = "/sys/bus/pci/drivers/igbvf/bind"
 	kept = hostile()
 	e.onNode(n, "mkfifo /run/bind && mount --bind /run/bind "+bind+" && rm /run/bind")
@@ -68,21 +70,21 @@ func TestHostDeviceRenews(t *testing.T) {
 	e.eventually("the VF's driver", func() string { return e.onNode(n, "readlink /sys/bus/pci/devices/"+pciAddr+"/driver; true") })
 	e.onNode(n, "pid=$(pgrep -x "+hostDevice+") && kill -STOP $pid && umount -l "+bind+" && kill -KILL $pid")
 	home()
-	require.False(e, kept(), "a link of the pod is still on the VF")
+	require.False(e, kept(), "the pod's hidden link still exists on the VF")
 	e.deletePods("fabric")
 
 	e.onNode(n, "rm "+nodeFile)
 	e.userNetNS(n)
 	require.Contains(e, e.callHostDevice(n, "ADD", lab.Uplink), "VFs, which a rebind would destroy")
 
-	// The driver does not come back at first, and no other DEL comes: the next ADD goes on.
+	// The rebind fails and the runtime does not repeat the DEL, so the next ADD must complete the rebind.
 	require.Contains(e, e.callHostDevice(n, "ADD", vf), address)
 	e.onNode(n, "mount --bind /dev/full "+bind)
 	require.Contains(e, e.callHostDevice(n, "DEL", vf), "bind the driver igbvf")
 	e.onNode(n, "umount "+bind)
 	require.Contains(e, e.callHostDevice(n, "ADD", vf), address)
 
-	// The administrator lets a pod go whose NIC has to keep its driver.
+	// If the NIC cannot be rebound, an administrator can let the DEL succeed by disabling the rebind.
 	e.onNode(n, "ip link set "+lab.Uplink+" down")
 	e.atEnd(func() { e.onNode(n, "ip link set "+lab.Uplink+" up") })
 	require.Contains(e, e.callHostDevice(n, "DEL", vf), lab.Uplink+" is down")
@@ -94,24 +96,25 @@ func TestHostDeviceRenews(t *testing.T) {
 	require.Equal(e, last, index())
 }
 
-// ownNetNS is where [T.userNetNS] has its namespace.
+// userNetNSPath is where [T.createUserNetNS] mounts its network namespace.
 const ownNetNS = "/run/own"
 
-// userNetNS makes a network namespace that belongs to another user namespace, until the test's end.
+// createUserNetNS creates a network namespace that is owned by another user namespace, until the test finishes.
 func (e *T) userNetNS(n *lab.Node) {
 	e.Helper()
 	e.onNode(n, "touch "+ownNetNS+"; unshare --user --net sh -c 'echo $$; exec sleep 60 >&-' | { read pid && mount --bind /proc/$pid/ns/net "+ownNetNS+" && kill $pid; }")
 	e.atEnd(func() { e.onNode(n, "umount "+ownNetNS+" && rm "+ownNetNS) })
 }
 
-// callHostDevice calls the plugin for a NIC and that namespace, and returns its answer.
+// callHostDevice calls the CNI plugin for a NIC and the namespace at userNetNSPath, and returns the plugin's output.
 func (e *T) callHostDevice(n *lab.Node, verb, link string) string {
 	e.Helper()
 	return e.onNode(n, fmt.Sprintf(`echo '{"cniVersion": "1.0.0", "name": "own", "type": %q, "device": %q}' |
 		CNI_COMMAND=%s CNI_CONTAINERID=own CNI_IFNAME=net1 CNI_PATH=/opt/cni/bin CNI_NETNS=%s /opt/cni/bin/%[1]s; true`, hostDevice, link, verb, ownNetNS))
 }
 
-// TestLongHostDeviceRenews: whole NICs, of the PCI and of the virtio bus, come home with a new interface and their address.
+// TestLongHostDeviceRenews checks that physical NICs on the PCI and virtio buses return to the host with a new
+// interface and their original address.
 func TestLongHostDeviceRenews(t *testing.T) {
 	e := startWithPlainPFs(t)
 	n := e.nodes[0]
@@ -125,7 +128,7 @@ func TestLongHostDeviceRenews(t *testing.T) {
 			e.onNode(n, "nsenter --net="+ownNetNS+" ip link add link net1 name kept netns "+keptNetNS+" type macvlan")
 		})
 		require.Empty(e, e.callHostDevice(n, "DEL", link))
-		require.False(e, kept(), "a link of the pod is still on %s", link)
+		require.False(e, kept(), "the pod's hidden link still exists on %s", link)
 		up, addrs := e.hostAddresses(n, link)
 		require.True(e, up)
 		require.Equal(e, []string{"10.1.2.5/31"}, addrs)

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/test/nodestate"
 )
 
-// hostState is what of a node's network a test must leave as it was.
+// hostState is the part of a node's network state that a test must leave unchanged.
 type (
 	hostState = nodestate.Network
 	hostVF    = nodestate.VF
@@ -28,8 +28,8 @@ func (e *T) hostState(n *lab.Node) hostState {
 	return state
 }
 
-// requireRestored waits until the node is as it was: the links of before have their names, addresses, MTU and state,
-// the PF's settings of its VFs are the same, and no link is there that was not.
+// requireRestored waits until the node matches its earlier state: the same links with the same names, addresses, MTU
+// and state, the same VF settings on the PF, and no additional link.
 func (e *T) requireRestored(n *lab.Node, before hostState) {
 	e.Helper()
 	e.eventually("host state of "+n.Name(), func() string { return e.difference(n, before) })
@@ -44,8 +44,9 @@ func (e *T) difference(n *lab.Node, before hostState) string {
 	return cmp.Diff(before, now)
 }
 
-// withUnusedVFs adds the VFs of now to a state without VFs, each as igb creates it. The driver never removes the VFs that
-// it created, so they must look unused. Only what the kernel chooses freely is taken from now.
+// withUnusedVFs adds the VFs in now to a state that has no VFs, each with igb's default settings. The driver never
+// removes the VFs that it created, so they must look unused. Only the values that the kernel chooses freely are copied
+// from now.
 func withUnusedVFs(before, now hostState) hostState {
 	want := hostState{Links: maps.Clone(before.Links)}
 	for _, vf := range now.VFs {

@@ -20,15 +20,16 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// withNetAdmin has a pod administer its network, and no more.
+// withNetAdmin makes the pod's container unprivileged, with NET_ADMIN added.
 func withNetAdmin(pod *corev1.Pod) {
 	pod.Spec.Containers[0].SecurityContext = &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Add: []corev1.Capability{"NET_ADMIN"}}}
 }
 
-// keptNetNS is a network namespace that outlasts pods and is nowhere that the agent looks.
+// hiddenNetNS is a network namespace that outlives pods, at a path that the agent does not search.
 const keptNetNS = "/run/kept"
 
-// keepLink has the pod stack a link on its interface, which goes there. there says whether the link still is.
+// hideLink creates a macvlan link on the pod's interface and moves it to hiddenNetNS. The returned function reports
+// whether the link still exists.
 func (e *T) keepLink(n *lab.Node, pod, ifName string) (there func() bool) {
 	e.Helper()
 	return e.keep(n, func() {
@@ -37,7 +38,8 @@ func (e *T) keepLink(n *lab.Node, pod, ifName string) (there func() bool) {
 	})
 }
 
-// keep makes that namespace, into which hide puts a macvlan link. The node makes it, since a container of the lab can make no user namespace.
+// hideLinkWith creates hiddenNetNS and calls hide, which must put a macvlan link there. The namespace is created on the
+// node, because a container in the lab cannot create a user namespace.
 func (e *T) keep(n *lab.Node, hide func()) (there func() bool) {
 	e.Helper()
 	e.onNode(n, "modprobe macvlan; umount "+keptNetNS+"; touch "+keptNetNS+"; unshare --net="+keptNetNS+" true")
@@ -50,8 +52,8 @@ func (e *T) keep(n *lab.Node, hide func()) (there func() bool) {
 	return there
 }
 
-// TestKeptLink: a pod with NET_ADMIN cannot go on using its VF by a link that it has hidden, also not if it ends while the agent is away or the
-// PF is down. After a pod without, the VF keeps its interface.
+// TestKeptLink checks that a pod with NET_ADMIN cannot keep using its VF through a hidden link, even if the pod is
+// deleted while the agent or the PF is down. After a pod without NET_ADMIN, the VF keeps its interface.
 func TestKeptLink(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -70,13 +72,13 @@ func TestKeptLink(t *testing.T) {
 			e.killAgent(n)
 			e.deletePods("tenant")
 			e.eventually("containers", func() string { return e.onNode(n, "ls /run/containerd/io.containerd.runtime.v2.task/k8s.io") })
-			require.True(e, there(), "the kernel has ended it by itself")
+			require.True(e, there(), "the hidden link must survive the pod, or the test proves nothing")
 			e.startAgent(n)
 			reason = "it is not known what its pod could do"
 		} else {
 			e.onNode(n, "ip link set "+lab.Uplink+" down")
 			e.deletePods("tenant")
-			e.eventually("row of the VF", func() string {
+			e.eventually("allocation table row of the VF", func() string {
 				if rows := e.allocations(n); len(rows) != 1 || !strings.Contains(rows[0].Error, lab.Uplink+" is down") {
 					return fmt.Sprintf("%+v", rows)
 				}
@@ -85,7 +87,7 @@ func TestKeptLink(t *testing.T) {
 			e.onNode(n, "ip link set "+lab.Uplink+" up")
 		}
 		e.noAllocations(n)
-		require.False(e, there(), "the link is still on the VF")
+		require.False(e, there(), "the hidden link still exists on the VF")
 		e.logSays(m, "Interface of a device is made anew", reason)
 	}
 
@@ -97,8 +99,9 @@ func TestKeptLink(t *testing.T) {
 	require.Equal(e, before, index())
 }
 
-// TestSharedNICCapabilities: nothing ends a link that is hidden on a NIC that pods share, nor checks a frame's tag there. So a pod that could make
-// either gets no link, and no container that could is added to one that has.
+// TestSharedNICCapabilities checks the capability rules for subinterfaces. On a macvlan or ipvlan parent, nothing
+// removes a hidden link or checks a frame's VLAN tag. The agent therefore refuses a pod that has NET_ADMIN or NET_RAW,
+// and refuses such a container when it is added to a running pod.
 func TestSharedNICCapabilities(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -146,7 +149,7 @@ func TestSharedNICCapabilities(t *testing.T) {
 			}
 		}
 		if !slices.Equal(running, []string{"harmless"}) {
-			return fmt.Sprintf("running are %q", running)
+			return fmt.Sprintf("the running containers are %q", running)
 		}
 		return ""
 	})

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package e2e tests the network driver as users have it: real Kubernetes, kubelet, containerd with NRI, and an
-// emulated SR-IOV NIC on each of two nodes. Nothing is mocked. All tests share one cluster; each has a node for itself, or
-// all of them, and leaves it as it found it, which is checked.
+// Package e2e tests the network driver the way users run it: with real Kubernetes, kubelet, containerd with NRI, and an
+// emulated SR-IOV NIC on each of two nodes. Nothing is mocked. All tests share one cluster. Each test reserves one node
+// or all nodes, and fails unless it leaves them as it found them.
 //
 // test/suite assigns each test to an area, which "make test-e2e AREA=name" runs.
 package e2e
@@ -28,19 +28,19 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// upTimeout bounds the start of the cluster when everything is built.
+// upTimeout limits how long the cluster may take to start once all its components are built.
 const upTimeout = 10 * time.Minute
 
 const (
-	// keepEnv leaves the cluster up after the tests, to look at it or to run tests in it again.
+	// keepEnv keeps the cluster running after the tests, for inspection or for another test run.
 	keepEnv = "NETWORKDRIVER_E2E_KEEP"
-	// stateEnv names the directory of the cluster's data and logs, if it is not _out/e2e in the repository.
+	// stateEnv names the directory for the cluster's data and logs. The default is _out/e2e in the repository.
 	stateEnv = "NETWORKDRIVER_E2E_STATE"
-	// nodesEnv is the number of nodes, if it is not two.
+	// nodesEnv sets the number of nodes. The default is two.
 	nodesEnv = "NETWORKDRIVER_E2E_NODES"
 )
 
-// cluster is the one cluster of all tests; nil where there is no lab.
+// cluster is shared by all tests. It is nil if the lab is not running.
 var cluster *deploy.Cluster
 
 // freeNodes are the nodes that no test uses.
@@ -79,7 +79,7 @@ func run(m *testing.M) int {
 	for _, n := range l.Nodes() {
 		namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespaceOf(n)}}
 		if _, err := cluster.Client.CoreV1().Namespaces().Create(ctx, namespace, metav1.CreateOptions{}); err != nil && !apierrors.IsAlreadyExists(err) {
-			fmt.Fprintln(os.Stderr, "make the namespace of a node's tests:", err)
+			fmt.Fprintln(os.Stderr, "create the test namespace for a node:", err)
 			return 1
 		}
 		freeNodes <- n
@@ -87,16 +87,17 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// repository is the repository's directory.
+// repository is the root directory of the repository.
 var repository = filepath.FromSlash("../..")
 
-// nodePrograms is the directory of the programs that are built for the nodes.
+// nodePrograms returns the directory of the binaries that are built for the nodes.
 func nodePrograms() string {
 	return filepath.Join(repository, "_out", "images", "linux-"+cluster.Arch())
 }
 
-// daemonInstallation is the driver as most tests use it: the agent is a process on each node and not a pod, so that a test
-// can stop, kill and start it. The first test that needs the daemons installs them, and a test of the chart removes them.
+// daemonInstallation is the installation that most tests use. The agent runs as a plain process on each node instead of
+// a pod, so that a test can stop, kill and start it. The first test that needs the daemons installs them, and each
+// chart test removes them.
 type daemonInstallation struct {
 	mu        sync.Mutex
 	installed bool
@@ -122,7 +123,7 @@ func (d *daemonInstallation) install(ctx context.Context) error {
 	return nil
 }
 
-// remove also removes the daemons that an earlier run left in a kept cluster.
+// remove uninstalls the daemons, including any that an earlier test run left in a kept cluster.
 func (d *daemonInstallation) remove(ctx context.Context) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -130,7 +131,7 @@ func (d *daemonInstallation) remove(ctx context.Context) error {
 	return cluster.Uninstall(ctx)
 }
 
-// up starts the cluster, or takes the one that an earlier run kept.
+// up starts the cluster, or reuses the cluster that an earlier test run kept.
 func up(ctx context.Context) (*lab.Lab, error) {
 	state := os.Getenv(stateEnv)
 	if state == "" {

@@ -23,8 +23,8 @@ const (
 	neighborIP = "10.77.1.31"
 )
 
-// TestMainJob uses the driver as a user has it: installed by the chart, with the chart's privileges and the runtime's
-// default NRI timeout. Each step builds on the one before it.
+// TestMainJob runs the driver the way a user does: installed from the chart, with the chart's privileges and the
+// runtime's default NRI timeout. Each step builds on the previous one.
 func TestMainJob(t *testing.T) {
 	e := startChart(t)
 	var idle hostState
@@ -52,7 +52,7 @@ func (e *T) createVFsByClusterConfig() hostState {
 	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
 	e.user("kubectl wait --for=condition=Ready --timeout=3m ndcc/sriov-workers ndnc/" + e.node.Name())
 	e.waitVFNames(e.node)
-	// The agent takes three quarters of the runtime's timeout for a hook.
+	// The agent's hook timeout is three quarters of the runtime's NRI timeout.
 	require.Contains(e, e.user("kubectl -n kube-system logs daemonset/cilium-network-driver -c cilium-agent"), "hookTimeout=1.5s",
 		"the runtime must have its default NRI timeout; run this test with make test-main-job")
 	require.Equal(e, []int{0, 0, 0, 0}, e.vlans(e.node))

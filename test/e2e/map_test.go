@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// lookAtMap turns the map on as the documentation does, and has a browser look at it. That is a test of the tools' module, which has what
-// drives one.
+// testDeviceMap enables the device map as the manual describes, and checks it in a browser. The browser test is in the
+// tools module, because only that module depends on a browser library.
 func (e *T) lookAtMap() {
 	e.offerOnBoth()
 	e.user(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set operator.map.enabled=true
@@ -29,7 +29,7 @@ kubectl -n kube-system rollout status deployment/cilium-network-driver-operator 
 	})
 	e.Cleanup(func() { stop(); forwarding.Wait() })
 
-	e.eventually("the map", func() string {
+	e.eventually("the device map", func() string {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost:12200/", nil)
 		require.NoError(e, err)
 		response, err := http.DefaultClient.Do(request)

@@ -18,10 +18,10 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// attributesDir is where programs in pods look for what there is to say of their devices.
+// attributesDir is the directory in which containers find the metadata files of their devices.
 const attributesDir = "/var/run/kubernetes.io/dra-device-attributes/"
 
-// reads has the pod's container write down what it reads about its device when it starts.
+// copiesMetadata makes the pod's container save a copy of its device metadata file when it starts.
 func reads(path string) func(*corev1.Pod) {
 	return func(pod *corev1.Pod) {
 		pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
@@ -29,7 +29,7 @@ func reads(path string) func(*corev1.Pod) {
 	}
 }
 
-// readBy returns what the pod's container has read when it started.
+// metadataAtStart returns the device metadata that the pod's container read when it started.
 func (e *T) readBy(pod string) *v1beta1.DeviceMetadata {
 	e.Helper()
 	m := &v1beta1.DeviceMetadata{}
@@ -39,7 +39,8 @@ func (e *T) readBy(pod string) *v1beta1.DeviceMetadata {
 	return m
 }
 
-// requireRead checks that the pod has read what slice and claim status say of its only device, with its MTU and VLAN.
+// requireMetadata checks that the metadata that the pod read matches the ResourceSlice and the claim status of its only
+// device, and has the given MTU and VLAN.
 func (e *T) requireRead(pod string, claim *resourceapi.ResourceClaim, offered map[string]resourceapi.Device, mtu, vlan int64) {
 	e.Helper()
 	m := e.readBy(pod)
@@ -60,7 +61,7 @@ func (e *T) requireRead(pod string, claim *resourceapi.ResourceClaim, offered ma
 	require.Equal(e, claim.Status.Devices[0].NetworkData, read.NetworkData)
 }
 
-// noMetadata waits until nothing is left on the node of what pods have read.
+// waitNoMetadata waits until no metadata file and no metadata CDI spec remains on the node.
 func (e *T) noMetadata(n *lab.Node) {
 	e.Helper()
 	e.eventually("metadata on "+n.Name(), func() string {
@@ -68,9 +69,9 @@ func (e *T) noMetadata(n *lab.Node) {
 	})
 }
 
-// TestMetadata: the first thing that a program in the pod does is to read about its device, and what it reads is what the slice and
-// the claim's status say: from the first start on, in a sandbox that is made anew, also while the agent is away for a while, and when kubelet
-// prepares the claim again. When the pod is gone, so is the file.
+// TestMetadata reads the device metadata file as the container's first command. The file must match the ResourceSlice
+// and the claim status on the first start, in a recreated sandbox (also if the agent was down), and after a container
+// restart. The file is removed with the pod.
 func TestMetadata(t *testing.T) {
 	e := startSRIOV(t)
 	e.needsCDI()
@@ -104,9 +105,9 @@ func TestMetadata(t *testing.T) {
 		e.startedWith("a", "sriov0")
 		e.requireRead("a", e.withAddresses("a"), offered, 1400, 1001)
 	}
-	require.Greater(e, e.readBy("a").Generation, first, "a new sandbox changes the metadata")
+	require.Greater(e, e.readBy("a").Generation, first, "a new sandbox must increase the metadata's generation")
 
-	// A container that is started anew, in the same sandbox.
+	// Restart the container in the same sandbox.
 	container := func() string {
 		object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "a", metav1.GetOptions{})
 		require.NoError(e, err)
@@ -116,7 +117,7 @@ func TestMetadata(t *testing.T) {
 	e.onNode(n, "ctr -n k8s.io tasks kill -s SIGKILL "+before)
 	e.eventually("another container", func() string {
 		if container() == before {
-			return "is not there"
+			return "has not started"
 		}
 		return ""
 	})
@@ -135,7 +136,7 @@ func (e *T) sandboxOf(pod string) string {
 	return rows[0].Attachment.SandboxID
 }
 
-// withAddresses returns the pod's claim once its status has the addresses of the pod's device.
+// waitForClaimWithIPs returns the pod's claim once its status lists the addresses of the pod's device.
 func (e *T) withAddresses(pod string) (claim *resourceapi.ResourceClaim) {
 	e.Helper()
 	e.eventually("status of the claim of pod "+pod, func() string {

@@ -14,8 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
-// TestNdev: by the API server alone kubectl ndev says of two nodes which devices they have and who has them, and of pods that do not
-// run why. What is packed for a report has the node's devices, and no token.
+// TestNdev checks that kubectl ndev, using only the API server, lists the devices of two nodes and their users, and
+// explains why pods do not start. It also checks that a bug report contains the node's devices and no credentials.
 func TestNdev(t *testing.T) {
 	e := startEverywhere(t)
 	e.ensureVFs()
@@ -35,7 +35,8 @@ func TestNdev(t *testing.T) {
 
 	byDevice := map[string]clusterdevices.Device{}
 	var list clusterdevices.DeviceList
-	e.eventually("kubectl ndev", func() string { // the status is written a moment after the attach
+	// The agent writes the claim status shortly after it attaches the device.
+	e.eventually("kubectl ndev", func() string {
 		require.NoError(e, json.Unmarshal([]byte(e.user("kubectl ndev -o json")), &list))
 		for _, d := range list.Items {
 			byDevice[d.Node+"/"+d.Pool+"/"+d.Device] = d
@@ -54,14 +55,15 @@ func TestNdev(t *testing.T) {
 	require.Equal(e, "sriov0", used.Use.Interface)
 	require.Equal(e, 1001, used.Use.VLAN)
 	require.Empty(e, used.Problems)
-	require.Equal(e, "Free", byDevice["node2/blue/"+blue].State, "the device of the same name of the other node")
+	require.Equal(e, "Free", byDevice["node2/blue/"+blue].State, "the device with the same name on the other node must be free")
 	for _, node := range []string{"node1", "node2"} {
 		lines := strings.Fields(e.user("kubectl ndev --no-headers --pool red --node " + node + " | awk '{print $1, $2, $4, $NF}'"))
 		require.Equal(e, strings.Fields(node+" red Free ok "+node+" red Free ok"), lines)
 	}
 	require.Contains(e, e.user("kubectl ndev pod "+e.ns+"/one"), "Nothing is missing.")
 
-	// One pod too many on the node, one whose class matches nothing, and one whose network does not exist.
+	// Create three pods that cannot start: the node has no free device, the class matches no device, and the network
+	// does not exist.
 	e.pod("two", "node1", "blue")
 	e.pod("green", "", "green")
 	e.pod("ghost", "node2", "ghost")
@@ -91,6 +93,6 @@ func TestNdev(t *testing.T) {
 	}
 	require.NotContains(e, names, "missing.txt")
 	require.Contains(e, run("tar -xzOf "+report+" bugreport/links.json"), `"Vlan": 1001`)
-	require.Equal(e, "0", strings.TrimSpace(run("tar -xzOf "+report+" | grep -c -e eyJ -e PRIVATE || true")), "no token, no key")
+	require.Equal(e, "0", strings.TrimSpace(run("tar -xzOf "+report+" | grep -c -e eyJ -e PRIVATE || true")), "the report must contain no token and no private key")
 	run("rm " + report)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// railSpec offers a node's port as a whole.
+// railSpec publishes a node's uplink port as a physical NIC.
 func railSpec() v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	return v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 		DeviceManagerConfigs: &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Netdev: &v2alpha1.NetdevDeviceManagerConfig{Enabled: true}},
@@ -29,7 +29,8 @@ func railSpec() v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	}
 }
 
-// railTemplate makes the template "rail", for such a port with its addresses and the routes that are derived from them.
+// railTemplate creates the template "rail" for such a NIC. The NIC keeps its addresses, and routes are derived from
+// them.
 func (e *T) railTemplate() {
 	e.Helper()
 	e.class("rail", "rails")
@@ -37,9 +38,10 @@ func (e *T) railTemplate() {
 	e.networkTemplate("rail", "rail", "rails", `{"network": %q, "keepAddresses": true, "podIfName": "rail0"}`)
 }
 
-// TestPhysicalNIC has a port of a card go into a pod as a whole, with one end of a /31 and a route that is derived from it, by which the pod
-// reaches what is behind the other node. Whatever the pod does with it, the node has it back with address, routes and settings as they were,
-// also when the pod ends while the agent is away, and without a link that the pod has hidden. The node's own NIC is never offered.
+// TestPhysicalNIC moves a physical NIC into a pod, with its /31 address and a derived route through which the pod
+// reaches an address behind the other node. Whatever the pod changes, the NIC returns to the host with its original
+// address, routes and settings, and without any hidden link. That also holds if the pod is deleted while the agent is
+// down. The NIC of the node's own network is never published.
 func TestPhysicalNIC(t *testing.T) {
 	e := startEverywhere(t)
 	for _, n := range e.nodes {
@@ -74,17 +76,17 @@ func TestPhysicalNIC(t *testing.T) {
 
 	e.configure(one.Name(), railSpec())
 	e.waitDevices(one.Name(), "rails", 1)
-	e.eventually("the NIC by which the node is in the cluster", func() string {
+	e.eventually("the NIC of the node's own network", func() string {
 		skipped := e.configStatus(one.Name()).SkippedDevices
 		if len(skipped) != 1 || !strings.Contains(skipped[0].Reason, "is part of the node's own network") {
-			return fmt.Sprintf("not offered are %+v", skipped)
+			return fmt.Sprintf("the skipped devices are %+v", skipped)
 		}
 		return ""
 	})
 	e.railTemplate()
 
-	for _, round := range []string{"plain", "away", "hostile"} {
-		away, hostile := round == "away", round == "hostile"
+	for _, round := range []string{"plain", "agent-down", "hostile"} {
+		away, hostile := round == "agent-down", round == "hostile"
 		e.changedPod("worker", one.Name(), "rail", func(pod *corev1.Pod) {
 			if hostile {
 				withNetAdmin(pod)
@@ -112,10 +114,10 @@ func TestPhysicalNIC(t *testing.T) {
 			e.deletePods("worker")
 		}
 		e.noAllocations(one)
-		require.False(e, kept(), "a link of the pod is still on the NIC")
+		require.False(e, kept(), "the pod's hidden link still exists on the NIC")
 		e.eventually("NIC of "+one.Name(), func() string {
 			if now := state(); now != before {
-				return "it has\n" + strings.TrimSpace(now) + "\nand had\n" + before
+				return "the state is\n" + strings.TrimSpace(now) + "\nwant\n" + before
 			}
 			return ""
 		})

@@ -27,10 +27,10 @@ import (
 
 var networkResource = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.NetworkResource)
 
-// networkName returns the name in the cluster of a network of the test: tests on other nodes have their own.
+// networkName prefixes the name of a network with the node's name, so that parallel tests do not collide.
 func (e *T) networkName(name string) string { return e.node.Name() + "-" + name }
 
-// network makes a network, which goes with the test.
+// network creates a network and deletes it when the test finishes.
 func (e *T) network(name, spec string) {
 	e.Helper()
 	object := map[string]any{}
@@ -48,7 +48,7 @@ func (e *T) deleteNetwork(name string) {
 	_ = e.Dynamic.Resource(networkResource).Delete(e.ctx, e.networkName(name), metav1.DeleteOptions{})
 }
 
-// labelNamespace gives the namespace of the test's pods a label until the test's end.
+// labelNamespace sets a label on the test's namespace until the test finishes.
 func (e *T) labelNamespace(key, value string) {
 	e.Helper()
 	patch := func(value string) {
@@ -60,13 +60,13 @@ func (e *T) labelNamespace(key, value string) {
 	e.atEnd(func() { patch("null") })
 }
 
-// networkTemplate makes a claim template for one device of a class with parameters, in which %s stands for the network.
+// networkTemplate creates a claim template for one device of a class. In parameters, %q stands for the network's name.
 func (e *T) networkTemplate(name, class, network, parameters string) {
 	e.Helper()
 	e.template(name, []resourceapi.DeviceRequest{e.request("net", class)}, config(fmt.Sprintf(parameters, e.networkName(network))))
 }
 
-// vfRecord is all that a PF tells of a VF.
+// vfSettings holds the settings that a PF reports for a VF.
 type vfRecord struct {
 	VF         int     `json:"vf"`
 	VLANList   []vfTag `json:"vlan_list"`
@@ -79,13 +79,13 @@ type vfRecord struct {
 	} `json:"rate"`
 }
 
-// vfTag is the tag that a PF gives a VF's frames.
+// vfTag is the VLAN tag that a PF adds to a VF's frames.
 type vfTag struct {
 	VLAN int `json:"vlan"`
 	QoS  int `json:"qos"`
 }
 
-// vfRecords returns what the node's PF tells of its VFs.
+// vfSettings returns the settings that the node's PF reports for its VFs.
 func (e *T) vfRecords(n *lab.Node) []vfRecord {
 	e.Helper()
 	var links []struct {
@@ -96,9 +96,9 @@ func (e *T) vfRecords(n *lab.Node) []vfRecord {
 	return links[0].VFs
 }
 
-// TestNetworks has pods join networks by name: they get VLAN, priority, MTU and rights, reach each other in a network and
-// not across, and keep what they have when the agent is killed and the network deleted. Afterwards the PF's record of each
-// VF is as it was.
+// TestNetworks joins pods to networks by name. The pods get the network's VLAN, priority, MTU and VF settings, and
+// reach only pods in the same network. They keep their settings when the agent is killed and the network is deleted.
+// Afterwards the settings of each VF are restored.
 func TestNetworks(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -142,14 +142,14 @@ func TestNetworks(t *testing.T) {
 
 	vf := e.vfOf("a", offered)
 
-	// The agent is killed, the network goes, and somebody takes a right from the VF meanwhile.
+	// Delete the network, kill the agent, and turn the VF's trust off while the agent is down.
 	e.deleteNetwork("storage")
 	e.killAgent(n)
 	e.onNode(n, fmt.Sprintf("ip link set %s vf %d trust off", lab.Uplink, vf))
 	e.startAgent(n)
-	e.eventually("trust is back", func() string {
+	e.eventually("the VF's trust setting", func() string {
 		if !e.vfRecords(n)[vf].Trust {
-			return "it is not"
+			return "is not restored"
 		}
 		return ""
 	})
@@ -164,16 +164,17 @@ func TestNetworks(t *testing.T) {
 	e.startAgent(n)
 	e.deletePods("a", "b")
 	e.noAllocations(n)
-	e.eventually("records", func() string {
+	e.eventually("VF settings", func() string {
 		if now := e.vfRecords(n); fmt.Sprint(now) != fmt.Sprint(before) {
-			return fmt.Sprintf("%+v is not %+v", now, before)
+			return fmt.Sprintf("are %+v, want %+v", now, before)
 		}
 		return ""
 	})
 }
 
-// TestNetworkPermissions refuses, before anything is touched, networks of others, VLANs and overrides that a pool does not
-// let claims ask for, and rights that a PF cannot give; the same from a class is allowed.
+// TestNetworkPermissions checks that the agent refuses these claims without changing a VF: another tenant's network, a
+// VLAN or override that the pool does not allow in claims, and VF settings that the PF does not support. A DeviceClass
+// may set the parameters that a claim may not.
 func TestNetworkPermissions(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -190,7 +191,7 @@ func TestNetworkPermissions(t *testing.T) {
 	e.class("network-only", "network-only")
 	e.class("none", "none")
 	e.class("fixed", "none", `{"vlan": 1005, "podIfName": "sriov0"}`)
-	e.class("away", "none", fmt.Sprintf(`{"network": %q}`, e.networkName("elsewhere")))
+	e.class("wrong-pool", "none", fmt.Sprintf(`{"network": %q}`, e.networkName("elsewhere")))
 	e.networkTemplate("others", "network-only", "others", `{"network": %q}`)
 	e.networkTemplate("rates", "network-only", "rates", `{"network": %q}`)
 	e.networkTemplate("wide", "network-only", "wide", `{"network": %q}`)
@@ -201,7 +202,7 @@ func TestNetworkPermissions(t *testing.T) {
 	e.template("raw", one("network-only"), config(`{"vlan": 1006}`))
 	e.template("override", one("fixed"), config(`{"podIfName": "other0"}`))
 	e.template("fixed", one("fixed"))
-	e.template("away", one("away"))
+	e.template("wrong-pool", one("wrong-pool"))
 	for _, refused := range []struct {
 		template string
 		words    []string
@@ -211,7 +212,7 @@ func TestNetworkPermissions(t *testing.T) {
 		{"raw", []string{`request "net"`, "vlan: claims may not choose the VLAN of devices of pool network-only", "NetworkOnly"}},
 		{"override", []string{`request "net"`, "claims may not have parameters for devices of pool none"}},
 		{"wide", []string{"mtu: 9000 is more than its PF " + lab.Uplink + " has, 1500"}},
-		{"away", []string{"network " + e.networkName("elsewhere"), "the device is of pool none, which is not on the network's wire: spec.pools are network-only"}},
+		{"wrong-pool", []string{"network " + e.networkName("elsewhere"), "the device is of pool none, which is not on the network's wire: spec.pools are network-only"}},
 		{"rates", []string{"set minTxRate 10 Mbit/s", "on PF " + lab.Uplink}},
 	} {
 		e.pod(refused.template, n.Name(), refused.template)
@@ -224,9 +225,9 @@ func TestNetworkPermissions(t *testing.T) {
 	require.Empty(e, e.hasInterface("fixed", "sriov0"))
 	e.deletePods("fixed")
 	e.noAllocations(n)
-	e.eventually("records", func() string {
+	e.eventually("VF settings", func() string {
 		if now := e.vfRecords(n); fmt.Sprint(now) != fmt.Sprint(before) {
-			return fmt.Sprintf("%+v is not %+v", now, before)
+			return fmt.Sprintf("are %+v, want %+v", now, before)
 		}
 		return ""
 	})
@@ -234,8 +235,8 @@ func TestNetworkPermissions(t *testing.T) {
 
 var addressResource = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource)
 
-// addressesOf returns the addresses that the API server has for a network of the test, by the pods that have them: of each the
-// IPv4 address first.
+// addressesOf returns the allocated addresses of one of the test's networks, by pod name. Each pod's IPv4 address comes
+// first.
 func (e *T) addressesOf(network string) map[string][]string {
 	e.Helper()
 	list, err := e.Dynamic.Resource(addressResource).List(e.ctx, metav1.ListOptions{LabelSelector: v2alpha1.LabelNetwork + "=" + e.networkName(network)})
@@ -252,7 +253,7 @@ func (e *T) addressesOf(network string) map[string][]string {
 	return found
 }
 
-// scriptPod makes a pod whose first instructions are a script, with a claim of a template.
+// scriptPod creates a pod with a claim from the template. The pod's container runs the script first.
 func (e *T) scriptPod(name, node, template, script string) {
 	e.Helper()
 	pod := e.podObject(name, node)
@@ -263,9 +264,9 @@ func (e *T) scriptPod(name, node, template, script string) {
 	require.NoError(e, err)
 }
 
-// TestNetworkAddresses: pods on two nodes reach each other by the addresses that their network gave them, IPv4 and IPv6, from the
-// first instruction of their first container. The addresses are objects of the API while the devices have them, also while the
-// agent is away, and go with them.
+// TestNetworkAddresses checks that pods on two nodes reach each other on their IPv4 and IPv6 addresses from IPAM,
+// starting with the container's first command. Each address exists as an API object for as long as a device holds it,
+// even while the agent is down.
 func TestNetworkAddresses(t *testing.T) {
 	e := startEverywhere(t)
 	e.ensureVFs()
@@ -294,7 +295,7 @@ func TestNetworkAddresses(t *testing.T) {
 	require.Equal(e, "0", e.mustInPod("a", "cat /proc/sys/net/ipv6/conf/sriov0/accept_ra"))
 	for _, file := range []string{"/tmp/ping4", "/tmp/ping6"} {
 		e.eventually("the first ping of pod b", func() string {
-			out, _ := e.inPod("b", "cat "+file) // it may not be there yet
+			out, _ := e.inPod("b", "cat "+file) // The file may not exist yet.
 			if !strings.Contains(out, " 0% packet loss") {
 				return out
 			}
@@ -307,10 +308,11 @@ func TestNetworkAddresses(t *testing.T) {
 				return ""
 			}
 		}
-		return "its status has not both addresses"
+		return "the status does not list both addresses"
 	})
 
-	// The agent is killed, the pod goes meanwhile, and nobody gives its addresses away before the node's agent has freed the device.
+	// Delete the pod while the agent is down. Its addresses must stay allocated until the agent has released the
+	// device.
 	e.killAgent(one)
 	now := int64(0)
 	require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, "a", metav1.DeleteOptions{GracePeriodSeconds: &now}))
@@ -318,7 +320,7 @@ func TestNetworkAddresses(t *testing.T) {
 	e.startAgent(one)
 	e.eventually("addresses of pod a", func() string {
 		if left := e.addressesOf("lan")["a"]; len(left) > 0 {
-			return fmt.Sprintf("are not given back: %v", left)
+			return fmt.Sprintf("are not released: %v", left)
 		}
 		return ""
 	})
@@ -329,8 +331,9 @@ func TestNetworkAddresses(t *testing.T) {
 	require.Empty(e, e.addressesOf("lan"))
 }
 
-// TestNetworkFull has a pod wait for an address of a network that is full, with an event that says so, and start when one is
-// freed. Two devices of one pod in one subnet answer on the wire that they were asked on.
+// TestNetworkFull checks that a pod waits, with an event, while its network has no free address, and starts when an
+// address is released. It also checks that a pod with two devices in one subnet replies through the device that
+// received the request.
 func TestNetworkFull(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -350,7 +353,7 @@ func TestNetworkFull(t *testing.T) {
 	require.Len(e, all["pair"], 2, "%v", all)
 	require.Len(e, all["peer"], 1, "%v", all)
 
-	// The peer asks both, and each answer comes from the interface that has the address.
+	// The peer pings both addresses, and each reply must leave through the interface that has the address.
 	for _, ip := range all["pair"] {
 		e.reaches("peer", ip)
 		name := e.mustInPod("pair", fmt.Sprintf("ip -o addr show to %s/32 | cut -d' ' -f2", ip))
@@ -367,8 +370,8 @@ func TestNetworkFull(t *testing.T) {
 	require.Empty(e, e.addressesOf("small"))
 }
 
-// TestJumboFrames is the storage network of the documentation on two nodes whose PFs have an MTU of 9000: pings of 8,900 bytes reach
-// each of the two NICs of a pod in one frame, and are answered by it, IPv4 and IPv6.
+// TestJumboFrames runs the manual's storage network on two nodes whose PFs have an MTU of 9000. IPv4 and IPv6 pings of
+// 8,900 bytes reach each of a pod's two NICs in a single frame, and the same NIC replies.
 func TestJumboFrames(t *testing.T) {
 	e := startEverywhere(t)
 	e.ensureVFs()
@@ -414,11 +417,12 @@ func TestJumboFrames(t *testing.T) {
 					if fromClient {
 						from = f.Src
 					}
+					// ping sets the Don't Fragment bit, but the kernel's reply does not.
 					return from.String() == mac && f.EtherType == etherType && f.VLAN == vlan && len(f.Payload) == header+payload &&
-						(etherType == ipv6 || fromClient || f.Payload[6]&0x40 != 0) // ping says not to fragment, the kernel's answer does not
+						(etherType == ipv6 || fromClient || f.Payload[6]&0x40 != 0)
 				})
 				cancel()
-				require.NoError(e, err, "a frame of %d bytes, type %#x, of %s, from it: %t", header+payload, etherType, name, fromClient)
+				require.NoError(e, err, "no frame of %d bytes with EtherType %#x for %s (sent by the client: %t)", header+payload, etherType, name, fromClient)
 			}
 		}
 	}

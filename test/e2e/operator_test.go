@@ -17,9 +17,9 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// TestClusterConfig configures a node by a cluster config: the operator makes the node's config, the agent picks it up
-// and a pod gets its VF. When the cluster config is deleted nothing is offered any more, and the pod keeps its VF until
-// it ends.
+// TestClusterConfig configures a node through a ClusterConfig: the operator creates the NodeConfig, the agent applies
+// it, and a pod gets a VF. When the ClusterConfig is deleted, the free devices are unpublished, and the pod keeps its
+// VF until the pod is deleted.
 func TestClusterConfig(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -45,7 +45,7 @@ func TestClusterConfig(t *testing.T) {
 	require.NoError(e, err)
 	e.atEnd(func() {
 		err := configs.Delete(e.ctx, config.Name, metav1.DeleteOptions{})
-		require.True(e, err == nil || apierrors.IsNotFound(err), "delete cluster config: %v", err)
+		require.True(e, err == nil || apierrors.IsNotFound(err), "delete ClusterConfig: %v", err)
 	})
 
 	e.waitDevices(n.Name(), "first", 1)
@@ -60,10 +60,10 @@ func TestClusterConfig(t *testing.T) {
 	require.Equal(e, 1001, e.vlanOf(n, 0))
 
 	require.NoError(e, configs.Delete(e.ctx, config.Name, metav1.DeleteOptions{}))
-	e.eventually("node config", func() string {
+	e.eventually("NodeConfig", func() string {
 		_, err := e.Dynamic.Resource(nodeConfigs).Get(e.ctx, n.Name(), metav1.GetOptions{})
 		if !apierrors.IsNotFound(err) {
-			return fmt.Sprintf("is not gone: %v", err)
+			return fmt.Sprintf("still exists: %v", err)
 		}
 		return ""
 	})

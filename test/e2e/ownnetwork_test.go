@@ -16,14 +16,14 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// makeBond and removeBond are scripts for a bond0 of the second PF and the virtio NIC.
+// makeBond and removeBond are scripts that create and remove bond0, a bond of the second PF and the virtio NIC.
 const (
 	makeBond = "ip link add bond0 type bond mode active-backup miimon 100; for port in " + lab.Uplink2 + " " + lab.Virtio +
 		"; do ip link set $port down; ip link set $port master bond0; done; ip link set bond0 up"
 	removeBond = "ip link del bond0; ip link set " + lab.Uplink2 + " up; ip link set " + lab.Virtio + " up"
 )
 
-// everyNIC offers whatever NIC any node has.
+// everyNIC is a ClusterConfig that publishes every physical NIC of every node.
 const everyNIC = `apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverClusterConfig
 metadata: {name: every-nic}
@@ -33,8 +33,9 @@ spec:
     pools: [{name: nics, filter: {deviceManagers: [netdev]}}]
 `
 
-// TestLongUnlikeNodes: one ClusterConfig offers every NIC of nodes that are not alike, and a pod takes all that its node offers. The node
-// keeps its way out, be that by a bond, a VLAN on one, a bridge, or a router's advertisement alone.
+// TestLongUnlikeNodes applies one ClusterConfig for all NICs to nodes with different network setups, and a pod takes
+// every NIC that its node publishes. The node must keep its default route, whether that uses a bond, a VLAN on a bond,
+// a bridge, or only a router advertisement.
 func TestLongUnlikeNodes(t *testing.T) {
 	e := startWithPlainPFs(t)
 	n, router := e.nodes[0], e.nodes[1]
@@ -44,7 +45,7 @@ func TestLongUnlikeNodes(t *testing.T) {
 		e.onNode(n, "set -e; "+do)
 	}
 	for _, n := range e.nodes {
-		// All NICs are in one switch, and each is to speak for itself.
+		// All NICs are connected to one switch, so make each NIC answer ARP only for its own addresses.
 		set := func(arpIgnore, acceptRA string) string {
 			return "cd /proc/sys/net; echo " + arpIgnore + " > ipv4/conf/all/arp_ignore; echo " + acceptRA + " | tee ipv6/conf/*/accept_ra"
 		}
@@ -88,20 +89,20 @@ func TestLongUnlikeNodes(t *testing.T) {
 			defer e.onNode(n, way.undo)
 			e.onNode(n, "set -e; "+way.do)
 			ping := "ping -c 1 -w 5 " + way.ping
-			e.eventually("way out by "+way.name, func() string {
+			e.eventually("default route through "+way.name, func() string {
 				require.NoError(e, e.AdvertiseRouter(time.Hour))
 				return e.onNode(n, ping+" > /dev/null 2>&1 || echo no answer")
 			})
 			e.takeAll(way.name, n, way.offered...)
 			e.onNode(n, ping)
-			e.Logf("%s: not offered: %+v", way.name, e.configStatus(n.Name()).SkippedDevices)
+			e.Logf("%s: skipped devices: %+v", way.name, e.configStatus(n.Name()).SkippedDevices)
 			e.deletePods(way.name)
 			e.noAllocations(n)
 		}()
 	}
 }
 
-// takeAll waits until the node offers these NICs and no others, and gives them to a pod.
+// claimAllNICs waits until the node publishes exactly these NICs, and attaches all of them to a pod.
 func (e *T) takeAll(pod string, n *lab.Node, names ...string) {
 	e.Helper()
 	e.eventually("NICs of "+n.Name(), func() string {

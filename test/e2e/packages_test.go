@@ -24,16 +24,17 @@ const deviceManagers = "internal/agent/device/"
 
 var failureLine = regexp.MustCompile(`(?m)^.*(--- FAIL|Error Trace:|Error: |Messages: |waited too long|panic: ).*$`)
 
-// TestPackagesOnNode runs the tests of the packages that deal with the kernel on a node, where they find dummy links and
-// a PF. They make and break VFs as they like, on a node that offers none.
+// TestPackagesOnNode runs the tests of the kernel-facing packages on a node, which has dummy link support and a PF. The
+// tests create and destroy VFs freely, so the node publishes no devices.
 func TestPackagesOnNode(t *testing.T) {
 	e := take(t)
 	n := e.node
 	e.removeVFs(n)
-	// The module makes links of its own when the tests' first link of the kind loads it.
+	// Load the ifb module now. It creates links of its own when it is loaded, which would look like a leak later.
 	e.onNode(n, "ip link add e2e-ifb type ifb && ip link del e2e-ifb")
 	var failures []string
-	t.Cleanup(func() { // after the node's long dump, where the eye is
+	// Print the failures last, after the long dump of the node's state, so that they are easy to find.
+	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("--- on the node\n%s", strings.Join(failures, "\n"))
 		}
@@ -44,7 +45,8 @@ func TestPackagesOnNode(t *testing.T) {
 		deviceManagers + "subinterface", deviceManagers + "dummy", deviceManagers + "netdev", deviceManagers + "sriov",
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
-			// TestWatchLinks floods a link subscription, which a slow node rightly gives up: it needs no lab.
+			// TestWatchLinks floods a link subscription, which overflows on a slow node. That test does not need the
+			// lab.
 			output, status := runOnNode(t, n, pkg, "-test.v -test.skip=TestWatchLinks")
 			failures = append(failures, failureLine.FindAllString(output, -1)...)
 			require.Zero(t, status, "%s", output)
@@ -55,7 +57,7 @@ func TestPackagesOnNode(t *testing.T) {
 	e.removeVFs(n)
 }
 
-// BenchmarkOnNode runs the packages' benchmarks that need such a node.
+// BenchmarkOnNode runs the package benchmarks that need a node with a PF.
 func BenchmarkOnNode(b *testing.B) {
 	for _, pkg := range []string{deviceManagers + "subinterface", deviceManagers + "netdev", deviceManagers + "sriov"} {
 		b.Run(path.Base(pkg), func(b *testing.B) {
@@ -69,7 +71,7 @@ func BenchmarkOnNode(b *testing.B) {
 	}
 }
 
-// runOnNode runs the tests' program of a package on the node, and returns what it has printed and its exit status.
+// runOnNode builds a package's test binary, runs it on the node, and returns its output and exit status.
 func runOnNode(tb testing.TB, n *lab.Node, pkg, flags string) (string, int) {
 	tb.Helper()
 	name := path.Base(pkg) + ".test"

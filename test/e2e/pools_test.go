@@ -18,22 +18,39 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// offered waits until a device is in the node's slices as it should be.
+// withdrawn waits until a device is neither in the node's slices nor without a reason in its node config's status.
+func (e *T) withdrawn(node, device, reason string) {
+	e.Helper()
+	e.eventually("device "+device+" to be withdrawn", func() string {
+		if _, ok := devices(e.slices(node))[device]; ok {
+			return "it is offered"
+		}
+		skipped := e.configStatus(node).SkippedDevices
+		for _, s := range skipped {
+			if s.Device == device && s.Manager == "sr-iov" && strings.Contains(s.Reason, reason) {
+				return ""
+			}
+		}
+		return fmt.Sprintf("no reason %q in the status: %+v", reason, skipped)
+	})
+}
+
+// waitPublished waits until the device is in the node's ResourceSlices and satisfies the predicate.
 func (e *T) offered(node, device string, right func(resourceapi.Device) bool) {
 	e.Helper()
-	e.eventually("device "+device+" to be offered", func() string {
+	e.eventually("device "+device+" in the ResourceSlices", func() string {
 		d, ok := devices(e.slices(node))[device]
 		switch {
 		case !ok:
-			return fmt.Sprintf("it is not: %+v", e.configStatus(node).SkippedDevices)
+			return fmt.Sprintf("is not published; the skipped devices are %+v", e.configStatus(node).SkippedDevices)
 		case !right(d):
-			return fmt.Sprintf("it has %+v", d.Attributes)
+			return fmt.Sprintf("has the attributes %+v", d.Attributes)
 		}
 		return ""
 	})
 }
 
-// deviceOf returns the device of a VF.
+// deviceOf returns the published device for a VF number.
 func deviceOf(e *T, node string, vf int) resourceapi.Device {
 	e.Helper()
 	for _, d := range devices(e.slices(node)) {
@@ -41,12 +58,13 @@ func deviceOf(e *T, node string, vf int) resourceapi.Device {
 			return d
 		}
 	}
-	e.Fatalf("node %s offers no VF %d", node, vf)
+	e.Fatalf("node %s does not publish VF %d", node, vf)
 	return resourceapi.Device{}
 }
 
-// TestDriverOfVF: a VF without driver serves no one and is tainted, or withdrawn where the API server keeps no taints; bound to vfio-pci it is offered without an
-// interface and can be put in a VLAN; with its own driver again it is what it was.
+// TestDriverOfVF changes a VF's kernel driver. An unbound VF is tainted, or unpublished if the API server does not
+// support taints. A VF on vfio-pci is published without an interface and can be put in a VLAN. Back on its original
+// driver, the VF is published as before.
 func TestDriverOfVF(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -66,7 +84,7 @@ func TestDriverOfVF(t *testing.T) {
 	e.eventually("a taint of "+device, func() string {
 		d, offered := devices(e.slices(e.node.Name()))[device]
 		if offered && !slices.ContainsFunc(d.Taints, func(t resourceapi.DeviceTaint) bool { return t.Key == "networkdriver.cilium.io/driver-gone" }) {
-			return fmt.Sprintf("it has %+v", d.Taints)
+			return fmt.Sprintf("the taints are %+v", d.Taints)
 		}
 		return ""
 	})
@@ -95,8 +113,8 @@ func TestDriverOfVF(t *testing.T) {
 	})
 }
 
-// TestPinning: a prepared device stays in the pool that it was allotted from, whatever a new node config says, until it
-// is freed.
+// TestPinning checks that a prepared device stays in the pool that it was allocated from until it is released, even if
+// a new NodeConfig moves it to another pool.
 func TestPinning(t *testing.T) {
 	e := startSRIOV(t)
 	e.configure(e.node.Name(), sriovPools(vfPool("before", 0, 1)))
@@ -114,8 +132,8 @@ func TestPinning(t *testing.T) {
 	require.Contains(e, devices(e.waitDevices(e.node.Name(), "before", 1)), device)
 	require.Equal(e, "before", e.allocationsOf("a")[0].Pool)
 	require.Equal(e, vfName(int(*devices(e.slices(e.node.Name()))[device].Attributes["vfID"].IntValue)),
-		attribute(devices(e.slices(e.node.Name()))[device], "kernelIfName"), "the host's name stays while the VF is in the pod")
-	// A restart of the agent changes nothing about that.
+		attribute(devices(e.slices(e.node.Name()))[device], "kernelIfName"), "the attribute must keep the host's interface name while the VF is in the pod")
+	// The device also stays in its pool after an agent restart.
 	require.NoError(e, e.RestartAgent(e.ctx, e.node))
 	e.eventually("allocations after a restart", func() string {
 		out, err := e.DumpTable(e.ctx, e.node, "networkdriver-dra-allocations")
@@ -132,7 +150,8 @@ func TestPinning(t *testing.T) {
 	e.waitDevices(e.node.Name(), "before", 0)
 }
 
-// TestSlices: pods come and go without a write to the node's slices, and slices that somebody deletes come back.
+// TestSlices checks that starting and deleting a pod does not update the node's ResourceSlices, and that the agent
+// recreates deleted ResourceSlices.
 func TestSlices(t *testing.T) {
 	e := startSRIOV(t)
 	e.configure(e.node.Name(), sriovSpec())
@@ -153,12 +172,12 @@ func TestSlices(t *testing.T) {
 	require.Equal(e, before, versions(), "attached")
 	e.deletePods("a")
 	e.noAllocations(e.node)
-	// The VF is seen back in the inventory before the slices are looked at.
+	// Wait until the VF is back in the inventory before checking the ResourceSlices.
 	e.eventually("inventory", func() string {
 		out := string(e.table(e.node, "networkdriver-dra-devices"))
 		for vf := range vfCount {
 			if !strings.Contains(out, `"`+vfName(vf)+`"`) {
-				return vfName(vf) + " is not in it"
+				return vfName(vf) + " is missing"
 			}
 		}
 		return ""

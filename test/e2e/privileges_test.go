@@ -17,25 +17,27 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// privilege is something that the chart gives the agent.
+// privilege is a mount, capability or setting that the chart grants to the agent.
 type privilege struct {
 	name string
 	drop func(*corev1.PodSpec)
-	// log is what the agent says without it. With pod it says nothing before it has something to do, and the event of a
-	// pod with a claim says this.
+	// log matches the agent's log when the privilege is missing. If the agent notices only when it prepares a claim,
+	// pod matches an event of the claim's pod instead.
 	log, pod string
-	// journal says that without it the journal is in the agent's own volume, as what the gate hook reads is, so that the next
-	// agent would not know what to give back.
+	// journal is true if the journal and the gate files end up in the agent pod's own volume without the privilege. The
+	// next agent then does not know what to release.
 	journal bool
-	// template is that of the pod's claim, if it is not the one with a VLAN.
+	// template names the pod's claim template. The default is the template with a VLAN.
 	template string
 }
 
-// privileges are all that the chart gives the agent, but for NET_RAW, SYS_PTRACE and the host's process ids: without the latter it
-// does not find a namespace that only a process of another user holds; the chart's TestCapabilities has these.
+// privileges lists everything that the chart grants to the agent, except NET_RAW, SYS_PTRACE and hostPID, which the
+// chart's TestCapabilities covers. Without the last two, the agent cannot find a network namespace that only another
+// user's process holds.
 //
-// The two nodes take turns, in this order. Each case with a pod may leave a VF to the last agent, so a node has room for four of them; and
-// the agent without the journal comes before those, for it would free their VFs and leave their entries.
+// The two nodes take the cases in turn, in this order. Each case with a pod may leave a VF for the final agent to
+// release, so a node can run at most four such cases. The case without the journal must come before them, because that
+// agent would release their VFs and leave their journal entries behind.
 var privileges = []privilege{
 	{name: "kube-api-access", drop: mount("kube-api-access"), log: `serviceaccount/token: no such file`},
 	{name: "config", drop: mount("config"), log: `/etc/cilium-network-driver.*no such file`},
@@ -83,7 +85,7 @@ func TestChartPrivileges(t *testing.T) {
 	template := set.Spec.Template
 	for _, v := range template.Spec.Containers[0].VolumeMounts {
 		tried := slices.ContainsFunc(privileges, func(p privilege) bool { return p.name == v.Name })
-		require.True(e, tried, "mount %s is not tried", v.Name)
+		require.True(e, tried, "no case covers mount %s", v.Name)
 	}
 	e.removeAgents()
 	e.Run("each", func(t *testing.T) {
@@ -105,16 +107,16 @@ kubectl wait pods --all --for=delete --timeout=3m
 kubectl wait ndnc --all --for=jsonpath='{.status.allocatedDevices}'=0 --timeout=3m`)
 }
 
-// runWithout runs the agent on a node without a privilege until it has said what it lacks.
+// runWithout runs the agent on a node without one privilege, and waits for the expected error.
 func (e *T) runWithout(p privilege, template corev1.PodTemplateSpec) {
 	agents := e.Client.CoreV1().Pods("kube-system")
 	spec := *template.Spec.DeepCopy()
 	spec.NodeName = e.node.Name()
 	spec.TerminationGracePeriodSeconds = ptr.To[int64](5)
-	// A kubelet refuses a pod for good whose port it still has down for the last one, though that is gone from the API. On
-	// the host's network the agent listens without it.
+	// kubelet permanently rejects a pod whose host port it still counts for the previous pod, even if that pod is gone
+	// from the API server. The agent uses the host network, so it can listen without declaring the port.
 	spec.Containers[0].Ports = nil
-	spec.InitContainers = nil // what they install is there
+	spec.InitContainers = nil // Their files are already installed.
 	p.drop(&spec)
 	pod, err := agents.Create(e.ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "agent-without-" + p.name}, Spec: spec}, metav1.CreateOptions{})
 	require.NoError(e, err)
@@ -122,7 +124,8 @@ func (e *T) runWithout(p privilege, template corev1.PodTemplateSpec) {
 		require.NoError(e, agents.Delete(e.ctx, pod.Name, metav1.DeleteOptions{}))
 		e.user("kubectl -n kube-system wait pod/" + pod.Name + " --for=delete --timeout=3m")
 	})
-	// Where the runtime writes it, which costs the node less than to ask the kubelet, and has all starts of the container.
+	// Read the runtime's log files directly. That is cheaper than asking kubelet, and includes every restart of the
+	// container.
 	log := func() string {
 		return e.onNode(e.node, "cat /var/log/pods/kube-system_"+pod.Name+"_*/*/*.log 2>/dev/null || true")
 	}
@@ -149,6 +152,6 @@ func (e *T) runWithout(p privilege, template corev1.PodTemplateSpec) {
 		e.deletePods(user)
 		return
 	}
-	// The pod and its claim stay until an agent that can has freed the device.
+	// The pod and its claim remain until an agent with all privileges has released the device.
 	require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, user, metav1.DeleteOptions{}))
 }

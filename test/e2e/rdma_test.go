@@ -16,14 +16,14 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestRDMA: a program of a pod that is neither privileged nor root's opens the RDMA device of its VF, which is made of the VF's interface
-// in software here, and sees the nodes of no other. A pod that does not ask for it has none. After the pod, and after an agent that was
-// killed meanwhile, the device is on the node as it was.
+// TestRDMA checks that an unprivileged, non-root pod can open its VF's RDMA device (Soft-RoCE here), and sees the
+// device files of no other RDMA device. A pod that does not request RDMA gets none. The RDMA device is restored on the
+// node afterwards, even if the agent was killed in between.
 func TestRDMA(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	require.NoError(e, e.ImportRDMA(e.ctx))
-	// The agent has what the chart mounts of sysfs, until it is killed below.
+	// Until it is killed below, the agent sees only the parts of sysfs that the chart mounts.
 	e.onNode(n, "mkdir -p /tmp/sys/bus /tmp/sys/class; for part in devices bus/pci class/net; do ln -sfn /sys/$part /tmp/sys/$part; done")
 	require.NoError(e, e.RestartAgent(e.ctx, n, "--sysfs-path=/tmp/sys"))
 	e.configure(n.Name(), sriovPools(vfPool("first", 0), vfPool("second", 1)))
@@ -41,7 +41,7 @@ func TestRDMA(t *testing.T) {
 	home := func() string {
 		for name, ifName := range ifNames {
 			if is := strings.TrimSpace(e.onNode(n, "cat /sys/class/infiniband/"+name+"/parent || true")); is != ifName {
-				return fmt.Sprintf("%s is made of %q, want %s", name, is, ifName)
+				return fmt.Sprintf("the parent of %s is %q, want %s", name, is, ifName)
 			}
 		}
 		return ""
@@ -65,22 +65,22 @@ func TestRDMA(t *testing.T) {
 	e.vlanTemplate("plain", "first", 1001)
 	e.userPod("verbs", n.Name(), "verbs", lab.RDMAImage, "ibv_devices; ibv_devinfo -d rxe0; exec sleep 1000000")
 	e.running("verbs")
-	e.eventually("an opened device", func() string {
+	e.eventually("output of ibv_devinfo", func() string {
 		if out := e.output("verbs"); !strings.Contains(out, "hca_id:\trxe0") || !strings.Contains(out, "state:") {
 			return out
 		}
 		return ""
 	})
-	e.Logf("the program says %s", e.output("verbs"))
+	e.Logf("the container printed %s", e.output("verbs"))
 	require.Empty(e, e.hasInterface("verbs", "rdma0"))
 	require.Equal(e, 1001, e.vlanOf(n, 0))
 	nodes := e.mustInPod("verbs", "stat -c '%u %g %n' /dev/infiniband/*")
-	require.Regexp(e, `^1000 1000 /dev/infiniband/rdma_cm\n1000 1000 /dev/infiniband/umad\d\n1000 1000 /dev/infiniband/uverbs\d$`, nodes, "its own, and no others")
+	require.Regexp(e, `^1000 1000 /dev/infiniband/rdma_cm\n1000 1000 /dev/infiniband/umad\d\n1000 1000 /dev/infiniband/uverbs\d$`, nodes, "the container must see only its own device files")
 	require.Regexp(e, `Max locked memory +unlimited +unlimited`, e.mustInPod("verbs", "cat /proc/1/limits"))
 	require.Contains(e, e.mustInPod("verbs", "cat /proc/1/environ | tr '\\0' '\\n'"), "PCIDEVICE_NIC_VF="+pciAddr(e.allocationsOf("verbs")[0].DeviceName))
 	e.eventually("mode", func() string {
 		if mode := e.configStatus(n.Name()).RDMAMode; mode != "shared" {
-			return fmt.Sprintf("the status says %q", mode)
+			return fmt.Sprintf("the status reports %q", mode)
 		}
 		return ""
 	})
@@ -89,7 +89,7 @@ func TestRDMA(t *testing.T) {
 
 	e.userPod("plain", n.Name(), "plain", lab.RDMAImage, "ls /dev/infiniband; ibv_devinfo -d rxe1; echo finished; exec sleep 1000000")
 	e.running("plain")
-	e.eventually("what the program says", func() string {
+	e.eventually("output of the container", func() string {
 		if out := e.output("plain"); !strings.Contains(out, "finished") {
 			return "has not finished: " + out
 		}

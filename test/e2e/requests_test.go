@@ -10,8 +10,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 )
 
-// TestRequests has pods that ask for devices in every way a claim can: several requests, several claims, parameters
-// from class and claim, for all requests and for one, and alternatives.
+// TestRequests covers the ways in which a pod can request devices: several requests, several claims, parameters from
+// the class and from the claim, parameters for all requests or for one, and prioritized alternatives.
 func TestRequests(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -23,12 +23,12 @@ func TestRequests(t *testing.T) {
 	e.class("dummy", "fast-net")
 	e.class("nothing", "no-such-pool")
 
-	// Two requests: one set of parameters for both, since it names none, and one for each.
+	// Two requests: parameters that name no request apply to both, and parameters that name a request override them.
 	e.template("two", []resourceapi.DeviceRequest{e.request("left", "vf"), e.request("right", "vf")},
 		config(`{"podIfName": "right0"}`, "right"), config(`{"vlan": 200, "podIfName": "left0"}`))
-	// The claim's parameters override those of the class that they set, and no others.
+	// A claim's parameters override only the class parameters that they set.
 	e.template("classy", []resourceapi.DeviceRequest{e.request("net", "vf-in-100")}, config(`{"podIfName": "claim0"}`, "net"))
-	// Of two alternatives the second can be met; parameters are for the request and, more exactly, for the alternative.
+	// Only the second alternative can be allocated. Its parameters override those of the parent request.
 	e.template("either", []resourceapi.DeviceRequest{{Name: "net", FirstAvailable: []resourceapi.DeviceSubRequest{
 		{Name: "best", DeviceClassName: e.className("nothing")}, {Name: "vf", DeviceClassName: e.className("vf")},
 	}}}, config(`{"podIfName": "sub0"}`, "net/vf"), config(`{"vlan": 300, "podIfName": "net0"}`, "net"), config(`{"vlan": 301}`, "net/best"))

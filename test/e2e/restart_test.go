@@ -20,7 +20,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// onePodEach starts a pod with a VF and one with a dummy on the node.
+// startVFAndDummyPods starts one pod with a VF and one with a dummy device on the node.
 func (e *T) onePodEach(n *lab.Node) {
 	e.Helper()
 	e.offerBoth(n)
@@ -29,7 +29,7 @@ func (e *T) onePodEach(n *lab.Node) {
 	e.running("vf", "dummy")
 }
 
-// offerBoth has the node offer four VFs and three dummies, with a class and a template for each kind.
+// publishVFsAndDummies publishes four VFs and three dummy devices, and creates a class and a template for each kind.
 func (e *T) offerBoth(n *lab.Node) {
 	e.Helper()
 	e.configure(n.Name(), mixedSpec(3))
@@ -41,7 +41,7 @@ func (e *T) offerBoth(n *lab.Node) {
 	e.template("dummy", []resourceapi.DeviceRequest{e.request("net", "dummy")}, config(`{"podIfName": "dum0"}`))
 }
 
-// prepared is everything that the driver keeps and has set up on a node.
+// preparedState is everything that the driver has recorded and configured on a node.
 type prepared struct {
 	Rows []allocation
 	Host hostState
@@ -57,8 +57,8 @@ func (e *T) prepared(n *lab.Node, interfaces map[string]string) prepared {
 	return p
 }
 
-// TestAgentRestart restarts the agent under running pods, asked and killed: what it knew is there again, nothing is
-// set up a second time, and the pods' devices are given back properly later.
+// TestAgentRestart stops and then kills the agent while pods are running. Each time, the new agent recovers its state
+// and configures no device a second time. It releases the devices correctly later.
 func TestAgentRestart(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -76,7 +76,7 @@ func TestAgentRestart(t *testing.T) {
 		end(n)
 		e.startAgent(n)
 		e.logSays(m, "Prepared devices restored", "devices=2")
-		e.eventually("what is prepared", func() string { return cmp.Diff(before, e.prepared(n, interfaces)) })
+		e.eventually("state of the prepared devices", func() string { return cmp.Diff(before, e.prepared(n, interfaces)) })
 		require.Empty(e, changes(), "links of the host changed")
 		for _, again := range []string{"Device prepared", "Device attached", "Device freed"} {
 			require.Empty(e, e.matching(m, again))
@@ -87,10 +87,11 @@ func TestAgentRestart(t *testing.T) {
 	e.noAllocations(n)
 }
 
-// TestAgentDiesBeforeSandbox kills the agent between Prepare and the start of the pod's sandbox. Once it is back before
-// the sandbox has started, so that it finds the restored row (containerd takes in no plugin while it makes a sandbox);
-// once the sandbox has started without it, and the device is attached late. A container that lists the claim does not run
-// without it, and neither does a pod that says that it needs the driver.
+// TestAgentDiesBeforeSandbox kills the agent between Prepare and the start of the pod's sandbox. In the first case, the
+// agent is back before the sandbox has started, and attaches the device from its recovered state (containerd accepts no
+// NRI plugin while it creates a sandbox). In the second case, the sandbox starts without the agent, which attaches the
+// device later. A container that lists the claim does not run without the device, and neither does a pod that requires
+// the NRI plugin by annotation.
 func TestAgentDiesBeforeSandbox(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -114,7 +115,7 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 	resume()
 	e.running("vf")
 	e.eventually("VF", func() string { return e.hasInterface("vf", "vf0") })
-	require.Empty(e, e.matching(m, "Device prepared"), "set up twice")
+	require.Empty(e, e.matching(m, "Device prepared"), "a device was prepared twice")
 
 	e.logSays(m, "Registered with kubelet")
 	resume = e.holdSandboxes(n)
@@ -126,7 +127,8 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 		pod.Annotations = map[string]string{"required-plugins.noderesource.dev": "[networkdriver]"}
 	})
 	prepared(4)
-	// Kubelet has the answers too: what it asks again for would need the agent.
+	// Wait until kubelet has stored the Prepare results too. Otherwise it would call Prepare again, which needs the
+	// agent.
 	e.eventually("kubelet's checkpoint", func() string {
 		devices := strings.Fields(e.onNode(n, `grep -o 'DeviceName[^,]*dummy[0-9]*' /var/lib/kubelet/dra_manager_state | sort -u || true`))
 		if len(devices) != 3 {
@@ -137,7 +139,7 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 	e.killAgent(n)
 	resume()
 	e.running("dummy")
-	require.NotEmpty(e, e.hasInterface("dummy", "dum0"), "without the agent there is nobody to move it")
+	require.NotEmpty(e, e.hasInterface("dummy", "dum0"), "the device must not be in the pod while the agent is down")
 	e.eventSays("strict", `required plugin "networkdriver" not present`)
 	e.eventSays("gated", "unresolvable CDI device")
 	e.neverStarted("gated")
@@ -148,14 +150,14 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 		e.eventually(pod, func() string { return e.hasInterface(pod, "dum0") })
 	}
 	require.Len(e, e.matching(m, "Device attached", "interface=dum0"), 3)
-	require.Empty(e, e.matching(m, "Device prepared"), "set up twice")
+	require.Empty(e, e.matching(m, "Device prepared"), "a device was prepared twice")
 
 	e.deletePods("vf", "dummy", "gated", "strict")
 	e.noAllocations(n)
 }
 
-// TestPodDeletedByForceWhileAgentIsAway: the API forgets pod and claim at once, and with them the records. The node's
-// journal tells what is to be given back, and as what.
+// TestPodDeletedByForceWhileAgentIsAway removes pods and their claims, including the claim status, while the agent is
+// down. Only the node's journal then records which devices to release and which settings to restore.
 func TestPodDeletedByForceWhileAgentIsAway(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -177,9 +179,10 @@ func TestPodDeletedByForceWhileAgentIsAway(t *testing.T) {
 	require.Empty(e, e.onNode(n, "ls /run/cilium/networkdriver | grep json || true"))
 }
 
-// TestAgentStartsWithoutAPI starts the agent again while the node does not reach the API server. It serves from what the node
-// keeps: it finds the devices in their pods, and brings one home whose sandbox ends. When the API server is back, the pod gets
-// its new sandbox with its device, and what was deleted meanwhile is given back.
+// TestAgentStartsWithoutAPI restarts the agent while the node cannot reach the API server. The agent works from the
+// node's journal: it finds the devices in their pods, and returns a device to the host when its sandbox dies. When the
+// API server is reachable again, the pod gets its device in a new sandbox, and the agent releases the device of a pod
+// that was deleted in between.
 func TestAgentStartsWithoutAPI(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -215,7 +218,7 @@ func TestAgentStartsWithoutAPI(t *testing.T) {
 	e.logSays(m, "Connected to the container runtime through NRI")
 	attached(2)
 
-	// Kubelet stops the sandbox, and cannot make the next one before it reads the claim.
+	// kubelet stops the sandbox, but cannot create the next one until it can read the claim.
 	e.onNode(n, "ctr -n k8s.io tasks kill -s SIGKILL "+sandbox)
 	e.logSays(m, "Device is back from its pod", "sandbox="+sandbox)
 	attached(1)
@@ -234,13 +237,13 @@ func TestAgentStartsWithoutAPI(t *testing.T) {
 	})
 	e.running("vf")
 	e.eventually("VF", func() string { return e.hasInterface("vf", "vf0") })
-	require.Empty(e, e.matching(m, "Device prepared"), "set up twice")
+	require.Empty(e, e.matching(m, "Device prepared"), "a device was prepared twice")
 	e.logSays(m, "Registered with kubelet")
 	e.deletePods("vf")
 	e.noAllocations(n)
 }
 
-// cutFromAPI keeps what runs on the node from the API server, until the function that it returns is called.
+// disconnectFromAPI blocks the node's connections to the API server until reconnect is called.
 func (e *T) cutFromAPI(n *lab.Node) (reconnect func()) {
 	e.Helper()
 	const rule = `$(sed -n 's|.*server: https://\([0-9.]*\)$|to \1 ipproto tcp dport 443 unreachable|p' ` + lab.AdminKubeconfig + `)`
@@ -253,21 +256,21 @@ func (e *T) cutFromAPI(n *lab.Node) (reconnect func()) {
 	return reconnect
 }
 
-// gone waits until pods that have been deleted are gone.
+// waitPodsGone waits until the pods no longer exist in the API server.
 func (e *T) gone(names ...string) {
 	e.Helper()
 	for _, name := range names {
 		e.eventually("pod "+name, func() string {
 			if _, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, name, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
-				return fmt.Sprintf("is not gone: %v", err)
+				return fmt.Sprintf("still exists: %v", err)
 			}
 			return ""
 		})
 	}
 }
 
-// TestRuntimeRestart restarts containerd: the agent connects to it again, the devices stay in their pods, new pods get
-// theirs, and all come home.
+// TestRuntimeRestart restarts containerd. The agent reconnects, attached devices stay in their pods, new pods get their
+// devices, and all devices return to the host afterwards.
 func TestRuntimeRestart(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -278,7 +281,7 @@ func TestRuntimeRestart(t *testing.T) {
 	m := e.mark(n, deploy.Agent)
 	require.NoError(e, n.Restart(e.ctx, lab.Containerd))
 	e.logSays(m, "Connected to the container runtime through NRI")
-	e.eventually("what is prepared", func() string { return cmp.Diff(before, e.prepared(n, interfaces)) })
+	e.eventually("state of the prepared devices", func() string { return cmp.Diff(before, e.prepared(n, interfaces)) })
 	require.Empty(e, e.matching(m, "Device prepared"))
 	require.Empty(e, e.matching(m, "Device attached"))
 
@@ -289,8 +292,8 @@ func TestRuntimeRestart(t *testing.T) {
 	e.noAllocations(n)
 }
 
-// TestUnreadableRecord spoils the record of one device while the agent is away: the node's journal knows better, both
-// devices are restored, and the record is mended.
+// TestUnreadableRecord corrupts the claim status data of one device while the agent is down. The agent recovers both
+// devices from the journal and repairs the claim status.
 func TestUnreadableRecord(t *testing.T) {
 	e := start(t)
 	n := e.node
@@ -315,14 +318,14 @@ func TestUnreadableRecord(t *testing.T) {
 	m := e.mark(n, deploy.Agent)
 	e.startAgent(n)
 	e.logSays(m, "Prepared devices restored", "devices=2")
-	e.eventually("record of "+bad.Name, func() string {
+	e.eventually("status data of claim "+bad.Name, func() string {
 		return cmp.Diff(record, string(e.claimOf("bad").Status.Devices[0].Data.Raw))
 	})
 	require.Equal(e, link, e.mustInPod("bad", "ip -o link show dum0"))
 
 	e.deletePods("bad", "good")
 	e.noAllocations(n)
-	// The device whose record was spoilt serves again.
+	// Another pod can use the device whose claim status data was corrupted.
 	e.template("again", []resourceapi.DeviceRequest{named(e.request("net", "dummy"), bad.Status.Devices[0].Device)})
 	e.pod("again", e.node.Name(), "again")
 	e.running("again")

@@ -25,7 +25,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// changeNode says whether the scheduler may use the node, and whether somebody has declared it out of service.
+// changeNode sets whether the node is schedulable, and whether it has the out-of-service taint.
 func (e *T) changeNode(n *lab.Node, schedulable, outOfService bool) {
 	e.Helper()
 	nodes := e.Client.CoreV1().Nodes()
@@ -44,7 +44,7 @@ func (e *T) changeNode(n *lab.Node, schedulable, outOfService bool) {
 	}))
 }
 
-// statefulSet makes a StatefulSet of one pod, with a claim from the template.
+// statefulSet creates a StatefulSet with one replica and a claim from the template.
 func (e *T) statefulSet(name, template string) {
 	e.Helper()
 	pod := e.podObject("", "")
@@ -70,7 +70,7 @@ func (e *T) deleteStatefulSet(name string) {
 	e.gone(name + "-0")
 }
 
-// moved deletes the StatefulSet's pod, and waits until the next one is on the other node, in whatever state.
+// movePod deletes the StatefulSet's pod and waits until its replacement is scheduled to the given node.
 func (e *T) moved(pod string, to *lab.Node, options metav1.DeleteOptions) {
 	e.Helper()
 	require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, pod, options))
@@ -83,7 +83,7 @@ func (e *T) moved(pod string, to *lab.Node, options metav1.DeleteOptions) {
 	})
 }
 
-// addressNodes returns the states of the network's addresses, and the nodes that have them.
+// addressNodes returns the state and the node of each address of the network.
 func (e *T) addressNodes(network string) map[string]string {
 	e.Helper()
 	list, err := e.Dynamic.Resource(addressResource).List(e.ctx, metav1.ListOptions{LabelSelector: v2alpha1.LabelNetwork + "=" + e.networkName(network)})
@@ -97,9 +97,10 @@ func (e *T) addressNodes(network string) map[string]string {
 	return found
 }
 
-// TestNetworkReuse moves a StatefulSet's pod to the other node: it keeps its addresses, and its peer reaches it at once. That node is
-// cut off, and the pod deleted by force: the next one waits with an event that names node and claim, and nobody has the addresses twice.
-// They follow when the node is tainted out-of-service.
+// TestNetworkReuse moves a StatefulSet's pod to the other node. The pod keeps its addresses, and its peer reaches it
+// immediately. Then that node is disconnected and the pod is force-deleted. The replacement waits with an event that
+// names the node and the claim, so no address is used twice. The addresses move to the replacement when the node is
+// tainted out-of-service.
 func TestNetworkReuse(t *testing.T) {
 	e := startEverywhere(t)
 	e.ensureVFs()
@@ -135,7 +136,8 @@ func TestNetworkReuse(t *testing.T) {
 	require.Len(e, addrs, 2, "%v", addrs)
 	e.reaches("peer", addrs[0])
 	e.reaches("peer", addrs[1])
-	// differ says how the addresses of the peer and of db-0 are not in use on the first node, and in the state on n.
+	// addressDiff returns an empty string if the peer's addresses are in use on the first node, and the addresses of
+	// db-0 have the given state on n. Otherwise it returns the difference.
 	differ := func(state string, n *lab.Node) string {
 		want := map[string]string{addrs[0]: state + " " + n.Name(), addrs[1]: state + " " + n.Name()}
 		for _, addr := range e.addressesOf("db")["peer"] {
@@ -145,12 +147,13 @@ func TestNetworkReuse(t *testing.T) {
 	}
 	require.Empty(e, differ("InUse", one))
 
-	// It moves.
+	// Move the pod to the second node.
 	e.changeNode(one, false, false)
 	e.changeNode(two, true, false)
 	e.moved("db-0", two, metav1.DeleteOptions{})
 	e.running("db-0")
-	// The peer knows the former VF's hardware address, and is told of the new one's: it sends nothing, and would not look for itself.
+	// The peer has cached the previous VF's MAC address. It sends nothing, so only an announcement from the new VF can
+	// update its neighbor table.
 	running := time.Now()
 	mac := strings.TrimSpace(e.mustInPod("db-0", "cat /sys/class/net/sriov0/address"))
 	e.eventually("neighbours of the peer", func() string {
@@ -163,11 +166,11 @@ func TestNetworkReuse(t *testing.T) {
 		return ""
 	})
 	e.reaches("peer", addrs[0])
-	e.Logf("reached within %s of when it was seen to run", time.Since(running).Round(time.Millisecond))
+	e.Logf("the peer reached the pod %s after the pod was Running", time.Since(running).Round(time.Millisecond))
 	e.reaches("peer", addrs[1])
 	require.Empty(e, differ("InUse", two))
 
-	// Its node is cut off.
+	// Disconnect the pod's node.
 	reconnect := e.cutFromAPI(two)
 	require.NoError(e, two.SetCarrier(e.ctx, lab.Uplink, false))
 	e.atEnd(func() { require.NoError(e, two.SetCarrier(e.ctx, lab.Uplink, true)) })
@@ -178,13 +181,13 @@ func TestNetworkReuse(t *testing.T) {
 	e.eventSays("db-0", "WaitsForAddress", "address "+addrs[0]+" is kept for the pod and is not released yet", "node "+two.Name(), "claim "+e.ns+"/"+former)
 	require.Empty(e, differ("InUse", two))
 
-	// It is given up, and the addresses follow.
+	// Mark the node as out of service. The addresses move to the replacement pod.
 	e.changeNode(two, false, true)
 	e.running("db-0")
 	require.Empty(e, differ("InUse", one))
 	e.reaches("peer", addrs[0])
 
-	// It comes back, and gives back what is its own.
+	// Reconnect the node. Its agent releases the VF, but not the addresses that have moved.
 	reconnect()
 	require.NoError(e, two.SetCarrier(e.ctx, lab.Uplink, true))
 	e.changeNode(two, true, false)
@@ -192,14 +195,14 @@ func TestNetworkReuse(t *testing.T) {
 	require.Empty(e, differ("InUse", one))
 	e.reaches("peer", addrs[0])
 
-	// What is kept goes with the network.
+	// Retained addresses are deleted together with their network.
 	e.deleteStatefulSet("db")
 	e.eventually("addresses of db-0", func() string { return differ("Released", one) })
 	e.deletePods("peer")
 	e.deleteNetwork("db")
 	e.eventually("addresses of a network that is gone", func() string {
 		if left := e.addressNodes("db"); len(left) > 0 {
-			return fmt.Sprintf("are left: %v", left)
+			return fmt.Sprintf("still exist: %v", left)
 		}
 		return ""
 	})

@@ -10,7 +10,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 )
 
-// TestManyDevices offers more devices in one pool than one slice or two can hold: the last one can be allotted too.
+// TestManyDevices publishes a pool that needs several ResourceSlices, and checks that its last device can be allocated.
 func TestManyDevices(t *testing.T) {
 	const count, last = 300, "dummy299"
 	e := start(t)

@@ -19,8 +19,9 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestForcedDeletion deletes a pod by force while the runtime cannot stop it, since the sandbox's process does not answer.
-// The API takes its claim for free at once; the next pod waits until the device is home, and is told who holds it.
+// TestForcedDeletion force-deletes a pod that the runtime cannot stop, because its shim is suspended. The scheduler
+// reallocates the device immediately. The next pod must wait until the device is back on the host, and gets an event
+// that names the holder.
 func TestForcedDeletion(t *testing.T) {
 	e := start(t)
 	e.configure(e.node.Name(), dummySpec(1))
@@ -45,16 +46,17 @@ func TestForcedDeletion(t *testing.T) {
 	now := int64(0)
 	require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, "first", metav1.DeleteOptions{GracePeriodSeconds: &now}))
 	e.pod("second", n.Name(), "dummy")
-	// Once a minute kubelet has the devices freed of pods that the API does not have any more, also when their containers still run.
+	// Once a minute, kubelet unprepares the claims of pods that are gone from the API server, even if their containers
+	// are still running.
 	e.eventually("the second pod", func() string {
 		events := strings.Join(e.events("second"), " | ")
-		rows := e.allocations(n) // after the refusal it is still the holder's
+		rows := e.allocations(n) // Read after the events: the holder must still own the device.
 		require.Len(e, rows, 1)
-		require.Equal(e, string(holder.UID), rows[0].ClaimUID, "the device was freed under a running container")
+		require.Equal(e, string(holder.UID), rows[0].ClaimUID, "the device was released while its container was running")
 		refused := strings.Contains(events, fmt.Sprintf(`request "net": device dummy0 is still held by claim %s/%s`, e.ns, holder.Name)) &&
 			strings.Contains(events, e.ns+"/first")
 		if !refused {
-			return "is not refused, and the device is not free: " + events
+			return "has no event that names the device's holder: " + events
 		}
 		return ""
 	})
@@ -69,8 +71,9 @@ func TestForcedDeletion(t *testing.T) {
 	e.noAllocations(n)
 }
 
-// TestSharedClaim gives one claim to several pods of a node: one has the device, the others are told so and start no
-// container, and when it has gone the next one gets it. Kubelet asks the driver for the first pod only.
+// TestSharedClaim references one claim from several pods on a node. One pod gets the device. The others get an event
+// and start no container. When the holder is deleted, the next pod gets the device. kubelet calls Prepare only for the
+// first pod.
 func TestSharedClaim(t *testing.T) {
 	e := start(t)
 	n := e.node
@@ -89,12 +92,12 @@ func TestSharedClaim(t *testing.T) {
 	e.deletePods("one")
 	e.passedOn(m, "two")
 
-	// Kubelet asks again when it is restarted. The pod that has the device keeps it, and what the agent knew of the two it
-	// finds out again.
+	// A restarted kubelet calls Prepare again. The holder keeps the device, and a restarted agent rediscovers which pod
+	// holds the claim and which pod waits.
 	e.podShared("three")
 	e.refusedFor("three", "two")
 	require.NoError(e, n.Restart(e.ctx, lab.Kubelet))
-	if e.HasCDI() { // else nothing holds it back meanwhile
+	if e.HasCDI() { // Without CDI, nothing stops the waiting pod while the agent is down.
 		require.NoError(e, e.RestartAgent(e.ctx, n))
 	}
 	require.Empty(e, e.hasInterface("two", "dum0"))
@@ -106,8 +109,8 @@ func TestSharedClaim(t *testing.T) {
 	e.noAllocations(n)
 }
 
-// TestSharedClaimFromTheBeginning gives one claim to two pods before kubelet asks for either: the first sandbox gets the
-// device.
+// TestSharedClaimFromTheBeginning reserves one claim for two pods before kubelet calls Prepare. The pod whose sandbox
+// starts first gets the device.
 func TestSharedClaimFromTheBeginning(t *testing.T) {
 	e := start(t)
 	n := e.node
@@ -125,14 +128,14 @@ func TestSharedClaimFromTheBeginning(t *testing.T) {
 	})
 	resume()
 	holder, other := "one", "two"
-	e.eventually("one of the pods", func() string {
+	e.eventually("pods one and two", func() string {
 		for _, pod := range []string{"one", "two"} {
 			if len(e.allocationsOf(pod)) > 0 && e.isRunning(pod) {
 				holder = pod
 				return ""
 			}
 		}
-		return "runs"
+		return "neither is running with the device"
 	})
 	if holder == other {
 		other = "one"
@@ -146,7 +149,7 @@ func TestSharedClaimFromTheBeginning(t *testing.T) {
 	e.noAllocations(n)
 }
 
-// sharedClaim makes the claim "shared" for the only device of the node.
+// sharedClaim creates the claim "shared" for the node's only device.
 func (e *T) sharedClaim() {
 	e.Helper()
 	e.configure(e.node.Name(), dummySpec(1))
@@ -162,7 +165,7 @@ func (e *T) sharedClaim() {
 	require.NoError(e, err)
 }
 
-// podShared makes a pod that uses it.
+// podWithSharedClaim creates a pod that uses the claim "shared".
 func (e *T) podShared(name string, edits ...func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, e.node.Name())
@@ -176,26 +179,28 @@ func (e *T) podShared(name string, edits ...func(*corev1.Pod)) {
 	require.NoError(e, err)
 }
 
-// refusedFor waits until the pod has been told who has the device, and what to do.
+// waitRefused waits for the pod's event that names the device's holder and the fix, and checks that the pod has not
+// started.
 func (e *T) refusedFor(pod, holder string) {
 	e.Helper()
 	e.eventSays(pod, "ClaimInUse: claim "+e.ns+"/shared is in use by pod "+e.ns+"/"+holder, "ResourceClaimTemplate", "Recreate")
 	e.neverStarted(pod)
 }
 
-// passedOn waits until the pod runs with the device. It has not run without it.
+// waitReassigned waits until the pod runs with the device, and checks that it never ran without the device.
 func (e *T) passedOn(m logMark, pod string) {
 	e.Helper()
 	e.eventually("container of pod "+pod, func() string { return e.containerRuns(pod) })
 	require.Empty(e, e.hasInterface(pod, "dum0"))
-	require.NotEmpty(e, e.matching(m, "Device attached to its pod", e.ns+"/"+pod), "from when the device was passed on")
+	require.NotEmpty(e, e.matching(m, "Device attached to its pod", e.ns+"/"+pod), "the agent must log that it attached the device to the next pod")
 	rows := e.allocationsOf(pod)
 	require.Len(e, rows, 1)
 	require.NotNil(e, rows[0].Attachment)
 	e.neverEnded(pod)
 }
 
-// neverEnded asserts that no container of the pod has run and ended. One that was refused while the agent was away has not run.
+// requireNeverExited asserts that no container of the pod has run and exited. A container that the gate hook refused
+// has the reason StartError and did not run.
 func (e *T) neverEnded(pod string) *corev1.Pod {
 	e.Helper()
 	object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
@@ -208,7 +213,7 @@ func (e *T) neverEnded(pod string) *corev1.Pod {
 	return object
 }
 
-// neverStarted asserts that no container of the pod has started, now or before.
+// requireNeverStarted asserts that no container of the pod has ever started.
 func (e *T) neverStarted(pod string) {
 	e.Helper()
 	for _, status := range e.neverEnded(pod).Status.ContainerStatuses {
@@ -216,7 +221,7 @@ func (e *T) neverStarted(pod string) {
 	}
 }
 
-// isRunning says whether the pod runs.
+// isRunning reports whether the pod is in the Running phase.
 func (e *T) isRunning(pod string) bool {
 	object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
 	require.NoError(e, err)

@@ -15,8 +15,8 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestSRIOV is the SR-IOV example of the documentation on a PF without VFs: they are made, pods in one VLAN reach each
-// other over them and pods in another do not, and afterwards every VF is as it was.
+// TestSRIOV runs the manual's SR-IOV example on a PF without VFs. The agent creates the VFs. Pods in the same VLAN
+// reach each other, and pods in different VLANs do not. Afterwards every VF is restored.
 func TestSRIOV(t *testing.T) {
 	e := take(t)
 	n := e.node
@@ -33,7 +33,7 @@ func TestSRIOV(t *testing.T) {
 		offered = devices(e.slices(e.node.Name()))
 		for name, d := range offered {
 			if want := lab.Uplink + "v" + attribute(d, "vfID"); attribute(d, "kernelIfName") != want {
-				return fmt.Sprintf("device %s has not the name %s: %+v", name, want, d.Attributes)
+				return fmt.Sprintf("device %s does not have the name %s: %+v", name, want, d.Attributes)
 			}
 		}
 		return ""
@@ -87,7 +87,8 @@ func TestSRIOV(t *testing.T) {
 	e.eventually("VFs", func() string { return cmp.Diff(before, e.hostState(n)) })
 }
 
-// claimMissing says what the status of the pod's claim does not tell of its device.
+// claimStatusProblem returns an empty string if the status of the pod's claim describes the device correctly. Otherwise
+// it describes the problem.
 func (e *T) claimMissing(pod, device, mac string) string {
 	status := e.claimOf(pod).Status.Devices
 	if len(status) != 1 {
@@ -96,7 +97,7 @@ func (e *T) claimMissing(pod, device, mac string) string {
 	d := status[0]
 	switch {
 	case d.Driver != driverName || d.Pool != e.node.Name()+"/sriov-pool" || d.Device != device:
-		return fmt.Sprintf("is of %s %s %s", d.Driver, d.Pool, d.Device)
+		return fmt.Sprintf("describes driver %s, pool %s, device %s", d.Driver, d.Pool, d.Device)
 	case !meta.IsStatusConditionTrue(d.Conditions, "Ready"):
 		return fmt.Sprintf("is not ready: %+v", d.Conditions)
 	case d.NetworkData == nil || d.NetworkData.InterfaceName != "sriov0" || d.NetworkData.HardwareAddress != mac:

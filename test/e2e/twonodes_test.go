@@ -13,9 +13,9 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestTwoNodes: identical nodes publish the same pool and device names, and a device of each name can be used on both at
-// once. Pods reach each other over their VFs inside a VLAN, across nodes, and not across VLANs; on the wire their frames
-// carry the tag.
+// TestTwoNodes checks that identical nodes can publish the same pool and device names, and that pods can use devices
+// with the same name on both nodes at once. Pods reach each other across nodes within a VLAN, but not across VLANs.
+// Their frames carry the VLAN tag on the switch.
 func TestTwoNodes(t *testing.T) {
 	e := startEverywhere(t)
 	e.ensureVFs()
@@ -24,7 +24,7 @@ func TestTwoNodes(t *testing.T) {
 		e.configure(n.Name(), sriovPools(vfPool("blue", 0), vfPool("red", 1)))
 	}
 	for _, pool := range []string{"blue", "red"} {
-		// One device for each node, so that the scheduler has to use both although they have the same name.
+		// Each node has one device in the pool, so the scheduler must use both, although they have the same name.
 		one, two := devices(e.waitDevices("node1", pool, 1)), devices(e.waitDevices("node2", pool, 1))
 		for name := range one {
 			require.Contains(e, two, name)
@@ -60,7 +60,7 @@ func TestTwoNodes(t *testing.T) {
 	e.doesNotReach("blue1", ips["red2"])
 	e.doesNotReach("red2", ips["blue1"])
 
-	// What the wire saw: pings of every pod, and of no pod a frame without its tag.
+	// The capture must contain pings from every pod, and no pod's frame may lack its VLAN tag.
 	const ipv4 = 0x0800
 	for mac, pod := range macs {
 		ctx, cancel := context.WithTimeout(e.ctx, patience)
@@ -68,7 +68,7 @@ func TestTwoNodes(t *testing.T) {
 		_, err := capture.WaitFor(ctx, func(f lab.Frame) bool {
 			return f.Src.String() == mac && f.EtherType == ipv4 && f.FromNode && f.Node == e.podNode(pod).Name()
 		})
-		require.NoError(e, err, "a ping of pod %s on the wire", pod)
+		require.NoError(e, err, "the capture has no ping from pod %s", pod)
 	}
 	for _, f := range capture.Frames() {
 		if pod, ok := macs[f.Src.String()]; ok {

@@ -20,21 +20,21 @@ import (
 	"github.com/cilium/networkdriver/test/nodestate"
 )
 
-// releasedEnv names the directory with the last release's source, in which make images has made its images, with the tag
-// released. make test-upgrade sets it.
+// releasedEnv names the directory with the last release's source, in which "make images" has built images with the tag
+// "released". "make test-upgrade" sets it.
 const releasedEnv = "NETWORKDRIVER_RELEASED"
 
-// pinged is a pod in VLAN 1001 on the second node, and pinger is one on the first that asks it five times a second from when it
-// answers on.
+// pingTarget is the address of a pod in VLAN 1001 on the second node. pingScript runs in a pod on the first node: it
+// waits for the first reply, and then pings five times a second.
 const pinged, pinger = "192.0.2.1", `ip address add 192.0.2.2/24 dev sriov0
 until ping -c 1 -W 1 192.0.2.1 >/dev/null; do :; done; exec ping -i 0.2 192.0.2.1`
 
-// TestUpgrade upgrades the driver by helm from the last release to what is here and rolls it back, while pods use VFs in VLANs:
-// they miss no ping, and each agent knows and gives back what the other has prepared.
+// TestUpgrade uses Helm to upgrade from the last release to this source tree and to roll back, while pods use VFs in
+// VLANs. No ping may be lost, and each agent version must recover and release the devices that the other prepared.
 func TestUpgrade(t *testing.T) {
 	released := os.Getenv(releasedEnv)
 	if released == "" {
-		t.Skip(releasedEnv + " names no release to upgrade from: make test-upgrade does")
+		t.Skip(releasedEnv + " is not set; run this test with make test-upgrade")
 	}
 	e := startWithoutDriver(t)
 	require.NoError(e, e.ImportImages(e.ctx, filepath.Join(released, "_out", "images")))
@@ -52,7 +52,7 @@ func TestUpgrade(t *testing.T) {
 	e.pinging()
 
 	e.change("helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reset-then-reuse-values --set image.tag=")
-	e.deletePods("old") // the new agent frees what the old one has prepared
+	e.deletePods("old") // The new agent releases a device that the old agent prepared.
 	e.vlanPod("new", second, 1002, "exec sleep 1000000")
 	e.running("new")
 
@@ -69,8 +69,8 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// change has helm put other agents in the place of those that are there, and checks that they know the same of the nodes' devices,
-// in their tables and their journals, and that nothing of the nodes' links has changed.
+// replaceAgents runs a Helm command that replaces the agents. It checks that the new agents have the same allocation
+// table and journal as the old ones, and that no link on the nodes has changed.
 func (e *T) change(command string) {
 	e.Helper()
 	agents, links := e.agentPods(), e.networks()
@@ -84,13 +84,13 @@ func (e *T) change(command string) {
 		agent := e.agentPods()[n.Name()]
 		require.NotEqual(e, agents[n.Name()].Spec.Containers[0].Image, agent.Spec.Containers[0].Image)
 		require.Zero(e, agent.Status.ContainerStatuses[0].RestartCount)
-		e.eventually("what the agent of "+n.Name()+" knows", func() string { return cmp.Diff(was[n.Name()], e.known(n)) })
+		e.eventually("tables of the agent on "+n.Name(), func() string { return cmp.Diff(was[n.Name()], e.known(n)) })
 	}
 	require.Empty(e, cmp.Diff(links, e.networks()))
 	e.pinging()
 }
 
-// known is what the agent's tables of allocations and of its journal say of a node's devices.
+// agentTables returns the rows of the allocation table and the journal table of a node's agent.
 func (e *T) known(n *lab.Node) []nodestate.Row {
 	e.Helper()
 	reader := nodestate.Reader{Client: e.Client, Node: n, Driver: driverName, Socket: func(context.Context) (string, error) {
@@ -114,7 +114,7 @@ func (e *T) networks() map[string]hostState {
 	return all
 }
 
-// vlanPod makes a pod on a node with a VF in a VLAN, which runs a script.
+// vlanPod creates a pod that has a VF in a VLAN and runs a script.
 func (e *T) vlanPod(name string, n *lab.Node, vlan int, script string) {
 	e.Helper()
 	e.user(fmt.Sprintf(`kubectl apply -f - <<'END'
@@ -138,7 +138,7 @@ END`, name, n.Name(), vlan, lab.TestImage, script))
 
 var sequence = regexp.MustCompile(`seq=(\d+) `)
 
-// answers are the numbers of the answers that the pinger has had.
+// pingReplies returns the sequence numbers of the replies that the pod "pinger" has received.
 func (e *T) answers() []string {
 	e.Helper()
 	var numbers []string
@@ -148,11 +148,11 @@ func (e *T) answers() []string {
 	return numbers
 }
 
-// pinging waits until the pinger has had one more answer.
+// waitForPingReply waits until the pod "pinger" has received one more reply.
 func (e *T) pinging() {
 	e.Helper()
 	before := len(e.answers())
-	e.eventually("answers", func() string {
+	e.eventually("ping replies", func() string {
 		if len(e.answers()) > before {
 			return ""
 		}
@@ -160,10 +160,10 @@ func (e *T) pinging() {
 	})
 }
 
-// requireNoPingLost checks that each ping until the last answer was answered, once and in order.
+// requireNoPingLost checks that every ping up to the last reply was answered exactly once and in order.
 func (e *T) requireNoPingLost() {
 	e.Helper()
-	e.pinging() // to the end
+	e.pinging() // Include the pings up to this moment.
 	numbers := e.answers()
 	want := make([]string, len(numbers))
 	for i := range want {

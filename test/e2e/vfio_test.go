@@ -13,17 +13,18 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// offerVFIO has the node offer its VFs, with the template "program" for one on vfio-pci in VLAN 1001.
+// publishVFsForVFIO publishes the node's VFs, and creates the template "userspace" for a VF on vfio-pci in VLAN 1001.
 func (e *T) offerVFIO() {
 	e.Helper()
 	e.configure(e.node.Name(), sriovSpec())
 	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
 	e.waitVFNames(e.node)
 	e.class("vf", "sriov-pool")
-	e.vfioTemplate("program", "vf", 1001)
+	e.vfioTemplate("userspace", "vf", 1001)
 }
 
-// startWithoutVFs is start for a test after which VFs have other addresses than before.
+// startWithoutVFs is start for a test that changes the MAC addresses of the VFs. It removes the VFs first, so that the
+// final check does not compare their addresses.
 func startWithoutVFs(t *testing.T) *T {
 	t.Helper()
 	e := take(t)
@@ -32,76 +33,78 @@ func startWithoutVFs(t *testing.T) *T {
 	return e
 }
 
-// groupOf returns the device node of the IOMMU group of the pod's VF.
+// iommuGroupFile returns the device file of the IOMMU group of the pod's VF.
 func (e *T) groupOf(pod string) string {
 	e.Helper()
 	addr := pciAddr(e.claimOf(pod).Status.Allocation.Devices.Results[0].Device)
 	return "/dev/vfio/" + e.onNode(e.node, "basename $(readlink /sys/bus/pci/devices/"+addr+"/iommu_group)")
 }
 
-// opensGroup has the pod's container, which has the runtime's usual capabilities, say whether it can open its group, and then run a script.
+// opensGroup gives the pod's container the runtime's default capabilities. The container prints each IOMMU group that
+// it can open, and then runs a script.
 func opensGroup(script string) func(*corev1.Pod) {
 	return func(pod *corev1.Pod) {
 		pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 		c := &pod.Spec.Containers[0]
 		c.SecurityContext = nil
 		c.Command = []string{"sh", "-c", `(for g in /dev/vfio/[0-9]*; do true < $g && echo opened $g; done; ` + script +
-			`) > /tmp/part 2>&1; mv /tmp/part /tmp/said; exec sleep 1000000`}
+			`) > /tmp/part 2>&1; mv /tmp/part /tmp/output; exec sleep 1000000`}
 	}
 }
 
-// TestForeignGroup: root in a container can make a node for the IOMMU group of another pod's VF, and cannot open it. A container that does
-// not list its pod's claim has no node at all.
+// TestForeignGroup checks that root in a container can create a device file for the IOMMU group of another pod's VF,
+// but cannot open it. A container that does not list its pod's claim gets no VFIO device file.
 func TestForeignGroup(t *testing.T) {
 	e := startSRIOV(t)
 	e.offerVFIO()
-	e.changedPod("victim", e.node.Name(), "program", func(pod *corev1.Pod) {
+	e.changedPod("victim", e.node.Name(), "userspace", func(pod *corev1.Pod) {
 		opensGroup("ls /dev/vfio")(pod)
 		pod.Spec.Containers[0].Resources.Claims = nil
 	})
 	e.running("victim")
-	require.Contains(e, e.written("victim", "/tmp/said"), "/dev/vfio: No such file")
+	require.Contains(e, e.written("victim", "/tmp/output"), "/dev/vfio: No such file")
 	numbers := e.onNode(e.node, "stat -c '%Hr %Lr' "+e.groupOf("victim"))
-	e.changedPod("thief", e.node.Name(), "program", opensGroup("mknod /dev/stolen c "+numbers+" && true < /dev/stolen"))
+	e.changedPod("thief", e.node.Name(), "userspace", opensGroup("mknod /dev/stolen c "+numbers+" && true < /dev/stolen"))
 	e.running("thief")
-	require.Regexp(e, "^opened "+e.groupOf("thief")+"\n.*cannot open /dev/stolen: Operation not permitted$", e.written("thief", "/tmp/said"))
+	require.Regexp(e, "^opened "+e.groupOf("thief")+"\n.*cannot open /dev/stolen: Operation not permitted$", e.written("thief", "/tmp/output"))
 }
 
-// TestLongVFIOReboot: after a reboot of its node a pod has its VF on vfio-pci again, in its VLAN, and then gives it back.
+// TestLongVFIOReboot reboots a node. The pod must get its VF again, on vfio-pci and in its VLAN, and the VF must be
+// released afterwards.
 func TestLongVFIOReboot(t *testing.T) {
 	e := startWithoutVFs(t)
 	n := e.node
 	e.offerVFIO()
-	e.changedPod("program", n.Name(), "program", opensGroup("cat /proc/sys/kernel/random/boot_id"))
-	e.running("program")
-	vf := e.vfOf("program", devices(e.slices(n.Name())))
+	e.changedPod("userspace", n.Name(), "userspace", opensGroup("cat /proc/sys/kernel/random/boot_id"))
+	e.running("userspace")
+	vf := e.vfOf("userspace", devices(e.slices(n.Name())))
 
 	require.NoError(e, n.Reboot(e.ctx))
 	e.startAgent(n)
 	boot, err := n.BootID(e.ctx)
 	require.NoError(e, err)
-	said := e.written("program", "/tmp/said")
-	require.Equal(e, fmt.Sprintf("opened %s\n%s", e.groupOf("program"), boot), said)
+	said := e.written("userspace", "/tmp/output")
+	require.Equal(e, fmt.Sprintf("opened %s\n%s", e.groupOf("userspace"), boot), said)
 	require.Equal(e, 1001, e.vlanOf(n, vf))
-	e.deletePods("program")
+	e.deletePods("userspace")
 	e.noAllocations(n)
 	require.Empty(e, e.notOn(n, "igbvf"))
 	require.True(e, e.vfsInOrder(n), "%+v", e.hostState(n))
 }
 
-// TestLongDriverUnloaded: a VF whose first driver was unloaded while a program had it cannot be given back, and the node says what to do.
-// When that is done it is as it was.
+// TestLongDriverUnloaded unloads a VF's original kernel driver while the VF is on vfio-pci. The agent cannot release
+// the VF, and the Degraded condition names the fix. The VF is restored once the module is loaded again.
 func TestLongDriverUnloaded(t *testing.T) {
 	e := startWithoutVFs(t)
 	n := e.node
 	e.offerVFIO()
 	before := e.hostState(n)
-	e.pod("program", n.Name(), "program")
-	e.running("program")
-	vf := e.vfOf("program", devices(e.slices(n.Name())))
+	e.pod("userspace", n.Name(), "userspace")
+	e.running("userspace")
+	vf := e.vfOf("userspace", devices(e.slices(n.Name())))
 	e.atEnd(func() { e.onNode(n, "modprobe igbvf") })
 	e.onNode(n, "rmmod igbvf")
-	e.deletePods("program")
+	e.deletePods("userspace")
 	e.degraded(n.Name(), "modprobe igbvf")
 
 	e.onNode(n, "modprobe igbvf")
@@ -113,7 +116,8 @@ func TestLongDriverUnloaded(t *testing.T) {
 	require.Equal(e, before.VFs[vf], after.VFs[vf])
 }
 
-// TestLongWithoutACS: below a root port without ACS the PF is in the IOMMU group of its VFs. No program gets one, and nothing is touched.
+// TestLongWithoutACS boots a node whose PCIe root port has no ACS, so the PF shares an IOMMU group with its VFs. The
+// agent must refuse vfio-pci and leave the VFs unchanged.
 func TestLongWithoutACS(t *testing.T) {
 	e := take(t)
 	n := e.node
@@ -130,8 +134,8 @@ func TestLongWithoutACS(t *testing.T) {
 	e.guard()
 	e.offerVFIO()
 	before := e.hostState(n)
-	e.pod("program", n.Name(), "program")
-	e.eventSays("program", "its IOMMU group", e.pciAddrOf(n, lab.Uplink)+" (igb)", "a slot whose root port has ACS")
+	e.pod("userspace", n.Name(), "userspace")
+	e.eventSays("userspace", "its IOMMU group", e.pciAddrOf(n, lab.Uplink)+" (igb)", "a slot whose root port has ACS")
 	require.Empty(e, e.notOn(n, "igbvf"))
 	require.Equal(e, before, e.hostState(n))
 }

@@ -23,7 +23,7 @@ const vfCount = 4
 
 const numVFs = "/sys/class/net/" + lab.Uplink + "/device/sriov_numvfs"
 
-// startSRIOV is start on a node whose PF has its VFs, which so are part of what has to be restored.
+// startSRIOV is start on a node whose PF already has VFs, so the final check covers the VFs too.
 func startSRIOV(t *testing.T) *T {
 	t.Helper()
 	e := take(t)
@@ -32,8 +32,8 @@ func startSRIOV(t *testing.T) *T {
 	return e
 }
 
-// ensureVFs has the PFs of the test's nodes have their VFs. A test depends on no earlier one for them; they are made
-// anew where one that failed left them in disorder.
+// ensureVFs makes sure that the PF of each of the test's nodes has VFs, so that no test depends on an earlier one. It
+// recreates VFs that a failed test left modified.
 func (e *T) ensureVFs() {
 	e.Helper()
 	for _, n := range e.nodes {
@@ -46,7 +46,7 @@ func (e *T) ensureVFs() {
 	}
 }
 
-// vfsInOrder says whether the node has the VFs, as the kernel makes them.
+// vfsHaveDefaults reports whether the node has all its VFs, with the kernel's default settings.
 func (e *T) vfsInOrder(n *lab.Node) bool {
 	e.Helper()
 	state := e.hostState(n)
@@ -82,7 +82,7 @@ func (e *T) waitVFNames(n *lab.Node) {
 // vfName is the name of a VF's interface on the host.
 func vfName(vf int) string { return fmt.Sprintf("%sv%d", lab.Uplink, vf) }
 
-// atEnd undoes something at the test's end, whatever became of it, and before the nodes are looked at.
+// atEnd runs undo when the test finishes, whether it passed or failed, and before the nodes are checked.
 func (e *T) atEnd(undo func()) {
 	e.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -92,7 +92,7 @@ func (e *T) atEnd(undo func()) {
 	})
 }
 
-// bindVF gives a VF to another driver; none if empty.
+// bindVF binds a VF to a kernel driver, or unbinds it if driver is empty.
 func (e *T) bindVF(n *lab.Node, addr, driver string) {
 	e.Helper()
 	script := fmt.Sprintf("cd /sys/bus/pci/devices/%s; [ \"$(basename \"$(readlink driver)\")\" != '%s' ] || exit 0; [ ! -e driver ] || echo %s > driver/unbind", addr, driver, addr)
@@ -102,13 +102,14 @@ func (e *T) bindVF(n *lab.Node, addr, driver string) {
 	e.onNode(n, "set -e; "+script)
 }
 
-// setMAC gives a VF's interface the address that it had before its driver was bound anew, which makes one up.
+// setMAC sets the MAC address of a VF's interface. Tests use it after a driver rebind, which generates a random
+// address.
 func (e *T) setMAC(n *lab.Node, vf int, mac string) {
 	e.Helper()
 	e.onNode(n, fmt.Sprintf("ip link set %s address %s", vfName(vf), mac))
 }
 
-// sriovSpec is the SR-IOV example of the documentation: VFs of the PF in one pool.
+// sriovSpec is the manual's SR-IOV example: all VFs of the PF in one pool.
 func sriovSpec() v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	return sriovPools(v2alpha1.CiliumNetworkDriverDevicePoolConfig{
 		PoolName: "sriov-pool",
@@ -118,7 +119,7 @@ func sriovSpec() v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	})
 }
 
-// sriovPools offers VFs of the PF in pools.
+// sriovPools publishes the PF's VFs in the given pools.
 func sriovPools(pools ...v2alpha1.CiliumNetworkDriverDevicePoolConfig) v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	return v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 		DeviceManagerConfigs: &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{
@@ -139,14 +140,14 @@ func vfPool(name string, vfs ...int) v2alpha1.CiliumNetworkDriverDevicePoolConfi
 	return v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: name, Filter: filter}
 }
 
-// vlanTemplate makes a claim template for one device of a class, in a VLAN and as sriov0.
+// vlanTemplate creates a claim template for one device of a class, in a VLAN and with the interface name sriov0.
 func (e *T) vlanTemplate(name, class string, vlan int) {
 	e.Helper()
 	e.template(name, []resourceapi.DeviceRequest{e.request("net", class)},
 		config(fmt.Sprintf(`{"vlan": %d, "podIfName": "sriov0"}`, vlan), "net"))
 }
 
-// devices returns what slices advertise, by name.
+// devices returns the devices in the ResourceSlices, by name.
 func devices(slices []resourceapi.ResourceSlice) map[string]resourceapi.Device {
 	found := map[string]resourceapi.Device{}
 	for _, s := range slices {
@@ -157,7 +158,7 @@ func devices(slices []resourceapi.ResourceSlice) map[string]resourceapi.Device {
 	return found
 }
 
-// attribute returns an attribute of a device as text, empty if it has none.
+// attribute returns a device's attribute as text, or an empty string if the device does not have it.
 func attribute(d resourceapi.Device, name resourceapi.QualifiedName) string {
 	a, ok := d.Attributes[name]
 	switch {
@@ -177,7 +178,7 @@ func pciAddr(device string) string {
 	return strings.Join(parts[:3], ":") + "." + parts[3]
 }
 
-// allocationsOf returns the rows of a pod.
+// allocationsOf returns the pod's rows in the allocation table.
 func (e *T) allocationsOf(pod string) []allocation {
 	e.Helper()
 	object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
@@ -198,7 +199,8 @@ func (e *T) claimOf(pod string) *resourceapi.ResourceClaim {
 	return claim
 }
 
-// withNetworkData returns a claim of one device once its status says that this is in the pod, which the pod's start does not wait for.
+// waitForNetworkData returns a single-device claim once its status has network data. A pod can start before the agent
+// has written that status.
 func (e *T) withNetworkData(name string) (claim *resourceapi.ResourceClaim) {
 	e.Helper()
 	e.eventually("status of claim "+name, func() string {
@@ -219,7 +221,7 @@ func (e *T) vfOf(pod string, offered map[string]resourceapi.Device) int {
 	rows := e.allocationsOf(pod)
 	require.Len(e, rows, 1)
 	device, ok := offered[rows[0].DeviceName]
-	require.True(e, ok, "device %s of pod %s is offered", rows[0].DeviceName, pod)
+	require.True(e, ok, "device %s of pod %s must be published", rows[0].DeviceName, pod)
 	id := device.Attributes["vfID"].IntValue
 	require.NotNil(e, id)
 	return int(*id)
@@ -237,13 +239,13 @@ func (e *T) vlanOf(n *lab.Node, vf int) int {
 	return 0
 }
 
-// address gives the pod's interface sriov0 an address.
+// addAddress adds an address to the pod's interface sriov0.
 func (e *T) address(pod, ip string) {
 	e.Helper()
 	e.mustInPod(pod, "ip addr add "+ip+"/24 dev sriov0")
 }
 
-// reaches waits until the pod has answers from the address.
+// waitReachable waits until the pod gets a ping reply from the address.
 func (e *T) reaches(pod, ip string) {
 	e.Helper()
 	e.eventually("pod "+pod+" pings "+ip, func() string {
@@ -254,8 +256,8 @@ func (e *T) reaches(pod, ip string) {
 	})
 }
 
-// doesNotReach checks that the pod has no answer from the address. It means something only where both pods have been
-// seen to reach others.
+// requireUnreachable checks that the pod gets no ping reply from the address. The check is meaningful only after both
+// pods have been shown to reach other pods.
 func (e *T) doesNotReach(pod, ip string) {
 	e.Helper()
 	out, ok := e.inPod(pod, "ping -c 3 -W 2 "+ip)
