@@ -86,7 +86,7 @@ func (s *CiliumNetworkDriverNetworkSpec) Reaches(vlan int32, pools []string, seg
 		return "in the same VLAN and on a common pool"
 	}
 	if how := segment(s.Pools, pools); how != "" {
-		return "in the same VLAN and on one wire: " + how
+		return "in the same VLAN and on one L2 segment: " + how
 	}
 	return ""
 }

@@ -180,8 +180,9 @@ func (c *Cluster) DeleteCRDs(ctx context.Context) error {
 // Program is the path on the nodes of what [Cluster.InstallProgram] has put there.
 func Program(name string) string { return "/opt/lab/" + name }
 
-// InstallProgram puts a program that is started again and again on the disk of each node. From the shared directory each start
-// would read it into other pages, whose code the emulator translates anew: that takes ten times as long.
+// InstallProgram copies a frequently started program to the disk of each node. From the shared directory, each start
+// would load the program into different pages, and the emulator would translate its code again, which takes ten times
+// as long.
 func (c *Cluster) InstallProgram(ctx context.Context, from, name string) error {
 	if err := c.ShareProgram(from, name); err != nil {
 		return fmt.Errorf("%w: make build makes it", err)

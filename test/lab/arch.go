@@ -3,7 +3,7 @@
 
 package lab
 
-// The processors that nodes can have, as Go and Debian call them. The lab's own machine has the first.
+// The CPU architectures that nodes can have, as Go and Debian name them. The lab's host has the first.
 const (
 	AMD64 = "amd64"
 	ARM64 = "arm64"
@@ -13,7 +13,7 @@ const (
 type board struct {
 	// pkg is the Debian package that has the program.
 	pkg, program string
-	// cpu is the emulated processor, and machine all else up to the IOMMU.
+	// cpu is the emulated CPU model. machine holds the remaining hardware options, including the IOMMU.
 	cpu     string
 	machine []string
 	// boot is for the kernel's command line.
@@ -23,8 +23,8 @@ type board struct {
 var boards = map[string]board{
 	AMD64: {
 		pkg: "qemu-system-x86", program: "qemu-system-x86_64",
-		// Emulation takes a third less time without what a processor has to protect the kernel and without the larger
-		// registers, which are saved in every change of processes. Its string instructions are no faster than loops.
+		// Emulation takes a third less time without the CPU's kernel protection features and without the larger
+		// registers, which are saved on every context switch. Emulated string instructions are no faster than loops.
 		cpu:     "max,la57=off,smap=off,smep=off,umip=off,pku=off,xsave=off,avx=off,erms=off,fsrm=off",
 		machine: []string{"-M", "q35,kernel-irqchip=split", "-device", "intel-iommu,intremap=on"},
 		boot:    "console=ttyS0 intel_iommu=on",
@@ -39,5 +39,5 @@ var boards = map[string]board{
 	},
 }
 
-// Arch is the nodes' processor, which programs for them have to be built for.
+// Arch returns the nodes' CPU architecture. Programs that run on the nodes must be built for it.
 func (l *Lab) Arch() string { return l.arts.Node.Arch }

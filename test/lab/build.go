@@ -28,7 +28,7 @@ const (
 // makes. The default is cilium-network-driver/lab in the user's cache directory.
 const CacheEnv = "NETWORKDRIVER_LAB_CACHE"
 
-// Environment variables with the versions of Kubernetes, containerd and the kernel, and the nodes' processor.
+// Environment variables that select the Kubernetes, containerd and kernel versions, and the nodes' CPU architecture.
 const (
 	KubernetesEnv = "NETWORKDRIVER_LAB_KUBERNETES"
 	ContainerdEnv = "NETWORKDRIVER_LAB_CONTAINERD"

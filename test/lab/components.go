@@ -91,7 +91,8 @@ func (b *builder) containerd() component {
 	return c
 }
 
-// nodeComponents are those that run on nodes. With this machine's processor kubelet is built together with the control plane.
+// nodeComponents returns the components that run on nodes. If the nodes have the host's CPU architecture, kubelet is
+// built together with the control plane.
 func (b *builder) nodeComponents() []component {
 	all := []component{b.kube(), b.containerd(), cniComponent}
 	if b.opts.Arch != AMD64 {

@@ -73,7 +73,7 @@ func TestLab(t *testing.T) {
 		_, _, _, err := node2.Exec(ctx, "true")
 		require.Error(t, err)
 	})
-	t.Run("processors", func(t *testing.T) {
+	t.Run("CPUs", func(t *testing.T) {
 		l.nodeOptions.CPUs = 2
 		node, err := l.AddNode(ctx)
 		require.NoError(t, err)

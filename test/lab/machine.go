@@ -30,8 +30,8 @@ const nodeMemory = 2560
 // works that is less than a second or two.
 const kvmProbeTimeout = 20 * time.Second
 
-// frugalKernel leaves out what costs the emulator time and no test looks at: hardening, security modules and accounting. A timer that is set
-// anew for each wait costs it more than a steady tick.
+// frugalKernel disables features that slow the emulator and that no test checks: hardening, security modules and
+// accounting. Reprogramming a timer for each wait costs the emulator more than a periodic tick.
 const frugalKernel = "mitigations=off init_on_alloc=0 hardened_usercopy=off randomize_kstack_offset=off norandmaps lsm=capability audit=0 psi=0 " +
 	"nowatchdog preempt=none highres=off nohz=off"
 

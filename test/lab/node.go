@@ -319,12 +319,12 @@ func (n *Node) Starve(ctx context.Context, share float64) error {
 // InFront says whether the node has, from the next PowerOn on, another NIC of
 // the PFs' kind in a slot in front of theirs: the PFs and their VFs get other
 // PCI addresses, and that NIC, which has no cable, those that the first PF
-// would have. A lab that is opened anew does not know of it.
+// would have. The setting is lost when the lab is reopened.
 func (n *Node) InFront(is bool) { n.front = is }
 
 // WithoutACS says whether, from the next PowerOn on, the root ports of the node's
 // uplinks lack Access Control Services: a PF and its VFs are in one IOMMU group
-// then. A lab that is opened anew does not know of it.
+// then. The setting is lost when the lab is reopened.
 func (n *Node) WithoutACS(is bool) { n.noACS = is }
 
 // Destroy cuts the node's power and removes it with its disk. Its Node object

@@ -44,9 +44,8 @@ type NodeOptions struct {
 	// any value means yes.
 	Virtio bool
 
-	// CPUs is how many processors a node has, up to 8. By default it is 1 in
-	// emulation, where QEMU with more now and then loses a timer or aborts when a
-	// PCI device's memory is mapped while another processor runs, and 2 with KVM.
+	// CPUs is the number of CPUs of a node, up to 8. The default is 2 with KVM and 1 in emulation. With more emulated
+	// CPUs, QEMU occasionally loses a timer, or aborts when a PCI device's memory is mapped while another CPU runs.
 	CPUs int
 
 	// DefaultNRITimeout leaves containerd's timeout for NRI plugins at its default of
@@ -76,7 +75,7 @@ func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 	case o.PFs < 1 || o.PFs > maxPFs:
 		return o, fmt.Errorf("%d PFs of a node: want 1 to %d", o.PFs, maxPFs)
 	case o.CPUs < 0 || o.CPUs > maxCPUs:
-		return o, fmt.Errorf("%d processors of a node: want 1 to %d", o.CPUs, maxCPUs)
+		return o, fmt.Errorf("%d CPUs per node: want 1 to %d", o.CPUs, maxCPUs)
 	}
 	return o, nil
 }

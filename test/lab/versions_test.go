@@ -132,7 +132,7 @@ func TestNodeOptions(t *testing.T) {
 	}{
 		{NodeOptions{CDI: "on", PFs: 3}, "3 PFs"},
 		{NodeOptions{CDI: "on", PFs: -1}, "-1 PFs"},
-		{NodeOptions{CDI: "on", CPUs: 9}, "9 processors"},
+		{NodeOptions{CDI: "on", CPUs: 9}, "9 CPUs"},
 	} {
 		_, err = c.options.withDefaults("2.1.9")
 		require.ErrorContains(t, err, c.want)

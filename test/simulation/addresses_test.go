@@ -45,7 +45,7 @@ func (s *sim) network() v2alpha1.CiliumNetworkDriverNetwork {
 	return *n
 }
 
-// chooseUse has the claim be for a program that drives the VF itself, or for its interface, which joins the network or not.
+// chooseUse configures the claim either for a userspace driver or for a kernel interface, which may join the network.
 func (s *sim) chooseUse(c *claim, program bool) {
 	switch {
 	case program:
@@ -190,7 +190,7 @@ func (s *sim) uses() []use {
 		}
 	}
 	for _, v := range s.kernel.vfs {
-		if ns := s.kernel.namespaces[v.netns]; v.hasLink() && ns != nil && v.kind != wholeNIC {
+		if ns := s.kernel.namespaces[v.netns]; v.hasLink() && ns != nil && v.kind != physicalNIC {
 			var claims []kubetypes.UID
 			for _, c := range ns.pod.claims {
 				claims = append(claims, c.uid)
@@ -225,7 +225,7 @@ func (s *sim) checkAddresses() {
 	}
 }
 
-// owedAddresses returns which addresses are not as they should be when everything has been at rest for long.
+// addressViolations describes the addresses that are still wrong after the system has been idle for a long time.
 func (s *sim) addressViolations(allocated map[string]*claim) []string {
 	var violations []string
 	say := func(format string, args ...any) { violations = append(violations, fmt.Sprintf(format, args...)) }

@@ -51,8 +51,8 @@ type apiServer struct {
 	// away is true when nobody reaches it, and cutOff has the nodes that do not.
 	away   bool
 	cutOff map[string]bool
-	// allotments counts them.
-	allotments int
+	// allocations counts the allocations.
+	allocations int
 }
 
 // pod is a pod, its object and its life on the node.
@@ -63,7 +63,7 @@ type pod struct {
 	claims []*claim
 	// bound is true when the scheduler has given it to the node, ending when it is to end, and ended when the node is done with it.
 	bound, ending, ended bool
-	// forgotten is the number of the last allotment before it was deleted by force, 0 if it was not.
+	// forgotten is the number of the last allocation before the pod was force-deleted, or 0 if it was not.
 	forgotten  int
 	containers []*container
 }
@@ -82,7 +82,7 @@ type claim struct {
 	driver   string
 	requests []string
 	ofPod    *pod // of a claim from a template
-	// had are the devices that it is or was allotted, with the numbers of the allotments.
+	// had maps each device that is or was allocated to the claim to the numbers of those allocations.
 	had map[string][]int
 	// emptied is true when somebody has emptied its status, which the driver does not see.
 	emptied bool
@@ -144,7 +144,7 @@ func (a *apiServer) delete(p *pod, force bool) {
 	p.ending = true
 	if force || !p.bound {
 		delete(a.pods, p.uid)
-		p.forgotten = a.allotments
+		p.forgotten = a.allocations
 		p.ended = p.ended || !p.bound
 	}
 }
@@ -164,7 +164,7 @@ func (a *apiServer) control() {
 			return a.pods[r.UID] == nil
 		})
 		if len(c.object.Status.ReservedFor) == 0 && c.object.Status.Allocation != nil {
-			a.sim.note("  claim %s is not allotted anything any more", c.name)
+			a.sim.note("  claim %s is deallocated", c.name)
 			c.object.Status.Allocation, c.object.Status.Devices = nil, nil
 		}
 		if c.ofPod != nil && a.pods[c.ofPod.uid] == nil && c.object.Status.Allocation == nil {
@@ -173,7 +173,7 @@ func (a *apiServer) control() {
 		}
 	}
 	for _, p := range a.sortedPods() {
-		if !p.bound && !p.ending && a.allot(p) {
+		if !p.bound && !p.ending && a.allocate(p) {
 			for _, c := range p.claims {
 				c.object.Status.ReservedFor = append(c.object.Status.ReservedFor,
 					resourceapi.ResourceClaimConsumerReference{Resource: "pods", Name: p.name, UID: p.uid})
@@ -184,8 +184,8 @@ func (a *apiServer) control() {
 	}
 }
 
-// allot allots devices to all claims of the pod, or to none.
-func (a *apiServer) allot(p *pod) bool {
+// allocate allocates devices to all claims of the pod, or to none.
+func (a *apiServer) allocate(p *pod) bool {
 	free := a.free()
 	a.sim.rng.Shuffle(len(free), func(i, j int) { free[i], free[j] = free[j], free[i] })
 	var wanting []*claim
@@ -208,18 +208,18 @@ func (a *apiServer) allot(p *pod) bool {
 			})
 			device := free[i]
 			free = slices.Delete(free, i, i+1)
-			a.allotments++
+			a.allocations++
 			result := resourceapi.DeviceRequestAllocationResult{
 				Request: request, Driver: driverName, Pool: pools.Name(nodeName, poolOf(device)), Device: device,
 			}
 			a.share(&result)
-			c.had[nameOf(result)] = append(c.had[nameOf(result)], a.allotments)
+			c.had[nameOf(result)] = append(c.had[nameOf(result)], a.allocations)
 			allocation.Devices.Results = append(allocation.Devices.Results, result)
 			params := fmt.Sprintf(`{"podIfName":"%s","vlan":%d}`, c.ifName(n), c.vlan)
 			switch {
 			case c.kind == takenNIC:
 				continue // it takes no parameters
-			case c.kind == wholeNIC:
+			case c.kind == physicalNIC:
 				params = fmt.Sprintf(`{"podIfName":"%s","keepAddresses":true}`, c.ifName(n))
 			case c.driver != "":
 				params = fmt.Sprintf(`{"driver":"%s","vlan":%d}`, c.driver, c.vlan)
@@ -234,7 +234,7 @@ func (a *apiServer) allot(p *pod) bool {
 			})
 		}
 		c.object.Status.Allocation = allocation
-		a.sim.note("  claim %s is allotted %v", c.name, c.devices())
+		a.sim.note("  claim %s is allocated %v", c.name, c.devices())
 	}
 	return true
 }
@@ -248,7 +248,7 @@ func (c *claim) ifName(request int) string {
 	return fmt.Sprintf("lan%s%d", suffix, request)
 }
 
-// devices are what it is allotted now.
+// devices returns the devices that are currently allocated to the claim.
 func (c *claim) devices() []string {
 	var names []string
 	if c.object != nil && c.object.Status.Allocation != nil {
@@ -350,7 +350,7 @@ func (c client) ApplyClaimStatus(ctx context.Context, config *resourceapply.Reso
 		if c.sim.chance(c.sim.faults.apiLost) {
 			return apierrors.NewConflict(resourceapi.Resource("resourceclaims"), *config.Name, errors.New("the object has been modified"))
 		}
-		// The server takes entries of allotted devices only.
+		// The API server accepts status entries only for allocated devices.
 		for _, entry := range status.Devices {
 			if !slices.Contains(present.devices(), types.ShareName(entry.Device, kubetypes.UID(ptr.Deref(entry.ShareID, "")))) {
 				return apierrors.NewInvalid(resourceapi.SchemeGroupVersion.WithKind("ResourceClaim").GroupKind(), *config.Name, nil)

@@ -17,7 +17,7 @@ import (
 // faults are how likely single calls fail, and since when that is so.
 type faults struct {
 	apiLost, kernel, slow, disk float64
-	// remade is how likely VFs are made anew right after somebody has looked at them.
+	// remade is the probability that the VFs are recreated right after a component has read them.
 	remade float64
 	// starved is how likely a container takes up to a minute to start.
 	starved float64
@@ -40,7 +40,7 @@ func (s *sim) workload() {
 		s.chooseUse(shared[i], i == 2)
 	}
 	if s.hasKinds() {
-		for _, kind := range []string{sharedNIC, wholeNIC} {
+		for _, kind := range []string{sharedNIC, physicalNIC} {
 			c := s.api.newClaim("shared-"+kind, 1, nil)
 			s.askFor(c, kind)
 			shared = append(shared, c)
@@ -163,7 +163,7 @@ func (s *sim) goWrong() {
 		if s.chance(0.3) {
 			s.cutOff(nodeName)
 		} else if !s.api.away {
-			s.note("  the API server is away")
+			s.note("  the API server is unreachable")
 			s.api.away = true
 			s.after("the API server is back", span{time.Second, 60 * time.Second}, func() { s.api.away = false; s.faults.since = time.Now() })
 		}
@@ -240,7 +240,7 @@ func (s *sim) goWrong() {
 			})
 		}
 	case n < 101:
-		s.note("  the folder of CDI files is emptied")
+		s.note("  the CDI directory is emptied")
 		_ = os.RemoveAll(s.cdiDir())
 	case n < 102:
 		if claims := s.api.sortedClaims(); len(claims) > 0 {
@@ -289,7 +289,7 @@ func (s *sim) restartKubelet(lost bool) {
 		s.startKubelet(checkpoint)
 		return
 	}
-	s.note("  kubelet is away")
+	s.note("  kubelet is down")
 	s.kubelet = &kubelet{sim: s, process: k.process, claims: checkpoint, away: true}
 	s.after("kubelet is started", span{time.Second, 90 * time.Second}, func() { s.startKubelet(s.kubelet.claims) })
 }
@@ -309,7 +309,7 @@ func (s *sim) restartRuntime() {
 
 // remakeVFs is what a change of the number of VFs does, which takes so long.
 func (s *sim) remakeVFs(takes span) {
-	s.note("  VFs are made anew")
+	s.note("  VFs are recreated")
 	vfs := slices.DeleteFunc(slices.Clone(s.kernel.vfs), func(v *vf) bool { return !v.isVF() })
 	for _, v := range vfs {
 		s.lose(v)
@@ -351,7 +351,7 @@ func (s *sim) reboot() {
 	s.restartKubelet(false)
 }
 
-// rest ends the faults, and puts right what they broke and nobody else would.
+// rest stops injecting failures and repairs the damage that no component would repair.
 func (s *sim) rest() {
 	s.note("rest")
 	s.faults = faults{since: time.Now(), quiet: true}

@@ -173,6 +173,7 @@ func (s *sim) lose(v *vf) {
 	}
 }
 
+//lint:ignore SA1019 The simulated devices test the agent through the deprecated optional interfaces.
 var _ types.Exposed = &device{}
 
 // Exposes implements [types.Exposed].
@@ -338,7 +339,8 @@ func (v *vf) choose(driver string) error {
 	return nil
 }
 
-// checkOpened: whoever has a VF's node has a claim to the VF, and nobody else has it. It is in the claim's VLAN, or is put back.
+// checkOpened checks that a pod with a VF's device file has a claim for the VF, and that no other pod has the VF. The
+// VF must be in the claim's VLAN, or the agent must restore that VLAN.
 func (s *sim) checkOpened() {
 	for _, v := range s.kernel.vfs {
 		var pods []string

@@ -17,15 +17,14 @@ import (
 )
 
 const (
-	// repairTime is how long a device may be other than its claim has it after somebody else has changed it, while the agent
-	// is at work.
+	// repairTime is how long a device may differ from its claim after an external change, while the agent is running.
 	repairTime = 60 * time.Second
 	// attachTime is the longest time from the look at a device to its move into the pod.
 	attachTime = 20 * time.Second
 )
 
-// claimIn returns the claim by which the pod has the device, nil if there is none. It may be another one's by now, and what it was
-// allotted after its pod was deleted by force is not the pod's.
+// claimIn returns the claim through which the pod has the device, or nil. The claim may belong to another pod by now.
+// Devices that were allocated to the claim after the pod was force-deleted do not belong to the pod.
 func (s *sim) claimIn(p *pod, device string) (claim *claim) {
 	last := 0
 	for _, c := range p.claims {
@@ -51,7 +50,7 @@ func (s *sim) check() {
 		}
 		c := s.claimIn(ns.pod, v.name)
 		if c == nil {
-			s.fail("%s is in pod %s, which has no claim that it was allotted to", v, ns.pod.name)
+			s.fail("%s is in pod %s, which has no claim that it was allocated to", v, ns.pod.name)
 			return
 		}
 		s.checkKept(v)
@@ -61,7 +60,7 @@ func (s *sim) check() {
 	}
 }
 
-// unrepaired says whether the agent was at work for long since somebody else has changed the VF.
+// unrepaired reports whether the agent has been running for a long time since an external change to the VF.
 func (s *sim) unrepaired(v *vf) bool {
 	since, ready := s.agent.readySince()
 	for _, t := range []time.Time{v.upset, s.faults.since} {
@@ -104,13 +103,13 @@ func (s *sim) checkCommitted() {
 	}
 }
 
-// checkEntered: a VF that comes into a pod's namespace is in its claim's VLAN, unless somebody has changed its VLAN since whoever
-// moves it looked. One that was made anew since does not come in.
+// checkEntered checks that a VF that enters a pod's namespace is in its claim's VLAN, unless the VLAN changed after the
+// component that moves the VF read it. A VF that was recreated since then must not enter.
 func (s *sim) checkEntered(v *vf, ns *namespace, actor string) {
 	c := s.claimIn(ns.pod, v.name)
 	switch {
 	case c == nil:
-		s.fail("%s came into pod %s, which has no claim that it was allotted to", v, ns.pod.name)
+		s.fail("%s came into pod %s, which has no claim that it was allocated to", v, ns.pod.name)
 	case v.hasVLAN() && v.vlan != c.vlan && (!v.retagged.After(v.checked[actor]) || time.Since(v.checked[actor]) > attachTime):
 		s.fail("%s came into pod %s in another VLAN than %d of claim %s", v, ns.pod.name, c.vlan, c.name)
 	}
@@ -167,7 +166,7 @@ func (s *sim) lostUnseen(v *vf) bool {
 	return v.upset.After(v.entered) && (!ready || time.Since(v.upset) < repairTime || time.Since(since) < repairTime)
 }
 
-// owed returns what is not as it should be when everything has been at rest for long.
+// violations describes what is still wrong after the system has been idle for a long time.
 func (s *sim) violations() []string {
 	var violations []string
 	say := func(format string, args ...any) { violations = append(violations, fmt.Sprintf(format, args...)) }
@@ -229,7 +228,7 @@ func (s *sim) violations() []string {
 	}
 	for _, c := range s.api.sortedClaims() {
 		if got := len(c.object.Status.Devices); got != len(c.devices()) && !s.unprepared(c) && !c.emptied {
-			say("status of claim %s has %d devices, allotted are %v", c.name, got, c.devices())
+			say("status of claim %s has %d devices, but the allocated devices are %v", c.name, got, c.devices())
 		}
 	}
 	for _, path := range s.leftMetadata() {

@@ -42,7 +42,7 @@ type vf struct {
 	kind    string
 	// marked is true while the VLAN link on the parent is kept for a share, also after its own link has ended.
 	marked bool
-	// own are the addresses that a whole NIC has on the host.
+	// own holds the addresses that a physical NIC has on the host.
 	own []netip.Prefix
 	// present is false while the PF has no VFs.
 	present     bool
@@ -92,7 +92,7 @@ func newKernel(s *sim, vfs int) *kernel {
 		k.group(v)
 	}
 	if s.hasKinds() {
-		k.add(wholeNIC, wholeNIC)
+		k.add(physicalNIC, physicalNIC)
 		k.add(takenNIC, takenNIC)
 	}
 	return k
@@ -113,7 +113,7 @@ func (v *vf) make() {
 	v.vlan, v.netns, v.ifName = 0, "", v.hostName()
 	v.drivers.make()
 	v.mac, v.marked = v.permanentMAC(), false
-	if v.kind == wholeNIC {
+	if v.kind == physicalNIC {
 		v.own = ownAddresses
 	}
 }
@@ -122,12 +122,12 @@ func (v *vf) permanentMAC() string { return fmt.Sprintf("02:00:00:00:%02x:%02x",
 
 func (v *vf) hasLink() bool { return v.present && v.driver == ownDriver }
 
-// atHome says whether the VF is as it was before any claim had it.
+// restored reports whether the VF is in the state that it had before any claim used it.
 func (v *vf) restored() bool {
 	if v.virtual {
 		return !v.present && !v.marked
 	}
-	if v.kind == wholeNIC && !slices.Equal(v.own, ownAddresses) {
+	if v.kind == physicalNIC && !slices.Equal(v.own, ownAddresses) {
 		return false
 	}
 	return v.present && v.drivers.home() && v.netns == "" && v.ifName == v.hostName() && v.vlan == 0 && v.mac == v.permanentMAC()
@@ -176,7 +176,7 @@ func (k *kernel) nameIn(netns, want string, of *vf) string {
 	return want
 }
 
-// end ends a namespace. Links in it come home some time later, under the name that they have.
+// end deletes a namespace. Its links return to the host network namespace later and keep their current names.
 func (k *kernel) end(path string) {
 	if k.namespaces[path] == nil {
 		return
@@ -378,7 +378,7 @@ func (k *kernel) detach(dev types.Device) error {
 	}
 	v.netns, v.ifName = "", k.nameIn("", want.Name, v)
 	if want.MAC != "" && d.Original.Incarnation == v.incarnation {
-		v.mac = want.MAC // one made anew keeps its own
+		v.mac = want.MAC // a recreated VF keeps its own MAC address
 	}
 	return nil
 }
@@ -440,7 +440,7 @@ func (k *kernel) setup(actor string, dev types.Device, cfg types.DeviceConfig) (
 		return k.setUpShare(v, d, cfg)
 	}
 	if cfg.AllocateOnly {
-		return d, k.checkGivenBack(d)
+		return d, k.checkReturned(d)
 	}
 	if d.Virtual {
 		if v.present && v.incarnation == d.Made {
@@ -455,13 +455,13 @@ func (k *kernel) setup(actor string, dev types.Device, cfg types.DeviceConfig) (
 		return nil, errors.New("no driver is bound to it")
 	}
 	if d.Original.Incarnation != v.incarnation {
-		anew, o := *d, *d.Original
+		recreated, o := *d, *d.Original
 		o.Incarnation, o.MAC = v.incarnation, v.mac
-		anew.Original, anew.MAC = &o, v.mac
+		recreated.Original, recreated.MAC = &o, v.mac
 		if !k.sim.mutant.oldGroup {
-			anew.Group = v.iommuGroup
+			recreated.Group = v.iommuGroup
 		}
-		d = &anew
+		d = &recreated
 	}
 	if d.Original.Rebound {
 		v.lentMAC = d.Original.MAC
@@ -497,9 +497,9 @@ func (k *kernel) check(actor string, row *tables.DRAAllocation) error {
 	case !v.present:
 		return errors.New("the device is gone")
 	case v.vlan != row.Config.VLAN():
-		return types.AstrayError{Reason: fmt.Sprintf("the PF has it in VLAN %d instead of %d", v.vlan, row.Config.VLAN())}
+		return types.WrongVLANError{Reason: fmt.Sprintf("the PF has it in VLAN %d instead of %d", v.vlan, row.Config.VLAN())}
 	case d.Original.Incarnation != v.incarnation:
-		return errors.New("it was made anew")
+		return errors.New("the VF was recreated")
 	case row.Config.Driver != "" && v.driver != row.Config.Driver:
 		return fmt.Errorf("the driver %q is bound to it instead of %s", v.driver, row.Config.Driver)
 	}

@@ -25,8 +25,8 @@ import (
 const (
 	// sharedNIC is the parent of links, a share of it each, which are made at Setup and end with the namespace that they are in.
 	sharedNIC = "parent"
-	// wholeNIC has addresses of its own, which it loses whenever it moves, and is to have in its pod and afterwards.
-	wholeNIC = "whole"
+	// physicalNIC has its own addresses and loses them whenever it moves. It must have them in its pod and afterwards.
+	physicalNIC = "whole"
 	// takenNIC is in a pool of its name, in mode AllocateOnly: a CNI plugin moves it.
 	takenNIC = "taken"
 
@@ -82,7 +82,7 @@ func (s *sim) chooseKind(c *claim) bool {
 	}
 	kind := sharedNIC
 	if len(c.requests) == 1 {
-		kind = []string{sharedNIC, wholeNIC, takenNIC}[s.rng.IntN(3)]
+		kind = []string{sharedNIC, physicalNIC, takenNIC}[s.rng.IntN(3)]
 	}
 	s.askFor(c, kind)
 	return true
@@ -96,7 +96,7 @@ func (s *sim) askFor(c *claim, kind string) {
 	}
 }
 
-// free are the devices that the scheduler can allot, the parent once for each share that is left.
+// free returns the devices that the scheduler can allocate. A parent appears once for each remaining share.
 func (a *apiServer) free() []string {
 	free := slices.Clone(a.published)
 	if slices.Contains(free, sharedNIC) {
@@ -117,7 +117,7 @@ func withoutOne(devices []string, device string) []string {
 	return devices
 }
 
-// share gives what is allotted of the parent an ID, another one each time.
+// share assigns a new ID to an allocated share of the parent.
 func (a *apiServer) share(result *resourceapi.DeviceRequestAllocationResult) {
 	if result.Device == sharedNIC {
 		result.ShareID = new(kubetypes.UID(a.sim.name("share")))
@@ -132,6 +132,7 @@ func nameOf(result resourceapi.DeviceRequestAllocationResult) string {
 // parent is the shared NIC as the driver knows it.
 type parent struct{ *device }
 
+//lint:ignore SA1019 The simulated devices test the agent through the deprecated optional interfaces.
 var (
 	_ types.Shared = parent{}
 	_ types.Share  = share{}
@@ -165,7 +166,7 @@ func plain(dev types.Device) *device {
 	return dev.(*device)
 }
 
-// note is what the journal has of a device and no record has: what a link is made on, and the addresses of a whole NIC.
+// note holds the device data that only the journal stores: a subinterface's parent and a physical NIC's addresses.
 type note struct {
 	On  string         `json:"on,omitempty"`
 	Own []netip.Prefix `json:"own,omitempty"`
@@ -211,9 +212,9 @@ func (k *kernel) freeShare(v *vf) {
 	}
 }
 
-// checkKept: a whole NIC has its own addresses in a pod.
+// checkKept checks that a physical NIC keeps its own addresses in a pod.
 func (s *sim) checkKept(v *vf) {
-	if v.kind == wholeNIC && !slices.Equal(v.addresses, ownAddresses) {
+	if v.kind == physicalNIC && !slices.Equal(v.addresses, ownAddresses) {
 		s.fail("%s is in a pod with the addresses %v instead of its own", v, v.addresses)
 	}
 }
@@ -249,9 +250,9 @@ func (w *simNode) awaitTaken(ctx context.Context, netns string, dev types.Device
 	return seen.Attachment, err
 }
 
-func (k *kernel) checkGivenBack(dev types.Device) error {
+func (k *kernel) checkReturned(dev types.Device) error {
 	if v := k.vf(dev.IfName()); v.netns != "" {
-		return fmt.Errorf("it is not given back yet from %s", v.netns)
+		return fmt.Errorf("the device has not returned from %s yet", v.netns)
 	}
 	return nil
 }
@@ -259,7 +260,7 @@ func (k *kernel) checkGivenBack(dev types.Device) error {
 // takeOver is one step, since the driver owns the NIC meanwhile.
 func (w *simNode) takeOver(ctx context.Context, dev types.Device) error {
 	return w.ask(ctx, "take over "+dev.IfName(), nil, func() error {
-		if err := w.sim.kernel.checkGivenBack(dev); err != nil || w.sim.mutant.trustPlugin {
+		if err := w.sim.kernel.checkReturned(dev); err != nil || w.sim.mutant.trustPlugin {
 			return err
 		}
 		return w.sim.kernel.detach(dev)

@@ -223,7 +223,7 @@ func (k *kubelet) end(p *pod) {
 	s.do(&call{process: k.process, key: "pod " + p.name + " has ended", takes: span{10 * time.Millisecond, time.Second}, effect: func() {
 		delete(k.workers, p.uid)
 		if len(r.of(p.uid)) > 0 {
-			return // an earlier life of kubelet had asked for one more
+			return // a previous run of kubelet requested one more
 		}
 		p.ended = true
 		delete(s.api.pods, p.uid)
@@ -240,7 +240,7 @@ func (k *kubelet) remove(sb *sandbox) error {
 	return err
 }
 
-// unprepare gives back what no other pod of the node uses. What is not in the checkpoint is not given back.
+// unprepare releases the claims that no other pod on the node uses. It skips claims that are not in the checkpoint.
 func (k *kubelet) unprepare(pod kubetypes.UID) error {
 	s := k.sim
 	var batch []*claimInfo
@@ -286,8 +286,8 @@ func (k *kubelet) unprepare(pod kubetypes.UID) error {
 	return err
 }
 
-// reconcile gives back what is for pods only that the API does not have any more: also for those whose containers are still being
-// started or stopped.
+// reconcile releases the claims whose pods are all gone from the API server, even if their containers are still
+// starting or stopping.
 func (k *kubelet) reconcile() {
 	s := k.sim
 	for {

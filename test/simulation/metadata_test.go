@@ -30,7 +30,7 @@ import (
 func (s *sim) pluginDir() string   { return s.dir + "-plugin" }
 func (s *sim) metadataDir() string { return filepath.Join(s.pluginDir(), "dra-device-metadata") }
 
-func (s *sim) metadataFolder(claim string) string {
+func (s *sim) claimMetadataDir(claim string) string {
 	return filepath.Join(s.metadataDir(), podsNamespace+"_"+claim)
 }
 
@@ -63,7 +63,7 @@ func (a *agentRun) describe(ctx context.Context, claim *resourceapi.ResourceClai
 
 // writeMetadata writes the files of a request in the form that kubeletplugin has them, which does it behind a server only.
 func (a *agentRun) writeMetadata(claim *resourceapi.ResourceClaim, request string, devices []kubeletplugin.Device) error {
-	ops, path := a.metadata.Operations(), filepath.Join(a.sim.metadataFolder(claim.Name), request, "metadata.json")
+	ops, path := a.metadata.Operations(), filepath.Join(a.sim.claimMetadataDir(claim.Name), request, "metadata.json")
 	said := v1beta1.DeviceMetadata{
 		TypeMeta:   metav1.TypeMeta{APIVersion: v1beta1.SchemeGroupVersion.String(), Kind: "DeviceMetadata"},
 		ObjectMeta: metav1.ObjectMeta{Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID, Generation: 1},
@@ -85,8 +85,8 @@ func (a *agentRun) writeMetadata(claim *resourceapi.ResourceClaim, request strin
 			HostPath: path, ContainerPath: "/var/run/kubernetes.io/dra-device-attributes/" + request, Options: []string{"ro", "bind"},
 		}}},
 	}}}
-	for _, folder := range []string{filepath.Dir(path), a.sim.cdiDir()} {
-		if err := ops.MkdirAll(folder, 0o755); err != nil {
+	for _, dir := range []string{filepath.Dir(path), a.sim.cdiDir()} {
+		if err := ops.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
 	}
@@ -99,7 +99,7 @@ func (a *agentRun) writeMetadata(claim *resourceapi.ResourceClaim, request strin
 // removeMetadata is what kubeletplugin does when the plugin has unprepared the claim.
 func (a *agentRun) removeMetadata(claim *claimInfo) error {
 	ops := a.metadata.Operations()
-	if err := ops.RemoveAll(a.sim.metadataFolder(claim.name)); err != nil {
+	if err := ops.RemoveAll(a.sim.claimMetadataDir(claim.name)); err != nil {
 		return err
 	}
 	left, err := ops.Glob(a.sim.metadataSpec(claim.uid, "*"))
@@ -167,9 +167,9 @@ func (s *sim) checkRead(ctr *container, c *claim, read []v1beta1.Device) {
 
 // leftMetadata returns what is there of claims that are not.
 func (s *sim) leftMetadata() (left []string) {
-	folders, _ := os.ReadDir(s.metadataDir())
-	for _, f := range folders {
-		if !slices.ContainsFunc(s.api.sortedClaims(), func(c *claim) bool { return f.Name() == filepath.Base(s.metadataFolder(c.name)) }) {
+	dirs, _ := os.ReadDir(s.metadataDir())
+	for _, f := range dirs {
+		if !slices.ContainsFunc(s.api.sortedClaims(), func(c *claim) bool { return f.Name() == filepath.Base(s.claimMetadataDir(c.name)) }) {
 			left = append(left, f.Name())
 		}
 	}

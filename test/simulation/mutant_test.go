@@ -25,7 +25,7 @@ type mutant struct {
 	noCDI, noHook, noGroups bool
 	// admitAll: no container is refused for another pod's claim.
 	admitAll bool
-	// noHandOver: claims are not passed on from pod to pod.
+	// noReassign: claims are not reassigned to the next pod.
 	noReassign bool
 	// blind: no device is seen to have changed.
 	blind bool
@@ -35,7 +35,7 @@ type mutant struct {
 	forgetful bool
 	// anyLink: what is moved need not be the link that was there when the VF was looked at.
 	anyLink bool
-	// oweNothing: it is not kept that kubelet takes a claim for prepared that has lost devices.
+	// noReprepareMarker: the agent does not record that a claim has lost devices while kubelet considers it prepared.
 	noReprepareMarker bool
 	// freeInUse: devices are freed whether or not a sandbox that runs has them.
 	freeInUse bool
@@ -46,11 +46,12 @@ type mutant struct {
 	// keepDriver: the driver of a VF stays when it is freed. keepMAC: so does the address that the PF has fixed for it. oldGroup: its IOMMU
 	// group is taken for the one that it was set up with at first. openGates: gates stay open.
 	keepDriver, keepMAC, oldGroup, openGates bool
-	// takeTaken: an address that another one has is taken all the same. returnFirst: one is given back before the link is home.
-	// noteLate: the journal knows of one after the API server does. keepAll: what is left is not looked for.
+	// takeTaken: an address is allocated although it has another owner. returnFirst: an address is released before the
+	// link returns to the host. noteLate: the journal records an address after the API server does. keepAll: the agent
+	// does not look for leaked addresses.
 	takeTaken, returnFirst, noteLate, keepAll bool
-	// forgetOwn, forgetShareID: the journal lacks the addresses of a whole NIC, the ID of a share. endedIsFree: nothing is freed of a
-	// link that has ended. trustPlugin: a NIC stays as its CNI plugin has left it.
+	// forgetOwn: the journal lacks the addresses of a physical NIC. forgetShareID: the journal lacks the ID of a share.
+	// endedIsFree: nothing is released for a deleted link. trustPlugin: a NIC stays as its CNI plugin left it.
 	forgetOwn, forgetShareID, endedIsFree, trustPlugin bool
 }
 

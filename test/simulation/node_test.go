@@ -293,7 +293,7 @@ func (w *simNode) Remove(row *tables.DRAAllocation) error {
 
 func (w *simNode) MarkNeedsReprepare(claim tables.ClaimRef) (err error) {
 	// A disk that is full just then, and an agent that ends before it has made up for it, is more than the driver bears.
-	w.sim.do(&call{process: w.process, key: "owe " + claim.Name, effect: func() {
+	w.sim.do(&call{process: w.process, key: "outstanding prepare of " + claim.Name, effect: func() {
 		if !w.sim.mutant.noReprepareMarker {
 			err = w.journal.MarkNeedsReprepare(claim)
 		}

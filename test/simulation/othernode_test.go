@@ -25,7 +25,8 @@ import (
 const (
 	// otherDevices are those of another node.
 	otherDevices = 2
-	// outOfService is after how long an operator gives back the addresses of a node that is off, and declared to be.
+	// outOfService is how long an operator waits before it releases the addresses of a node that is powered off and
+	// declared out of service.
 	outOfService = 5 * time.Minute
 )
 
@@ -122,7 +123,7 @@ func (n *otherNode) powerCut() {
 	})
 }
 
-// orphan is what the operator does: it gives back what it has seen of a node that was off for long.
+// orphan acts as the operator: it releases the addresses that it has seen of a node that was off for a long time.
 func (n *otherNode) orphan() {
 	s := n.sim
 	server := objects{client{sim: s, process: s.world}}
@@ -237,7 +238,7 @@ func (n *otherNode) release(ctx context.Context, p *process, keeper *ipam.Keeper
 	if n.sim.mutant.returnFirst {
 		keeper.Release(ctx, row)
 	}
-	n.sim.do(&call{process: p, key: row.DeviceName + " comes home", takes: span{time.Millisecond, time.Second}, effect: func() { delete(n.links, row.DeviceName) }})
+	n.sim.do(&call{process: p, key: row.DeviceName + " comes back to the host", takes: span{time.Millisecond, time.Second}, effect: func() { delete(n.links, row.DeviceName) }})
 	keeper.Release(ctx, row)
 	n.forget(p, row)
 }

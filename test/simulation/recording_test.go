@@ -25,18 +25,18 @@ type recorded struct {
 	answer string
 }
 
-// story is what the agent of a recording logged about devices, each message with its pod.
-type story []string
+// deviceLog holds the messages that the agent of a recording logged about devices, each with its pod.
+type deviceLog []string
 
-// storyLine takes the message and the pod out of what the agent logs.
-var storyLine = regexp.MustCompile(`^(Device prepared|Device attached to its pod|Device is back from its pod|Device freed|` +
+// deviceLogLine extracts the message and the pod from a log line of the agent.
+var deviceLogLine = regexp.MustCompile(`^(Device prepared|Device attached to its pod|Device is back from its pod|Device freed|` +
 	`Device is left over and is given back|Claim is passed on to the next pod that it is reserved for)\b.* pod=default/(\S+)`)
 
 // readRecording reads a file of lines such as
 //
 //	1.4  kubelet prepare a -> ok
 //
-// with # before comments. What the agent logs is in the story, everything else is what happened to it:
+// where # starts a comment. The agent's log messages form the deviceLog, and all other lines are events:
 //
 //	claim NAME VLAN                      a claim for one device
 //	pod POD CLAIM                        a pod that uses the claim is bound to the node
@@ -51,7 +51,7 @@ var storyLine = regexp.MustCompile(`^(Device prepared|Device attached to its pod
 //	agent killed after: CALL             the next call of the name is its last one
 //	agent started
 //	agent MESSAGE: POD                   what it logs
-func readRecording(t *testing.T, path string) (lines []recorded, told story) {
+func readRecording(t *testing.T, path string) (lines []recorded, told deviceLog) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func readRecording(t *testing.T, path string) (lines []recorded, told story) {
 			t.Fatalf("%s: %q: %v", path, line, err)
 		}
 		what, answer, _ := strings.Cut(strings.TrimSpace(what), " -> ")
-		if message, ok := strings.CutPrefix(what, "agent "); ok && storyLine.MatchString(strings.Replace(message, ": ", " pod=default/", 1)) {
+		if message, ok := strings.CutPrefix(what, "agent "); ok && deviceLogLine.MatchString(strings.Replace(message, ": ", " pod=default/", 1)) {
 			told = append(told, message)
 			continue
 		}
@@ -95,13 +95,13 @@ func TestRecordings(t *testing.T) {
 }
 
 // replay has the lines happen at their times.
-func replay(t *testing.T, lines []recorded, told story) (r result) {
+func replay(t *testing.T, lines []recorded, told deviceLog) (r result) {
 	dir := filepath.Join(stateDir(t), "recording")
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(1, dir, mutant{})
-		var heard story
+		var heard deviceLog
 		s.heard = func(line string) {
-			if found := storyLine.FindStringSubmatch(line); found != nil {
+			if found := deviceLogLine.FindStringSubmatch(line); found != nil {
 				heard = append(heard, found[1]+": "+found[2])
 			}
 		}

@@ -48,7 +48,7 @@ type sandbox struct {
 	containers    []*container
 }
 
-// container is one of a pod. It starts anew in each sandbox.
+// container is a container of a pod. It starts again in each sandbox.
 type container struct {
 	name    string
 	claims  []*claim

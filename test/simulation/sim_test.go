@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package simulation runs the driver's rooms for claims and pods in one process against a simulated kernel, container
-// runtime, API server and kubelet, in virtual time. Real are attachments, claims (with its restorer, writer and hand-over),
-// the hooks of NRI, the journal and the CDI files; simulated is all that they call, and who calls them.
+// Package simulation runs the driver's claim and pod components in one process against a simulated kernel, container
+// runtime, API server and kubelet, in virtual time. Attachment, claim handling (including restore, status writing and
+// reassignment), the NRI hooks, the journal and the CDI files are real. Their callers and dependencies are simulated.
 //
 // Every call out of the driver waits until the simulation lets it go on, one at a time, in an order and after times that the
 // seed chooses; its effect takes place while everything else stands still. So any two calls are seen in either order, a

@@ -33,8 +33,8 @@ const (
 	vfCount    = 5
 	maxPods    = 7
 	otherNodes = 2
-	// restTime is how long the world may be at rest until nothing is owed any more. That is looked at in intervals, and has to
-	// hold for some looks.
+	// restTime is how long the idle system may take to converge. The simulation checks convergence at intervals, and
+	// several consecutive checks must pass.
 	restTime      = 25 * time.Minute
 	cleanInterval = 15 * time.Second
 	cleanLooks    = 8
@@ -52,7 +52,7 @@ type result struct {
 	steps   int
 	failure string
 	trace   []string
-	// recovery is the time from the end of the faults until nothing was owed any more.
+	// recovery is the time from the last injected failure until the system converged.
 	recovery time.Duration
 }
 
@@ -119,7 +119,7 @@ func TestMutants(t *testing.T) {
 		"fault 2, nobody asks the kernel":           {blind: true},
 		"fault 4, a journal that forgets":           {forgetful: true},
 		"fault 10, the lock is let go before Free":  {letGo: true},
-		"a claim that is owed nothing":              {noReprepareMarker: true},
+		"a claim that is never prepared again":      {noReprepareMarker: true},
 		"a device taken out of a sandbox that runs": {freeInUse: true},
 		"a journal that never commits":              {neverCommits: true},
 		"whatever link there is":                    {anyLink: true},
@@ -212,7 +212,7 @@ func (s *sim) begin() {
 	go s.chaos()
 }
 
-// settled lets time pass until nothing is owed, and is not for a while. It returns how long it took.
+// converge advances time until there have been no violations for a while. It returns how long that took.
 func (s *sim) converge(when string) (took time.Duration) {
 	begin := time.Now()
 	for clean := 0; clean < cleanLooks && s.failure == ""; {
@@ -223,7 +223,7 @@ func (s *sim) converge(when string) (took time.Duration) {
 		case len(violations) == 0:
 			clean++
 		case time.Since(begin) > restTime:
-			s.fail("owed for ever, %s:\n  %s", when, strings.Join(violations, "\n  "))
+			s.fail("the system never converged, %s:\n  %s", when, strings.Join(violations, "\n  "))
 		default:
 			clean, took = 0, time.Since(begin)
 		}

@@ -246,7 +246,7 @@ func testLive(t *testing.T, browser context.Context) {
 	require.Equal(t, vf+" on node1, PF ens2f0, Free", eval[string](p, tile+`.getAttribute('aria-label')`))
 	use := fakecluster.Use{Namespace: "team-b", Pod: "new-pod", Node: "node1", Pool: "fast-pool", Device: vf}
 	c.Claim(use)
-	p.until(tile + `.textContent.includes('Allotted')`)
+	p.until(tile + `.textContent.includes("Allotted")`)
 	use.State, use.Network, use.VLAN, use.Message = "Attached", "storage", 1001, "interface net1 is in the pod"
 	c.Claim(use)
 	p.until(tile + `.textContent === 'new-podstorage'`)

@@ -112,12 +112,12 @@ func TestConflictOnSharedSegment(t *testing.T) {
 	require.Empty(t, conflict(old, table, used), "the pools share no PF")
 
 	table.Set("n2", map[string][]string{"b": {"eth0"}, "c": {"eth0"}})
-	require.Equal(t, "the older network old has addresses of 192.0.2.128/25 too, in the same VLAN and on one wire: "+
+	require.Equal(t, "the older network old has addresses of 192.0.2.128/25 too, in the same VLAN and on one L2 segment: "+
 		"pools c and b have devices of PF eth0 on node n2, pools b and a have devices of PF eth0 on node n1",
 		conflict(newer, table))
 	old.Status.ObservedGeneration = old.Generation
 	require.Empty(t, conflict(old, table), "it is the older one")
-	require.Equal(t, "pod default/p still has address 192.0.2.200, from network young, in the same VLAN and on one wire: "+
+	require.Equal(t, "pod default/p still has address 192.0.2.200, from network young, in the same VLAN and on one L2 segment: "+
 		"pools a and b have devices of PF eth0 on node n1, pools b and c have devices of PF eth0 on node n2", conflict(old, table, used))
 	table.Set("n2", nil)
 	require.Empty(t, conflict(newer, table))
