@@ -161,8 +161,8 @@ func TestStaticAddresses(t *testing.T) {
 		says       string
 	}{
 		"elsewhere": {one, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.24.10"]}`, flat), "addresses[0]: 10.78.24.10 is in none of the network's subnets for this node: allowed are addresses of 10.78.25.0/24"},
-		"excluded":  {one, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.25.200"]}`, flat), "addresses[0]: 10.78.25.200 is an address of 10.78.25.0/24 that the network gives to no device"},
-		"router":    {one, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.25.1"]}`, flat), "addresses[0]: 10.78.25.1 is an address of 10.78.25.0/24 that the network gives to no device"},
+		"excluded":  {one, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.25.200"]}`, flat), "addresses[0]: 10.78.25.200 is not assignable in subnet 10.78.25.0/24"},
+		"router":    {one, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.25.1"]}`, flat), "addresses[0]: 10.78.25.1 is not assignable in subnet 10.78.25.0/24"},
 		"several":   {[]resourceapi.DeviceRequest{two}, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.25.10"]}`, flat), "addresses: the request is for several devices"},
 		"routes":    {[]resourceapi.DeviceRequest{e.request("left", "dummy"), e.request("right", "dummy")}, fmt.Sprintf(`{"network": %q}`, flat), `request "right": routes: request "left" of claim `},
 		"inline": {one, `{"addresses": ["10.78.26.1/24"]}`, "addresses: claims may not choose the addresses of devices of pool fast-net (its claims field is NetworkOnly)"},
@@ -178,7 +178,7 @@ func TestStaticAddresses(t *testing.T) {
 	require.Empty(e, e.addressesOf("flat"))
 	e.deletePods(slices.Collect(maps.Keys(refused))...)
 
-	e.eventSays("second", "address 10.78.24.10 is taken: claim "+e.ns+"/first-", "for pod first on node "+n.Name())
+	e.eventSays("second", "address 10.78.24.10 is taken by pod "+e.ns+"/first (claim first-", ") on node "+n.Name())
 	e.deletePods("first")
 	e.running("second")
 	require.Equal(e, "10.78.24.10", e.addressesOf("static")["second"][0])

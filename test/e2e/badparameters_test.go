@@ -129,7 +129,7 @@ func TestBadParameters(t *testing.T) {
 		"vlan-fraction":  {"dummy", `{"vlan": 1.5}`, []string{"vlan: ", "whole number"}},
 		"vlan-4095":      {"vf", `{"vlan": 4095}`, []string{"vlan: 4095 is not in 0..4094"}},
 		"vlan-minus-1":   {"vf", `{"vlan": -1}`, []string{"vlan: -1 is not in 0..4094"}},
-		"vlan-on-dummy":  {"dummy", `{"vlan": 100}`, []string{"vlan: a dummy link has no VLAN"}},
+		"vlan-on-dummy":  {"dummy", `{"vlan": 100}`, []string{"vlan: a dummy interface does not support this parameter"}},
 		"name-number":    {"dummy", `{"podIfName": 7}`, []string{"podIfName: ", "number"}},
 		"name-empty":     {"dummy", `{"podIfName": ""}`, []string{"podIfName: must not be empty"}},
 		"name-long":      {"dummy", `{"podIfName": "abcdefghijklmnop"}`, []string{"podIfName: ", "at most 15"}},

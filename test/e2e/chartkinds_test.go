@@ -25,7 +25,7 @@ func TestLongChartKinds(t *testing.T) {
 
 	const virtio = "ens3"
 	e.onNode(n, "ip address add 10.1.2.5/31 dev "+virtio)
-	e.user("sed 's/rail0, rail1/" + virtio + "/' examples/whole-nics.yaml | kubectl apply -f -")
+	e.user("sed 's/rail0, rail1/" + virtio + "/' examples/physical-nics.yaml | kubectl apply -f -")
 	e.running("worker")
 	require.Contains(e, e.mustInPod("worker", "ip -4 address show dev rail0"), "10.1.2.5/31")
 	e.deleteUsers("worker")

@@ -96,11 +96,11 @@ func beside(edit func(*corev1.Container)) func(*corev1.Pod) {
 	}
 }
 
-// TestSecondPodWhileAgentIsAway starts more pods with a claim that is in use, while the agent is down. The claim's CDI
+// TestSecondPodWhileAgentIsDown starts more pods with a claim that is in use, while the agent is down. The claim's CDI
 // spec exists for the first pod, so only the gate hook can stop the others. No container of any kind may start without
 // the device, and each pod gets an event that names the holder. When the agent is back and the first pod is deleted,
 // the next pod gets the device.
-func TestSecondPodWhileAgentIsAway(t *testing.T) {
+func TestSecondPodWhileAgentIsDown(t *testing.T) {
 	e := start(t)
 	e.needsCDI()
 	n := e.node
@@ -155,9 +155,9 @@ func TestSecondPodWhileAgentIsAway(t *testing.T) {
 	e.noGates(n)
 }
 
-// TestSandboxRecreatedWhileAgentIsAway kills a pod's sandbox while the agent is down, so nothing moves the device into
+// TestSandboxRecreatedWhileAgentIsDown kills a pod's sandbox while the agent is down, so nothing moves the device into
 // the new sandbox. The pod's containers must wait for the agent.
-func TestSandboxRecreatedWhileAgentIsAway(t *testing.T) {
+func TestSandboxRecreatedWhileAgentIsDown(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	e.offerBoth(n)
@@ -175,7 +175,7 @@ func TestSandboxRecreatedWhileAgentIsAway(t *testing.T) {
 	}
 	for pod := range interfaces {
 		claim := e.claimOf(pod).Name
-		e.eventSays(pod, "stderr: claim "+e.ns+"/"+claim+" is in use by pod "+e.ns+"/"+pod+",", "made anew", "agent")
+		e.eventSays(pod, "stderr: claim "+e.ns+"/"+claim+" is in use by pod "+e.ns+"/"+pod+",", "sandbox was recreated", "agent")
 	}
 	e.noneBare()
 	e.Logf("namespaces now: %s", e.onNode(n, "stat -Lc '%n %i' /run/netns/*"))
@@ -190,9 +190,9 @@ func TestSandboxRecreatedWhileAgentIsAway(t *testing.T) {
 	e.noGates(n)
 }
 
-// TestVFLostWhileAgentIsAway removes a VF from its pod by a driver rebind while the agent is down. A restarted
+// TestVFLostWhileAgentIsDown removes a VF from its pod by a driver rebind while the agent is down. A restarted
 // container must wait for the agent, and its event must report the device's state.
-func TestVFLostWhileAgentIsAway(t *testing.T) {
+func TestVFLostWhileAgentIsDown(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	e.offerBoth(n)

@@ -212,7 +212,7 @@ func TestNetworkPermissions(t *testing.T) {
 		{"raw", []string{`request "net"`, "vlan: claims may not choose the VLAN of devices of pool network-only", "NetworkOnly"}},
 		{"override", []string{`request "net"`, "claims may not have parameters for devices of pool none"}},
 		{"wide", []string{"mtu: 9000 is more than its PF " + lab.Uplink + " has, 1500"}},
-		{"wrong-pool", []string{"network " + e.networkName("elsewhere"), "the device is of pool none, which is not on the network's wire: spec.pools are network-only"}},
+		{"wrong-pool", []string{"network " + e.networkName("elsewhere"), "the device is from pool none, but spec.pools allows only network-only"}},
 		{"rates", []string{"set minTxRate 10 Mbit/s", "on PF " + lab.Uplink}},
 	} {
 		e.pod(refused.template, n.Name(), refused.template)

@@ -156,9 +156,9 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 	e.noAllocations(n)
 }
 
-// TestPodDeletedByForceWhileAgentIsAway removes pods and their claims, including the claim status, while the agent is
+// TestPodDeletedByForceWhileAgentIsDown removes pods and their claims, including the claim status, while the agent is
 // down. Only the node's journal then records which devices to release and which settings to restore.
-func TestPodDeletedByForceWhileAgentIsAway(t *testing.T) {
+func TestPodDeletedByForceWhileAgentIsDown(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	e.offerBoth(n)

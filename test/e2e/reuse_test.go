@@ -178,7 +178,7 @@ func TestNetworkReuse(t *testing.T) {
 	e.changeNode(two, false, false)
 	e.changeNode(one, true, false)
 	e.moved("db-0", one, metav1.DeleteOptions{GracePeriodSeconds: ptr.To[int64](0)})
-	e.eventSays("db-0", "WaitsForAddress", "address "+addrs[0]+" is kept for the pod and is not released yet", "node "+two.Name(), "claim "+e.ns+"/"+former)
+	e.eventSays("db-0", "WaitsForAddress", "address "+addrs[0]+" is reserved for the pod and is not released yet", "node "+two.Name(), "claim "+e.ns+"/"+former)
 	require.Empty(e, differ("InUse", two))
 
 	// Mark the node as out of service. The addresses move to the replacement pod.

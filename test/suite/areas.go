@@ -30,8 +30,8 @@ type area struct {
 	name  string
 	tier  tier
 	tests []string
-	// paths are prefixes of the files whose changes the area tests. They are listed explicitly because the import graph
-	// would select every area: each package ends up in the agent.
+	// paths are prefixes or glob patterns of the files whose changes the area tests. They are listed explicitly because
+	// the import graph would select every area: each package ends up in the agent.
 	paths []string
 }
 
@@ -54,21 +54,25 @@ var areas = []area{
 			agent + "admission/", agent + "nri/", agent + "podnet/", "pkg/networkdriver/",
 			"pkg/nic/", "pkg/rtlink/", "pkg/netnamespace/", "cmd/cilium-agent/", "internal/util/", "go.mod",
 			"test/lab/", "test/deploy/",
+			agent + "*.go", agent + "allocation/", agent + "claimstatus/", agent + "nodestatus/",
 		},
 	},
 	{
 		name: "restart", tier: regular,
 		tests: []string{
-			"TestAgentRestart", "TestAgentDiesBeforeSandbox", "TestPodDeletedByForceWhileAgentIsAway",
+			"TestAgentRestart", "TestAgentDiesBeforeSandbox", "TestPodDeletedByForceWhileAgentIsDown",
 			"TestAgentStartsWithoutAPI", "TestRuntimeRestart", "TestUnreadableRecord", "TestForcedDeletion",
 			"TestSharedClaim", "TestSharedClaimFromTheBeginning",
 		},
-		paths: []string{"pkg/networkdriver/", agent + "journal/", "pkg/client/"},
+		paths: []string{
+			"pkg/networkdriver/", agent + "journal/", "pkg/client/",
+			agent + "*.go", agent + "allocation/", agent + "claimstatus/", agent + "nodestatus/",
+		},
 	},
 	{
 		name: "gate", tier: regular,
 		tests: []string{
-			"TestSecondPodWhileAgentIsAway", "TestSandboxRecreatedWhileAgentIsAway", "TestVFLostWhileAgentIsAway",
+			"TestSecondPodWhileAgentIsDown", "TestSandboxRecreatedWhileAgentIsDown", "TestVFLostWhileAgentIsDown",
 			"TestMetadata",
 		},
 		paths: []string{agent + "containerfiles/", agent + "admission/", "cmd/networkdriver-hook/"},

@@ -40,7 +40,7 @@ var features = []feature{
 	{"detach", []string{"TestPodChangesInterface", "TestNamespaceGone", "TestNameTaken"}},
 	{"sharing", []string{"TestSharedClaim", "TestForcedDeletion"}},
 	{"restarts", []string{"TestAgentRestart", "TestRuntimeRestart"}},
-	{"gate", []string{"TestSecondPodWhileAgentIsAway"}},
+	{"gate", []string{"TestSecondPodWhileAgentIsDown"}},
 	{"publication", []string{"TestSlices", "TestPinning"}},
 	{"conditions", []string{"TestNodeConfigNotMet"}},
 	{"networks", []string{"TestNetworks"}},
