@@ -47,7 +47,7 @@ import (
 // minKubernetes is the first release that has DRA as a stable API.
 const minKubernetes = "1.34"
 
-// reportInterval is how long changes are collected before the node config's status is made anew.
+// reportInterval is how long the agent collects changes before it recomputes the node config's status.
 const reportInterval = 250 * time.Millisecond
 
 // hangLimit is how long work for the runtime may take until the agent counts as hung.
@@ -109,13 +109,13 @@ type Agent struct {
 
 	// What follows is used by the goroutine of run only, but for session, which is set before started is closed.
 
-	// config is the newest node config, nil without one; active is the spec at work.
+	// config is the newest node config, nil without one; active is the applied spec.
 	config *v2alpha1.CiliumNetworkDriverNodeConfig
 	active *v2alpha1.CiliumNetworkDriverNodeConfigSpec
 	// waiting and tooOld say why the cluster cannot be served yet, or not at all.
 	waiting *nodestatus.Problem
 	tooOld  *nodestatus.Problem
-	// invalid and restart say what about config is not at work.
+	// invalid and restart report which parts of config are not applied.
 	invalid *nodestatus.Problem
 	restart *nodestatus.Problem
 	// last says that config is the journal's, since the API server has not answered.
@@ -125,7 +125,7 @@ type Agent struct {
 	applied *watchable.Value[*applied]
 }
 
-// applied is the node config at work, nil for none.
+// applied is the node config that is in effect, or nil if there is none.
 type applied struct {
 	config *v2alpha1.CiliumNetworkDriverNodeConfig
 }
@@ -213,9 +213,9 @@ func (a *Agent) startedSession() *session {
 	}
 }
 
-// run is the driver's life. The first valid node config, or pods that have devices already, start a session that lasts
-// until the agent stops; later configs change its pools and device managers. While the API server does not answer, the config
-// that was at work last does for the first.
+// run is the driver's main loop. The first valid node config, or pods that already have devices, start a session that
+// lasts until the agent stops. Later configs change the session's pools and device managers. While the API server is
+// unreachable, the last applied config serves as the first one.
 func (a *Agent) run(ctx context.Context, health cell.Health) error {
 	a.Logger.Info("Network driver starts", "node", a.Config.NodeName, "sysfs", a.Config.SysfsPath)
 	cluster := make(chan *nodestatus.Problem, 1)

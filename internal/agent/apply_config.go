@@ -44,7 +44,7 @@ func (a *Agent) apply(ctx context.Context) {
 	spec.Default()
 	log := a.Logger.With("nodeConfig", a.config.Name, "generation", a.config.Generation)
 	if err := spec.Validate(); err != nil {
-		log.Error("Node config is invalid, what was at work before stays", "error", err)
+		log.Error("Node config is invalid, the previous config stays applied", "error", err)
 		a.invalid = &nodestatus.Problem{Reason: nodestatus.ReasonInvalidConfig, Message: err.Error()}
 		if a.session == nil {
 			a.serveExisting(ctx, spec.DriverName)
@@ -66,8 +66,8 @@ func (a *Agent) apply(ctx context.Context) {
 	log.Info("Node config is applied", "pools", len(spec.Pools))
 }
 
-// startFromLast starts a session from the node config that was at work last, if there was one: the pods that have devices must not
-// wait for the API server. What that says later is applied as a change.
+// startFromLast starts a session from the last applied node config, if there is one, so that pods with devices do not
+// wait for the API server. The config that the API server returns later is applied as a change.
 func (a *Agent) startFromLast() {
 	last, err := a.newJournal("").LastConfig()
 	if err != nil || last == nil {
@@ -92,10 +92,11 @@ func (a *Agent) startFromLast() {
 	a.startSession(spec, spec)
 }
 
-// forgetLast has an agent that is started while the API server is away not go by a node config that is gone.
+// forgetLast removes the saved node config, so that an agent that starts while the API server is unreachable does not
+// use a deleted config.
 func (a *Agent) forgetLast() {
 	if err := a.newJournal("").SaveConfig(nil, nil); err != nil {
-		a.Logger.Error("An agent that is started while the API server is away would go by a node config that is gone", "error", err)
+		a.Logger.Error("Cannot remove the saved node config; an agent that starts while the API server is unreachable would use the deleted config", "error", err)
 	}
 }
 
@@ -107,8 +108,8 @@ func (a *Agent) startSession(spec, config *v2alpha1.CiliumNetworkDriverNodeConfi
 	close(a.started)
 }
 
-// serveHeld starts a session that offers nothing when pods of this node have devices of the driver from before the agent
-// was started: without a valid config too they have to be attached to new sandboxes and, above all, given back.
+// serveExisting starts a session that publishes nothing if pods on this node have devices from before the agent
+// started. Even without a valid config, the agent must attach those devices to new sandboxes and release them.
 //
 // The driver's name is never taken from the pods' claims. Whoever may write a claim's status could have the agent
 // register with kubelet in the place of another driver.
@@ -126,13 +127,13 @@ func (a *Agent) serveExisting(ctx context.Context, driverName string) {
 		a.Logger.Warn("Cannot find out whether pods of this node have devices, and there is no valid node config: taken for granted",
 			"driver", spec.DriverName, "error", err)
 	default:
-		a.Logger.Warn("Pods of this node are allotted devices, and there is no valid node config: their devices are looked after, none are offered",
+		a.Logger.Warn("Pods of this node have allocated devices, and there is no valid node config: the agent manages their devices and publishes none",
 			"driver", spec.DriverName)
 	}
 	a.startSession(spec, nil)
 }
 
-// holds says whether there are devices to look after: the journal has some, or pods of this node are allotted some.
+// hasDevices reports whether there are devices to manage, either in the journal or allocated to pods on this node.
 func (a *Agent) hasDevices(ctx context.Context, driverName string) (bool, error) {
 	book := a.newJournal("")
 	if err := book.Open(); err != nil {
@@ -204,7 +205,7 @@ func (s *session) expectManagers() {
 	s.inventory.Expect(enabled...)
 }
 
-// keepConfig has the journal keep what the driver is configured by, once no other agent is at work.
+// keepConfig saves the driver's configuration in the journal once no other agent is running.
 func (s *session) keepConfig(ctx context.Context, health cell.Health) error {
 	_, restored := s.allocations.Initialized(s.db.ReadTxn())
 	for ok := wait(ctx, restored); ok; {

@@ -21,7 +21,7 @@ import (
 // ensureInterval is how long a change that somebody makes to a prepared device goes unnoticed.
 const driftScanInterval = 10 * time.Second
 
-// repairInterval is how often links that came home without their name, because it was taken, are looked at again.
+// repairInterval is how often the agent retries renaming links whose name was taken when they returned to the host.
 const repairInterval = 10 * time.Second
 
 const restoreJob = "restore"
@@ -38,8 +38,9 @@ type sessionJob struct {
 	external bool
 }
 
-// rooms are the parts of a session in the order in which they open: the allocations are restored, the device managers
-// fill the inventory, the devices are looked at, the runtime is connected, what others change is put back, and then kubelet may call. They close in the reverse order.
+// sessionJobs lists the jobs of a session in start order: the allocations are restored, the device managers fill the
+// inventory, the devices are checked, the runtime is connected, drift is corrected, and then kubelet may call. The jobs
+// stop in the reverse order.
 var sessionJobs = slices.Concat([]sessionJob{
 	{"inventory", func(s *session, ctx context.Context, _ cell.Health) error { return s.inventory.Run(ctx) }, false},
 	{"claim-status", func(s *session, ctx context.Context, _ cell.Health) error { return s.writer.Run(ctx) }, false},
@@ -62,7 +63,7 @@ var sessionJobs = slices.Concat([]sessionJob{
 	{"kubelet", (*session).serveKubelet, true},
 })
 
-// restartHelps says whether a restart of the agent may mend a part that goes on failing.
+// restartHelps reports whether restarting the agent may fix a job that keeps failing.
 func restartHelps(name string) bool {
 	return !slices.ContainsFunc(sessionJobs, func(r sessionJob) bool { return r.name == name && r.external })
 }
@@ -154,8 +155,8 @@ func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 	return nil
 }
 
-// keepAddresses gives back addresses that no device has, once it is known what the devices are: the claims may tell of some that the
-// journal has lost.
+// keepAddresses releases addresses that no device has. It first waits until all devices are known, because the claims
+// may list devices that the journal has lost.
 func (s *session) keepAddresses(ctx context.Context, _ cell.Health) error {
 	if !wait(ctx, s.compared) {
 		return nil

@@ -51,7 +51,7 @@ func (s nodeState) held() []*tables.DRAAllocation {
 	return rows
 }
 
-// wires says which pools are one wire, by the devices that the node has. It is a [v2alpha1.Wires].
+// sharedSegment reports whether two sets of pools share an L2 segment, based on the node's devices.
 func (s nodeState) sharedSegment(some, others []string) string {
 	txn := s.db.ReadTxn()
 	assignment, _ := pools.Assign(statedb.ToSeq(s.devices.All(txn)), statedb.ToSeq(s.allocations.All(txn)), s.pools.get())

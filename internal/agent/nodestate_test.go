@@ -19,7 +19,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Pools are one wire where the node's devices in them are of one PF, those that are prepared too, whatever pool would have them now.
+// Pools share an L2 segment if their devices on the node belong to the same PF. Prepared devices also count, whichever
+// pool would match them now.
 func TestWires(t *testing.T) {
 	db := statedb.New()
 	devices, err := tables.NewDeviceTable(db)

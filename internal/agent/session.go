@@ -31,7 +31,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
 
-// placesDir is the folder in the journal's directory with what the gate hook reads.
+// gatesDir is the subdirectory of the journal directory that holds the files that the gate hook reads.
 const gatesDir = "gates"
 
 // session holds the components that depend on the driver's name. It lasts until the agent stops.

@@ -41,13 +41,13 @@ func (s *session) restoreLocked(ctx context.Context, health cell.Health) error {
 	return nil
 }
 
-// restoreClaims restores what the journal and the claims tell. If the API server does not answer, and the driver was at work on
-// this node before, the journal alone has to do at first, so that pods that have devices are served.
+// restoreClaims restores state from the journal and the claims. If the API server is unreachable and the driver ran on
+// this node before, it starts from the journal alone, so that pods with devices are served.
 func (s *session) restoreClaims(ctx context.Context) error {
 	if !s.fromLast {
 		last, err := s.journal.LastConfig()
 		if err != nil {
-			s.log.Warn("Whether the driver was at work on this node before cannot be told; without the API server nothing is restored", "error", err)
+			s.log.Warn("Cannot determine whether the driver ran on this node before; without the API server nothing is restored", "error", err)
 		}
 		if last == nil {
 			return s.readClaims(ctx)
@@ -63,7 +63,7 @@ func (s *session) restoreClaims(ctx context.Context) error {
 		return err
 	}
 	s.journalOnly.Set("the API server has not answered since the agent was started: devices are restored from the node's journal alone, claims are " +
-		"not prepared, and what is left over is not given back, until the claims could be read")
+		"not prepared, and leftover devices are not released, until the claims could be read")
 	defer s.journalOnly.Set("")
 	return s.readClaims(ctx)
 }

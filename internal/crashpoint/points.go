@@ -12,7 +12,8 @@ package crashpoint
 // Point is a place in the driver.
 type Point string
 
-// Dir is the folder on the node whose files arm points. It lies in the journal's, which an agent in a pod sees as well.
+// Dir is the directory on the node whose files arm crash points. It is inside the journal directory, which an agent in
+// a pod also sees.
 const Dir = "/run/cilium/networkdriver/crashpoints"
 
 // Reached is added to the name of the file that armed a point when the driver has come there.

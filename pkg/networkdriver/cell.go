@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package networkdriver is the network driver's Hive cell: it gives pods the network devices that the scheduler
-// allots to their claims.
+// allocates to their claims.
 //
 // The data go one way. The node config says which device managers run; they fill the inventory. Pools turn the
 // inventory into ResourceSlices. Kubelet's calls turn claims into allocations, and the runtime's events move the

@@ -43,7 +43,7 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.String("gate-hook-path", c.GateHookPath, "The program networkdriver-hook on the node, by a path that is the agent's too; the runtime calls it for containers that list a claim (default none)")
 	flags.String("journal-dir", c.JournalDir, "Directory on the node, and gone with a reboot, where the driver notes what it changes, so that it can be undone; not the pod's own")
 	flags.Bool("allow-shared-rdma", c.AllowSharedRDMA, "Give NICs' RDMA devices to pods although the kernel shares them among network namespaces; for pods that trust each other")
-	flags.String("renew-interfaces", c.RenewInterfaces, "After which pods a VF or whole NIC is bound to its driver anew, which ends links that were stacked on it: auto (those with NET_ADMIN), always or never")
+	flags.String("renew-interfaces", c.RenewInterfaces, "After which pods a VF or physical NIC is rebound to its driver, which deletes links that were stacked on it: auto (those with NET_ADMIN), always or never")
 	flags.Bool("auto-create-cilium-node-resource", c.AutoCreateCiliumNodeResource, "Make the node's CiliumNode and keep its labels like the Node's; off beside Cilium, which does that")
 }
 

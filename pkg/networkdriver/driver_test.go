@@ -115,7 +115,7 @@ func (o *outage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// refuse has the client refused while the API server is away.
+// refuse makes the client's requests fail while the API server is down.
 func (o *outage) refuse(clientset *fake.Clientset) {
 	clientset.PrependReactor("*", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return o.away.Load(), nil, errors.New("connection refused")
@@ -280,7 +280,7 @@ func TestDriverKeepsPFs(t *testing.T) {
 	require.True(t, configs.has(`"pfs":["eth0"]`))
 }
 
-// Devices that pods have are looked after whatever became of the node config while the agent was away.
+// The agent manages the devices that pods have, whatever happened to the node config while the agent was down.
 func TestDriverServesHeldDevices(t *testing.T) {
 	invalid := nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 		DriverName: "other.example", Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "a"}, {PoolName: "a"}},
@@ -313,10 +313,10 @@ func TestDriverServesHeldDevices(t *testing.T) {
 	}
 }
 
-// An agent that is started while the API server is away serves from what it was configured by last, and from the journal. What the
-// API server says when it is back is a change.
+// An agent that starts while the API server is unreachable serves from its last config and the journal. It applies the
+// API server's config as a change when the server is reachable again.
 func TestDriverStartsWithoutAPI(t *testing.T) {
-	testenv.Privileged(t) // what is given back is looked for in the kernel
+	testenv.Privileged(t) // the release looks up devices in the kernel
 	t.Parallel()
 	config := func(generation int64, dummies int32) *v2alpha1.CiliumNetworkDriverNodeConfig {
 		c := nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{DeviceManagerConfigs: &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{
@@ -374,8 +374,8 @@ func TestDriverStartsWithoutAPI(t *testing.T) {
 	eventually(func() bool { _, err := os.Stat(lastConfig); return errors.Is(err, os.ErrNotExist) })
 }
 
-// A device of which it is not known what it is to be given back as is not offered, and it is said why, until somebody has seen to
-// it.
+// The agent does not publish a device whose original state is unknown, and reports why, until an administrator resolves
+// the problem.
 func TestDriverQuarantines(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -428,7 +428,7 @@ func TestDriverWaitsForAnotherAgent(t *testing.T) {
 	first := startAgentIn(t, dir, &nodeConfigs{first: config}, node())
 	first.waitFor(t, nodestatus.ReasonWaitingForNRI)
 	second := startAgentIn(t, dir, &nodeConfigs{first: config}, node())
-	second.waitFor(t, nodestatus.ReasonRestoring+": another agent is at work on this node")
+	second.waitFor(t, nodestatus.ReasonRestoring+": another agent is running on this node")
 	first.stop()
 	second.waitFor(t, nodestatus.ReasonWaitingForNRI)
 }

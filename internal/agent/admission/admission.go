@@ -264,8 +264,9 @@ func needsSetup(row *tables.DRAAllocation) bool {
 	return (row.Error != "" || row.Releasing) && row.Attachment == nil
 }
 
-// splitChanged returns the rows of devices that were to be prepared for something else than they are now, as networks change:
-// they are freed by what they were prepared for. So are those whose link is being made anew.
+// splitChanged returns the prepared devices whose configuration differs from the one requested now, for example because
+// a network changed, and those whose driver is being rebound. The caller releases them with the configuration that they
+// were prepared with.
 func splitChanged(devices []*wanted) (changed []*tables.DRAAllocation) {
 	for _, w := range devices {
 		if w.row != nil && w.row.Releasing && (w.row.Spent != 0 || !reflect.DeepEqual(w.row.Config, w.config)) {

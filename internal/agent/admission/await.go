@@ -21,10 +21,10 @@ import (
 // defaultHolderPatience is well below the 45 seconds that kubelet gives a Prepare.
 const defaultHolderPatience = 10 * time.Second
 
-// AwaitDevices waits until the devices that the claim was allotted are in their pools and no other claim holds one, or all shares
-// of one, or some seconds at most.
-// After a boot VFs are made, and get their names, while kubelet starts pods already. A pod that is deleted by force gives its claim back to the scheduler at
-// once, before kubelet has ended the pod and unprepared the claim. Refused, kubelet would try again only after a minute or more.
+// AwaitDevices waits, for a few seconds at most, until the claim's allocated devices are in their pools and no other
+// claim holds one of them or all of its shares. After a boot, kubelet starts pods while VFs are still being created and
+// renamed. A force-deleted pod releases its claim to the scheduler immediately, before kubelet has stopped the pod and
+// unprepared the claim. If the agent refused the claim in these cases, kubelet would retry only after a minute or more.
 func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
 	ctx, cancel := context.WithTimeout(ctx, c.HolderPatience)
 	defer cancel()

@@ -86,9 +86,9 @@ func podsOf(claim *resourceapi.ResourceClaim) []resourceapi.ResourceClaimConsume
 	return slices.DeleteFunc(slices.Clone(claim.Status.ReservedFor), isOther)
 }
 
-// checkReservation refuses a claim that is reserved for something that is not a pod: neither the claim nor kubelet's call says which pod of
-// a group is to have the device, and whichever comes first would keep the others waiting for ever. A pod that has devices of the
-// claim keeps them and may be prepared again: it has done nothing wrong, and the group's pods are held back by the gate.
+// checkReservation refuses a claim that is reserved for something other than a pod. Neither the claim nor kubelet's
+// call identifies which pod of a group gets the device, and the first pod would block the others indefinitely. A pod
+// that already has devices of the claim keeps them and may be prepared again, because the gate blocks the group's pods.
 func (c *Checker) checkReservation(claim *resourceapi.ResourceClaim, rows []*tables.DRAAllocation) error {
 	i := slices.IndexFunc(claim.Status.ReservedFor, isOther)
 	if i < 0 {

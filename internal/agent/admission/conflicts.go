@@ -97,12 +97,13 @@ func errStillHeld(request string, row *tables.DRAAllocation) error {
 	err := fmt.Errorf("request %q: device %s is still held by claim %s (uid %s) of pod %s (uid %s)",
 		request, row.DeviceName, row.Claim(), row.ClaimUID, row.Pod(), row.PodUID)
 	if row.Releasing && row.Error != "" {
-		return fmt.Errorf("%w, and cannot be given back: %s", err, row.Error)
+		return fmt.Errorf("%w, and cannot be released: %s", err, row.Error)
 	}
 	return err
 }
 
-// check refuses devices that others hold or that have left the pool they were allotted from, names that clash in the pod, and configurations that a device cannot do.
+// check refuses devices that other claims hold or that have left the pool they were allocated from, interface names
+// that conflict in the pod, and configurations that a device does not support.
 func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) error {
 	txn := c.DB.ReadTxn()
 	for _, w := range devices {
@@ -117,7 +118,7 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 			if pool != "" {
 				now = "it is in pool " + pool + " now"
 			}
-			return fmt.Errorf("request %q: device %s is not in pool %s any more, which it was allotted from, %s: "+
+			return fmt.Errorf("request %q: device %s is not in pool %s any more, which it was allocated from, %s: "+
 				"have the pool's filter take it again, or delete the pod to get another device", w.request, w.name, w.pool, now)
 		}
 		if err := checkUntagged(c.Pools, w); err != nil {
@@ -189,8 +190,8 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 	return nil
 }
 
-// checkShares refuses a share of a device of which all are taken. The scheduler counts them too, but does not know those that were
-// allotted before the API server knew of shares.
+// checkShares refuses a share of a device whose shares are all in use. The scheduler also counts shares, but it misses
+// those that were allocated before the API server supported shares.
 func (c *Checker) checkShares(txn statedb.ReadTxn, claim tables.ClaimRef, w *wanted) error {
 	if full, _ := c.sharesTaken(txn, w.entry, claim.UID); full {
 		return fmt.Errorf("request %q: device %s has %d shares, and other claims have them all",
@@ -215,8 +216,8 @@ func (c *Checker) sharesTaken(txn statedb.ReadTxn, entry *tables.DRADevice, clai
 	return taken >= info.Shares, changed
 }
 
-// poolOf is the pool that the device is offered in. One that is prepared is in the pool that it was allotted from; the filters of others
-// may have changed since the scheduler chose.
+// poolOf returns the pool in which the device is published. A prepared device stays in the pool that it was allocated
+// from. For other devices, the pool filters may have changed since the scheduler's decision.
 func (c *Checker) poolOf(txn statedb.ReadTxn, device *tables.DRADevice) string {
 	return c.Pools.Of(device, statedb.ToSeq(c.Allocations.List(txn, tables.AllocationsOf(device.Name))))
 }
@@ -264,9 +265,9 @@ func (c *Checker) checkRoutes(txn statedb.ReadTxn, claim tables.ClaimRef, pod re
 	return nil
 }
 
-// checkStale refuses to take a device from an earlier pod that has its link, and so may use it. Kubelet does not unprepare
-// a claim that is passed on from one pod to the next, so nobody else gives back what that pod had. Of a device without a link nothing tells
-// whether an earlier pod that runs has it, once the agent was started again.
+// checkStale refuses to take a device from an earlier pod that still has its link and may be using it. Kubelet does not
+// unprepare a claim that is reassigned to the next pod, so nothing else releases the earlier pod's devices. For a
+// device without a link, a restarted agent cannot determine whether a running earlier pod has it.
 func (c *Checker) checkStale(pod resourceapi.ResourceClaimConsumerReference, stale []*tables.DRAAllocation) error {
 	for _, row := range stale {
 		linkless := row.PreparedDevice.Link().IsZero() && row.PodUID != pod.UID

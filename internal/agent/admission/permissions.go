@@ -87,8 +87,8 @@ func mayAsk(pools Pools, pool string, byClaim types.DeviceConfig) error {
 	}
 }
 
-// checkWire says why a device of a pool for networks must not be given without one: on the bare wire a pod tags its frames as it likes, and
-// so joins any network. A class may say that it shall be so.
+// checkUntagged refuses a device from a pool for networks if the request names no network. On an untagged device, a pod
+// can set any VLAN tag and so join any network. A DeviceClass can allow this explicitly.
 func checkUntagged(pools Pools, w *wanted) error {
 	switch rule, _ := pools.ClaimParameters(w.pool); {
 	case rule != v2alpha1.ClaimsNetworkOnly || w.manager == types.DeviceManagerTypeDummy:
@@ -103,8 +103,9 @@ func checkUntagged(pools Pools, w *wanted) error {
 	return nil
 }
 
-// checkRDMA says why a NIC's RDMA device must not be given to pods that may not trust each other. A container keeps the numbers of its device
-// nodes, which are other devices' when modules or VFs are made anew, and only in exclusive mode the kernel refuses it these.
+// checkRDMA returns an error if a NIC's RDMA device is unsafe to give to pods that do not trust each other. A container
+// keeps the numbers of its device files, and those numbers can refer to other devices after modules are reloaded or VFs
+// are recreated. The kernel denies access to those devices only in exclusive mode.
 func (c *Checker) checkRDMA(w *wanted, device rdma.Device) error {
 	rule, _ := c.Pools.ClaimParameters(w.pool)
 	if !w.config.RDMA || device.Name == "" || device.Soft || c.SharedRDMA && rule == v2alpha1.ClaimsAny {
@@ -154,7 +155,7 @@ func (p *permission) check(ctx context.Context, pool string, asked Asked) error 
 			return c.Opaque != nil && c.Opaque.Driver == p.driver && sameJSON(c.Opaque.Parameters.Raw, raw)
 		}) {
 			return fmt.Errorf("parameters from the device class: %.64q is in the claim's allocation, and device class %s does not have it: the class "+
-				"was changed since, or the allocation is not the scheduler's; delete the pods that use the claim, so that it is allocated anew", raw, asked.Class)
+				"was changed since, or the allocation is not the scheduler's; delete the pods that use the claim, so that it is allocated again", raw, asked.Class)
 		}
 	}
 	return nil
@@ -206,9 +207,9 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 	return nil
 }
 
-// checkAllocateOnly says why a CNI plugin could not take a device of the claim as that asks for it. Multus learns which claims a pod has
-// from the pod's status, which has those made from a template. They are one pod's, too: a device that a plugin has put into a second pod
-// could not be given back by the first.
+// checkAllocateOnly returns an error if a CNI plugin could not take a device of the claim as requested. Multus reads a
+// pod's claims from the pod's status, which lists those created from a template. Such claims also belong to a single
+// pod, which matters because the first pod could not release a device that a plugin has moved into a second pod.
 func checkAllocateOnly(claim *resourceapi.ResourceClaim, config types.DeviceConfig) error {
 	if claim.Annotations[resourceapi.PodResourceClaimAnnotation] == "" {
 		return errors.New("the device's pool has the mode AllocateOnly, and Multus finds devices only of claims that are made for a pod " +

@@ -91,7 +91,7 @@ func (c counting) RoundTrip(request *http.Request) (*http.Response, error) {
 	return c.next.RoundTrip(request)
 }
 
-// take returns what was counted, and begins anew.
+// take returns the counts and resets them.
 func (t *traffic) take() map[string]int {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -71,7 +71,7 @@ func TestAPI(t *testing.T) {
 		{"RestartWritesNothing", (*apiServer).testRestartWritesNothing},
 		{"ParametersAsWritten", (*apiServer).testParametersAsWritten},
 		{"Limits", (*apiServer).testLimits},
-		{"ClaimMadeAnew", (*apiServer).testClaimMadeAnew},
+		{"ClaimRecreated", (*apiServer).testClaimRecreated},
 		{"AllocationEnded", (*apiServer).testAllocationEnded},
 		{"Rights", (*apiServer).testRights},
 		{"ForgedClass", (*apiServer).testForgedClass},
@@ -209,7 +209,7 @@ func (s *apiServer) testOtherDriversEntries(t *testing.T) {
 	require.Equal(t, others, left)
 }
 
-// What the server gives back at a restart is what was written: it is restored, and not written again.
+// After a restart, the server returns the status that was written. The agent restores it and does not write it again.
 func (s *apiServer) testRestartWritesNothing(t *testing.T) {
 	claim := s.create(forBoth("restart"))
 	params := func(f *fixture) WriterParams {
@@ -315,24 +315,24 @@ func (s *apiServer) testLimits(t *testing.T) {
 	require.Len(t, mustStatuses(t, []*tables.DRAAllocation{row})[0].Data, resourceapi.AllocatedDeviceStatusDataMaxLength)
 }
 
-// A claim that was deleted, or made anew under its name, is told from one that cannot be written for now.
-func (s *apiServer) testClaimMadeAnew(t *testing.T) {
-	claim := s.create(newClaim("anew", with("net", "a")))
-	rows := []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: "default", ClaimName: "anew", ClaimUID: claim.UID,
+// A claim that was deleted, or recreated with the same name, is distinguished from one that is temporarily unwritable.
+func (s *apiServer) testClaimRecreated(t *testing.T) {
+	claim := s.create(newClaim("recreated", with("net", "a")))
+	rows := []*tables.DRAAllocation{{DeviceName: "a", Pool: "pool", ClaimNamespace: "default", ClaimName: "recreated", ClaimUID: claim.UID,
 		PodUID: "uid", Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: &fakeDevice{Name: "a"}}}
 	writer := NewWriter(WriterParams{Client: NewClaimClient(s.client.ResourceV1()), DriverName: testDriver, NodeName: testNode, BootID: testBoot})
 
-	require.NoError(t, s.client.ResourceV1().ResourceClaims("default").Delete(t.Context(), "anew", metav1.DeleteOptions{}))
+	require.NoError(t, s.client.ResourceV1().ResourceClaims("default").Delete(t.Context(), "recreated", metav1.DeleteOptions{}))
 	err := writer.Apply(t.Context(), claiminfo.Ref(claim), rows)
 	require.Error(t, err)
 	require.True(t, writer.isGone(t.Context(), writer.Client, claiminfo.Ref(claim), err), "%v", err)
 
-	next := s.create(newClaim("anew", with("net", "a")))
+	next := s.create(newClaim("recreated", with("net", "a")))
 	require.NotEqual(t, claim.UID, next.UID)
 	err = writer.Apply(t.Context(), claiminfo.Ref(claim), rows)
 	require.Error(t, err)
 	require.True(t, writer.isGone(t.Context(), writer.Client, claiminfo.Ref(claim), err), "%v", err)
-	require.Empty(t, s.get("anew").Status.Devices)
+	require.Empty(t, s.get("recreated").Status.Devices)
 
 	// The present claim, with an entry that the server refuses, is not gone.
 	rows[0] = rows[0].With(func(r *tables.DRAAllocation) { r.DeviceName = "not-allocated" })
@@ -341,8 +341,8 @@ func (s *apiServer) testClaimMadeAnew(t *testing.T) {
 	require.False(t, writer.isGone(t.Context(), writer.Client, claiminfo.Ref(next), err))
 }
 
-// A device that could not be freed keeps its row. When the claim's allocation has ended, the API server takes no entry
-// for it, and that is no error which somebody could mend.
+// A device that could not be released keeps its row. After the claim is deallocated, the API server accepts no status
+// entry for the device. That is not reported as an error, because nobody could fix it.
 func (s *apiServer) testAllocationEnded(t *testing.T) {
 	claim := s.create(newClaim("ended", with("net", "a")))
 	f := newFixture(t, "a")
@@ -362,7 +362,7 @@ func (s *apiServer) testAllocationEnded(t *testing.T) {
 	require.Empty(t, s.get("ended").Status.Devices)
 }
 
-// Parameters in an allocation are compared with those that the server has of the class, however it gives them back.
+// An allocation's parameters are compared with the class's parameters on the server, however the server encodes them.
 func (s *apiServer) testForgedClass(t *testing.T) {
 	_, err := s.client.ResourceV1().DeviceClasses().Create(t.Context(), &resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: "class"},
 		Spec: resourceapi.DeviceClassSpec{Config: []resourceapi.DeviceClassConfiguration{{DeviceConfiguration: opaque(testDriver, `{ "podIfName":"net1", "vlan": 5 }`)}}},

@@ -39,7 +39,7 @@ type deviceStatus struct {
 	Pool   string // as published
 	Device string
 	Share  kubetypes.UID // empty for a whole device
-	// Data is the record as JSON with sorted keys, which is how the API server gives it back.
+	// Data is the record as JSON with sorted keys, which is how the API server returns it.
 	Data    string
 	Ready   metav1.ConditionStatus
 	Reason  string
@@ -130,7 +130,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		s.Ready = metav1.ConditionTrue
 		s.Message = "set up; the device has no network interface that could be moved into the pod"
 	case row.Config.AllocateOnly:
-		s.Message = "allotted, and waiting for a CNI plugin to bring it into the pod"
+		s.Message = "allocated, and waiting for a CNI plugin to bring it into the pod"
 	default:
 		s.Message = "set up, and waiting for the pod's sandbox"
 	}

@@ -305,7 +305,7 @@ func (w *Writer) update(ctx context.Context, claim tables.ClaimRef, rows []*tabl
 		k.wanted = wanted
 	}
 	if err != nil && w.isGone(ctx, w.Background, claim, err) {
-		w.Logger.Debug("Claim is gone or not allotted to this node any more, its status needs no update", "claim", claim, "uid", claim.UID)
+		w.Logger.Debug("Claim is gone or not allocated to this node any more, its status needs no update", "claim", claim, "uid", claim.UID)
 		w.forget(claim)
 		return nil
 	}
@@ -459,7 +459,7 @@ func equalStatuses(a, b []deviceStatus) bool {
 // claimLocks keep calls for one claim apart.
 type claimLocks struct{ keylock.Locks[string] }
 
-// lock waits until no other call for the claim is at work, or until the context ends.
+// lock waits until no other call for the claim is running, or until the context ends.
 func (l *claimLocks) lock(ctx context.Context, uid string) (unlock func(), err error) {
 	if unlock, err = l.Lock(ctx, uid); err != nil {
 		return nil, fmt.Errorf("wait for an earlier call for the same claim: %w", err)

@@ -353,11 +353,11 @@ func TestWriterHealth(t *testing.T) {
 	eventually("Ready True Attached interface net1 is in the pod; Healthy True Healthy ; ")
 }
 
-// A claim that is gone, or that was made anew under its name, is not written.
+// A claim that is gone, or that was recreated under its name, is not written.
 func TestWriterClaimGone(t *testing.T) {
 	for name, next := range map[string]func(*fakeAPI){
 		"gone": func(a *fakeAPI) { delete(a.claims, "default/c") },
-		"made anew": func(a *fakeAPI) {
+		"recreated": func(a *fakeAPI) {
 			c := newClaim("c")
 			c.UID = "uid-next"
 			a.claims["default/c"] = c

@@ -38,7 +38,7 @@ type Claims interface {
 	Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (admission.Result, error)
 	// Unprepare gives the claim's devices back. A claim that is not prepared is no error.
 	Unprepare(ctx context.Context, claim kubetypes.UID) error
-	// Redescribe makes what the claim's pods read about its devices what it should be, after it was written anew.
+	// Redescribe corrects the device metadata that the claim's pods read, after the files were rewritten.
 	Redescribe(ctx context.Context, claim kubetypes.UID) error
 	// Unprepared says that kubelet is being told that all claims that it has asked for are unprepared.
 	Unprepared(claims []kubetypes.UID)
@@ -127,8 +127,9 @@ func (p *kubeletPlugin) prepare(ctx context.Context, claim *resourceapi.Resource
 	return devices, nil
 }
 
-// described fails the claims in kubelet's answer whose files could not be written, which kubeletplugin only logs. Of the others the
-// files are put right again: a sandbox may have got the devices after kubeletplugin was told what to write.
+// described fails the claims in the response to kubelet whose files could not be written, which kubeletplugin only
+// logs. It updates the files of the other claims, because a sandbox may have received the devices after kubeletplugin
+// got the content to write.
 func (p *kubeletPlugin) described(ctx context.Context, cs []*drapb.Claim, answer *drapb.NodePrepareResourcesResponse) {
 	for _, c := range cs {
 		prepared := answer.GetClaims()[c.Uid]
@@ -203,8 +204,8 @@ func each[C, R any](cs []C, work func(C) (kubetypes.UID, R)) map[kubetypes.UID]R
 	return results
 }
 
-// HandleError implements [kubeletplugin.DRAPlugin]. It hears of gRPC servers that ended by themselves, which is mended
-// by new ones, and of reports of health that do not come; publication has its own handler.
+// HandleError implements [kubeletplugin.DRAPlugin]. It is called for gRPC servers that stopped unexpectedly, which the
+// plugin replaces, and for missing health reports. Publication has its own handler.
 func (p *kubeletPlugin) HandleError(_ context.Context, err error, msg string) {
 	if errors.Is(err, kubeletplugin.ErrRecoverable) {
 		p.log.Warn("Kubelet does not hear how devices are", slog.String("error", fmt.Sprintf("%s: %v", msg, err)))

@@ -203,7 +203,7 @@ func TestResolveConflictOnSharedPF(t *testing.T) {
 			continue
 		}
 		require.EqualError(t, err, "network two: cannot join the network because of a conflict: the older network one has addresses of 192.0.2.0/24 too, "+
-			"in the same VLAN and on one wire: pools slow and fast have devices of PF eth0 on node n1")
+			"in the same VLAN and on one L2 segment: pools slow and fast have devices of PF eth0 on node n1")
 	}
 }
 

@@ -136,7 +136,7 @@ func (j *Journal) read(name string) (*Entry, error) {
 		err = fmt.Errorf("the entry belongs to device %s", e.Name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("journal entry %s cannot be read, so that it is not known what the device has to be given back as: %w; "+
+		return nil, fmt.Errorf("journal entry %s cannot be read, so the original state of the device is unknown: %w; "+
 			"make sure that the device is in no pod and in no VLAN, then remove the file", path, err)
 	}
 	return e, nil

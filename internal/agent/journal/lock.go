@@ -64,7 +64,7 @@ func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock
 			report(problem)
 			return j.keepTrying(ctx, f, report), nil
 		}
-		problem := fmt.Sprintf("another agent is at work on this node and must exit first (%s, held by process %d)", path, pid)
+		problem := fmt.Sprintf("another agent is running on this node and must exit first (%s, held by process %d)", path, pid)
 		if problem != reported {
 			reported = problem
 			j.Logger.Warn("Waiting for another agent to exit", "reason", problem)

@@ -47,7 +47,7 @@ func TestLock(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	go lock(ctx)
-	require.Contains(t, <-reported, "another agent is at work")
+	require.Contains(t, <-reported, "another agent is running")
 	cancel()
 	require.ErrorIs(t, (<-second).err, context.Canceled)
 	got.unlock()
@@ -90,7 +90,7 @@ func TestLockOfStuckProcess(t *testing.T) {
 		got, err := second.Lock(t.Context(), reported.add)
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, time.Since(start), stuckAfter)
-		require.Contains(t, <-reported, "another agent is at work")
+		require.Contains(t, <-reported, "another agent is running")
 		require.Contains(t, <-reported, "process 4711, was killed but is stuck")
 		require.Empty(t, reported)
 		unlock()

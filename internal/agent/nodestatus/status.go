@@ -127,8 +127,8 @@ func (v *View) AddKubelet(k dra.State) {
 	}
 }
 
-// keepPFs takes the PFs of pools from the status that is there, which the agent before has left, until all devices are known: pools that
-// are one wire would be several meanwhile.
+// KeepPFs keeps the pools' PFs from the status that the previous agent wrote until all devices are known. Otherwise,
+// pools that share an L2 segment would appear separate in the meantime.
 func (v *View) KeepPFs(before []v2alpha1.DevicePoolStatus) {
 	if v.PFs != nil {
 		return

@@ -92,7 +92,7 @@ func (l *lending) writeMetadata(b *testing.B, device string) {
 	require.NoError(b, os.WriteFile(path, data, 0o644))
 }
 
-// settled is a journal of a node that owes nobody anything.
+// emptyJournal is the journal of a node with nothing pending.
 type emptyJournal struct{ executor.Journal }
 
 func (emptyJournal) ClaimsToReprepare() []tables.ClaimRef { return nil }

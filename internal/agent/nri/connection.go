@@ -103,8 +103,8 @@ func (p *Plugin) set(status Status) {
 	p.changed = make(chan struct{})
 }
 
-// Run connects to the runtime, and again whenever the connection is lost, until the context ends. Hooks that are at
-// work then are waited for.
+// Run connects to the runtime and reconnects whenever the connection is lost, until the context ends. It then waits for
+// running hooks.
 func (p *Plugin) Run(ctx context.Context) error {
 	backoff := minBackoff
 	for ctx.Err() == nil {
@@ -162,7 +162,7 @@ func (p *Plugin) serve(ctx context.Context) error {
 	return err
 }
 
-// explain puts a failed connection into the words of the one who can mend it.
+// explain describes a connection failure so that an administrator can fix it.
 func (p *Plugin) explain(err error) string {
 	switch {
 	case err == nil:

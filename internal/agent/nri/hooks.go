@@ -49,7 +49,7 @@ type Devices interface {
 	LocksMemory(environment []string) bool
 	// Attach puts all devices of the pod into the sandbox, or none.
 	Attach(ctx context.Context, s executor.Sandbox) error
-	// Detach brings home what is in this sandbox.
+	// Detach returns the devices in this sandbox to the host network namespace.
 	Detach(ctx context.Context, s executor.Sandbox) error
 	// Synchronize makes up for the events that were missed.
 	Synchronize(ctx context.Context, sandboxes []executor.Sandbox)
@@ -175,9 +175,9 @@ func (h *Hooks) admit(pod *api.PodSandbox, s executor.Sandbox, ctr *api.Containe
 	return cmp.Or(err, h.pods.Admit(s, ctr.GetEnv(), devices)) // which notices a runtime without CDI, also of a refused container
 }
 
-// StopPodSandbox brings home the devices that are in this sandbox, not those that a newer sandbox of the same pod
-// has. It never fails: a device that does not come home stays in the table with its error, is tried again when the
-// sandbox is removed and when the claim is unprepared, and does not block the pod's deletion.
+// StopPodSandbox returns the devices in this sandbox to the host network namespace, but not those in a newer sandbox of
+// the same pod. It never fails, so it does not block the pod's deletion. A device that fails to return stays in the
+// table with its error, and is retried when the sandbox is removed and when the claim is unprepared.
 func (h *Hooks) StopPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	h.release(ctx, pod)
 	return nil
@@ -207,7 +207,7 @@ func (h *Hooks) release(ctx context.Context, pod *api.PodSandbox) {
 
 func (h *Hooks) logDetachFailure(s executor.Sandbox, err error) {
 	if err != nil {
-		h.log.Error("A device did not come home from a pod; it is tried again when its claim is unprepared",
+		h.log.Error("A device did not return from a pod to the host network namespace; it is tried again when its claim is unprepared",
 			"pod", s.Pod(), "sandbox", s.ID, "error", err)
 	}
 }

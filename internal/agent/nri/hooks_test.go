@@ -61,7 +61,7 @@ func TestHooks(t *testing.T) {
 	require.Equal(t, []string{"detach s1", "detach s1"}, f.pods.takeCalls())
 }
 
-// A program that drives a device itself may lock its memory, and no other.
+// Only a container with a userspace driver may lock its memory.
 func TestLocksMemory(t *testing.T) {
 	f := newFixture(t)
 	for _, tt := range []struct {

@@ -89,9 +89,9 @@ func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string)
 	_, shared := row.PreparedDevice.(types.Share)
 	switch {
 	case shared && pool.Claims != v2alpha1.ClaimsAny:
-		return none, "on a NIC that pods share nothing would hold the pod to its network"
+		return none, "on a macvlan or ipvlan parent nothing would confine the pod to its network"
 	case shared:
-		return netRaw, "on a NIC that pods share it could read the frames of others, also after its end"
+		return netRaw, "on a macvlan or ipvlan parent the pod could read the frames of other pods, even after it terminates"
 	case row.Config.AllocateOnly:
 		return netRaw, "a link that it hides would outlast it, in the VLAN that the CNI plugin leaves"
 	}

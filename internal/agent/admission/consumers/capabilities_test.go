@@ -18,7 +18,7 @@ import (
 
 type poolConfig = v2alpha1.CiliumNetworkDriverDevicePoolConfig
 
-// share is a link on a NIC that pods share.
+// share is a macvlan or ipvlan subinterface.
 type share struct{ types.Device }
 
 func (share) SharedName() string { return "macvlan-eth1" }
@@ -121,7 +121,7 @@ func TestEphemeralContainers(t *testing.T) {
 	next.Status.EphemeralContainerStatuses = []corev1.ContainerStatus{{Name: "debug", State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 	require.NoError(t, g.pods.Update(next))
 	err = g.Permit(t.Context(), &tables.DRAAllocation{PodUID: "next", PreparedDevice: share{}})
-	require.ErrorContains(t, err, "container debug has NET_ADMIN", "it was started while the agent was away")
+	require.ErrorContains(t, err, "container debug has NET_ADMIN", "the container was started while the agent was down")
 
 	pod.Spec.EphemeralContainers = ephemeral(dropping("ALL"))
 	require.NoError(t, g.pods.Update(pod))

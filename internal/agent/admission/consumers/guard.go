@@ -80,16 +80,17 @@ func (g *Guard) Review(running []executor.Sandbox) {
 		for _, u := range pod.uses {
 			for _, row := range g.rowsOf(s, u.claim) {
 				if u.wants(row.Request) && row.PodUID != s.PodUID && row.Attachment != nil {
-					g.Events.Warn(s, executor.ReasonRunsWithoutDevice, "containers have started while the agent was away, and run without a device: "+executor.InUse(row).Error())
+					g.Events.Warn(s, executor.ReasonRunsWithoutDevice, "containers have started while the agent was down, and run without a device: "+executor.InUse(row).Error())
 				}
 			}
 		}
 	}
 }
 
-// admitUnknown is for a pod that kubelet has heard of and the agent has not: for a moment, or for as long as it is cut off from the API server. What
-// may mend that is on the host's network, where no device goes. And pods that were at work before go on: those that ran, and those that an earlier
-// agent has given devices. A pod that gets some now may name a second claim.
+// admitUnknown decides on a pod that kubelet knows and the agent does not. That state lasts a moment, or as long as the
+// agent cannot reach the API server. Host-network pods are admitted, because they get no devices and may be needed to
+// restore connectivity. Pods that ran before, or that got devices from a previous run of the agent, are also admitted.
+// A pod that gets devices only now may list a second claim.
 func (g *Guard) admitUnknown(s executor.Sandbox) error {
 	if s.NetNS == "" || s.Ran {
 		return nil

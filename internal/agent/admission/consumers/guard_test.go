@@ -43,7 +43,7 @@ func newGuard(t *testing.T, device types.Device) *Guard {
 	})
 	require.NoError(t, err)
 	return &Guard{Driver: "example.com", DB: db, Allocations: table, Events: events{}, Pool: func(string) poolConfig { return poolConfig{} },
-		Owed: func() []tables.ClaimRef { return []tables.ClaimRef{{Namespace: "ns", Name: "owed"}} }}
+		Owed: func() []tables.ClaimRef { return []tables.ClaimRef{{Namespace: "ns", Name: "pending"}} }}
 }
 
 func podWith(name, claim string, requests ...string) *corev1.Pod {
@@ -75,7 +75,7 @@ func TestAdmit(t *testing.T) {
 		"second of another request":      {pod: podWith("second", "shared", "gpu")},
 		"that name in another namespace": {pod: podWith("second", "shared", ""), namespace: "other"},
 		"another driver's claim":         {pod: podWith("second", "gpu", "")},
-		"claim that is being passed on":  {pod: podWith("second", "owed"), refusal: "is not in the sandbox yet"},
+		"claim that is being passed on":  {pod: podWith("second", "pending"), refusal: "is not in the sandbox yet"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := newGuard(t, inventorytest.VF(0))
@@ -112,10 +112,10 @@ func TestUnknownPod(t *testing.T) {
 	fresh := sandboxOf("ns", "new")
 	ran, onHost := fresh, fresh
 	ran.Ran, onHost.NetNS = true, ""
-	require.NoError(t, admit(sandboxOf("ns", "holder")), "its sandbox is made anew while the API server is away")
+	require.NoError(t, admit(sandboxOf("ns", "holder")), "its sandbox is recreated while the API server is unreachable")
 	for range 2 { // before the pods are listed, and after
 		require.ErrorContains(t, admit(fresh), "has not told the agent")
-		require.NoError(t, admit(ran), "containers are restarted while the API server is away")
+		require.NoError(t, admit(ran), "containers are restarted while the API server is unreachable")
 		require.NoError(t, admit(onHost), "it may be what brings the API server back")
 		require.NoError(t, admit(sandboxOf("other", "new")))
 		g.Assume(nil)

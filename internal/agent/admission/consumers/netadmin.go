@@ -20,7 +20,7 @@ import (
 const (
 	// endedPods is of how many pods that have ended it is remembered what they could do: many more than a node has.
 	endedPods = 1024
-	// askTimeout bounds how long a device that is being given back waits for the API server.
+	// askTimeout bounds how long the release of a device waits for the API server.
 	askTimeout = 2 * time.Second
 )
 

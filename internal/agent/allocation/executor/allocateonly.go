@@ -13,9 +13,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// A device that is allotted only is brought into its pod by a CNI plugin, before the runtime tells of the sandbox, and given back by
-// the plugin when that ends. Where the driver would move or change a device, it looks at such a one. When the claim ends it puts right
-// what the plugin has left, as after any pod.
+// A CNI plugin moves an allocate-only device into its pod before the runtime reports the sandbox, and returns the
+// device when the sandbox stops. The driver only inspects such a device at the points where it would move or change
+// another. When the claim is released, the driver restores whatever the plugin left changed, as it does after any pod.
 
 // errNotTaken refuses a sandbox that would run without its device.
 var errNotTaken = errors.New("no CNI plugin has brought the device into the pod: the pod's annotation k8s.v1.cni.cncf.io/networks has to name a " +
@@ -44,22 +44,23 @@ func checkTakeable(dev types.Device) error {
 // errNotBack is about a link that its CNI plugin has to fetch: whoever else did so would have the plugin's DEL fail, and the pod not end.
 var errNotReturned = errors.New("its interface is in another network namespace than the host's, where a CNI plugin has put it")
 
-// checkGivenBack says which CNI plugin has not done with the device yet.
+// checkReturned returns an error if a CNI plugin has not finished with the device yet.
 func (h *Host) checkReturned(ctx context.Context, dev types.Device) error {
 	if key := device.InfoOf(dev).OwnerKey; key != "" {
 		if err := h.Owners.CheckFree(key); err != nil {
-			return fmt.Errorf("it is not given back yet: %w", err)
+			return fmt.Errorf("the device is not released yet: %w", err)
 		}
 	}
 	seen, err := h.Locate(ctx, "", dev)
 	if err == nil && seen.Place == podnet.Elsewhere {
-		err = fmt.Errorf("it is not given back yet: %w", errNotReturned)
+		err = fmt.Errorf("the device is not released yet: %w", errNotReturned)
 	}
 	return err
 }
 
-// takeOver makes the driver the owner of a device that its CNI plugin has done with, and the link what it was before. A plugin that
-// was killed, or has lost its own record of the device, leaves to the kernel what comes home with the namespace: by the pod's name for it.
+// takeOver makes the driver the owner of a device that its CNI plugin has finished with, and restores the link. If the
+// plugin was killed or lost its record of the device, the kernel returns the link to the host network namespace when
+// the pod's namespace is deleted, and the link keeps the name that it had in the pod.
 func (h *Host) takeOver(ctx context.Context, dev types.Device) error {
 	if err := h.checkReturned(ctx, dev); err != nil {
 		return err

@@ -91,7 +91,7 @@ func TestAllocateOnly(t *testing.T) {
 		func() error { _, err := o.Setup(t.Context(), dev, config); return err }, // for the next claim
 	} {
 		err := free()
-		require.ErrorContains(t, err, "it is not given back yet: ")
+		require.ErrorContains(t, err, "the device is not released yet: ")
 		require.ErrorContains(t, err, "amd-host-device has it for interface net1 of container c1")
 	}
 	require.NoError(t, o.Owners.Release(dev.NIC(), plugin.Program))
@@ -99,7 +99,8 @@ func TestAllocateOnly(t *testing.T) {
 	elsewhere.id = nic.PCI("0000:03:00.1")
 	require.ErrorIs(t, o.Free(t.Context(), elsewhere, config), errNotReturned, "a plugin that leaves no word of it")
 
-	// It comes home by the pod's name and MTU, as from a namespace that ended before the plugin was called.
+	// The link returns to the host with the pod's name and MTU, as if the namespace was deleted before the plugin was
+	// called.
 	inPod, err := pod.ByName("net1")
 	require.NoError(t, err)
 	require.NoError(t, pod.Change(inPod.Attrs().Index, rtlink.Change{To: host.NS, Name: "net1", MTU: 1400}))

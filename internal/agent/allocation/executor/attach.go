@@ -21,9 +21,9 @@ type move struct {
 	row, now *tables.DRAAllocation
 	// link is the index of the hardware's link on the host before the device was looked at, 0 if it was not there.
 	link int
-	// anew says that the device had to be set up again.
+	// setUpAgain is true if the device had to be set up again.
 	setUpAgain bool
-	// astray says that its frames go where the claim does not have them go, and nobody could put that right.
+	// wrongVLAN is true if the device is in a VLAN other than the claim's and the agent could not correct that.
 	wrongVLAN bool
 	err       error
 }
@@ -45,8 +45,8 @@ func (e *Executor) Attach(ctx context.Context, s Sandbox) error {
 	return e.AttachLate(ctx, s, func() bool { return true })
 }
 
-// AttachLate is [Room.Attach] for a sandbox that nobody waits with, and that may have ended. Whether it is still there is asked
-// when no [Room.Detach] can be at work on it.
+// AttachLate is [Executor.Attach] for a sandbox that the runtime is not waiting on and that may have stopped. It checks
+// whether the sandbox still exists at a point when no [Executor.Detach] can be running for it.
 func (e *Executor) AttachLate(ctx context.Context, s Sandbox, still func() bool) error {
 	rows, unlock, err := e.lockPod(ctx, s.PodUID)
 	if err != nil {
@@ -129,7 +129,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 	defer func() { e.metrics.observe("attach", e.deps.Clock.Now().Sub(start), m.err) }()
 
 	if m.now.Attachment != nil {
-		// The pod's sandbox was made anew and the old one has not been stopped yet.
+		// The pod's sandbox was recreated and the old one has not been stopped yet.
 		if err := e.detach(ctx, m.now.Attachment.NetNS, m.now); err != nil {
 			m.err = stage.In("detach", fmt.Errorf("take the link out of the pod's former sandbox %s: %w", m.now.Attachment.SandboxID, err))
 			return
@@ -163,8 +163,9 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 	m.now.Attachment.Again, m.now.LostFrom = m.now.LostFrom == s.ID, ""
 }
 
-// recover gets a link back that is neither on the host nor in the sandbox, as happens when the pod's former sandbox
-// went away unnoticed. A PCI device's link is somewhere and is fetched; a virtual one ended and is made anew.
+// recover retrieves a link that is neither on the host nor in the sandbox, which happens when the pod's previous
+// sandbox disappeared unnoticed. It searches for the link of a PCI device. It recreates a virtual link, which was
+// deleted with the sandbox.
 func (e *Executor) recover(ctx context.Context, m *move) error {
 	if m.now.PreparedDevice.Link().Physical() {
 		if err := e.deps.Links.Detach(ctx, "", m.now.PreparedDevice); err != nil {
@@ -178,8 +179,8 @@ func (e *Executor) recover(ctx context.Context, m *move) error {
 	return nil
 }
 
-// undo takes back what was attached to the sandbox, whether or not there is time left. What does not come home keeps
-// its attachment, so that it is tried again.
+// undo detaches what was attached to the sandbox, even if the deadline has passed. A device that does not return to the
+// host network namespace keeps its attachment, so that the detach is retried.
 func (e *Executor) undo(ctx context.Context, moves []*move, s Sandbox) {
 	ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
@@ -203,14 +204,14 @@ func (e *Executor) discardOrphans(ctx context.Context, lost []*move, s Sandbox) 
 			continue
 		}
 		if err := e.freeInTime(ctx, m.now); err != nil {
-			e.log.Error("Device that was set up anew for a claim that is gone could not be freed",
+			e.log.Error("Cannot release a device that was set up again for a claim that no longer exists",
 				"device", m.row.DeviceName, "claim", m.row.Claim(), "error", err)
 		}
 	}
 }
 
-// Detach brings home what is in the sandbox, not what a newer sandbox of the pod has. A device that does not come home
-// keeps its attachment and has the error in its row.
+// Detach returns the devices in the sandbox to the host network namespace. It leaves the devices in a newer sandbox of
+// the pod alone. A device that fails to return keeps its attachment, and its row records the error.
 func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
 	rows, unlock, err := e.lockPod(ctx, s.PodUID)
 	if err != nil {

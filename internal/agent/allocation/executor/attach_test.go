@@ -118,7 +118,7 @@ func TestHostNetworkPodIsRefused(t *testing.T) {
 	require.Empty(t, f.node.takeCalls())
 }
 
-// ATT-12, DET-03: the sandbox is made anew, and the late stop of the old one does not pull the device out.
+// ATT-12, DET-03: the sandbox is recreated, and the late stop of the old one does not pull the device out.
 func TestNewSandboxBeforeOldStop(t *testing.T) {
 	f := newFixture(t)
 	a := f.prepare("pod", "a", 1)
@@ -159,8 +159,8 @@ func TestStopFindsWhatTheTableForgot(t *testing.T) {
 	f.at(a, "", "")
 }
 
-// A virtual link ends with the namespace of the former sandbox and is made anew.
-func TestVirtualLinkIsMadeAnew(t *testing.T) {
+// A virtual link is deleted with the previous sandbox's namespace, and the executor recreates it.
+func TestVirtualLinkIsRecreated(t *testing.T) {
 	f := newFixture(t)
 	a := f.prepare("pod", "a", 1)
 	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "old")))
@@ -173,7 +173,7 @@ func TestVirtualLinkIsMadeAnew(t *testing.T) {
 	f.at(now, fresh.NetNS, "new")
 
 	f.node.end(now.Link())
-	require.NoError(t, f.release(t.Context(), "pod"), "what is gone need not come home")
+	require.NoError(t, f.release(t.Context(), "pod"), "a deleted link need not return to the host")
 	require.Empty(t, f.rows())
 }
 
@@ -248,7 +248,7 @@ func TestSynchronize(t *testing.T) {
 	missed := f.prepare("missed", "b", 2)
 	waiting := f.prepare("waiting", "c", 3)
 	left := f.prepare("stopped", "d", 4)
-	setUpAgain := f.prepare("anew", "e", 5)
+	setUpAgain := f.prepare("again", "e", 5)
 	unclear := f.prepare("unclear", "g", 6)
 	f.prepare("restored", "vfio", -1)
 
@@ -257,10 +257,10 @@ func TestSynchronize(t *testing.T) {
 	stopped := newSandbox("stopped", "s-stopped")
 	require.NoError(t, f.Attach(t.Context(), stopped))
 	f.node.gone[stopped.NetNS] = true
-	oldSandbox := newSandbox("anew", "s-old")
+	oldSandbox := newSandbox("again", "s-old")
 	require.NoError(t, f.Attach(t.Context(), oldSandbox))
 	f.node.put(setUpAgain.ID, "")
-	newest := newSandbox("anew", "s-new")
+	newest := newSandbox("again", "s-new")
 	newest.Populated = true
 	one, two := newSandbox("unclear", "s-one"), newSandbox("unclear", "s-two")
 

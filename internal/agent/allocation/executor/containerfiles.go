@@ -94,14 +94,15 @@ func (e *Executor) Redescribe(ctx context.Context, uid kubetypes.UID) error {
 // Undescribe is for a claim that is gone.
 func (e *Executor) RemoveMetadata(claim tables.ClaimRef) { e.deps.Metadata.Remove(claim) }
 
-// UndescribeOthers is for when it is known which claims kubelet may take for prepared: the given ones, those with rows and those that are
-// owed. Their containers do not start without the files, which kubelet never has made again. No claim may be prepared meanwhile.
+// RemoveOtherMetadata removes the metadata of all claims except those that kubelet may consider prepared: the given
+// claims, those with rows and those that need to be prepared again. Their containers cannot start without the files,
+// and kubelet never asks for the files again. No claim may be prepared during the call.
 func (e *Executor) RemoveOtherMetadata(claims []tables.ClaimRef) {
 	e.deps.Metadata.RemoveOthers(slices.Concat(claims, e.ClaimsToReprepare()))
 }
 
-// syncGates opens or closes the gates of the pod's claims by what the rows say, after what their containers read is put right. The
-// claims' locks are needed.
+// syncGates updates the metadata that the pod's containers read, and then opens or closes the gates of the pod's claims
+// according to the rows. The caller must hold the claims' locks.
 func (e *Executor) syncGates(pod kubetypes.UID) error {
 	var failed error
 	for _, claim := range claimsOf(e.rowsOfPod(pod)) {

@@ -39,8 +39,8 @@ type Links interface {
 	// error then wraps [podnet.ErrAnotherLink]. A link that is inside already is no error. When it fails the link is on the
 	// host; an error that wraps [podnet.ErrLinkGone] says that it is neither there nor in the pod.
 	Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (*types.Attachment, error)
-	// Detach brings the link home, from the namespace or from wherever the kernel left it. A link that is at home is no
-	// error, neither is an empty path or a namespace that is gone.
+	// Detach returns the link to the host network namespace, from the given namespace or from wherever the kernel left
+	// it. A link that is already on the host, an empty path and a deleted namespace are not errors.
 	Detach(ctx context.Context, netns string, dev types.Device) error
 	// Tidy removes from a sandbox that lives on what the device's link leaves behind when it leaves.
 	RemoveRules(netns string, dev types.Device, config types.DeviceConfig) error
@@ -64,8 +64,9 @@ type Devices interface {
 	// on that one and keeps elsewhere ([types.Renewable]), and returns the row to free. Before it changes anything it has spend keep that row.
 	Rebind(ctx context.Context, row *tables.DRAAllocation, beginRebind func(row *tables.DRAAllocation, why string) error) (*tables.DRAAllocation, error)
 
-	// Remember returns the device with what it is found as, and so is to be given back as, and changes nothing. A device
-	// that remembers already, or has nothing to remember, comes back as it is.
+	// Snapshot returns the device with its current state recorded, so that the release can restore that state. It
+	// changes nothing on the host. A device that already has a snapshot, or has no state to record, is returned
+	// unchanged.
 	Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)
 
 	// Check says of each row's device how it differs from what Setup made of it, or why that cannot be told; nil for one that
@@ -105,7 +106,7 @@ type Metadata interface {
 	// Undescribe removes it for a claim that is gone, and UndescribeOthers for all claims without rows but the given ones.
 	Remove(claim tables.ClaimRef)
 	RemoveOthers(claims []tables.ClaimRef)
-	// KeepDescriptions takes over what an earlier life of the agent has written, and makes again what is missing of it.
+	// RestoreSpecs adopts the files that a previous run of the agent wrote, and recreates those that are missing.
 	RestoreSpecs()
 }
 
@@ -118,8 +119,8 @@ type Addresses interface {
 	) (*tables.DRAAllocation, error)
 	// Release releases the addresses of a device that has been released. It retries in the background if it fails.
 	Release(ctx context.Context, row *tables.DRAAllocation)
-	// ReturnLeft gives back, some time later, the addresses of devices that were left to the pods of a claim, since nothing was known of
-	// them that counts. Those pods have ended.
+	// ReleaseRetained releases, after a delay, the addresses of devices that were left with a claim's pods because the
+	// agent had no reliable state for them. Those pods have terminated.
 	ReleaseRetained(claim kubetypes.UID)
 }
 
@@ -139,7 +140,8 @@ type Gate interface {
 
 // ClaimReader reads claims.
 type ClaimReader interface {
-	// IsHeld says whether the row's claim is still there, is allotted the row's device on this node, and is reserved for a pod.
+	// IsHeld reports whether the row's claim still exists, has the row's device allocated on this node, and is reserved
+	// for a pod.
 	IsHeld(ctx context.Context, row *tables.DRAAllocation) (bool, error)
 }
 

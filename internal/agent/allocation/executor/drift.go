@@ -22,8 +22,8 @@ import (
 // drifted begins the errors of devices that are not what Setup made of them and cannot be set up again.
 const driftErrorPrefix = "set the device up again, since "
 
-// secure is [Room.ensure] for links that are about to be moved. Which links those are is noted first: a VF that is made anew after it
-// was looked at has another one, outside its VLAN, which is not moved in its place.
+// verifyBeforeMove corrects drift on links that are about to be moved. It first records which links those are. A VF
+// that is recreated after the check has a different link, outside its VLAN, and that link must not be moved instead.
 func (e *Executor) verifyBeforeMove(ctx context.Context, moves []*move) {
 	for _, m := range moves {
 		if id := m.now.PreparedDevice.Link(); id.IsZero() || !id.Physical() {
@@ -59,15 +59,15 @@ func (e *Executor) repairDrift(ctx context.Context, moves []*move) {
 func (e *Executor) repair(ctx context.Context, m *move, drift error) {
 	if err := e.setUpAgain(ctx, m); err != nil {
 		m.err = stage.In("setup", fmt.Errorf(driftErrorPrefix+"%w: %w", drift, err))
-		_, m.wrongVLAN = errors.AsType[types.AstrayError](drift)
+		_, m.wrongVLAN = errors.AsType[types.WrongVLANError](drift)
 		return
 	}
 	e.log.Warn("Device was not as its claim has it and was set up again", "device", m.row.DeviceName, "claim", m.row.Claim(),
 		"pod", m.row.Pod(), "vlan", m.row.Config.VLAN(), "reason", drift)
 }
 
-// expel takes a device that is in its pod out of it if it sends into a network that is not its claim's and cannot be put right. It
-// comes back into the pod when it could be.
+// expel removes a device from its pod if the device sends into a network other than its claim's and cannot be
+// corrected. The device is attached again after a correction succeeds.
 func (e *Executor) expel(ctx context.Context, m *move) {
 	if !m.wrongVLAN || m.now.Attachment == nil {
 		return
@@ -77,7 +77,7 @@ func (e *Executor) expel(ctx context.Context, m *move) {
 		e.deps.Gate.CloseGate(m.row.ClaimUID)
 		m.err = fmt.Errorf("%w; the device has no interface that could be taken out of the pod: delete the pod", m.err)
 		if m.row.Error != m.err.Error() {
-			e.deps.Events.Warn(podOf(m.row), ReasonWrongVLAN, describe(m.row)+": its frames go astray: "+m.err.Error())
+			e.deps.Events.Warn(podOf(m.row), ReasonWrongVLAN, describe(m.row)+": the device is in the wrong VLAN: "+m.err.Error())
 		}
 		return
 	}
@@ -88,9 +88,9 @@ func (e *Executor) expel(ctx context.Context, m *move) {
 		return
 	}
 	m.now.LostFrom, m.now.Attachment = m.now.Attachment.SandboxID, nil
-	e.log.Error("Device is taken out of its pod, since its frames would go astray", "device", m.row.DeviceName,
+	e.log.Error("Device is taken out of its pod because it is in the wrong VLAN", "device", m.row.DeviceName,
 		"claim", m.row.Claim(), "pod", m.row.Pod(), "error", m.err)
-	e.deps.Events.Warn(podOf(m.row), ReasonExpelled, describe(m.row)+" is taken out of the pod, since its frames would go astray: "+m.err.Error())
+	e.deps.Events.Warn(podOf(m.row), ReasonExpelled, describe(m.row)+" is taken out of the pod because it is in the wrong VLAN: "+m.err.Error())
 }
 
 // ScanForDrift returns one row for each pod that has a device which seems to differ from its row. It reads each PF once
@@ -116,9 +116,10 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 	return suspects
 }
 
-// strayed says whether the device's link is not where the row says. A virtual link that only its pod can delete is not looked for: the
-// pod has no use for it then. A share also ends with the NIC that it is on, as when a bond is made anew; one that its pod has moved on
-// could be found only by a search of all namespaces.
+// linkMisplaced reports whether the device's link is not where the row records it. It does not check a virtual link
+// that only its pod can delete, because a pod that deletes the link does not need it. A subinterface is also deleted
+// with its parent, for example when a bond is recreated. Finding a subinterface that its pod has moved elsewhere would
+// require a search of all namespaces.
 func (e *Executor) linkMisplaced(ctx context.Context, row *tables.DRAAllocation) bool {
 	link := row.PreparedDevice.Link()
 	if row.Attachment == nil || link.IsZero() {
@@ -164,7 +165,8 @@ func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID, sandboxesOf
 			living = append(living, s)
 		}
 	}
-	// A link that could not be brought home when its sandbox ended, or of whose end nobody told, is brought home now.
+	// Return a link to the host if the detach failed when its sandbox stopped, or if the runtime never reported the
+	// stop.
 	left := slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool {
 		return row.Attachment != nil && row.Error != "" && !slices.ContainsFunc(known, func(s Sandbox) bool { return attachedTo(row, s.ID) }) ||
 			e.sandboxGone(ctx, row)

@@ -40,7 +40,7 @@ func (w *fakeNode) remake(vf fakeDevice) {
 	defer w.mu.Unlock()
 	w.made++
 	w.place[vf.ID] = ""
-	w.fail["check "+vf.Name] = types.AstrayError{Reason: "the PF has it with no VLAN"}
+	w.fail["check "+vf.Name] = types.WrongVLANError{Reason: "the PF has it with no VLAN"}
 }
 
 // change has somebody change what Setup made of a device.
@@ -93,9 +93,9 @@ func TestEnsureBeforeAttach(t *testing.T) {
 	}
 }
 
-// What is moved is the link that was there when its VF was looked at. A VF that was made anew since then is looked at, and set up,
-// first; one that is made anew again and again stays out.
-func TestMadeAnewBeforeTheMove(t *testing.T) {
+// The executor moves only the link that existed when it checked the VF. It first checks and sets up a VF that was
+// recreated since then. A VF that is recreated repeatedly stays out of the pod.
+func TestRecreatedBeforeTheMove(t *testing.T) {
 	former, pod := newSandbox("pod", "s0"), newSandbox("pod", "s1")
 	for name, before := range map[string]func(f *fixture, vf fakeDevice){
 		"on the host":     func(*fixture, fakeDevice) {},
@@ -123,7 +123,8 @@ func TestMadeAnewBeforeTheMove(t *testing.T) {
 	}
 }
 
-// What somebody changes under a pod is put back, and what cannot be is in the row, and said once.
+// The executor reverts outside changes to a pod's device. If it cannot, it records the error in the row and reports it
+// once.
 func TestEnsure(t *testing.T) {
 	f := newFixture(t)
 	var log bytes.Buffer
@@ -175,8 +176,8 @@ func TestEnsure(t *testing.T) {
 	require.Equal(t, 107, f.node.notedIndex, "and in the journal")
 }
 
-// A device that sends into another tenant's network, and cannot be put right, is taken out of its pod wherever that keeps it. It
-// comes back when it could be.
+// A device that sends into another tenant's network and cannot be corrected is removed from its pod, wherever the pod
+// keeps it. The device is attached again after a correction succeeds.
 func TestEnsureExpels(t *testing.T) {
 	pod := newSandbox("pod", "s1")
 	for name, tt := range map[string]struct {
@@ -216,7 +217,7 @@ func TestEnsureExpels(t *testing.T) {
 			if tt.before != nil {
 				tt.before(f, vf)
 			}
-			wrongVLAN := types.AstrayError{Reason: "the PF has it in VLAN 6"}
+			wrongVLAN := types.WrongVLANError{Reason: "the PF has it in VLAN 6"}
 			f.node.fail["check vf"], f.node.fail["setup vf"] = wrongVLAN, errors.New("refused")
 			f.node.takeCalls()
 			tt.ensure(f)
@@ -249,7 +250,7 @@ func TestEnsureCannotExpel(t *testing.T) {
 	pod := newSandbox("pod", "s1")
 	require.NoError(t, f.Attach(t.Context(), pod))
 	require.NotEmpty(t, f.node.gates)
-	f.node.fail["check vfio"], f.node.fail["setup vfio"] = types.AstrayError{Reason: "the PF has it in VLAN 6"}, errors.New("refused")
+	f.node.fail["check vfio"], f.node.fail["setup vfio"] = types.WrongVLANError{Reason: "the PF has it in VLAN 6"}, errors.New("refused")
 	for range 2 {
 		f.scanAndRepair(t.Context(), sandboxesOf(pod))
 		require.Contains(t, f.row("vfio").Error, "refused; the device has no interface that could be taken out of the pod: delete the pod")
@@ -263,7 +264,7 @@ func TestEnsureCannotExpel(t *testing.T) {
 	require.NotEmpty(t, f.node.gates)
 }
 
-// The link of a VF that was made anew is on the host while its row says that it is in the pod.
+// The link of a VF that was recreated is on the host while its row says that it is in the pod.
 func TestEnsureAttachesAgain(t *testing.T) {
 	f := newFixture(t)
 	vf := f.prepareVF("vf", "0000:03:00.1")
@@ -337,9 +338,9 @@ func (c *fakeChecker) Check(_ context.Context, devices []types.Prepared) []error
 	return errs
 }
 
-// A link that did not come home when its sandbox ended is tried again, so that the next pod of its claim need not wait for
-// kubelet, which does not ask for it back as long as it knows of that pod.
-func TestEnsureBringsHome(t *testing.T) {
+// The executor retries the detach of a link that did not return to the host when its sandbox stopped. The claim's next
+// pod then need not wait for kubelet, which does not unprepare the claim while it knows of that pod.
+func TestEnsureRetriesDetach(t *testing.T) {
 	f := newFixture(t)
 	vf := f.prepareVF("vf", "0000:03:00.1")
 	pod := newSandbox("pod", "s1")
@@ -356,8 +357,8 @@ func TestEnsureBringsHome(t *testing.T) {
 	require.Empty(t, f.row("vf").Error)
 }
 
-// A sandbox may end without an event: its devices come home all the same, so that the claim can be released or passed on. One
-// whose namespace cannot be seen keeps what is in it.
+// A sandbox may stop without an event. Its devices still return to the host, so that the claim can be released or
+// reassigned. A sandbox whose namespace is not visible keeps its devices.
 func TestEnsureSandboxEndedInSilence(t *testing.T) {
 	f := newFixture(t)
 	vf := f.prepareVF("vf", "0000:03:00.1")

@@ -7,7 +7,7 @@ package executor
 const (
 	// ReasonClaimInUse is that of a pod whose claim's devices another pod has.
 	ReasonClaimInUse = "ClaimInUse"
-	// ReasonRunsBare is that of such a pod whose containers have started all the same, while the agent was away.
+	// ReasonRunsWithoutDevice is the reason for such a pod whose containers started anyway while the agent was down.
 	ReasonRunsWithoutDevice = "RunsWithoutDevice"
 	// ReasonFailedAttach is that of a pod whose devices could not be attached.
 	ReasonFailedAttach = "FailedAttach"
@@ -18,7 +18,7 @@ const (
 	ReasonFailedPrepare = "FailedPrepare"
 	// ReasonExpelled is that of a pod that has lost a device, which could not be kept from sending into another network.
 	ReasonExpelled = "DeviceExpelled"
-	// ReasonAstray is that of a pod which should have lost a device for the same reason, and still has it.
+	// ReasonWrongVLAN is the reason for a pod that still has a device that should have been removed for the same cause.
 	ReasonWrongVLAN = "DeviceAstray"
 )
 

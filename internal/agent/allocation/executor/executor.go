@@ -78,8 +78,8 @@ func (e *Executor) RowsOfClaim(claim kubetypes.UID) []*tables.DRAAllocation {
 // SandboxEnded returns a channel that is closed when a sandbox ends that may have been blocking a release.
 func (e *Executor) SandboxEnded() <-chan struct{} { return e.sandboxEnded.Changed() }
 
-// Restore adds the rows of devices that an earlier life of the agent prepared, and completes the table. Those that are
-// releasing are given back by [Room.Run].
+// Restore adds the rows of devices that a previous run of the agent prepared, and marks the table as complete.
+// [Executor.Run] releases the devices whose release was in progress.
 func (e *Executor) Restore(rows []*tables.DRAAllocation) error {
 	changes := make([]change, len(rows))
 	for i, row := range rows {
@@ -126,7 +126,7 @@ type Claim struct {
 	Unlock func()
 }
 
-// Lock waits until nobody is at work on the claim, or until the context ends. The claim need not have rows.
+// Lock waits until no other caller holds the claim's lock, or until the context ends. The claim need not have rows.
 func (e *Executor) Lock(ctx context.Context, claim kubetypes.UID) (*Claim, error) {
 	unlock, err := e.locks.Lock(ctx, claim)
 	if err != nil {

@@ -66,7 +66,7 @@ type fakeNode struct {
 
 	mu        sync.Mutex // guards all
 	place     map[nic.Identity]string
-	made      int             // how often VFs were made anew
+	made      int             // how often VFs were recreated
 	gone      map[string]bool // namespaces that are no longer there
 	calls     []string
 	fail      map[string]error // by call
@@ -77,7 +77,7 @@ type fakeNode struct {
 	gates     map[kubetypes.UID]string // sandbox and requests by claim
 	opened    cdi.Gate                 // the last one
 	described map[kubetypes.UID]string // sandboxes by claim, as containers read of its devices
-	keeps     bool                     // whether what an earlier life has described is taken over
+	keeps     bool                     // whether the metadata of a previous run is adopted
 	journaled map[string]bool          // settled, by device of the journal
 	marked    []kubetypes.UID          // claims
 	returned  []string                 // whose addresses

@@ -173,12 +173,12 @@ func TestGateOfDrivenDevice(t *testing.T) {
 }
 
 // A device that is set up again on its way into the sandbox may have other nodes, as that of an IOMMU group that has another number.
-func TestGateOfDeviceMadeAnew(t *testing.T) {
+func TestGateOfRecreatedDevice(t *testing.T) {
 	f := newFixture(t)
 	row, dev := f.newRow("pod", "vf", -1)
 	row.PreparedDevice, row.Config = driven{fakeDevice: dev}, types.DeviceConfig{Driver: types.DriverVFIO}
 	f.insert(row)
-	f.node.fail["check vf"] = errors.New("it was made anew")
+	f.node.fail["check vf"] = errors.New("it was recreated")
 	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
 	require.Equal(t, []string{"/dev/vf-again"}, f.node.opened.Exposed[0].Nodes)
 }
@@ -232,7 +232,7 @@ func TestGateAfterFailedAttach(t *testing.T) {
 	require.Empty(t, f.node.gates)
 }
 
-// A device that is lost, or is kept out of its pod, holds the containers back, also while the agent is away later on.
+// A device that is lost or kept out of its pod blocks the containers, even if the agent is down later.
 func TestGateOfALostDevice(t *testing.T) {
 	f := newFixture(t)
 	vf := f.prepareVF("vf", "0000:03:00.1")

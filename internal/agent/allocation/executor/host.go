@@ -21,7 +21,7 @@ import (
 var errHostNetwork = errors.New("the pod runs on the host network, where a device cannot be attached; " +
 	"remove hostNetwork or the claim from the pod")
 
-// WhyRenew says why the link of the row's device is to be made anew after its pod, empty if it need not be.
+// RebindReason returns why the row's device needs a driver rebind after its pod, or "" if it needs none.
 type RebindReason func(context.Context, *tables.DRAAllocation) string
 
 // DriftChecker is the method of a [device.Manager] that compares prepared devices with the kernel.

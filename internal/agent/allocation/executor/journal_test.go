@@ -70,7 +70,7 @@ func (w *fakeNode) Remove(row *tables.DRAAllocation) error {
 	return nil
 }
 
-// A device is not set up when the journal cannot be written, and a full disk does not keep it from being given back.
+// A device is not set up when the journal cannot be written, and a full disk does not prevent its release.
 func TestJournalCannotBeWritten(t *testing.T) {
 	f := newFixture(t)
 	row, _ := f.newRow("pod", "a", 1)
@@ -91,7 +91,7 @@ func TestJournalCannotBeWritten(t *testing.T) {
 }
 
 // A device that is another one after it was set up again is so in the journal before it is in the row.
-func TestDeviceAnewWithoutJournal(t *testing.T) {
+func TestDeviceSetUpAgainWithoutJournal(t *testing.T) {
 	f := newFixture(t)
 	a := f.prepare("pod", "a", 1)
 	pod := newSandbox("pod", "s1")
@@ -106,7 +106,7 @@ func TestDeviceAnewWithoutJournal(t *testing.T) {
 	require.Equal(t, f.row("a").PreparedDevice.Link().Index, f.node.notedIndex)
 }
 
-// A device that could not be given back, and is prepared again where it is, is to stay.
+// A device whose release failed and that is prepared again in place must stay prepared.
 func TestKeptDeviceIsSettled(t *testing.T) {
 	f := newFixture(t)
 	f.prepare("pod", "a", 1)
@@ -149,8 +149,8 @@ func TestEntryOfWhatWasNotSetUpStays(t *testing.T) {
 	require.Empty(t, f.node.journaled)
 }
 
-// What is left of an earlier life is given back without anybody asking, and tried again when that fails.
-func TestGiveBackWhatIsLeft(t *testing.T) {
+// The executor releases the leftovers of a previous run without a request, and retries on failure.
+func TestReleaseLeftovers(t *testing.T) {
 	f := newFixture(t)
 	row, a := f.newRow("pod", "a", 1)
 	f.node.put(a.ID, "/run/netns/s1")
@@ -372,9 +372,9 @@ func (n *crashNode) start(t *testing.T, reserved ...kubetypes.UID) *Executor {
 	return exec
 }
 
-// The agent is killed at each call, before and after its effect, while it prepares, attaches and releases two devices, or
-// rolls back. What is left comes home, with the VLAN that it had, when the claim is gone; a claim that is still its
-// pod's has its devices set up or not, and never believes the one when it is the other.
+// The agent is killed at each call, before and after the call's effect, while it prepares, attaches and releases two
+// devices, or rolls back. When the claim is gone, leftover devices return to the host with their original VLAN. When
+// the claim still belongs to its pod, the recorded state matches whether the devices are set up.
 func TestKilledAtEachCall(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		for _, gone := range []bool{true, false} {

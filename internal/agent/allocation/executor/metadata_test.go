@@ -51,13 +51,13 @@ func (w *fakeNode) RemoveOtherMetadata(claims []tables.ClaimRef) {
 func TestDescribedAfterARestart(t *testing.T) {
 	f := newFixture(t)
 	row, _ := f.newRow("p", "d1", 1)
-	f.node.described = map[kubetypes.UID]string{"claim-of-p": "d1 in s1", "owed": "", "left": "d2 in s2"}
-	f.node.marked = []kubetypes.UID{"owed"}
+	f.node.described = map[kubetypes.UID]string{"claim-of-p": "d1 in s1", "pending": "", "left": "d2 in s2"}
+	f.node.marked = []kubetypes.UID{"pending"}
 	require.NoError(t, f.Restore([]*tables.DRAAllocation{row}))
 	require.True(t, f.node.keeps, "what is missing is made again, also without the API server")
 	require.Contains(t, f.node.described, kubetypes.UID("left"), "rows alone do not tell which claims are gone")
 	f.RemoveOtherMetadata(nil)
-	require.Equal(t, map[kubetypes.UID]string{"claim-of-p": "d1 in s1", "owed": ""}, f.node.described)
+	require.Equal(t, map[kubetypes.UID]string{"claim-of-p": "d1 in s1", "pending": ""}, f.node.described)
 }
 
 // TestDescribedFirst has containers read where all of a claim's devices are before any of them can start, also when only one of the

@@ -26,7 +26,7 @@ func (c *Claim) Rows() []*tables.DRAAllocation {
 // Plan is what becomes of a claim's rows.
 type Plan struct {
 	Claim tables.ClaimRef
-	// Stale are rows of the claim to give back first.
+	// Stale are rows of the claim to release first.
 	Stale []*tables.DRAAllocation
 	// Keep are rows of the claim whose devices stay as they are.
 	Keep []*tables.DRAAllocation
@@ -47,12 +47,12 @@ func (c *Claim) Prepare(ctx context.Context, plan Plan) error {
 	return err
 }
 
-// giveBack frees what an earlier pod had through this claim.
+// releaseStale releases the devices that an earlier pod had through this claim.
 func (c *Claim) releaseStale(ctx context.Context, stale []*tables.DRAAllocation) error {
 	for _, row := range stale {
 		c.exec.MarkNeedsReprepare(row.ClaimRef())
 		if err := c.free(ctx, row); err != nil {
-			return stage.In("give-back", fmt.Errorf("give back what pod %s (uid %s) had of this claim: %w", row.Pod(), row.PodUID, err))
+			return stage.In("give-back", fmt.Errorf("release the devices that pod %s (uid %s) had from this claim: %w", row.Pod(), row.PodUID, err))
 		}
 	}
 	return nil
@@ -218,8 +218,8 @@ func (e *Executor) existing(row *tables.DRAAllocation) *tables.DRAAllocation {
 	return nil
 }
 
-// Restore adds the row of a device that an earlier life of the agent prepared. If it is there, it learns no more than that the
-// device is to be given back.
+// Restore adds the row of a device that a previous run of the agent prepared. If the row already exists, Restore only
+// records whether the device must be released.
 func (c *Claim) Restore(row *tables.DRAAllocation) error {
 	return c.exec.update(change{row, func(present *tables.DRAAllocation) *tables.DRAAllocation {
 		if present == nil {

@@ -273,7 +273,8 @@ func TestPrepareRollsBack(t *testing.T) {
 	require.Empty(t, f.rows())
 }
 
-// A device whose link cannot be made anew stays in its claim's VLAN and goes to nobody else. One that no pod has got needs no new link.
+// A device whose driver rebind fails stays in its claim's VLAN and goes to no other claim. A device that no pod
+// received needs no rebind.
 func TestRenewFails(t *testing.T) {
 	f := newFixture(t)
 	row, _ := f.newRow("pod", "a", 1)

@@ -29,8 +29,8 @@ const (
 // SandboxesOf returns the sandboxes of a pod, or an error until the container runtime has listed them.
 type SandboxesOf = func(pod kubetypes.UID) ([]Sandbox, error)
 
-// Release gives back every device of the claim, and makes the claim's status say what it still has. A device that
-// cannot be freed keeps its row, which says why, and the call can be repeated.
+// Release releases every device of the claim, and updates the claim's status to list those that remain. A device that
+// cannot be released keeps its row, which records the error, and the call can be repeated.
 func (c *Claim) Release(ctx context.Context) error {
 	c.exec.deps.Addresses.ReleaseRetained(c.uid)
 	rows := c.Rows()
@@ -52,9 +52,9 @@ func (c *Claim) Release(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// free is the walk from wherever the device is to gone: its link comes home, the device is freed, the row is deleted.
-// When that fails the row says why, and the device stays out of its pod. A device that another claim has a row for as
-// well is left to that claim: nothing is done to it.
+// free returns the device's link to the host network namespace, releases the device and deletes the row. On failure,
+// the row records the error and the device stays out of its pod. If another claim also has a row for the device, free
+// leaves the device unchanged for that claim.
 func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 	for other := range c.exec.table.List(c.exec.db.ReadTxn(), tables.AllocationsByDevice(row.DeviceName)) {
 		if other.ClaimUID != row.ClaimUID {
@@ -95,7 +95,8 @@ func (c *Claim) fail(row *tables.DRAAllocation, failure error) error {
 	return errors.Join(failure, err)
 }
 
-// beginRelease marks a row as being given back. What went wrong in the pod is over then, and not for the next claim to read.
+// beginRelease marks a row as being released. Errors from the pod no longer apply, and the next claim must not see
+// them.
 func beginRelease(row *tables.DRAAllocation) {
 	if !row.Releasing {
 		row.Releasing = true
@@ -114,21 +115,22 @@ func (e *Executor) freeInTime(ctx context.Context, row *tables.DRAAllocation) er
 	return e.freeAndForget(ctx, row)
 }
 
-// unsettle has the device undone if the agent ends before that is done. A journal that cannot be written does not keep a
-// device from being given back.
+// uncommit marks the journal entry so that the next run restores the device if the agent exits first. A journal write
+// failure does not prevent the release.
 func (e *Executor) uncommit(row *tables.DRAAllocation) {
 	if err := e.deps.Journal.Save(row, false); err != nil {
-		e.log.Warn("The journal does not know that a device is being given back; if the agent ends before that is done, its claim decides",
+		e.log.Warn("Cannot record the release of a device in the journal; if the agent exits before the release completes, the claim decides whether the device stays prepared",
 			"device", row.DeviceName, "claim", row.Claim(), "error", err)
 	}
 }
 
-// spend has table and journal know that the link of the row's device is about to be made anew, so that this is completed, and done once.
+// beginRebind records in the table and the journal that the device's driver is about to be rebound, so that the rebind
+// completes exactly once.
 func (e *Executor) beginRebind(row *tables.DRAAllocation, why string) error {
 	if err := e.deps.Journal.Save(row, false); err != nil {
 		return stage.In("journal", err) // a crash would leave the device without a driver
 	}
-	e.log.Info("Interface of a device is made anew", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "reason", why)
+	e.log.Info("Rebinding the driver of a device to recreate its interface", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "reason", why)
 	_, err := e.edit(row, func(r *tables.DRAAllocation) {
 		r.PreparedDevice, r.Spent, r.Releasing = row.PreparedDevice, row.Spent, true
 	})
@@ -207,13 +209,13 @@ func (e *Executor) ReleaseIfOrphaned(ctx context.Context, rows []*tables.DRAAllo
 	if !slices.Equal(claim.Rows(), rows) {
 		return nil // something has happened to the claim meanwhile
 	}
-	e.log.Warn("Devices of a claim that is no pod's any more are given back, without kubelet having asked for it",
+	e.log.Warn("Releasing the devices of a claim that no pod uses any more, without a request from kubelet",
 		"claim", rows[0].Claim(), "pod", rows[0].Pod())
 	e.MarkNeedsReprepare(rows[0].ClaimRef())
 	return claim.Release(ctx)
 }
 
-// OwedClaims returns the claims that kubelet may take for prepared although their devices were given back.
+// ClaimsToReprepare returns the claims that kubelet may consider prepared although their devices were released.
 func (e *Executor) ClaimsToReprepare() []tables.ClaimRef { return e.deps.Journal.ClaimsToReprepare() }
 
 // Settle ends that for a claim: it is prepared, kubelet has unprepared it, or it is gone. Without devices it is not described any more.
@@ -226,12 +228,12 @@ func (e *Executor) ClearNeedsReprepare(claim kubetypes.UID) {
 		}
 	}
 	if err != nil {
-		e.log.Warn("A claim is settled, and the journal still has it as owed", "claimUID", claim, "error", err)
+		e.log.Warn("Cannot clear the journal's marker that a claim needs to be prepared again", "claimUID", claim, "error", err)
 	}
 }
 
-// Owe is for before the claim loses devices, as long as kubelet takes it for prepared. A journal that cannot be written does
-// not keep a device from being given back.
+// MarkNeedsReprepare must be called before a claim that kubelet considers prepared loses devices. A journal write
+// failure does not prevent the release.
 func (e *Executor) MarkNeedsReprepare(claim tables.ClaimRef) {
 	if err := e.deps.Journal.MarkNeedsReprepare(claim); err != nil {
 		e.log.Warn("The journal does not know that a claim loses its devices while kubelet takes it for prepared; if a pod comes that uses it "+

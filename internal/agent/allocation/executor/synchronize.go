@@ -27,10 +27,10 @@ const (
 	syncPodTimeout = 10 * time.Second
 )
 
-// Synchronize makes the table and the kernel agree with the sandboxes that the runtime has, and makes up for the
-// events that came while the driver was away: what is inside a sandbox, or was moved on by its pod, is noted, what should be
-// inside is attached, what is left in a sandbox that is gone is brought home. Prepared devices whose pod has no sandbox yet stay as they are. What
-// fails is logged and stands in the rows.
+// Synchronize reconciles the table and the kernel with the runtime's sandboxes, to make up for events missed while the
+// driver was down. It records devices that are in a sandbox or that their pod moved elsewhere, attaches devices that
+// belong in a sandbox, and returns devices of deleted sandboxes to the host network namespace. Prepared devices whose
+// pod has no sandbox yet stay unchanged. Failures are logged and recorded in the rows.
 func (e *Executor) Synchronize(ctx context.Context, sandboxes []Sandbox) {
 	pods := map[kubetypes.UID][]Sandbox{}
 	for row := range e.table.All(e.db.ReadTxn()) {
@@ -121,7 +121,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 	return e.attachRows(ctx, missing, target)
 }
 
-// fail notes in the rows why containers of their pod are held back, which [Room.Ensure] tries to mend.
+// fail records in the rows why their pod's containers are blocked. The periodic drift check tries to fix the cause.
 func (e *Executor) fail(rows []*tables.DRAAllocation, failure error) {
 	for _, row := range rows {
 		if _, err := e.edit(row, func(now *tables.DRAAllocation) { setError(now, failure.Error()) }); err != nil {
