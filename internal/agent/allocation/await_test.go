@@ -121,7 +121,7 @@ func TestAwaitDevicesThatAreMade(t *testing.T) {
 	f.AwaitDevices(t.Context(), claim)
 }
 
-// The same where all shares of a device are taken: the one that the scheduler has given anew has another ID than the one before.
+// Prepare also waits if all shares of a device are taken, although the scheduler gives the reallocated share a new ID.
 func TestAwaitShare(t *testing.T) {
 	f := newFixture(t)
 	f.addShared("nic", 2)

@@ -75,7 +75,10 @@ func TestPrepareSlowClaimDelaysNoOther(t *testing.T) {
 	require.NoError(t, <-done)
 	require.NoError(t, <-done)
 	require.Equal(t, []string{"setup a", "setup b", "return b", "free b"}, f.host.takeCalls())
-	require.Empty(t, f.Preparer.reserved.held)
+
+	require.NoError(t, f.Unprepare(t.Context(), slow.UID))
+	_, err = f.Prepare(t.Context(), newClaim("next", with("net", "a"), with("more", "b")))
+	require.NoError(t, err, "no call leaves a device reserved")
 }
 
 // Many claims fight for few devices; whoever gets one has it alone.

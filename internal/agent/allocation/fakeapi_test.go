@@ -5,10 +5,12 @@ package allocation
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"testing"
 
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -16,6 +18,7 @@ import (
 	resourceapply "k8s.io/client-go/applyconfigurations/resource/v1"
 
 	"github.com/cilium/networkdriver/internal/agent/claimstatus"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 )
 
 var claimsResource = schema.GroupResource{Group: "resource.k8s.io", Resource: "resourceclaims"}
@@ -36,6 +39,21 @@ func newFakeAPI(claims ...*resourceapi.ResourceClaim) *fakeAPI {
 		a.claims[c.Namespace+"/"+c.Name] = c
 	}
 	return a
+}
+
+// writerFixture is a node that writes the status of its claims to a fake API server.
+type writerFixture struct {
+	*fixture
+	api *fakeAPI
+}
+
+func newWriterFixture(t testing.TB, api *fakeAPI, devices ...string) *writerFixture {
+	f := newFixture(t, devices...)
+	f.node.StatusWriter = claimstatus.NewWriter(claimstatus.WriterParams{
+		Logger: f.Logger, DB: f.db, Allocations: f.allocations, Client: api,
+		DriverName: testDriver, NodeName: testNode, BootID: testBoot,
+	})
+	return &writerFixture{f, api}
 }
 
 func (a *fakeAPI) GetClaim(_ context.Context, namespace, name string) (*resourceapi.ResourceClaim, error) {
@@ -82,11 +100,19 @@ func (a *fakeAPI) ApplyClaimStatus(ctx context.Context, config *resourceapply.Re
 	case claim.UID != *config.UID:
 		return apierrors.NewConflict(claimsResource, *config.Name, errors.New("uid mismatch"))
 	}
-	entries, err := configured(config)
+	raw, err := json.Marshal(config.Status)
 	if err != nil {
 		return err
 	}
-	claim.Status.Devices = append(slices.DeleteFunc(claim.Status.Devices, owner.owns), entries...)
+	var applied resourceapi.ResourceClaimStatus
+	if err := json.Unmarshal(raw, &applied); err != nil {
+		return err
+	}
+	owned := func(entry resourceapi.AllocatedDeviceStatus) bool {
+		_, onNode := pools.Configured(owner.Node, entry.Pool)
+		return entry.Driver == owner.Driver && onNode
+	}
+	claim.Status.Devices = append(slices.DeleteFunc(claim.Status.Devices, owned), applied.Devices...)
 	return nil
 }
 

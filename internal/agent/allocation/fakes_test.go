@@ -52,7 +52,7 @@ type host struct {
 	fail      map[string]error // by call
 	block     map[string]chan struct{}
 	onReturn  func()
-	patience  time.Duration // instead of what the room asks for, if set
+	patience  time.Duration // instead of the executor's timeout, if set
 	sandboxes []executor.Sandbox
 	events    []string
 	marked    []tables.ClaimRef
@@ -106,7 +106,7 @@ func (h *host) vlan(device string) (int, bool) {
 	return vlan, set
 }
 
-// fakeWorld is what the room sees of the host, and the claims' status.
+// fakeNode implements all dependencies of the executor.
 type fakeNode struct {
 	*host
 	executor.StatusWriter
@@ -344,7 +344,7 @@ func (m fakeManager) RestoreDevice(data []byte) (types.Device, error) {
 	return (*fakeDevice)(&d), nil
 }
 
-// fakeStatus is an [attachments.StatusWriter] that keeps what it is told.
+// fakeStatus is an [executor.StatusWriter] that keeps what it is told.
 type fakeStatus struct {
 	mu        sync.Mutex // guards the fields below
 	applied   map[kubetypes.UID][]string

@@ -69,7 +69,7 @@ func TestMayAsk(t *testing.T) {
 }
 
 // To name no network must not get a claim what it may not ask for by vlan: 0.
-func TestBareWire(t *testing.T) {
+func TestUntaggedSegment(t *testing.T) {
 	f := newFixture(t, "a")
 	f.networks.rules["pool"] = v2alpha1.ClaimsNetworkOnly
 	for _, claim := range []*resourceapi.ResourceClaim{newClaim("c", with("net", "a")), newClaim("c", with("net", "a"), fromClaim(`{"podIfName":"net1"}`))} {
@@ -122,13 +122,13 @@ func TestForgedClass(t *testing.T) {
 	require.Zero(t, f.networks.read)
 }
 
-// TestHandOverIsJudgedAnew gives the next pod of a claim nothing that it may not have by now, and asks again when nobody answered.
-func TestHandOverIsJudgedAnew(t *testing.T) {
+// Reassignment checks the claim again for the next pod, and retries if the API server does not answer.
+func TestReassignChecksClaimAgain(t *testing.T) {
 	h := newReassigning(t, "a")
 	storage := &types.Network{VLAN: 7}
 	h.networks.networks["storage"] = storage
 	var log testenv.LogBuffer
-	h.log = slog.New(slog.NewTextHandler(&log, nil))
+	h.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	joins := []claimOption{with("net", "a"), fromClaim(`{"network":"storage"}`)}
 	first := h.prepareAndRun(newClaim("c", append(joins, forPod("first"))...), "first", "s1")
 	h.host.run("second", "s2")
@@ -284,8 +284,8 @@ func TestRestoreImpossible(t *testing.T) {
 	require.Contains(t, r.log.String(), "the device cannot have been prepared for the record's configuration: vlan: a dummy device has no VLAN filter")
 }
 
-// TestPrepareCertainAddresses asks for addresses of a network, and refuses those that it does not give before anything is touched.
-func TestPrepareCertainAddresses(t *testing.T) {
+// A claim may request static IPs. Prepare rejects those that the network does not allow before it changes anything.
+func TestPrepareStaticIPs(t *testing.T) {
 	subnet := netip.MustParsePrefix("192.0.2.0/24")
 	var set netipx.IPSetBuilder
 	set.AddPrefix(subnet)
@@ -310,7 +310,7 @@ func TestPrepareCertainAddresses(t *testing.T) {
 }
 
 // TestPrepareReserves tells the devices of a pod apart by what is the same for the next pod of the name, whatever its claim is called
-// and which alternative and devices it is allotted.
+// and which alternative and devices it is allocated.
 func TestPrepareReserves(t *testing.T) {
 	made := func(c *resourceapi.ResourceClaim) {
 		c.Annotations = map[string]string{resourceapi.PodResourceClaimAnnotation: "nics"}
@@ -361,7 +361,8 @@ func TestNetworkChangesBetweenTries(t *testing.T) {
 	require.Equal(t, []string{"return a", "free a", "setup a"}, f.host.takeCalls())
 }
 
-// A device whose link is being made anew is not prepared again before that is done: the next link would pass for the new one.
+// A device is not prepared again while its link is being recreated, because the next link would be mistaken for the
+// recreated one.
 func TestPrepareOfASpentDevice(t *testing.T) {
 	f := newFixture(t, "a")
 	claim := newClaim("c", with("net", "a"))

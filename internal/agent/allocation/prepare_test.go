@@ -196,7 +196,7 @@ func TestPrepareDeviceThatLeftItsPool(t *testing.T) {
 
 			delete(f.networks.pools, "a")
 			_, err = f.Prepare(t.Context(), claim)
-			require.NoError(t, err, "the refusal is not for ever")
+			require.NoError(t, err, "the refusal is not permanent")
 
 			// What is prepared stays in its pool: for its pod, once more when something went wrong, and for the next pod of the claim.
 			f.networks.pools["a"] = tt.pool
@@ -404,7 +404,7 @@ func TestPrepareRepairsFailedRow(t *testing.T) {
 	require.False(t, f.row("a").Releasing)
 	require.Equal(t, []string{"setup a"}, f.host.takeCalls())
 
-	// A device that is in the pod is not touched, and is not given back any more.
+	// A device that is in the pod is not touched, and is no longer marked for release.
 	f.attach("a")
 	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Releasing = true }))
 	_, err = f.Prepare(t.Context(), claim)
@@ -454,7 +454,7 @@ func TestPrepareNeedsTheHook(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// A claim that outlives its pod goes to the next one: not before the device is out of the first, and then anew.
+// A claim that outlives its pod is prepared again for the next pod, but only after the device has left the first pod.
 func TestPrepareClaimOfAnEarlierPod(t *testing.T) {
 	f := newFixture(t, "a")
 	_, err := f.Prepare(t.Context(), newClaim("c", forPod("first"), with("net", "a"), fromClaim(`{"vlan":4}`)))

@@ -73,7 +73,7 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 	return err
 }
 
-// tell tells the pods that wait whom they wait for.
+// warnWaitingPods records an event for each waiting pod that names the pod that has the devices.
 func (m *Manager) warnWaitingPods(claim *resourceapi.ResourceClaim, holder *tables.DRAAllocation, sandboxes []executor.Sandbox) {
 	for _, c := range claim.Status.ReservedFor {
 		if s := admission.NewestSandbox(sandboxes, c.UID); s != nil && c.UID != holder.PodUID {
@@ -82,7 +82,8 @@ func (m *Manager) warnWaitingPods(claim *resourceapi.ResourceClaim, holder *tabl
 	}
 }
 
-// passOn frees what the former pod had, sets up what the claim is allotted now, and attaches it to the pod that is next.
+// moveToNextPod releases the former pod's devices, sets up the devices that the claim is allocated now, and attaches
+// them to the next pod.
 func (m *Manager) moveToNextPod(ctx context.Context, claim *resourceapi.ResourceClaim) error {
 	pod, err := m.prepareNext(ctx, claim)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// handedOver is a node whose claims are looked at when a test says so.
+// reassigning is a node whose claims are reconciled only when a test calls wait.
 type reassigning struct {
 	*fixture
 	api   *fakeAPI
@@ -65,7 +65,7 @@ func also(pod string) claimOption {
 	return alsoFor(resourceapi.ResourceClaimConsumerReference{Resource: "pods", Name: pod, UID: kubetypes.UID("uid-" + pod)})
 }
 
-func TestHandOver(t *testing.T) {
+func TestReassign(t *testing.T) {
 	h := newReassigning(t, "a", "b", "c")
 	shared := []claimOption{with("net", "a"), with("more", "b")}
 	first := h.prepareAndRun(newClaim("c", append(shared, forPod("first"), also("second"))...), "first", "s1")
@@ -90,7 +90,7 @@ func TestHandOver(t *testing.T) {
 	require.NotEmpty(t, events)
 	require.Contains(t, events[0], "second: ClaimInUse: claim default/c is in use by pod default/first")
 
-	// It does not, and the claim has been allotted another device in the place of one.
+	// It does not, and the claim has been allocated another device in the place of one.
 	h.set(newClaim("c", with("net", "a"), with("more", "c"), forPod("second")))
 	h.wait(11)
 	require.Equal(t, []string{"return a", "free a", "return b", "free b", "setup a", "setup c", "attach a /s2", "attach c /s2"}, h.host.takeCalls())
@@ -103,8 +103,8 @@ func TestHandOver(t *testing.T) {
 	require.True(t, h.Executor.InPlace(second.PodUID, "s2"))
 }
 
-// A hand-over that fails is tried again, also when nothing is prepared any more.
-func TestHandOverIsTriedAgain(t *testing.T) {
+// A reassignment that fails is tried again, also when nothing is prepared any more.
+func TestReassignIsTriedAgain(t *testing.T) {
 	h := newReassigning(t, "a")
 	first := h.prepareAndRun(newClaim("c", with("net", "a"), forPod("first")), "first", "s1")
 	h.host.stop("s1")
@@ -125,7 +125,7 @@ func TestHandOverIsTriedAgain(t *testing.T) {
 }
 
 // What kubelet has unprepared is not prepared again: nobody would free it.
-func TestHandOverAfterUnprepare(t *testing.T) {
+func TestReassignAfterUnprepare(t *testing.T) {
 	h := newReassigning(t, "a")
 	first := h.prepareAndRun(newClaim("c", with("net", "a"), forPod("first")), "first", "s1")
 	h.host.stop("s1")
@@ -168,7 +168,7 @@ func TestFirstSandboxGetsTheDevices(t *testing.T) {
 	require.Empty(t, h.host.takeCalls())
 	require.Equal(t, "second", h.row("a").PodName)
 
-	// The same when kubelet asks after the second pod's sandbox was made anew.
+	// The same applies if kubelet calls Prepare after the second pod's sandbox was recreated.
 	h.host.stop("s2")
 	require.NoError(t, h.Executor.Detach(t.Context(), executor.Sandbox{ID: "s2", PodUID: "uid-second", PodNamespace: "default"}))
 	_, err = h.Prepare(t.Context(), claim)
@@ -176,7 +176,7 @@ func TestFirstSandboxGetsTheDevices(t *testing.T) {
 	require.Equal(t, "second", h.row("a").PodName)
 }
 
-// Kubelet prepares a claim anew for whichever pod has a sandbox.
+// Kubelet prepares a claim again for whichever pod has a sandbox.
 func TestPrepareForThePodThatRuns(t *testing.T) {
 	h := newReassigning(t, "a")
 	h.host.run("second", "s2")
@@ -185,7 +185,7 @@ func TestPrepareForThePodThatRuns(t *testing.T) {
 	require.Equal(t, "second", h.row("a").PodName)
 }
 
-// A sandbox that started while the agent was away gets its devices without being asked for a container.
+// A sandbox that started while the agent was down gets its devices without being asked for a container.
 func TestLateAttachWithoutContainer(t *testing.T) {
 	h := newReassigning(t, "a")
 	claim := newClaim("c", with("net", "a"), forPod("p"))
@@ -213,12 +213,12 @@ func TestAttachToASandboxThatEnds(t *testing.T) {
 	require.NoError(t, err)
 	s := h.host.run("p", "s1")
 	h.host.stop("s1")
-	require.NoError(t, h.HandOver.attach(t.Context(), s))
+	require.NoError(t, h.Manager.attach(t.Context(), s))
 	require.Nil(t, h.row("a").Attachment)
 }
 
 // A device that was restored for a former pod goes to the pod that waits, not back.
-func TestHandOverAfterRestart(t *testing.T) {
+func TestReassignAfterRestart(t *testing.T) {
 	h := newReassigning(t, "a")
 	claim := newClaim("c", with("net", "a"), forPod("second"))
 	first := h.prepareAndRun(newClaim("c", with("net", "a"), forPod("first")), "first", "s1")
@@ -234,7 +234,7 @@ func TestHandOverAfterRestart(t *testing.T) {
 
 // The end of the agent may leave some of the claim's devices with the former pod, which may still be the one to get them,
 // and have one of them attached by the time that it is looked at.
-func TestHandOverInterruptedBetweenDevices(t *testing.T) {
+func TestReassignInterruptedBetweenDevices(t *testing.T) {
 	for _, attached := range []bool{false, true} {
 		h := newReassigning(t, "a", "b")
 		claim := newClaim("c", with("net", "a"), with("more", "b"), forPod("first"), also("second"))
@@ -259,7 +259,7 @@ func TestHandOverInterruptedBetweenDevices(t *testing.T) {
 	}
 }
 
-// A claim that kubelet takes for prepared is owed its devices, whatever becomes of it, until kubelet knows better.
+// A released claim needs to be prepared again for as long as kubelet believes that it is prepared.
 func TestClaimThatKubeletTakesForPrepared(t *testing.T) {
 	h := newReassigning(t, "a", "b")
 	claim := newClaim("c", with("net", "a"), forPod("first"))
@@ -270,7 +270,7 @@ func TestClaimThatKubeletTakesForPrepared(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, h.host.marked, "it is prepared")
 
-	// Kubelet is told once the devices are given back, and may not hear of it.
+	// The agent answers after it has released the devices, and the answer may not reach kubelet.
 	h.host.onReturn = func() { require.Equal(t, []tables.ClaimRef{ref}, h.host.ClaimsToReprepare()) }
 	require.NoError(t, h.Unprepare(t.Context(), claim.UID))
 	h.host.onReturn = nil
@@ -291,23 +291,23 @@ func TestClaimThatKubeletTakesForPrepared(t *testing.T) {
 	h.wait(30)
 	require.Equal(t, []tables.ClaimRef{ref}, h.host.marked)
 
-	// The next pod of the claim, which has been allotted another device since, gets that without kubelet.
+	// The next pod of the claim, which has been allocated another device since, gets that without kubelet.
 	h.set(newClaim("c", with("net", "b"), forPod("second")))
 	h.host.run("second", "s2")
 	h.wait(11)
 	require.Equal(t, "Attached", h.row("b").State())
 	require.Empty(t, h.host.marked)
 
-	// What is gone is owed nothing.
+	// A deleted claim loses its marker.
 	gone := tables.ClaimRef{Namespace: "default", Name: "c", UID: "uid-former"}
 	require.NoError(t, h.host.MarkNeedsReprepare(gone))
 	h.wait(11)
 	require.Empty(t, h.host.marked)
 }
 
-// An agent that ends soon after its answer to Unprepare leaves a claim that is owed its devices. That does not last longer than the
-// claim, also where no pod of its namespace ever comes again.
-func TestOwedClaimThatIsGone(t *testing.T) {
+// An agent that exits soon after it answers Unprepare leaves the claim's needs-reprepare marker behind. The marker is
+// cleared when the claim is deleted, even if no pod of its namespace runs on the node again.
+func TestMarkerOfDeletedClaimIsCleared(t *testing.T) {
 	h := newReassigning(t)
 	claim := newClaim("c")
 	require.NoError(t, h.host.MarkNeedsReprepare(claiminfo.Ref(claim)))
@@ -321,8 +321,8 @@ func TestOwedClaimThatIsGone(t *testing.T) {
 	require.Empty(t, h.host.marked)
 }
 
-// What an earlier life of the agent had taken from the former pod, and not yet given to the next one, is not forgotten.
-func TestHandOverThatTheEndOfTheAgentInterrupted(t *testing.T) {
+// The agent completes a reassignment that its previous run began by releasing the former pod's devices.
+func TestReassignInterruptedByAgentExit(t *testing.T) {
 	h := newReassigning(t, "a")
 	claim := newClaim("c", with("net", "a"), forPod("second"))
 	h.set(claim)
@@ -337,7 +337,7 @@ func TestHandOverThatTheEndOfTheAgentInterrupted(t *testing.T) {
 
 // A claim that has lost its devices without kubelet is looked at until it is gone, and then nothing of it stays on the node: not what
 // its pods have read either. It needs no pod that waits.
-func TestOwedClaimIsGone(t *testing.T) {
+func TestMarkedClaimIsGone(t *testing.T) {
 	h := newReassigning(t, "a")
 	claim := newClaim("c", with("net", "a"), forPod("first"))
 	first := h.prepareAndRun(claim, "first", "s1")
@@ -365,7 +365,7 @@ func TestOwedClaimIsGone(t *testing.T) {
 }
 
 // What pods have read stays for as long as the claim has rows. So one that is gone while its devices are being freed is looked at again.
-func TestOwedClaimIsGoneBeforeItsDevices(t *testing.T) {
+func TestMarkedClaimIsGoneBeforeItsDevices(t *testing.T) {
 	h := newReassigning(t, "a")
 	claim := newClaim("c", with("net", "a"), forPod("first"))
 	_, err := h.Prepare(t.Context(), claim)

@@ -11,7 +11,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/internal/agent/admission"
-	"github.com/cilium/networkdriver/internal/agent/claimstatus"
+	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 )
 
 // forGroup reserves the claim for a PodGroup as well, as the scheduler does where the group names the claim.
@@ -63,5 +63,6 @@ func TestReservedForGroupWhileInUse(t *testing.T) {
 		require.NotContains(t, call, "attach")
 		require.NotContains(t, call, "setup")
 	}
-	require.False(t, isHeld(left, left.UID, claimstatus.Owner{Driver: testDriver, Node: testNode}, "pool", "a"), "it is given back")
+	device := claiminfo.Device{Claim: left.UID, Driver: testDriver, Node: testNode, Pool: "pool", Name: "a"}
+	require.False(t, claiminfo.Holds(left, device), "the device is to be released")
 }

@@ -45,7 +45,7 @@ const firstRetry, lastRetry = 200 * time.Millisecond, time.Minute
 // Observer is told what a claim's status says at a restart, and which rows came of it.
 type Observer interface {
 	Observe(claim *resourceapi.ResourceClaim, rows []*tables.DRAAllocation)
-	// Withdraw is [attachments.StatusWriter]'s: it has the status say what the rows say, and nothing else.
+	// Withdraw is the method of [executor.StatusWriter]. It makes the claim's status match the rows.
 	Withdraw(claim tables.ClaimRef)
 }
 
@@ -60,7 +60,7 @@ type RestoredAddresses interface {
 // RestorerParams are what a [Restorer] works with.
 type RestorerParams struct {
 	Logger *slog.Logger
-	// Room takes the rows.
+	// Executor receives the rows.
 	Executor   *executor.Executor
 	Claims     ClaimGetter
 	Managers   []device.Manager
@@ -85,7 +85,7 @@ type RestorerParams struct {
 type Restorer struct {
 	RestorerParams
 	managers map[types.DeviceManagerType]device.Manager
-	// alone says that there are rows, from the journal alone.
+	// journalOnly is true once RestoreFromJournal has inserted rows.
 	journalOnly bool
 }
 
@@ -118,7 +118,7 @@ type podUse struct {
 // the pods, which are those of this node; pods that have ended are left out.
 //
 // The journal knows what was done on this node since it was booted, and so decides: a device with an entry is set up
-// for the entry's claim, and is given back if the claim is not for it any more; a record that names the journal counts
+// for the entry's claim, and is released if the claim no longer holds it; a record that names the journal counts
 // for nothing without an entry. The one exception is a record that another agent, without the journal, has made since:
 // then the entry is dropped. Records without a journal are those of a former version of the agent, and get an entry.
 //
@@ -130,7 +130,7 @@ type podUse struct {
 // Of two claims that are both allocated the same device in the same pool, the older one gets the row, with a warning
 // for the other; in different pools both get one, and the publication deals with the conflict.
 //
-// After [Restorer.RestoreAlone] it finds out the same, and corrects what has rows since; no claim may be prepared meanwhile.
+// After [Restorer.RestoreFromJournal] it finds out the same, and corrects what has rows since; no claim may be prepared meanwhile.
 //
 // An API server that does not answer is asked again until the context ends, and nothing is restored then.
 func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
@@ -152,7 +152,7 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 
 	holders := map[string]*tables.DRAAllocation{}
 	var rows []*tables.DRAAllocation
-	var outdated []tables.ClaimRef // claims whose status has to be written anew
+	var outdated []tables.ClaimRef // claims whose status has to be rewritten
 	var inUse []tables.ClaimRef    // claims that kubelet may take for prepared
 	for _, c := range claims {
 		first := len(rows)
@@ -205,9 +205,10 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 	return nil
 }
 
-// RestoreAlone inserts a row for every device of the journal, for an API server that does not answer: so pods keep their devices,
-// and devices can be given back. What was never promised to kubelet, or is not any more, is to be given back; it must not be
-// before [Restorer.Restore] has compared it with the claims, for an agent without a journal may have prepared it since.
+// RestoreFromJournal inserts a row for every device of the journal while the API server does not answer, so that pods
+// keep their devices and devices can be released. A device whose entry is not committed is marked as Releasing. Its
+// release must wait until [Restorer.Restore] has compared it with the claims, because an agent without a journal may
+// have prepared it since.
 func (r *Restorer) RestoreFromJournal() error {
 	if r.journalOnly {
 		return nil
@@ -229,8 +230,8 @@ func (r *Restorer) RestoreFromJournal() error {
 	return nil
 }
 
-// insert inserts the rows, or corrects those that are there since [Restorer.RestoreAlone]. A device that was given back meanwhile
-// has no entry in the journal any more, and gets no row.
+// insert inserts the rows, or corrects those that are there since [Restorer.RestoreFromJournal]. A device that was
+// released meanwhile has no entry in the journal any more, and gets no row.
 func (r *Restorer) insert(ctx context.Context, rows []*tables.DRAAllocation) error {
 	if !r.journalOnly {
 		if r.Restored != nil {
@@ -254,9 +255,8 @@ func (r *Restorer) insert(ctx context.Context, rows []*tables.DRAAllocation) err
 	return nil
 }
 
-// Allotted says whether any of the pods, which are those of this node, uses a claim that is allotted one of the driver's
-// devices here, prepared or not. An API server that does not answer is asked again until the context ends, which is the
-// only error.
+// HasAllocatedClaims reports whether any of the node's pods uses a claim that is allocated one of the driver's devices
+// on this node, prepared or not. It retries until the API server answers, and fails only if the context ends.
 func (r *Restorer) HasAllocatedClaims(ctx context.Context, pods []*corev1.Pod) (bool, error) {
 	claims, err := r.readAll(ctx, claimsOf(pods))
 	if err != nil {
@@ -265,7 +265,7 @@ func (r *Restorer) HasAllocatedClaims(ctx context.Context, pods []*corev1.Pod) (
 	return slices.ContainsFunc(claims, func(c *podClaim) bool { return r.isHere(c.object) }), nil
 }
 
-// isHere says whether the claim is allotted a device of the driver on this node.
+// isHere reports whether the claim is allocated a device of the driver on this node.
 func (r *Restorer) isHere(claim *resourceapi.ResourceClaim) bool {
 	return claiminfo.IsAllocatedOn(claim, r.DriverName, r.NodeName)
 }

@@ -23,17 +23,17 @@ type Journal interface {
 	ID() string
 	// Entries are those of this boot.
 	Entries() []*journal.Entry
-	// Note makes the entry of the row's device, Forget removes it, and Quarantine says why it cannot be undone.
+	// Save writes the entry of the row's device, Remove deletes it, and Quarantine records why it cannot be undone.
 	Save(row *tables.DRAAllocation, committed bool) error
 	Remove(row *tables.DRAAllocation) error
 	Quarantine(device, reason string) error
-	// Reread reads the entry of a quarantined device again, nil if it is gone and the quarantine over; Readmit ends that.
+	// Reread reads the entry of a quarantined device again. It returns nil if the entry is gone, which ends the quarantine.
 	Reread(device string) (*journal.Entry, error)
 	EndQuarantine(e *journal.Entry) error
 }
 
-// journaled are the rows of the journal's entries by device. A row that is releasing is to be given back: its claim does not hold
-// it, since it is gone, not for that device any more or nobody's, or the device's Setup was never answered.
+// journaled returns the rows of the journal's entries by device. A row is Releasing if the device's Setup never
+// completed, or if its claim is deleted, no longer allocated the device, or no longer reserved for the pod.
 func (r *Restorer) journaled(isHeld func(*journal.Entry) bool) (map[string]*tables.DRAAllocation, error) {
 	rows := map[string]*tables.DRAAllocation{}
 	for _, e := range r.Journal.Entries() {
@@ -52,7 +52,7 @@ func (r *Restorer) journaled(isHeld func(*journal.Entry) bool) (map[string]*tabl
 		holds := isHeld(e)
 		row.Releasing = !e.Settled || !holds
 		if row.Releasing {
-			r.Logger.Warn("Device is left over and is given back", "device", e.Name, "claim", e.Claim(), "pod", row.Pod(),
+			r.Logger.Warn("Device is left over and will be released", "device", e.Name, "claim", e.Claim(), "pod", row.Pod(),
 				"setUp", e.Settled, "allocated", holds)
 		}
 		rows[e.Name] = row
@@ -60,8 +60,9 @@ func (r *Restorer) journaled(isHeld func(*journal.Entry) bool) (map[string]*tabl
 	return rows, nil
 }
 
-// Judge looks again at a quarantined device. If its entry can be undone by now, the device goes on as if it had been restored when
-// the agent was started: it is its claim's, or given back. If the entry is gone, somebody has seen to the device.
+// Recheck rereads the journal entry of a quarantined device. If the entry is usable now, the device is treated as at
+// the agent's start: its claim keeps it, or it is released. A removed entry means that an administrator has fixed the
+// device.
 func (r *Restorer) Recheck(ctx context.Context, device string) error {
 	e, err := r.Journal.Reread(device)
 	if err == nil && e == nil {
@@ -90,7 +91,7 @@ func (r *Restorer) Recheck(ctx context.Context, device string) error {
 	if err := lock.Restore(row); err != nil {
 		return r.Journal.Quarantine(device, err.Error())
 	}
-	r.Logger.Info("Device is not quarantined any more", "device", device, "claim", row.Claim(), "pod", row.Pod(), "givenBack", row.Releasing)
+	r.Logger.Info("Device is not quarantined any more", "device", device, "claim", row.Claim(), "pod", row.Pod(), "releasing", row.Releasing)
 	return r.Journal.EndQuarantine(e)
 }
 
@@ -123,8 +124,8 @@ func (r *Restorer) rowOf(e *journal.Entry) (row *tables.DRAAllocation, err error
 	return e.Row(device.Row(dev)), nil
 }
 
-// isHolders says whether the claim, which may be nil, is held, and by the pod that the entry names. A former holder's device is given back,
-// and passed on from there: that pod must not get it again.
+// isHeldByEntryPod reports whether the claim, which may be nil, holds the device for the pod that the entry names. The
+// device of a former pod is released and then reassigned, because that pod must not get it again.
 func (r *Restorer) isHeldByEntryPod(claim *resourceapi.ResourceClaim, e *journal.Entry) bool {
 	device := claiminfo.Device{Claim: e.ClaimUID, Driver: r.DriverName, Node: r.NodeName, Pool: e.Pool, Name: e.Name}
 	return claiminfo.Holds(claim, device) &&

@@ -147,7 +147,7 @@ func TestRestoreFromTheJournal(t *testing.T) {
 			c.Status.ReservedFor = nil
 			return c
 		}, restored: "c", state: "Releasing"},
-		{name: "given back, with the record still there", empty: true, claim: func(id string) *resourceapi.ResourceClaim {
+		{name: "released, with the record still there", empty: true, claim: func(id string) *resourceapi.ResourceClaim {
 			return newClaim("c", forPod("p"), with("net", "a"), fromClaim(parameters), recorded("a", journaled(id, as)))
 		}, withdrawn: true, logs: "its record does not count any more"},
 		{name: "the journal is lost", empty: true, claim: func(string) *resourceapi.ResourceClaim {
@@ -241,7 +241,7 @@ func TestRestoreQuarantines(t *testing.T) {
 }
 
 // A record tells what an entry was that cannot be read.
-func TestRecordMendsTheJournal(t *testing.T) {
+func TestRecordRepairsTheJournal(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "a.json"), []byte("{"), 0o600))
 	j := newJournal(t, dir, testDriver)
@@ -277,8 +277,8 @@ func (j lateJournal) Entries() []*journal.Entry {
 	return j.Journal.Entries()
 }
 
-// Without the API server the journal alone gives the rows. When the claims can be read, rows that they contradict are to be given
-// back, and nothing else changes.
+// Without the API server the journal alone gives the rows. When the claims can be read, rows that they contradict are marked for
+// release, and nothing else changes.
 func TestRestoreAlone(t *testing.T) {
 	held := func(id string, device string) *resourceapi.ResourceClaim {
 		record := goodRecord(device, "p")
@@ -367,8 +367,8 @@ func TestRestoreAlone(t *testing.T) {
 	}
 }
 
-// What is quarantined is judged again: a person may have mended the entry, or the device may be back.
-func TestJudge(t *testing.T) {
+// A quarantined device is rechecked, because an administrator may have repaired its entry or the device may be back.
+func TestRecheck(t *testing.T) {
 	held := newClaim("c", forPod("p"), with("net", "a"), fromClaim(parameters))
 	good := func(t *testing.T) []byte {
 		dir := t.TempDir()
@@ -379,26 +379,26 @@ func TestJudge(t *testing.T) {
 	}
 	tests := []struct {
 		name string
-		// mend is what has become of the entry.
-		mend       func(t *testing.T, path string)
+		// edit changes the entry's file.
+		edit       func(t *testing.T, path string)
 		api        *fakeAPI
 		quarantine string
 		state      string // of its row
 		err        string
 	}{
 		{name: "as before", api: newFakeAPI(held), quarantine: "cannot be read, so that it is not known what the device has to be given back as"},
-		{name: "removed", mend: func(t *testing.T, path string) { require.NoError(t, os.Remove(path)) }, api: newFakeAPI(held)},
-		{name: "mended", mend: func(t *testing.T, path string) { require.NoError(t, os.WriteFile(path, good(t), 0o600)) },
+		{name: "removed", edit: func(t *testing.T, path string) { require.NoError(t, os.Remove(path)) }, api: newFakeAPI(held)},
+		{name: "repaired", edit: func(t *testing.T, path string) { require.NoError(t, os.WriteFile(path, good(t), 0o600)) },
 			api: newFakeAPI(held), state: "Prepared"},
-		{name: "mended, and the claim is another pod's", mend: func(t *testing.T, path string) { require.NoError(t, os.WriteFile(path, good(t), 0o600)) },
+		{name: "repaired, and the claim is another pod's", edit: func(t *testing.T, path string) { require.NoError(t, os.WriteFile(path, good(t), 0o600)) },
 			api: newFakeAPI(newClaim("c", forPod("q"), with("net", "a"), fromClaim(parameters))), state: "Releasing"},
-		{name: "mended, and the claim is gone", mend: func(t *testing.T, path string) { require.NoError(t, os.WriteFile(path, good(t), 0o600)) },
+		{name: "repaired, and the claim is gone", edit: func(t *testing.T, path string) { require.NoError(t, os.WriteFile(path, good(t), 0o600)) },
 			api: newFakeAPI(), state: "Releasing"},
-		{name: "mended, and not to be undone", mend: func(t *testing.T, path string) {
+		{name: "repaired, and not to be undone", edit: func(t *testing.T, path string) {
 			data := strings.Replace(string(good(t)), `"manager":"sr-iov"`, `"manager":"macvlan"`, 1)
 			require.NoError(t, os.WriteFile(path, []byte(data), 0o600))
 		}, api: newFakeAPI(held), quarantine: `what the journal has of it cannot be undone: it names device manager "macvlan"`},
-		{name: "mended, and the API server is away", mend: func(t *testing.T, path string) { require.NoError(t, os.WriteFile(path, good(t), 0o600)) },
+		{name: "repaired, and the API server is unreachable", edit: func(t *testing.T, path string) { require.NoError(t, os.WriteFile(path, good(t), 0o600)) },
 			api: &fakeAPI{fail: func(string, string) error { return errors.New("connection refused") }}, quarantine: "cannot be read", err: "connection refused"},
 	}
 	for _, tt := range tests {
@@ -411,8 +411,8 @@ func TestJudge(t *testing.T) {
 			r.restorer.Journal = j
 			require.NoError(t, r.restorer.RestoreFromJournal())
 			require.NotEmpty(t, j.Entries()[0].Quarantine)
-			if tt.mend != nil {
-				tt.mend(t, path)
+			if tt.edit != nil {
+				tt.edit(t, path)
 			}
 			for range 2 {
 				if err := r.restorer.Recheck(t.Context(), "a"); tt.err == "" {

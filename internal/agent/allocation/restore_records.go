@@ -26,8 +26,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// rowsOf returns the rows of the claim that the journal or the claim's records prove, and logs why others do not. What
-// the journal has to be given back is not among them. upToDate is false when the claim's status has other records than it should.
+// rowsOf returns the rows of the claim that the journal or the claim's records prove, and logs why others do not. It
+// omits the journal's Releasing rows. upToDate is false when the claim's status has other records than it should.
 // The error is the context's.
 func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string]*tables.DRAAllocation) (rows []*tables.DRAAllocation, upToDate bool, err error) {
 	claim := c.object
@@ -64,8 +64,8 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		}
 		if entry == nil || entry.Data == nil || len(entry.Data.Raw) == 0 {
 			c.left = c.left || r.isQuarantined(name) // else it gets no row but by Prepare, which writes its files
-			log.Warn("Device is allotted to a pod of this node, but there is no record that it was prepared; if the agent was stopped "+
-				"while it did, the device may require manual cleanup", "device", name, "pods", podNames(c))
+			log.Warn("Device is allocated to a pod of this node, but there is no record that it was prepared; if the agent was stopped "+
+				"while preparing it, the device may require manual cleanup", "device", name, "pods", podNames(c))
 			continue
 		}
 		row, err := r.restore(c, name, entry.Data.Raw)
@@ -75,7 +75,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		}
 		switch {
 		case errors.Is(err, errReleased):
-			log.Info("Device was given back, its record does not count any more", "device", name)
+			log.Info("Device was released, so its record does not count any more", "device", name)
 			upToDate = false
 			continue
 		case errors.As(err, &otherBootError{}):
@@ -149,7 +149,7 @@ type otherBootError struct{}
 
 func (otherBootError) Error() string { return "the record is from another boot" }
 
-// errGivenBack is a record whose device the journal knows to be given back, or to be another claim's.
+// errReleased means that the journal shows the record's device as released, or as prepared for another claim.
 var errReleased = errors.New("the node's journal says otherwise")
 
 // restore returns the row that the record proves, without pool and request.
@@ -198,7 +198,7 @@ func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAl
 }
 
 // user returns the name of the pod of this UID if the claim is reserved for it. If it is reserved for another pod of this
-// node by now, former is true: the device is to be given back by the one and passed on to the other, which kubelet does
+// node by now, former is true: the device has to be released and reassigned to that pod, which kubelet does
 // not ask for. The former pod may be gone, and its UID has to do for a name then. A pod that has nothing to do with the claim is
 // not believed to have had it: what is done about a claim holds up its pod.
 func (c *podClaim) user(uid kubetypes.UID) (name string, former bool, err error) {
@@ -231,7 +231,7 @@ func (c *podClaim) user(uid kubetypes.UID) (name string, former bool, err error)
 	return "", false, err
 }
 
-// podClaim is what the pod calls the claim of the row's device, as [Preparer] finds it.
+// podClaim is what the pod calls the claim of the row's device, as [admission.Checker] finds it.
 func (c *podClaim) podClaim(row *tables.DRAAllocation) string {
 	if row.Config.Driver == "" && !row.Config.RDMA {
 		return ""

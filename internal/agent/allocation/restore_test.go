@@ -114,7 +114,7 @@ func TestRestore(t *testing.T) {
 		Pool: "pool", PodUID: "uid-p", ClaimUID: "uid-c", Config: types.DeviceConfig{PodIfName: "net1", Vlan: vlan(5)},
 		ClaimNamespace: "default", ClaimName: "c", PodName: "p", Request: "net", Held: true,
 	}}, r.rows())
-	require.Equal(t, fakeObserver{"uid-c": 1, "withdrawn uid-c": 1}, r.observed, "a record of a former version is written anew")
+	require.Equal(t, fakeObserver{"uid-c": 1, "withdrawn uid-c": 1}, r.observed, "a record of a former version is rewritten")
 	require.Zero(t, r.log.Count("level=WARN"), r.log.String())
 	require.Empty(t, r.host.takeCalls(), "a restore touches nothing")
 }
@@ -358,7 +358,7 @@ func TestRestoreWaitsForTheAPIServer(t *testing.T) {
 }
 
 // Whoever may write a claim's status writes what he likes there, and other versions of the agent what they know: of it a row
-// comes at most for the device, pod and configuration that the claim is allotted, reserved for and asks for.
+// comes at most for the device, pod and configuration that the claim is allocated, reserved for and asks for.
 func FuzzRestoreRecord(f *testing.F) {
 	seed := func(record any) {
 		raw, err := json.Marshal(record)

@@ -15,9 +15,9 @@ import (
 	"github.com/cilium/networkdriver/internal/util/stage"
 )
 
-// Unprepare gives back every device of the claim: the link comes home and the device is freed. It needs only the
-// claim's UID, for the claim object may be gone; for a claim that has nothing prepared it succeeds. A device that
-// cannot be freed keeps its row, which says why, and the call can be repeated.
+// Unprepare returns the link of each of the claim's devices to the host network namespace and releases the device. It
+// needs only the claim's UID, because the claim object may be gone. It succeeds if nothing is prepared. A device that
+// cannot be released keeps its row, which records the error, and the call can be repeated.
 //
 // Kubelet asks when no pod that it knows of uses the claim. One that has lost its checkpoint does not know of the pods that ran
 // before, one of which may have the claim's devices: they stay, and are released when that pod is gone. Once a minute it asks too for pods

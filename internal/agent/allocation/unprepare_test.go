@@ -78,7 +78,7 @@ func TestUnprepareFails(t *testing.T) {
 	}
 }
 
-// A row that has changed while its link came home counts as it is then.
+// If a row changes while its link returns to the host network namespace, Unprepare uses the changed row.
 func TestUnprepareFreesTheRowAsItIsAfterReturn(t *testing.T) {
 	f := newFixture(t, "a")
 	_, err := f.Prepare(t.Context(), newClaim("c", with("ra", "a")))
