@@ -19,7 +19,7 @@ import (
 
 // waitForFile waits until the pod's container has written the file, and returns its content. A running container may
 // not have got that far yet. The container must rename the file into place when it is complete.
-func (e *T) written(pod, file string) (content string) {
+func (e *T) waitForFile(pod, file string) (content string) {
 	e.Helper()
 	e.eventually("file "+file+" of pod "+pod, func() string {
 		out, ok := e.inPod(pod, "cat "+file)
@@ -33,7 +33,7 @@ func (e *T) written(pod, file string) (content string) {
 }
 
 // waitForClaimIPs waits until the status of the pod's claim lists the addresses.
-func (e *T) statusHas(pod string, ips ...string) {
+func (e *T) waitForClaimIPs(pod string, ips ...string) {
 	e.Helper()
 	e.eventually("claim of pod "+pod, func() string {
 		var last []string
@@ -72,16 +72,16 @@ func TestInlineAddresses(t *testing.T) {
 	e.template("dummy", one("dummy"), config(`{"podIfName": "net1", "addresses": ["10.78.22.1/24"], "routes": [{"to": "10.97.0.0/16", "via": "10.78.22.254", "metric": 100}]}`))
 	e.template("clash", one("vf"), config(`{"podIfName": "sriov0", "addresses": ["10.78.23.1/24"], "routes": [{"to": "0.0.0.0/0", "via": "10.78.23.254"}]}`))
 	for _, pod := range []string{"one", "two", "dummy"} {
-		e.changedPod(pod, n.Name(), pod, func(pod *corev1.Pod) {
+		e.customPod(pod, n.Name(), pod, func(pod *corev1.Pod) {
 			pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 			pod.Spec.Containers[0].Command = []string{"sh", "-c", "(ip -o addr; ip route; ip -6 route) > /tmp/part; mv /tmp/part /tmp/start; exec sleep 1000000"}
 		})
 	}
-	e.running("one", "two", "dummy")
+	e.waitRunning("one", "two", "dummy")
 	// requireAtStart checks the addresses and routes that the container's first command saw.
 	had := func(pod string, all ...string) {
 		e.Helper()
-		seen := strings.Join(strings.Fields(e.written(pod, "/tmp/start")), " ")
+		seen := strings.Join(strings.Fields(e.waitForFile(pod, "/tmp/start")), " ")
 		for _, want := range all {
 			require.Contains(e, seen, want)
 		}
@@ -90,11 +90,11 @@ func TestInlineAddresses(t *testing.T) {
 		"2001:db8:98::/48 via fe80::1 dev sriov0 metric 7"}
 	had("one", ofOne...)
 	had("dummy", "net1 inet 10.78.22.1/24", "10.97.0.0/16 via 10.78.22.254 dev net1 metric 100")
-	e.reaches("one", "10.78.21.2")
-	e.reaches("two", "2001:db8:78:21::1")
+	e.waitReachable("one", "10.78.21.2")
+	e.waitReachable("two", "2001:db8:78:21::1")
 	require.Equal(e, "0", e.mustInPod("one", "cat /proc/sys/net/ipv6/conf/sriov0/accept_ra"))
-	e.statusHas("one", "10.78.21.1/24", "2001:db8:78:21::1/64")
-	e.statusHas("dummy", "10.78.22.1/24")
+	e.waitForClaimIPs("one", "10.78.21.1/24", "2001:db8:78:21::1/64")
+	e.waitForClaimIPs("dummy", "10.78.22.1/24")
 
 	// Restart the agent, then kill a sandbox.
 	e.killAgent(n)
@@ -109,14 +109,14 @@ func TestInlineAddresses(t *testing.T) {
 		return ""
 	})
 	had("one", ofOne...)
-	e.reaches("two", "10.78.21.1")
+	e.waitReachable("two", "10.78.21.1")
 
 	// The agent refuses a route that the pod network already provides. The event names the route, and the VF returns to
 	// the host network namespace.
 	e.pod("clash", n.Name(), "clash")
-	e.eventSays("clash", "route to 0.0.0.0/0: the pod has one already")
+	e.waitForEvent("clash", "route to 0.0.0.0/0: the pod has one already")
 	e.deletePods("clash", "one", "two", "dummy")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }
 
 // TestStaticAddresses checks that a claim gets the static IP that it requests from its network. A second claim for the
@@ -141,14 +141,14 @@ func TestStaticAddresses(t *testing.T) {
 	e.networkTemplate("peer", "vf", "static", `{"network": %q, "podIfName": "sriov0", "addresses": ["2001:db8:78:24::20", "10.78.24.20"]}`)
 	e.pod("first", n.Name(), "first")
 	e.pod("peer", n.Name(), "peer")
-	e.running("first", "peer")
+	e.waitRunning("first", "peer")
 	all := e.addressesOf("static")
 	require.Len(e, all["first"], 2, "IPAM must allocate the address of the other family: %v", all)
 	require.Equal(e, "10.78.24.10", all["first"][0])
 	require.Equal(e, []string{"10.78.24.20", "2001:db8:78:24::20"}, all["peer"])
-	e.reaches("first", "10.78.24.20")
-	e.reaches("first", "2001:db8:78:24::20")
-	e.statusHas("first", "10.78.24.10/24", all["first"][1]+"/64")
+	e.waitReachable("first", "10.78.24.20")
+	e.waitReachable("first", "2001:db8:78:24::20")
+	e.waitForClaimIPs("first", "10.78.24.10/24", all["first"][1]+"/64")
 
 	e.pod("second", n.Name(), "first")
 	flat := e.networkName("flat")
@@ -165,7 +165,7 @@ func TestStaticAddresses(t *testing.T) {
 		"router":    {one, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.25.1"]}`, flat), "addresses[0]: 10.78.25.1 is not assignable in subnet 10.78.25.0/24"},
 		"several":   {[]resourceapi.DeviceRequest{two}, fmt.Sprintf(`{"network": %q, "addresses": ["10.78.25.10"]}`, flat), "addresses: the request is for several devices"},
 		"routes":    {[]resourceapi.DeviceRequest{e.request("left", "dummy"), e.request("right", "dummy")}, fmt.Sprintf(`{"network": %q}`, flat), `request "right": routes: request "left" of claim `},
-		"inline": {one, `{"addresses": ["10.78.26.1/24"]}`, "addresses: claims may not choose the addresses of devices of pool fast-net (its claims field is NetworkOnly)"},
+		"inline":    {one, `{"addresses": ["10.78.26.1/24"]}`, "addresses: claims may not choose the addresses of devices of pool fast-net (its claims field is NetworkOnly)"},
 		"mixed":     {one, fmt.Sprintf(`{"network": %q, "routes": [{"to": "10.0.0.0/8", "via": "10.78.25.1"}]}`, flat), "routes: cannot be asked for together with network " + flat},
 	}
 	for name, r := range refused {
@@ -173,17 +173,17 @@ func TestStaticAddresses(t *testing.T) {
 		e.pod(name, n.Name(), name)
 	}
 	for name, r := range refused {
-		e.eventSays(name, r.says)
+		e.waitForEvent(name, r.says)
 	}
 	require.Empty(e, e.addressesOf("flat"))
 	e.deletePods(slices.Collect(maps.Keys(refused))...)
 
-	e.eventSays("second", "address 10.78.24.10 is taken by pod "+e.ns+"/first (claim first-", ") on node "+n.Name())
+	e.waitForEvent("second", "address 10.78.24.10 is taken by pod "+e.ns+"/first (claim first-", ") on node "+n.Name())
 	e.deletePods("first")
-	e.running("second")
+	e.waitRunning("second")
 	require.Equal(e, "10.78.24.10", e.addressesOf("static")["second"][0])
-	e.reaches("peer", "10.78.24.10")
+	e.waitReachable("peer", "10.78.24.10")
 	e.deletePods("second", "peer")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	require.Empty(e, e.addressesOf("static"))
 }

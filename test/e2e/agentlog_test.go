@@ -35,7 +35,7 @@ type logMark struct {
 }
 
 // markLog returns the current end of a daemon's log.
-func (e *T) mark(n *lab.Node, daemon string) logMark {
+func (e *T) markLog(n *lab.Node, daemon string) logMark {
 	e.Helper()
 	m := logMark{path: n.Log(daemon)}
 	if info, err := os.Stat(m.path); err == nil {
@@ -45,7 +45,7 @@ func (e *T) mark(n *lab.Node, daemon string) logMark {
 }
 
 // logSince returns the log's content after the mark.
-func (e *T) since(m logMark) string {
+func (e *T) logSince(m logMark) string {
 	e.Helper()
 	data, err := os.ReadFile(m.path)
 	require.NoError(e, err)
@@ -53,11 +53,11 @@ func (e *T) since(m logMark) string {
 }
 
 // matchingLogLines returns the lines after the mark that contain all the given strings.
-func (e *T) matching(m logMark, words ...string) []string {
+func (e *T) matchingLogLines(m logMark, words ...string) []string {
 	e.Helper()
 	var lines []string
 next:
-	for line := range strings.Lines(e.since(m)) {
+	for line := range strings.Lines(e.logSince(m)) {
 		for _, w := range words {
 			if !strings.Contains(line, w) {
 				continue next
@@ -69,10 +69,10 @@ next:
 }
 
 // waitForLog waits for a line after the mark that contains all the given strings.
-func (e *T) logSays(m logMark, words ...string) {
+func (e *T) waitForLog(m logMark, words ...string) {
 	e.Helper()
 	e.eventually("log "+m.path, func() string {
-		if len(e.matching(m, words...)) > 0 {
+		if len(e.matchingLogLines(m, words...)) > 0 {
 			return ""
 		}
 		return fmt.Sprintf("no line contains %q", words)
@@ -87,7 +87,7 @@ const ipMonitor = "ip-monitor"
 // not start or stop pods in between.
 func (e *T) watchLinks(n *lab.Node) (changes func() string) {
 	e.Helper()
-	m := e.mark(n, ipMonitor)
+	m := e.markLog(n, ipMonitor)
 	require.NoError(e, n.Start(e.ctx, ipMonitor, "ip", "-o", "monitor", "link"))
 	stop := func(ctx context.Context) { _, _ = n.Kill(ctx, ipMonitor) }
 	e.Cleanup(func() {
@@ -98,7 +98,7 @@ func (e *T) watchLinks(n *lab.Node) (changes func() string) {
 	// Create and delete a link to confirm that the monitor is listening.
 	e.eventually(ipMonitor, func() string {
 		e.onNode(n, "ip link add fence0 type veth peer name fence0p && ip link del fence0")
-		if len(e.matching(m, "Deleted", "fence0")) == 0 {
+		if len(e.matchingLogLines(m, "Deleted", "fence0")) == 0 {
 			return "has not reported the test's marker link yet"
 		}
 		return ""
@@ -106,10 +106,10 @@ func (e *T) watchLinks(n *lab.Node) (changes func() string) {
 	return func() string {
 		e.Helper()
 		e.onNode(n, "ip link add fence1 type veth peer name fence1p && ip link del fence1")
-		e.logSays(m, "Deleted", "fence1")
+		e.waitForLog(m, "Deleted", "fence1")
 		stop(e.ctx)
 		var seen []string
-		for line := range strings.Lines(e.since(m)) {
+		for line := range strings.Lines(e.logSince(m)) {
 			if !strings.Contains(line, "fence") {
 				seen = append(seen, line)
 			}
@@ -148,9 +148,9 @@ func (e *T) startAgentFinally(n *lab.Node) {
 // startAgent starts the node's agent and waits until it has registered with kubelet.
 func (e *T) startAgent(n *lab.Node) {
 	e.Helper()
-	m := e.mark(n, deploy.Agent)
+	m := e.markLog(n, deploy.Agent)
 	require.NoError(e, e.StartAgent(e.ctx, n))
-	e.logSays(m, "Registered with kubelet")
+	e.waitForLog(m, "Registered with kubelet")
 }
 
 // pause suspends a daemon until resume is called or the test finishes.

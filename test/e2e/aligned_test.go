@@ -40,25 +40,25 @@ func TestLongAligned(t *testing.T) {
 	require.NoError(e, n.StartDaemon(e.ctx, lab.Daemon{Name: gpu, Args: []string{path.Join(lab.ShareDir, gpu)}, Env: []string{gpuDriverEnv + "=" + n.Name()}}))
 	e.atEnd(func() {
 		e.deletePods("second", "first")
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 		_, err := n.Kill(e.ctx, gpu)
 		require.NoError(e, err)
 		e.onNode(n, "rm -rf /var/lib/kubelet/plugins*/"+gpu+"*")
-		e.user("kubectl delete -f examples/deviceclasses.yaml; kubectl delete deviceclass " + gpu + "; kubectl delete resourceslices --field-selector spec.driver=" + gpu)
+		e.mustShell("kubectl delete -f examples/deviceclasses.yaml; kubectl delete deviceclass " + gpu + "; kubectl delete resourceslices --field-selector spec.driver=" + gpu)
 	})
 	require.NoError(e, e.Apply(e.ctx, []byte(`apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata: {name: `+gpu+`}
 spec: {selectors: [{cel: {expression: 'device.driver == "`+gpu+`"'}}]}`)))
-	e.user("kubectl apply -n " + e.ns + " -f examples/deviceclasses.yaml -f examples/aligned.yaml")
+	e.mustShell("kubectl apply -n " + e.ns + " -f examples/deviceclasses.yaml -f examples/aligned.yaml")
 	e.configure(n.Name(), sriovSpec())
 	offered := devices(e.waitDevices(n.Name(), "sriov-pool", vfCount))
 
 	e.pod("first", n.Name(), "gpu-and-nic")
-	e.running("first")
+	e.waitRunning("first")
 	require.Equal(e, "near", e.claimOf("first").Status.Allocation.Devices.Results[0].Device)
-	require.Empty(e, e.hasInterface("first", "rail0"))
+	require.Empty(e, e.interfaceProblem("first", "rail0"))
 	require.Equal(e, 1001, e.vlanOf(n, e.vfOf("first", offered)))
 	e.pod("second", n.Name(), "gpu-and-nic")
-	e.eventSays("second", "cannot allocate all claims")
+	e.waitForEvent("second", "cannot allocate all claims")
 }

@@ -49,8 +49,8 @@ func TestAllocateOnly(t *testing.T) {
 	require.Contains(e, e.links(n.Name()), vf, "the VF must still be on the host")
 
 	pciAddr := e.pciAddrOf(n, vf)
-	e.fabric(n, pciAddr, 1, 19)
-	e.running("fabric") // The pod starts in its next sandbox.
+	e.useNICAsPodNetwork(n, pciAddr, 1, 19)
+	e.waitRunning("fabric") // The pod starts in its next sandbox.
 	require.Contains(e, e.mustInPod("fabric", "ip -4 addr show dev eth0"), address)
 	owner := "cat " + path.Join(string(nicowner.Default), "pci-"+pciAddr+".json")
 	require.Contains(e, e.onNode(n, owner), hostDevice)
@@ -79,26 +79,26 @@ func TestAllocateOnly(t *testing.T) {
 	// Simulate a plugin, such as sriov-cni, that exits before it has restored the VF settings on the PF.
 	e.onNode(n, fmt.Sprintf("ip link set %s vf 0 vlan 5 spoofchk off", lab.Uplink))
 	e.deletePods("fabric")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	up, addrs := e.hostAddresses(n, vf)
 	require.True(e, up)
 	require.Equal(e, []string{address}, addrs, "the plugin must restore the address before the driver releases the VF")
 	require.Equal(e, found, e.hostState(n).VFs, "the driver must restore the VF settings")
 
 	// Not every CNI plugin removes a link that a pod has hidden on the VF, so the pool must explicitly allow NET_ADMIN.
-	e.changedPod("hostile", n.Name(), "cni", withNetAdmin)
-	e.eventSays("hostile", "container app has NET_ADMIN", "podCapabilities: NetAdmin")
+	e.customPod("hostile", n.Name(), "cni", withNetAdmin)
+	e.waitForEvent("hostile", "container app has NET_ADMIN", "podCapabilities: NetAdmin")
 	e.deletePods("hostile")
 	pool.PodCapabilities = v2alpha1.CapabilitiesNetAdmin
 	e.configure(n.Name(), sriovPools(pool))
 
 	// The driver removes the hidden link by a driver rebind. The new interface keeps the settings that the plugin
 	// restored.
-	e.changedPod("hostile", n.Name(), "cni", withNetAdmin)
-	e.running("hostile")
-	kept := e.keepLink(n, "hostile", "eth0")
+	e.customPod("hostile", n.Name(), "cni", withNetAdmin)
+	e.waitRunning("hostile")
+	kept := e.hideLink(n, "hostile", "eth0")
 	e.deletePods("hostile")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	require.False(e, kept(), "the pod's hidden link still exists on the VF")
 	up, addrs = e.hostAddresses(n, vf)
 	require.True(e, up)

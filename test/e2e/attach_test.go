@@ -13,7 +13,7 @@ import (
 )
 
 // customPod creates a pod with one claim from the template, after change has modified the pod.
-func (e *T) changedPod(name, node, template string, change func(*corev1.Pod)) {
+func (e *T) customPod(name, node, template string, change func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, node)
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "net", ResourceClaimTemplateName: &template}}
@@ -32,8 +32,8 @@ func TestHostNetwork(t *testing.T) {
 	e.waitDevices(e.node.Name(), "first", 1)
 	e.class("first", "first")
 	e.vlanTemplate("first", "first", 1001)
-	e.changedPod("a", e.node.Name(), "first", func(pod *corev1.Pod) { pod.Spec.HostNetwork = true })
-	e.eventSays("a", "host", "network", "claim")
+	e.customPod("a", e.node.Name(), "first", func(pod *corev1.Pod) { pod.Spec.HostNetwork = true })
+	e.waitForEvent("a", "host", "network", "claim")
 	created, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "a", metav1.GetOptions{})
 	require.NoError(e, err)
 	require.Equal(e, corev1.PodPending, created.Status.Phase)
@@ -51,8 +51,8 @@ func TestSandboxAgain(t *testing.T) {
 	e.waitDevices(e.node.Name(), "first", 1)
 	e.class("first", "first")
 	e.vlanTemplate("first", "first", 1001)
-	e.changedPod("a", e.node.Name(), "first", func(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyAlways })
-	e.running("a")
+	e.customPod("a", e.node.Name(), "first", func(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyAlways })
+	e.waitRunning("a")
 	for range 2 {
 		old := e.allocationsOf("a")[0].Attachment
 		require.NotNil(e, old)
@@ -64,7 +64,7 @@ func TestSandboxAgain(t *testing.T) {
 			}
 			return ""
 		})
-		e.running("a")
+		e.waitRunning("a")
 		now := e.allocationsOf("a")[0].Attachment
 		require.NotNil(e, now, "the VF is not in the new sandbox")
 		require.NotEqual(e, old.NetNS, now.NetNS)
@@ -91,27 +91,27 @@ func TestSecondDeviceVanishes(t *testing.T) {
 	repair := func() { require.NoError(e, n.WriteFile(e.ctx, cniConfig, good, 0o600)) }
 	e.atEnd(repair)
 	require.NoError(e, n.WriteFile(e.ctx, cniConfig, []byte(`{"cniVersion": "1.0.0", "name": "pod", "plugins": [{"type": "e2e-nothing"}]}`), 0o600))
-	twoVFs(e)
+	createPodWithTwoVFs(e)
 	second := pciAddr(deviceOf(e, e.node.Name(), 1).Name)
 	e.atEnd(func() {
 		e.bindVF(n, second, "igbvf")
 		e.waitVFNames(n)
 		e.setMAC(n, 1, before.Links[vfName(1)].MAC)
 	})
-	e.eventSays("two", "e2e-nothing")
+	e.waitForEvent("two", "e2e-nothing")
 	require.Len(e, e.allocations(n), 2)
 
 	e.bindVF(n, second, "")
 	repair()
-	e.eventSays("two", deviceNameOf(second), "FailedCreatePodSandBox", "its link is neither on the host")
+	e.waitForEvent("two", deviceNameOf(second), "FailedCreatePodSandBox", "its link is neither on the host")
 	first := e.hostState(n).Links[vfName(0)]
 	require.Equal(e, before.Links[vfName(0)], first)
 
 	e.bindVF(n, second, "igbvf")
-	e.running("two")
+	e.waitRunning("two")
 	require.Contains(e, e.mustInPod("two", "ip link show sriov0"), before.Links[vfName(0)].MAC)
 	e.mustInPod("two", "ip link show sriov1")
 	e.deletePods("two")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	e.requireRestored(n, before)
 }

@@ -28,7 +28,7 @@ import (
 func TestNodeConfigNotMet(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	m := e.mark(n, deploy.Agent)
+	m := e.markLog(n, deploy.Agent)
 	spec := mixedSpec(2)
 	spec.DeviceManagerConfigs.SRIOV.Ifaces = []v2alpha1.SRIOVDeviceConfig{
 		{IfName: "ens9f9", VfCount: 2},
@@ -37,7 +37,7 @@ func TestNodeConfigNotMet(t *testing.T) {
 	}
 	e.configure(e.node.Name(), spec)
 	limit := e.onNode(n, "cat /sys/class/net/"+lab.Uplink+"/device/sriov_totalvfs")
-	e.degraded(e.node.Name(),
+	e.waitDegraded(e.node.Name(),
 		"sriov.ifaces[0].ifName: PF ens9f9: the node has no interface of this name",
 		"sriov.ifaces[1].ifName: PF mgmt0: the interface is no SR-IOV physical function",
 		fmt.Sprintf("sriov.ifaces[2].vfCount: PF %s: 200 VFs are wanted, it supports at most %s (sriov_totalvfs)", lab.Uplink, limit))
@@ -51,19 +51,19 @@ func TestNodeConfigNotMet(t *testing.T) {
 	e.template("dummy", []resourceapi.DeviceRequest{e.request("net", "dummy")}, config(`{"podIfName": "dum0"}`))
 	e.pod("vf", e.node.Name(), "vf")
 	e.pod("dummy", e.node.Name(), "dummy")
-	e.running("vf", "dummy")
+	e.waitRunning("vf", "dummy")
 	used := e.cpuTime(n) - busy
 	require.Less(e, used, time.Since(since)/3, "the agent uses too much CPU")
-	require.Len(e, e.matching(m, "SR-IOV configuration cannot be met"), 3, "each problem must be logged once")
+	require.Len(e, e.matchingLogLines(m, "SR-IOV configuration cannot be met"), 3, "each problem must be logged once")
 
 	// If vfCount differs from the PF's current number of VFs, the agent leaves the VFs alone. Some of them are in use.
 	more := mixedSpec(2)
 	more.DeviceManagerConfigs.SRIOV.Ifaces[0].VfCount = vfCount + 2
 	for range 2 {
 		e.configure(e.node.Name(), more)
-		e.degraded(e.node.Name(), fmt.Sprintf("sriov.ifaces[0].vfCount: PF %s: %d VFs are wanted and it has %d", lab.Uplink, vfCount+2, vfCount))
+		e.waitDegraded(e.node.Name(), fmt.Sprintf("sriov.ifaces[0].vfCount: PF %s: %d VFs are wanted and it has %d", lab.Uplink, vfCount+2, vfCount))
 		require.Equal(e, strconv.Itoa(vfCount), e.onNode(n, "cat "+numVFs))
-		require.Empty(e, e.hasInterface("vf", "vf0"))
+		require.Empty(e, e.interfaceProblem("vf", "vf0"))
 		require.Len(e, e.allocations(n), 2)
 		e.stopAgent(n)
 		e.startAgent(n)
@@ -79,11 +79,11 @@ func TestNodeConfigNotMet(t *testing.T) {
 		return ""
 	})
 	e.deletePods("vf", "dummy")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }
 
 // waitDegraded waits until the NodeConfig is Degraded and the condition's message contains all the given strings.
-func (e *T) degraded(node string, messages ...string) {
+func (e *T) waitDegraded(node string, messages ...string) {
 	e.Helper()
 	e.eventually("NodeConfig of "+node, func() string {
 		c := meta.FindStatusCondition(e.configStatus(node).Conditions, v2alpha1.ConditionDegraded)
@@ -145,7 +145,7 @@ func TestBadParameters(t *testing.T) {
 	e.class("vf", "sriov-pool")
 	e.class("dummy", "fast-net")
 	before := e.hostState(n)
-	m := e.mark(n, deploy.Agent)
+	m := e.markLog(n, deploy.Agent)
 
 	for name, p := range pods {
 		e.template(name, []resourceapi.DeviceRequest{e.request("net", p.class)}, config(p.parameters, "net"))
@@ -157,12 +157,12 @@ func TestBadParameters(t *testing.T) {
 	}
 	e.pod("same-name", e.node.Name(), "same-name")
 	for name, p := range pods {
-		e.eventSays(name, append([]string{`request "net"`}, p.says...)...)
+		e.waitForEvent(name, append([]string{`request "net"`}, p.says...)...)
 	}
-	e.eventSays("same-name", `request "right": podIfName: "same0" is also the interface name of request "left"`)
+	e.waitForEvent("same-name", `request "right": podIfName: "same0" is also the interface name of request "left"`)
 	require.Empty(e, e.allocations(n))
 	require.Empty(e, e.difference(n, before))
-	require.Empty(e, e.matching(m, "Device prepared"))
+	require.Empty(e, e.matchingLogLines(m, "Device prepared"))
 	require.True(e, e.cpuTime(n) > 0, "the agent must still be running")
 
 	// Delete the pods so that kubelet stops retrying them.
@@ -175,7 +175,7 @@ func TestBadParameters(t *testing.T) {
 		e.template(name, []resourceapi.DeviceRequest{e.request("net", "dummy")}, config(`{"podIfName": "same0"}`))
 	}
 	e.pod("two-claims", e.node.Name(), "first", "second")
-	e.eventSays("two-claims", `request "net": podIfName: "same0" is also what request "net" of claim `+e.ns+`/two-claims`)
+	e.waitForEvent("two-claims", `request "net": podIfName: "same0" is also what request "net" of claim `+e.ns+`/two-claims`)
 	require.LessOrEqual(e, len(e.allocations(n)), 1)
 
 	e.cleanUp()
@@ -204,9 +204,9 @@ func TestMisspeltDriver(t *testing.T) {
 	e.pod("harmless", n.Name(), "harmless")
 
 	const says = `parameters for driver "networkdrivr.cilium.io", which none of the claim's devices has`
-	e.eventSays("misspelt", `request "net": `+says, "correct the name")
-	e.running("harmless")
-	e.eventSays("harmless", "ParametersIgnored", says+": they are ignored")
+	e.waitForEvent("misspelt", `request "net": `+says, "correct the name")
+	e.waitRunning("harmless")
+	e.waitForEvent("harmless", "ParametersIgnored", says+": they are ignored")
 	e.eventually("event of the claim", func() string {
 		events, err := e.Client.CoreV1().Events(e.ns).List(e.ctx, metav1.ListOptions{FieldSelector: "involvedObject.kind=ResourceClaim,reason=ParametersIgnored"})
 		require.NoError(e, err)

@@ -80,27 +80,27 @@ func TestLongCauses(t *testing.T) {
 			e.class("first", "first")
 			e.vlanTemplate("first", "first", 1007)
 			e.pod("user", e.node.Name(), "first")
-			e.running("user")
-			e.healthy("user", "")
+			e.waitRunning("user")
+			e.waitForHealth("user", "")
 
 			func() {
 				defer c.begin(e)()
 				began := time.Now()
-				e.healthy("user", c.name)
+				e.waitForHealth("user", c.name)
 				message := meta.FindStatusCondition(e.claimOf("user").Status.Devices[0].Conditions, "Healthy").Message
 				e.Logf("after %s: %s", time.Since(began).Round(time.Second), message)
-				e.eventSays("user", "DeviceUnhealthy", message)
-				e.eventually("slice", func() string { return c.missingInSlice(e, device) })
-				require.NotEqual(e, "0", e.unhealthy(c.name))
-				require.Contains(e, e.user("kubectl ndev --node "+e.node.Name()), "Healthy=False("+c.name+")")
-				require.Contains(e, e.user("kubectl ndev pod "+e.ns+"/user"), message)
+				e.waitForEvent("user", "DeviceUnhealthy", message)
+				e.eventually("slice", func() string { return c.sliceProblem(e, device) })
+				require.NotEqual(e, "0", e.unhealthyMetric(c.name))
+				require.Contains(e, e.mustShell("kubectl ndev --node "+e.node.Name()), "Healthy=False("+c.name+")")
+				require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/user"), message)
 			}()
 
-			e.healthy("user", "")
-			e.eventSays("user", "DeviceHealthy")
-			e.offered(e.node.Name(), device, func(d resourceapi.Device) bool { return len(d.Taints) == 0 })
-			e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthy(c.name), "0") })
-			require.Empty(e, e.hasInterface("user", "sriov0"))
+			e.waitForHealth("user", "")
+			e.waitForEvent("user", "DeviceHealthy")
+			e.waitPublished(e.node.Name(), device, func(d resourceapi.Device) bool { return len(d.Taints) == 0 })
+			e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthyMetric(c.name), "0") })
+			require.Empty(e, e.interfaceProblem("user", "sriov0"))
 			require.Equal(e, 1007, e.vlanOf(e.node, 0))
 		})
 	}
@@ -126,24 +126,24 @@ func testQuarantined(t *testing.T) {
 			"kubectl ndev -o json --node " + node,
 		} {
 			e.eventually(command, func() string {
-				if out := e.user(command); !strings.Contains(out, entry+" cannot be read") {
+				if out := e.mustShell(command); !strings.Contains(out, entry+" cannot be read") {
 					return "printed " + out
 				}
 				return ""
 			})
 		}
-		e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthy("Quarantined"), "1") })
+		e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthyMetric("Quarantined"), "1") })
 	}()
 	e.waitDevices(node, "first", 2)
-	e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthy("Quarantined"), "0") })
+	e.eventually("metric", func() string { return strings.TrimPrefix(e.unhealthyMetric("Quarantined"), "0") })
 }
 
 // sliceProblem returns an empty string if the device is published as this cause requires. Otherwise it describes the
 // problem.
-func (c cause) missingInSlice(e *T, device string) string {
+func (c cause) sliceProblem(e *T, device string) string {
 	d, offered := devices(e.slices(e.node.Name()))[device]
 	right := offered == c.stays
-	if e.hasKubernetes(healthSince) {
+	if e.hasKubernetes(minVersionForHealth) {
 		right = slices.ContainsFunc(d.Taints, func(t resourceapi.DeviceTaint) bool { return t.Key+"="+t.Value == "networkdriver.cilium.io/"+c.taint })
 	}
 	if !right {
@@ -153,7 +153,7 @@ func (c cause) missingInSlice(e *T, device string) string {
 }
 
 // unhealthyMetric returns the agent's metric for the number of devices that are unhealthy with the given cause.
-func (e *T) unhealthy(cause string) string {
+func (e *T) unhealthyMetric(cause string) string {
 	e.Helper()
 	metrics, err := e.Metrics(e.ctx, e.node)
 	require.NoError(e, err)
@@ -166,13 +166,13 @@ func (e *T) unhealthy(cause string) string {
 // NodeConfig's Ready condition to Unknown.
 func TestLongAgentGone(t *testing.T) {
 	e := startChart(t)
-	e.offerOnBoth()
+	e.publishOnBothNodes()
 	n := e.nodes[0]
-	if strings.Contains(e.user("kubectl -n kube-system get pods -l app.kubernetes.io/component=operator -o wide"), n.Name()) {
+	if strings.Contains(e.mustShell("kubectl -n kube-system get pods -l app.kubernetes.io/component=operator -o wide"), n.Name()) {
 		n = e.nodes[1]
 	}
 	ready := func(status string) {
-		e.user("kubectl wait --timeout=4m --for=condition=Ready=" + status + " ndnc/" + n.Name())
+		e.mustShell("kubectl wait --timeout=4m --for=condition=Ready=" + status + " ndnc/" + n.Name())
 	}
 	ready("True")
 	e.onNode(n, "sync")
@@ -182,7 +182,7 @@ func TestLongAgentGone(t *testing.T) {
 		began := time.Now()
 		ready("Unknown")
 		e.Logf("unknown after %s", time.Since(began).Round(time.Second))
-		require.Contains(e, e.user("kubectl ndev --node "+n.Name()), "agent=Unknown(AgentGone)")
+		require.Contains(e, e.mustShell("kubectl ndev --node "+n.Name()), "agent=Unknown(AgentGone)")
 	}()
 	ready("True")
 }

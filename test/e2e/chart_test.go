@@ -22,7 +22,7 @@ import (
 )
 
 // installScript installs the driver as the manual describes, and waits for the rollout.
-const install = `
+const installScript = `
 helm upgrade --install network-driver ./install/helm/cilium-network-driver -n kube-system \
   --set networkDriver.enabled=true` + rolledOut
 
@@ -35,11 +35,11 @@ const (
 // map. [TestLongChartKinds] has the other kinds of devices.
 func TestChart(t *testing.T) {
 	startChart(t).runSteps([]step{
-		{"Upgrade", (*T).changeUnderPods},
-		{"Policies", (*T).underPolicies},
-		{"Map", (*T).lookAtMap},
+		{"Upgrade", (*T).testValueChange},
+		{"Policies", (*T).testAdmissionPolicies},
+		{"Map", (*T).testDeviceMap},
 		{"Uninstall", func(e *T) {
-			e.offerOnBoth()
+			e.publishOnBothNodes()
 			e.uninstall()
 		}},
 	})
@@ -67,7 +67,7 @@ func (e *T) runSteps(steps []step) {
 // removeAgents changes the release so that no node runs an agent. Running installScript again undoes that.
 func (e *T) removeAgents() {
 	e.Helper()
-	e.user(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set agent.nodeSelector.none=here
+	e.mustShell(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set agent.nodeSelector.none=here
 kubectl -n kube-system wait pod -l app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent --for=delete --timeout=3m`)
 }
 
@@ -75,9 +75,9 @@ kubectl -n kube-system wait pod -l app.kubernetes.io/name=cilium-network-driver,
 func startChart(t *testing.T) *T {
 	t.Helper()
 	e := startWithoutDriver(t)
-	out := e.user(install)
+	out := e.mustShell(installScript)
 	require.Contains(e, out, "kubectl get ndcc,ndnc", "the chart's notes must show the next steps")
-	e.user("kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml")
+	e.mustShell("kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml")
 	return e
 }
 
@@ -105,7 +105,7 @@ for pod in $(kubectl -n kube-system get pods -o name); do
 done`, nil)
 			e.Logf("--- the cluster:\n%s", out)
 		}
-		e.user(`kubectl delete pods,resourceclaimtemplates,resourceclaims --all --timeout=3m
+		e.mustShell(`kubectl delete pods,resourceclaimtemplates,resourceclaims --all --timeout=3m
 kubectl delete deviceclasses --all
 helm uninstall network-driver -n kube-system --ignore-not-found --wait --timeout=3m
 kubectl label nodes --all node-role-`)
@@ -117,7 +117,7 @@ kubectl label nodes --all node-role-`)
 }
 
 // mustShell runs a script in the repository's root, as a cluster user would. It fails the test if the script fails.
-func (e *T) user(script string) string {
+func (e *T) mustShell(script string) string {
 	e.Helper()
 	out, err := e.Shell(e.ctx, repository, script, nil)
 	require.NoError(e, err, "%s\n%s", script, out)
@@ -132,44 +132,44 @@ var exampleInterfaces = map[string][]string{
 
 // testValueChange configures the nodes as the examples do, and changes a Helm value while pods on both nodes use their
 // devices.
-func (e *T) changeUnderPods() {
-	e.offerOnBoth()
-	e.user("kubectl wait --for=condition=Ready --timeout=3m ndcc/sriov-workers ndnc/" + e.node.Name() + " ndnc/" + e.nodes[1].Name())
+func (e *T) testValueChange() {
+	e.publishOnBothNodes()
+	e.mustShell("kubectl wait --for=condition=Ready --timeout=3m ndcc/sriov-workers ndnc/" + e.node.Name() + " ndnc/" + e.nodes[1].Name())
 	before := map[string]hostState{}
 	for _, n := range e.nodes {
 		before[n.Name()] = e.hostState(n)
 	}
 	// Create the pod that needs two VFs on one node first, while both nodes have enough free VFs.
-	e.user("for example in two-requests pod-dummy pods-vlan; do kubectl apply -f examples/$example.yaml; done")
-	e.running(slices.Sorted(maps.Keys(exampleInterfaces))...)
+	e.mustShell("for example in two-requests pod-dummy pods-vlan; do kubectl apply -f examples/$example.yaml; done")
+	e.waitRunning(slices.Sorted(maps.Keys(exampleInterfaces))...)
 	for pod, names := range exampleInterfaces {
 		for _, name := range names {
-			require.Empty(e, e.hasInterface(pod, name))
+			require.Empty(e, e.interfaceProblem(pod, name))
 		}
 	}
 	vlans := append(e.vlans(e.nodes[0]), e.vlans(e.nodes[1])...)
 	slices.Sort(vlans)
 	require.Equal(e, []int{0, 0, 0, 1001, 1001, 1001, 1001, 1002}, vlans)
 
-	e.upgradeUnderPods()
+	e.upgradeWithRunningPods()
 
 	// The new agents release the devices that the old agents attached.
-	e.deleteUsers(slices.Collect(maps.Keys(exampleInterfaces))...)
+	e.deletePodsAndWaitForRelease(slices.Collect(maps.Keys(exampleInterfaces))...)
 	for _, n := range e.nodes {
 		e.requireRestored(n, before[n.Name()])
-		require.Empty(e, e.rows(n))
+		require.Empty(e, e.podAgentAllocations(n))
 	}
 }
 
 // testAdmissionPolicies checks that the admission policies let the agents prepare a new pod's claim, and that they
 // reject an invalid claim.
-func (e *T) underPolicies() {
-	e.offerOnBoth()
-	e.user("kubectl apply -f examples/class-parameters.yaml")
-	e.running("class-parameters")
-	e.deleteUsers("class-parameters")
+func (e *T) testAdmissionPolicies() {
+	e.publishOnBothNodes()
+	e.mustShell("kubectl apply -f examples/class-parameters.yaml")
+	e.waitRunning("class-parameters")
+	e.deletePodsAndWaitForRelease("class-parameters")
 
-	require.Contains(e, e.user(`! kubectl create -f - 2>&1 <<'END'
+	require.Contains(e, e.mustShell(`! kubectl create -f - 2>&1 <<'END'
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaim
 metadata: {name: refused}
@@ -181,9 +181,9 @@ END`), "parameters for the network driver: addresses: the request is for several
 }
 
 // publishOnBothNodes configures the first node with a NodeConfig, and the second with a ClusterConfig.
-func (e *T) offerOnBoth() {
+func (e *T) publishOnBothNodes() {
 	e.Helper()
-	e.user("kubectl label --overwrite node " + e.nodes[1].Name() + " node-role=sriov-worker; kubectl apply -f examples/clusterconfig.yaml -f examples/nodeconfig-both.yaml")
+	e.mustShell("kubectl label --overwrite node " + e.nodes[1].Name() + " node-role=sriov-worker; kubectl apply -f examples/clusterconfig.yaml -f examples/nodeconfig-both.yaml")
 	for _, n := range e.nodes {
 		e.waitDevices(n.Name(), "sriov-pool", vfCount)
 	}
@@ -201,9 +201,9 @@ func (e *T) vlans(n *lab.Node) []int {
 }
 
 // upgradeWithRunningPods changes a Helm value while the example pods on both nodes use devices.
-func (e *T) upgradeUnderPods() {
-	e.reaches("app-a", "192.0.2.2")
-	e.doesNotReach("app-a", "192.0.2.3")
+func (e *T) upgradeWithRunningPods() {
+	e.waitReachable("app-a", "192.0.2.2")
+	e.requireUnreachable("app-a", "192.0.2.3")
 	used := func() map[string]any {
 		state := map[string]any{}
 		for pod, names := range exampleInterfaces {
@@ -216,40 +216,40 @@ func (e *T) upgradeUnderPods() {
 		}
 		for _, n := range e.nodes {
 			state[n.Name()] = e.hostState(n)
-			state["rows of "+n.Name()] = e.rows(n)
+			state["rows of "+n.Name()] = e.podAgentAllocations(n)
 		}
 		return state
 	}
 	was := used()
 	agents := e.agentPods()
 
-	e.user(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set debug=true
+	e.mustShell(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set debug=true
 kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=5m`)
 	for node, pod := range e.agentPods() {
 		require.NotEqual(e, agents[node].UID, pod.UID, "the agent pod on %s must be replaced", node)
 		require.Zero(e, pod.Status.ContainerStatuses[0].RestartCount)
 	}
 	require.Empty(e, cmp.Diff(was, used()), "the pods' devices and the agents' allocation tables must not change")
-	e.reaches("app-a", "192.0.2.2")
-	e.doesNotReach("app-a", "192.0.2.3")
+	e.waitReachable("app-a", "192.0.2.2")
+	e.requireUnreachable("app-a", "192.0.2.3")
 }
 
 // podAgentAllocations returns the allocation table of the agent pod on a node. It omits the fields that depend on what
 // pods do with their devices.
-func (e *T) rows(n *lab.Node) []allocation {
+func (e *T) podAgentAllocations(n *lab.Node) []allocation {
 	e.Helper()
 	pod := e.agentPods()[n.Name()].Name
 	var rows []allocation
-	out := e.user("kubectl -n kube-system exec " + pod + " -c cilium-agent -- cilium-dbg statedb networkdriver-dra-allocations")
+	out := e.mustShell("kubectl -n kube-system exec " + pod + " -c cilium-agent -- cilium-dbg statedb networkdriver-dra-allocations")
 	require.NoError(e, json.Unmarshal([]byte(out), &rows), out)
 	return rows
 }
 
 // deletePodsAndWaitForRelease deletes pods and waits until no node has a prepared device.
-func (e *T) deleteUsers(pods ...string) {
+func (e *T) deletePodsAndWaitForRelease(pods ...string) {
 	e.Helper()
 	e.deletePods(pods...)
-	e.user("kubectl wait ndnc --all --for=jsonpath='{.status.allocatedDevices}'=0 --timeout=3m")
+	e.mustShell("kubectl wait ndnc --all --for=jsonpath='{.status.allocatedDevices}'=0 --timeout=3m")
 }
 
 // agentPods returns the agent pods by node name.
@@ -269,14 +269,14 @@ func (e *T) agentPods() map[string]corev1.Pod {
 
 // uninstall removes the release. It checks that Helm lists the resources that it keeps, and that nothing else remains.
 func (e *T) uninstall() {
-	e.user("kubectl wait ndnc --all --for=jsonpath='{.status.allocatedDevices}'=0 --timeout=3m")
-	out := e.user("helm uninstall network-driver -n kube-system --wait --timeout=3m")
+	e.mustShell("kubectl wait ndnc --all --for=jsonpath='{.status.allocatedDevices}'=0 --timeout=3m")
+	out := e.mustShell("helm uninstall network-driver -n kube-system --wait --timeout=3m")
 	for _, name := range []string{"ciliumnetworkdrivernodeconfigs.cilium.io", "ciliumnetworkdriverclusterconfigs.cilium.io", "ciliumnetworkdrivernetworks.cilium.io", "ciliumnetworkdriveraddresses.cilium.io"} {
 		require.Contains(e, out, name, "Helm must list the CRD as kept")
 	}
 	// The chart creates the CiliumNode CRD only if it is missing, and later releases do not own it.
-	e.user("kubectl get crd ciliumnodes.cilium.io")
-	e.user("kubectl get ndnc/node1 ndcc/sriov-workers")
+	e.mustShell("kubectl get crd ciliumnodes.cilium.io")
+	e.mustShell("kubectl get ndnc/node1 ndcc/sriov-workers")
 	for _, n := range e.nodes {
 		e.eventually("slices of "+n.Name(), func() string {
 			if s := e.slices(n.Name()); len(s) > 0 {
@@ -289,11 +289,11 @@ func (e *T) uninstall() {
 	for _, n := range e.nodes {
 		require.Equal(e, "networkdriver-hook", e.onNode(n, "ls -A "+filepath.Dir(deploy.HookPath)))
 	}
-	left := strings.Fields(e.user("kubectl -n kube-system get pods,secrets,configmaps,serviceaccounts,leases -o name"))
+	left := strings.Fields(e.mustShell("kubectl -n kube-system get pods,secrets,configmaps,serviceaccounts,leases -o name"))
 	left = slices.DeleteFunc(left, func(name string) bool { return !strings.Contains(name, "network-driver") })
 	require.ElementsMatch(e, []string{
 		"lease.coordination.k8s.io/cilium-network-driver-operator",
 		"lease.coordination.k8s.io/cilium-network-driver-networks",
 	}, left, "only the leases that the operator created may remain")
-	require.Empty(e, e.user("kubectl get clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings -l app.kubernetes.io/name=cilium-network-driver -o name"))
+	require.Empty(e, e.mustShell("kubectl get clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings -l app.kubernetes.io/name=cilium-network-driver -o name"))
 }

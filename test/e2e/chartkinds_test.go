@@ -18,23 +18,23 @@ func TestLongChartKinds(t *testing.T) {
 	e := startChart(t)
 	n := e.node
 
-	e.user("kubectl apply -f examples/nodeconfig-shared.yaml -f examples/pods-shared.yaml")
-	e.running("shared1", "shared2")
-	e.reaches("shared1", "10.77.9.2")
-	e.deleteUsers("shared1", "shared2")
+	e.mustShell("kubectl apply -f examples/nodeconfig-shared.yaml -f examples/pods-shared.yaml")
+	e.waitRunning("shared1", "shared2")
+	e.waitReachable("shared1", "10.77.9.2")
+	e.deletePodsAndWaitForRelease("shared1", "shared2")
 
 	const virtio = "ens3"
 	e.onNode(n, "ip address add 10.1.2.5/31 dev "+virtio)
-	e.user("sed 's/rail0, rail1/" + virtio + "/' examples/physical-nics.yaml | kubectl apply -f -")
-	e.running("worker")
+	e.mustShell("sed 's/rail0, rail1/" + virtio + "/' examples/physical-nics.yaml | kubectl apply -f -")
+	e.waitRunning("worker")
 	require.Contains(e, e.mustInPod("worker", "ip -4 address show dev rail0"), "10.1.2.5/31")
-	e.deleteUsers("worker")
+	e.deletePodsAndWaitForRelease("worker")
 	require.Contains(e, e.onNode(n, "ip -4 address show dev "+virtio), "10.1.2.5/31")
 
-	e.changedPod("hostile", n.Name(), "rail", withNetAdmin)
-	e.running("hostile")
-	kept := e.keepLink(n, "hostile", "rail0")
-	e.deleteUsers("hostile")
+	e.customPod("hostile", n.Name(), "rail", withNetAdmin)
+	e.waitRunning("hostile")
+	kept := e.hideLink(n, "hostile", "rail0")
+	e.deletePodsAndWaitForRelease("hostile")
 	e.eventually("address of the NIC", func() string {
 		return e.onNode(n, "ip -4 address show dev "+virtio+" | grep -q 10.1.2.5/31 || echo is not restored")
 	})
@@ -43,9 +43,9 @@ func TestLongChartKinds(t *testing.T) {
 	// The agent also releases a NIC that disappears while a pod uses it.
 	device := e.onNode(n, "basename $(readlink /sys/class/net/"+virtio+"/device)")
 	e.pod("loses-nic", n.Name(), "rail")
-	e.running("loses-nic")
+	e.waitRunning("loses-nic")
 	e.onNode(n, "echo "+device+" > /sys/bus/virtio/drivers/virtio_net/unbind")
-	e.deleteUsers("loses-nic")
+	e.deletePodsAndWaitForRelease("loses-nic")
 	e.onNode(n, "echo "+device+" > /sys/bus/virtio/drivers/virtio_net/bind")
 	e.eventually("name of the NIC", func() string {
 		return e.onNode(n, "ip link set dev $(ls /sys/bus/virtio/devices/"+device+"/net) name "+virtio+" up 2>&1 || true")
@@ -66,9 +66,9 @@ func TestLongChartKinds(t *testing.T) {
 	e.template("userspace", []resourceapi.DeviceRequest{e.request("dpdk", "one"), e.request("verbs", "two")},
 		config(`{"driver": "vfio-pci", "vhost": true, "vlan": 1001}`, "dpdk"), config(`{"rdma": true}`, "verbs"))
 	e.pod("userspace", n.Name(), "userspace")
-	e.running("userspace")
+	e.waitRunning("userspace")
 	e.mustInPod("userspace", "set -e; for node in /dev/vfio/[0-9]* /dev/vhost-net /dev/net/tun /dev/infiniband/uverbs*; do true < $node; done")
 	require.Equal(e, "shared", e.configStatus(n.Name()).RDMAMode)
-	e.deleteUsers("userspace")
+	e.deletePodsAndWaitForRelease("userspace")
 	require.Equal(e, "igbvf", e.driverOf(n, pciAddr(deviceOf(e, n.Name(), 0).Name)))
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // subinterfaceSpec publishes subinterfaces of the node's NIC or bond in the pool "shared".
-func sharedSpec(managers v2alpha1.CiliumNetworkDriverDeviceManagerConfig) v2alpha1.CiliumNetworkDriverNodeConfigSpec {
+func subinterfaceSpec(managers v2alpha1.CiliumNetworkDriverDeviceManagerConfig) v2alpha1.CiliumNetworkDriverNodeConfigSpec {
 	return v2alpha1.CiliumNetworkDriverNodeConfigSpec{
 		DeviceManagerConfigs: &managers,
 		Pools: []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{
@@ -32,7 +32,7 @@ func sharedSpec(managers v2alpha1.CiliumNetworkDriverDeviceManagerConfig) v2alph
 // QEMU does not deliver tagged frames to it.
 func startWithPlainPFs(t *testing.T) *T {
 	t.Helper()
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	for _, n := range e.nodes {
 		e.removeVFs(n)
 	}
@@ -41,7 +41,7 @@ func startWithPlainPFs(t *testing.T) *T {
 
 // waitSubinterfaces waits until the node publishes a parent NIC with the given number of subinterfaces. That is one
 // device, or one device per subinterface if Kubernetes does not support consumable capacity.
-func (e *T) waitShared(n *lab.Node, links int) {
+func (e *T) waitSubinterfaces(n *lab.Node, links int) {
 	e.Helper()
 	if e.hasKubernetes("1.36.0") {
 		links = 1
@@ -54,47 +54,47 @@ func (e *T) waitShared(n *lab.Node, links int) {
 // is force-deleted. Afterwards the parent NICs are unchanged.
 func TestSharedNIC(t *testing.T) {
 	e := startWithPlainPFs(t)
-	e.guard()
+	e.checkRestoredAtEnd()
 	e.class("shared", "shared")
 	e.template("plain", []resourceapi.DeviceRequest{e.request("net", "shared")}, config(`{"podIfName": "net0"}`))
 	e.template("tagged", []resourceapi.DeviceRequest{e.request("net", "shared")}, config(`{"podIfName": "net0", "vlan": 1001}`))
 
 	for _, n := range e.Nodes() {
-		e.configure(n.Name(), sharedSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
+		e.configure(n.Name(), subinterfaceSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
 			Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: lab.Uplink, Mode: "bridge", Links: 2}},
 		}}))
-		e.waitShared(n, 2)
+		e.waitSubinterfaces(n, 2)
 	}
 	e.pod("a1", "node1", "plain")
 	e.pod("a2", "node2", "plain")
 	// Start the pods in two batches. The scheduler counts a share twice while it writes the allocation, and retries a
 	// pod that it rejected only after five minutes.
-	e.running("a1", "a2")
+	e.waitRunning("a1", "a2")
 	e.pod("b1", "node1", "tagged")
 	e.pod("b2", "node2", "tagged")
-	e.running("b1", "b2")
+	e.waitRunning("b1", "b2")
 	for pod, ip := range map[string]string{"a1": "10.79.0.1", "a2": "10.79.0.2", "b1": "10.79.0.3", "b2": "10.79.0.4"} {
 		require.Contains(e, e.mustInPod(pod, "ip -d link show net0"), "macvlan")
 		e.mustInPod(pod, "ip addr add "+ip+"/24 dev net0")
 	}
-	e.reaches("a1", "10.79.0.2")
-	e.reaches("b1", "10.79.0.4")
-	e.doesNotReach("a1", "10.79.0.4")
+	e.waitReachable("a1", "10.79.0.2")
+	e.waitReachable("b1", "10.79.0.4")
+	e.requireUnreachable("a1", "10.79.0.4")
 	e.onNode(e.Node("node1"), "ip link show dev "+lab.Uplink+".1001")
 
 	e.pod("c1", "node1", "plain")
-	e.eventSays("c1", "FailedScheduling", "cannot allocate all claims")
+	e.waitForEvent("c1", "FailedScheduling", "cannot allocate all claims")
 	force := metav1.DeleteOptions{GracePeriodSeconds: new(int64(0))}
 	require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, "b1", force))
-	e.running("c1")
+	e.waitRunning("c1")
 	e.deletePods("a1", "a2", "b1", "b2", "c1")
 	for _, n := range e.Nodes() {
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 		require.Empty(e, e.onNode(n, "ip -o link show type macvlan; ip -o link show type vlan"))
 	}
 
 	for _, n := range e.Nodes() {
-		e.configure(n.Name(), sharedSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{IPvlan: &v2alpha1.IPvlanDeviceManagerConfig{
+		e.configure(n.Name(), subinterfaceSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{IPvlan: &v2alpha1.IPvlanDeviceManagerConfig{
 			Enabled: true, Parents: []v2alpha1.IPvlanParent{{IfName: lab.Uplink, Mode: "L2", Links: 2}},
 		}}))
 		e.eventually("ipvlan of "+n.Name(), func() string {
@@ -110,11 +110,11 @@ func TestSharedNIC(t *testing.T) {
 	}
 	e.pod("d1", "node1", "plain")
 	e.pod("d2", "node2", "plain")
-	e.running("d1", "d2")
+	e.waitRunning("d1", "d2")
 	require.Contains(e, e.mustInPod("d1", "ip -d link show net0"), "ipvlan")
 	e.mustInPod("d1", "ip addr add 10.79.0.5/24 dev net0")
 	e.mustInPod("d2", "ip addr add 10.79.0.6/24 dev net0")
-	e.reaches("d1", "10.79.0.6")
+	e.waitReachable("d1", "10.79.0.6")
 }
 
 // TestLongFullNICs fills a bond on one node with 20 macvlan pods, and a PF on the other node with 20 ipvlan pods, all
@@ -127,16 +127,16 @@ func TestLongFullNICs(t *testing.T) {
 	one, two := e.nodes[0], e.nodes[1]
 	e.atEnd(func() { e.onNode(one, removeBond) })
 	e.onNode(one, "set -e; "+makeBond)
-	e.guard()
+	e.checkRestoredAtEnd()
 	// A leaked subinterface would show as a MAC address in the parent's address filter.
 	filters := func() string {
 		return e.onNode(one, "bridge fdb show dev bond0 | grep -v ^33:33 | sort") + e.onNode(two, "bridge fdb show dev "+lab.Uplink+" | grep -v ^33:33 | sort")
 	}
 	before := filters()
-	e.configure(one.Name(), sharedSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
+	e.configure(one.Name(), subinterfaceSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
 		Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: "bond0", Mode: "bridge", Links: links}},
 	}}))
-	e.configure(two.Name(), sharedSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{IPvlan: &v2alpha1.IPvlanDeviceManagerConfig{
+	e.configure(two.Name(), subinterfaceSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{IPvlan: &v2alpha1.IPvlanDeviceManagerConfig{
 		Enabled: true, Parents: []v2alpha1.IPvlanParent{{IfName: lab.Uplink, Mode: "L2", Links: links}},
 	}}))
 	e.class("shared", "shared")
@@ -155,17 +155,17 @@ func TestLongFullNICs(t *testing.T) {
 				e.startAgent(n)
 			}
 		}
-		e.running(pods[max(0, len(pods)-8)]) // An emulated node cannot start more pods at once.
+		e.waitRunning(pods[max(0, len(pods)-8)]) // An emulated node cannot start more pods at once.
 	}
-	e.running(pods...)
+	e.waitRunning(pods...)
 	e.Logf("%d pods run after %s", len(pods), time.Since(began).Round(time.Second))
 	addresses := e.addressesOf("lan")
 	require.Len(e, addresses, len(pods))
 	for pair := range slices.Chunk(pods, 2) {
-		e.reaches(pair[0], addresses[pair[1]][0])
+		e.waitReachable(pair[0], addresses[pair[1]][0])
 	}
 	e.pod("too-many", "", "lan")
-	e.eventSays("too-many", "FailedScheduling", "2 cannot allocate all claims")
+	e.waitForEvent("too-many", "FailedScheduling", "2 cannot allocate all claims")
 	e.deletePods("too-many")
 
 	for _, n := range e.nodes {
@@ -176,7 +176,7 @@ func TestLongFullNICs(t *testing.T) {
 		e.startAgent(n)
 	}
 	for _, n := range e.nodes {
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 	}
 	e.eventually("addresses", func() string {
 		if left := e.addressesOf("lan"); len(left) > 0 {

@@ -44,11 +44,11 @@ func TestCounters(t *testing.T) {
 	for pod := range ips {
 		e.pod(pod, n.Name(), "counted")
 	}
-	e.running("a", "b")
+	e.waitRunning("a", "b")
 	for pod, ip := range ips {
-		e.address(pod, ip)
+		e.addAddress(pod, ip)
 	}
-	e.reaches("a", ips["b"])
+	e.waitReachable("a", ips["b"])
 
 	const (
 		received = "cilium_networkdriver_device_receive_bytes_total"
@@ -101,7 +101,7 @@ func TestNoCounters(t *testing.T) {
 	before := e.hostState(n)
 	e.vfioTemplate("userspace", "vf", 1001)
 	e.pod("userspace", n.Name(), "userspace")
-	e.running("userspace")
+	e.waitRunning("userspace")
 	e.eventually("NodeConfig names the PF", func() string {
 		_, found := e.metric(n, "cilium_networkdriver_device_receive_bytes_total", "userspace")
 		require.False(e, found, "a VF without counters must have no series")

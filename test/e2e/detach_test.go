@@ -15,7 +15,7 @@ import (
 )
 
 // createPodWithTwoVFs creates the pod "two" with VFs 0 and 1 as sriov0 and sriov1 in VLAN 1001.
-func twoVFs(e *T) {
+func createPodWithTwoVFs(e *T) {
 	e.Helper()
 	e.configure(e.node.Name(), sriovPools(vfPool("first", 0), vfPool("second", 1)))
 	e.waitDevices(e.node.Name(), "first", 1)
@@ -39,7 +39,7 @@ func (e *T) links(node string) []string {
 }
 
 // nicSettings returns the ethtool settings and the GSO and GRO limits of a host interface.
-func (e *T) settings(n *lab.Node, link string) string {
+func (e *T) nicSettings(n *lab.Node, link string) string {
 	e.Helper()
 	return e.onNode(n, fmt.Sprintf("for what in -g -c -k; do ethtool $what %s; done; ip -d link show %[1]s | grep -o 'g[sr]o_[a-z0-9_]* [0-9]*'", link))
 }
@@ -51,9 +51,9 @@ func TestPodChangesInterface(t *testing.T) {
 	n := e.node
 	// Change some settings first, to show that the agent restores the host's values and not the kernel driver's
 	// defaults.
-	drivers := e.settings(n, vfName(0))
+	drivers := e.nicSettings(n, vfName(0))
 	e.onNode(n, fmt.Sprintf("ethtool -G %s rx 2048 && ethtool -K %[1]s gro off", vfName(0)))
-	settings := e.settings(n, vfName(0))
+	settings := e.nicSettings(n, vfName(0))
 	require.NotEqual(e, drivers, settings)
 	before := e.hostState(n)
 	e.configure(e.node.Name(), sriovPools(vfPool("first", 0)))
@@ -61,7 +61,7 @@ func TestPodChangesInterface(t *testing.T) {
 	e.class("first", "first")
 	e.vlanTemplate("first", "first", 1001)
 	e.pod("a", e.node.Name(), "first")
-	e.running("a")
+	e.waitRunning("a")
 	require.NotContains(e, e.links(e.node.Name()), vfName(0))
 	e.mustInPod("a", `set -e
 		ip link set sriov0 down
@@ -80,18 +80,18 @@ func TestPodChangesInterface(t *testing.T) {
 	e.requireRestored(n, before)
 	require.NotContains(e, e.onNode(n, "ip -d link show "+vfName(0)), "promiscuity 1")
 	// The agent restores these settings when it releases the device, which is after the interface returns to the host.
-	e.noAllocations(n)
-	require.Equal(e, settings, e.settings(n, vfName(0)))
+	e.waitNoAllocations(n)
+	require.Equal(e, settings, e.nicSettings(n, vfName(0)))
 
 	// The next pod gets the VF with its original MAC address.
 	e.pod("b", e.node.Name(), "first")
-	e.running("b")
+	e.waitRunning("b")
 	require.Contains(e, e.mustInPod("b", "ip link show sriov0"), before.Links[vfName(0)].MAC)
 	e.deletePods("b")
-	e.noAllocations(n)
-	require.Equal(e, settings, e.settings(n, vfName(0)))
+	e.waitNoAllocations(n)
+	require.Equal(e, settings, e.nicSettings(n, vfName(0)))
 	e.onNode(n, fmt.Sprintf("ethtool -G %s rx 1024 && ethtool -K %[1]s gro on", vfName(0)))
-	require.Equal(e, drivers, e.settings(n, vfName(0)))
+	require.Equal(e, drivers, e.nicSettings(n, vfName(0)))
 }
 
 // TestNamespaceGone destroys a pod's processes and network namespace while the agent is down. The kernel then moves the
@@ -100,8 +100,8 @@ func TestNamespaceGone(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	before := e.hostState(n)
-	twoVFs(e)
-	e.running("two")
+	createPodWithTwoVFs(e)
+	e.waitRunning("two")
 	rows := e.allocations(n)
 	require.Len(e, rows, 2)
 	netns := rows[0].Attachment.NetNS
@@ -128,7 +128,7 @@ func TestNamespaceGone(t *testing.T) {
 
 	e.startAgent(n)
 	e.deletePods("two")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	e.requireRestored(n, before)
 }
 
@@ -143,10 +143,10 @@ func TestNameTaken(t *testing.T) {
 	e.class("first", "first")
 	e.vlanTemplate("first", "first", 1001)
 	e.pod("a", e.node.Name(), "first")
-	e.running("a")
+	e.waitRunning("a")
 	e.onNode(n, fmt.Sprintf("ip link add %s type dummy", vfName(0)))
 	e.deletePods("a")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	now := e.hostState(n)
 	home, ok := now.Links["netdrv0"]
 	require.True(e, ok, "%+v", now.Links)

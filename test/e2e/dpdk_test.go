@@ -31,7 +31,7 @@ func (e *T) vfioTemplate(name, class string, vlan int) {
 // dpdkPod creates a pod with the DPDK image and hugepages.
 func (e *T) dpdkPod(name, node, template, script string) {
 	e.Helper()
-	e.userPod(name, node, template, lab.DPDKImage, script, func(pod *corev1.Pod) {
+	e.unprivilegedPod(name, node, template, lab.DPDKImage, script, func(pod *corev1.Pod) {
 		pod.Spec.Containers[0].Resources.Limits["hugepages-2Mi"] = resource.MustParse("64Mi")
 	})
 }
@@ -47,7 +47,7 @@ func (e *T) reserveHugepages(n *lab.Node) {
 
 // unprivilegedPod creates an unprivileged, non-root pod that runs a script in the given image. Its claim is named
 // "nic".
-func (e *T) userPod(name, node, template, image, script string, changes ...func(*corev1.Pod)) {
+func (e *T) unprivilegedPod(name, node, template, image, script string, changes ...func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, node)
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "nic", ResourceClaimTemplateName: &template}}
@@ -79,7 +79,7 @@ var packets = regexp.MustCompile(`(RX|TX)-packets: *([0-9]+)`)
 // packets returns the numbers of received and sent packets that testpmd in the pod has printed.
 func (e *T) packets(pod string) (received, sent int) {
 	e.Helper()
-	log := e.output(pod)
+	log := e.containerLog(pod)
 	for _, m := range packets.FindAllStringSubmatch(log, -1) {
 		n, err := strconv.Atoi(m[2])
 		require.NoError(e, err)
@@ -93,20 +93,20 @@ func (e *T) packets(pod string) (received, sent int) {
 }
 
 // containerLog returns the log of the pod's container.
-func (e *T) output(pod string) string {
+func (e *T) containerLog(pod string) string {
 	e.Helper()
 	return e.onNode(e.podNode(pod), fmt.Sprintf("cat /var/log/pods/%s_%s_*/app/*.log", e.ns, pod))
 }
 
 // waitForPackets waits until testpmd in the pod has received at least the given number of packets.
-func (e *T) receives(pod string, atLeast int) int {
+func (e *T) waitForPackets(pod string, atLeast int) int {
 	e.Helper()
 	got := 0
 	e.eventually("packets of pod "+pod, func() string {
 		if got, _ = e.packets(pod); got >= atLeast {
 			return ""
 		}
-		log := e.output(pod)
+		log := e.containerLog(pod)
 		return fmt.Sprintf("%d, want %d; testpmd printed %s", got, atLeast, log[max(0, len(log)-2000):])
 	})
 	return got
@@ -116,10 +116,10 @@ func (e *T) receives(pod string, atLeast int) int {
 // in the sender's VLAN gets its packets, and the receiver in another VLAN gets none. Each container sees only its own
 // device files. Afterwards the VFs are restored.
 func TestDPDK(t *testing.T) {
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	require.NoError(e, e.ImportDPDK(e.ctx))
 	e.ensureVFs()
-	e.guard()
+	e.checkRestoredAtEnd()
 	before := map[string]hostState{}
 	groups := map[string]string{}
 	for _, n := range e.Nodes() {
@@ -142,10 +142,10 @@ func TestDPDK(t *testing.T) {
 	defer capture.Close()
 	e.dpdkPod("blue-rx", two, "blue", testpmd("rxonly"))
 	e.dpdkPod("red-rx", two, "red", testpmd("rxonly"))
-	e.running("blue-rx", "red-rx")
+	e.waitRunning("blue-rx", "red-rx")
 	e.eventually("start of testpmd", func() string {
 		for _, pod := range []string{"blue-rx", "red-rx"} {
-			if log := e.output(pod); !strings.Contains(log, "Port statistics") {
+			if log := e.containerLog(pod); !strings.Contains(log, "Port statistics") {
 				return pod + ": " + log[max(0, len(log)-2000):]
 			}
 		}
@@ -154,9 +154,9 @@ func TestDPDK(t *testing.T) {
 	// The VF's counters still include the packets that it received while it had a kernel interface.
 	earlier, _ := e.packets("red-rx")
 	e.dpdkPod("blue-tx", one, "blue", testpmd("txonly"))
-	e.running("blue-tx")
+	e.waitRunning("blue-tx")
 
-	received := e.receives("blue-rx", 100)
+	received := e.waitForPackets("blue-rx", 100)
 	_, sent := e.packets("blue-tx")
 	other, _ := e.packets("red-rx")
 	blue, others := 0, 0
@@ -194,9 +194,9 @@ func TestDPDK(t *testing.T) {
 	}
 	e.deletePods("blue-tx", "blue-rx", "red-rx")
 	for _, n := range e.Nodes() {
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 		e.eventually("VFs of "+n.Name(), func() string {
-			return cmp.Or(gocmp.Diff(before[n.Name()], e.hostState(n)), e.notOn(n, "igbvf"))
+			return cmp.Or(gocmp.Diff(before[n.Name()], e.hostState(n)), e.bindingProblem(n, "igbvf"))
 		})
 	}
 }
@@ -209,7 +209,7 @@ func (e *T) driverOf(n *lab.Node, addr string) string {
 
 // bindingProblem returns an empty string if every published VF of the node is bound to the driver and has no
 // driver_override. Otherwise it describes the first VF that differs.
-func (e *T) notOn(n *lab.Node, driver string) string {
+func (e *T) bindingProblem(n *lab.Node, driver string) string {
 	e.Helper()
 	for name := range devices(e.slices(n.Name())) {
 		addr := pciAddr(name)
@@ -246,33 +246,33 @@ func driverRounds(t *testing.T, rounds int) {
 	e.template("both", []resourceapi.DeviceRequest{e.request("vf", "one"), e.request("net", "two")},
 		config(`{"driver": "vfio-pci", "vlan": 1001}`, "vf"), config(`{"podIfName": "sriov0", "vlan": 1002}`, "net"))
 	restored := func() {
-		e.noAllocations(n)
-		e.eventually("VF", func() string { return cmp.Or(gocmp.Diff(before, e.hostState(n)), e.notOn(n, "igbvf")) })
+		e.waitNoAllocations(n)
+		e.eventually("VF", func() string { return cmp.Or(gocmp.Diff(before, e.hostState(n)), e.bindingProblem(n, "igbvf")) })
 	}
 	if !e.HasCDI() {
 		e.pod("userspace", n.Name(), "userspace")
-		e.eventSays("userspace", "reaches containers by CDI alone")
-		e.neverStarted("userspace")
+		e.waitForEvent("userspace", "reaches containers by CDI alone")
+		e.requireNeverStarted("userspace")
 		e.deletePods("userspace")
 		restored()
 	}
 	e.needsCDI()
 	for range rounds {
 		e.pod("interface", n.Name(), "interface")
-		e.running("interface")
-		require.Empty(e, e.hasInterface("interface", "sriov0"))
+		e.waitRunning("interface")
+		require.Empty(e, e.interfaceProblem("interface", "sriov0"))
 		e.deletePods("interface")
 		restored()
 		e.pod("userspace", n.Name(), "userspace")
-		e.running("userspace")
+		e.waitRunning("userspace")
 		require.Equal(e, "vfio-pci", e.driverOf(n, addr))
 		require.Equal(e, attribute(device, "mac"), e.hostState(n).VFs[0].MAC, "the userspace driver must get the VF's MAC address")
 		e.deletePods("userspace")
 		restored()
 	}
 	e.pod("both", n.Name(), "both")
-	e.running("both")
-	require.Empty(e, e.hasInterface("both", "sriov0"))
+	e.waitRunning("both")
+	require.Empty(e, e.interfaceProblem("both", "sriov0"))
 	require.Equal(e, 1001, e.vlanOf(n, 0))
 	require.Equal(e, 1002, e.vlanOf(n, 1))
 
@@ -294,7 +294,7 @@ func driverRounds(t *testing.T, rounds int) {
 	e.atEnd(func() { e.onNode(n, "echo > /sys/bus/pci/devices/"+addr+"/driver_override") })
 	e.onNode(n, "echo uio_pci_generic > /sys/bus/pci/devices/"+addr+"/driver_override")
 	e.pod("refused", n.Name(), "userspace")
-	e.eventSays("refused", "driver_override of the VF says", "uio_pci_generic", "somebody else")
+	e.waitForEvent("refused", "driver_override of the VF says", "uio_pci_generic", "somebody else")
 	require.Zero(e, e.vlanOf(n, 0))
 	e.onNode(n, "echo > /sys/bus/pci/devices/"+addr+"/driver_override")
 	e.deletePods("refused")

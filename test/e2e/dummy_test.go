@@ -34,7 +34,7 @@ func TestDummy(t *testing.T) {
 	e.class("dummy", "fast-net")
 	e.template("dummy", []resourceapi.DeviceRequest{e.request("net", "dummy")}, config(`{"podIfName": "fast0"}`, "net"))
 	e.pod("a", e.node.Name(), "dummy")
-	e.running("a")
+	e.waitRunning("a")
 	require.Contains(e, e.mustInPod("a", "ip -d link show fast0"), "dummy")
 
 	rows := e.allocations(e.node)
@@ -45,15 +45,15 @@ func TestDummy(t *testing.T) {
 	require.Equal(e, "dummy", rows[0].Manager)
 	require.Equal(e, "fast-net", rows[0].Pool)
 	require.Equal(e, map[string]any{"podIfName": "fast0"}, rows[0].Config)
-	e.featuresListed()
+	e.waitForFeatures()
 
 	e.deletePods("a")
-	e.noAllocations(e.node)
+	e.waitNoAllocations(e.node)
 }
 
 // waitForFeatures waits until the NodeConfig's status lists the features that the cluster's versions support. The node
 // must already have started a container with a claim.
-func (e *T) featuresListed() {
+func (e *T) waitForFeatures() {
 	want := "NRI"
 	if e.hasKubernetes("1.36.0") {
 		want = "ConsumableCapacity DeviceTaints " + want
@@ -61,7 +61,7 @@ func (e *T) featuresListed() {
 	if e.HasCDI() {
 		want = "CDI " + want
 	} else {
-		e.degraded(e.node.Name(), "the container runtime does not resolve CDI devices")
+		e.waitDegraded(e.node.Name(), "the container runtime does not resolve CDI devices")
 	}
 	e.eventually("features", func() string {
 		if have := strings.Join(e.configStatus(e.node.Name()).Features, " "); have != want {

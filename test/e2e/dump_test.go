@@ -15,7 +15,7 @@ import (
 )
 
 // restartStoppedAgents starts the agents that a failed test has stopped, so that later tests can run.
-func (e *T) requireAgents() {
+func (e *T) restartStoppedAgents() {
 	for _, n := range e.nodes {
 		if state, err := n.Process(e.ctx, deploy.Agent); err == nil && !state.Running {
 			require.NoError(e, e.StartAgent(e.ctx, n))

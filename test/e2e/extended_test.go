@@ -40,21 +40,21 @@ func TestExtendedResource(t *testing.T) {
 	pod := e.podObject("a", n.Name())
 	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceName(name): resource.MustParse("1")}
 	// The claim's name is generated, but the pod has only one claim, so a wildcard finds it.
-	reads(attributesDir + "resourceclaims/*/container-0-request-0/" + driverName + "-metadata.json")(pod)
+	copiesMetadata(attributesDir + "resourceclaims/*/container-0-request-0/" + driverName + "-metadata.json")(pod)
 	_, err = e.Client.CoreV1().Pods(e.ns).Create(e.ctx, pod, metav1.CreateOptions{})
 	require.NoError(e, err)
-	e.running("a")
+	e.waitRunning("a")
 
 	check := func() {
 		t.Helper()
-		require.Empty(e, e.hasInterface("a", "sriov0"))
+		require.Empty(e, e.interfaceProblem("a", "sriov0"))
 		require.Equal(e, 1001, e.vlanOf(n, 0))
 		object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "a", metav1.GetOptions{})
 		require.NoError(e, err)
 		require.NotNil(e, object.Status.ExtendedResourceClaimStatus)
-		claim := e.withNetworkData(object.Status.ExtendedResourceClaimStatus.ResourceClaimName)
+		claim := e.waitForNetworkData(object.Status.ExtendedResourceClaimStatus.ResourceClaimName)
 		require.True(e, strings.HasPrefix(claim.Name, "a-extended-resources-"), claim.Name)
-		m := e.readBy("a")
+		m := e.metadataAtStart("a")
 		require.Equal(e, claim.UID, m.UID)
 		require.Equal(e, claim.Status.Devices[0].NetworkData, m.Requests[0].Devices[0].NetworkData)
 		require.Equal(e, int64(1001), *m.Requests[0].Devices[0].Attributes["vlan"].IntValue)
@@ -74,11 +74,11 @@ func TestExtendedResource(t *testing.T) {
 		}
 		return ""
 	})
-	e.startedWith("a", "sriov0")
+	e.waitRunningWithInterface("a", "sriov0")
 	check()
 
 	e.deletePods("a")
-	e.noAllocations(n)
-	e.noMetadata(n)
+	e.waitNoAllocations(n)
+	e.waitNoMetadata(n)
 	e.requireRestored(n, before)
 }

@@ -18,17 +18,17 @@ import (
 )
 
 // violationsDir is the directory on the node in which a container creates a file if it starts without its interface.
-const bareDir = "/run/e2e-violations"
+const violationsDir = "/run/e2e-violations"
 
 // checkingPod creates a pod that always restarts and whose containers all list the claim. A container that starts
 // without the interface records that in violationsDir.
-func (e *T) witness(name string, claim corev1.PodResourceClaim, ifName string, change func(*corev1.Pod)) {
+func (e *T) checkingPod(name string, claim corev1.PodResourceClaim, ifName string, change func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, e.node.Name())
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{claim}
 	pod.Spec.Volumes = []corev1.Volume{{Name: "violations", VolumeSource: corev1.VolumeSource{
-		HostPath: &corev1.HostPathVolumeSource{Path: bareDir, Type: ptr.To(corev1.HostPathDirectoryOrCreate)},
+		HostPath: &corev1.HostPathVolumeSource{Path: violationsDir, Type: ptr.To(corev1.HostPathDirectoryOrCreate)},
 	}}}
 	app := &pod.Spec.Containers[0]
 	app.Resources.Claims = []corev1.ResourceClaim{{Name: claim.Name}}
@@ -42,30 +42,30 @@ func (e *T) witness(name string, claim corev1.PodResourceClaim, ifName string, c
 }
 
 // requireNoViolations asserts that no container has started without its interface.
-func (e *T) noneBare() {
+func (e *T) requireNoViolations() {
 	e.Helper()
-	require.Empty(e, e.onNode(e.node, "ls "+bareDir))
+	require.Empty(e, e.onNode(e.node, "ls "+violationsDir))
 }
 
 // requireViolationIsDetected shows that checkingPod detects a missing interface, by starting a pod that has no claim.
-func (e *T) seesBare() {
+func (e *T) requireViolationIsDetected() {
 	e.Helper()
-	e.witness("no-claim", corev1.PodResourceClaim{Name: "none"}, "dum0", func(pod *corev1.Pod) {
+	e.checkingPod("no-claim", corev1.PodResourceClaim{Name: "none"}, "dum0", func(pod *corev1.Pod) {
 		pod.Spec.ResourceClaims, pod.Spec.Containers[0].Resources.Claims = nil, nil
 	})
-	e.eventually(bareDir, func() string {
-		if seen := e.onNode(e.node, "ls "+bareDir+" 2>/dev/null || true"); seen != "no-claim" {
+	e.eventually(violationsDir, func() string {
+		if seen := e.onNode(e.node, "ls "+violationsDir+" 2>/dev/null || true"); seen != "no-claim" {
 			return fmt.Sprintf("has %q", seen)
 		}
 		return ""
 	})
 	e.deletePods("no-claim")
-	e.onNode(e.node, "rm "+bareDir+"/no-claim")
+	e.onNode(e.node, "rm "+violationsDir+"/no-claim")
 }
 
 // containerProblem returns an empty string if the pod's container is running. Otherwise it describes the problem. The
 // pod's phase is not enough: it is also Running while exited or refused containers wait for a restart.
-func (e *T) containerRuns(pod string) string {
+func (e *T) containerProblem(pod string) string {
 	e.Helper()
 	object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
 	require.NoError(e, err)
@@ -76,18 +76,18 @@ func (e *T) containerRuns(pod string) string {
 }
 
 // waitRunningWithInterface waits until the pod's container is running and has the interface.
-func (e *T) startedWith(pod, ifName string) {
+func (e *T) waitRunningWithInterface(pod, ifName string) {
 	e.Helper()
 	e.eventually("container of pod "+pod, func() string {
-		if wrong := e.containerRuns(pod); wrong != "" {
+		if wrong := e.containerProblem(pod); wrong != "" {
 			return wrong
 		}
-		return e.hasInterface(pod, ifName)
+		return e.interfaceProblem(pod, ifName)
 	})
 }
 
 // withInitContainer adds an edited copy of the pod's container as an init container.
-func beside(edit func(*corev1.Container)) func(*corev1.Pod) {
+func withInitContainer(edit func(*corev1.Container)) func(*corev1.Pod) {
 	return func(pod *corev1.Pod) {
 		first := *pod.Spec.Containers[0].DeepCopy()
 		first.Name = "first"
@@ -105,23 +105,23 @@ func TestSecondPodWhileAgentIsDown(t *testing.T) {
 	e.needsCDI()
 	n := e.node
 	e.sharedClaim()
-	e.seesBare()
+	e.requireViolationIsDetected()
 	shared := corev1.PodResourceClaim{Name: "net", ResourceClaimName: ptr.To("shared")}
-	e.witness("one", shared, "dum0", nil)
-	e.running("one")
-	require.Empty(e, e.hasInterface("one", "dum0"))
+	e.checkingPod("one", shared, "dum0", nil)
+	e.waitRunning("one")
+	require.Empty(e, e.interfaceProblem("one", "dum0"))
 	// With -q, grep succeeds on a match even if the previous pod's bundle is removed while grep reads it.
 	e.onNode(n, "grep -q "+deploy.HookPath+" /run/containerd/io.containerd.runtime.v2.task/k8s.io/*/config.json")
 
 	e.killAgent(n)
-	e.witness("two", shared, "dum0", nil)
-	e.witness("init", shared, "dum0", beside(func(c *corev1.Container) {
+	e.checkingPod("two", shared, "dum0", nil)
+	e.checkingPod("init", shared, "dum0", withInitContainer(func(c *corev1.Container) {
 		c.Command[2] = strings.Replace(c.Command[2], "exec sleep 1000000", "true", 1)
 	}))
-	e.witness("sidecar", shared, "dum0", beside(func(c *corev1.Container) { c.RestartPolicy = ptr.To(corev1.ContainerRestartPolicyAlways) }))
-	e.witness("never", shared, "dum0", func(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyNever })
+	e.checkingPod("sidecar", shared, "dum0", withInitContainer(func(c *corev1.Container) { c.RestartPolicy = ptr.To(corev1.ContainerRestartPolicyAlways) }))
+	e.checkingPod("never", shared, "dum0", func(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyNever })
 	for _, pod := range []string{"two", "init", "sidecar", "never"} {
-		e.eventSays(pod, "stderr: claim "+e.ns+"/shared is in use by pod "+e.ns+"/one,", "ResourceClaimTemplate", "Recreate")
+		e.waitForEvent(pod, "stderr: claim "+e.ns+"/shared is in use by pod "+e.ns+"/one,", "ResourceClaimTemplate", "Recreate")
 	}
 	// A pod with restartPolicy Never fails without having run.
 	e.eventually("pod never", func() string {
@@ -135,24 +135,24 @@ func TestSecondPodWhileAgentIsDown(t *testing.T) {
 		require.EqualValues(e, 128, ended.ExitCode)
 		return ""
 	})
-	e.noneBare()
-	require.Empty(e, e.hasInterface("one", "dum0"))
+	e.requireNoViolations()
+	require.Empty(e, e.interfaceProblem("one", "dum0"))
 
 	e.deletePods("init", "sidecar", "never")
 	// The gate does not stop a container that does not list the claim, but its pod gets an event.
-	e.podShared("unlisted", func(p *corev1.Pod) { p.Spec.Containers[0].Resources.Claims = nil })
-	e.running("unlisted")
+	e.podWithSharedClaim("unlisted", func(p *corev1.Pod) { p.Spec.Containers[0].Resources.Claims = nil })
+	e.waitRunning("unlisted")
 	e.startAgent(n)
-	e.eventSays("unlisted", "RunsWithoutDevice: ", "is in use by pod "+e.ns+"/one")
+	e.waitForEvent("unlisted", "RunsWithoutDevice: ", "is in use by pod "+e.ns+"/one")
 	e.deletePods("unlisted")
-	e.eventSays("two", "ClaimInUse: claim "+e.ns+"/shared is in use by pod "+e.ns+"/one")
+	e.waitForEvent("two", "ClaimInUse: claim "+e.ns+"/shared is in use by pod "+e.ns+"/one")
 	require.NotContains(e, strings.Join(e.events("two"), "\n"), "RunsWithoutDevice")
 	e.deletePods("one")
-	e.startedWith("two", "dum0")
-	e.noneBare()
+	e.waitRunningWithInterface("two", "dum0")
+	e.requireNoViolations()
 	e.deletePods("two")
-	e.noAllocations(n)
-	e.noGates(n)
+	e.waitNoAllocations(n)
+	e.waitNoGates(n)
 }
 
 // TestSandboxRecreatedWhileAgentIsDown kills a pod's sandbox while the agent is down, so nothing moves the device into
@@ -160,12 +160,12 @@ func TestSecondPodWhileAgentIsDown(t *testing.T) {
 func TestSandboxRecreatedWhileAgentIsDown(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	e.offerBoth(n)
+	e.publishVFsAndDummies(n)
 	interfaces := map[string]string{"vf": "vf0", "dummy": "dum0"}
 	for pod, name := range interfaces {
-		e.witness(pod, corev1.PodResourceClaim{Name: "net", ResourceClaimTemplateName: ptr.To(pod)}, name, nil)
+		e.checkingPod(pod, corev1.PodResourceClaim{Name: "net", ResourceClaimTemplateName: ptr.To(pod)}, name, nil)
 	}
-	e.running("vf", "dummy")
+	e.waitRunning("vf", "dummy")
 
 	rows := e.allocations(n)
 	e.Logf("namespaces: %s", e.onNode(n, "stat -Lc '%n %i' /run/netns/*"))
@@ -175,19 +175,19 @@ func TestSandboxRecreatedWhileAgentIsDown(t *testing.T) {
 	}
 	for pod := range interfaces {
 		claim := e.claimOf(pod).Name
-		e.eventSays(pod, "stderr: claim "+e.ns+"/"+claim+" is in use by pod "+e.ns+"/"+pod+",", "sandbox was recreated", "agent")
+		e.waitForEvent(pod, "stderr: claim "+e.ns+"/"+claim+" is in use by pod "+e.ns+"/"+pod+",", "sandbox was recreated", "agent")
 	}
-	e.noneBare()
+	e.requireNoViolations()
 	e.Logf("namespaces now: %s", e.onNode(n, "stat -Lc '%n %i' /run/netns/*"))
 
 	e.startAgent(n)
 	for pod, name := range interfaces {
-		e.startedWith(pod, name)
+		e.waitRunningWithInterface(pod, name)
 	}
-	e.noneBare()
+	e.requireNoViolations()
 	e.deletePods("vf", "dummy")
-	e.noAllocations(n)
-	e.noGates(n)
+	e.waitNoAllocations(n)
+	e.waitNoGates(n)
 }
 
 // TestVFLostWhileAgentIsDown removes a VF from its pod by a driver rebind while the agent is down. A restarted
@@ -195,9 +195,9 @@ func TestSandboxRecreatedWhileAgentIsDown(t *testing.T) {
 func TestVFLostWhileAgentIsDown(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	e.offerBoth(n)
-	e.witness("vf", corev1.PodResourceClaim{Name: "net", ResourceClaimTemplateName: ptr.To("vf")}, "vf0", nil)
-	e.running("vf")
+	e.publishVFsAndDummies(n)
+	e.checkingPod("vf", corev1.PodResourceClaim{Name: "net", ResourceClaimTemplateName: ptr.To("vf")}, "vf0", nil)
+	e.waitRunning("vf")
 	addr := pciAddr(e.allocationsOf("vf")[0].DeviceName)
 	container := func() corev1.ContainerStatus {
 		pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "vf", metav1.GetOptions{})
@@ -224,21 +224,21 @@ func TestVFLostWhileAgentIsDown(t *testing.T) {
 	e.bindVF(n, addr, "")
 	e.atEnd(func() { e.bindVF(n, addr, "igbvf") })
 	restart()
-	e.eventSays("vf", "stderr: device "+addr+" of claim ", " is lost: the device has no driver;")
+	e.waitForEvent("vf", "stderr: device "+addr+" of claim ", " is lost: the device has no driver;")
 	e.bindVF(n, addr, "igbvf")
-	e.eventSays("vf", "stderr: device "+addr+" of claim ", " is on the host")
-	e.noneBare()
+	e.waitForEvent("vf", "stderr: device "+addr+" of claim ", " is on the host")
+	e.requireNoViolations()
 
 	e.startAgent(n)
-	e.startedWith("vf", "vf0")
-	e.noneBare()
+	e.waitRunningWithInterface("vf", "vf0")
+	e.requireNoViolations()
 	e.deletePods("vf")
-	e.noAllocations(n)
-	e.noGates(n)
+	e.waitNoAllocations(n)
+	e.waitNoGates(n)
 }
 
 // waitNoGates waits until no gate file and no claim CDI spec remains on the node.
-func (e *T) noGates(n *lab.Node) {
+func (e *T) waitNoGates(n *lab.Node) {
 	e.Helper()
 	e.eventually("gates of "+n.Name(), func() string {
 		return e.onNode(n, "ls -A /run/cilium/networkdriver/gates; ls /var/run/cdi | grep '"+driverName+"-claim' || true")

@@ -55,13 +55,13 @@ type T struct {
 // is back in that state.
 func start(t *testing.T) *T {
 	t.Helper()
-	e := take(t)
-	e.guard()
+	e := reserveNode(t)
+	e.checkRestoredAtEnd()
 	return e
 }
 
 // startOnAllNodes begins a test that uses all nodes and therefore does not run in parallel with other tests.
-func startEverywhere(t *testing.T) *T {
+func startOnAllNodes(t *testing.T) *T {
 	t.Helper()
 	needsLab(t)
 	require.NoError(t, daemons.install(t.Context()))
@@ -76,7 +76,7 @@ func needsLab(t *testing.T) {
 }
 
 // reserveNode waits for a node that no other test uses, and reserves it until the test finishes.
-func take(t *testing.T) *T {
+func reserveNode(t *testing.T) *T {
 	t.Helper()
 	needsLab(t)
 	t.Parallel()
@@ -95,7 +95,7 @@ func namespaceOf(n *lab.Node) string { return "e2e-" + n.Name() }
 
 // checkRestoredAtEnd records the network state of the test's nodes. When the test finishes, it cleans up and checks
 // that the nodes are back in that state.
-func (e *T) guard() {
+func (e *T) checkRestoredAtEnd() {
 	e.Helper()
 	before := map[string]hostState{}
 	for _, n := range e.nodes {
@@ -107,7 +107,7 @@ func (e *T) guard() {
 		e.ctx = ctx
 		if e.Failed() {
 			e.dump()
-			e.requireAgents()
+			e.restartStoppedAgents()
 		}
 		e.cleanUp()
 		for _, n := range e.nodes {
@@ -261,7 +261,7 @@ func (e *T) request(name, class string) resourceapi.DeviceRequest {
 }
 
 // withIfName restricts a request to the device that has the given ifName attribute.
-func named(r resourceapi.DeviceRequest, ifName string) resourceapi.DeviceRequest {
+func withIfName(r resourceapi.DeviceRequest, ifName string) resourceapi.DeviceRequest {
 	r.Exactly.Selectors = append(r.Exactly.Selectors, resourceapi.DeviceSelector{CEL: &resourceapi.CELDeviceSelector{
 		Expression: fmt.Sprintf("device.attributes[%q].ifName == %q", driverName, ifName),
 	}})
@@ -323,7 +323,7 @@ func (e *T) podObject(name, node string) *corev1.Pod {
 }
 
 // waitRunning waits until the pods are in the Running phase.
-func (e *T) running(names ...string) {
+func (e *T) waitRunning(names ...string) {
 	e.Helper()
 	for _, name := range names {
 		e.eventually("pod "+name, func() string {
@@ -355,7 +355,7 @@ func (e *T) events(pod string) []string {
 }
 
 // waitForEvent waits until one event of the pod contains all the given strings.
-func (e *T) eventSays(pod string, words ...string) {
+func (e *T) waitForEvent(pod string, words ...string) {
 	e.Helper()
 	e.eventually("event of pod "+pod, func() string {
 		events := e.events(pod)
@@ -424,7 +424,7 @@ func (e *T) mustInPod(pod, script string) string {
 
 // interfaceProblem returns an empty string if the pod has the interface and it is up. Otherwise it describes the
 // problem.
-func (e *T) hasInterface(pod, name string) string {
+func (e *T) interfaceProblem(pod, name string) string {
 	e.Helper()
 	out, ok := e.inPod(pod, "ip -o link show up dev "+name+" | grep "+name)
 	if !ok {
@@ -478,7 +478,7 @@ func (e *T) allocations(n *lab.Node) []allocation {
 }
 
 // waitNoAllocations waits until the node's allocation table is empty.
-func (e *T) noAllocations(n *lab.Node) {
+func (e *T) waitNoAllocations(n *lab.Node) {
 	e.Helper()
 	e.eventually("allocation table of "+n.Name(), func() string {
 		if rows := e.allocations(n); len(rows) > 0 {
@@ -509,7 +509,7 @@ func (e *T) cleanUp() {
 		}
 	}
 	for _, n := range e.nodes {
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 		err := e.Dynamic.Resource(nodeConfigs).Delete(e.ctx, n.Name(), metav1.DeleteOptions{})
 		require.True(e, err == nil || apierrors.IsNotFound(err), "delete NodeConfig %s: %v", n.Name(), err)
 	}

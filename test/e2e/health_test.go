@@ -21,10 +21,10 @@ import (
 
 // minVersionForHealth is the first Kubernetes version that enables device taints and device health in the pod status by
 // default.
-const healthSince = "1.36.0"
+const minVersionForHealth = "1.36.0"
 
 // waitForTaint waits until every VF of the node has the taint. With an empty key, it waits until no VF has any taint.
-func (e *T) taints(key, value string) {
+func (e *T) waitForTaint(key, value string) {
 	e.Helper()
 	e.eventually(fmt.Sprintf("taint %q", key), func() string {
 		found := devices(e.slices(e.node.Name()))
@@ -44,7 +44,7 @@ func (e *T) taints(key, value string) {
 
 // waitForHealth waits until the claim and the pod report the pod's device as unhealthy with the given cause, or as
 // healthy if cause is empty.
-func (e *T) healthy(pod, cause string) {
+func (e *T) waitForHealth(pod, cause string) {
 	e.Helper()
 	want, kubelet := metav1.ConditionFalse, corev1.ResourceHealthStatusUnhealthy
 	if cause == "" {
@@ -57,7 +57,7 @@ func (e *T) healthy(pod, cause string) {
 		if c == nil || c.Status != want || c.Reason != cause {
 			return fmt.Sprintf("the claim has the conditions %+v", claim.Status.Devices[0].Conditions)
 		}
-		if !e.hasKubernetes(healthSince) {
+		if !e.hasKubernetes(minVersionForHealth) {
 			return ""
 		}
 		p, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
@@ -78,7 +78,7 @@ func (e *T) healthy(pod, cause string) {
 // needsTaints skips the test if the API server drops device taints.
 func (e *T) needsTaints() {
 	e.Helper()
-	e.needsKubernetes(healthSince, "has the feature gate DRADeviceTaints off by default")
+	e.needsKubernetes(minVersionForHealth, "has the feature gate DRADeviceTaints off by default")
 }
 
 // TestHealth disconnects a PF's cable, and then sets the PF down. In both cases the VFs are tainted, the pod that holds
@@ -92,9 +92,9 @@ func TestHealth(t *testing.T) {
 	e.class("vf", "sriov-pool")
 	e.vlanTemplate("vf", "vf", 1007)
 	e.pod("user", n.Name(), "vf")
-	e.running("user")
-	e.healthy("user", "")
-	e.taints("", "")
+	e.waitRunning("user")
+	e.waitForHealth("user", "")
+	e.waitForTaint("", "")
 	carrier := func(up bool) { require.NoError(e, n.SetCarrier(e.ctx, lab.Uplink, up)) }
 	e.atEnd(func() {
 		carrier(true)
@@ -114,34 +114,34 @@ func TestHealth(t *testing.T) {
 	} {
 		fault.begin()
 		began := time.Now()
-		e.taints(fault.taint, "pf")
+		e.waitForTaint(fault.taint, "pf")
 		e.Logf("%s: tainted after %s", fault.cause, time.Since(began))
-		e.healthy("user", fault.cause)
+		e.waitForHealth("user", fault.cause)
 		e.Logf("%s: the claim and the pod report it after %s", fault.cause, time.Since(began))
-		e.eventSays("user", "DeviceUnhealthy", "its physical function "+lab.Uplink)
+		e.waitForEvent("user", "DeviceUnhealthy", "its physical function "+lab.Uplink)
 		waiting := "waiting-" + map[string]string{"NoCarrier": "carrier", "PFDown": "pf"}[fault.cause]
 		e.pod(waiting, n.Name(), "vf")
-		e.eventSays(waiting, "FailedScheduling", "cannot allocate all claims")
+		e.waitForEvent(waiting, "FailedScheduling", "cannot allocate all claims")
 
 		ended := time.Now()
 		fault.end()
-		e.taints("", "")
+		e.waitForTaint("", "")
 		e.Logf("%s: taint removed %s after the recovery", fault.cause, time.Since(ended))
-		e.healthy("user", "")
-		e.running(waiting)
+		e.waitForHealth("user", "")
+		e.waitRunning(waiting)
 		e.deletePods(waiting)
 	}
-	e.eventSays("user", "DeviceHealthy", "is healthy again")
+	e.waitForEvent("user", "DeviceHealthy", "is healthy again")
 	e.Logf("the agent's memory: %s", e.onNode(n, "echo $(grep -E '^(VmRSS|RssAnon|RssFile)' /proc/$(pgrep -x "+deploy.Agent+")/status)"))
 }
 
 // TestFaultElsewhere disconnects a PF's cable in a pool with faultEffect NoExecute. The pod that holds one of its VFs
 // is evicted, and the next pod gets a VF on another node.
 func TestFaultElsewhere(t *testing.T) {
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	e.needsTaints()
 	e.ensureVFs()
-	e.guard()
+	e.checkRestoredAtEnd()
 	spec := sriovSpec()
 	spec.Pools[0].FaultEffect = v2alpha1.FaultEffectNoExecute
 	for _, n := range e.Nodes() {
@@ -151,24 +151,24 @@ func TestFaultElsewhere(t *testing.T) {
 	e.class("vf", "sriov-pool")
 	e.vlanTemplate("vf", "vf", 1007)
 	e.pod("user", e.node.Name(), "vf")
-	e.running("user")
+	e.waitRunning("user")
 	carrier := func(up bool) { require.NoError(e, e.node.SetCarrier(e.ctx, lab.Uplink, up)) }
 	e.atEnd(func() { carrier(true) })
 	carrier(false)
 	pulled := time.Now()
-	e.gone("user")
+	e.waitPodsGone("user")
 	e.Logf("the pod is gone after %s", time.Since(pulled))
 	e.pod("next", "", "vf")
-	e.running("next")
+	e.waitRunning("next")
 	require.NotEqual(e, e.node.Name(), e.podNode("next").Name())
 	carrier(true)
-	e.taints("", "")
+	e.waitForTaint("", "")
 }
 
 // TestLongVanishedVF checks that a pod in a NoExecute pool is evicted when its VF disappears from the PCI bus, even if
 // that happens while the agent is down.
 func TestLongVanishedVF(t *testing.T) {
-	e := take(t)
+	e := reserveNode(t)
 	e.needsTaints()
 	// checkRestoredAtEnd would fail, because recreated VFs have new MAC addresses.
 	e.atEnd(e.cleanUp)
@@ -183,7 +183,7 @@ func TestLongVanishedVF(t *testing.T) {
 	e.vlanTemplate("vf", "vf", 1007)
 	for _, away := range []bool{false, true} {
 		e.pod("user", n.Name(), "vf")
-		e.running("user")
+		e.waitRunning("user")
 		if away {
 			e.killAgent(n)
 		}
@@ -192,11 +192,11 @@ func TestLongVanishedVF(t *testing.T) {
 		if away {
 			e.startAgent(n)
 		}
-		e.gone("user")
+		e.waitPodsGone("user")
 		e.Logf("the pod is gone after %s", time.Since(lost))
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 		e.onNode(n, fmt.Sprintf("echo %d >%s", vfCount, numVFs))
 		e.waitDevices(n.Name(), "sriov-pool", vfCount)
-		e.taints("", "")
+		e.waitForTaint("", "")
 	}
 }

@@ -39,7 +39,7 @@ func (e *T) installHostDevice(n *lab.Node) {
 }
 
 // useNICAsPodNetwork makes a NIC the primary network of new pods on the node, until the test finishes.
-func (e *T) fabric(n *lab.Node, pciAddr string, offset, prefixLen int) {
+func (e *T) useNICAsPodNetwork(n *lab.Node, pciAddr string, offset, prefixLen int) {
 	e.Helper()
 	conf := fmt.Sprintf(`{"cniVersion": "1.0.0", "name": "fabric", "plugins": [
 		{"type": %q, "pciBusID": %q, "nexthopNetAddrOffset": %d, "routeDstPrefixLen": %d, "logFile": "/var/log/amd-host-device.log"},
@@ -82,13 +82,13 @@ func (e *T) hostAddresses(n *lab.Node, link string) (up bool, addrs []string) {
 }
 
 // startFabricPod starts the pod "fabric" and waits until it has the address.
-func (e *T) podOnFabric(n *lab.Node, address string) {
+func (e *T) startFabricPod(n *lab.Node, address string) {
 	e.Helper()
 	// containerd may not have reloaded the CNI configuration yet. A pod that starts too early joins the ordinary pod
 	// network, so delete it and try again.
 	e.eventually("pod on the fabric", func() string {
 		e.pod("fabric", n.Name())
-		e.running("fabric")
+		e.waitRunning("fabric")
 		if _, ok := e.inPod("fabric", "ip -4 addr show dev eth0 | grep -q "+address); ok {
 			return ""
 		}
@@ -100,9 +100,9 @@ func (e *T) podOnFabric(n *lab.Node, address string) {
 // checkFabricPod runs a pod whose primary network is the NIC. The pod must have the NIC's address and its policy route,
 // and must reach an address behind the leaf switch. After the pod is deleted, the NIC must be restored on the host.
 // checkFabricPod returns the routes in the address's routing table.
-func (e *T) onFabric(n *lab.Node, link, address, rule, route, far string) (routes []string) {
+func (e *T) checkFabricPod(n *lab.Node, link, address, rule, route, far string) (routes []string) {
 	e.Helper()
-	e.podOnFabric(n, address)
+	e.startFabricPod(n, address)
 	pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "fabric", metav1.GetOptions{})
 	require.NoError(e, err)
 	own := strings.Split(address, "/")[0]
@@ -169,11 +169,11 @@ func TestHostDeviceVF(t *testing.T) {
 		policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 19}}}`, own))
 	e.networkTemplate("fabric", "fabric", "fabric", `{"network": %q, "podIfName": "sriov0"}`)
 	e.pod("derived", n.Name(), "fabric")
-	e.running("derived")
+	e.waitRunning("derived")
 	derived := e.routesFrom("derived", "sriov0", own)
 	require.Contains(e, e.mustInPod("derived", "ip route get 10.1.20.1 from "+own), "via 10.1.2.129 dev sriov0")
 	e.deletePods("derived")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 
 	e.onNode(n, fmt.Sprintf(`set -e
 		ip address add 10.1.2.129/25 dev %[1]s noprefixroute
@@ -184,18 +184,18 @@ func TestHostDeviceVF(t *testing.T) {
 	e.atEnd(func() {
 		e.onNode(n, fmt.Sprintf("ip -4 address flush dev %s; ip route flush dev %[1]s; ip -4 address flush dev %s; ip link set %[2]s down", lab.Uplink, vf))
 	})
-	e.fabric(n, e.pciAddrOf(n, vf), 1, 19)
-	routes := e.onFabric(n, vf, own+"/25", "from "+own+" lookup 100", "10.1.0.0/19 via 10.1.2.129", "10.1.20.1")
+	e.useNICAsPodNetwork(n, e.pciAddrOf(n, vf), 1, 19)
+	routes := e.checkFabricPod(n, vf, own+"/25", "from "+own+" lookup 100", "10.1.0.0/19 via 10.1.2.129", "10.1.20.1")
 	require.Len(e, routes, 2)
 	require.Equal(e, routes, derived, "the driver must create the same routes as amd-host-device with sbr")
 }
 
 // TestHostDevicePF is TestHostDeviceVF for a PF that shares a /31 with the other node's PF.
 func TestHostDevicePF(t *testing.T) {
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	n, leaf := e.Node("node2"), e.Node("node1")
 	e.removeVFs(n)
-	e.guard()
+	e.checkRestoredAtEnd()
 	e.installHostDevice(n)
 	e.onNode(leaf, fmt.Sprintf("ip address add 10.1.2.4/31 dev %s && ip address add 10.1.200.1/32 dev %[1]s", lab.Uplink))
 	e.onNode(n, fmt.Sprintf("ip address add 10.1.2.5/31 dev %s", lab.Uplink))
@@ -207,13 +207,13 @@ func TestHostDevicePF(t *testing.T) {
 	e.configure(n.Name(), railSpec())
 	e.railTemplate()
 	e.pod("derived", n.Name(), "rail")
-	e.running("derived")
-	e.statusHas("derived", "10.1.2.5/31")
+	e.waitRunning("derived")
+	e.waitForClaimIPs("derived", "10.1.2.5/31")
 	derived := e.routesFrom("derived", "rail0", "10.1.2.5")
 	e.deletePods("derived")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 
-	e.fabric(n, e.pciAddrOf(n, lab.Uplink), 0, 16)
-	routes := e.onFabric(n, lab.Uplink, "10.1.2.5/31", "from 10.1.2.5 lookup 100", "10.1.0.0/16 via 10.1.2.4", "10.1.200.1")
+	e.useNICAsPodNetwork(n, e.pciAddrOf(n, lab.Uplink), 0, 16)
+	routes := e.checkFabricPod(n, lab.Uplink, "10.1.2.5/31", "from 10.1.2.5 lookup 100", "10.1.0.0/16 via 10.1.2.4", "10.1.200.1")
 	require.Equal(e, routes, derived, "the driver must create the same routes as amd-host-device with sbr")
 }

@@ -32,10 +32,10 @@ func TestHostDeviceRenews(t *testing.T) {
 		require.True(e, up)
 		require.Equal(e, []string{address}, addrs)
 	}
-	e.fabric(n, pciAddr, 1, 19)
+	e.useNICAsPodNetwork(n, pciAddr, 1, 19)
 
 	first := index()
-	e.podOnFabric(n, address)
+	e.startFabricPod(n, address)
 	e.deletePods("fabric")
 	home()
 	require.Equal(e, first, index())
@@ -53,8 +53,8 @@ func TestHostDeviceRenews(t *testing.T) {
 		withNetAdmin(pod)
 		_, err := e.Client.CoreV1().Pods(e.ns).Create(e.ctx, pod, metav1.CreateOptions{})
 		require.NoError(e, err)
-		e.running("fabric")
-		return e.keepLink(n, "fabric", "eth0")
+		e.waitRunning("fabric")
+		return e.hideLink(n, "fabric", "eth0")
 	}
 	kept := hostile()
 	e.deletePods("fabric")
@@ -74,7 +74,7 @@ func TestHostDeviceRenews(t *testing.T) {
 	e.deletePods("fabric")
 
 	e.onNode(n, "rm "+nodeFile)
-	e.userNetNS(n)
+	e.createUserNetNS(n)
 	require.Contains(e, e.callHostDevice(n, "ADD", lab.Uplink), "VFs, which a rebind would destroy")
 
 	// The rebind fails and the runtime does not repeat the DEL, so the next ADD must complete the rebind.
@@ -97,20 +97,20 @@ func TestHostDeviceRenews(t *testing.T) {
 }
 
 // userNetNSPath is where [T.createUserNetNS] mounts its network namespace.
-const ownNetNS = "/run/own"
+const userNetNSPath = "/run/own"
 
 // createUserNetNS creates a network namespace that is owned by another user namespace, until the test finishes.
-func (e *T) userNetNS(n *lab.Node) {
+func (e *T) createUserNetNS(n *lab.Node) {
 	e.Helper()
-	e.onNode(n, "touch "+ownNetNS+"; unshare --user --net sh -c 'echo $$; exec sleep 60 >&-' | { read pid && mount --bind /proc/$pid/ns/net "+ownNetNS+" && kill $pid; }")
-	e.atEnd(func() { e.onNode(n, "umount "+ownNetNS+" && rm "+ownNetNS) })
+	e.onNode(n, "touch "+userNetNSPath+"; unshare --user --net sh -c 'echo $$; exec sleep 60 >&-' | { read pid && mount --bind /proc/$pid/ns/net "+userNetNSPath+" && kill $pid; }")
+	e.atEnd(func() { e.onNode(n, "umount "+userNetNSPath+" && rm "+userNetNSPath) })
 }
 
 // callHostDevice calls the CNI plugin for a NIC and the namespace at userNetNSPath, and returns the plugin's output.
 func (e *T) callHostDevice(n *lab.Node, verb, link string) string {
 	e.Helper()
 	return e.onNode(n, fmt.Sprintf(`echo '{"cniVersion": "1.0.0", "name": "own", "type": %q, "device": %q}' |
-		CNI_COMMAND=%s CNI_CONTAINERID=own CNI_IFNAME=net1 CNI_PATH=/opt/cni/bin CNI_NETNS=%s /opt/cni/bin/%[1]s; true`, hostDevice, link, verb, ownNetNS))
+		CNI_COMMAND=%s CNI_CONTAINERID=own CNI_IFNAME=net1 CNI_PATH=/opt/cni/bin CNI_NETNS=%s /opt/cni/bin/%[1]s; true`, hostDevice, link, verb, userNetNSPath))
 }
 
 // TestLongHostDeviceRenews checks that physical NICs on the PCI and virtio buses return to the host with a new
@@ -119,13 +119,13 @@ func TestLongHostDeviceRenews(t *testing.T) {
 	e := startWithPlainPFs(t)
 	n := e.nodes[0]
 	e.installHostDevice(n)
-	e.userNetNS(n)
+	e.createUserNetNS(n)
 	for _, link := range []string{lab.Uplink2, lab.Virtio} {
 		e.onNode(n, "ip link set "+link+" up && ip address add 10.1.2.5/31 dev "+link)
 		e.atEnd(func() { e.onNode(n, "ip -4 address flush dev "+link) })
 		require.Contains(e, e.callHostDevice(n, "ADD", link), "10.1.2.5/31")
-		kept := e.keep(n, func() {
-			e.onNode(n, "nsenter --net="+ownNetNS+" ip link add link net1 name kept netns "+keptNetNS+" type macvlan")
+		kept := e.hideLinkWith(n, func() {
+			e.onNode(n, "nsenter --net="+userNetNSPath+" ip link add link net1 name kept netns "+hiddenNetNS+" type macvlan")
 		})
 		require.Empty(e, e.callHostDevice(n, "DEL", link))
 		require.False(e, kept(), "the pod's hidden link still exists on %s", link)

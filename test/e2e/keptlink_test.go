@@ -26,27 +26,27 @@ func withNetAdmin(pod *corev1.Pod) {
 }
 
 // hiddenNetNS is a network namespace that outlives pods, at a path that the agent does not search.
-const keptNetNS = "/run/kept"
+const hiddenNetNS = "/run/kept"
 
 // hideLink creates a macvlan link on the pod's interface and moves it to hiddenNetNS. The returned function reports
 // whether the link still exists.
-func (e *T) keepLink(n *lab.Node, pod, ifName string) (there func() bool) {
+func (e *T) hideLink(n *lab.Node, pod, ifName string) (there func() bool) {
 	e.Helper()
-	return e.keep(n, func() {
+	return e.hideLinkWith(n, func() {
 		e.mustInPod(pod, "ip link add link "+ifName+" name kept type macvlan")
-		e.onNode(n, "for ns in /run/netns/* /var/run/netns/*; do nsenter --net=$ns ip link set kept netns "+keptNetNS+"; done 2>/dev/null; true")
+		e.onNode(n, "for ns in /run/netns/* /var/run/netns/*; do nsenter --net=$ns ip link set kept netns "+hiddenNetNS+"; done 2>/dev/null; true")
 	})
 }
 
 // hideLinkWith creates hiddenNetNS and calls hide, which must put a macvlan link there. The namespace is created on the
 // node, because a container in the lab cannot create a user namespace.
-func (e *T) keep(n *lab.Node, hide func()) (there func() bool) {
+func (e *T) hideLinkWith(n *lab.Node, hide func()) (there func() bool) {
 	e.Helper()
-	e.onNode(n, "modprobe macvlan; umount "+keptNetNS+"; touch "+keptNetNS+"; unshare --net="+keptNetNS+" true")
-	e.atEnd(func() { e.onNode(n, "umount "+keptNetNS+"; rm -f "+keptNetNS) })
+	e.onNode(n, "modprobe macvlan; umount "+hiddenNetNS+"; touch "+hiddenNetNS+"; unshare --net="+hiddenNetNS+" true")
+	e.atEnd(func() { e.onNode(n, "umount "+hiddenNetNS+"; rm -f "+hiddenNetNS) })
 	hide()
 	there = func() bool {
-		return e.onNode(n, "nsenter --net="+keptNetNS+" ip -br link show type macvlan") != ""
+		return e.onNode(n, "nsenter --net="+hiddenNetNS+" ip -br link show type macvlan") != ""
 	}
 	require.True(e, there())
 	return there
@@ -64,10 +64,10 @@ func TestKeptLink(t *testing.T) {
 	index := func() string { return e.onNode(n, "cat /sys/class/net/"+vfName(0)+"/ifindex") }
 
 	for _, away := range []bool{false, true} {
-		e.changedPod("tenant", n.Name(), "vf", withNetAdmin)
-		e.running("tenant")
-		there := e.keepLink(n, "tenant", "net0")
-		m, reason := e.mark(n, deploy.Agent), "container app of its pod had NET_ADMIN"
+		e.customPod("tenant", n.Name(), "vf", withNetAdmin)
+		e.waitRunning("tenant")
+		there := e.hideLink(n, "tenant", "net0")
+		m, reason := e.markLog(n, deploy.Agent), "container app of its pod had NET_ADMIN"
 		if away {
 			e.killAgent(n)
 			e.deletePods("tenant")
@@ -86,16 +86,16 @@ func TestKeptLink(t *testing.T) {
 			})
 			e.onNode(n, "ip link set "+lab.Uplink+" up")
 		}
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 		require.False(e, there(), "the hidden link still exists on the VF")
-		e.logSays(m, "Interface of a device is made anew", reason)
+		e.waitForLog(m, "Interface of a device is made anew", reason)
 	}
 
 	before := index()
-	e.changedPod("next", n.Name(), "vf", func(pod *corev1.Pod) { pod.Spec.Containers[0].SecurityContext = nil })
-	e.running("next")
+	e.customPod("next", n.Name(), "vf", func(pod *corev1.Pod) { pod.Spec.Containers[0].SecurityContext = nil })
+	e.waitRunning("next")
 	e.deletePods("next")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	require.Equal(e, before, index())
 }
 
@@ -105,23 +105,23 @@ func TestKeptLink(t *testing.T) {
 func TestSharedNICCapabilities(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	spec := sharedSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
+	spec := subinterfaceSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
 		Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: lab.Uplink, Mode: "bridge", Links: 8}},
 	}})
 	spec.Pools[0].Claims = v2alpha1.ClaimsNetworkOnly
 	e.configure(n.Name(), spec)
-	e.waitShared(n, 8)
+	e.waitSubinterfaces(n, 8)
 	e.class("shared", "shared")
 	e.network("lan", `{namespaceSelector: {}, vlan: 1001}`)
 	e.networkTemplate("lan", "shared", "lan", `{"network": %q, "podIfName": "net0"}`)
 	without := &corev1.SecurityContext{Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"NET_RAW"}}}
 
-	e.changedPod("admin", n.Name(), "lan", withNetAdmin)
-	e.changedPod("raw", n.Name(), "lan", func(pod *corev1.Pod) { pod.Spec.Containers[0].SecurityContext = nil })
-	e.changedPod("tenant", n.Name(), "lan", func(pod *corev1.Pod) { pod.Spec.Containers[0].SecurityContext = without })
-	e.eventSays("admin", "container app has NET_ADMIN", "pool shared")
-	e.eventSays("raw", "container app has NET_RAW", "securityContext.capabilities.drop")
-	e.running("tenant")
+	e.customPod("admin", n.Name(), "lan", withNetAdmin)
+	e.customPod("raw", n.Name(), "lan", func(pod *corev1.Pod) { pod.Spec.Containers[0].SecurityContext = nil })
+	e.customPod("tenant", n.Name(), "lan", func(pod *corev1.Pod) { pod.Spec.Containers[0].SecurityContext = without })
+	e.waitForEvent("admin", "container app has NET_ADMIN", "pool shared")
+	e.waitForEvent("raw", "container app has NET_RAW", "securityContext.capabilities.drop")
+	e.waitRunning("tenant")
 	require.Len(e, e.allocations(n), 1)
 
 	pods := e.Client.CoreV1().Pods(e.ns)
@@ -138,7 +138,7 @@ func TestSharedNICCapabilities(t *testing.T) {
 		_, err = pods.UpdateEphemeralContainers(e.ctx, "tenant", pod, metav1.UpdateOptions{})
 		return err
 	}))
-	e.eventSays("tenant", "container sniffer has NET_RAW")
+	e.waitForEvent("tenant", "container sniffer has NET_RAW")
 	e.eventually("ephemeral containers", func() string {
 		pod, err := pods.Get(e.ctx, "tenant", metav1.GetOptions{})
 		require.NoError(e, err)
@@ -154,5 +154,5 @@ func TestSharedNICCapabilities(t *testing.T) {
 		return ""
 	})
 	e.deletePods("admin", "raw", "tenant")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }

@@ -35,9 +35,9 @@ func TestMainJob(t *testing.T) {
 		{"DeleteAgent", (*T).deleteAgentPod},
 		{"ForceDeleteWithoutAgent", (*T).forceDeleteWithoutAgent},
 		{"Restore", func(e *T) {
-			e.deleteUsers("server", "outsider", "neighbor")
+			e.deletePodsAndWaitForRelease("server", "outsider", "neighbor")
 			e.requireRestored(e.node, idle)
-			e.user("kubectl wait ndaddr --all --for=delete --timeout=1m")
+			e.mustShell("kubectl wait ndaddr --all --for=delete --timeout=1m")
 		}},
 		{"Uninstall", func(e *T) {
 			e.uninstall()
@@ -48,24 +48,24 @@ func TestMainJob(t *testing.T) {
 
 // createVFsByClusterConfig returns the node's state with VFs that no pod has used.
 func (e *T) createVFsByClusterConfig() hostState {
-	e.user("kubectl label node " + e.node.Name() + " node-role=sriov-worker; kubectl apply -f examples/clusterconfig.yaml")
+	e.mustShell("kubectl label node " + e.node.Name() + " node-role=sriov-worker; kubectl apply -f examples/clusterconfig.yaml")
 	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
-	e.user("kubectl wait --for=condition=Ready --timeout=3m ndcc/sriov-workers ndnc/" + e.node.Name())
+	e.mustShell("kubectl wait --for=condition=Ready --timeout=3m ndcc/sriov-workers ndnc/" + e.node.Name())
 	e.waitVFNames(e.node)
 	// The agent's hook timeout is three quarters of the runtime's NRI timeout.
-	require.Contains(e, e.user("kubectl -n kube-system logs daemonset/cilium-network-driver -c cilium-agent"), "hookTimeout=1.5s",
+	require.Contains(e, e.mustShell("kubectl -n kube-system logs daemonset/cilium-network-driver -c cilium-agent"), "hookTimeout=1.5s",
 		"the runtime must have its default NRI timeout; run this test with make test-main-job")
 	require.Equal(e, []int{0, 0, 0, 0}, e.vlans(e.node))
 	return e.hostState(e.node)
 }
 
 func (e *T) pingOnNetwork() {
-	e.user("kubectl apply -f examples/networks.yaml -f examples/pods-network.yaml")
+	e.mustShell("kubectl apply -f examples/networks.yaml -f examples/pods-network.yaml")
 	e.inlineAddressPod("neighbor", fmt.Sprintf(`{"vlan": 1002, "addresses": ["%s/24"]}`, neighborIP))
-	e.running("server", "client", "outsider", "neighbor")
+	e.waitRunning("server", "client", "outsider", "neighbor")
 	require.Equal(e, []int{1001, 1001, 1002, 1002}, e.vlans(e.node), "VLANs in the PF's table")
 	e.requireIsolation()
-	require.Contains(e, e.withNetworkData(e.claimOf("client").Name).Status.Devices[0].NetworkData.IPs, clientIP+"/24")
+	require.Contains(e, e.waitForNetworkData(e.claimOf("client").Name).Status.Devices[0].NetworkData.IPs, clientIP+"/24")
 }
 
 // inlineAddressPod creates a pod with one VF of the examples' device class.
@@ -80,9 +80,9 @@ func (e *T) inlineAddressPod(name, parameters string) {
 // requireIsolation first shows that each pod passes traffic in its own VLAN, so that only the VLAN explains a lost ping.
 func (e *T) requireIsolation() {
 	e.Helper()
-	e.reaches("client", serverIP)
-	e.reaches("neighbor", outsiderIP)
-	e.doesNotReach("client", outsiderIP)
+	e.waitReachable("client", serverIP)
+	e.waitReachable("neighbor", outsiderIP)
+	e.requireUnreachable("client", outsiderIP)
 }
 
 // refuseClaim requests a network that the namespace may not join. Only the agent can check that.
@@ -91,21 +91,21 @@ func (e *T) refuseClaim() {
 	e.requireVLANs(0, 1001, 1001, 1002)
 	before := e.hostState(e.node)
 	e.inlineAddressPod("refused", `{"network": "tenant-a"}`)
-	e.eventSays("refused", "FailedPrepareDynamicResources", "tenant-a", "namespace")
-	e.neverStarted("refused")
+	e.waitForEvent("refused", "FailedPrepareDynamicResources", "tenant-a", "namespace")
+	e.requireNeverStarted("refused")
 	require.Empty(e, e.difference(e.node, before))
 	e.deletePods("refused")
 }
 
 func (e *T) deleteAgentPod() {
-	host, rows := e.hostState(e.node), e.rows(e.node)
+	host, rows := e.hostState(e.node), e.podAgentAllocations(e.node)
 	require.Len(e, rows, 3)
-	e.user("kubectl -n kube-system delete pod " + e.agentPods()[e.node.Name()].Name + agentRolledOut)
-	e.eventually("the allocation table of the new agent", func() string { return cmp.Diff(rows, e.rows(e.node)) })
+	e.mustShell("kubectl -n kube-system delete pod " + e.agentPods()[e.node.Name()].Name + agentRolledOut)
+	e.eventually("the allocation table of the new agent", func() string { return cmp.Diff(rows, e.podAgentAllocations(e.node)) })
 	require.Empty(e, e.difference(e.node, host))
 	// The new agent also prepares claims, here on the VF that the refused claim had.
 	e.pod("neighbor", e.node.Name(), "neighbor")
-	e.running("neighbor")
+	e.waitRunning("neighbor")
 	e.requireIsolation()
 }
 
@@ -114,17 +114,17 @@ func (e *T) deleteAgentPod() {
 func (e *T) forceDeleteWithoutAgent() {
 	claim := e.claimOf("client").Name
 	e.removeAgents()
-	e.user("kubectl delete pod client --force --grace-period=0; kubectl wait resourceclaim/" + claim + " --for=delete --timeout=3m")
+	e.mustShell("kubectl delete pod client --force --grace-period=0; kubectl wait resourceclaim/" + claim + " --for=delete --timeout=3m")
 	require.Equal(e, []int{1001, 1001, 1002, 1002}, e.vlans(e.node), "no agent has released the VF yet")
-	e.user(install)
+	e.mustShell(installScript)
 	e.requireVLANs(0, 1001, 1002, 1002)
 	e.eventually("the client's address", func() string {
-		if addresses := e.user("kubectl get ndaddr -o name"); strings.Contains(addresses, clientIP) {
+		if addresses := e.mustShell("kubectl get ndaddr -o name"); strings.Contains(addresses, clientIP) {
 			return "is not released: " + addresses
 		}
 		return ""
 	})
-	e.reaches("neighbor", outsiderIP)
+	e.waitReachable("neighbor", outsiderIP)
 }
 
 // requireVLANs waits until the PF's table has these VLANs, which must be sorted.

@@ -14,9 +14,9 @@ import (
 
 // testDeviceMap enables the device map as the manual describes, and checks it in a browser. The browser test is in the
 // tools module, because only that module depends on a browser library.
-func (e *T) lookAtMap() {
-	e.offerOnBoth()
-	e.user(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set operator.map.enabled=true
+func (e *T) testDeviceMap() {
+	e.publishOnBothNodes()
+	e.mustShell(`helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reuse-values --set operator.map.enabled=true
 kubectl -n kube-system rollout status deployment/cilium-network-driver-operator --timeout=5m`)
 	ctx, stop := context.WithTimeout(e.ctx, 5*patience)
 	var forwarding sync.WaitGroup
@@ -41,7 +41,7 @@ kubectl -n kube-system rollout status deployment/cilium-network-driver-operator 
 	})
 	state, err := filepath.Abs(e.StateDir())
 	require.NoError(e, err)
-	require.Contains(e, e.user("cd tools; NETWORKDRIVER_REQUIRE=lab,browser NETWORKDRIVER_LAB_UP='"+state+"' go test -vet=off -count=1 -v -run '^TestLab$' ./devicemap"),
+	require.Contains(e, e.mustShell("cd tools; NETWORKDRIVER_REQUIRE=lab,browser NETWORKDRIVER_LAB_UP='"+state+"' go test -vet=off -count=1 -v -run '^TestLab$' ./devicemap"),
 		"--- PASS: TestLab")
-	e.deleteUsers()
+	e.deletePodsAndWaitForRelease()
 }

@@ -22,7 +22,7 @@ import (
 const attributesDir = "/var/run/kubernetes.io/dra-device-attributes/"
 
 // copiesMetadata makes the pod's container save a copy of its device metadata file when it starts.
-func reads(path string) func(*corev1.Pod) {
+func copiesMetadata(path string) func(*corev1.Pod) {
 	return func(pod *corev1.Pod) {
 		pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 		pod.Spec.Containers[0].Command = []string{"sh", "-c", "cat " + path + " > /tmp/part; mv /tmp/part /tmp/read; exec sleep 1000000"}
@@ -30,10 +30,10 @@ func reads(path string) func(*corev1.Pod) {
 }
 
 // metadataAtStart returns the device metadata that the pod's container read when it started.
-func (e *T) readBy(pod string) *v1beta1.DeviceMetadata {
+func (e *T) metadataAtStart(pod string) *v1beta1.DeviceMetadata {
 	e.Helper()
 	m := &v1beta1.DeviceMetadata{}
-	out := e.written(pod, "/tmp/read")
+	out := e.waitForFile(pod, "/tmp/read")
 	require.NoError(e, json.Unmarshal([]byte(out), m), out)
 	require.Equal(e, v1beta1.SchemeGroupVersion.String(), m.APIVersion)
 	return m
@@ -41,9 +41,9 @@ func (e *T) readBy(pod string) *v1beta1.DeviceMetadata {
 
 // requireMetadata checks that the metadata that the pod read matches the ResourceSlice and the claim status of its only
 // device, and has the given MTU and VLAN.
-func (e *T) requireRead(pod string, claim *resourceapi.ResourceClaim, offered map[string]resourceapi.Device, mtu, vlan int64) {
+func (e *T) requireMetadata(pod string, claim *resourceapi.ResourceClaim, offered map[string]resourceapi.Device, mtu, vlan int64) {
 	e.Helper()
-	m := e.readBy(pod)
+	m := e.metadataAtStart(pod)
 	require.Equal(e, claim.UID, m.UID)
 	require.Len(e, m.Requests, 1)
 	require.Len(e, m.Requests[0].Devices, 1)
@@ -62,7 +62,7 @@ func (e *T) requireRead(pod string, claim *resourceapi.ResourceClaim, offered ma
 }
 
 // waitNoMetadata waits until no metadata file and no metadata CDI spec remains on the node.
-func (e *T) noMetadata(n *lab.Node) {
+func (e *T) waitNoMetadata(n *lab.Node) {
 	e.Helper()
 	e.eventually("metadata on "+n.Name(), func() string {
 		return e.onNode(n, fmt.Sprintf("ls -d /var/lib/kubelet/plugins/%[1]s/dra-device-metadata/*/ /var/run/cdi/%[1]s_metadata_* 2>/dev/null || true", driverName))
@@ -81,10 +81,10 @@ func TestMetadata(t *testing.T) {
 	e.class("first", "first")
 	e.network("lan", `{namespaceSelector: {}, vlan: 1001, mtu: 1400, subnets: [{cidr: 10.78.1.0/24}]}`)
 	e.networkTemplate("lan", "first", "lan", `{"network": %q, "podIfName": "sriov0"}`)
-	e.changedPod("a", n.Name(), "lan", reads(attributesDir+"resourceclaimtemplates/net/net/"+driverName+"-metadata.json"))
-	e.running("a")
-	e.requireRead("a", e.withAddresses("a"), offered, 1400, 1001)
-	first := e.readBy("a").Generation
+	e.customPod("a", n.Name(), "lan", copiesMetadata(attributesDir+"resourceclaimtemplates/net/net/"+driverName+"-metadata.json"))
+	e.waitRunning("a")
+	e.requireMetadata("a", e.waitForClaimWithIPs("a"), offered, 1400, 1001)
+	first := e.metadataAtStart("a").Generation
 
 	for _, away := range []bool{false, true} {
 		old := e.sandboxOf("a")
@@ -102,10 +102,10 @@ func TestMetadata(t *testing.T) {
 			}
 			return ""
 		})
-		e.startedWith("a", "sriov0")
-		e.requireRead("a", e.withAddresses("a"), offered, 1400, 1001)
+		e.waitRunningWithInterface("a", "sriov0")
+		e.requireMetadata("a", e.waitForClaimWithIPs("a"), offered, 1400, 1001)
 	}
-	require.Greater(e, e.readBy("a").Generation, first, "a new sandbox must increase the metadata's generation")
+	require.Greater(e, e.metadataAtStart("a").Generation, first, "a new sandbox must increase the metadata's generation")
 
 	// Restart the container in the same sandbox.
 	container := func() string {
@@ -121,10 +121,10 @@ func TestMetadata(t *testing.T) {
 		}
 		return ""
 	})
-	e.startedWith("a", "sriov0")
-	e.requireRead("a", e.withAddresses("a"), offered, 1400, 1001)
+	e.waitRunningWithInterface("a", "sriov0")
+	e.requireMetadata("a", e.waitForClaimWithIPs("a"), offered, 1400, 1001)
 	e.deletePods("a")
-	e.noMetadata(n)
+	e.waitNoMetadata(n)
 }
 
 // sandboxOf returns the sandbox that the pod's only device is in.
@@ -137,7 +137,7 @@ func (e *T) sandboxOf(pod string) string {
 }
 
 // waitForClaimWithIPs returns the pod's claim once its status lists the addresses of the pod's device.
-func (e *T) withAddresses(pod string) (claim *resourceapi.ResourceClaim) {
+func (e *T) waitForClaimWithIPs(pod string) (claim *resourceapi.ResourceClaim) {
 	e.Helper()
 	e.eventually("status of the claim of pod "+pod, func() string {
 		claim = e.claimOf(pod)

@@ -17,9 +17,9 @@ import (
 // TestNdev checks that kubectl ndev, using only the API server, lists the devices of two nodes and their users, and
 // explains why pods do not start. It also checks that a bug report contains the node's devices and no credentials.
 func TestNdev(t *testing.T) {
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	e.ensureVFs()
-	e.guard()
+	e.checkRestoredAtEnd()
 	for _, n := range e.Nodes() {
 		e.configure(n.Name(), sriovPools(vfPool("blue", 0), vfPool("red", 1, 2)))
 		e.waitDevices(n.Name(), "blue", 1)
@@ -31,13 +31,13 @@ func TestNdev(t *testing.T) {
 	e.template("green", []resourceapi.DeviceRequest{e.request("net", "green")})
 	e.template("ghost", []resourceapi.DeviceRequest{e.request("net", "blue")}, config(`{"network": "ghost"}`))
 	e.pod("one", "node1", "blue")
-	e.running("one")
+	e.waitRunning("one")
 
 	byDevice := map[string]clusterdevices.Device{}
 	var list clusterdevices.DeviceList
 	// The agent writes the claim status shortly after it attaches the device.
 	e.eventually("kubectl ndev", func() string {
-		require.NoError(e, json.Unmarshal([]byte(e.user("kubectl ndev -o json")), &list))
+		require.NoError(e, json.Unmarshal([]byte(e.mustShell("kubectl ndev -o json")), &list))
 		for _, d := range list.Items {
 			byDevice[d.Node+"/"+d.Pool+"/"+d.Device] = d
 		}
@@ -57,22 +57,22 @@ func TestNdev(t *testing.T) {
 	require.Empty(e, used.Problems)
 	require.Equal(e, "Free", byDevice["node2/blue/"+blue].State, "the device with the same name on the other node must be free")
 	for _, node := range []string{"node1", "node2"} {
-		lines := strings.Fields(e.user("kubectl ndev --no-headers --pool red --node " + node + " | awk '{print $1, $2, $4, $NF}'"))
+		lines := strings.Fields(e.mustShell("kubectl ndev --no-headers --pool red --node " + node + " | awk '{print $1, $2, $4, $NF}'"))
 		require.Equal(e, strings.Fields(node+" red Free ok "+node+" red Free ok"), lines)
 	}
-	require.Contains(e, e.user("kubectl ndev pod "+e.ns+"/one"), "Nothing is missing.")
+	require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/one"), "Nothing is missing.")
 
 	// Create three pods that cannot start: the node has no free device, the class matches no device, and the network
 	// does not exist.
 	e.pod("two", "node1", "blue")
 	e.pod("green", "", "green")
 	e.pod("ghost", "node2", "ghost")
-	e.eventSays("two", "cannot allocate all claims")
-	e.eventSays("green", "cannot allocate all claims")
-	e.eventSays("ghost", "there is no CiliumNetworkDriverNetwork of this name")
-	require.Contains(e, e.user("kubectl ndev pod "+e.ns+"/two"), "of 6 devices 2 match: ")
-	require.Contains(e, e.user("kubectl ndev pod green -n "+e.ns), "matches none of the network driver's 6 devices")
-	require.Contains(e, e.user("kubectl ndev pod ghost -n "+e.ns), "network ghost: there is no CiliumNetworkDriverNetwork of this name")
+	e.waitForEvent("two", "cannot allocate all claims")
+	e.waitForEvent("green", "cannot allocate all claims")
+	e.waitForEvent("ghost", "there is no CiliumNetworkDriverNetwork of this name")
+	require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/two"), "of 6 devices 2 match: ")
+	require.Contains(e, e.mustShell("kubectl ndev pod green -n "+e.ns), "matches none of the network driver's 6 devices")
+	require.Contains(e, e.mustShell("kubectl ndev pod ghost -n "+e.ns), "network ghost: there is no CiliumNetworkDriverNetwork of this name")
 
 	const report = "/run/bugreport.tar.gz"
 	said, err := e.Dbg(e.ctx, e.node, "bugreport", "-o", report)

@@ -43,7 +43,7 @@ func (e *T) railTemplate() {
 // address, routes and settings, and without any hidden link. That also holds if the pod is deleted while the agent is
 // down. The NIC of the node's own network is never published.
 func TestPhysicalNIC(t *testing.T) {
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	for _, n := range e.nodes {
 		e.removeVFs(n)
 		e.onNode(n, "ip link set up dev "+lab.Uplink)
@@ -65,7 +65,7 @@ func TestPhysicalNIC(t *testing.T) {
 	const set = "sysctl net.ipv4.conf." + lab.Uplink + ".arp_announce=%d net.ipv6.conf." + lab.Uplink + ".accept_ra=%d"
 	e.onNode(one, fmt.Sprintf(set, 2, 0))
 	e.atEnd(func() { e.onNode(one, fmt.Sprintf(set, 0, 1)) })
-	e.guard()
+	e.checkRestoredAtEnd()
 	state := func() string {
 		return e.onNode(one, "sysctl"+sysctls+"; ip -4 -br address show"+rail+"; ip -4 route show table all"+rail+" | sort; ethtool -k "+lab.Uplink+" 2>/dev/null | sort")
 	}
@@ -87,22 +87,22 @@ func TestPhysicalNIC(t *testing.T) {
 
 	for _, round := range []string{"plain", "agent-down", "hostile"} {
 		away, hostile := round == "agent-down", round == "hostile"
-		e.changedPod("worker", one.Name(), "rail", func(pod *corev1.Pod) {
+		e.customPod("worker", one.Name(), "rail", func(pod *corev1.Pod) {
 			if hostile {
 				withNetAdmin(pod)
 			}
 		})
-		e.running("worker")
+		e.waitRunning("worker")
 		require.Contains(e, e.mustInPod("worker", "ip -4 address show dev rail0"), "10.1.2.5/31")
 		require.Contains(e, e.mustInPod("worker", "ip route show dev rail0"), "192.0.2.0/24 via 10.1.2.4")
-		e.statusHas("worker", "10.1.2.5/31")
-		e.reaches("worker", "10.1.2.4")
+		e.waitForClaimIPs("worker", "10.1.2.5/31")
+		e.waitReachable("worker", "10.1.2.4")
 		e.mustInPod("worker", "ping -c 1 -W 5 -I 10.1.2.5 10.1.77.1")
 		require.NotContains(e, e.onNode(one, "ip -br link"), lab.Uplink)
 		e.mustInPod("worker", "ip link set rail0 mtu 1400; ip address add 203.0.113.1/24 dev rail0; ip link set rail0 down; ip link set rail0 name mine; ip link set mine up")
 		kept := func() bool { return false }
 		if hostile {
-			kept = e.keepLink(one, "worker", "mine")
+			kept = e.hideLink(one, "worker", "mine")
 		}
 		if away {
 			e.killAgent(one)
@@ -113,7 +113,7 @@ func TestPhysicalNIC(t *testing.T) {
 		} else {
 			e.deletePods("worker")
 		}
-		e.noAllocations(one)
+		e.waitNoAllocations(one)
 		require.False(e, kept(), "the pod's hidden link still exists on the NIC")
 		e.eventually("NIC of "+one.Name(), func() string {
 			if now := state(); now != before {

@@ -67,7 +67,7 @@ func (e *T) networkTemplate(name, class, network, parameters string) {
 }
 
 // vfSettings holds the settings that a PF reports for a VF.
-type vfRecord struct {
+type vfSettings struct {
 	VF         int     `json:"vf"`
 	VLANList   []vfTag `json:"vlan_list"`
 	SpoofCheck bool    `json:"spoofchk"`
@@ -86,10 +86,10 @@ type vfTag struct {
 }
 
 // vfSettings returns the settings that the node's PF reports for its VFs.
-func (e *T) vfRecords(n *lab.Node) []vfRecord {
+func (e *T) vfSettings(n *lab.Node) []vfSettings {
 	e.Helper()
 	var links []struct {
-		VFs []vfRecord `json:"vfinfo_list"`
+		VFs []vfSettings `json:"vfinfo_list"`
 	}
 	out := e.onNode(n, "ip -d -j link show dev "+lab.Uplink)
 	require.NoError(e, json.Unmarshal([]byte(out), &links), out)
@@ -103,7 +103,7 @@ func TestNetworks(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
 	e.configure(n.Name(), sriovSpec())
-	before := e.vfRecords(n)
+	before := e.vfSettings(n)
 	e.labelNamespace("e2e.example.com/tenant", n.Name())
 	offered := devices(e.waitDevices(n.Name(), "sriov-pool", vfCount))
 	e.class("vf", "sriov-pool")
@@ -116,29 +116,29 @@ func TestNetworks(t *testing.T) {
 	for pod, network := range pods {
 		e.pod(pod, n.Name(), network)
 	}
-	e.running("a", "b", "c", "d")
+	e.waitRunning("a", "b", "c", "d")
 	for i, pod := range []string{"a", "b", "c", "d"} {
-		e.address(pod, fmt.Sprintf("10.77.1.%d", i+1))
+		e.addAddress(pod, fmt.Sprintf("10.77.1.%d", i+1))
 	}
-	e.reaches("a", "10.77.1.2")
-	e.reaches("c", "10.77.1.4")
-	e.doesNotReach("a", "10.77.1.3")
+	e.waitReachable("a", "10.77.1.2")
+	e.waitReachable("c", "10.77.1.4")
+	e.requireUnreachable("a", "10.77.1.3")
 	require.Equal(e, "1400", e.mustInPod("a", "cat /sys/class/net/sriov0/mtu"))
 	require.Equal(e, "1500", e.mustInPod("c", "cat /sys/class/net/sriov0/mtu"))
 
-	requireRecord := func(pod string, change func(*vfRecord)) {
+	requireRecord := func(pod string, change func(*vfSettings)) {
 		e.Helper()
 		vf := e.vfOf(pod, offered)
 		want := before[vf]
 		change(&want)
-		require.Equal(e, want, e.vfRecords(n)[vf], "VF of pod %s", pod)
+		require.Equal(e, want, e.vfSettings(n)[vf], "VF of pod %s", pod)
 	}
-	inStorage := func(r *vfRecord) {
+	inStorage := func(r *vfSettings) {
 		r.VLANList = []vfTag{{VLAN: 1001, QoS: 3}}
 		r.Trust, r.SpoofCheck, r.Rate.MaxTx = true, false, 100
 	}
 	requireRecord("a", inStorage)
-	requireRecord("c", func(r *vfRecord) { r.VLANList = []vfTag{{VLAN: 1002}} })
+	requireRecord("c", func(r *vfSettings) { r.VLANList = []vfTag{{VLAN: 1002}} })
 
 	vf := e.vfOf("a", offered)
 
@@ -148,24 +148,24 @@ func TestNetworks(t *testing.T) {
 	e.onNode(n, fmt.Sprintf("ip link set %s vf %d trust off", lab.Uplink, vf))
 	e.startAgent(n)
 	e.eventually("the VF's trust setting", func() string {
-		if !e.vfRecords(n)[vf].Trust {
+		if !e.vfSettings(n)[vf].Trust {
 			return "is not restored"
 		}
 		return ""
 	})
-	e.reaches("a", "10.77.1.2")
+	e.waitReachable("a", "10.77.1.2")
 	requireRecord("a", inStorage)
 	e.pod("late", n.Name(), "storage")
 	e.deletePods("c", "d")
-	e.eventSays("late", "network "+e.networkName("storage"), "there is no CiliumNetworkDriverNetwork of this name")
+	e.waitForEvent("late", "network "+e.networkName("storage"), "there is no CiliumNetworkDriverNetwork of this name")
 	e.deletePods("late")
 
 	e.killAgent(n)
 	e.startAgent(n)
 	e.deletePods("a", "b")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	e.eventually("VF settings", func() string {
-		if now := e.vfRecords(n); fmt.Sprint(now) != fmt.Sprint(before) {
+		if now := e.vfSettings(n); fmt.Sprint(now) != fmt.Sprint(before) {
 			return fmt.Sprintf("are %+v, want %+v", now, before)
 		}
 		return ""
@@ -183,7 +183,7 @@ func TestNetworkPermissions(t *testing.T) {
 	e.configure(n.Name(), sriovPools(networkOnly, none))
 	e.waitDevices(n.Name(), "network-only", 2)
 	e.waitDevices(n.Name(), "none", 2)
-	before := e.vfRecords(n)
+	before := e.vfSettings(n)
 	e.network("others", `{namespaceSelector: {matchLabels: {e2e.example.com/tenant: nobody}}, vlan: 1003}`)
 	e.network("rates", `{namespaceSelector: {}, vlan: 1004, vf: {trust: true, minTxRate: 10}}`)
 	e.network("wide", `{namespaceSelector: {}, mtu: 9000}`)
@@ -216,17 +216,17 @@ func TestNetworkPermissions(t *testing.T) {
 		{"rates", []string{"set minTxRate 10 Mbit/s", "on PF " + lab.Uplink}},
 	} {
 		e.pod(refused.template, n.Name(), refused.template)
-		e.eventSays(refused.template, refused.words...)
-		require.Equal(e, before, e.vfRecords(n), refused.template)
+		e.waitForEvent(refused.template, refused.words...)
+		require.Equal(e, before, e.vfSettings(n), refused.template)
 		e.deletePods(refused.template)
 	}
 	e.pod("fixed", n.Name(), "fixed")
-	e.running("fixed")
-	require.Empty(e, e.hasInterface("fixed", "sriov0"))
+	e.waitRunning("fixed")
+	require.Empty(e, e.interfaceProblem("fixed", "sriov0"))
 	e.deletePods("fixed")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	e.eventually("VF settings", func() string {
-		if now := e.vfRecords(n); fmt.Sprint(now) != fmt.Sprint(before) {
+		if now := e.vfSettings(n); fmt.Sprint(now) != fmt.Sprint(before) {
 			return fmt.Sprintf("are %+v, want %+v", now, before)
 		}
 		return ""
@@ -268,9 +268,9 @@ func (e *T) scriptPod(name, node, template, script string) {
 // starting with the container's first command. Each address exists as an API object for as long as a device holds it,
 // even while the agent is down.
 func TestNetworkAddresses(t *testing.T) {
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	e.ensureVFs()
-	e.guard()
+	e.checkRestoredAtEnd()
 	for _, n := range e.Nodes() {
 		e.configure(n.Name(), sriovSpec())
 		e.waitDevices(n.Name(), "sriov-pool", vfCount)
@@ -282,12 +282,12 @@ func TestNetworkAddresses(t *testing.T) {
 	one, two := e.Nodes()[0], e.Nodes()[1]
 	const first = "ip route > /tmp/routes; ip -o addr show dev sriov0 > /tmp/part; mv /tmp/part /tmp/first"
 	e.scriptPod("a", one.Name(), "lan", first)
-	e.running("a")
+	e.waitRunning("a")
 	addrs := e.addressesOf("lan")["a"]
 	require.Len(e, addrs, 2, "%v", addrs)
 	e.scriptPod("b", two.Name(), "lan", fmt.Sprintf("ping -c 1 -W 5 %s > /tmp/ping4 2>&1; ping -c 1 -W 5 %s > /tmp/ping6 2>&1", addrs[0], addrs[1]))
-	e.running("b")
-	seen := e.written("a", "/tmp/first")
+	e.waitRunning("b")
+	seen := e.waitForFile("a", "/tmp/first")
 	require.Contains(e, seen, addrs[0]+"/24")
 	require.Contains(e, seen, addrs[1]+"/64")
 	require.NotRegexp(e, regexp.QuoteMeta(addrs[1])+"/64 .*tentative", seen)
@@ -326,7 +326,7 @@ func TestNetworkAddresses(t *testing.T) {
 	})
 	e.deletePods("b")
 	for _, n := range e.Nodes() {
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 	}
 	require.Empty(e, e.addressesOf("lan"))
 }
@@ -346,36 +346,36 @@ func TestNetworkFull(t *testing.T) {
 	pair.Exactly.Count = 2
 	e.template("pair", []resourceapi.DeviceRequest{pair}, config(fmt.Sprintf(`{"network": %q}`, e.networkName("small"))))
 	e.pod("pair", n.Name(), "pair")
-	e.running("pair")
+	e.waitRunning("pair")
 	e.pod("peer", n.Name(), "small")
-	e.running("peer")
+	e.waitRunning("peer")
 	all := e.addressesOf("small")
 	require.Len(e, all["pair"], 2, "%v", all)
 	require.Len(e, all["peer"], 1, "%v", all)
 
 	// The peer pings both addresses, and each reply must leave through the interface that has the address.
 	for _, ip := range all["pair"] {
-		e.reaches("peer", ip)
+		e.waitReachable("peer", ip)
 		name := e.mustInPod("pair", fmt.Sprintf("ip -o addr show to %s/32 | cut -d' ' -f2", ip))
 		require.Contains(e, e.mustInPod("pair", fmt.Sprintf("ip route get %s from %s", all["peer"][0], ip)), "dev "+name)
 	}
 
 	e.pod("waits", n.Name(), "small")
-	e.eventSays("waits", "WaitsForAddress", "network "+e.networkName("small")+": no address is left in 10.78.12.0/24")
+	e.waitForEvent("waits", "WaitsForAddress", "network "+e.networkName("small")+": no address is left in 10.78.12.0/24")
 	e.deletePods("peer")
-	e.running("waits")
+	e.waitRunning("waits")
 	require.Equal(e, all["peer"], e.addressesOf("small")["waits"])
 	e.deletePods("pair", "waits")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	require.Empty(e, e.addressesOf("small"))
 }
 
 // TestJumboFrames runs the manual's storage network on two nodes whose PFs have an MTU of 9000. IPv4 and IPv6 pings of
 // 8,900 bytes reach each of a pod's two NICs in a single frame, and the same NIC replies.
 func TestJumboFrames(t *testing.T) {
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	e.ensureVFs()
-	e.guard()
+	e.checkRestoredAtEnd()
 	for _, n := range e.Nodes() {
 		e.onNode(n, "ip link set "+lab.Uplink+" mtu 9000")
 		e.atEnd(func() { e.onNode(n, "ip link set "+lab.Uplink+" mtu 1500") })
@@ -395,7 +395,7 @@ func TestJumboFrames(t *testing.T) {
 		config(parameters("stor0"), "left"), config(parameters("stor1"), "right"))
 	e.pod("target", e.Nodes()[0].Name(), "target")
 	e.pod("client", e.Nodes()[1].Name(), "paths")
-	e.running("target", "client")
+	e.waitRunning("target", "client")
 	capture, err := e.CaptureUplinks()
 	require.NoError(e, err)
 	defer capture.Close()
@@ -407,7 +407,7 @@ func TestJumboFrames(t *testing.T) {
 		addrs := strings.Fields(e.mustInPod("client", "ip -o addr show dev "+name+" scope global | sed 's/.* inet6* //; s,/.*,,'"))
 		require.Len(e, addrs, 2, "%v", addrs)
 		for _, addr := range addrs {
-			e.reaches("target", fmt.Sprintf("-s %d %s", payload, addr))
+			e.waitReachable("target", fmt.Sprintf("-s %d %s", payload, addr))
 		}
 		for etherType, header := range map[uint16]int{ipv4: 20 + 8, ipv6: 40 + 8} {
 			for _, fromClient := range []bool{false, true} {
@@ -428,6 +428,6 @@ func TestJumboFrames(t *testing.T) {
 	}
 	e.deletePods("target", "client")
 	for _, n := range e.Nodes() {
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 	}
 }

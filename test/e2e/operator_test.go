@@ -55,8 +55,8 @@ func TestClusterConfig(t *testing.T) {
 	e.vlanTemplate("first", "first", 1001)
 	e.vlanTemplate("second", "second", 1001)
 	e.pod("a", n.Name(), "first")
-	e.running("a")
-	require.Empty(e, e.hasInterface("a", "sriov0"))
+	e.waitRunning("a")
+	require.Empty(e, e.interfaceProblem("a", "sriov0"))
 	require.Equal(e, 1001, e.vlanOf(n, 0))
 
 	require.NoError(e, configs.Delete(e.ctx, config.Name, metav1.DeleteOptions{}))
@@ -69,12 +69,12 @@ func TestClusterConfig(t *testing.T) {
 	})
 	e.waitDevices(n.Name(), "second", 0)
 	e.pod("late", n.Name(), "second")
-	e.eventSays("late", "FailedScheduling")
-	require.Empty(e, e.hasInterface("a", "sriov0"))
+	e.waitForEvent("late", "FailedScheduling")
+	require.Empty(e, e.interfaceProblem("a", "sriov0"))
 	require.Equal(e, 1001, e.vlanOf(n, 0))
 	require.Len(e, e.allocations(n), 1)
 
 	e.deletePods("a", "late")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	e.requireRestored(n, before)
 }

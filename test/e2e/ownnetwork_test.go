@@ -39,7 +39,7 @@ spec:
 func TestLongUnlikeNodes(t *testing.T) {
 	e := startWithPlainPFs(t)
 	n, router := e.nodes[0], e.nodes[1]
-	e.guard()
+	e.checkRestoredAtEnd()
 	change := func(n *lab.Node, do, undo string) {
 		e.atEnd(func() { e.onNode(n, undo) })
 		e.onNode(n, "set -e; "+do)
@@ -66,8 +66,8 @@ func TestLongUnlikeNodes(t *testing.T) {
 	all := e.request("net", "nics")
 	all.Exactly.AllocationMode = resourceapi.DeviceAllocationModeAll
 	e.template("all", []resourceapi.DeviceRequest{all})
-	e.takeAll("on-router", router, "eno7", "p4p1")
-	e.atEnd(func() { e.deletePods("on-router"); e.noAllocations(router) })
+	e.claimAllNICs("on-router", router, "eno7", "p4p1")
+	e.atEnd(func() { e.deletePods("on-router"); e.waitNoAllocations(router) })
 
 	by := func(link, subnet string) string {
 		return "; ip address add " + subnet + ".2/24 dev " + link + "; ip route add default via " + subnet + ".1"
@@ -93,17 +93,17 @@ func TestLongUnlikeNodes(t *testing.T) {
 				require.NoError(e, e.AdvertiseRouter(time.Hour))
 				return e.onNode(n, ping+" > /dev/null 2>&1 || echo no answer")
 			})
-			e.takeAll(way.name, n, way.offered...)
+			e.claimAllNICs(way.name, n, way.offered...)
 			e.onNode(n, ping)
 			e.Logf("%s: skipped devices: %+v", way.name, e.configStatus(n.Name()).SkippedDevices)
 			e.deletePods(way.name)
-			e.noAllocations(n)
+			e.waitNoAllocations(n)
 		}()
 	}
 }
 
 // claimAllNICs waits until the node publishes exactly these NICs, and attaches all of them to a pod.
-func (e *T) takeAll(pod string, n *lab.Node, names ...string) {
+func (e *T) claimAllNICs(pod string, n *lab.Node, names ...string) {
 	e.Helper()
 	e.eventually("NICs of "+n.Name(), func() string {
 		var offered []string
@@ -114,6 +114,6 @@ func (e *T) takeAll(pod string, n *lab.Node, names ...string) {
 		return cmp.Diff(names, offered)
 	})
 	e.pod(pod, n.Name(), "all")
-	e.running(pod)
+	e.waitRunning(pod)
 	require.ElementsMatch(e, append(names, "lo", "eth0"), strings.Fields(e.mustInPod(pod, "ip -br link | sed 's/[@ ].*//'")))
 }

@@ -27,7 +27,7 @@ var failureLine = regexp.MustCompile(`(?m)^.*(--- FAIL|Error Trace:|Error: |Mess
 // TestPackagesOnNode runs the tests of the kernel-facing packages on a node, which has dummy link support and a PF. The
 // tests create and destroy VFs freely, so the node publishes no devices.
 func TestPackagesOnNode(t *testing.T) {
-	e := take(t)
+	e := reserveNode(t)
 	n := e.node
 	e.removeVFs(n)
 	// Load the ifb module now. It creates links of its own when it is loaded, which would look like a leak later.
@@ -39,7 +39,7 @@ func TestPackagesOnNode(t *testing.T) {
 			t.Logf("--- on the node\n%s", strings.Join(failures, "\n"))
 		}
 	})
-	e.guard()
+	e.checkRestoredAtEnd()
 	for _, pkg := range []string{
 		"pkg/netnamespace", "pkg/nic", "internal/kernel/hostnet", "internal/agent/podnet",
 		deviceManagers + "subinterface", deviceManagers + "dummy", deviceManagers + "netdev", deviceManagers + "sriov",

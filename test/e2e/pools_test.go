@@ -18,25 +18,8 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// withdrawn waits until a device is neither in the node's slices nor without a reason in its node config's status.
-func (e *T) withdrawn(node, device, reason string) {
-	e.Helper()
-	e.eventually("device "+device+" to be withdrawn", func() string {
-		if _, ok := devices(e.slices(node))[device]; ok {
-			return "it is offered"
-		}
-		skipped := e.configStatus(node).SkippedDevices
-		for _, s := range skipped {
-			if s.Device == device && s.Manager == "sr-iov" && strings.Contains(s.Reason, reason) {
-				return ""
-			}
-		}
-		return fmt.Sprintf("no reason %q in the status: %+v", reason, skipped)
-	})
-}
-
 // waitPublished waits until the device is in the node's ResourceSlices and satisfies the predicate.
-func (e *T) offered(node, device string, right func(resourceapi.Device) bool) {
+func (e *T) waitPublished(node, device string, right func(resourceapi.Device) bool) {
 	e.Helper()
 	e.eventually("device "+device+" in the ResourceSlices", func() string {
 		d, ok := devices(e.slices(node))[device]
@@ -90,25 +73,25 @@ func TestDriverOfVF(t *testing.T) {
 	})
 
 	e.bindVF(n, pciAddr(device), "vfio-pci")
-	e.offered(e.node.Name(), device, func(d resourceapi.Device) bool {
+	e.waitPublished(e.node.Name(), device, func(d resourceapi.Device) bool {
 		return attribute(d, "driver") == "vfio-pci" && attribute(d, "pool") == "dpdk" && attribute(d, "kernelIfName") == "" && attribute(d, "mac") == ""
 	})
 	e.class("dpdk", "dpdk")
 	e.template("dpdk", []resourceapi.DeviceRequest{e.request("net", "dpdk")}, config(`{"vlan": 1003}`))
 	e.template("named", []resourceapi.DeviceRequest{e.request("net", "dpdk")}, config(`{"vlan": 1003, "podIfName": "sriov0"}`))
 	e.pod("named", e.node.Name(), "named")
-	e.eventSays("named", "net", "podIfName", "no interface")
+	e.waitForEvent("named", "net", "podIfName", "no interface")
 	require.Zero(e, e.vlanOf(n, 3))
 	e.deletePods("named")
 	e.pod("dpdk", e.node.Name(), "dpdk")
-	e.running("dpdk")
+	e.waitRunning("dpdk")
 	require.Equal(e, 1003, e.vlanOf(n, 3))
 	e.deletePods("dpdk")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	require.Zero(e, e.vlanOf(n, 3))
 
 	e.bindVF(n, pciAddr(device), "igbvf")
-	e.offered(e.node.Name(), device, func(d resourceapi.Device) bool {
+	e.waitPublished(e.node.Name(), device, func(d resourceapi.Device) bool {
 		return attribute(d, "driver") == "igbvf" && attribute(d, "pool") == "kernel" && attribute(d, "kernelIfName") == vfName(3)
 	})
 }
@@ -122,7 +105,7 @@ func TestPinning(t *testing.T) {
 	e.class("before", "before")
 	e.vlanTemplate("before", "before", 1001)
 	e.pod("a", e.node.Name(), "before")
-	e.running("a")
+	e.waitRunning("a")
 	device := e.allocationsOf("a")[0].DeviceName
 	claim := e.claimOf("a").Status.Allocation.Devices.Results[0]
 	require.Equal(e, e.node.Name()+"/before", claim.Pool)
@@ -167,11 +150,11 @@ func TestSlices(t *testing.T) {
 	e.vlanTemplate("sriov", "sriov", 1001)
 	before := versions()
 	e.pod("a", e.node.Name(), "sriov")
-	e.running("a")
+	e.waitRunning("a")
 	require.NotContains(e, e.links(e.node.Name()), vfName(e.vfOf("a", devices(e.slices(e.node.Name())))))
 	require.Equal(e, before, versions(), "attached")
 	e.deletePods("a")
-	e.noAllocations(e.node)
+	e.waitNoAllocations(e.node)
 	// Wait until the VF is back in the inventory before checking the ResourceSlices.
 	e.eventually("inventory", func() string {
 		out := string(e.table(e.node, "networkdriver-dra-devices"))

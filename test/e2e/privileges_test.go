@@ -77,9 +77,9 @@ func capability(name corev1.Capability) func(*corev1.PodSpec) {
 // TestChartPrivileges runs the chart's agent without each of its privileges in turn, to show that it needs them all.
 func TestChartPrivileges(t *testing.T) {
 	e := startChart(t)
-	e.offerOnBoth()
-	e.user("kubectl apply -f examples/networks.yaml")
-	e.atEnd(func() { e.user("kubectl delete -f examples/networks.yaml --ignore-not-found") })
+	e.publishOnBothNodes()
+	e.mustShell("kubectl apply -f examples/networks.yaml")
+	e.atEnd(func() { e.mustShell("kubectl delete -f examples/networks.yaml --ignore-not-found") })
 	set, err := e.Client.AppsV1().DaemonSets("kube-system").Get(e.ctx, "cilium-network-driver", metav1.GetOptions{})
 	require.NoError(e, err)
 	template := set.Spec.Template
@@ -102,7 +102,7 @@ func TestChartPrivileges(t *testing.T) {
 			})
 		}
 	})
-	e.user(install + `
+	e.mustShell(installScript + `
 kubectl wait pods --all --for=delete --timeout=3m
 kubectl wait ndnc --all --for=jsonpath='{.status.allocatedDevices}'=0 --timeout=3m`)
 }
@@ -122,7 +122,7 @@ func (e *T) runWithout(p privilege, template corev1.PodTemplateSpec) {
 	require.NoError(e, err)
 	e.atEnd(func() {
 		require.NoError(e, agents.Delete(e.ctx, pod.Name, metav1.DeleteOptions{}))
-		e.user("kubectl -n kube-system wait pod/" + pod.Name + " --for=delete --timeout=3m")
+		e.mustShell("kubectl -n kube-system wait pod/" + pod.Name + " --for=delete --timeout=3m")
 	})
 	// Read the runtime's log files directly. That is cheaper than asking kubelet, and includes every restart of the
 	// container.

@@ -56,23 +56,23 @@ func TestRDMA(t *testing.T) {
 	})
 	restored := func() {
 		t.Helper()
-		e.noAllocations(n)
+		e.waitNoAllocations(n)
 		e.eventually("VF and RDMA device", func() string { return cmp.Or(gocmp.Diff(before, e.hostState(n)), home()) })
 	}
 
 	e.class("first", "first")
 	e.template("verbs", []resourceapi.DeviceRequest{e.request("vf", "first")}, config(`{"rdma": true, "podIfName": "rdma0", "vlan": 1001}`))
 	e.vlanTemplate("plain", "first", 1001)
-	e.userPod("verbs", n.Name(), "verbs", lab.RDMAImage, "ibv_devices; ibv_devinfo -d rxe0; exec sleep 1000000")
-	e.running("verbs")
+	e.unprivilegedPod("verbs", n.Name(), "verbs", lab.RDMAImage, "ibv_devices; ibv_devinfo -d rxe0; exec sleep 1000000")
+	e.waitRunning("verbs")
 	e.eventually("output of ibv_devinfo", func() string {
-		if out := e.output("verbs"); !strings.Contains(out, "hca_id:\trxe0") || !strings.Contains(out, "state:") {
+		if out := e.containerLog("verbs"); !strings.Contains(out, "hca_id:\trxe0") || !strings.Contains(out, "state:") {
 			return out
 		}
 		return ""
 	})
-	e.Logf("the container printed %s", e.output("verbs"))
-	require.Empty(e, e.hasInterface("verbs", "rdma0"))
+	e.Logf("the container printed %s", e.containerLog("verbs"))
+	require.Empty(e, e.interfaceProblem("verbs", "rdma0"))
 	require.Equal(e, 1001, e.vlanOf(n, 0))
 	nodes := e.mustInPod("verbs", "stat -c '%u %g %n' /dev/infiniband/*")
 	require.Regexp(e, `^1000 1000 /dev/infiniband/rdma_cm\n1000 1000 /dev/infiniband/umad\d\n1000 1000 /dev/infiniband/uverbs\d$`, nodes, "the container must see only its own device files")
@@ -87,21 +87,21 @@ func TestRDMA(t *testing.T) {
 	e.deletePods("verbs")
 	restored()
 
-	e.userPod("plain", n.Name(), "plain", lab.RDMAImage, "ls /dev/infiniband; ibv_devinfo -d rxe1; echo finished; exec sleep 1000000")
-	e.running("plain")
+	e.unprivilegedPod("plain", n.Name(), "plain", lab.RDMAImage, "ls /dev/infiniband; ibv_devinfo -d rxe1; echo finished; exec sleep 1000000")
+	e.waitRunning("plain")
 	e.eventually("output of the container", func() string {
-		if out := e.output("plain"); !strings.Contains(out, "finished") {
+		if out := e.containerLog("plain"); !strings.Contains(out, "finished") {
 			return "has not finished: " + out
 		}
 		return ""
 	})
-	require.Contains(e, e.output("plain"), "/dev/infiniband: No such file")
-	require.NotContains(e, e.output("plain"), "state:", "a pod without rdma cannot open an RDMA device")
+	require.Contains(e, e.containerLog("plain"), "/dev/infiniband: No such file")
+	require.NotContains(e, e.containerLog("plain"), "state:", "a pod without rdma cannot open an RDMA device")
 	e.deletePods("plain")
 	restored()
 
-	e.userPod("killed", n.Name(), "verbs", lab.RDMAImage, "exec sleep 1000000")
-	e.running("killed")
+	e.unprivilegedPod("killed", n.Name(), "verbs", lab.RDMAImage, "exec sleep 1000000")
+	e.waitRunning("killed")
 	e.killAgent(n)
 	e.startAgent(n)
 	e.deletePods("killed")

@@ -51,12 +51,12 @@ func TestRequests(t *testing.T) {
 		e.pod(name, e.node.Name(), p.templates...)
 	}
 	for name, p := range pods {
-		e.running(name)
+		e.waitRunning(name)
 		rows := e.allocationsOf(name)
 		var got []map[string]any
 		for _, row := range rows {
 			got = append(got, row.Config)
-			require.Empty(e, e.hasInterface(name, row.Config["podIfName"].(string)))
+			require.Empty(e, e.interfaceProblem(name, row.Config["podIfName"].(string)))
 			if vlan, ok := row.Config["vlan"]; ok {
 				vf := offered[row.DeviceName].Attributes["vfID"].IntValue
 				require.NotNil(e, vf, "device %s", row.DeviceName)
@@ -68,5 +68,5 @@ func TestRequests(t *testing.T) {
 	for name := range pods {
 		e.deletePods(name)
 	}
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }

@@ -21,16 +21,16 @@ import (
 )
 
 // startVFAndDummyPods starts one pod with a VF and one with a dummy device on the node.
-func (e *T) onePodEach(n *lab.Node) {
+func (e *T) startVFAndDummyPods(n *lab.Node) {
 	e.Helper()
-	e.offerBoth(n)
+	e.publishVFsAndDummies(n)
 	e.pod("vf", n.Name(), "vf")
 	e.pod("dummy", n.Name(), "dummy")
-	e.running("vf", "dummy")
+	e.waitRunning("vf", "dummy")
 }
 
 // publishVFsAndDummies publishes four VFs and three dummy devices, and creates a class and a template for each kind.
-func (e *T) offerBoth(n *lab.Node) {
+func (e *T) publishVFsAndDummies(n *lab.Node) {
 	e.Helper()
 	e.configure(n.Name(), mixedSpec(3))
 	e.waitDevices(n.Name(), "sriov-pool", vfCount)
@@ -42,15 +42,15 @@ func (e *T) offerBoth(n *lab.Node) {
 }
 
 // preparedState is everything that the driver has recorded and configured on a node.
-type prepared struct {
+type preparedState struct {
 	Rows []allocation
 	Host hostState
 	Pods map[string]string
 }
 
-func (e *T) prepared(n *lab.Node, interfaces map[string]string) prepared {
+func (e *T) prepared(n *lab.Node, interfaces map[string]string) preparedState {
 	e.Helper()
-	p := prepared{Rows: e.allocations(n), Host: e.hostState(n), Pods: map[string]string{}}
+	p := preparedState{Rows: e.allocations(n), Host: e.hostState(n), Pods: map[string]string{}}
 	for pod, name := range interfaces {
 		p.Pods[pod] = e.mustInPod(pod, "ip -o -d link show "+name)
 	}
@@ -62,7 +62,7 @@ func (e *T) prepared(n *lab.Node, interfaces map[string]string) prepared {
 func TestAgentRestart(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	e.onePodEach(n)
+	e.startVFAndDummyPods(n)
 	interfaces := map[string]string{"vf": "vf0", "dummy": "dum0"}
 	before := e.prepared(n, interfaces)
 	require.Len(e, before.Rows, 2)
@@ -71,20 +71,20 @@ func TestAgentRestart(t *testing.T) {
 	}
 
 	for _, end := range []func(*lab.Node){e.stopAgent, e.killAgent} {
-		m := e.mark(n, deploy.Agent)
+		m := e.markLog(n, deploy.Agent)
 		changes := e.watchLinks(n)
 		end(n)
 		e.startAgent(n)
-		e.logSays(m, "Prepared devices restored", "devices=2")
+		e.waitForLog(m, "Prepared devices restored", "devices=2")
 		e.eventually("state of the prepared devices", func() string { return cmp.Diff(before, e.prepared(n, interfaces)) })
 		require.Empty(e, changes(), "links of the host changed")
 		for _, again := range []string{"Device prepared", "Device attached", "Device freed"} {
-			require.Empty(e, e.matching(m, again))
+			require.Empty(e, e.matchingLogLines(m, again))
 		}
 	}
 
 	e.deletePods("vf", "dummy")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }
 
 // TestAgentDiesBeforeSandbox kills the agent between Prepare and the start of the pod's sandbox. In the first case, the
@@ -95,8 +95,8 @@ func TestAgentRestart(t *testing.T) {
 func TestAgentDiesBeforeSandbox(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	e.offerBoth(n)
-	prepared := func(rows int) {
+	e.publishVFsAndDummies(n)
+	waitForRows := func(rows int) {
 		e.eventually("allocation table", func() string {
 			if got := len(e.allocations(n)); got != rows {
 				return fmt.Sprintf("%d rows, want %d", got, rows)
@@ -107,26 +107,26 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 
 	resume := e.holdSandboxes(n)
 	e.pod("vf", n.Name(), "vf")
-	prepared(1)
+	waitForRows(1)
 	e.killAgent(n)
-	m := e.mark(n, deploy.Agent)
+	m := e.markLog(n, deploy.Agent)
 	require.NoError(e, e.StartAgent(e.ctx, n))
-	e.logSays(m, "Prepared devices restored", "devices=1")
+	e.waitForLog(m, "Prepared devices restored", "devices=1")
 	resume()
-	e.running("vf")
-	e.eventually("VF", func() string { return e.hasInterface("vf", "vf0") })
-	require.Empty(e, e.matching(m, "Device prepared"), "a device was prepared twice")
+	e.waitRunning("vf")
+	e.eventually("VF", func() string { return e.interfaceProblem("vf", "vf0") })
+	require.Empty(e, e.matchingLogLines(m, "Device prepared"), "a device was prepared twice")
 
-	e.logSays(m, "Registered with kubelet")
+	e.waitForLog(m, "Registered with kubelet")
 	resume = e.holdSandboxes(n)
 	notListed := func(pod *corev1.Pod) { pod.Spec.Containers[0].Resources.Claims = nil }
-	e.changedPod("dummy", n.Name(), "dummy", notListed)
+	e.customPod("dummy", n.Name(), "dummy", notListed)
 	e.pod("gated", n.Name(), "dummy")
-	e.changedPod("strict", n.Name(), "dummy", func(pod *corev1.Pod) {
+	e.customPod("strict", n.Name(), "dummy", func(pod *corev1.Pod) {
 		notListed(pod)
 		pod.Annotations = map[string]string{"required-plugins.noderesource.dev": "[networkdriver]"}
 	})
-	prepared(4)
+	waitForRows(4)
 	// Wait until kubelet has stored the Prepare results too. Otherwise it would call Prepare again, which needs the
 	// agent.
 	e.eventually("kubelet's checkpoint", func() string {
@@ -138,22 +138,22 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 	})
 	e.killAgent(n)
 	resume()
-	e.running("dummy")
-	require.NotEmpty(e, e.hasInterface("dummy", "dum0"), "the device must not be in the pod while the agent is down")
-	e.eventSays("strict", `required plugin "networkdriver" not present`)
-	e.eventSays("gated", "unresolvable CDI device")
-	e.neverStarted("gated")
-	m = e.mark(n, deploy.Agent)
+	e.waitRunning("dummy")
+	require.NotEmpty(e, e.interfaceProblem("dummy", "dum0"), "the device must not be in the pod while the agent is down")
+	e.waitForEvent("strict", `required plugin "networkdriver" not present`)
+	e.waitForEvent("gated", "unresolvable CDI device")
+	e.requireNeverStarted("gated")
+	m = e.markLog(n, deploy.Agent)
 	e.startAgent(n)
-	e.running("strict", "gated")
+	e.waitRunning("strict", "gated")
 	for _, pod := range []string{"dummy", "strict", "gated"} {
-		e.eventually(pod, func() string { return e.hasInterface(pod, "dum0") })
+		e.eventually(pod, func() string { return e.interfaceProblem(pod, "dum0") })
 	}
-	require.Len(e, e.matching(m, "Device attached", "interface=dum0"), 3)
-	require.Empty(e, e.matching(m, "Device prepared"), "a device was prepared twice")
+	require.Len(e, e.matchingLogLines(m, "Device attached", "interface=dum0"), 3)
+	require.Empty(e, e.matchingLogLines(m, "Device prepared"), "a device was prepared twice")
 
 	e.deletePods("vf", "dummy", "gated", "strict")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }
 
 // TestPodDeletedByForceWhileAgentIsDown removes pods and their claims, including the claim status, while the agent is
@@ -161,20 +161,20 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 func TestPodDeletedByForceWhileAgentIsDown(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	e.offerBoth(n)
+	e.publishVFsAndDummies(n)
 	before := e.hostState(n)
 	e.pod("vf", n.Name(), "vf")
 	e.pod("dummy", n.Name(), "dummy")
-	e.running("vf", "dummy")
+	e.waitRunning("vf", "dummy")
 	e.killAgent(n)
 	now := int64(0)
 	for _, pod := range []string{"vf", "dummy"} {
 		require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, pod, metav1.DeleteOptions{GracePeriodSeconds: &now}))
 	}
-	e.gone("vf", "dummy")
+	e.waitPodsGone("vf", "dummy")
 	e.eventually("containers", func() string { return e.onNode(n, "ls /run/containerd/io.containerd.runtime.v2.task/k8s.io") })
 	e.startAgent(n)
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	require.Empty(e, cmp.Diff(before, e.hostState(n)))
 	require.Empty(e, e.onNode(n, "ls /run/cilium/networkdriver | grep json || true"))
 }
@@ -186,11 +186,11 @@ func TestPodDeletedByForceWhileAgentIsDown(t *testing.T) {
 func TestAgentStartsWithoutAPI(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	e.offerBoth(n)
+	e.publishVFsAndDummies(n)
 	always := func(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyAlways }
-	e.changedPod("vf", n.Name(), "vf", always)
+	e.customPod("vf", n.Name(), "vf", always)
 	e.pod("dummy", n.Name(), "dummy")
-	e.running("vf", "dummy")
+	e.waitRunning("vf", "dummy")
 	attached := func(count int) {
 		e.Helper()
 		e.eventually("devices in pods", func() string {
@@ -209,25 +209,25 @@ func TestAgentStartsWithoutAPI(t *testing.T) {
 	attached(2)
 	sandbox := e.allocationsOf("vf")[0].Attachment.SandboxID
 
-	reconnect := e.cutFromAPI(n)
-	m := e.mark(n, deploy.Agent)
+	reconnect := e.disconnectFromAPI(n)
+	m := e.markLog(n, deploy.Agent)
 	e.killAgent(n)
 	require.NoError(e, e.StartAgent(e.ctx, n))
-	e.logSays(m, "Running from the last node config", "generation=")
-	e.logSays(m, "devices are restored from the node's journal alone", "devices=2")
-	e.logSays(m, "Connected to the container runtime through NRI")
+	e.waitForLog(m, "Running from the last node config", "generation=")
+	e.waitForLog(m, "devices are restored from the node's journal alone", "devices=2")
+	e.waitForLog(m, "Connected to the container runtime through NRI")
 	attached(2)
 
 	// kubelet stops the sandbox, but cannot create the next one until it can read the claim.
 	e.onNode(n, "ctr -n k8s.io tasks kill -s SIGKILL "+sandbox)
-	e.logSays(m, "Device is back from its pod", "sandbox="+sandbox)
+	e.waitForLog(m, "Device is back from its pod", "sandbox="+sandbox)
 	attached(1)
 	now := int64(0)
 	require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, "dummy", metav1.DeleteOptions{GracePeriodSeconds: &now}))
-	e.gone("dummy")
+	e.waitPodsGone("dummy")
 
 	reconnect()
-	e.logSays(m, "Prepared devices restored")
+	e.waitForLog(m, "Prepared devices restored")
 	e.eventually("the VF in the pod's next sandbox", func() string {
 		rows := e.allocations(n)
 		if len(rows) != 1 || rows[0].Attachment == nil || rows[0].Attachment.SandboxID == sandbox {
@@ -235,16 +235,16 @@ func TestAgentStartsWithoutAPI(t *testing.T) {
 		}
 		return ""
 	})
-	e.running("vf")
-	e.eventually("VF", func() string { return e.hasInterface("vf", "vf0") })
-	require.Empty(e, e.matching(m, "Device prepared"), "a device was prepared twice")
-	e.logSays(m, "Registered with kubelet")
+	e.waitRunning("vf")
+	e.eventually("VF", func() string { return e.interfaceProblem("vf", "vf0") })
+	require.Empty(e, e.matchingLogLines(m, "Device prepared"), "a device was prepared twice")
+	e.waitForLog(m, "Registered with kubelet")
 	e.deletePods("vf")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }
 
 // disconnectFromAPI blocks the node's connections to the API server until reconnect is called.
-func (e *T) cutFromAPI(n *lab.Node) (reconnect func()) {
+func (e *T) disconnectFromAPI(n *lab.Node) (reconnect func()) {
 	e.Helper()
 	const rule = `$(sed -n 's|.*server: https://\([0-9.]*\)$|to \1 ipproto tcp dport 443 unreachable|p' ` + lab.AdminKubeconfig + `)`
 	e.onNode(n, "ip rule add "+rule)
@@ -257,7 +257,7 @@ func (e *T) cutFromAPI(n *lab.Node) (reconnect func()) {
 }
 
 // waitPodsGone waits until the pods no longer exist in the API server.
-func (e *T) gone(names ...string) {
+func (e *T) waitPodsGone(names ...string) {
 	e.Helper()
 	for _, name := range names {
 		e.eventually("pod "+name, func() string {
@@ -274,22 +274,22 @@ func (e *T) gone(names ...string) {
 func TestRuntimeRestart(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
-	e.onePodEach(n)
+	e.startVFAndDummyPods(n)
 	interfaces := map[string]string{"vf": "vf0", "dummy": "dum0"}
 	before := e.prepared(n, interfaces)
 
-	m := e.mark(n, deploy.Agent)
+	m := e.markLog(n, deploy.Agent)
 	require.NoError(e, n.Restart(e.ctx, lab.Containerd))
-	e.logSays(m, "Connected to the container runtime through NRI")
+	e.waitForLog(m, "Connected to the container runtime through NRI")
 	e.eventually("state of the prepared devices", func() string { return cmp.Diff(before, e.prepared(n, interfaces)) })
-	require.Empty(e, e.matching(m, "Device prepared"))
-	require.Empty(e, e.matching(m, "Device attached"))
+	require.Empty(e, e.matchingLogLines(m, "Device prepared"))
+	require.Empty(e, e.matchingLogLines(m, "Device attached"))
 
 	e.pod("late", n.Name(), "vf")
-	e.running("late")
-	require.Empty(e, e.hasInterface("late", "vf0"))
+	e.waitRunning("late")
+	require.Empty(e, e.interfaceProblem("late", "vf0"))
 	e.deletePods("vf", "dummy", "late")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }
 
 // TestUnreadableRecord corrupts the claim status data of one device while the agent is down. The agent recovers both
@@ -303,8 +303,8 @@ func TestUnreadableRecord(t *testing.T) {
 	e.template("dummy", []resourceapi.DeviceRequest{e.request("net", "dummy")}, config(`{"podIfName": "dum0"}`))
 	e.pod("bad", e.node.Name(), "dummy")
 	e.pod("good", e.node.Name(), "dummy")
-	e.running("bad", "good")
-	bad := e.withNetworkData(e.claimOf("bad").Name)
+	e.waitRunning("bad", "good")
+	bad := e.waitForNetworkData(e.claimOf("bad").Name)
 	record := string(bad.Status.Devices[0].Data.Raw)
 	rows := e.allocations(n)
 	require.Len(e, rows, 2)
@@ -315,19 +315,19 @@ func TestUnreadableRecord(t *testing.T) {
 	require.NoError(e, err)
 	link := e.mustInPod("bad", "ip -o link show dum0")
 
-	m := e.mark(n, deploy.Agent)
+	m := e.markLog(n, deploy.Agent)
 	e.startAgent(n)
-	e.logSays(m, "Prepared devices restored", "devices=2")
+	e.waitForLog(m, "Prepared devices restored", "devices=2")
 	e.eventually("status data of claim "+bad.Name, func() string {
 		return cmp.Diff(record, string(e.claimOf("bad").Status.Devices[0].Data.Raw))
 	})
 	require.Equal(e, link, e.mustInPod("bad", "ip -o link show dum0"))
 
 	e.deletePods("bad", "good")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	// Another pod can use the device whose claim status data was corrupted.
-	e.template("again", []resourceapi.DeviceRequest{named(e.request("net", "dummy"), bad.Status.Devices[0].Device)})
+	e.template("again", []resourceapi.DeviceRequest{withIfName(e.request("net", "dummy"), bad.Status.Devices[0].Device)})
 	e.pod("again", e.node.Name(), "again")
-	e.running("again")
+	e.waitRunning("again")
 	e.deletePods("again")
 }

@@ -67,11 +67,11 @@ func (e *T) deleteStatefulSet(name string) {
 	e.Helper()
 	err := e.Client.AppsV1().StatefulSets(e.ns).Delete(e.ctx, name, metav1.DeleteOptions{})
 	require.True(e, err == nil || apierrors.IsNotFound(err), "delete StatefulSet %s: %v", name, err)
-	e.gone(name + "-0")
+	e.waitPodsGone(name + "-0")
 }
 
 // movePod deletes the StatefulSet's pod and waits until its replacement is scheduled to the given node.
-func (e *T) moved(pod string, to *lab.Node, options metav1.DeleteOptions) {
+func (e *T) movePod(pod string, to *lab.Node, options metav1.DeleteOptions) {
 	e.Helper()
 	require.NoError(e, e.Client.CoreV1().Pods(e.ns).Delete(e.ctx, pod, options))
 	e.eventually("the next pod "+pod, func() string {
@@ -102,9 +102,9 @@ func (e *T) addressNodes(network string) map[string]string {
 // names the node and the claim, so no address is used twice. The addresses move to the replacement when the node is
 // tainted out-of-service.
 func TestNetworkReuse(t *testing.T) {
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	e.ensureVFs()
-	e.guard()
+	e.checkRestoredAtEnd()
 	for _, n := range e.Nodes() {
 		e.configure(n.Name(), sriovSpec())
 		e.waitDevices(n.Name(), "sriov-pool", vfCount)
@@ -121,7 +121,7 @@ func TestNetworkReuse(t *testing.T) {
 		}
 	})
 	e.pod("peer", one.Name(), "db")
-	e.running("peer")
+	e.waitRunning("peer")
 	e.changeNode(two, false, false)
 	e.statefulSet("db", "db")
 	e.eventually("pod db-0", func() string {
@@ -131,11 +131,11 @@ func TestNetworkReuse(t *testing.T) {
 		}
 		return ""
 	})
-	e.running("db-0")
+	e.waitRunning("db-0")
 	addrs := e.addressesOf("db")["db-0"]
 	require.Len(e, addrs, 2, "%v", addrs)
-	e.reaches("peer", addrs[0])
-	e.reaches("peer", addrs[1])
+	e.waitReachable("peer", addrs[0])
+	e.waitReachable("peer", addrs[1])
 	// addressDiff returns an empty string if the peer's addresses are in use on the first node, and the addresses of
 	// db-0 have the given state on n. Otherwise it returns the difference.
 	differ := func(state string, n *lab.Node) string {
@@ -150,8 +150,8 @@ func TestNetworkReuse(t *testing.T) {
 	// Move the pod to the second node.
 	e.changeNode(one, false, false)
 	e.changeNode(two, true, false)
-	e.moved("db-0", two, metav1.DeleteOptions{})
-	e.running("db-0")
+	e.movePod("db-0", two, metav1.DeleteOptions{})
+	e.waitRunning("db-0")
 	// The peer has cached the previous VF's MAC address. It sends nothing, so only an announcement from the new VF can
 	// update its neighbor table.
 	running := time.Now()
@@ -165,35 +165,35 @@ func TestNetworkReuse(t *testing.T) {
 		}
 		return ""
 	})
-	e.reaches("peer", addrs[0])
+	e.waitReachable("peer", addrs[0])
 	e.Logf("the peer reached the pod %s after the pod was Running", time.Since(running).Round(time.Millisecond))
-	e.reaches("peer", addrs[1])
+	e.waitReachable("peer", addrs[1])
 	require.Empty(e, differ("InUse", two))
 
 	// Disconnect the pod's node.
-	reconnect := e.cutFromAPI(two)
+	reconnect := e.disconnectFromAPI(two)
 	require.NoError(e, two.SetCarrier(e.ctx, lab.Uplink, false))
 	e.atEnd(func() { require.NoError(e, two.SetCarrier(e.ctx, lab.Uplink, true)) })
 	former := e.claimOf("db-0").Name
 	e.changeNode(two, false, false)
 	e.changeNode(one, true, false)
-	e.moved("db-0", one, metav1.DeleteOptions{GracePeriodSeconds: ptr.To[int64](0)})
-	e.eventSays("db-0", "WaitsForAddress", "address "+addrs[0]+" is reserved for the pod and is not released yet", "node "+two.Name(), "claim "+e.ns+"/"+former)
+	e.movePod("db-0", one, metav1.DeleteOptions{GracePeriodSeconds: ptr.To[int64](0)})
+	e.waitForEvent("db-0", "WaitsForAddress", "address "+addrs[0]+" is reserved for the pod and is not released yet", "node "+two.Name(), "claim "+e.ns+"/"+former)
 	require.Empty(e, differ("InUse", two))
 
 	// Mark the node as out of service. The addresses move to the replacement pod.
 	e.changeNode(two, false, true)
-	e.running("db-0")
+	e.waitRunning("db-0")
 	require.Empty(e, differ("InUse", one))
-	e.reaches("peer", addrs[0])
+	e.waitReachable("peer", addrs[0])
 
 	// Reconnect the node. Its agent releases the VF, but not the addresses that have moved.
 	reconnect()
 	require.NoError(e, two.SetCarrier(e.ctx, lab.Uplink, true))
 	e.changeNode(two, true, false)
-	e.noAllocations(two)
+	e.waitNoAllocations(two)
 	require.Empty(e, differ("InUse", one))
-	e.reaches("peer", addrs[0])
+	e.waitReachable("peer", addrs[0])
 
 	// Retained addresses are deleted together with their network.
 	e.deleteStatefulSet("db")

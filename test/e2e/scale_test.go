@@ -24,14 +24,14 @@ func TestManyDevices(t *testing.T) {
 		require.Equal(e, slices[0].Spec.Pool.Generation, s.Spec.Pool.Generation)
 	}
 	e.class("dummy", "fast-net")
-	e.template("last", []resourceapi.DeviceRequest{named(e.request("net", "dummy"), last)}, config(`{"podIfName": "last0"}`))
+	e.template("last", []resourceapi.DeviceRequest{withIfName(e.request("net", "dummy"), last)}, config(`{"podIfName": "last0"}`))
 	e.pod("last", e.node.Name(), "last")
-	e.running("last")
+	e.waitRunning("last")
 	rows := e.allocations(n)
 	require.Len(e, rows, 1)
 	require.Equal(e, last, rows[0].DeviceName)
-	require.Empty(e, e.hasInterface("last", "last0"))
+	require.Empty(e, e.interfaceProblem("last", "last0"))
 	e.waitDevices(e.node.Name(), "fast-net", count)
 	e.deletePods("last")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }

@@ -30,7 +30,7 @@ func TestForcedDeletion(t *testing.T) {
 	e.template("dummy", []resourceapi.DeviceRequest{e.request("net", "dummy")}, config(`{"podIfName": "dum0"}`))
 	n := e.node
 	e.pod("first", n.Name(), "dummy")
-	e.running("first")
+	e.waitRunning("first")
 	holder := e.claimOf("first")
 
 	sandbox := e.allocations(n)[0].Attachment.SandboxID
@@ -62,13 +62,13 @@ func TestForcedDeletion(t *testing.T) {
 	})
 
 	signal("CONT")
-	e.running("second")
-	require.Empty(e, e.hasInterface("second", "dum0"))
+	e.waitRunning("second")
+	require.Empty(e, e.interfaceProblem("second", "dum0"))
 	rows := e.allocations(n)
 	require.Len(e, rows, 1)
 	require.Equal(e, string(e.claimOf("second").UID), rows[0].ClaimUID)
 	e.deletePods("second")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }
 
 // TestSharedClaim references one claim from several pods on a node. One pod gets the device. The others get an event
@@ -78,35 +78,35 @@ func TestSharedClaim(t *testing.T) {
 	e := start(t)
 	n := e.node
 	e.sharedClaim()
-	e.podShared("one")
-	e.running("one")
-	require.Empty(e, e.hasInterface("one", "dum0"))
+	e.podWithSharedClaim("one")
+	e.waitRunning("one")
+	require.Empty(e, e.interfaceProblem("one", "dum0"))
 
-	e.podShared("two")
-	e.refusedFor("two", "one")
-	e.podShared("unlisted", func(p *corev1.Pod) { p.Spec.Containers[0].Resources.Claims = nil })
-	e.refusedFor("unlisted", "one")
+	e.podWithSharedClaim("two")
+	e.waitRefused("two", "one")
+	e.podWithSharedClaim("unlisted", func(p *corev1.Pod) { p.Spec.Containers[0].Resources.Claims = nil })
+	e.waitRefused("unlisted", "one")
 	e.deletePods("unlisted")
-	require.Empty(e, e.hasInterface("one", "dum0"))
-	m := e.mark(n, deploy.Agent)
+	require.Empty(e, e.interfaceProblem("one", "dum0"))
+	m := e.markLog(n, deploy.Agent)
 	e.deletePods("one")
-	e.passedOn(m, "two")
+	e.waitReassigned(m, "two")
 
 	// A restarted kubelet calls Prepare again. The holder keeps the device, and a restarted agent rediscovers which pod
 	// holds the claim and which pod waits.
-	e.podShared("three")
-	e.refusedFor("three", "two")
+	e.podWithSharedClaim("three")
+	e.waitRefused("three", "two")
 	require.NoError(e, n.Restart(e.ctx, lab.Kubelet))
 	if e.HasCDI() { // Without CDI, nothing stops the waiting pod while the agent is down.
 		require.NoError(e, e.RestartAgent(e.ctx, n))
 	}
-	require.Empty(e, e.hasInterface("two", "dum0"))
-	e.neverStarted("three")
-	m = e.mark(n, deploy.Agent)
+	require.Empty(e, e.interfaceProblem("two", "dum0"))
+	e.requireNeverStarted("three")
+	m = e.markLog(n, deploy.Agent)
 	e.deletePods("two")
-	e.passedOn(m, "three")
+	e.waitReassigned(m, "three")
 	e.deletePods("three")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }
 
 // TestSharedClaimFromTheBeginning reserves one claim for two pods before kubelet calls Prepare. The pod whose sandbox
@@ -116,8 +116,8 @@ func TestSharedClaimFromTheBeginning(t *testing.T) {
 	n := e.node
 	e.sharedClaim()
 	resume := e.pause(n, lab.Kubelet)
-	e.podShared("one")
-	e.podShared("two")
+	e.podWithSharedClaim("one")
+	e.podWithSharedClaim("two")
 	e.eventually("claim", func() string {
 		claim, err := e.Client.ResourceV1().ResourceClaims(e.ns).Get(e.ctx, "shared", metav1.GetOptions{})
 		require.NoError(e, err)
@@ -140,13 +140,13 @@ func TestSharedClaimFromTheBeginning(t *testing.T) {
 	if holder == other {
 		other = "one"
 	}
-	require.Empty(e, e.hasInterface(holder, "dum0"))
-	e.refusedFor(other, holder)
-	m := e.mark(n, deploy.Agent)
+	require.Empty(e, e.interfaceProblem(holder, "dum0"))
+	e.waitRefused(other, holder)
+	m := e.markLog(n, deploy.Agent)
 	e.deletePods(holder)
-	e.passedOn(m, other)
+	e.waitReassigned(m, other)
 	e.deletePods(other)
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 }
 
 // sharedClaim creates the claim "shared" for the node's only device.
@@ -166,7 +166,7 @@ func (e *T) sharedClaim() {
 }
 
 // podWithSharedClaim creates a pod that uses the claim "shared".
-func (e *T) podShared(name string, edits ...func(*corev1.Pod)) {
+func (e *T) podWithSharedClaim(name string, edits ...func(*corev1.Pod)) {
 	e.Helper()
 	pod := e.podObject(name, e.node.Name())
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
@@ -181,27 +181,27 @@ func (e *T) podShared(name string, edits ...func(*corev1.Pod)) {
 
 // waitRefused waits for the pod's event that names the device's holder and the fix, and checks that the pod has not
 // started.
-func (e *T) refusedFor(pod, holder string) {
+func (e *T) waitRefused(pod, holder string) {
 	e.Helper()
-	e.eventSays(pod, "ClaimInUse: claim "+e.ns+"/shared is in use by pod "+e.ns+"/"+holder, "ResourceClaimTemplate", "Recreate")
-	e.neverStarted(pod)
+	e.waitForEvent(pod, "ClaimInUse: claim "+e.ns+"/shared is in use by pod "+e.ns+"/"+holder, "ResourceClaimTemplate", "Recreate")
+	e.requireNeverStarted(pod)
 }
 
 // waitReassigned waits until the pod runs with the device, and checks that it never ran without the device.
-func (e *T) passedOn(m logMark, pod string) {
+func (e *T) waitReassigned(m logMark, pod string) {
 	e.Helper()
-	e.eventually("container of pod "+pod, func() string { return e.containerRuns(pod) })
-	require.Empty(e, e.hasInterface(pod, "dum0"))
-	require.NotEmpty(e, e.matching(m, "Device attached to its pod", e.ns+"/"+pod), "the agent must log that it attached the device to the next pod")
+	e.eventually("container of pod "+pod, func() string { return e.containerProblem(pod) })
+	require.Empty(e, e.interfaceProblem(pod, "dum0"))
+	require.NotEmpty(e, e.matchingLogLines(m, "Device attached to its pod", e.ns+"/"+pod), "the agent must log that it attached the device to the next pod")
 	rows := e.allocationsOf(pod)
 	require.Len(e, rows, 1)
 	require.NotNil(e, rows[0].Attachment)
-	e.neverEnded(pod)
+	e.requireNeverExited(pod)
 }
 
 // requireNeverExited asserts that no container of the pod has run and exited. A container that the gate hook refused
 // has the reason StartError and did not run.
-func (e *T) neverEnded(pod string) *corev1.Pod {
+func (e *T) requireNeverExited(pod string) *corev1.Pod {
 	e.Helper()
 	object, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
 	require.NoError(e, err)
@@ -214,9 +214,9 @@ func (e *T) neverEnded(pod string) *corev1.Pod {
 }
 
 // requireNeverStarted asserts that no container of the pod has ever started.
-func (e *T) neverStarted(pod string) {
+func (e *T) requireNeverStarted(pod string) {
 	e.Helper()
-	for _, status := range e.neverEnded(pod).Status.ContainerStatuses {
+	for _, status := range e.requireNeverExited(pod).Status.ContainerStatuses {
 		require.NotNil(e, status.State.Waiting, "container %s: %+v", status.Name, status.State)
 	}
 }

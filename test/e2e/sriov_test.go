@@ -18,10 +18,10 @@ import (
 // TestSRIOV runs the manual's SR-IOV example on a PF without VFs. The agent creates the VFs. Pods in the same VLAN
 // reach each other, and pods in different VLANs do not. Afterwards every VF is restored.
 func TestSRIOV(t *testing.T) {
-	e := take(t)
+	e := reserveNode(t)
 	n := e.node
 	e.removeVFs(n)
-	e.guard()
+	e.checkRestoredAtEnd()
 	e.configure(e.node.Name(), sriovSpec())
 	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
 	require.Equal(e, fmt.Sprint(vfCount), e.onNode(n, "cat "+numVFs))
@@ -62,15 +62,15 @@ func TestSRIOV(t *testing.T) {
 	for pod, vlan := range vlans {
 		e.pod(pod, e.node.Name(), fmt.Sprintf("sriov-claim-%d", vlan))
 	}
-	e.running("a", "b", "c", "d")
+	e.waitRunning("a", "b", "c", "d")
 	for pod, ip := range ips {
-		e.address(pod, ip)
+		e.addAddress(pod, ip)
 	}
-	e.reaches("a", ips["b"])
-	e.reaches("b", ips["a"])
-	e.reaches("c", ips["d"])
-	e.doesNotReach("a", ips["c"])
-	e.doesNotReach("d", ips["b"])
+	e.waitReachable("a", ips["b"])
+	e.waitReachable("b", ips["a"])
+	e.waitReachable("c", ips["d"])
+	e.requireUnreachable("a", ips["c"])
+	e.requireUnreachable("d", ips["b"])
 
 	for pod, vlan := range vlans {
 		require.Equal(e, vlan, e.vlanOf(n, e.vfOf(pod, offered)), "VLAN of pod %s in the PF's table", pod)
@@ -79,17 +79,17 @@ func TestSRIOV(t *testing.T) {
 		require.Equal(e, "sriov-pool", rows[0].Pool)
 		mac := attribute(offered[rows[0].DeviceName], "mac")
 		require.Equal(e, mac, e.mustInPod(pod, "cat /sys/class/net/sriov0/address"))
-		e.eventually("claim of pod "+pod, func() string { return e.claimMissing(pod, rows[0].DeviceName, mac) })
+		e.eventually("claim of pod "+pod, func() string { return e.claimStatusProblem(pod, rows[0].DeviceName, mac) })
 	}
 
 	e.deletePods("a", "b", "c", "d")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	e.eventually("VFs", func() string { return cmp.Diff(before, e.hostState(n)) })
 }
 
 // claimStatusProblem returns an empty string if the status of the pod's claim describes the device correctly. Otherwise
 // it describes the problem.
-func (e *T) claimMissing(pod, device, mac string) string {
+func (e *T) claimStatusProblem(pod, device, mac string) string {
 	status := e.claimOf(pod).Status.Devices
 	if len(status) != 1 {
 		return fmt.Sprintf("status of %d devices, want 1", len(status))

@@ -17,9 +17,9 @@ import (
 // with the same name on both nodes at once. Pods reach each other across nodes within a VLAN, but not across VLANs.
 // Their frames carry the VLAN tag on the switch.
 func TestTwoNodes(t *testing.T) {
-	e := startEverywhere(t)
+	e := startOnAllNodes(t)
 	e.ensureVFs()
-	e.guard()
+	e.checkRestoredAtEnd()
 	for _, n := range e.Nodes() {
 		e.configure(n.Name(), sriovPools(vfPool("blue", 0), vfPool("red", 1)))
 	}
@@ -42,23 +42,23 @@ func TestTwoNodes(t *testing.T) {
 	for pod := range vlans {
 		e.pod(pod, "", pod[:len(pod)-1])
 	}
-	e.running("blue1", "blue2", "red1", "red2")
+	e.waitRunning("blue1", "blue2", "red1", "red2")
 	macs := map[string]string{}
 	for pod, ip := range ips {
 		macs[e.mustInPod(pod, "cat /sys/class/net/sriov0/address")] = pod
-		e.address(pod, ip)
+		e.addAddress(pod, ip)
 	}
 	require.Len(e, macs, 4)
 	require.NotEqual(e, e.podNode("blue1").Name(), e.podNode("blue2").Name())
 	require.NotEqual(e, e.podNode("red1").Name(), e.podNode("red2").Name())
 	require.Equal(e, e.allocationsOf("blue1")[0].DeviceName, e.allocationsOf("blue2")[0].DeviceName)
 
-	e.reaches("blue1", ips["blue2"])
-	e.reaches("blue2", ips["blue1"])
-	e.reaches("red1", ips["red2"])
-	e.doesNotReach("blue1", ips["red1"])
-	e.doesNotReach("blue1", ips["red2"])
-	e.doesNotReach("red2", ips["blue1"])
+	e.waitReachable("blue1", ips["blue2"])
+	e.waitReachable("blue2", ips["blue1"])
+	e.waitReachable("red1", ips["red2"])
+	e.requireUnreachable("blue1", ips["red1"])
+	e.requireUnreachable("blue1", ips["red2"])
+	e.requireUnreachable("red2", ips["blue1"])
 
 	// The capture must contain pings from every pod, and no pod's frame may lack its VLAN tag.
 	const ipv4 = 0x0800

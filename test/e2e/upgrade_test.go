@@ -24,9 +24,9 @@ import (
 // "released". "make test-upgrade" sets it.
 const releasedEnv = "NETWORKDRIVER_RELEASED"
 
-// pingTarget is the address of a pod in VLAN 1001 on the second node. pingScript runs in a pod on the first node: it
+// pingTarget is the address of a pod in VLAN 1001 on the second node. pinger runs in a pod on the first node: it
 // waits for the first reply, and then pings five times a second.
-const pinged, pinger = "192.0.2.1", `ip address add 192.0.2.2/24 dev sriov0
+const pingTarget, pinger = "192.0.2.1", `ip address add 192.0.2.2/24 dev sriov0
 until ping -c 1 -W 1 192.0.2.1 >/dev/null; do :; done; exec ping -i 0.2 192.0.2.1`
 
 // TestUpgrade uses Helm to upgrade from the last release to this source tree and to roll back, while pods use VFs in
@@ -39,59 +39,59 @@ func TestUpgrade(t *testing.T) {
 	e := startWithoutDriver(t)
 	require.NoError(e, e.ImportImages(e.ctx, filepath.Join(released, "_out", "images")))
 
-	e.user("helm install network-driver " + filepath.Join(released, "install/helm/cilium-network-driver") +
+	e.mustShell("helm install network-driver " + filepath.Join(released, "install/helm/cilium-network-driver") +
 		" -n kube-system --set networkDriver.enabled=true --set image.tag=released" + rolledOut)
-	e.offerOnBoth()
-	e.user("kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml")
+	e.publishOnBothNodes()
+	e.mustShell("kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml")
 	idle := e.networks()
 	first, second := e.nodes[0], e.nodes[1]
-	e.vlanPod("pinged", second, 1001, "ip address add "+pinged+"/24 dev sriov0; exec sleep 1000000")
+	e.vlanPod("pinged", second, 1001, "ip address add "+pingTarget+"/24 dev sriov0; exec sleep 1000000")
 	e.vlanPod("pinger", first, 1001, pinger)
 	e.vlanPod("old", first, 1002, "exec sleep 1000000")
-	e.running("pinged", "pinger", "old")
-	e.pinging()
+	e.waitRunning("pinged", "pinger", "old")
+	e.waitForPingReply()
 
-	e.change("helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reset-then-reuse-values --set image.tag=")
+	e.replaceAgents("helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system --reset-then-reuse-values --set image.tag=")
 	e.deletePods("old") // The new agent releases a device that the old agent prepared.
 	e.vlanPod("new", second, 1002, "exec sleep 1000000")
-	e.running("new")
+	e.waitRunning("new")
 
-	e.change("helm rollback network-driver 1 -n kube-system")
+	e.replaceAgents("helm rollback network-driver 1 -n kube-system")
 	e.deletePods("new")
 	e.vlanPod("again", first, 1002, "exec sleep 1000000")
-	e.running("again")
+	e.waitRunning("again")
 
 	e.requireNoPingLost()
-	e.deleteUsers("pinged", "pinger", "again")
+	e.deletePodsAndWaitForRelease("pinged", "pinger", "again")
 	for _, n := range e.nodes {
 		e.requireRestored(n, idle[n.Name()])
-		require.Empty(e, e.known(n))
+		require.Empty(e, e.agentTables(n))
 	}
 }
 
 // replaceAgents runs a Helm command that replaces the agents. It checks that the new agents have the same allocation
 // table and journal as the old ones, and that no link on the nodes has changed.
-func (e *T) change(command string) {
+func (e *T) replaceAgents(command string) {
 	e.Helper()
 	agents, links := e.agentPods(), e.networks()
 	was := map[string][]nodestate.Row{}
 	for _, n := range e.nodes {
-		was[n.Name()] = e.known(n)
+		was[n.Name()] = e.agentTables(n)
 		require.NotEmpty(e, was[n.Name()])
 	}
-	e.user(command + rolledOut)
+	e.mustShell(command + rolledOut)
 	for _, n := range e.nodes {
 		agent := e.agentPods()[n.Name()]
 		require.NotEqual(e, agents[n.Name()].Spec.Containers[0].Image, agent.Spec.Containers[0].Image)
 		require.Zero(e, agent.Status.ContainerStatuses[0].RestartCount)
-		e.eventually("tables of the agent on "+n.Name(), func() string { return cmp.Diff(was[n.Name()], e.known(n)) })
+		e.eventually("tables of the agent on "+n.Name(), func() string { return cmp.Diff(was[n.Name()], e.agentTables(n)) })
 	}
 	require.Empty(e, cmp.Diff(links, e.networks()))
-	e.pinging()
+	e.waitForPingReply()
 }
 
 // agentTables returns the rows of the allocation table and the journal table of a node's agent.
-func (e *T) known(n *lab.Node) []nodestate.Row {
+func (e *T) agentTables(n *lab.Node) []nodestate.Row {
 	e.Helper()
 	reader := nodestate.Reader{Client: e.Client, Node: n, Driver: driverName, Socket: func(context.Context) (string, error) {
 		return deploy.AgentSocket(e.agentPods()[n.Name()].UID), nil
@@ -117,7 +117,7 @@ func (e *T) networks() map[string]hostState {
 // vlanPod creates a pod that has a VF in a VLAN and runs a script.
 func (e *T) vlanPod(name string, n *lab.Node, vlan int, script string) {
 	e.Helper()
-	e.user(fmt.Sprintf(`kubectl apply -f - <<'END'
+	e.mustShell(fmt.Sprintf(`kubectl apply -f - <<'END'
 apiVersion: v1
 kind: Pod
 metadata: {name: %s}
@@ -139,21 +139,21 @@ END`, name, n.Name(), vlan, lab.TestImage, script))
 var sequence = regexp.MustCompile(`seq=(\d+) `)
 
 // pingReplies returns the sequence numbers of the replies that the pod "pinger" has received.
-func (e *T) answers() []string {
+func (e *T) pingReplies() []string {
 	e.Helper()
 	var numbers []string
-	for _, m := range sequence.FindAllStringSubmatch(e.user("kubectl logs pinger"), -1) {
+	for _, m := range sequence.FindAllStringSubmatch(e.mustShell("kubectl logs pinger"), -1) {
 		numbers = append(numbers, m[1])
 	}
 	return numbers
 }
 
 // waitForPingReply waits until the pod "pinger" has received one more reply.
-func (e *T) pinging() {
+func (e *T) waitForPingReply() {
 	e.Helper()
-	before := len(e.answers())
+	before := len(e.pingReplies())
 	e.eventually("ping replies", func() string {
-		if len(e.answers()) > before {
+		if len(e.pingReplies()) > before {
 			return ""
 		}
 		return fmt.Sprintf("none after the first %d", before)
@@ -163,8 +163,8 @@ func (e *T) pinging() {
 // requireNoPingLost checks that every ping up to the last reply was answered exactly once and in order.
 func (e *T) requireNoPingLost() {
 	e.Helper()
-	e.pinging() // Include the pings up to this moment.
-	numbers := e.answers()
+	e.waitForPingReply() // Include the pings up to this moment.
+	numbers := e.pingReplies()
 	want := make([]string, len(numbers))
 	for i := range want {
 		want[i] = fmt.Sprint(i)

@@ -14,7 +14,7 @@ import (
 )
 
 // publishVFsForVFIO publishes the node's VFs, and creates the template "userspace" for a VF on vfio-pci in VLAN 1001.
-func (e *T) offerVFIO() {
+func (e *T) publishVFsForVFIO() {
 	e.Helper()
 	e.configure(e.node.Name(), sriovSpec())
 	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
@@ -27,14 +27,14 @@ func (e *T) offerVFIO() {
 // final check does not compare their addresses.
 func startWithoutVFs(t *testing.T) *T {
 	t.Helper()
-	e := take(t)
+	e := reserveNode(t)
 	e.removeVFs(e.node)
-	e.guard()
+	e.checkRestoredAtEnd()
 	return e
 }
 
 // iommuGroupFile returns the device file of the IOMMU group of the pod's VF.
-func (e *T) groupOf(pod string) string {
+func (e *T) iommuGroupFile(pod string) string {
 	e.Helper()
 	addr := pciAddr(e.claimOf(pod).Status.Allocation.Devices.Results[0].Device)
 	return "/dev/vfio/" + e.onNode(e.node, "basename $(readlink /sys/bus/pci/devices/"+addr+"/iommu_group)")
@@ -56,17 +56,17 @@ func opensGroup(script string) func(*corev1.Pod) {
 // but cannot open it. A container that does not list its pod's claim gets no VFIO device file.
 func TestForeignGroup(t *testing.T) {
 	e := startSRIOV(t)
-	e.offerVFIO()
-	e.changedPod("victim", e.node.Name(), "userspace", func(pod *corev1.Pod) {
+	e.publishVFsForVFIO()
+	e.customPod("victim", e.node.Name(), "userspace", func(pod *corev1.Pod) {
 		opensGroup("ls /dev/vfio")(pod)
 		pod.Spec.Containers[0].Resources.Claims = nil
 	})
-	e.running("victim")
-	require.Contains(e, e.written("victim", "/tmp/output"), "/dev/vfio: No such file")
-	numbers := e.onNode(e.node, "stat -c '%Hr %Lr' "+e.groupOf("victim"))
-	e.changedPod("thief", e.node.Name(), "userspace", opensGroup("mknod /dev/stolen c "+numbers+" && true < /dev/stolen"))
-	e.running("thief")
-	require.Regexp(e, "^opened "+e.groupOf("thief")+"\n.*cannot open /dev/stolen: Operation not permitted$", e.written("thief", "/tmp/output"))
+	e.waitRunning("victim")
+	require.Contains(e, e.waitForFile("victim", "/tmp/output"), "/dev/vfio: No such file")
+	numbers := e.onNode(e.node, "stat -c '%Hr %Lr' "+e.iommuGroupFile("victim"))
+	e.customPod("thief", e.node.Name(), "userspace", opensGroup("mknod /dev/stolen c "+numbers+" && true < /dev/stolen"))
+	e.waitRunning("thief")
+	require.Regexp(e, "^opened "+e.iommuGroupFile("thief")+"\n.*cannot open /dev/stolen: Operation not permitted$", e.waitForFile("thief", "/tmp/output"))
 }
 
 // TestLongVFIOReboot reboots a node. The pod must get its VF again, on vfio-pci and in its VLAN, and the VF must be
@@ -74,22 +74,22 @@ func TestForeignGroup(t *testing.T) {
 func TestLongVFIOReboot(t *testing.T) {
 	e := startWithoutVFs(t)
 	n := e.node
-	e.offerVFIO()
-	e.changedPod("userspace", n.Name(), "userspace", opensGroup("cat /proc/sys/kernel/random/boot_id"))
-	e.running("userspace")
+	e.publishVFsForVFIO()
+	e.customPod("userspace", n.Name(), "userspace", opensGroup("cat /proc/sys/kernel/random/boot_id"))
+	e.waitRunning("userspace")
 	vf := e.vfOf("userspace", devices(e.slices(n.Name())))
 
 	require.NoError(e, n.Reboot(e.ctx))
 	e.startAgent(n)
 	boot, err := n.BootID(e.ctx)
 	require.NoError(e, err)
-	said := e.written("userspace", "/tmp/output")
-	require.Equal(e, fmt.Sprintf("opened %s\n%s", e.groupOf("userspace"), boot), said)
+	said := e.waitForFile("userspace", "/tmp/output")
+	require.Equal(e, fmt.Sprintf("opened %s\n%s", e.iommuGroupFile("userspace"), boot), said)
 	require.Equal(e, 1001, e.vlanOf(n, vf))
 	e.deletePods("userspace")
-	e.noAllocations(n)
-	require.Empty(e, e.notOn(n, "igbvf"))
-	require.True(e, e.vfsInOrder(n), "%+v", e.hostState(n))
+	e.waitNoAllocations(n)
+	require.Empty(e, e.bindingProblem(n, "igbvf"))
+	require.True(e, e.vfsHaveDefaults(n), "%+v", e.hostState(n))
 }
 
 // TestLongDriverUnloaded unloads a VF's original kernel driver while the VF is on vfio-pci. The agent cannot release
@@ -97,20 +97,20 @@ func TestLongVFIOReboot(t *testing.T) {
 func TestLongDriverUnloaded(t *testing.T) {
 	e := startWithoutVFs(t)
 	n := e.node
-	e.offerVFIO()
+	e.publishVFsForVFIO()
 	before := e.hostState(n)
 	e.pod("userspace", n.Name(), "userspace")
-	e.running("userspace")
+	e.waitRunning("userspace")
 	vf := e.vfOf("userspace", devices(e.slices(n.Name())))
 	e.atEnd(func() { e.onNode(n, "modprobe igbvf") })
 	e.onNode(n, "rmmod igbvf")
 	e.deletePods("userspace")
-	e.degraded(n.Name(), "modprobe igbvf")
+	e.waitDegraded(n.Name(), "modprobe igbvf")
 
 	e.onNode(n, "modprobe igbvf")
-	e.noAllocations(n)
+	e.waitNoAllocations(n)
 	e.waitDevices(n.Name(), "sriov-pool", vfCount)
-	require.Empty(e, e.notOn(n, "igbvf"))
+	require.Empty(e, e.bindingProblem(n, "igbvf"))
 	after := e.hostState(n)
 	require.Equal(e, before.Links[vfName(vf)], after.Links[vfName(vf)])
 	require.Equal(e, before.VFs[vf], after.VFs[vf])
@@ -119,7 +119,7 @@ func TestLongDriverUnloaded(t *testing.T) {
 // TestLongWithoutACS boots a node whose PCIe root port has no ACS, so the PF shares an IOMMU group with its VFs. The
 // agent must refuse vfio-pci and leave the VFs unchanged.
 func TestLongWithoutACS(t *testing.T) {
-	e := take(t)
+	e := reserveNode(t)
 	n := e.node
 	boot := func(withoutACS bool) {
 		e.onNode(n, "sync")
@@ -131,11 +131,11 @@ func TestLongWithoutACS(t *testing.T) {
 	e.atEnd(func() { boot(false) })
 	boot(true)
 	e.ensureVFs()
-	e.guard()
-	e.offerVFIO()
+	e.checkRestoredAtEnd()
+	e.publishVFsForVFIO()
 	before := e.hostState(n)
 	e.pod("userspace", n.Name(), "userspace")
-	e.eventSays("userspace", "its IOMMU group", e.pciAddrOf(n, lab.Uplink)+" (igb)", "a slot whose root port has ACS")
-	require.Empty(e, e.notOn(n, "igbvf"))
+	e.waitForEvent("userspace", "its IOMMU group", e.pciAddrOf(n, lab.Uplink)+" (igb)", "a slot whose root port has ACS")
+	require.Empty(e, e.bindingProblem(n, "igbvf"))
 	require.Equal(e, before, e.hostState(n))
 }

@@ -26,9 +26,9 @@ const numVFs = "/sys/class/net/" + lab.Uplink + "/device/sriov_numvfs"
 // startSRIOV is start on a node whose PF already has VFs, so the final check covers the VFs too.
 func startSRIOV(t *testing.T) *T {
 	t.Helper()
-	e := take(t)
+	e := reserveNode(t)
 	e.ensureVFs()
-	e.guard()
+	e.checkRestoredAtEnd()
 	return e
 }
 
@@ -37,7 +37,7 @@ func startSRIOV(t *testing.T) *T {
 func (e *T) ensureVFs() {
 	e.Helper()
 	for _, n := range e.nodes {
-		if e.vfsInOrder(n) {
+		if e.vfsHaveDefaults(n) {
 			continue
 		}
 		e.removeVFs(n)
@@ -47,7 +47,7 @@ func (e *T) ensureVFs() {
 }
 
 // vfsHaveDefaults reports whether the node has all its VFs, with the kernel's default settings.
-func (e *T) vfsInOrder(n *lab.Node) bool {
+func (e *T) vfsHaveDefaults(n *lab.Node) bool {
 	e.Helper()
 	state := e.hostState(n)
 	for vf := range vfCount {
@@ -201,7 +201,7 @@ func (e *T) claimOf(pod string) *resourceapi.ResourceClaim {
 
 // waitForNetworkData returns a single-device claim once its status has network data. A pod can start before the agent
 // has written that status.
-func (e *T) withNetworkData(name string) (claim *resourceapi.ResourceClaim) {
+func (e *T) waitForNetworkData(name string) (claim *resourceapi.ResourceClaim) {
 	e.Helper()
 	e.eventually("status of claim "+name, func() string {
 		var err error
@@ -240,13 +240,13 @@ func (e *T) vlanOf(n *lab.Node, vf int) int {
 }
 
 // addAddress adds an address to the pod's interface sriov0.
-func (e *T) address(pod, ip string) {
+func (e *T) addAddress(pod, ip string) {
 	e.Helper()
 	e.mustInPod(pod, "ip addr add "+ip+"/24 dev sriov0")
 }
 
 // waitReachable waits until the pod gets a ping reply from the address.
-func (e *T) reaches(pod, ip string) {
+func (e *T) waitReachable(pod, ip string) {
 	e.Helper()
 	e.eventually("pod "+pod+" pings "+ip, func() string {
 		if out, ok := e.inPod(pod, "ping -c 1 -W 2 "+ip); !ok {
@@ -258,7 +258,7 @@ func (e *T) reaches(pod, ip string) {
 
 // requireUnreachable checks that the pod gets no ping reply from the address. The check is meaningful only after both
 // pods have been shown to reach other pods.
-func (e *T) doesNotReach(pod, ip string) {
+func (e *T) requireUnreachable(pod, ip string) {
 	e.Helper()
 	out, ok := e.inPod(pod, "ping -c 3 -W 2 "+ip)
 	require.False(e, ok, "pod %s reaches %s: %s", pod, ip, out)
