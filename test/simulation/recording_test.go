@@ -30,7 +30,7 @@ type deviceLog []string
 
 // deviceLogLine extracts the message and the pod from a log line of the agent.
 var deviceLogLine = regexp.MustCompile(`^(Device prepared|Device attached to its pod|Device is back from its pod|Device freed|` +
-	`Device is left over and is given back|Claim is passed on to the next pod that it is reserved for)\b.* pod=default/(\S+)`)
+	`Device is left over and will be released|Claim is passed on to the next pod that it is reserved for)\b.* pod=default/(\S+)`)
 
 // readRecording reads a file of lines such as
 //
