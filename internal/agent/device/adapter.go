@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
 // From returns the device that a table row holds. It returns nil for nil. From(Row(d)) is d.
@@ -57,6 +58,42 @@ func InfoOf(d types.Device) Info {
 	return adaptedDevice{d}.Info()
 }
 
+// ShareOf returns [Info.ShareOf] for the device that a table row holds. Unlike [InfoOf], it calls no unrelated method
+// of a [types.Device], so a table index can use it with a device that implements only some methods.
+func ShareOf(d types.Device) string {
+	switch d := d.(type) {
+	case rowDevice:
+		return d.device.Info().ShareOf
+	case Device:
+		return d.Info().ShareOf
+	case types.Share:
+		return d.SharedName()
+	}
+	return ""
+}
+
+// SharesOf returns [Info.Shares] for the device that a table row holds. Like [ShareOf], it calls no unrelated method.
+func SharesOf(d types.Device) int {
+	switch d := d.(type) {
+	case rowDevice:
+		return d.device.Info().Shares
+	case Device:
+		return d.Info().Shares
+	case types.Shared:
+		return d.Shares()
+	}
+	return 0
+}
+
+// AttributesOf returns [Info.Attributes] for the device that a table row holds, or nil for nil. Like [ShareOf], it
+// calls no unrelated method.
+func AttributesOf(d types.Device) map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
+	if d == nil {
+		return nil
+	}
+	return d.Attrs()
+}
+
 // As returns the device as a kind's own type. The result is false for a device of another kind.
 func As[T Device](d Device) (T, bool) {
 	own, ok := d.(T)
@@ -75,7 +112,7 @@ func (a adaptedDevice) Info() Info {
 	if d, ok := a.device.(types.Addressed); ok {
 		i.Addressing = d.Addressing()
 	}
-	if d, ok := a.device.(types.Verbed); ok {
+	if d, ok := a.device.(interface{ RDMADevice() rdma.Device }); ok {
 		i.ReadRDMADevice = d.RDMADevice
 	}
 	if d, ok := a.device.(types.Shared); ok {

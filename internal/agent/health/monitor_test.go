@@ -318,7 +318,7 @@ func TestOtherCauses(t *testing.T) {
 	})
 }
 
-// A scan misses a device while its interface is made anew, which is no fault.
+// A scan misses a device while its interface is recreated. That does not make the device unhealthy.
 func TestMissingWhileReleasing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "renewed")

@@ -128,7 +128,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 // each attempt and is reported elsewhere.
 func failing(row *tables.DRAAllocation) types.Fault {
 	if row.Releasing {
-		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: "it cannot be given back: the condition Degraded of the NodeConfig says why"}
+		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: "the device cannot be released: see the NodeConfig's Degraded condition for the cause"}
 	}
 	return types.Fault{Cause: types.CauseFailing, Of: types.OfAttach, Message: "it cannot be attached: the condition Ready of its claim says why"}
 }

@@ -19,7 +19,7 @@ import (
 //	   +----------------+                                     v            |
 //	   |    not seen                                         gone ---------+
 //	   +------------------------------------------------------+
-//	                      not seen for the time of peace
+//	                      not seen for the recovery delay
 type conditions map[types.Cause]*episode
 
 // episode is one health condition, from when it is first seen until it ends.

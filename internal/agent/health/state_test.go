@@ -49,7 +49,7 @@ func TestStates(t *testing.T) {
 			{1*second + debounceDelay, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
 			{time.Hour, noCarrier, false, []types.Cause{types.CauseNoCarrier}, 0},
 		},
-		"back after ten seconds of peace": {
+		"healthy after the recovery delay of ten seconds": {
 			{0, nil, false, nil, 0},
 			{1 * second, noCarrier, false, nil, 1*second + debounceDelay},
 			{5 * second, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
@@ -57,7 +57,7 @@ func TestStates(t *testing.T) {
 			{6*second + recoveryDelay - 1, nil, false, []types.Cause{types.CauseNoCarrier}, 6*second + recoveryDelay},
 			{6*second + recoveryDelay, nil, true, nil, 0},
 		},
-		"no peace": {
+		"failing again within the recovery delay": {
 			{0, noCarrier, false, nil, debounceDelay},
 			{5 * second, noCarrier, true, []types.Cause{types.CauseNoCarrier}, 0},
 			{6 * second, nil, false, []types.Cause{types.CauseNoCarrier}, 6*second + recoveryDelay},

@@ -24,13 +24,13 @@ type DRAAllocation struct {
 	// DeviceName is the device's name on the node, which no other allocation has: that in ResourceSlices, and for a share of a device
 	// its ID after that ([types.ShareName]).
 	DeviceName string
-	// ShareID is the ID under which a share of a device is allotted; empty for a whole device.
+	// ShareID is the ID under which a share of a device is allocated; empty for a whole device.
 	ShareID kubetypes.UID `json:",omitempty"`
 	// Manager is the device manager that set the device up.
 	Manager types.DeviceManagerType
 	// PreparedDevice is the device after Setup, with what is needed to restore it.
 	PreparedDevice types.Device
-	// Pool is the configured pool's name (without the node) that the device was allotted from.
+	// Pool is the configured pool's name (without the node) that the device was allocated from.
 	Pool string
 	// PodUID is the pod that has the device or is to get it: one of those that the claim is reserved for.
 	PodUID kubetypes.UID
@@ -61,11 +61,12 @@ type DRAAllocation struct {
 	// LostFrom is the sandbox that the link was in and, while that ran, was found to be gone from; empty once it is in a
 	// sandbox again.
 	LostFrom string `json:",omitempty"`
-	// Releasing is true from the moment that the device is being given back, and stays so when that fails: the device is
-	// not moved into a pod any more. No record of it outlives the agent.
+	// Releasing is true once the release of the device has begun, and stays true if the release fails. The agent
+	// no longer moves such a device into a pod. The field is not persisted.
 	Releasing bool `json:",omitempty"`
-	// Spent is the index of the link that a device which is being given back came home with, if that has to be made anew
-	// ([types.Renewable]); else 0. A link with another index is the new one.
+	// Spent is the interface index with which a device that is being released returned to the host network
+	// namespace, if the interface must be recreated by a driver rebind. Otherwise, it is 0. An interface with
+	// another index is the recreated one.
 	Spent int `json:",omitempty"`
 }
 
@@ -143,7 +144,7 @@ func (a *DRAAllocation) Published() string {
 
 // Inventoried is the name of the device in the inventory: the allocation's own, or that which it is a share of.
 func (a *DRAAllocation) Inventoried() string {
-	if parent := device.InfoOf(a.PreparedDevice).ShareOf; parent != "" {
+	if parent := device.ShareOf(a.PreparedDevice); parent != "" {
 		return parent
 	}
 	return a.DeviceName

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package tables defines StateDB tables that several rooms read. The inventory answers what the device managers see now; the
-// allocations answer what was prepared, for which claim and pod, and what is needed to give it back.
+// Package tables defines StateDB tables that several components read. The inventory holds the devices that the device
+// managers currently see. The allocations hold the prepared devices, their claims and pods, and the state that is
+// needed to release them.
 package tables
 
 import (
@@ -12,6 +13,7 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/cilium/statedb/index"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -61,10 +63,10 @@ var (
 
 // DeviceOffered returns the device of the inventory that ResourceSlices offer under the name: the one of that name, or the one that a
 // numbered share is of.
-func DeviceOffered(txn statedb.ReadTxn, devices statedb.Table[*DRADevice], name string) (device *DRADevice, changed <-chan struct{}, found bool) {
-	device, _, changed, found = devices.GetWatch(txn, DeviceByName(name))
+func DeviceOffered(txn statedb.ReadTxn, devices statedb.Table[*DRADevice], name string) (row *DRADevice, changed <-chan struct{}, found bool) {
+	row, _, changed, found = devices.GetWatch(txn, DeviceByName(name))
 	if found {
-		return device, changed, true
+		return row, changed, true
 	}
 	cut := strings.LastIndexByte(name, '-')
 	number, err := strconv.Atoi(name[cut+1:])
@@ -75,8 +77,7 @@ func DeviceOffered(txn statedb.ReadTxn, devices statedb.Table[*DRADevice], name 
 	if !found {
 		return nil, changed, false
 	}
-	shared, ok := of.Dev.(types.Shared)
-	if !ok || number >= shared.Shares() || name != types.NumberedShareName(of.Name, number) {
+	if number >= device.SharesOf(of.Dev) || name != types.NumberedShareName(of.Name, number) {
 		return nil, changed, false
 	}
 	return of, ofChanged, true

@@ -111,7 +111,7 @@ func (c DeviceConfig) checkKeepAddresses() error {
 	}
 	switch {
 	case c.Vlan != nil:
-		return fmt.Errorf("vlan: %d cannot be asked for together with keepAddresses, which is for whole NICs: nothing would hold one to a VLAN; leave one of them out", *c.Vlan)
+		return fmt.Errorf("vlan: %d cannot be asked for together with keepAddresses, which is for physical NICs: a physical NIC cannot be confined to a VLAN; leave one of them out", *c.Vlan)
 	case c.Driver != "":
 		return fmt.Errorf("keepAddresses: cannot be asked for together with driver %s, which leaves no interface that could have them; leave one of them out", c.Driver)
 	case len(c.Addresses) > 0:
@@ -130,7 +130,7 @@ func (c DeviceConfig) CheckKept() error {
 	case c.KeepAddresses && (n.Offer != nil || len(n.Addresses) > 0):
 		return fmt.Errorf("keepAddresses: network %s has subnets, from which devices get addresses; leave the parameter out, or name a network without subnets", c.Network)
 	case !c.KeepAddresses && n.Derive != nil:
-		return fmt.Errorf("network: %s derives routes and has no subnets, which is for whole NICs that keep their addresses: ask for keepAddresses", c.Network)
+		return fmt.Errorf("network: %s derives routes and has no subnets, which is for physical NICs that keep their addresses: ask for keepAddresses", c.Network)
 	}
 	return nil
 }

@@ -156,7 +156,7 @@ func TestAttributes(t *testing.T) {
 	require.Zero(t, merged.HostState(), "the row of the inventory is not prepared")
 	require.Equal(t, fresh.Link(), merged.Link())
 	other := device.Row(&dummyDevice{name: "dummy2", mtu: defaultMTU})
-	require.Same(t, other, other.Merge(prepared), "another device's state is not taken")
+	require.Same(t, device.From(other), device.From(other.Merge(prepared)), "another device's state is not taken")
 }
 
 func TestRestore(t *testing.T) {

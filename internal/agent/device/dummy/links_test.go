@@ -123,7 +123,7 @@ func TestFreeOfUnfinished(t *testing.T) {
 		require.NoError(t, unfinished.Free(t.Context(), types.DeviceConfig{}))
 		require.Empty(t, names(t, h))
 		_, err = m.RestoreUnfinished([]byte(`{"name":"eth0"}`))
-		require.ErrorContains(t, err, "is none of dummy0")
+		require.ErrorContains(t, err, "is not one of dummy0")
 	})
 }
 

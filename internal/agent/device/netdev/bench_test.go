@@ -22,7 +22,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// BenchmarkLabAttach is a whole NIC's way into a pod, with the last look whether the node needs it, beside the one request that moves it.
+// BenchmarkLabAttach measures moving a physical NIC into a pod, including the final check that the node does not use
+// the NIC. It compares that with the single netlink request that moves the interface.
 func BenchmarkLabAttach(b *testing.B) {
 	name, log, ctx := testenv.LabPF(b), slog.New(slog.DiscardHandler), b.Context()
 	m := newManager(types.Node{Logger: log, SysfsPath: "/sys", Addresses: func() ([]netip.Addr, <-chan struct{}) {

@@ -88,7 +88,7 @@ func (n *node) addressing(t *testing.T) nic.Addressing {
 	own, err := host.Addressing(n.link(t, "rail0").Attrs().Index)
 	require.NoError(t, err)
 	own.Read = 0
-	// The kernel makes the link-local address anew.
+	// The kernel recreates the link-local address.
 	own.Addresses = own.Addresses[:1]
 	return own
 }

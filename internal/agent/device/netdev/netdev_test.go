@@ -226,16 +226,16 @@ func TestMatch(t *testing.T) {
 	require.False(t, d.Match(nil))
 }
 
-// Nothing would hold a whole NIC to a VLAN.
+// A physical NIC cannot be confined to a VLAN.
 func TestValidate(t *testing.T) {
 	d, five := &Device{Addr: "0000:03:00.0"}, 5
 	for want, cfg := range map[string]types.DeviceConfig{
-		"vlan: nothing would hold a whole NIC to a VLAN":                       {Vlan: &five},
-		"network: storage is VLAN 5, and nothing would hold a whole NIC to it": {Network: "storage", Joined: &types.Network{VLAN: 5}},
-		"network: storage has settings for VFs":                                {Network: "storage", Joined: &types.Network{VF: types.VFRights{LinkState: "Enable"}}},
-		"driver: a whole NIC goes into a pod by its interface":                 {Driver: types.DriverVFIO},
-		"rdma: 0000-03-00-0 has no RDMA device":                                {RDMA: true},
-		"podIfName: ":                                                          {PodIfName: "lo"},
+		"vlan: a physical NIC does not support this parameter":                        {Vlan: &five},
+		"network: storage is VLAN 5, but a physical NIC cannot be confined to a VLAN": {Network: "storage", Joined: &types.Network{VLAN: 5}},
+		"network: storage has settings for VFs":                                       {Network: "storage", Joined: &types.Network{VF: types.VFRights{LinkState: "Enable"}}},
+		"driver: a physical NIC does not support this parameter":                      {Driver: types.DriverVFIO},
+		"rdma: 0000-03-00-0 has no RDMA device":                                       {RDMA: true},
+		"podIfName: ":                                                                 {PodIfName: "lo"},
 	} {
 		require.ErrorContains(t, d.Validate(cfg), want)
 	}

@@ -82,7 +82,7 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 		d.manager.describe(&prepared, link)
 	}
 	if err := original.Link.Validate(); err != nil {
-		return nil, fmt.Errorf("its interface %.64q cannot be given back as it is: %w", link.Attrs().Name, err)
+		return nil, fmt.Errorf("its interface %.64q could not be restored to its current state: %w", link.Attrs().Name, err)
 	}
 	own := &Own{}
 	if own.Addressing, err = host.Addressing(link.Attrs().Index); err != nil {

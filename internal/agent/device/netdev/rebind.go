@@ -31,7 +31,7 @@ func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) error {
 		}
 	}
 	if err := d.rebind(ctx, opts.Resume); err != nil {
-		return fmt.Errorf("make the interface of NIC %s anew: %w", d.Addr, err)
+		return fmt.Errorf("recreate the interface of NIC %s: %w", d.Addr, err)
 	}
 	return nil
 }

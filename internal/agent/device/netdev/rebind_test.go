@@ -35,7 +35,7 @@ func TestRenewSparesTheNodesNetwork(t *testing.T) {
 	require.ErrorContains(t, prepared.(*Device).Renew(t.Context(), false), "its interface rail0 is part of the node's own network")
 }
 
-// A virtio device may have another number after its function was bound anew, and its former one may be another NIC's.
+// A driver rebind can change the number of a virtio device, and another NIC can take the former number.
 func TestVirtioIsFollowed(t *testing.T) {
 	const addr = "0000:00:04.0"
 	h := newHost(t)

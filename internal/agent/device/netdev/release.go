@@ -43,7 +43,7 @@ func (d *Device) restore() error {
 	}
 	own := d.Original.Own
 	if own == nil {
-		log.Warn("It is not known which addresses, routes and settings a NIC had before its claim; if it lacks them, have the node configure it anew")
+		log.Warn("The original addresses, routes and settings of a NIC are unknown; if they are missing, reconfigure the NIC on the node")
 		return nil
 	}
 	if err := own.Sysctls.write(d.manager.node.NetSysctls, link.Attrs().Name); err != nil {

@@ -71,7 +71,7 @@ func (m *Manager) check(d *Device, cfg types.DeviceConfig, tables map[string]*vf
 	case err != nil:
 		return err
 	case d.predates(now):
-		return errors.New("it was made anew")
+		return errors.New("the VF was recreated")
 	case cfg.RDMA && !d.rdma.Soft: // the RDMA module can be unloaded while the interface stays
 		_, err := d.Exposure(cfg)
 		return err

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -69,8 +68,8 @@ func TestCheck(t *testing.T) {
 	require.ErrorIs(t, check()[0], errGone)
 }
 
-// A VF that was made anew while it was a claim's is put into its VLAN, and keeps its own address.
-func TestVFMadeAnew(t *testing.T) {
+// A VF that was recreated while it was prepared is put into the claim's VLAN and keeps its own address.
+func TestVFRecreated(t *testing.T) {
 	node := newNode(t)
 	var log bytes.Buffer
 	m, d, pf := discovered(t, node, Params{Logger: slog.New(slog.NewTextHandler(&log, nil))})
@@ -84,13 +83,13 @@ func TestVFMadeAnew(t *testing.T) {
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
 	require.Error(t, m.Check(t.Context(), []types.Prepared{p})[0])
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 5, MAC: l.MAC}
-	require.EqualError(t, m.Check(t.Context(), []types.Prepared{p})[0], "it was made anew")
+	require.EqualError(t, m.Check(t.Context(), []types.Prepared{p})[0], "the VF was recreated")
 
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
 	recreated, err := p.Device.Setup(t.Context(), p.Config)
 	require.NoError(t, err)
 	require.Equal(t, VFSettings{VLAN: 5, MAC: l.MAC}, node.kernel.vfs[pf][0])
-	require.Contains(t, log.String(), "A VF was made anew while it was a claim's")
+	require.Contains(t, log.String(), "A VF was recreated while it was prepared")
 	require.Empty(t, p.Device.HostState().MAC, "the former address is not for the new VF")
 	want := p.Device.HostState()
 	want.MAC = l.MAC

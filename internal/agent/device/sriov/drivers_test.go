@@ -163,7 +163,7 @@ func TestDriver(t *testing.T) {
 	require.True(t, restored.Link().IsZero())
 	devices, _ = node.scan(m)
 	require.Equal(t, d.Attrs(), devices[vf0].Merge(restored).Attrs())
-	require.ErrorContains(t, restored.Validate(withVLAN(1001)), "driver: the VF was set up for another one")
+	require.ErrorContains(t, restored.Validate(withVLAN(1001)), "driver: the VF was prepared for another driver than its own")
 	require.NoError(t, m.Check(t.Context(), []types.Prepared{{Device: restored, Config: vfio(1001)}})[0])
 
 	for range 2 { // it can be repeated
@@ -257,10 +257,10 @@ func TestDriverRefused(t *testing.T) {
 	}{
 		"no IOMMU": {func(node *tree) {
 			node.remove(filepath.Join(bus, vfAddr, "iommu_group"))
-		}, vfio(5), "driver: the node has no IOMMU at work"},
+		}, vfio(5), "driver: the node has no active IOMMU"},
 		"vfio without IOMMU": {func(node *tree) {
 			node.remove(filepath.Join(bus, pfAddr, "iommu_group"))
-		}, vfio(5), "driver: the node has no IOMMU at work"},
+		}, vfio(5), "driver: the node has no active IOMMU"},
 		"module": {func(node *tree) { node.remove("bus/pci/drivers/vfio-pci") }, vfio(5), "driver: the driver vfio-pci is not loaded on the node: load it (modprobe vfio-pci)"},
 		"PF in the group": {func(node *tree) { node.group(pfAddr, 11) }, vfio(5),
 			"driver: its IOMMU group 11 also has " + pfAddr + " (igb), which a program that has the device would get as well"},
@@ -274,7 +274,7 @@ func TestDriverRefused(t *testing.T) {
 		"addresses": {func(*tree) {}, types.DeviceConfig{Driver: types.DriverVFIO, Network: "lan", Joined: subnet}, "network: lan has subnets"},
 		"mtu": {func(*tree) {}, types.DeviceConfig{Driver: types.DriverVFIO, Network: "lan", Joined: &types.Network{MTU: 1400}},
 			"network: lan has an mtu or settings of interfaces"},
-		"vhost alone": {func(*tree) {}, types.DeviceConfig{Vhost: true}, "vhost: is for programs that drive the VF themselves"},
+		"vhost alone": {func(*tree) {}, types.DeviceConfig{Vhost: true}, "vhost: is only for userspace drivers"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := newVFIONode(t)
@@ -387,8 +387,8 @@ func TestDriverInterrupted(t *testing.T) {
 	}
 }
 
-// A VF that was made anew while a program had it has its former driver, another address and another group.
-func TestDriverOfVFMadeAnew(t *testing.T) {
+// A VF that was recreated while a userspace driver used it has its former driver, another address and another group.
+func TestDriverOfVFRecreated(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, pf := rebindable(t, node)
 	dev, err := d.Setup(t.Context(), vfio(7))

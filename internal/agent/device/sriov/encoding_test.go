@@ -160,7 +160,8 @@ func TestRestoreBelievesSysfs(t *testing.T) {
 	require.Equal(t, d.Attrs(), dev.Attrs())
 }
 
-// Whoever rebinds a prepared VF keeps neither its interface from coming home nor the PF's settings from being restored.
+// If another program rebinds a prepared VF, the agent still returns the interface to the host network namespace and
+// restores the VF settings on the PF.
 func TestRestoreReboundVF(t *testing.T) {
 	const addr = "0000:03:10.0"
 	prepare := func(t *testing.T, node *tree) (record []byte, pf int) {
@@ -209,7 +210,7 @@ func TestRestoreReboundVF(t *testing.T) {
 		node.bind(addr, "igbvf")
 		node.showNetdev(node.kernel.links[3])
 		dev := restore(t, node, record)
-		require.True(t, dev.Link().IsZero(), "the interface on the host is nobody's to bring home")
+		require.True(t, dev.Link().IsZero(), "the interface is already in the host network namespace")
 		restorePFSettings(t, node, dev, pf)
 	})
 	// Nobody does that but with a forged record.

@@ -231,9 +231,9 @@ type fakeKernel struct {
 	addresses []hostnet.Address
 	setUpErr  error
 	up        []int
-	// settings are those of links, and putBackErr keeps them from being put back.
+	// settings holds the settings of each interface. If restoreErr is set, restoring them fails.
 	settings   map[int]nic.Settings
-	putBackErr error
+	restoreErr error
 	// addressing is what links have of their own.
 	addressing map[int]nic.Addressing
 	// ports are the states of interfaces that are not up with a carrier.
@@ -307,10 +307,10 @@ func (k *fakeKernel) Settings(index int) (nic.Settings, error) {
 func (k *fakeKernel) RestoreSettings(index int, want nic.Settings) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.putBackErr == nil {
+	if k.restoreErr == nil {
 		k.settings[index] = maps.Clone(want)
 	}
-	return k.putBackErr
+	return k.restoreErr
 }
 
 func (k *fakeKernel) Addressing(index int) (a nic.Addressing, _ error) {
@@ -470,7 +470,7 @@ func (k *fakeKernel) WatchLinks(ctx context.Context, ready func(), changed func(
 	}
 }
 
-// await waits until nobody is at work on the PFs.
+// await waits until no operation is running on the PFs.
 func (p *provisioner) await(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {

@@ -96,7 +96,7 @@ func (m *Manager) checkGroup(vf *virtFn) error {
 		return err
 	}
 	if group == nil || ofPF == nil {
-		return errors.New("driver: the node has no IOMMU at work, without which a program that has the device could reach all memory: " +
+		return errors.New("driver: the node has no active IOMMU, without which a program that has the device could reach all memory: " +
 			"turn it on in the firmware's setup (VT-d, AMD-Vi), and boot with intel_iommu=on where that is needed")
 	}
 	others, err := m.sysfs.groupOthers(vf.addr, *group)

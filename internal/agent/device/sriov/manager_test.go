@@ -375,14 +375,14 @@ func TestProvisionAgainstAnAdministrator(t *testing.T) {
 	m, writes = manager(6)
 	require.Contains(t, provision(t, m)[0].Message, "6 VFs are wanted and it has 2")
 	node.write(numVFs, "0")
-	require.Empty(t, provision(t, m), "the new number is owed until it could be applied")
+	require.Empty(t, provision(t, m), "the new number is pending until it can be applied")
 	require.Equal(t, []string{"6"}, *writes)
 
 	node.hideNetdev(pfAddr, pfName)
 	node.kernel.with(func() { delete(node.kernel.links, index) })
 	node.netdev(pfAddr, pfName)
 	node.write(numVFs, "0")
-	require.Empty(t, provision(t, m), "the PF's driver was started anew")
+	require.Empty(t, provision(t, m), "the PF's driver was restarted")
 	require.Equal(t, []string{"6", "6"}, *writes)
 
 	node.write(numVFs, "0")

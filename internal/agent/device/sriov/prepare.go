@@ -89,7 +89,7 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 		if prepared.MAC == "" {
 			prepared.MAC, prepared.Original.Link.MAC = cmp.Or(found.MAC, prepared.Original.LentMAC), found.MAC
 		}
-		m.log.Warn("A VF was made anew while it was a claim's, and goes back with its new address", "device", device.PCIName(vf.addr),
+		m.log.Warn("A VF was recreated while it was prepared; it keeps its new MAC address when it is released", "device", device.PCIName(vf.addr),
 			"pf", vf.pf.ifName, "vf", vf.id, "mac", prepared.MAC, "before", d.MAC)
 	}
 	want := prepared.settingsFor(cfg)

@@ -118,7 +118,7 @@ func TestRememberBeforeSetup(t *testing.T) {
 	require.Same(t, left, same)
 }
 
-// A repeated Setup puts back what was lost meanwhile, also when the link is in the pod.
+// A repeated Setup restores lost settings, even when the interface is in the pod.
 func TestSetupOfPreparedDeviceInPod(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
@@ -167,7 +167,7 @@ func TestSetupRemembersWholeState(t *testing.T) {
 	l.AltNames = []string{"two words"}
 	node.kernel.set(l)
 	_, err = d.Setup(t.Context(), types.DeviceConfig{})
-	require.ErrorContains(t, err, `its interface "ens1f0v0" cannot be given back as it is: altNames[0]: "two words" contains ' '`)
+	require.ErrorContains(t, err, `its interface "ens1f0v0" could not be restored to its current state: altNames[0]: "two words" contains ' '`)
 }
 
 // A VF with an interface per port is the one of the first port, and that one alone.
@@ -422,7 +422,7 @@ func TestFreeWithoutSysfs(t *testing.T) {
 }
 
 // The VF's index and its PF are those of this moment, not those remembered.
-func TestFreeResolvesAnew(t *testing.T) {
+func TestFreeResolvesAgain(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
 	dev, err := d.Setup(t.Context(), withVLAN(5))
@@ -458,7 +458,7 @@ func TestFreeWithPFOutOfReach(t *testing.T) {
 	node.hideNetdev(pfAddr, pfName)
 	// The next claim's pod, maybe another tenant's, is told this: it does not name the VLAN.
 	require.EqualError(t, tagged.Free(t.Context(), withVLAN(5)), "free VF 0000:03:10.0: its physical function 0000:03:00.0 has no interface "+
-		"in the host's network namespace, by which the VF's settings could be put back; bring ens1f0 back")
+		"in the host's network namespace, by which the VF's settings could be restored; bring ens1f0 back")
 	node.showNetdev(link)
 	require.NoError(t, tagged.Free(t.Context(), withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
@@ -491,7 +491,7 @@ func TestFreePutsSettingsBack(t *testing.T) {
 		log    string
 	}{
 		"by the pod": {func(_ *tree, d *Device) *Device { return d }, true, ""},
-		"VF made anew": {func(n *tree, d *Device) *Device {
+		"VF recreated": {func(n *tree, d *Device) *Device {
 			l, _ := n.kernel.Link(n.indexOf(addr))
 			n.remake(addr, l.Name)
 			n.showNetdev(l)
@@ -502,7 +502,7 @@ func TestFreePutsSettingsBack(t *testing.T) {
 			before, original := *d, *d.Original
 			original.Settings, before.Original = nil, &original
 			return &before
-		}, false, "by ethtool stays"},
+		}, false, "keeps the ethtool settings of a pod"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := newNode(t)
@@ -518,7 +518,7 @@ func TestFreePutsSettingsBack(t *testing.T) {
 			if tc.back {
 				require.Equal(t, before, node.kernel.settings[index])
 			} else {
-				require.Equal(t, ofPod, node.kernel.settings[index], "not this one's to put back")
+				require.Equal(t, ofPod, node.kernel.settings[index], "the settings of another interface are not restored")
 			}
 			require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 			require.Equal(t, tc.log != "", strings.Contains(log.String(), "ethtool"), log.String())
@@ -527,21 +527,21 @@ func TestFreePutsSettingsBack(t *testing.T) {
 	}
 }
 
-// A VF whose settings cannot be put back is not free, and out of the claim's VLAN all the same.
+// A VF whose settings cannot be restored is not released, but it still leaves the claim's VLAN.
 func TestFreeWithSettingsThatStay(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
 	dev, err := d.Setup(t.Context(), withVLAN(5))
 	require.NoError(t, err)
-	node.kernel.putBackErr = errors.New("rule 9 stays")
+	node.kernel.restoreErr = errors.New("rule 9 stays")
 	require.ErrorContains(t, dev.Free(t.Context(), withVLAN(5)), "free VF 0000:03:10.0: rule 9 stays")
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
-	node.kernel.putBackErr = nil
+	node.kernel.restoreErr = nil
 	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
 }
 
-// The settings of a VF that was made anew are its own: those of the former one do not count any more.
-func TestSettingsOfVFMadeAnew(t *testing.T) {
+// A recreated VF keeps its own settings. The saved settings of the former VF no longer apply.
+func TestSettingsOfVFRecreated(t *testing.T) {
 	const addr = "0000:03:10.0"
 	node := newNode(t)
 	_, d, _ := discovered(t, node, Params{})

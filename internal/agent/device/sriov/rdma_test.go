@@ -27,14 +27,14 @@ func (t *tree) verbs(addr, name, number string) {
 }
 
 // A VF with an RDMA device says so, and gives it to claims that ask for it. Its nodes are those of the moment: a move between
-// namespaces, and a driver that is loaded anew, change their numbers.
+// namespaces, and a driver that is reloaded, change their numbers.
 func TestRDMA(t *testing.T) {
 	node := newVFIONode(t)
 	_, d, _ := rebindable(t, node)
 	require.False(t, *d.Attrs()["rdma"].BoolValue)
 	require.NotContains(t, d.Attrs(), "rdmaDevice")
 	cfg := types.DeviceConfig{RDMA: true, PodIfName: "rdma0"}
-	require.ErrorContains(t, d.Validate(cfg), "rdma: 0000-03-10-0 has no RDMA device: have the node load")
+	require.ErrorContains(t, d.Validate(cfg), "rdma: 0000-03-10-0 has no RDMA device; load the NIC's RDMA kernel module")
 
 	node.verbs(vfAddr, "mlx5_3", "7")
 	m, d, _ := rebindable(t, node)
@@ -66,7 +66,7 @@ func TestRDMA(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, rdma.Device{Name: "mlx5_5"}, device.InfoOf(restored).RDMADevice())
 	devices, _ := node.scan(m)
-	require.Equal(t, "mlx5_3", *devices[vf0].Merge(dev).Attrs()["rdmaDevice"].StringValue, "it is published as it was allotted")
+	require.Equal(t, "mlx5_3", *devices[vf0].Merge(dev).Attrs()["rdmaDevice"].StringValue, "it is published as it was allocated")
 }
 
 // What programs would lack is refused before anything is changed.

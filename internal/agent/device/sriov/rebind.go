@@ -37,7 +37,7 @@ func (d *Device) Rebind(ctx context.Context, opts device.RebindOptions) (err err
 		}
 	}
 	if err := d.manager.rebind(ctx, d, opts.Resume); err != nil {
-		return fmt.Errorf("make the interface of VF %s anew: %w", d.Addr, err)
+		return fmt.Errorf("recreate the interface of VF %s: %w", d.Addr, err)
 	}
 	return nil
 }

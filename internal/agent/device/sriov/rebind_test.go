@@ -35,7 +35,7 @@ func TestRenew(t *testing.T) {
 		"another chosen already":   {meanwhile: choose, driver: "igbvf", refusal: `its driver_override says "vfio-pci"`},
 		"PF down":                  {meanwhile: func(n *tree) { n.kernel.ports = map[int]PortState{n.indexOf(pfAddr): {}} }, driver: "igbvf", refusal: "is down"},
 		"the node's own":           {meanwhile: func(n *tree) { n.kernel.routes = []int{n.indexOf(vfAddr)} }, driver: "igbvf", refusal: "carries a default route"},
-		"made anew before its pod": {meanwhile: func(n *tree) { n.remake(vfAddr, "eth3") }, searchedAt: true, driver: "igbvf"},
+		"recreated before its pod": {meanwhile: func(n *tree) { n.remake(vfAddr, "eth3") }, searchedAt: true, driver: "igbvf"},
 		"gone":                     {meanwhile: func(n *tree) { n.remove(filepath.Join(bus, vfAddr)) }, resume: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestRenewIsRepeated(t *testing.T) {
 	require.Nil(t, m.drivers.originalOf(vfAddr))
 }
 
-// What a CNI plugin has given back to the VF is on its new interface, by the journal.
+// The journal carries the state that a CNI plugin restored on the VF over to the VF's new interface.
 func TestRenewKeepsAddresses(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, _ := rebindable(t, node)

@@ -56,7 +56,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 func (m *Manager) restoreInterface(ctx context.Context, d *Device) error {
 	if d.Original.Settings == nil && len(d.Original.Addresses.Addresses) == 0 {
 		if d.Original.Link.Name != "" {
-			m.log.Warn("What a pod has set of a VF by ethtool stays, since it is not known what the host had; bind the VF to its driver anew to be rid of it",
+			m.log.Warn("A VF keeps the ethtool settings of a pod because its original settings are unknown; rebind the VF's driver to reset them",
 				"device", d.name())
 		}
 		return nil
@@ -138,7 +138,7 @@ func (m *Manager) releaseWithoutPF(vf *virtFn, d *Device, cfg types.DeviceConfig
 		m.log.Warn("Nothing to restore of a VF whose PF is gone", "device", d.name(), "pf", d.PFName)
 		return nil
 	}
-	return fmt.Errorf("its physical function %s has no interface in the host's network namespace, by which the VF's settings could be put back; bring %s back",
+	return fmt.Errorf("its physical function %s has no interface in the host's network namespace, by which the VF's settings could be restored; bring %s back",
 		vf.pf.addr, d.PFName)
 }
 

@@ -208,7 +208,7 @@ func settingsToRestore(found, wanted types.VFRights) (types.VFRights, error) {
 		}
 	}
 	if len(missing) > 0 {
-		return types.VFRights{}, fmt.Errorf("vf: its PF does not tell what %v of its VFs are, so that they could not be put back after the pod", missing)
+		return types.VFRights{}, fmt.Errorf("vf: the PF does not report the VF settings %v, so the agent could not restore them after the pod exits", missing)
 	}
 	return was, nil
 }

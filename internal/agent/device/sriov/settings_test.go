@@ -36,7 +36,7 @@ func TestRights(t *testing.T) {
 		node.kernel.changes, "the VLAN first")
 	require.Equal(t, make([]error, 1), m.Check(t.Context(), []types.Prepared{{Device: prepared, Config: joined(everything)}}))
 
-	// Somebody changes a right under the pod, and it is put back.
+	// Another program changes a VF setting while the pod runs, and the agent restores it.
 	_ = node.kernel.SetVFTrust(pf, 0, false)
 	require.EqualError(t, m.Check(t.Context(), []types.Prepared{{Device: prepared, Config: joined(everything)}})[0],
 		"the PF has it with trust off instead of trust on")
@@ -180,8 +180,8 @@ func TestRightsFail(t *testing.T) {
 	}
 }
 
-// TestRightsThatCannotBePutBack are refused before anything is touched, and so is an MTU that the PF does not carry.
-func TestRightsThatCannotBePutBack(t *testing.T) {
+// VF settings that cannot be restored are refused before anything is changed. So is an MTU above that of the PF.
+func TestSettingsThatCannotBeRestored(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 9}
@@ -191,7 +191,7 @@ func TestRightsThatCannotBePutBack(t *testing.T) {
 		require.ErrorContains(t, err, want)
 		require.Empty(t, node.kernel.changes)
 	}
-	refused(everything, "vf: its PF does not tell what [trust spoofCheck linkState minTxRate and maxTxRate] of its VFs are")
+	refused(everything, "vf: the PF does not report the VF settings [trust spoofCheck linkState minTxRate and maxTxRate]")
 	refused(types.Network{MTU: 1501}, "mtu: 1501 is more than its PF ens1f0 has, 1500")
 	delete(node.kernel.vfs[pf], 0)
 	refused(types.Network{VF: types.VFRights{Trust: ptr.To(true)}}, "vf: ")

@@ -133,7 +133,7 @@ func (m *Manager) snapshotLink(ctx context.Context, vf *virtFn, knownName string
 		return nil, err
 	}
 	if err := l.Validate(); err != nil {
-		return nil, fmt.Errorf("its interface %.64q cannot be given back as it is: %w", l.Name, err)
+		return nil, fmt.Errorf("its interface %.64q could not be restored to its current state: %w", l.Name, err)
 	}
 	if err := m.checkUnshared(ctx, l.index); err != nil {
 		return nil, err

@@ -523,7 +523,7 @@ func (l *lab) testRestore(t *testing.T) {
 }
 
 // A VF stays the one that it is while its interface is in another namespace, has another name or is made by another start of
-// its driver, and is another one when the PF has made its VFs anew.
+// its driver, and is another one when the PF has recreated its VFs.
 func (l *lab) testIncarnation(t *testing.T) {
 	d := l.device(t, 3)
 	dev, err := d.Setup(t.Context(), withVLAN(5))

@@ -19,7 +19,6 @@ import (
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
@@ -125,7 +124,7 @@ func TestLinks(t *testing.T) {
 			require.NotEqual(t, one.Link().Index, again.Link().Index)
 			require.Equal(t, one.HostState().MAC, again.HostState().MAC)
 
-			// It comes home under another name.
+			// The subinterface returns to the host network namespace under another name.
 			l, err = h.LinkByName(again.KernelIfName())
 			require.NoError(t, err)
 			require.NoError(t, h.LinkSetName(l, "net1"))
@@ -306,7 +305,7 @@ func TestVLAN(t *testing.T) {
 	require.Contains(t, h.names(), "storage")
 }
 
-// A link comes home although it cannot have the MTU any more that its parent was offered with.
+// A subinterface returns to the host network namespace even if it can no longer have its parent's published MTU.
 func TestSmallerMTU(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
 	dev, err := h.share("bridge", "one", "1").Setup(t.Context(), types.DeviceConfig{})

@@ -93,7 +93,7 @@ func (l *link) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Devi
 		return nil, err
 	}
 	if l.placement == nil {
-		return nil, errors.New("it is not known any more which NIC its link was on: delete the pod, so that its claim is prepared anew")
+		return nil, errors.New("the parent NIC of the subinterface is no longer known: delete the pod, so that its claim is prepared again")
 	}
 	index, err := l.kernel.add(ctx, l, cfg)
 	if err != nil {

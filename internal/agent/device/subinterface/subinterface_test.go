@@ -35,7 +35,7 @@ func TestNames(t *testing.T) {
 	require.Len(t, hostName("macvlan-eth0-0"), 14)
 }
 
-// A link's address is the same whenever the same is allotted, and no card's.
+// A subinterface gets the same MAC address for the same allocation, and never the address of a physical NIC.
 func TestAddress(t *testing.T) {
 	p := macvlanParent()
 	one, again, other := p.Share("macvlan-bond0-v7-0", "uid/net/0").(*link), p.Share("macvlan-bond0-v7-1", "uid/net/0").(*link), p.Share("macvlan-bond0-v7-1", "uid/net/1").(*link)
@@ -104,7 +104,7 @@ func TestRestore(t *testing.T) {
 		require.Equal(t, "macvlan-bond0-v7", restored.(*link).SharedName())
 		require.Nil(t, restored.(*link).placement)
 		_, err = restored.Setup(t.Context(), types.DeviceConfig{})
-		require.ErrorContains(t, err, "not known any more which NIC")
+		require.ErrorContains(t, err, "the parent NIC of the subinterface is no longer known")
 		restored, err = restored.(*link).RestoreNote(note)
 		require.NoError(t, err)
 		require.Equal(t, l, restored)
@@ -160,7 +160,7 @@ func TestVLANProtocol(t *testing.T) {
 	require.False(t, isVLAN(l, 2, 7))
 }
 
-// Links on a bond or bridge are on one wire with the VFs of its ports.
+// Subinterfaces of a bond or bridge are on the same L2 segment as the VFs of its ports.
 func TestWire(t *testing.T) {
 	ports := portsOf([]netlink.Link{
 		&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 2, Name: "pf0", MasterIndex: 5}},

@@ -24,7 +24,7 @@ func Describe(pool string, own Attributes, d *tables.DRADevice) map[resourceapi.
 // they come from the node, where an interface name can contain arbitrary bytes. The device managers fix the names and
 // the count, and the NodeConfig schema validates the pool's attributes.
 func attributes(pool string, own Attributes, d *tables.DRADevice) (map[resourceapi.QualifiedName]resourceapi.DeviceAttribute, []Omission) {
-	given := device.InfoOf(d.Dev).Attributes()
+	given := device.AttributesOf(d.Dev)
 	attrs := make(map[resourceapi.QualifiedName]resourceapi.DeviceAttribute, len(given)+len(own)+3)
 	var omissions []Omission
 	for name, value := range own {

@@ -9,14 +9,13 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory/inventorytest"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 // Two VFs are to leave sriov-pool for a pool of their own. One of them is prepared for a claim: it stays where it was
-// allotted from until it is free.
+// allocated from until it is released.
 func Example() {
 	var inventory []*tables.DRADevice
 	for n := range 4 {

@@ -149,7 +149,7 @@ func TestCountersByPF(t *testing.T) {
 	require.Equal(t, []string{"pf ens1f0", "pf ens2f0"}, f.calls)
 	require.Equal(t, [][]string{{"ens2f0"}}, f.silenced)
 
-	f.later() // the VFs were made anew
+	f.later() // the VFs were recreated
 	f.pfs["ens1f0"] = map[int]rtlink.Counters{0: {}, 1: {}}
 	f.expect(t, series("0000-03-00-1", "0")+series("0000-03-00-2", "0"))
 	f.later()
