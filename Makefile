@@ -174,13 +174,9 @@ check-generate: ## Fail if make generate changes a file.
 			diff -ru $$before/$$path $$path || { echo "$$path was out of date: commit what make generate wrote"; exit 1; }; \
 		done
 
-# They are part of the commit that is released, so that a clean clone has what its own release must not break.
-.PHONY: release-crds
-release-crds: ## Keep the CRDs as those of release VERSION, which no later one may break.
-	@[[ "$(VERSION)" =~ ^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$$ ]] || { echo "VERSION=$(VERSION) is not a version such as 1.2.3"; exit 1; }
-	@if git rev-parse -q --verify "refs/tags/v$(VERSION)" >/dev/null; then echo "v$(VERSION) is released: its CRDs stay as they are"; exit 1; fi
-	rm -rf api/released/v$(VERSION) && mkdir -p api/released/v$(VERSION) && cp api/crds/*.yaml api/released/v$(VERSION)/
-	cd tools && $(GOTEST) -count=1 ./crdcompat
+.PHONY: release-baseline
+release-baseline: ## Record the checked-out commit in api/released as release VERSION, which no later one may break.
+	cd tools && $(GO) run ./compat $(VERSION)
 
 .PHONY: golden
 golden: ## Update the chart's golden files and the page of Helm values after an intended change.
@@ -190,6 +186,7 @@ golden: ## Update the chart's golden files and the page of Helm values after an 
 .PHONY: test-compat
 test-compat: ## Check that the API, flags, Helm values, metrics, CRDs and stored formats of the last release still work.
 	$(GOTEST) ./test/compat/...
+	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice
 	cd tools && $(GOTEST) -count=1 $(COMPAT_TOOLS)
 
 # Many packages wait more than they compute, so more of them run at a time than there are CPUs.

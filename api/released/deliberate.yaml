@@ -2,7 +2,7 @@
 # Copyright Authors of Cilium
 
 # Intended incompatible changes to the CRDs. The test in tools/crdcompat prints the fields of each entry:
-# - from: v0.1.0                # the last release before the change
+# - from: v0.2.0                # the last release before the change
 #   crd: ciliumnetworkdrivernetworks.cilium.io
 #   version: v2alpha1
 #   field: spec.vlan

@@ -34,13 +34,13 @@ func releases(t *testing.T) []string {
 	return versions
 }
 
-// baselines returns the contents of a baseline file by release. The promise of compatibility starts after v0.1.0.
+// baselines returns the contents of a baseline file by release.
 func baselines(t *testing.T, file string) map[string]string {
+	versions, err := crdcompat.Baselines(filepath.Join(repository, "api/released"))
+	require.NoError(t, err)
 	contents := map[string]string{}
-	for _, version := range releases(t) {
-		if version != "v0.1.0" {
-			contents[version] = read(t, "api/released", version, file)
-		}
+	for _, version := range versions {
+		contents[version] = read(t, "api/released", version, file)
 	}
 	require.NotEmpty(t, contents)
 	return contents

@@ -120,6 +120,15 @@ type valueSchema struct {
 	Enum       []any                  `json:"enum"`
 }
 
+// UnmarshalJSON also accepts true and false, which are valid schemas that name no values.
+func (s *valueSchema) UnmarshalJSON(data []byte) error {
+	if string(data) == "true" || string(data) == "false" {
+		return nil
+	}
+	type fields valueSchema
+	return json.Unmarshal(data, (*fields)(s))
+}
+
 // helmValueNames returns the values that the chart's schema accepts.
 func helmValueNames(repository string) ([]string, error) {
 	data, err := os.ReadFile(filepath.Join(repository, chartDir, "values.schema.json"))

@@ -28,7 +28,7 @@ type Deliberate struct {
 // release's with those in present. The YAML file deliberate lists the intended breaks. The error names every other
 // break, and every list entry that matches no break or has no reason.
 func Check(released, present, deliberate string) error {
-	versions, err := Versions(released)
+	versions, err := Baselines(released)
 	if err != nil {
 		return err
 	}
@@ -74,6 +74,12 @@ func Check(released, present, deliberate string) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// Baselines returns the releases in dir that later ones must stay compatible with. That promise starts after v0.1.0.
+func Baselines(dir string) ([]string, error) {
+	versions, err := Versions(dir)
+	return slices.DeleteFunc(versions, func(version string) bool { return version == "v0.1.0" }), err
 }
 
 // Versions returns the names of the subdirectories of dir, which are versions such as v0.1.0, oldest first.

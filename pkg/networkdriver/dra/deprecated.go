@@ -6,7 +6,11 @@
 // Deprecated: The package is an implementation detail. Its names keep working, but it gets no new ones.
 package dra
 
-import "github.com/cilium/networkdriver/internal/agent/dra"
+import (
+	"errors"
+
+	"github.com/cilium/networkdriver/internal/agent/dra"
+)
 
 type (
 	Config             = dra.Config
@@ -40,4 +44,17 @@ func NewMetrics() *Metrics {
 
 func PluginDir(kubeletRootDir, driverName string) string {
 	return dra.PluginDir(kubeletRootDir, driverName)
+}
+
+// ErrRegistration reported that kubelet did not register the driver.
+//
+// Deprecated: No function returns this error. Read the registration status from [State].
+var ErrRegistration = errors.New("not registered with kubelet")
+
+// PoolSize is the number of devices in a pool and the number of ResourceSlices that hold them.
+//
+// Deprecated: No function uses this type. [Publication] has the number of devices of each pool.
+type PoolSize struct {
+	Devices int
+	Slices  int
 }

@@ -13,6 +13,7 @@
 package goapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"go/types"
@@ -38,7 +39,9 @@ func Describe(dir string, patterns ...string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("load the packages in %s: %w", dir, err)
 	}
-	d := describer{public: map[string]bool{}, declarations: map[string]string{}}
+	d := describer{
+		public: map[string]bool{}, declarations: map[string]string{}, aliases: map[types.Object]types.Object{},
+	}
 	var public []*types.Package
 	for _, p := range loaded {
 		if len(p.Errors) > 0 {
@@ -52,12 +55,16 @@ func Describe(dir string, patterns ...string) (string, error) {
 	if len(public) == 0 {
 		return "", errors.New("no importable package matches " + strings.Join(patterns, " "))
 	}
+	var exported []types.Object
 	for _, p := range public {
 		for _, name := range p.Scope().Names() {
 			if object := p.Scope().Lookup(name); object.Exported() {
-				d.declare(object)
+				exported = append(exported, d.resolveGenericAlias(object))
 			}
 		}
+	}
+	for _, object := range exported {
+		d.declare(object)
 	}
 	text := []string{header}
 	for _, name := range slices.Sorted(maps.Keys(d.declarations)) {
@@ -70,6 +77,25 @@ type describer struct {
 	module       string
 	public       map[string]bool   // by package path
 	declarations map[string]string // by name in the description
+	// aliases maps a generic type of an internal package to its public alias.
+	aliases map[types.Object]types.Object
+}
+
+// resolveGenericAlias returns the internal type that a generic alias forwards to, or else the object itself. apidiff
+// cannot follow a generic alias, so the description declares that type under the name of the alias.
+func (d *describer) resolveGenericAlias(object types.Object) types.Object {
+	alias, ok := object.Type().(*types.Alias)
+	if !ok || alias.TypeParams().Len() == 0 {
+		return object
+	}
+	target, ok := alias.Rhs().(*types.Named)
+	if !ok || !strings.Contains(target.Obj().Pkg().Path(), "/internal/") ||
+		!slices.EqualFunc(slices.Collect(target.TypeArgs().Types()), slices.Collect(alias.TypeParams().TypeParams()),
+			func(arg types.Type, param *types.TypeParam) bool { return arg == param }) {
+		return object
+	}
+	d.aliases[target.Obj()] = object
+	return target.Obj()
 }
 
 // declare adds the object to the description, and returns its name there.
@@ -77,12 +103,13 @@ func (d *describer) declare(object types.Object) string {
 	if object.Pkg() == nil { // error or comparable
 		return object.Name()
 	}
-	path, own := strings.CutPrefix(object.Pkg().Path(), d.module+"/")
-	name := nonIdentifier.ReplaceAllString(path, "_") + "__" + object.Name()
+	visible := cmp.Or(d.aliases[object], object)
+	path, own := strings.CutPrefix(visible.Pkg().Path(), d.module+"/")
+	name := nonIdentifier.ReplaceAllString(path, "_") + "__" + visible.Name()
 	switch {
 	case !own:
 		name = stubPrefix + name
-	case d.public[object.Pkg().Path()] && object.Exported():
+	case d.public[visible.Pkg().Path()] && visible.Exported():
 		name = strings.ToUpper(name[:1]) + name[1:]
 	}
 	if _, declared := d.declarations[name]; declared {
