@@ -25,7 +25,7 @@ func TestAwaitDevices(t *testing.T) {
 	f := newFixture(t, "a", "b")
 	f.Admission.HolderPatience = time.Hour
 	log := &testenv.LogBuffer{}
-	f.Logger = slog.New(slog.NewTextHandler(log, nil))
+	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
 	old, next := newClaim("old", with("net", "a")), newClaim("next", with("net", "a"))
 	for _, claim := range []*resourceapi.ResourceClaim{old, newClaim("other", with("net", "b"))} {
 		_, err := f.Prepare(t.Context(), claim)
@@ -81,7 +81,7 @@ func TestAwaitDevicesThatComeIntoTheirPool(t *testing.T) {
 	f := newFixture(t, "a")
 	f.Admission.HolderPatience = time.Hour
 	log := &testenv.LogBuffer{}
-	f.Logger = slog.New(slog.NewTextHandler(log, nil))
+	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
 	f.Admission.Pools = namedPool{f.Admission.Pools}
 	done := make(chan struct{})
 	go func() {
@@ -100,7 +100,7 @@ func TestAwaitDevicesThatAreMade(t *testing.T) {
 	f := newFixture(t, "a")
 	f.Admission.HolderPatience = time.Hour
 	log := &testenv.LogBuffer{}
-	f.Logger = slog.New(slog.NewTextHandler(log, nil))
+	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
 	claim := newClaim("c", with("net", "a"), with("more", "b"))
 	done := make(chan struct{})
 	go func() {
@@ -127,7 +127,7 @@ func TestAwaitShare(t *testing.T) {
 	f.addShared("nic", 2)
 	f.Admission.HolderPatience = time.Hour
 	log := &testenv.LogBuffer{}
-	f.Logger = slog.New(slog.NewTextHandler(log, nil))
+	f.Admission.Logger = slog.New(slog.NewTextHandler(log, nil))
 	old, next := newClaim("old", withShare("net", "nic", share1)), newClaim("next", withShare("net", "nic", share3))
 	for _, claim := range []*resourceapi.ResourceClaim{old, newClaim("other", withShare("net", "nic", share2)), old} {
 		f.AwaitDevices(t.Context(), claim)

@@ -116,20 +116,8 @@ func (a *fakeAPI) ApplyClaimStatus(ctx context.Context, config *resourceapply.Re
 	return nil
 }
 
-func (a *fakeAPI) setFail(fail func(call, name string) error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.fail = fail
-}
-
 func (a *fakeAPI) counts() (reads, writes int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.reads, a.writes
-}
-
-func (a *fakeAPI) devices(claim string) []resourceapi.AllocatedDeviceStatus {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.claims["default/"+claim].DeepCopy().Status.Devices
 }

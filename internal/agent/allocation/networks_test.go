@@ -90,7 +90,7 @@ func TestForgedClass(t *testing.T) {
 		forged := newClaim("c", with("net", "a"), withClass("more", "b", "other"), fromClass(`{"podIfName":"net1"}`, "net"), fromClass(`{"vlan":6}`, "net"))
 		_, err := f.Prepare(t.Context(), forged)
 		require.EqualError(t, err, `prepare claim default/c: request "net": parameters from the device class: "{\"vlan\":6}" is in the claim's allocation, and device class `+
-			`class does not have it: the class was changed since, or the allocation is not the scheduler's; delete the pods that use the claim, so that it is allocated anew`)
+			`class does not have it: the class was changed since, or the allocation is not the scheduler's; delete the pods that use the claim, so that it is allocated again`)
 		require.Empty(t, f.host.takeCalls(), "nothing is touched")
 
 		// As the class has it, but for blanks; each class is read once.
@@ -411,8 +411,8 @@ func TestRestoreNetwork(t *testing.T) {
 	}
 }
 
-// TestRestoreByHand takes addresses and routes of a record for the device's where the claim asks for them.
-func TestRestoreByHand(t *testing.T) {
+// TestRestoreInlineIPConfiguration takes addresses and routes of a record for the device's where the claim asks for them.
+func TestRestoreInlineIPConfiguration(t *testing.T) {
 	const parameters = `{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.2.1","metric":7}]}`
 	config, err := types.ParseDeviceConfig([]byte(parameters))
 	require.NoError(t, err)

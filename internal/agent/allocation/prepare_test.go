@@ -168,7 +168,7 @@ func TestPrepareDeviceStillHeld(t *testing.T) {
 	f.host.fail["free a"] = errors.New("busy")
 	require.Error(t, f.Unprepare(t.Context(), "uid-old"))
 	_, err = f.Prepare(t.Context(), next)
-	require.ErrorContains(t, err, `(uid uid-pod-old), and cannot be given back: free device a: busy`)
+	require.ErrorContains(t, err, `(uid uid-pod-old), and cannot be released: free device a: busy`)
 	clear(f.host.fail)
 
 	require.NoError(t, f.Unprepare(t.Context(), "uid-old"))
@@ -189,7 +189,7 @@ func TestPrepareDeviceThatLeftItsPool(t *testing.T) {
 			claim := newClaim("c", with("x", "b"), with("net", "a"))
 			f.networks.pools["a"] = tt.pool
 			_, err := f.Prepare(t.Context(), claim)
-			require.EqualError(t, err, `prepare claim default/c: request "net": device a is not in pool pool any more, which it was allotted from, `+tt.now+
+			require.EqualError(t, err, `prepare claim default/c: request "net": device a is not in pool pool any more, which it was allocated from, `+tt.now+
 				`: have the pool's filter take it again, or delete the pod to get another device`)
 			require.Empty(t, f.host.takeCalls(), "nothing may be touched")
 			require.Empty(t, f.rows())
@@ -469,7 +469,7 @@ func TestPrepareClaimOfAnEarlierPod(t *testing.T) {
 	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Attachment = nil }))
 	f.host.fail["return a"] = errors.New("no")
 	_, err = f.Prepare(t.Context(), second)
-	require.ErrorContains(t, err, "give back what pod default/first (uid uid-first) had of this claim: bring device a back from pod default/first: no")
+	require.ErrorContains(t, err, "release the devices that pod default/first (uid uid-first) had from this claim: bring device a back from pod default/first: no")
 	require.Equal(t, []string{"return a"}, f.host.takeCalls())
 	require.Equal(t, "Failed", f.row("a").State())
 	require.NotEmpty(t, f.status.takeWithdrawn())

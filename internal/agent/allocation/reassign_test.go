@@ -275,7 +275,6 @@ func TestClaimThatKubeletTakesForPrepared(t *testing.T) {
 	require.NoError(t, h.Unprepare(t.Context(), claim.UID))
 	h.host.onReturn = nil
 	h.Unprepared([]kubetypes.UID{claim.UID})
-	h.clock = time.Now()
 	h.host.run("other", "s1")
 	h.wait(5)
 	require.Equal(t, []tables.ClaimRef{ref}, h.host.marked)

@@ -386,7 +386,7 @@ func TestRecheck(t *testing.T) {
 		state      string // of its row
 		err        string
 	}{
-		{name: "as before", api: newFakeAPI(held), quarantine: "cannot be read, so that it is not known what the device has to be given back as"},
+		{name: "as before", api: newFakeAPI(held), quarantine: "cannot be read, so the original state of the device is unknown"},
 		{name: "removed", edit: func(t *testing.T, path string) { require.NoError(t, os.Remove(path)) }, api: newFakeAPI(held)},
 		{name: "repaired", edit: func(t *testing.T, path string) { require.NoError(t, os.WriteFile(path, good(t), 0o600)) },
 			api: newFakeAPI(held), state: "Prepared"},
