@@ -4,7 +4,7 @@
 #
 # Install the few Debian packages that building and testing need and that are missing here. The race detector needs a
 # C compiler; the lab fetches what it needs itself. With the argument "browser" also the one that looks at the map,
-# with "arm64" the emulator for programs of that processor.
+# with "arm64" the emulator for arm64 programs.
 set -euo pipefail
 
 missing=()

@@ -88,7 +88,7 @@ func TestKeptLink(t *testing.T) {
 		}
 		e.waitNoAllocations(n)
 		require.False(e, there(), "the hidden link still exists on the VF")
-		e.waitForLog(m, "Interface of a device is made anew", reason)
+		e.waitForLog(m, "Rebinding the driver of a device to recreate its interface", reason)
 	}
 
 	before := index()

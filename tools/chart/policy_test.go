@@ -6,7 +6,6 @@ package chart
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -103,7 +102,7 @@ func (c *cluster) updateAddress(t *testing.T, client dynamic.Interface, addr, no
 	return err
 }
 
-// claim makes a claim that is allotted on a node, with devices of two drivers.
+// claim makes a claim that is allocated on a node, with devices of two drivers.
 func (c *cluster) claim(t *testing.T, name, node string) *unstructured.Unstructured {
 	t.Helper()
 	claims := c.objects.Resource(claimResource).Namespace("default")
@@ -378,7 +377,7 @@ func (c *cluster) testPolicies(t *testing.T) {
 			func() error {
 				return applyDevices(t, agent, foreign, "[{driver: networkdriver.cilium.io, pool: worker2/a-pool, device: vf1}]", dryRun...)
 			},
-			"status.devices: the claim is not allotted to node worker1, whose agent may not write its status",
+			"status.devices: the claim is not allocated on node worker1, whose agent may not write its status",
 		},
 		"entry of another driver": {
 			func() error {

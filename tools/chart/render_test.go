@@ -151,7 +151,8 @@ func TestImageNames(t *testing.T) {
 		return found
 	}
 	digest := "sha256:" + strings.Repeat("0123456789abcdef", 4)
-	require.Equal(t, []string{"cilium/network-driver-agent:0.1.0", "cilium/network-driver-operator:0.1.0"}, images(map[string]any{}))
+	require.Equal(t, []string{"cilium/network-driver-agent:0.3.0-dev", "cilium/network-driver-operator:0.3.0-dev"},
+		images(map[string]any{}))
 	require.Equal(t, []string{"mirror.example.com:5000/x/cilium/network-driver-agent@" + digest, "mirror.example.com:5000/x/cilium/network-driver-operator:v2"},
 		images(map[string]any{
 			"image": map[string]any{"registry": "mirror.example.com:5000/x", "tag": "v2"},

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 ---
 apiVersion: v1
@@ -43,9 +43,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 ---
 # The agent's flags, one key per flag.
@@ -58,9 +58,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 data:
   cdi-spec-dir: /var/run/cdi
@@ -86,9 +86,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "false"
@@ -114,9 +114,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -176,9 +176,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -226,9 +226,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -260,9 +260,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -281,9 +281,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -304,9 +304,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -323,9 +323,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -352,9 +352,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -374,9 +374,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -396,9 +396,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -449,7 +449,7 @@ spec:
           type: spc_t
       initContainers:
       - name: install-gate-hook
-        image: "cilium/network-driver-agent:0.1.0"
+        image: "cilium/network-driver-agent:0.3.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/install-cni]
         securityContext:
@@ -467,7 +467,7 @@ spec:
           mountPath: /host/gate-hook
       containers:
       - name: cilium-agent
-        image: "cilium/network-driver-agent:0.1.0"
+        image: "cilium/network-driver-agent:0.3.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -649,9 +649,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 2
@@ -706,7 +706,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-operator
-        image: "cilium/network-driver-operator:0.1.0"
+        image: "cilium/network-driver-operator:0.3.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-operator]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -794,9 +794,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -835,9 +835,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -873,9 +873,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -908,9 +908,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -943,7 +943,7 @@ spec:
     message: the network driver's agent has to use a token that is bound to its node
   # Removing an entry that already disappeared with the allocation changes nothing, so it is allowed.
   - expression: variables.node == '' || variables.allocated || variables.newDevices == variables.oldDevices
-    messageExpression: '"status.devices: the claim is not allotted to node " + variables.node + ", whose agent may not write its status"'
+    messageExpression: '"status.devices: the claim is not allocated on node " + variables.node + ", whose agent may not write its status"'
   - expression: >-
       object.?spec == oldObject.?spec && object.?status.?allocation == oldObject.?status.?allocation &&
       object.?status.?reservedFor == oldObject.?status.?reservedFor
@@ -964,9 +964,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1144,7 +1144,7 @@ spec:
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.keepAddresses) && c.opaque.parameters.keepAddresses == true).map(c,
         has(c.opaque.parameters.vlan) && type(c.opaque.parameters.vlan) == int ? 'vlan: ' + string(c.opaque.parameters.vlan) +
-          ' cannot be asked for together with keepAddresses, which is for whole NICs: nothing would hold one to a VLAN; leave one of them out' :
+          ' cannot be asked for together with keepAddresses, which is for physical NICs: a physical NIC cannot be confined to a VLAN; leave one of them out' :
         has(c.opaque.parameters.driver) && type(c.opaque.parameters.driver) == string ? 'keepAddresses: cannot be asked for together with driver ' +
           c.opaque.parameters.driver + ', which leaves no interface that could have them; leave one of them out' :
         has(c.opaque.parameters.addresses) && type(c.opaque.parameters.addresses) == list ?
@@ -1168,9 +1168,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -1184,9 +1184,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -1200,9 +1200,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -1216,9 +1216,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -1232,9 +1232,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]

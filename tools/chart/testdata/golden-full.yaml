@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
   annotations:
     example.com/owner: net
@@ -45,9 +45,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
   annotations:
     example.com/owner: net
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "true"
@@ -90,9 +90,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     grafana_dashboard: "1"
   annotations:
     grafana_folder: Network
@@ -177,7 +177,7 @@ data:
       {
        "id": 1,
        "type": "stat",
-       "title": "Nodes that serve",
+       "title": "Ready nodes",
        "description": "",
        "datasource": {
         "type": "prometheus",
@@ -221,7 +221,7 @@ data:
        "id": 2,
        "type": "stat",
        "title": "Free devices",
-       "description": "Of each pool, on all nodes",
+       "description": "Per pool, across all nodes",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -254,7 +254,7 @@ data:
       {
        "id": 3,
        "type": "stat",
-       "title": "Devices of claims",
+       "title": "Prepared devices",
        "description": "",
        "datasource": {
         "type": "prometheus",
@@ -288,7 +288,7 @@ data:
       {
        "id": 4,
        "type": "stat",
-       "title": "Devices with faults",
+       "title": "Unhealthy devices",
        "description": "",
        "datasource": {
         "type": "prometheus",
@@ -331,7 +331,7 @@ data:
       {
        "id": 5,
        "type": "timeseries",
-       "title": "Devices of the pools",
+       "title": "Devices by pool",
        "description": "",
        "datasource": {
         "type": "prometheus",
@@ -365,7 +365,7 @@ data:
       {
        "id": 6,
        "type": "timeseries",
-       "title": "Addresses that are free",
+       "title": "Free addresses",
        "description": "",
        "datasource": {
         "type": "prometheus",
@@ -400,7 +400,7 @@ data:
        "id": 7,
        "type": "timeseries",
        "title": "Received",
-       "description": "The 20 devices that receive most",
+       "description": "The 20 devices that receive the most traffic",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -434,7 +434,7 @@ data:
        "id": 8,
        "type": "timeseries",
        "title": "Sent",
-       "description": "The 20 devices that send most",
+       "description": "The 20 devices that send the most traffic",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -639,7 +639,7 @@ data:
       {
        "id": 13,
        "type": "timeseries",
-       "title": "Time to free a device",
+       "title": "Time to release a device",
        "description": "",
        "datasource": {
         "type": "prometheus",
@@ -682,7 +682,7 @@ data:
       {
        "id": 14,
        "type": "timeseries",
-       "title": "What fails, by stage",
+       "title": "Failures by stage",
        "description": "",
        "datasource": {
         "type": "prometheus",
@@ -760,7 +760,7 @@ data:
        "id": 16,
        "type": "timeseries",
        "title": "Time since the last publication",
-       "description": "Slices are written when they change, so this may be long; what counts is whether it fails",
+       "description": "ResourceSlices are written only when they change, so a high value is normal unless publication fails",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -793,7 +793,7 @@ data:
       {
        "id": 17,
        "type": "timeseries",
-       "title": "Publication fails",
+       "title": "Publication failing",
        "description": "",
        "datasource": {
         "type": "prometheus",
@@ -837,9 +837,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "true"
@@ -867,9 +867,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -933,9 +933,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [resource.k8s.io]
@@ -951,9 +951,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -1001,9 +1001,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -1035,9 +1035,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1057,9 +1057,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1078,9 +1078,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1099,9 +1099,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1122,9 +1122,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -1141,9 +1141,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -1170,9 +1170,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1192,9 +1192,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1214,9 +1214,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   clusterIP: None
@@ -1239,9 +1239,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 spec:
   clusterIP: None
@@ -1264,9 +1264,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -1553,9 +1553,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 3
@@ -1700,9 +1700,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -1728,9 +1728,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -1756,9 +1756,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     release: prometheus
 spec:
   groups:
@@ -1770,7 +1770,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "{{ $value }} devices of claims on {{ $labels.node }} could not be attached or freed."
+        summary: "{{ $value }} prepared devices on {{ $labels.node }} could not be attached or released."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverdevicefailed
     - alert: NetworkDriverDeviceQuarantined
       expr: cilium_networkdriver_quarantined_devices > 0
@@ -1778,7 +1778,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "{{ $value }} devices of {{ $labels.node }} are not offered, since nobody knows in what state they are."
+        summary: "{{ $value }} devices on {{ $labels.node }} are not published, because their state is unknown."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverdevicequarantined
     - alert: NetworkDriverDeviceUnhealthy
       expr: sum by (node, cause) (cilium_networkdriver_unhealthy_devices) > 0
@@ -1786,7 +1786,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "{{ $value }} devices of {{ $labels.node }} have the fault {{ $labels.cause }}."
+        summary: "{{ $value }} devices on {{ $labels.node }} are unhealthy: {{ $labels.cause }}."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverdeviceunhealthy
     - alert: NetworkDriverPublicationStale
       expr: cilium_networkdriver_publication_failing == 1
@@ -1794,7 +1794,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "The ResourceSlices of {{ $labels.node }} are not what they should be, and the scheduler goes by old ones."
+        summary: "The ResourceSlices of {{ $labels.node }} cannot be updated, so the scheduler uses stale data."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpublicationstale
     - alert: NetworkDriverNotRegistered
       expr: cilium_networkdriver_registered == 0
@@ -1802,7 +1802,7 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: "The agent of {{ $labels.node }} is not registered with kubelet; pods with claims do not start."
+        summary: "The agent on {{ $labels.node }} is not registered with kubelet; pods with claims do not start."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivernotregistered
     - alert: NetworkDriverRuntimeAway
       expr: cilium_networkdriver_nri_connected == 0
@@ -1810,7 +1810,7 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: "The agent of {{ $labels.node }} has no connection to the container runtime; pods with claims do not start."
+        summary: "The agent on {{ $labels.node }} has no connection to the container runtime; pods with claims do not start."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverruntimeaway
     - alert: NetworkDriverLastConfig
       expr: cilium_networkdriver_last_config == 1
@@ -1818,7 +1818,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "The agent of {{ $labels.node }} runs from the last NodeConfig, since the API server has not answered."
+        summary: "The agent on {{ $labels.node }} uses its last saved NodeConfig, because the API server has not responded."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverlastconfig
     - alert: NetworkDriverPrepareSlow
       expr: histogram_quantile(0.9, sum by (node, le) (rate(cilium_networkdriver_claim_operation_duration_seconds_bucket{operation="prepare",stage="none"}[15m]))) > 10
@@ -1834,7 +1834,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "Claims on {{ $labels.node }} cannot be prepared, again and again."
+        summary: "Claims on {{ $labels.node }} repeatedly fail to be prepared."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpreparefails
     - alert: NetworkDriverMovesFail
       expr: sum by (node, operation) (increase(cilium_networkdriver_moves_total{result="failure"}[15m])) > 3
@@ -1842,7 +1842,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "Devices on {{ $labels.node }} fail to {{ $labels.operation }}, again and again."
+        summary: "Devices on {{ $labels.node }} repeatedly fail to {{ $labels.operation }}."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivermovesfail
     - alert: NetworkDriverPoolConflict
       expr: cilium_networkdriver_pool_conflicts > 0
@@ -1850,7 +1850,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "{{ $value }} devices of {{ $labels.node }} match more than one pool."
+        summary: "{{ $value }} devices on {{ $labels.node }} match more than one pool."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpoolconflict
     - alert: NetworkDriverPoolFull
       expr: sum by (pool) (cilium_networkdriver_pool_devices{state="free"}) == 0 and sum by (pool) (cilium_networkdriver_pool_devices{state="offered"}) > 0
@@ -1858,7 +1858,7 @@ spec:
       labels:
         severity: info
       annotations:
-        summary: "No device of pool {{ $labels.pool }} is free on any node; further pods stay pending."
+        summary: "Pool {{ $labels.pool }} has no free device on any node; new pods stay Pending."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverpoolfull
     - alert: NetworkDriverNetworkNearlyFull
       expr: sum by (network, family) (cilium_networkdriver_operator_network_addresses{state="free"}) / sum by (network, family) (cilium_networkdriver_operator_network_addresses) < 0.1
@@ -1882,7 +1882,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "{{ $value }} replicas of the operator lead, instead of one."
+        summary: "The operator has {{ $value }} leaders instead of one."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdrivernoleader
     - alert: NetworkDriverAPIRetries
       expr: sum by (job) (rate(cilium_networkdriver_api_requests_total{result="retry"}[15m])) > 1
@@ -1890,7 +1890,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "{{ $value | humanize }} requests a second of {{ $labels.job }} are not answered by the API server and are tried again."
+        summary: "{{ $labels.job }} retries {{ $value | humanize }} requests per second, because the API server is unavailable or busy."
         runbook_url: https://github.com/cilium/networkdriver/blob/main/Documentation/troubleshoot.md#networkdriverapiretries
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -1902,9 +1902,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -1930,9 +1930,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -1959,9 +1959,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2000,9 +2000,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2038,9 +2038,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2073,9 +2073,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2108,7 +2108,7 @@ spec:
     message: the network driver's agent has to use a token that is bound to its node
   # Removing an entry that already disappeared with the allocation changes nothing, so it is allowed.
   - expression: variables.node == '' || variables.allocated || variables.newDevices == variables.oldDevices
-    messageExpression: '"status.devices: the claim is not allotted to node " + variables.node + ", whose agent may not write its status"'
+    messageExpression: '"status.devices: the claim is not allocated on node " + variables.node + ", whose agent may not write its status"'
   - expression: >-
       object.?spec == oldObject.?spec && object.?status.?allocation == oldObject.?status.?allocation &&
       object.?status.?reservedFor == oldObject.?status.?reservedFor
@@ -2129,9 +2129,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2309,7 +2309,7 @@ spec:
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.keepAddresses) && c.opaque.parameters.keepAddresses == true).map(c,
         has(c.opaque.parameters.vlan) && type(c.opaque.parameters.vlan) == int ? 'vlan: ' + string(c.opaque.parameters.vlan) +
-          ' cannot be asked for together with keepAddresses, which is for whole NICs: nothing would hold one to a VLAN; leave one of them out' :
+          ' cannot be asked for together with keepAddresses, which is for physical NICs: a physical NIC cannot be confined to a VLAN; leave one of them out' :
         has(c.opaque.parameters.driver) && type(c.opaque.parameters.driver) == string ? 'keepAddresses: cannot be asked for together with driver ' +
           c.opaque.parameters.driver + ', which leaves no interface that could have them; leave one of them out' :
         has(c.opaque.parameters.addresses) && type(c.opaque.parameters.addresses) == list ?
@@ -2333,9 +2333,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -2349,9 +2349,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -2365,9 +2365,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -2381,9 +2381,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -2397,9 +2397,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 data:
   cdi-spec-dir: /var/run/cdi
@@ -35,9 +35,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -98,9 +98,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -132,9 +132,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -154,9 +154,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.1.0
+    helm.sh/chart: cilium-network-driver-0.3.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -200,7 +200,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-agent
-        image: "cilium/network-driver-agent:0.1.0"
+        image: "cilium/network-driver-agent:0.3.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]

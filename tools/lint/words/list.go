@@ -52,12 +52,14 @@ var keptNames = []string{
 	`"hand-over"`, "`hand-over`", // a job
 	`json:"debt"`, `"debt":`, // a field of the journal
 	"grafana_folder", // an annotation that Grafana defines
+	"processor:",     // a key in the configuration of crd-ref-docs
 }
 
-// keptIdentifiers matches the released struct fields and interface methods, which an alias cannot rename. It matches
-// only entire identifiers, so a new name that contains one of them is still reported.
+// keptIdentifiers matches the released struct fields and interface methods, which an alias cannot rename, and a state
+// that kubectl ndev prints. It matches only entire identifiers, so a new name that contains one of them is
+// still reported.
 var keptIdentifiers = regexp.MustCompile(
-	`\b(CDIFolder|Debts|Folder|Governed|OweClaim|Owed|OwedClaims|Story|Unjudged)\b`)
+	`\b(Allotted|CDIFolder|Debts|Folder|Governed|OweClaim|Owed|OwedClaims|SaveDebt|Story|Unjudged)\b`)
 
 // phrase is one refused sequence of lower-case words.
 type phrase struct {

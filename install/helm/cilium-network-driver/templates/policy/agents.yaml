@@ -114,7 +114,7 @@ spec:
   {{- include "network-driver.agentBound" . }}
   # Removing an entry that already disappeared with the allocation changes nothing, so it is allowed.
   - expression: variables.node == '' || variables.allocated || variables.newDevices == variables.oldDevices
-    messageExpression: '"status.devices: the claim is not allotted to node " + variables.node + ", whose agent may not write its status"'
+    messageExpression: '"status.devices: the claim is not allocated on node " + variables.node + ", whose agent may not write its status"'
   - expression: >-
       object.?spec == oldObject.?spec && object.?status.?allocation == oldObject.?status.?allocation &&
       object.?status.?reservedFor == oldObject.?status.?reservedFor

@@ -187,7 +187,7 @@ spec:
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.keepAddresses) && c.opaque.parameters.keepAddresses == true).map(c,
         has(c.opaque.parameters.vlan) && type(c.opaque.parameters.vlan) == int ? 'vlan: ' + string(c.opaque.parameters.vlan) +
-          ' cannot be asked for together with keepAddresses, which is for whole NICs: nothing would hold one to a VLAN; leave one of them out' :
+          ' cannot be asked for together with keepAddresses, which is for physical NICs: a physical NIC cannot be confined to a VLAN; leave one of them out' :
         has(c.opaque.parameters.driver) && type(c.opaque.parameters.driver) == string ? 'keepAddresses: cannot be asked for together with driver ' +
           c.opaque.parameters.driver + ', which leaves no interface that could have them; leave one of them out' :
         has(c.opaque.parameters.addresses) && type(c.opaque.parameters.addresses) == list ?
