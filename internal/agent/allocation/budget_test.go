@@ -86,7 +86,7 @@ func (s *slowServer) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // clientsOf returns the agent's two clients of the server.
-func clientsOf(t *testing.T, server http.RoundTripper) (background kubernetes.Interface, prompt apiclient.Prompt) {
+func clientsOf(t *testing.T, server http.RoundTripper) (background kubernetes.Interface, prompt apiclient.PriorityClient) {
 	t.Helper()
 	config := filepath.Join(t.TempDir(), "kubeconfig")
 	require.NoError(t, os.WriteFile(config, []byte(`{"clusters": [{"name": "c", "cluster": {"server": "http://api.example"}}],
@@ -96,7 +96,7 @@ func clientsOf(t *testing.T, server http.RoundTripper) (background kubernetes.In
 			cfg.Transport = server
 			return cfg
 		}),
-		cell.Invoke(func(b kubernetes.Interface, p apiclient.Prompt) { background, prompt = b, p }))
+		cell.Invoke(func(b kubernetes.Interface, p apiclient.PriorityClient) { background, prompt = b, p }))
 	hive.AddConfigOverride(h, func(c *apiclient.Config) { c.K8sKubeconfigPath = config })
 	require.NoError(t, h.Populate(slog.New(slog.DiscardHandler)))
 	return background, prompt
