@@ -75,7 +75,7 @@ type Params struct {
 	DB        *statedb.DB
 	Clientset kubernetes.Interface
 	// PriorityClient is for the requests that kubelet or the runtime wait for.
-	PriorityClient client.Prompt
+	PriorityClient client.PriorityClient
 	RESTConfig     *rest.Config
 	Metrics        prometheus.Registerer
 

@@ -51,7 +51,7 @@ type session struct {
 	metadata  *metadata.Files
 	keeper    *ipam.Keeper
 	guard     *consumers.Guard
-	health    *health.Room
+	health    *health.Monitor
 	nri       *nri.Plugin
 	kubelet   *dra.Driver
 

@@ -58,7 +58,7 @@ type Params struct {
 	Clientset  kubernetes.Interface
 	RESTConfig *rest.Config
 	// Prompt is for what kubelet and the runtime wait for; without one it is Clientset.
-	Prompt  client.Prompt `optional:"true"`
+	Prompt  client.PriorityClient `optional:"true"`
 	Metrics prometheus.Registerer
 	Health  *health.Checks
 

@@ -65,7 +65,7 @@ func mayAsk(pools Pools, pool string, byClaim types.DeviceConfig) error {
 	if byClaim.IsZero() {
 		return nil
 	}
-	inline := byClaim.ByHand()
+	inline := byClaim.InlineParameter()
 	rule, configured := pools.ClaimParameters(pool)
 	switch {
 	case !configured:

@@ -95,14 +95,6 @@ func (h *host) takeCalls() []string {
 	return calls
 }
 
-func (h *host) seen(call string) func() bool {
-	return func() bool {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		return slices.Contains(h.calls, call)
-	}
-}
-
 func (h *host) vlan(device string) (int, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -175,20 +167,6 @@ func (h *host) run(pod, id string) executor.Sandbox {
 	return s
 }
 
-// stop removes it.
-func (h *host) stop(id string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.sandboxes = slices.DeleteFunc(h.sandboxes, func(s executor.Sandbox) bool { return s.ID == id })
-}
-
-func (h *host) takeEvents() []string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	events := h.events
-	h.events = nil
-	return events
-}
 func (h *host) Check(_ context.Context, rows []*tables.DRAAllocation) []error {
 	return make([]error, len(rows))
 }
@@ -559,14 +537,6 @@ func (f *fixture) insert(rows ...*tables.DRAAllocation) {
 	txn.Commit()
 }
 
-func (f *fixture) remove(device string) {
-	f.t.Helper()
-	txn := f.db.WriteTxn(f.allocations)
-	_, _, err := f.allocations.Delete(txn, f.row(device))
-	require.NoError(f.t, err)
-	txn.Commit()
-}
-
 func (f *fixture) attach(device string) {
 	f.t.Helper()
 	f.insert(f.row(device).With(func(r *tables.DRAAllocation) {
@@ -596,10 +566,6 @@ func forPod(name string) claimOption {
 			{Resource: "pods", Name: name, UID: kubetypes.UID("uid-" + name)},
 		}
 	}
-}
-
-func alsoFor(consumer resourceapi.ResourceClaimConsumerReference) claimOption {
-	return func(c *resourceapi.ResourceClaim) { c.Status.ReservedFor = append(c.Status.ReservedFor, consumer) }
 }
 
 // with adds an allocation result, and a request of class "class" if there is none yet of that name.

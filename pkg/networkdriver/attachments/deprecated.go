@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
+//lint:file-ignore SA1019 This file implements the deprecated API, whose signatures use other deprecated names.
+
 // Package attachments forwards to internal/agent/allocation and its executor.
 //
 // Deprecated: The package is an implementation detail. Its names keep working, but it gets no new ones.

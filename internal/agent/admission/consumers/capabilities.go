@@ -13,8 +13,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // capability is how much more a container can do with a device than use it (capabilities(7)). A greater one is worse.
@@ -86,7 +86,7 @@ func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string)
 			return most, "its podCapabilities field is " + pool.PodCapabilities
 		}
 	}
-	_, shared := row.PreparedDevice.(types.Share)
+	shared := device.ShareOf(row.PreparedDevice) != ""
 	switch {
 	case shared && pool.Claims != v2alpha1.ClaimsAny:
 		return none, "on a macvlan or ipvlan parent nothing would confine the pod to its network"

@@ -18,8 +18,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Guard holds back containers whose pod lacks devices that its spec asks for. It knows no pod before [Guard.Follow] has listed them.
@@ -65,7 +65,7 @@ func (g *Guard) Admit(s executor.Sandbox, container string, environment []string
 				continue
 			}
 			devices = append(devices, cdi.ID(g.Driver, row.ClaimUID, row.Request))
-			if types.IsExposed(row.PreparedDevice, row.Config) && len(cdi.MarkersIn(environment)) == 0 {
+			if device.InfoOf(row.PreparedDevice).Exposes(row.Config) && len(cdi.MarkersIn(environment)) == 0 {
 				return devices, fmt.Errorf("device %s reaches containers by CDI alone, which the container runtime has off", row.DeviceName)
 			}
 		}
