@@ -184,7 +184,7 @@ func (a *Agent) newJournal(driverName string) *journal.Journal {
 	})
 }
 
-// ready is the readiness check.
+// Ready is the readiness check.
 func (a *Agent) Ready() error {
 	if p := a.notReady.Load(); p != nil {
 		return fmt.Errorf("%s: %s", p.Reason, p.Message)
@@ -192,7 +192,7 @@ func (a *Agent) Ready() error {
 	return nil
 }
 
-// alive is the liveness check, which fails for what only a restart cures: work for the runtime that hangs in the kernel,
+// Alive is the liveness check, which fails for what only a restart cures: work for the runtime that hangs in the kernel,
 // and a part that goes on failing by itself.
 func (a *Agent) Alive() error {
 	if s := a.startedSession(); s != nil {

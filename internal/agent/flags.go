@@ -48,7 +48,7 @@ func (c Config) rebindReason(auto executor.RebindReason) executor.RebindReason {
 	}
 }
 
-// complete fills in the defaults that depend on the host, and checks what the flags' types do not.
+// Complete fills in the defaults that depend on the host, and checks what the flags' types do not.
 func (c Config) Complete() (Config, error) {
 	if !slices.Contains([]string{RebindAuto, RebindAlways, RebindNever}, c.RenewInterfaces) {
 		return c, fmt.Errorf("--renew-interfaces: %q is none of %s, %s and %s", c.RenewInterfaces, RebindAuto, RebindAlways, RebindNever)

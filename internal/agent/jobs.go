@@ -68,7 +68,7 @@ func restartHelps(name string) bool {
 	return !slices.ContainsFunc(sessionJobs, func(r sessionJob) bool { return r.name == name && r.external })
 }
 
-// jobs are what runs, in the order in which it is started. It is stopped in the reverse order, so that what ends is not
+// Jobs are what runs, in the order in which it is started. It is stopped in the reverse order, so that what ends is not
 // reported as a problem by what still runs.
 func (a *Agent) Jobs() []job.Job {
 	jobs := []job.Job{
@@ -89,7 +89,7 @@ func (a *Agent) Jobs() []job.Job {
 	return append(jobs, a.Job("driver", a.run))
 }
 
-// job is a job that runs until the agent stops.
+// Job is a job that runs until the agent stops.
 func (a *Agent) Job(name string, run job.OneShotFunc) job.Job {
 	return job.OneShot(name, func(ctx context.Context, health cell.Health) error {
 		a.supervisor.run(ctx, health, name, func(ctx context.Context) error { return run(ctx, health) })

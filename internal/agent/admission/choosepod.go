@@ -23,7 +23,7 @@ type Sandboxes interface {
 	Sandboxes(namespace string) []executor.Sandbox
 }
 
-// consumerOf returns the pod that has the claim's devices, or is to get them. A claim may be reserved for several pods: it
+// ChoosePod returns the pod that has the claim's devices, or is to get them. A claim may be reserved for several pods: it
 // is for the one that has had the devices, and at first for whichever has a sandbox. The others wait until the claim is no
 // longer reserved for that one. What it is reserved for besides pods never gets them.
 func (c *Checker) ChoosePod(claim *resourceapi.ResourceClaim, rows []*tables.DRAAllocation) (resourceapi.ResourceClaimConsumerReference, error) {
@@ -59,12 +59,12 @@ func (c *Checker) ChoosePod(claim *resourceapi.ResourceClaim, rows []*tables.DRA
 	return consumers[max(holder, 0)], nil
 }
 
-// aliveIn returns the sandboxes of the namespace's pods that devices can be attached to.
+// LiveSandboxes returns the sandboxes of the namespace's pods that devices can be attached to.
 func (c *Checker) LiveSandboxes(namespace string) []executor.Sandbox {
 	return slices.DeleteFunc(c.Sandboxes.Sandboxes(namespace), func(s executor.Sandbox) bool { return !c.Node.Alive(s) })
 }
 
-// sandboxOf returns the pod's newest sandbox, nil if it has none.
+// NewestSandbox returns the pod's newest sandbox, nil if it has none.
 func NewestSandbox(sandboxes []executor.Sandbox, pod kubetypes.UID) *executor.Sandbox {
 	for i, s := range slices.Backward(sandboxes) {
 		if s.PodUID == pod {

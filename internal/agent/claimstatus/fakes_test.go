@@ -158,15 +158,6 @@ func (h *host) sandboxesOf(pod kubetypes.UID) ([]executor.Sandbox, error) {
 	return slices.DeleteFunc(h.Sandboxes("default"), func(s executor.Sandbox) bool { return s.PodUID != pod }), nil
 }
 
-// run adds a sandbox of the pod.
-func (h *host) run(pod, id string) executor.Sandbox {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	s := executor.Sandbox{ID: id, PodUID: kubetypes.UID("uid-" + pod), PodNamespace: "default", PodName: pod, NetNS: "/" + id}
-	h.sandboxes = append(h.sandboxes, s)
-	return s
-}
-
 func (h *host) Check(_ context.Context, rows []*tables.DRAAllocation) []error {
 	return make([]error, len(rows))
 }
@@ -355,14 +346,6 @@ func (s *fakeStatus) Withdraw(claim tables.ClaimRef) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.withdrawn = append(s.withdrawn, claim)
-}
-
-func (s *fakeStatus) takeWithdrawn() []tables.ClaimRef {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	w := s.withdrawn
-	s.withdrawn = nil
-	return w
 }
 
 // fixture is a node with its tables.

@@ -36,7 +36,7 @@ const (
 	combined = "(combined from similar events): "
 )
 
-// podEvents are the driver's events, about pods most of all. There is one a minute at most for one cause and object.
+// Events are the driver's events, about pods most of all. There is one a minute at most for one cause and object.
 type Events struct {
 	client      kubernetes.Interface
 	node        string
@@ -107,7 +107,7 @@ func (e *Events) Healthy(row *tables.DRAAllocation, message string) {
 	e.recorder.Event(podReference(row.ClaimNamespace, row.PodName, row.PodUID), corev1.EventTypeNormal, ReasonDeviceHealthy, truncate.UTF8(message, maxEventMessage))
 }
 
-// condition makes an event about the node config that a condition of it is another one now.
+// ConditionChanged makes an event about the node config that a condition of it is another one now.
 func (e *Events) ConditionChanged(config *v2alpha1.CiliumNetworkDriverNodeConfig, c metav1.Condition) {
 	good := metav1.ConditionTrue
 	if c.Type == v2alpha1.ConditionDegraded {
@@ -123,7 +123,7 @@ func (e *Events) ConditionChanged(config *v2alpha1.CiliumNetworkDriverNodeConfig
 	e.recorder.Event(object, kind, c.Reason, truncate.UTF8(fmt.Sprintf("%s is %s: %s", c.Type, c.Status, c.Message), maxEventMessage))
 }
 
-// warnNode makes an event about the node, under the UID that kubelet uses in its own.
+// WarnNode makes an event about the node, under the UID that kubelet uses in its own.
 func (e *Events) WarnNode(reason, message string) {
 	e.warn(&corev1.ObjectReference{Kind: "Node", Name: e.node, UID: kubetypes.UID(e.node)}, reason, message)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// metrics tell of what the driver does without, and so of what somebody should see to.
+// Metrics tell of what the driver does without, and so of what somebody should see to.
 type Metrics struct {
 	LastConfig  prometheus.Gauge
 	Quarantined prometheus.Gauge
@@ -45,7 +45,7 @@ func (m *Metrics) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{m.LastConfig, m.Quarantined, m.allocations, m.pools}
 }
 
-// inUse counts devices by their states and pools.
+// CountDevices counts devices by their states and pools.
 func (m *Metrics) CountDevices(rows []*tables.DRAAllocation, pools []v2alpha1.DevicePoolStatus) {
 	states := map[string]int{}
 	for _, row := range rows {

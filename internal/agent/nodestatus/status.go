@@ -52,10 +52,10 @@ const (
 	ReasonRDMA             = "RDMAUnknown"
 )
 
-// problem is one reason for a condition, with its message.
+// Problem is one reason for a condition, with its message.
 type Problem struct{ Reason, Message string }
 
-// view is what the node config's status is made of.
+// View is what the node config's status is made of.
 type View struct {
 	// generation is the node config's that the rest speaks of.
 	Generation int64
@@ -92,7 +92,7 @@ func (v *View) AddFailedJob(job string, err error) {
 	v.Degraded = append(v.Degraded, Problem{ReasonJobFailed, fmt.Sprintf("job %s failed and is restarting: %v", job, err)})
 }
 
-// addKubelet adds how the driver stands with kubelet and the API server.
+// AddKubelet adds how the driver stands with kubelet and the API server.
 func (v *View) AddKubelet(k dra.State) {
 	switch {
 	case k.GaveUp:
@@ -141,7 +141,7 @@ func (v *View) KeepPFs(before []v2alpha1.DevicePoolStatus) {
 	}
 }
 
-// status makes the node config's status. The writer sorts and bounds its lists.
+// Status makes the node config's status. The writer sorts and bounds its lists.
 func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	s := v2alpha1.CiliumNetworkDriverNodeConfigStatus{
 		ObservedGeneration: v.Generation,
@@ -238,7 +238,7 @@ func degradedCondition(problems []Problem) metav1.Condition {
 	return nodeconfig.Condition(v2alpha1.ConditionDegraded, true, problems[0].Reason, strings.Join(messages, "; "))
 }
 
-// poolStatus counts the devices of configured pools, and of former ones that still have devices.
+// PoolStatus counts the devices of configured pools, and of former ones that still have devices.
 func (v View) PoolStatus() []v2alpha1.DevicePoolStatus {
 	counts := map[string]*v2alpha1.DevicePoolStatus{}
 	pool := func(name string) *v2alpha1.DevicePoolStatus {

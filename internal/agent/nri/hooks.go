@@ -37,7 +37,7 @@ const memlock = "RLIMIT_MEMLOCK"
 // sourceAnnotation is where kubelet says whence it has a pod. The API server does not know static ones by their UIDs, and they have no claims.
 const sourceAnnotation = "kubernetes.io/config.source"
 
-// Pods are the pods' devices, as far as the runtime's events are about them; [attachments.Room] is the one.
+// Devices are the pods' devices, as far as the runtime's events are about them; [executor.Executor] implements it.
 type Devices interface {
 	// HasDevices says whether the pod has a device.
 	HasDevices(pod kubetypes.UID) bool

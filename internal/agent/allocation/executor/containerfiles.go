@@ -91,7 +91,7 @@ func (e *Executor) Redescribe(ctx context.Context, uid kubetypes.UID) error {
 	return e.describe([]kubetypes.UID{uid}, nil)
 }
 
-// Undescribe is for a claim that is gone.
+// RemoveMetadata is for a claim that is gone.
 func (e *Executor) RemoveMetadata(claim tables.ClaimRef) { e.deps.Metadata.Remove(claim) }
 
 // RemoveOtherMetadata removes the metadata of all claims except those that kubelet may consider prepared: the given

@@ -83,7 +83,7 @@ func (h *Host) Validate(dev types.Device, config types.DeviceConfig) error {
 	return dev.Validate(config)
 }
 
-// Remember implements [World].
+// Snapshot calls the method of the same name on the device.
 func (h *Host) Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	return device.RowResult(device.From(dev).Snapshot(ctx, config))
 }
@@ -96,7 +96,7 @@ func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceC
 	return device.RowResult(device.From(dev).Prepare(ctx, config))
 }
 
-// Renew implements [World].
+// Rebind calls the method of the same name on the device.
 func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation, beginRebind func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
 	dev := row.PreparedDevice
 	if !device.InfoOf(dev).Rebindable || dev.Link().IsZero() {

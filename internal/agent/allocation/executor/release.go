@@ -218,7 +218,7 @@ func (e *Executor) ReleaseIfOrphaned(ctx context.Context, rows []*tables.DRAAllo
 // ClaimsToReprepare returns the claims that kubelet may consider prepared although their devices were released.
 func (e *Executor) ClaimsToReprepare() []tables.ClaimRef { return e.deps.Journal.ClaimsToReprepare() }
 
-// Settle ends that for a claim: it is prepared, kubelet has unprepared it, or it is gone. Without devices it is not described any more.
+// ClearNeedsReprepare clears the marker once the claim needs none: it is prepared, kubelet has unprepared it, or it is gone. Without devices it is not described any more.
 func (e *Executor) ClearNeedsReprepare(claim kubetypes.UID) {
 	marked := slices.DeleteFunc(e.deps.Journal.ClaimsToReprepare(), func(c tables.ClaimRef) bool { return c.UID != claim })
 	err := e.deps.Journal.ClearNeedsReprepare(claim)
