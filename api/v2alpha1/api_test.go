@@ -177,7 +177,7 @@ func testAPIReservedAddresses(t *testing.T, addresses dynamic.ResourceInterface)
 		taken[field] = value
 		change(address, taken, "the reservation of an address is immutable")
 	}
-	change(address, map[string]any{"state": "InUse"}, "no releasedAt")
+	change(address, map[string]any{"state": "InUse"}, "must not have releasedAt")
 	first := change(address, takeOver, "")
 	require.Equal(t, "worker-2", first.Object["spec"].(map[string]any)["node"])
 	for _, late := range []*unstructured.Unstructured{stale, address} {

@@ -117,7 +117,7 @@ func TestAPILeaderKilled(t *testing.T) {
 		_, err := nodes.Create(t.Context(), node, metav1.CreateOptions{})
 		require.NoError(t, err)
 	}
-	for _, name := range []string{"winner", "newer"} {
+	for _, name := range []string{"first", "second"} {
 		_, err := clusterConfigs.Create(t.Context(), object(v2alpha1.SchemeGroupVersion.String(), v2alpha1.ClusterConfigKind, name,
 			`{"spec": {"deviceManagerConfigs": {"dummy": {"enabled": true, "count": 1}}}}`), metav1.CreateOptions{})
 		require.NoError(t, err)
@@ -152,11 +152,11 @@ func TestAPILeaderKilled(t *testing.T) {
 
 	// The winner becomes Ready once, and the other config becomes conflicting once.
 	seen := map[string][]string{}
-	for len(seen["winner"]) == 0 || len(seen["newer"]) == 0 || seen["winner"][len(seen["winner"])-1] != "Configured" {
+	for len(seen["first"]) == 0 || len(seen["second"]) == 0 || seen["first"][len(seen["first"])-1] != "Configured" {
 		seen = record(t, statuses, seen)
 	}
-	require.LessOrEqual(t, len(seen["winner"]), 2, "Configuring at most once, then Configured: %v", seen)
-	require.Equal(t, []string{v2alpha1.ReasonConfigurationConflict}, seen["newer"], "%v", seen)
+	require.LessOrEqual(t, len(seen["first"]), 2, "Configuring at most once, then Configured: %v", seen)
+	require.Equal(t, []string{v2alpha1.ReasonConfigurationConflict}, seen["second"], "%v", seen)
 	require.Equal(t, count, length())
 	events := map[watch.EventType]int{}
 	for range count {
@@ -172,7 +172,7 @@ func TestAPILeaderKilled(t *testing.T) {
 	require.NoError(t, json.Unmarshal(raw, &rows))
 	require.Len(t, rows, count)
 	for _, row := range rows {
-		require.Equal(t, "winner", row.ClusterConfig)
+		require.Equal(t, "first", row.ClusterConfig)
 		require.Equal(t, config.StateInSync, row.State)
 	}
 	status, err := debugapi.NewClient(other.socket).Status(t.Context())

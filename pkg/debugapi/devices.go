@@ -9,9 +9,9 @@ import (
 
 	"github.com/cilium/statedb"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Device summarizes a device and its use for display.
@@ -85,7 +85,7 @@ func Devices(db *statedb.DB) []Device {
 			continue
 		}
 		state := "Free"
-		if shared, ok := row.Dev.(types.Shared); ok && taken[name] >= shared.Shares() {
+		if shares := device.SharesOf(row.Dev); shares > 0 && taken[name] >= shares {
 			state = "Full"
 		}
 		devices = append(devices, Device{

@@ -119,9 +119,8 @@ func TestDerivedRoutesMatchTheDriver(t *testing.T) {
 			log := slog.New(slog.DiscardHandler)
 			row, err := ipam.NewKeeper(ipam.Params{
 				Logger: log, Objects: api, Node: "node1",
-				Held:  func() []*tables.DRAAllocation { return nil },
-				Waits: func(*tables.DRAAllocation, string) {},
-			}).Take(t.Context(),
+				Held: func() []*tables.DRAAllocation { return nil },
+			}).Allocate(t.Context(),
 				&tables.DRAAllocation{Config: drivertypes.DeviceConfig{PodIfName: b.ifName, Network: "fabric", Joined: joined[0]}},
 				func(*tables.DRAAllocation) error { return nil })
 			require.NoError(t, err)

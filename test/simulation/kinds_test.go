@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
+//lint:file-ignore SA1019 The simulated devices test the agent through the deprecated optional interfaces.
+
 package simulation
 
 import (
@@ -132,7 +134,6 @@ func nameOf(result resourceapi.DeviceRequestAllocationResult) string {
 // parent is the shared NIC as the driver knows it.
 type parent struct{ *device }
 
-//lint:ignore SA1019 The simulated devices test the agent through the deprecated optional interfaces.
 var (
 	_ types.Shared = parent{}
 	_ types.Share  = share{}

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
+//lint:file-ignore SA1019 This file forwards released names, some of which are deprecated at their new place too.
+
 // Package nri forwards to internal/agent/nri.
 //
 // Deprecated: The package is an implementation detail. Its names keep working, but it gets no new ones.
