@@ -87,7 +87,7 @@ func TestReport(t *testing.T) {
 		// The journal did not write these files.
 		"journal/kubeconfig":                        "users: [{user: {token: plantedtoken}}]",
 		"journal/.0000-03-00-1.tmp":                 "planted",
-		"journal/directory.json/x":                     "planted",
+		"journal/directory.json/x":                  "planted",
 		"secret":                                    "planted",
 		"cdi/gpu.example.com-gpu.json":              `{"cdiVersion": "0.5.0", "kind": "gpu.example.com/gpu", "containerEdits": {"env": ["LICENCE=planted"]}}`,
 		"cdi/nics.example.com.evil-claim_1f3c.json": `{"kind": "nics.example.com.evil/claim", "containerEdits": {"env": ["LICENCE=planted"]}}`,

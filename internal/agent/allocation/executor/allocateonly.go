@@ -21,7 +21,7 @@ import (
 var errNotTaken = errors.New("no CNI plugin has brought the device into the pod: the pod's annotation k8s.v1.cni.cncf.io/networks has to name a " +
 	"NetworkAttachmentDefinition whose annotation k8s.v1.cni.cncf.io/resourceName is the device's pool")
 
-// Attach implements [World].
+// Attach implements [Links].
 func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (*types.Attachment, error) {
 	if !config.AllocateOnly {
 		return h.Mover.Attach(ctx, netns, dev, link, config)

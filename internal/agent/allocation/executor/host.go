@@ -58,7 +58,7 @@ func HostNetNS() (os.FileInfo, error) {
 	return host, nil
 }
 
-// CheckNetNS implements [World].
+// CheckNetNS implements [Links].
 func (h *Host) CheckNetNS(path string) error {
 	if path == "" {
 		return errHostNetwork
@@ -75,7 +75,7 @@ func (h *Host) CheckNetNS(path string) error {
 	return nil
 }
 
-// Validate implements [World].
+// Validate implements [Devices].
 func (h *Host) Validate(dev types.Device, config types.DeviceConfig) error {
 	if config.AllocateOnly {
 		return checkTakeable(dev)
@@ -88,7 +88,7 @@ func (h *Host) Snapshot(ctx context.Context, dev types.Device, config types.Devi
 	return device.RowResult(device.From(dev).Snapshot(ctx, config))
 }
 
-// Setup implements [World].
+// Setup implements [Devices].
 func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	if config.AllocateOnly {
 		return dev, h.checkReturned(ctx, dev)
@@ -135,7 +135,7 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation, beginRebin
 	return row, h.Detach(ctx, "", row.PreparedDevice)
 }
 
-// Free implements [World]. A device that had another driver has its link back before.
+// Free implements [Devices]. If the device had another driver, its interface is restored first.
 func (h *Host) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	if config.AllocateOnly {
 		if err := h.takeOver(ctx, dev); err != nil {
@@ -147,7 +147,7 @@ func (h *Host) Free(ctx context.Context, dev types.Device, config types.DeviceCo
 	})
 }
 
-// Check implements [World]: each manager is asked once.
+// Check implements [Devices]. It asks each device manager once.
 func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error {
 	errs := make([]error, len(rows))
 	for manager, checker := range h.Checkers {
