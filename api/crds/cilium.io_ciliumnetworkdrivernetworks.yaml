@@ -125,6 +125,14 @@ spec:
                 required:
                 - mode
                 type: object
+              dhcp:
+                description: dhcp gets the IPv4 address from a DHCP server instead
+                  of subnets. An empty object enables it.
+                properties:
+                  useRoutes:
+                    description: useRoutes adds the routes that the server sends.
+                    type: boolean
+                type: object
               interface:
                 description: interface holds settings of the interface in the pod.
                   Unset fields keep the pod's values, except acceptRA.
@@ -662,6 +670,10 @@ spec:
               message: 'vlanProtocol requires a VLAN: set vlan or remove vlanProtocol'
               rule: '!has(self.vlanProtocol) || self.vlanProtocol == ''802.1Q'' ||
                 (has(self.vlan) && self.vlan > 0)'
+            - fieldPath: .dhcp
+              message: 'dhcp replaces IPv4 subnets: remove one of them'
+              rule: '!has(self.dhcp) || !has(self.subnets) || self.subnets.all(s,
+                s.cidr.contains('':''))'
             - fieldPath: .interface.vrf
               message: 'a VRF has its own routing table: remove policyRouting and
                 preferred routes'

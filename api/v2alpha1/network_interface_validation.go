@@ -114,9 +114,13 @@ func (v *NetworkVRF) validate(path *field.Path) field.ErrorList {
 	return errs
 }
 
-// validateCombinations refuses preferred routes and VRFs where other fields would keep them from working.
+// validateCombinations refuses DHCP, preferred routes and VRFs where other fields would keep them from working.
 func (s *CiliumNetworkDriverNetworkSpec) validateCombinations(path *field.Path) field.ErrorList {
 	var errs field.ErrorList
+	isIPv4 := func(subnet NetworkSubnet) bool { return !strings.Contains(subnet.CIDR, ":") }
+	if s.DHCP != nil && slices.ContainsFunc(s.Subnets, isIPv4) {
+		errs = append(errs, field.Forbidden(path.Child("dhcp"), "dhcp replaces IPv4 subnets: remove one of them"))
+	}
 	hasOwnTable := s.PolicyRouting != nil
 	for i, r := range s.Routes {
 		hasOwnTable = hasOwnTable || r.Preferred

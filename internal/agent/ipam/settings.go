@@ -34,6 +34,7 @@ func (r *Resolver) settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (*typ
 		}
 		n.Link = linkSettings(i)
 	}
+	n.DHCP = spec.DHCP
 	if len(spec.Subnets) == 0 {
 		n.Derive = deriveConfig(spec)
 		return n, nil

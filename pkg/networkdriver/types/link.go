@@ -102,8 +102,8 @@ func (c DeviceConfig) CheckUserspace() error {
 	switch n := c.Joined; {
 	case c.hasSysctls() || c.Bond != nil:
 		return errors.New("driver: the device has no interface that could have sysctls or join a bond; remove them")
-	case n != nil && (n.Interface != (InterfaceSettings{}) || n.Link != nil):
-		return fmt.Errorf("network: %s has interface settings, but the device has no interface; "+
+	case n != nil && (n.Interface != (InterfaceSettings{}) || n.Link != nil || n.DHCP != nil):
+		return fmt.Errorf("network: %s has interface settings or DHCP, but the device has no interface; "+
 			"use a network without them", c.Network)
 	}
 	return nil

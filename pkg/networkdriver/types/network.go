@@ -38,6 +38,8 @@ type Network struct {
 	Interface InterfaceSettings `json:"interface,omitzero"`
 	// Link holds the other settings of the interface in the pod, or is nil.
 	Link *LinkSettings `json:"link,omitempty"`
+	// DHCP is set if the IPv4 address comes from a DHCP server.
+	DHCP *v2alpha1.NetworkDHCP `json:"dhcp,omitempty"`
 	// Addresses are the addresses allocated to the device, with their prefix lengths, at most one for each family.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
 	// Lacks names a family in which the network has subnets, but none for the device's node. The device has no address

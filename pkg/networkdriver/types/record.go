@@ -58,7 +58,7 @@ func (c DeviceConfig) needsVersionLink() bool {
 	n := c.InPod()
 	return c.IPv4Addr.Addr.IsValid() || c.IPv6Addr.Addr.IsValid() || c.MAC != "" || c.PodMTU != 0 || c.hasSysctls() ||
 		c.Bond != nil || c.Userspace ||
-		n != nil && (n.Link != nil || slices.ContainsFunc(n.Routes, func(r Route) bool { return r.Preferred }))
+		n != nil && (n.Link != nil || n.DHCP != nil || slices.ContainsFunc(n.Routes, func(r Route) bool { return r.Preferred }))
 }
 
 // Record is the persistent state of one prepared device, stored in status.devices[].data of its ResourceClaim. It

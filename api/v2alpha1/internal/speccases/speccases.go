@@ -60,6 +60,7 @@ vf: {trust: false, spoofCheck: true, linkState: Auto, minTxRate: 100, maxTxRate:
 
 	{Name: "interface settings", YAML: `
 namespaceSelector: {}
+dhcp: {useRoutes: true}
 subnets: [{cidr: "2001:db8::/64"}]
 interface: {sysctlIPv4: {arp_filter: "1"}, sysctlIPv6: {router_solicitations: "-1"}, allMulticast: true,
   promiscuous: true, features: {rx-gro: false}, gsoMaxSize: 196608, groIPv4MaxSize: 65536, vrf: {name: red, table: 7}}`},
@@ -72,6 +73,7 @@ interface: {sysctlIPv4: {arp_filter: "1"}, sysctlIPv6: {router_solicitations: "-
 	{Name: "VRF in the main table", YAML: settings(`vrf: {name: red, table: 254}`), Field: "spec.interface.vrf.table"},
 	{Name: "VRF with policy routing", YAML: `
 {namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], policyRouting: {}, interface: {vrf: {name: red}}}`, Field: "spec.interface.vrf"},
+	{Name: "DHCP with an IPv4 subnet", YAML: `{namespaceSelector: {}, dhcp: {}, subnets: [{cidr: 192.0.2.0/24}]}`, Field: "spec.dhcp"},
 	{Name: "preferred route to a subnet", YAML: `
 {namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24, gateway: 192.0.2.1}], routes: [{to: 10.0.0.0/8, preferred: true}]}`,
 		Field: "spec.routes[0].preferred"},

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package v2alpha1
+
+// DuplicateAddressDetection specifies what the agent does when another host on the L2 segment has a pod's address.
+//
+// +kubebuilder:validation:Enum=Report;Prevent;Off
+type DuplicateAddressDetection string
+
+// Modes of duplicate address detection.
+const (
+	// DetectionReport probes while the pod starts, and only reports a conflict. It is the default.
+	DetectionReport DuplicateAddressDetection = "Report"
+	// DetectionPrevent probes before containers start, and replaces an address that another host has.
+	DetectionPrevent DuplicateAddressDetection = "Prevent"
+	// DetectionOff sends no probes.
+	DetectionOff DuplicateAddressDetection = "Off"
+)
+
+// NetworkDHCP configures the DHCP client.
+type NetworkDHCP struct {
+	// useRoutes adds the routes that the server sends.
+	//
+	// +optional
+	UseRoutes bool `json:"useRoutes,omitempty"`
+}
