@@ -328,7 +328,7 @@ bench: ## Run the benchmarks. Compare figures only within one run.
 bench-api: $(LAB) ## On a real API server: the operator over 5,000 nodes and 50 cluster configs, and networks of 101,000 addresses. Takes minutes.
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPI$$' -benchtime 1x -timeout 30m ./operator/pkg/networkdriver/config
-	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPIAddresses$$' -benchtime 1x -timeout 60m ./pkg/networkdriver/claims
+	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPIAddresses$$' -benchtime 1x -timeout 60m ./internal/agent/claimstatus
 
 .PHONY: bench-node
 bench-node: ## On an emulated node: time to bind vfio-pci and to attach a physical NIC and a macvlan device, beside the kernel's share.
