@@ -133,6 +133,15 @@ spec:
                     description: useRoutes adds the routes that the server sends.
                     type: boolean
                 type: object
+              duplicateAddressDetection:
+                description: |-
+                  duplicateAddressDetection probes for other hosts that have a pod's address. Report, the default, only reports a
+                  conflict. Prevent probes before containers start, and takes another address.
+                enum:
+                - Report
+                - Prevent
+                - "Off"
+                type: string
               interface:
                 description: interface holds settings of the interface in the pod.
                   Unset fields keep the pod's values, except acceptRA.
