@@ -135,6 +135,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Logger: log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
 		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: log}, Quarantine: state.quarantine,
 		Events: a.events, Metrics: a.metrics.health, ExamineShare: a.Config.examineShare(),
+		Bonds: health.Kernel{Logger: log},
 	})
 	plugin := nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, lifecycle.Hooks, a.metrics.nri, a.Logger)
 	compared := make(chan struct{})

@@ -15,3 +15,14 @@ func (c *Conn) SetMaster(index, master int) error {
 	_, err := c.execute(req, 0)
 	return err
 }
+
+// SetActiveMember chooses the active member of an active-backup bond. The error is or wraps the kernel's error.
+func (c *Conn) SetActiveMember(bond, member int) error {
+	req, _ := linkRequest(unix.RTM_NEWLINK, unix.NLM_F_ACK, bond)
+	info := nl.NewRtAttr(unix.IFLA_LINKINFO, nil)
+	info.AddRtAttr(nl.IFLA_INFO_KIND, nl.NonZeroTerminated("bond"))
+	info.AddRtAttr(nl.IFLA_INFO_DATA, nil).AddRtAttr(nl.IFLA_BOND_ACTIVE_SLAVE, nl.Uint32Attr(uint32(member)))
+	req.AddData(info)
+	_, err := c.execute(req, 0)
+	return err
+}

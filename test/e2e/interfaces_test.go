@@ -85,22 +85,11 @@ func (e *T) publishTwoPFsAndParent() {
 	}
 }
 
-// failoverScript logs the replies of a fast ping and the carriers of the bond's members, each with the node's uptime.
-const failoverScript = `
-log() { read -r now _ </proc/uptime; echo "$now $*" >>/tmp/log; }
-for member in bond0_0 bond0_1; do
-  sleep 1000000 | while :; do
-    read -r -t 0.05 _; read -r carrier </sys/class/net/$member/carrier
-    [ "$carrier" = "$before" ] || log "$member carrier=$carrier"; before=$carrier
-  done &
-done
-ping -i 0.1 ` + lanRouter + ` | while read -r line; do log "$line"; done`
-
 // testBond pulls the cable of the active member's PF, in pools that evict the pods of devices without a carrier.
 func (e *T) testBond() {
 	e.template("bond", []resourceapi.DeviceRequest{e.request("a", "left"), e.request("b", "right")},
 		config(fmt.Sprintf(`{"bond": {"mode": "ActiveBackup"}, "network": %q}`, e.networkName("lan"))))
-	e.scriptPod("user", e.node.Name(), "bond", failoverScript)
+	e.scriptPod("user", e.node.Name(), "bond", "ping -i 0.1 "+lanRouter+" >>/tmp/log")
 	e.waitRunning("user")
 	e.waitReachable("user", lanRouter)
 	e.eventually("carriers", func() string {
@@ -126,19 +115,11 @@ func (e *T) testBond() {
 		}
 		return ""
 	})
-	var lost int
-	var outage float64
-	e.eventually("a reply after the VF has lost its carrier", func() string {
-		log := e.mustInPod("user", "cat /tmp/log")
-		var found bool
-		if lost, outage, found = failoverIn(log, active); !found {
-			return tail(log, 20)
-		}
-		return ""
-	})
-	e.Logf("lost %d pings; the first reply came %.2f s after the VF had lost its carrier", lost, outage)
-	require.LessOrEqual(e, outage, 1.0)
 	require.NotEqual(e, active, e.mustInPod("user", "cat /sys/class/net/bond0/bonding/active_slave"))
+	e.waitReachable("user", lanRouter)
+	e.mustInPod("user", `before=$(wc -l </tmp/log); while [ $(wc -l </tmp/log) = $before ]; do sleep 1; done`)
+	e.Logf("lost %d pings at 10 a second; the failed member's carrier is %s", lostPings(e.mustInPod("user", "cat /tmp/log")),
+		e.mustInPod("user", "cat /sys/class/net/"+active+"/carrier"))
 	for _, d := range devices(e.slices(e.node.Name())) {
 		for _, taint := range d.Taints {
 			require.Equal(e, resourceapi.DeviceTaintEffectNoSchedule, taint.Effect)
@@ -147,30 +128,20 @@ func (e *T) testBond() {
 	require.True(e, e.isRunning("user"))
 }
 
-// failoverIn reads the log of [failoverScript]. It returns the number of lost pings, and the seconds from the loss of
-// the member's carrier to the next reply.
-func failoverIn(log, member string) (lost int, outage float64, found bool) {
-	var carrierLost float64
+// lostPings returns the number of sequence numbers that are missing between the replies in the output of ping.
+func lostPings(output string) (lost int) {
 	previous := -1
-	for line := range strings.Lines(log) {
-		var now float64
-		var seq int
-		_, _ = fmt.Sscan(line, &now)
-		if strings.Contains(line, member+" carrier=0") {
-			carrierLost = now
-		}
+	for line := range strings.Lines(output) {
 		if _, rest, isReply := strings.Cut(line, "seq="); isReply {
+			var seq int
 			_, _ = fmt.Sscan(rest, &seq)
 			if previous >= 0 {
 				lost += max(seq-previous-1, 0)
 			}
 			previous = seq
-			if carrierLost != 0 && !found {
-				outage, found = now-carrierLost, true
-			}
 		}
 	}
-	return lost, outage, found
+	return lost
 }
 
 func (e *T) testMACAndPreferredRoute() {

@@ -5,6 +5,7 @@ package health
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,15 +19,26 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// A failed member of a bond evicts its pod only while no other member works.
+// fakeBond is a bond whose members keep their carriers.
+type fakeBond struct{ active atomic.Int64 }
+
+func (b *fakeBond) FailOver(failed *types.Attachment, spares []*types.Attachment) (bool, error) {
+	return b.active.CompareAndSwap(int64(failed.IfIndex), int64(spares[0].IfIndex)), nil
+}
+
+// A bond's traffic moves to a member that works. A failed member evicts its pod only while no other member works.
 func TestBondMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
+		bond := &fakeBond{}
+		bond.active.Store(1)
+		w.room.Bonds = bond
 		txn := w.db.WriteTxn(w.allocations)
 		for i, name := range []string{"a", "b"} {
 			_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{
 				DeviceName: name, Pool: "pool", Manager: types.DeviceManagerTypeSRIOV, ClaimUID: "claim", PodUID: "pod",
 				PreparedDevice: &inventorytest.Device{Name: name},
+				Attachment:     &types.Attachment{IfIndex: 1 + i},
 				Config:         types.DeviceConfig{Bond: &types.Bond{Mode: types.BondActiveBackup}, BondMember: i},
 			})
 			require.NoError(t, err)
@@ -45,9 +57,11 @@ func TestBondMembers(t *testing.T) {
 		noCarrier := types.Fault{Cause: types.CauseNoCarrier, Of: types.OfPF, Message: "no carrier"}
 
 		require.Equal(t, resourceapi.DeviceTaintEffectNoSchedule, effectAfter("a", noCarrier))
+		require.EqualValues(t, 2, bond.active.Load())
 		w.with(func() { require.Contains(t, w.told[0], "no carrier; its bond continues with another member") })
 		require.Equal(t, resourceapi.DeviceTaintEffectNoSchedule, effectAfter("b", types.Fault{Cause: types.CauseSlowLink}))
 		require.Equal(t, resourceapi.DeviceTaintEffectNoExecute, effectAfter("b", noCarrier))
+		require.EqualValues(t, 2, bond.active.Load(), "no member is better")
 		require.Equal(t, resourceapi.DeviceTaintEffectNoSchedule, effectAfter("b"), "before the recovery delay has passed")
 	})
 }

@@ -50,6 +50,8 @@ type Params struct {
 	ExamineShare func(types.Prepared) ([]types.Fault, error)
 	// Pods checks the carrier of those managers' devices inside pods.
 	Pods Pods
+	// Bonds changes the active members of bonds in pods. It may be nil.
+	Bonds Bonds
 	// Quarantine returns the reason for each quarantined device, by name, and a channel that is closed when the result
 	// may have changed.
 	Quarantine func() (map[string]string, <-chan struct{})
@@ -131,6 +133,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
+		m.failOver(seen)
 		until := m.update(seen)
 		for _, answer := range answers {
 			answer <- seen
