@@ -55,6 +55,12 @@ func (m *Mover) Attach(
 	ctx context.Context, netnsPath string, dev types.Device, index int, config types.DeviceConfig,
 ) (*types.Attachment, error) {
 	att, err := m.attach(ctx, netnsPath, dev, index, config)
+	if config.MACIsDerived && errors.Is(err, ErrPodConflict) && refusesMAC(err) {
+		m.log.Warn("A device keeps its own MAC address instead of that of its pod's predecessor",
+			"device", dev.IfName(), "error", err)
+		config.MAC = ""
+		att, err = m.attach(ctx, netnsPath, dev, index, config)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("attach device %s: %w", dev.IfName(), err)
 	}

@@ -64,18 +64,24 @@ func setSizes(pod *nic.Place, index int, sizes rtlink.Sizes) error {
 // blameParameters marks the kernel's refusal of a claim's mac or mtu as a conflict of the pod, so that a claim cannot
 // make its node Degraded.
 func blameParameters(err error, config types.DeviceConfig) error {
-	is := func(errnos ...error) bool {
-		return slices.ContainsFunc(errnos, func(errno error) bool { return errors.Is(err, errno) })
-	}
 	switch {
 	case errors.Is(err, ErrPodConflict):
 		return err
-	case config.MAC != "" && is(unix.EADDRINUSE):
+	case config.MAC != "" && errors.Is(err, unix.EADDRINUSE):
 		return podConflict{fmt.Errorf("mac: %s is in use on the parent NIC; choose another address: %w", config.MAC, err)}
-	case config.MAC != "" && is(unix.EADDRNOTAVAIL, unix.EOPNOTSUPP, unix.EPERM):
+	case config.MAC != "" && refusesMAC(err):
 		return podConflict{fmt.Errorf("mac: the NIC's driver refuses %s; use another kind of device: %w", config.MAC, err)}
-	case config.PodMTU != 0 && is(unix.EINVAL, unix.ERANGE):
+	case config.PodMTU != 0 && isAny(err, unix.EINVAL, unix.ERANGE):
 		return podConflict{fmt.Errorf("mtu: the NIC's driver refuses %d; choose another MTU: %w", config.PodMTU, err)}
 	}
 	return err
+}
+
+// refusesMAC reports whether the kernel's error can be the refusal of a MAC address.
+func refusesMAC(err error) bool {
+	return isAny(err, unix.EADDRINUSE, unix.EADDRNOTAVAIL, unix.EOPNOTSUPP, unix.EPERM, unix.EACCES)
+}
+
+func isAny(err error, errnos ...error) bool {
+	return slices.ContainsFunc(errnos, func(errno error) bool { return errors.Is(err, errno) })
 }

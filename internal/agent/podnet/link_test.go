@@ -59,6 +59,10 @@ func TestRefusedMACAndMTU(t *testing.T) {
 		f.host.requireRestored(dev)
 		require.Equal(t, 1500, f.host.link("parent0").Attrs().MTU)
 	}
+
+	att, err := f.Attach(f.ctx, f.pod.path, dev, types.DeviceConfig{MAC: parent.host.MAC, MACIsDerived: true})
+	require.NoError(t, err, "no claim has asked for a derived address")
+	require.Equal(t, dev.host.MAC, att.MAC)
 }
 
 func TestClaimSysctls(t *testing.T) {

@@ -45,6 +45,9 @@ type DeviceConfig struct {
 	IPv6Addr Address `json:"ipv6Addr,omitzero"`
 	// MAC is the hardware address in the pod, in lower-case colon notation.
 	MAC string `json:"mac,omitempty"`
+	// MACIsDerived is true if MAC comes from address reuse and not from a parameter. A device that refuses such an
+	// address keeps its own. Neither field is stored in that case.
+	MACIsDerived bool `json:"-"`
 	// PodMTU is the MTU of the interface in the pod, in bytes. Read it through [DeviceConfig.MTU].
 	PodMTU int `json:"mtu,omitempty"`
 	// InterfaceSysctlIPv4 and InterfaceSysctlIPv6 are sysctls of the interface in the pod, such as arp_filter. They

@@ -50,10 +50,7 @@ func (e *Executor) addressSteps(row *tables.DRAAllocation) []AddressStep {
 // configForMove returns the configuration with which the row's link enters a pod. It has no addresses and routes if a
 // step has yet to confirm them, so that the pod never answers for an address that belongs to another host.
 func (e *Executor) configForMove(row *tables.DRAAllocation) types.DeviceConfig {
-	config := row.Config
-	if row.Manager != types.DeviceManagerTypeSRIOV { // a VF has its MAC address from its PF
-		config = configWithMAC(row)
-	}
+	config := configWithMAC(row)
 	if len(e.addressSteps(row)) > 0 {
 		network := *config.Joined
 		network.Addresses, network.Routes = nil, nil

@@ -24,7 +24,7 @@ func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 	r := config.Joined.Reservation
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%s/%s/%d", config.Network, row.Pod(), r.Claim, r.Request, r.Ordinal))
 	sum[0] = sum[0]&^1 | 2 // unicast, and locally administered
-	config.MAC = net.HardwareAddr(sum[:6]).String()
+	config.MAC, config.MACIsDerived = net.HardwareAddr(sum[:6]).String(), true
 	if info := device.InfoOf(row.PreparedDevice); !info.Supports("mac") || info.Validate(config) != nil {
 		return row.Config
 	}

@@ -20,19 +20,29 @@ import (
 // bound, so the agent changes it while the VF has no driver. The exception is the spoof check, for which the entry only
 // has to match the address that the interface already has.
 
-// macToAssign returns the value for [Original.AssignedMAC] of a device whose interface has just been read.
-func (m *Manager) macToAssign(vf *virtFn, d *Device, cfg types.DeviceConfig) string {
-	// mlx5 derives the node GUID, without which rdma_cm finds no device, from the administrative MAC address.
-	if cfg.RDMA && !vf.pf.infiniBand && m.sysfs.lacksNodeGUID(vf.addr) {
+// macToAssign returns the value for [Original.AssignedMAC] of a device whose interface has just been read. found is the
+// VF's entry.
+func (m *Manager) macToAssign(vf *virtFn, d *Device, cfg types.DeviceConfig, found VFSettings) string {
+	switch {
+	case cfg.RDMA && !vf.pf.infiniBand && m.sysfs.lacksNodeGUID(vf.addr):
+		// mlx5 derives the node GUID, without which rdma_cm finds no device, from the administrative MAC address.
 		return cmp.Or(cfg.MAC, d.Original.Link.MAC)
+	case cfg.MACIsDerived && cfg.Driver == "" && (vf.pf.mirrorsMAC() || found.MAC == "" && !checksSpoofing(cfg, found)):
+		// The interface can take the address when it enters the pod. Release 0.2.0 undoes that after a rollback, but it
+		// cannot release a VF whose PF has fixed its address.
+		return ""
 	}
 	return cfg.MAC
+}
+
+// checksSpoofing reports whether the spoof check is on while the claim has the VF.
+func checksSpoofing(cfg types.DeviceConfig, now VFSettings) bool {
+	return ptr.Deref(cmp.Or(cfg.Rights().SpoofCheck, now.Rights.SpoofCheck), false)
 }
 
 // adminMAC returns the administrative MAC address that the prepared VF needs, or "" if it needs none. now is the VF's
 // current entry.
 func (d *Device) adminMAC(cfg types.DeviceConfig, pf *physFn, now VFSettings) string {
-	spoofCheck := ptr.Deref(cmp.Or(cfg.Rights().SpoofCheck, now.Rights.SpoofCheck), false)
 	switch was := d.Original; {
 	case pf.infiniBand:
 		return ""
@@ -42,7 +52,7 @@ func (d *Device) adminMAC(cfg types.DeviceConfig, pf *physFn, now VFSettings) st
 		return was.Link.MAC
 	case cfg.Driver != "":
 		return cmp.Or(was.VF.MAC, was.LentMAC)
-	case spoofCheck && !pf.mirrorsMAC():
+	case checksSpoofing(cfg, now) && !pf.mirrorsMAC():
 		// The check compares frames with the entry, even with an empty one (esw_acl_ingress_lgcy_setup).
 		return was.Link.MAC
 	}

@@ -4,6 +4,7 @@
 package sriov
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -173,7 +174,7 @@ func (m *model) Attach(ctx context.Context, d device.Device, cfg types.DeviceCon
 		return nil
 	}
 	l := m.LinkOf(info.VF.Index)
-	l.Namespace, l.Up = m.pod.Path, true
+	l.Namespace, l.Up, l.MAC = m.pod.Path, true, cmp.Or(cfg.MAC, l.MAC)
 	return nicdriver.Retry(ctx, func() error { return m.SetLink(l) })
 }
 

@@ -65,11 +65,6 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 		}
 		prepared.Original.NoOverride = override == ""
 	}
-	if prepared.Original.AssignedMAC = m.macToAssign(vf, prepared, cfg); prepared.Original.unbinds() {
-		if _, err := m.checkOverride(vf.addr, vf.driver); err != nil {
-			return nil, err
-		}
-	}
 	if err := m.checkMTU(vf, cfg.MTU()); err != nil {
 		return nil, err
 	}
@@ -79,6 +74,11 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 	}
 	found := settings[vf.id]
 	prepared.Original.VF = found
+	if prepared.Original.AssignedMAC = m.macToAssign(vf, prepared, cfg, found); prepared.Original.unbinds() {
+		if _, err := m.checkOverride(vf.addr, vf.driver); err != nil {
+			return nil, err
+		}
+	}
 	if cfg.Driver == vf.driver && !vf.pf.infiniBand {
 		if prepared.MAC = found.MAC; found.MAC == "" {
 			prepared.MAC = randomMAC()
