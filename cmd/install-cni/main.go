@@ -46,7 +46,7 @@ func command() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&to, "to", "/host/opt/cni/bin",
 		"Target directory, by default the node's CNI plugin directory")
-	cmd.Flags().StringVar(&setting, "setting", "--to", "What an error tells the user to change")
+	cmd.Flags().StringVar(&setting, "setting", "--to", "Name of the setting that errors tell the user to change")
 	return cmd
 }
 

@@ -15,7 +15,7 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "networkdriver-hook is run by the container runtime, with the file of a claim")
+		fmt.Fprintln(os.Stderr, "networkdriver-hook is run by the container runtime, with a claim's gate file as its argument")
 		os.Exit(2)
 	}
 	if err := gatehook.Run(os.Stdin, os.Args[1], os.Args[2:]); err != nil {

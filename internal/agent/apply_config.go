@@ -29,7 +29,7 @@ import (
 func (a *Agent) apply(ctx context.Context) {
 	a.invalid, a.restart = nil, nil
 	if a.config == nil {
-		a.Logger.Info("There is no node config: no devices are published, and pods keep theirs")
+		a.Logger.Info("There is no node config: no devices are published, and running pods keep their devices")
 		a.active = nil
 		if a.session == nil {
 			a.forgetLast()

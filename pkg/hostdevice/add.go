@@ -202,7 +202,7 @@ func (c *call) releaseStale(ctx context.Context, host *nic.Place, id nic.Identit
 // configuration leaves the network configuration unchanged.
 func (c *call) addressing(state hostState) (*ipamConfig, []policyroute.Route) {
 	if c.conf.alone != "" {
-		c.log.Warn("No policy routes: one of the two fields alone has no effect; set both", "given", c.conf.alone,
+		c.log.Warn("No policy routes: set both nexthopNetAddrOffset and routeDstPrefixLen", "given", c.conf.alone,
 			"needed", []string{fieldOffset, fieldPrefixLen})
 	}
 	if c.conf.ipamType != "" {

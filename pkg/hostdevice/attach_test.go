@@ -77,9 +77,9 @@ func TestNoRoutesUnlessAskedFor(t *testing.T) {
 		log    string
 	}{
 		"neither":          {},
-		"offset alone":     {fields: []string{`"nexthopNetAddrOffset": 1`}, log: "one of the two fields alone has no effect"},
-		"length alone":     {fields: []string{`"routeDstPrefixLen": 0`}, log: "one of the two fields alone has no effect"},
-		"null is absent":   {fields: []string{`"nexthopNetAddrOffset": null, "routeDstPrefixLen": 16`}, log: "one of the two fields alone"},
+		"offset alone":     {fields: []string{`"nexthopNetAddrOffset": 1`}, log: "set both nexthopNetAddrOffset and routeDstPrefixLen"},
+		"length alone":     {fields: []string{`"routeDstPrefixLen": 0`}, log: "set both nexthopNetAddrOffset and routeDstPrefixLen"},
+		"null is absent":   {fields: []string{`"nexthopNetAddrOffset": null, "routeDstPrefixLen": 16`}, log: "set both nexthopNetAddrOffset and routeDstPrefixLen"},
 		"all are skipped":  {fields: []string{`"nexthopNetAddrOffset": 1, "routeDstPrefixLen": 31`}, log: "is not shorter than the interface's 31"},
 		"user has an IPAM": {fields: []string{`"nexthopNetAddrOffset": 1, "routeDstPrefixLen": 16, "ipam": {"type": "static", "addresses": [{"address": "10.9.9.9/24"}]}`}, log: "IPAM plugin of its own"},
 	} {

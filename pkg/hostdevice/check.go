@@ -16,8 +16,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// check returns an error for each thing that an attachment lacks. It does not call the sub-plugin's CHECK, which looks
-// for the routes in the main table, from which sbr has removed them.
+// check returns an error for each thing that an attachment lacks. It does not call the sub-plugin's CHECK, which would
+// fail because sbr has moved the routes out of the main table.
 func (c *call) check(ctx context.Context) error {
 	if c.conf.prevResult == nil {
 		return errorf(types.ErrInvalidNetworkConfig, "network %q: prevResult is missing", c.conf.name)
@@ -145,7 +145,7 @@ func checkRoutes(in *nic.Place, link netlink.Link, routes []recordedRoute) error
 			errs = append(errs, fmt.Errorf("the container has lost the route %s via %s", want.Dst, want.Via))
 		case !led:
 			errs = append(errs,
-				fmt.Errorf("the container has no rule that leads from %s to its route %s via %s",
+				fmt.Errorf("the container has no rule from %s for its route %s via %s",
 					want.From, want.Dst, want.Via))
 		}
 	}

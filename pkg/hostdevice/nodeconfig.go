@@ -29,7 +29,7 @@ const (
 // nodeConfig holds the settings that only the node's administrator may choose. The plugin runs as root, so it does not
 // take them from network configurations, which other users may write.
 type nodeConfig struct {
-	// AllowNodeNetwork lets a network configuration that requests it move a NIC that the node itself needs.
+	// AllowNodeNetwork permits moving a NIC that the node itself needs. The network configuration must request it too.
 	AllowNodeNetwork bool `json:"allowNodeNetwork"`
 	// StateDir is where attachments are recorded.
 	StateDir string `json:"stateDir"`
@@ -81,7 +81,7 @@ func readNodeConfig(file string) (*nodeConfig, error) {
 func (n *nodeConfig) decode(data []byte) error {
 	switch err := strictjson.Unmarshal(data, n); {
 	case errors.Is(err, strictjson.ErrTrailingData):
-		return errors.New("something follows the JSON object")
+		return errors.New("unexpected data after the JSON object")
 	case err != nil:
 		return fmt.Errorf("%w; the valid fields are %s, %s, logFiles and %s",
 			err, fieldAllow, fieldStateDir, fieldRenew)

@@ -42,8 +42,8 @@ func TestNodeConfig(t *testing.T) {
 		`{"logFiles": ["*.log"]}`:         "logFiles",
 		`{"logFiles": ["/var/log/*"]}`:    "logFiles",
 		`{"logFiles": ["/var/[.log"]}`:    "logFiles",
-		`{} {"allowNodeNetwork": true}`:   "something follows",
-		`{"allowNodeNetwork": true} true`: "something follows",
+		`{} {"allowNodeNetwork": true}`:   "unexpected data after",
+		`{"allowNodeNetwork": true} true`: "unexpected data after",
 	} {
 		_, err := read(content)
 		require.ErrorContains(t, err, "node configuration "+file, content)

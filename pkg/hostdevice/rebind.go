@@ -27,8 +27,8 @@ import (
 // These values of renewInterfaces select when an interface is recreated.
 const (
 	// renewAuto recreates the interface after a pod that has its own user namespace. The plugin cannot see a pod's
-	// capabilities, but any other pod either cannot stack links at all, or can stack them on every interface of the
-	// host.
+	// capabilities, but a rebind would not help after other pods: they can stack links either on no interface or on
+	// every interface of the host.
 	renewAuto   = "auto"
 	renewAlways = "always"
 	renewNever  = "never"

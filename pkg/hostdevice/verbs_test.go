@@ -38,7 +38,7 @@ func TestCheck(t *testing.T) {
 			rule.Table = 101
 			rule.Src = &net.IPNet{IP: net.IPv4(10, 1, 4, 130).To4(), Mask: net.CIDRMask(32, 32)}
 			require.NoError(t, b.pod.RuleDel(rule))
-			fails("no rule that leads from 10.1.4.130 to its route 10.1.0.0/19 via 10.1.4.129")
+			fails("no rule from 10.1.4.130 for its route 10.1.0.0/19 via 10.1.4.129")
 			require.NoError(t, b.pod.RuleAdd(rule))
 			require.NoError(t, b.check(list))
 		}

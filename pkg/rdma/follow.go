@@ -81,8 +81,8 @@ func (f *Follower) Enter(d Device, host, pod *netnamespace.Namespace, ifName str
 }
 
 // Return makes the device available on the host, after its interface has returned there under the name ifName. pod is
-// the namespace that both were in, or nil if its path is gone. Return is idempotent. It is not an error if the
-// device is nowhere, as after the NIC's RDMA driver was unloaded.
+// the pod's network namespace, or nil if its path is gone. Return is idempotent. It is not an error if the device no
+// longer exists, as after the NIC's RDMA driver was unloaded.
 func (f *Follower) Return(d Device, host, pod *netnamespace.Namespace, ifName string) error {
 	return f.in(host, func(onHost Socket) error {
 		found, err := onHost.Find(d.Name)

@@ -120,7 +120,7 @@ func TestParseVFCounters(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, got, 600)
 	_, err = parseVFCounters(long[:1<<16])
-	require.EqualError(t, err, "the kernel's list of VFs is cut off")
+	require.EqualError(t, err, "the kernel's list of VFs is truncated")
 
 	_, err = parseVFCounters(nil)
 	require.EqualError(t, err, "link message of 0 bytes")

@@ -49,7 +49,7 @@ func vfList(attrs []byte) ([]byte, error) {
 			size += attrSize(entry)
 		}
 		if size > len(list) || uint16(size) != uint16(len(value)) {
-			return nil, errors.New("the kernel's list of VFs is cut off")
+			return nil, errors.New("the kernel's list of VFs is truncated")
 		}
 		return list[:size], nil
 	}

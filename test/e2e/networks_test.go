@@ -211,7 +211,7 @@ func TestNetworkPermissions(t *testing.T) {
 		{"bare", []string{"network: is needed for devices of pool network-only"}},
 		{"raw", []string{`request "net"`, "vlan: claims may not choose the VLAN of devices of pool network-only", "NetworkOnly"}},
 		{"override", []string{`request "net"`, "claims may not have parameters for devices of pool none"}},
-		{"wide", []string{"mtu: 9000 is more than its PF " + lab.Uplink + " has, 1500"}},
+		{"wide", []string{"mtu: 9000 is more than the MTU of its PF " + lab.Uplink + ", 1500"}},
 		{"wrong-pool", []string{"network " + e.networkName("elsewhere"), "the device is from pool none, but spec.pools allows only network-only"}},
 		{"rates", []string{"set minTxRate 10 Mbit/s", "on PF " + lab.Uplink}},
 	} {

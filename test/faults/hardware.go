@@ -457,7 +457,7 @@ func pciShifted(ctx context.Context, b *bench, _ int) error {
 				return err.Error()
 			}
 			events := strings.Join(b.events(ctx, *pod), " | ")
-			if !strings.Contains(events, "is gone: the node has no such device") &&
+			if !strings.Contains(events, "is gone: the node has no usable device") &&
 				!strings.Contains(events, "is not in pool") { // a VF outside all pools has its address
 				return name + " has no event about its missing device: " + events
 			}

@@ -45,7 +45,7 @@ func numberBondMembers(devices []*wanted) error {
 		for i, w := range members {
 			if !reflect.DeepEqual(ofBond(w), ofBond(first)) {
 				return permanentError{fmt.Errorf("request %q: bond: its parameters differ from those of request %q, "+
-					"which is in %s too; only vlan may differ", w.request, first.request, w.config.BondName())}
+					"another member of %s; only vlan may differ", w.request, first.request, w.config.BondName())}
 			}
 			w.config.BondMember = i
 		}

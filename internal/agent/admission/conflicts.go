@@ -53,7 +53,7 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 		}
 		entry, _, found := tables.DeviceOffered(txn, c.Devices, w.published)
 		if !found {
-			return nil, fmt.Errorf("request %q: device %s is gone: the node has no such device that is usable", w.request, w.published)
+			return nil, fmt.Errorf("request %q: device %s is gone: the node has no usable device of this name", w.request, w.published)
 		}
 		w.entry, w.manager = entry, entry.Manager
 		if w.device, err = shareOf(entry.Dev, claim, w); err != nil {

@@ -150,7 +150,8 @@ func isForSeveral(claim *resourceapi.ResourceClaim, results []resourceapi.Device
 
 // originOf returns the rank of a configuration's source, and a description of the source for messages. A class
 // configuration that lists no requests is accepted only if the claim uses a single class. Schedulers without the fix
-// for Kubernetes issue 134789 never list the requests; newer ones omit them only if it applies to all.
+// for Kubernetes issue 134789 never list the requests; newer schedulers omit them only if the configuration applies to
+// all requests.
 func originOf(claim *resourceapi.ResourceClaim, results []resourceapi.DeviceRequestAllocationResult,
 	entry resourceapi.DeviceAllocationConfiguration,
 ) (rank int, origin string, err error) {
@@ -173,8 +174,8 @@ func originOf(claim *resourceapi.ResourceClaim, results []resourceapi.DeviceRequ
 }
 
 // asWritten returns the request names that the claim's spec lists for a configuration, and the spec's configurations
-// that follow it. Newer schedulers omit the names from the allocation if they cover all requests. A configuration for
-// the only request, or for its subrequest, would then be ranked as one for all.
+// that follow it. Newer schedulers omit the names from the allocation if they cover all requests. Without the spec, a
+// configuration that names the claim's only request would get the lower precedence of a configuration for all requests.
 func asWritten(entry resourceapi.DeviceAllocationConfiguration, spec []resourceapi.DeviceClaimConfiguration,
 	results []resourceapi.DeviceRequestAllocationResult,
 ) (names []string, rest []resourceapi.DeviceClaimConfiguration) {
@@ -324,7 +325,7 @@ func misdirectedConfigs(claim *resourceapi.ResourceClaim, driver string, asked [
 			}
 			m.needed = true
 			m.message = fmt.Sprintf("request %q: %s; they seem to be meant for %s, and the device would be misconfigured without them: correct the name or, "+
-				"if they are for another alternative, list its subrequest in them", result.Request, m.message, driver)
+				"if they are for another alternative, name its subrequest in their requests field", result.Request, m.message, driver)
 			break
 		}
 		if !m.needed {

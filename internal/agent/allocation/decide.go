@@ -54,8 +54,8 @@ const (
 // answerTime is longer than an answer takes to reach kubelet.
 const answerTime = 10 * time.Second
 
-// policies has the timing of each step. A step first runs after the delay first. While it stays necessary, it runs again
-// after retry, which doubles up to limit.
+// policies has the timing of each step. The field first is the delay before the first attempt, and retry is the delay
+// between attempts, which doubles up to limit.
 var policies = [numSteps]struct {
 	name                string
 	first, retry, limit time.Duration

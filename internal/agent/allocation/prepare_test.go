@@ -88,7 +88,7 @@ func TestPrepareRefuses(t *testing.T) {
 		{name: "share", claim: newClaim("c", withResult(resourceapi.DeviceRequestAllocationResult{Request: "net", Driver: testDriver, Pool: testNode + "/pool", Device: "a", ShareID: ptr.To(kubetypes.UID("s"))})),
 			err: `request "net": device a was allocated as a share, but cannot be shared`, permanent: true},
 		{name: "device gone", claim: newClaim("c", with("x", "b"), with("net", "zz")),
-			err: `request "net": device zz is gone: the node has no such device that is usable`},
+			err: `request "net": device zz is gone: the node has no usable device of this name`},
 		{name: "parameters of the second request", claim: newClaim("c", with("x", "b"), with("net", "a"), fromClaim(`{"vlan":4095}`, "net")),
 			err: `request "net": parameters: vlan: 4095 is not in 0..4094`, permanent: true},
 		{name: "vlan on a dummy", claim: newClaim("c", with("x", "b"), with("net", "dummy0"), fromClaim(`{"vlan":7}`, "net")),
@@ -287,11 +287,11 @@ func TestPrepareRollsBack(t *testing.T) {
 			err: `record the devices in the claim's status: boom`},
 		{name: "setup and then a rollback", fail: []string{"setup c", "free b"}, kept: []string{"b"},
 			calls: []string{"setup a", "setup b", "setup c", "free b", "free a"},
-			err:   `request "rc": set up device c: boom; and device b could not be freed again: boom`},
+			err:   `request "rc": set up device c: boom; releasing device b failed too: boom`},
 		{name: "status and then all rollbacks", fail: []string{"free a", "free b", "free c"}, status: boom, kept: []string{"a", "b", "c"}, withdrawn: true,
 			calls: []string{"setup a", "setup b", "setup c", "free c", "free b", "free a"},
-			err: `record the devices in the claim's status: boom; and device c could not be freed again: boom; ` +
-				`and device b could not be freed again: boom; and device a could not be freed again: boom`},
+			err: `record the devices in the claim's status: boom; releasing device c failed too: boom; ` +
+				`releasing device b failed too: boom; releasing device a failed too: boom`},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

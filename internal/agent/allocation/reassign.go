@@ -21,10 +21,10 @@ import (
 // reassignTimeout bounds reading a claim, and preparing it for its next pod.
 const reassignTimeout = 30 * time.Second
 
-// reassign gives a claim's devices to the pod that waits for them. Kubelet prepares a claim only once, and the runtime
-// rejects a container whose devices are not in its sandbox without calling the driver, so neither reports that it is
-// time to attach. reassign therefore retries the attach to the pod's own sandbox, and moves the devices to the claim's
-// next pod once the claim is no longer reserved for the former one.
+// reassign gives a claim's devices to the pod that waits for them. No call triggers this attach: kubelet prepares a
+// claim only once, and the runtime rejects a gated container without calling the driver. reassign therefore retries the
+// attach to the pod's own sandbox, and moves the devices to the claim's next pod once the claim is no longer reserved
+// for the former one.
 //
 // A pod has a sandbox only if kubelet believes that all of its claims are prepared.
 func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claimState) error {

@@ -120,9 +120,10 @@ type podUse struct {
 // the data in a claim's status, proves to be prepared for one of the node's pods. It ignores terminated pods.
 //
 // The journal holds everything that was done on this node since it booted, so it takes precedence. A device with an
-// entry is set up for the entry's claim, and is released if the claim no longer holds it. A record that names the
-// journal is ignored if it has no entry. There is one exception: if an agent without the journal wrote a newer record,
-// the entry is dropped. Records that name no journal come from an older agent, and get an entry.
+// entry is set up for the entry's claim, and is released if the claim no longer holds it. A record that has this
+// journal's ID is ignored if the journal has no entry for its device. There is one exception: if an agent without the
+// journal wrote a newer record, the entry is dropped. Records that name no journal come from an older agent, and get an
+// entry.
 //
 // Anyone who can edit a claim's status can write records. A record therefore counts only if it matches the claim's
 // allocation on this node, its reservation, and the device. A device with an invalid record is left in its pod, with a

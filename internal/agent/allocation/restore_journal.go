@@ -155,7 +155,7 @@ func (r *Restorer) isQuarantined(device string) bool {
 // journal.
 func (r *Restorer) claimEntry(ctx context.Context, row *tables.DRAAllocation, journaled map[string]*tables.DRAAllocation) (noted bool, err error) {
 	if other := journaled[row.DeviceName]; other != nil && other.ClaimUID != row.ClaimUID {
-		r.Logger.Warn("Journal entry of a device is dropped: another agent has prepared the device for another claim since",
+		r.Logger.Warn("Dropped an outdated journal entry: another agent has since prepared the device for another claim",
 			"device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod(), "otherClaim", other.Claim(), "otherPod", other.Pod())
 		delete(journaled, row.DeviceName)
 		if err := r.drop(ctx, other); err != nil {

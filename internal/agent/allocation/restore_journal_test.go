@@ -102,7 +102,7 @@ func TestRestoreFromTheJournal(t *testing.T) {
 		}, restored: "c", state: "Prepared", withdrawn: true},
 		{name: "another claim since, by an agent without a journal", claim: func(string) *resourceapi.ResourceClaim {
 			return newClaim("d", forPod("p"), with("net", "a"), fromClaim(parameters), recorded("a", journaled("", as)))
-		}, restored: "d", state: "Prepared", withdrawn: true, logs: "Journal entry of a device is dropped"},
+		}, restored: "d", state: "Prepared", withdrawn: true, logs: "Dropped an outdated journal entry"},
 		{name: "another claim's record that was rolled back", claim: func(id string) *resourceapi.ResourceClaim {
 			return newClaim("d", forPod("p"), with("net", "a"), fromClaim(parameters), recorded("a", journaled(id, as)))
 		}, restored: "c", state: "Releasing", withdrawn: true},

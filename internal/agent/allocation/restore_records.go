@@ -108,7 +108,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		if err != nil {
 			c.left = true
 			r.Addresses.Retain(claim.UID, name)
-			log.Warn("Record of a device does not count; the device is left to its pod and may require manual cleanup",
+			log.Warn("A device's claim status data is invalid; the device stays in its pod and may require manual cleanup",
 				"device", name, "pods", podNames(c), "error", err)
 			continue
 		}

@@ -137,7 +137,7 @@ func TestRestoreWhatPrepareWrote(t *testing.T) {
 }
 
 func TestRestoreMatrix(t *testing.T) {
-	const doesNotCount = "Record of a device does not count"
+	const invalidData = "claim status data is invalid"
 	good := goodRecord("a", "p")
 	tests := []struct {
 		name    string
@@ -150,19 +150,19 @@ func TestRestoreMatrix(t *testing.T) {
 			logs: []string{"level=INFO", "prepared before the node was booted", "device=a"}, quiet: true},
 		{name: "no record", logs: []string{"level=WARN", "no record that it was prepared", "manual cleanup", "device=a", "claim=default/c", "default/p"}},
 		{name: "entry without data", options: []claimOption{recorded("a", nil)}, logs: []string{"no record that it was prepared"}},
-		{name: "no JSON", options: []claimOption{recorded("a", `{"version":`)}, logs: []string{"level=WARN", doesNotCount, "device=a", "claim=default/c", "decode record"}},
-		{name: "no object", options: []claimOption{recorded("a", `"x"`)}, logs: []string{doesNotCount}},
-		{name: "unknown version", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Version = 2 }))}, logs: []string{doesNotCount, "version 2"}},
-		{name: "incomplete", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.BootID = "" }))}, logs: []string{doesNotCount, "incomplete"}},
-		{name: "bad vlan", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Config.Vlan = ptr.To(5000) }))}, logs: []string{doesNotCount, "vlan"}},
-		{name: "bad name", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Config.PodIfName = "../x" }))}, logs: []string{doesNotCount, "podIfName"}},
+		{name: "no JSON", options: []claimOption{recorded("a", `{"version":`)}, logs: []string{"level=WARN", invalidData, "device=a", "claim=default/c", "decode record"}},
+		{name: "no object", options: []claimOption{recorded("a", `"x"`)}, logs: []string{invalidData}},
+		{name: "unknown version", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Version = 2 }))}, logs: []string{invalidData, "version 2"}},
+		{name: "incomplete", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.BootID = "" }))}, logs: []string{invalidData, "incomplete"}},
+		{name: "bad vlan", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Config.Vlan = ptr.To(5000) }))}, logs: []string{invalidData, "vlan"}},
+		{name: "bad name", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Config.PodIfName = "../x" }))}, logs: []string{invalidData, "podIfName"}},
 		{name: "another vlan than the claim's", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Config.Vlan = ptr.To(6) }))},
-			logs: []string{doesNotCount, "not what the claim asks for"}},
-		{name: "not reserved for the pod", options: []claimOption{forPod("q"), recorded("a", good)}, logs: []string{doesNotCount, "not reserved for pod default/p"}},
-		{name: "unknown manager", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Manager = "macvlan" }))}, logs: []string{doesNotCount, "macvlan"}},
+			logs: []string{invalidData, "not what the claim asks for"}},
+		{name: "not reserved for the pod", options: []claimOption{forPod("q"), recorded("a", good)}, logs: []string{invalidData, "not reserved for pod default/p"}},
+		{name: "unknown manager", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Manager = "macvlan" }))}, logs: []string{invalidData, "macvlan"}},
 		{name: "device that the manager refuses", options: []claimOption{recorded("a", changed(func(r *types.Record) { r.Device = json.RawMessage(`{"name":"a"}`) }))},
-			logs: []string{doesNotCount, "not a prepared device"}},
-		{name: "another device's identity", options: []claimOption{recorded("a", goodRecord("eth0", "p"))}, logs: []string{doesNotCount, "eth0"}},
+			logs: []string{invalidData, "not a prepared device"}},
+		{name: "another device's identity", options: []claimOption{recorded("a", goodRecord("eth0", "p"))}, logs: []string{invalidData, "eth0"}},
 		{name: "entry for a device that is not allocated", options: []claimOption{recorded("a", good), recorded("b", goodRecord("b", "p"))},
 			rows: []string{"a"}, logs: []string{"level=WARN", "not allocated is ignored", "device=b"}},
 		{name: "entry in another pool", options: []claimOption{recorded("a", good), func(c *resourceapi.ResourceClaim) { c.Status.Devices[0].Pool = testNode + "/pool2" }},
@@ -177,7 +177,7 @@ func TestRestoreMatrix(t *testing.T) {
 			c.Status.Allocation.Devices.Results[0].AdminAccess = ptr.To(true)
 		}}, quiet: true},
 		{name: "one bad, the rest good", options: []claimOption{with("x", "b"), with("y", "d"), recorded("a", `{}`), recorded("b", goodRecord("b", "p")), recorded("d", goodRecord("d", "p"))},
-			rows: []string{"b", "d"}, logs: []string{doesNotCount, "device=a"}},
+			rows: []string{"b", "d"}, logs: []string{invalidData, "device=a"}},
 		{name: "parameters that this version does not take", options: []claimOption{recorded("a", good), fromClaim(`{"later":1}`)}, rows: []string{"a"}, quiet: true},
 	}
 	for _, tt := range tests {
@@ -196,7 +196,7 @@ func TestRestoreMatrix(t *testing.T) {
 			if tt.quiet {
 				require.NotContains(t, r.log.String(), "level=WARN")
 			}
-			mayHave := len(r.Rows())+r.log.Count(doesNotCount) > 0
+			mayHave := len(r.Rows())+r.log.Count(invalidData) > 0
 			require.Len(t, r.Host.KeptMetadata, 1)
 			require.Equal(t, mayHave, len(r.Host.KeptMetadata[0]) > 0, "a pod that may have its device keeps what it reads about it")
 			require.Empty(t, r.Host.TakeCalls(), "a restore touches nothing")
@@ -281,7 +281,7 @@ func TestRestoreForTheNextPod(t *testing.T) {
 			require.NoError(t, r.restorer.Restore(t.Context(), tt.pods))
 			if tt.podName == "" {
 				require.Empty(t, r.Rows())
-				require.Contains(t, r.log.String(), "does not count")
+				require.Contains(t, r.log.String(), "claim status data is invalid")
 				return
 			}
 			require.Equal(t, tt.podName, r.Row("a").PodName)

@@ -140,7 +140,7 @@ func TestUnprepareUnderARunningPod(t *testing.T) {
 	h := newReassigning(t, "a")
 	h.prepareAndRun(newClaim("c", with("net", "a"), forPod("first")), "first", "s1")
 	h.Host.Held = func(*tables.DRAAllocation) (bool, error) { return false, errors.New("away") }
-	require.ErrorContains(t, h.Unprepare(t.Context(), "uid-c"), "read the claim, whose device a is in pod default/first, which runs: away")
+	require.ErrorContains(t, h.Unprepare(t.Context(), "uid-c"), "device a is in the running pod default/first: read its claim: away")
 	h.Host.Held = func(*tables.DRAAllocation) (bool, error) { return true, nil }
 	require.NoError(t, h.Unprepare(t.Context(), "uid-c"))
 	require.Equal(t, "Attached", h.Row("a").State())

@@ -151,8 +151,8 @@ func (w *Writer) Withdraw(claim tables.ClaimRef) {
 	}
 }
 
-// Observe records a claim's status after a restart, and the devices that were restored from it. The devices are not
-// written back, because until the runtime is connected they do not show that their links are in pods.
+// Observe records a claim's status after a restart, and the devices that were restored from it. It does not write the
+// status, because the restored rows lack their attachments until the runtime is connected.
 func (w *Writer) Observe(claim *resourceapi.ResourceClaim, rows []*tables.DRAAllocation) {
 	statuses, err := w.statusesOf(rows)
 	if err != nil {
@@ -254,7 +254,7 @@ func (w *Writer) work(ctx context.Context, queue workqueue.TypedRateLimitingInte
 			w.forgetReports(claim)
 		case ctx.Err() != nil:
 		case isRefused(err):
-			w.report(claim, err, "Claim status is refused, and will not be up to date until the cause is removed")
+			w.report(claim, err, "The API server refuses the claim's status, which stays out of date until the cause is fixed")
 			queue.Forget(claim)
 			queue.AddAfter(claim, permanentRetry)
 		default:
@@ -349,7 +349,7 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 	return statuses, nil
 }
 
-// withHealth returns a copy of statuses in which each device has its health from others.
+// withHealth returns a copy of statuses with each device's health copied from the parameter others.
 func withHealth(statuses, others []deviceStatus) []deviceStatus {
 	healths := map[string]deviceHealth{}
 	for _, s := range others {

@@ -77,8 +77,8 @@ type ReleaseOptions struct {
 type Store int
 
 const (
-	// ClaimStatus is the status of a ResourceClaim. Others can write it, so it holds nothing that would let them
-	// change the node, and Decode prefers what the kernel reports.
+	// ClaimStatus is the status of a ResourceClaim. It is untrusted, so it holds no data that could be forged to change
+	// the node, and Decode prefers what the kernel reports.
 	ClaimStatus Store = iota
 	// Journal is a committed journal entry. It holds everything that Release needs.
 	Journal

@@ -127,9 +127,9 @@ func (p *kubeletPlugin) prepare(ctx context.Context, claim *resourceapi.Resource
 	return devices, nil
 }
 
-// described fails the claims in the response to kubelet whose files could not be written, which kubeletplugin only
-// logs. It updates the files of the other claims, because a sandbox may have received the devices after kubeletplugin
-// got the content to write.
+// described marks a claim as failed in the response to kubelet if its metadata files could not be written;
+// kubeletplugin only logs that failure. It updates the files of the other claims, because their devices may have been
+// attached since kubeletplugin read their state.
 func (p *kubeletPlugin) described(ctx context.Context, cs []*drapb.Claim, answer *drapb.NodePrepareResourcesResponse) {
 	for _, c := range cs {
 		prepared := answer.GetClaims()[c.Uid]

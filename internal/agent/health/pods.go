@@ -91,7 +91,7 @@ func (c *carriers) refresh(now time.Time, pods Pods, rows []*tables.DRAAllocatio
 		c.lost[at] = since
 		if now.Sub(since) >= carrierLossDelay {
 			c.faults[row.DeviceName] = types.Fault{Cause: types.CauseNoCarrier, Of: types.OfVF, Message: fmt.Sprintf(
-				"its interface %s has no carrier in the pod: look at the cable, the switch, and the kernel's log on the node",
+				"its interface %s has no carrier in the pod: check the cable, the switch, and the kernel's log on the node",
 				cmp.Or(row.Config.LinkName(), row.Attachment.IfName))}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 const (
 	// takeTimeout is how long [Keeper.Take] waits for an address.
 	takeTimeout = 30 * time.Second
-	// minTakeDelay and maxTakeDelay bound the delay between its attempts.
+	// minTakeDelay and maxTakeDelay bound the delay between the attempts of [Keeper.Take].
 	minTakeDelay, maxTakeDelay = time.Second, 4 * time.Second
 )
 

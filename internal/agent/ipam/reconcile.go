@@ -101,8 +101,8 @@ func (k *Keeper) reconcile(ctx context.Context) error {
 // restoreObject recreates the object of an address that a device has. If another device got the address in the
 // meantime, both may be using it.
 //
-// The device itself may have released the address just now, and will not release it twice. A restored object therefore
-// counts as a pending release, which makes Run check it again.
+// The device may have been released during this call, and then the recreated object would leak. The object is therefore
+// queued as a pending release, and Run checks whether a device still has the address.
 func (k *Keeper) restoreObject(ctx context.Context, row *tables.DRAAllocation, object *v2alpha1.CiliumNetworkDriverAddress) error {
 	log := k.log.With("network", object.Spec.Network, "address", object.Spec.Address, "claim", object.Spec.Namespace+"/"+object.Spec.Claim.Name,
 		"pod", object.Spec.Namespace+"/"+object.Spec.Pod.Name)

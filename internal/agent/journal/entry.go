@@ -69,7 +69,7 @@ func decode(data []byte) (*Entry, error) {
 	}
 	switch {
 	case e.Version != version:
-		return nil, fmt.Errorf("version: %d is not %d", e.Version, version)
+		return nil, fmt.Errorf("version: %d is not supported, only %d", e.Version, version)
 	case len(validation.IsDNS1123Label(e.Name)) > 0:
 		return nil, fmt.Errorf("name: %.64q is not a valid device name", e.Name)
 	case e.Driver == "" || e.Pool == "" || e.BootID == "" || e.Manager == "" || e.ClaimNamespace == "" || e.ClaimName == "" ||

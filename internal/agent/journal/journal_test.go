@@ -130,7 +130,7 @@ func TestBrokenEntries(t *testing.T) {
 		require.Contains(t, reason, name+".json cannot be read")
 	}
 	require.Equal(t, 10, log.Count("Device is quarantined"))
-	require.Contains(t, quarantined["version"], "version: 2 is not 1")
+	require.Contains(t, quarantined["version"], "version: 2 is not supported")
 	require.Contains(t, quarantined["vlan"], "config.vlan: 4095 is not in 0..4094")
 	require.Contains(t, quarantined["link"], "symbolic link")
 
@@ -259,7 +259,7 @@ func TestLastConfig(t *testing.T) {
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 
 	for content, message := range map[string]string{
-		`{`: "unexpected end", `{"version":2}`: "version: 2 is not 1", `{"version":1}`: "config: does not belong to node",
+		`{`: "unexpected end", `{"version":2}`: "version: 2 is not supported", `{"version":1}`: "config: does not belong to node",
 		`{"version":1,"config":{"metadata":{"name":"other"}}}`: "config: does not belong to node",
 	} {
 		require.NoError(t, os.WriteFile(path, []byte(content), 0o600))

@@ -80,7 +80,7 @@ func (j *Journal) LastConfig() (*LastConfig, error) {
 	switch {
 	case err != nil:
 	case last.Version != version:
-		err = fmt.Errorf("version: %d is not %d", last.Version, version)
+		err = fmt.Errorf("version: %d is not supported, only %d", last.Version, version)
 	case last.Config == nil || last.Config.Name != j.NodeName:
 		err = fmt.Errorf("config: does not belong to node %s", j.NodeName)
 	}

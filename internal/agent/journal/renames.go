@@ -92,7 +92,7 @@ func decodeRename(data []byte) (renameFile, error) {
 	}
 	switch {
 	case o.Version != version:
-		return renameFile{}, fmt.Errorf("version: %d is not %d", o.Version, version)
+		return renameFile{}, fmt.Errorf("version: %d is not supported, only %d", o.Version, version)
 	case len(validation.IsDNS1123Label(o.Rename.Device)) > 0:
 		return renameFile{}, fmt.Errorf("device: %.64q is not a valid device name", o.Rename.Device)
 	case o.Rename.Link.IsZero():

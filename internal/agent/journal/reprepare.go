@@ -113,7 +113,7 @@ func (j *Journal) loadReprepareFile(file string) error {
 func (o reprepareFile) check() error {
 	switch {
 	case o.Version != version:
-		return fmt.Errorf("version: %d is not %d", o.Version, version)
+		return fmt.Errorf("version: %d is not supported, only %d", o.Version, version)
 	case o.BootID == "" || o.Namespace == "" || o.Name == "":
 		return fmt.Errorf("bootID, namespace and name are required")
 	case len(validation.IsDNS1123Subdomain(string(o.UID))) > 0:

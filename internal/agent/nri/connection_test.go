@@ -161,7 +161,7 @@ func TestConnection(t *testing.T) {
 	err := r.RunPodSandbox(ctx, &api.RunPodSandboxRequest{Pod: pod})
 	require.ErrorContains(t, err, "device a: name net-a is taken in the pod")
 	_, err = r.CreateContainer(ctx, &api.CreateContainerRequest{Pod: pod, Container: &api.Container{Id: "c", Name: "app"}})
-	require.ErrorContains(t, err, "container app is not started")
+	require.ErrorContains(t, err, "container app cannot start")
 
 	r.kill()
 	waitStatus(t, plugin, disconnected)

@@ -58,7 +58,7 @@ type Devices interface {
 type Hooks struct {
 	// AdmitBySpec may be nil. It must not change once the runtime is connected.
 	AdmitBySpec AdmitBySpec
-	// PreparedPods returns the pods that have devices. The same rules apply.
+	// PreparedPods returns the pods with devices. It may be nil, and must be set before the runtime connects.
 	PreparedPods func() []kubetypes.UID
 
 	pods    Devices
@@ -146,12 +146,12 @@ func (h *Hooks) Running() []executor.Sandbox {
 	return h.sandboxes.list(func(s known) bool { return s.Ran })
 }
 
-// KnownSandboxesOf is [Hooks.SandboxesOf], but returns an error until the runtime has listed its sandboxes. A pod that
-// terminates slowly is better than one that runs without its device.
+// KnownSandboxesOf is [Hooks.SandboxesOf], but returns an error until the runtime has listed its sandboxes. The error
+// delays a pod's termination, which is safer than taking a device from a running pod.
 func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]executor.Sandbox, error) {
 	if !h.synchronized.Load() {
-		return nil, errors.New("it is not known whether the pod's sandbox runs: " +
-			"the agent has not reached the runtime by NRI since it was started")
+		return nil, errors.New("cannot tell whether the pod's sandbox is running: " +
+			"the agent has not connected to the runtime through NRI since it started")
 	}
 	return h.SandboxesOf(pod), nil
 }
@@ -177,7 +177,7 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 		err = h.admit(pod, s, ctr)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("container %s is not started without its pod's devices: %w", ctr.GetName(), err)
+		return nil, nil, fmt.Errorf("container %s cannot start until its pod has its devices: %w", ctr.GetName(), err)
 	}
 	if !h.pods.LocksMemory(ctr.GetEnv()) {
 		return nil, nil, nil

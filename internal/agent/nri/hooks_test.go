@@ -44,7 +44,7 @@ func TestHooks(t *testing.T) {
 	require.Equal(t, []string{"attach s2"}, f.pods.takeCalls())
 	f.pods.failWith("attach s1", errors.New("device a: busy"))
 	_, _, err = f.hooks.CreateContainer(ctx, pod, &api.Container{Name: "app"})
-	require.EqualError(t, err, "container app is not started without its pod's devices: device a: busy")
+	require.EqualError(t, err, "container app cannot start until its pod has its devices: device a: busy")
 
 	// A container uses another pod's claim, in a pod without devices.
 	f.pods.takeCalls()
@@ -53,7 +53,7 @@ func TestHooks(t *testing.T) {
 	_, _, err = f.hooks.CreateContainer(ctx, second, &api.Container{
 		Name: "app", Env: []string{"A=b"}, CDIDevices: []*api.CDIDevice{{Name: "d/claim=x"}},
 	})
-	require.EqualError(t, err, "container app is not started without its pod's devices: claim is in use")
+	require.EqualError(t, err, "container app cannot start until its pod has its devices: claim is in use")
 	require.Equal(t, []string{"admit s3 A=b d/claim=x"}, f.pods.takeCalls())
 
 	f.pods.failWith("detach s1", errors.New("busy"))
@@ -273,7 +273,7 @@ func TestSandboxesOfANamespace(t *testing.T) {
 func TestKnownSandboxesOf(t *testing.T) {
 	hooks := newFixture(t).hooks
 	_, err := hooks.KnownSandboxesOf("pod")
-	require.ErrorContains(t, err, "has not reached the runtime")
+	require.ErrorContains(t, err, "has not connected to the runtime")
 	_, err = hooks.Synchronize(t.Context(), nil, nil)
 	require.NoError(t, err)
 	sandboxes, err := hooks.KnownSandboxesOf("pod")

@@ -43,7 +43,7 @@ func (m *Mover) HostIndex(ctx context.Context, dev types.Device) (int, error) {
 // already in the pod gets its name and state again, but keeps the MTU that the pod may have set. The caller fills in
 // the attachment's SandboxID.
 //
-// If the configuration requests RDMA, the RDMA device moves too. It is all that moves of a device without a link.
+// If the configuration requests RDMA, the RDMA device moves too. If the device has no link, only the RDMA device moves.
 //
 // For a hardware device, Attach moves the link only if it still has the given index, as returned by [Mover.HostIndex].
 //

@@ -52,8 +52,8 @@ func (m *Mover) joinBond(
 	return m.describeAttachment(pod, link)
 }
 
-// bondOwnedBy returns the bond whose member 0 the link is, or nil. It recognizes that member by its name, so that it
-// needs no configuration.
+// bondOwnedBy returns the link's bond if the link is the bond's first member, and nil otherwise. It recognizes the
+// first member by name, so the caller needs no configuration.
 func bondOwnedBy(pod *nic.Place, link netlink.Link) (netlink.Link, error) {
 	if link.Attrs().MasterIndex == 0 {
 		return nil, nil

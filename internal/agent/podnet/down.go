@@ -11,7 +11,8 @@ import (
 )
 
 // SetDown takes the device's link down if it is on the host, so that a later [Mover.Attach] does not have to wait for
-// the driver to close it. [Mover.Detach] restores the link's state. A failure only costs that time, so it is logged.
+// the driver to close it. [Mover.Detach] restores the link's state. A failure only makes the attach slower, so SetDown
+// logs it and returns no error.
 func (m *Mover) SetDown(dev types.Device) {
 	if err := m.setDown(dev); err != nil {
 		m.log.Warn("Cannot take an interface down before its move into a pod", "device", dev.IfName(), "error", err)

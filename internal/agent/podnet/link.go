@@ -46,7 +46,7 @@ func (m *Mover) applyLinkSettings(pod *nic.Place, link netlink.Link, s types.Lin
 	return m.joinVRF(pod, link, s.VRF)
 }
 
-// setSizes reads the sizes back, because a kernel ignores the ones that it does not know.
+// setSizes sets the link's GSO and GRO limits. It reads them back, because older kernels silently ignore some limits.
 func setSizes(pod *nic.Place, index int, sizes rtlink.Sizes) error {
 	if sizes == (rtlink.Sizes{}) {
 		return nil

@@ -22,7 +22,7 @@ import (
 //
 //   - destinations for which the main table has a route other than its default route,
 //   - destinations in the cluster, and
-//   - packets from the addresses of eth0, which are the replies to what came in there.
+//   - packets from the addresses of eth0, which are replies to traffic that arrived on eth0.
 const (
 	// preferredTable cannot be the table of a link, because no link has index 0.
 	preferredTable    = firstTable

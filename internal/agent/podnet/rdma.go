@@ -38,7 +38,7 @@ func (m *Mover) enterRDMA(host, pod *nic.Place, dev types.Device, ifName string,
 }
 
 // moveWithRDMA moves a link on the host and its RDMA device into the pod. A hardware RDMA device moves first, because
-// that recreates an IPoIB link: on the host, or in the pod on newer kernels.
+// its move recreates an IPoIB link. The new link appears on the host, or on newer kernels in the pod.
 func (m *Mover) moveWithRDMA(
 	host, pod *nic.Place, link netlink.Link, name string, dev types.Device, config types.DeviceConfig,
 ) (att *types.Attachment, err error) {
@@ -75,8 +75,8 @@ func (m *Mover) moveWithRDMA(
 
 func isIPoIB(link netlink.Link) bool { return link.Type() == "ipoib" }
 
-// returnRDMA returns the RDMA device after its link, if it has one, is back on the host. pod is nil if the pod's
-// namespace no longer exists. If the move recreates the link, returnRDMA restores the new one.
+// returnRDMA moves the RDMA device back to the host. Call it after the device's link, if any, has returned. pod is nil
+// if the pod's namespace no longer exists. If the move recreates the link, returnRDMA restores the new one.
 func (m *Mover) returnRDMA(host, pod *nic.Place, dev types.Device, to restoreTarget) error {
 	d := device.InfoOf(dev).RDMADevice()
 	if d.Name == "" || device.ShareOf(dev) != "" {

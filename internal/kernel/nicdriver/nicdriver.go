@@ -41,8 +41,8 @@ func Retry(ctx context.Context, request func() error) error {
 }
 
 // MirrorsVFAddress reports whether a PF driver copies the MAC address that a VF chooses into its VF table. With other
-// drivers, the table holds only what was set on the PF. The kernel does not report which of the two an entry holds, so
-// this has to be a list. It is safe for a driver to be missing: its entries are then restored as fixed addresses.
+// drivers, the table holds only what was set on the PF. The kernel does not report who set an entry's address, so the
+// drivers are listed by name. It is safe for a driver to be missing: its entries are then restored as fixed addresses.
 func MirrorsVFAddress(pfDriver string) bool {
 	switch pfDriver {
 	case "igb", // igb_set_vf_mac_addr

@@ -85,7 +85,7 @@ func (r *templateReconciler) Reconcile(ctx context.Context, request reconcile.Re
 	return reconcile.Result{}, err
 }
 
-// createForAny creates the template for the first pod that waits for it and whose annotation yields it.
+// createForAny creates the template from the annotation of the first waiting pod that yields this template.
 func (r *templateReconciler) createForAny(ctx context.Context, name string, pods []corev1.Pod) (err error) {
 	for i := range pods {
 		pod := &pods[i]

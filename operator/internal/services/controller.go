@@ -110,7 +110,7 @@ func serviceOf(slice *discoveryv1.EndpointSlice) cache.ObjectName {
 }
 
 func (c *controller) addHandlers() error {
-	// The tracker tells the controller's own writes from those of others, which it must undo.
+	// The tracker distinguishes the controller's own writes from external changes, which the controller must undo.
 	written := func(obj any) {
 		if slice := obj.(*discoveryv1.EndpointSlice); c.tracker.ShouldSync(slice) {
 			c.queue.Add(serviceOf(slice))

@@ -118,7 +118,7 @@ type Checker interface {
 	Check(ctx context.Context, rows []*tables.DRAAllocation) []error
 }
 
-// renamed gives the methods of a [World] the names that the executor calls.
+// renamed adapts a [World] to the executor, which uses other method names.
 type renamed struct{ World }
 
 func (w renamed) Locate(ctx context.Context, netns string, dev types.Device) (podnet.Location, error) {

@@ -50,8 +50,8 @@ type DRAAllocation struct {
 	PodClaim string `json:",omitempty"`
 	// Attachment describes the link while it is in the pod. It is nil otherwise.
 	Attachment *types.Attachment `json:",omitempty"`
-	// Held is true once the device has been in its pod, and after a restart, when that is unknown. No other pod of the
-	// claim then gets the device while the claim is reserved for this one.
+	// Held is true if the device has been in its pod, or may have been before the agent restarted. The pod then keeps
+	// the device for as long as the claim is reserved for it.
 	Held bool `json:",omitempty"`
 	// Error is the error of the last attach or release, or empty.
 	Error string `json:",omitempty"`
@@ -69,9 +69,8 @@ type DRAAllocation struct {
 	// Releasing is true once the release of the device has begun, and stays true if the release fails. The agent
 	// no longer moves such a device into a pod. The field is not persisted.
 	Releasing bool `json:",omitempty"`
-	// Spent is the interface index with which a device that is being released returned to the host network
-	// namespace, if the interface must be recreated by a driver rebind. Otherwise, it is 0. An interface with
-	// another index is the recreated one.
+	// Spent is the device's interface index before the driver rebind of its release, or 0 if no rebind is needed. A
+	// different index shows that the rebind has recreated the interface.
 	Spent int `json:",omitempty"`
 }
 

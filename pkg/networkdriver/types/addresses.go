@@ -51,7 +51,7 @@ func (a *Address) UnmarshalText(text []byte) error {
 	}
 	if err != nil || parsed.Addr.Zone() != "" || parsed.Addr.Is4In6() || parsed.String() != string(text) {
 		return fmt.Errorf("%.64q is not an address in canonical form: write 192.0.2.10 with a network; without a network, add "+
-			"the prefix length of its subnet, as 192.0.2.10/24", text)
+			"the prefix length of its subnet, such as 192.0.2.10/24", text)
 	}
 	*a = parsed
 	return nil
@@ -210,7 +210,7 @@ func parseString(raw json.RawMessage) (text string, err error) {
 // parseRoute decodes an item of the routes parameter. The caller puts the item's path in front of the error.
 func parseRoute(raw json.RawMessage, r *Route) error {
 	if !bytes.HasPrefix(raw, []byte("{")) {
-		return errors.New(": must be an object of to, via and metric")
+		return errors.New(": must be an object with the fields to, via and metric")
 	}
 	fields, err := parseObject(raw, "metric", "preferred", "to", "via")
 	if err != nil {
@@ -248,14 +248,14 @@ func parseRoute(raw json.RawMessage, r *Route) error {
 
 func (r *Route) setTo(text string) (err error) {
 	if r.To, err = netip.ParsePrefix(text); err != nil || r.To.Addr().Is4In6() || r.To.Masked().String() != text {
-		return fmt.Errorf("%.64q is not a destination with no bit set beyond the prefix length, in canonical form, as 198.51.100.0/24", text)
+		return fmt.Errorf("%.64q is not a subnet in canonical form without host bits, such as 198.51.100.0/24", text)
 	}
 	return nil
 }
 
 func (r *Route) setVia(text string) (err error) {
 	if r.Via, err = netip.ParseAddr(text); err != nil || r.Via.Is4In6() || r.Via.Zone() != "" || r.Via.String() != text {
-		return fmt.Errorf("%.64q is not an address in canonical form, as 192.0.2.1", text)
+		return fmt.Errorf("%.64q is not an address in canonical form, such as 192.0.2.1", text)
 	}
 	return nil
 }

@@ -47,11 +47,11 @@ func TestParseAddresses(t *testing.T) {
 		require.NoError(t, err, parameters)
 	}
 
-	const form = ` is not an address in canonical form: write 192.0.2.10 with a network; without a network, add the prefix length of its subnet, as 192.0.2.10/24`
+	const form = ` is not an address in canonical form: write 192.0.2.10 with a network; without a network, add the prefix length of its subnet, such as 192.0.2.10/24`
 	const unicast = ` cannot be assigned: it must be a unicast address, and not loopback or link-local`
-	const host = ` is not a host of its subnet: allowed are prefix lengths from 1 on, and neither the first address of a subnet nor, of IPv4, the last`
-	const to = ` is not a destination with no bit set beyond the prefix length, in canonical form, as 198.51.100.0/24`
-	const via = ` is not an address in canonical form, as 192.0.2.1`
+	const host = ` is not a host of its subnet: the prefix length must be at least 1, and the address must not be the subnet's first address or its IPv4 broadcast address`
+	const to = ` is not a subnet in canonical form without host bits, such as 198.51.100.0/24`
+	const via = ` is not an address in canonical form, such as 192.0.2.1`
 	addresses := map[string]string{
 		`"192.0.2.1"`: `addresses: must be a list of 1 to 16 addresses`, `[]`: `addresses: must be a list of 1 to 16 addresses`, `{}`: `addresses: must be a list of 1 to 16 addresses`,
 		`null`:                        `addresses: null is not a value; leave the field out`,
@@ -77,8 +77,8 @@ func TestParseAddresses(t *testing.T) {
 		`["2001:db8::/64"]`: `addresses[0]: 2001:db8::/64` + host, `["192.0.2.1/0"]`: `addresses[0]: 192.0.2.1/0` + host,
 		`["192.0.2.1/24","192.0.2.1/25"]`:         `addresses[1]: 192.0.2.1 is given twice`,
 		`["192.0.2.1","192.0.2.1"]`:               `addresses[1]: 192.0.2.1 is given twice`,
-		`["192.0.2.1/24","2001:db8::1"]`:          `addresses[1]: 192.0.2.1/24 and 2001:db8::1: either all have a prefix length, or, in a network, none has`,
-		`["192.0.2.1","2001:db8::1","192.0.2.2"]`: `addresses: in a network a device has one address of each family at most`,
+		`["192.0.2.1/24","2001:db8::1"]`:          `addresses[1]: 192.0.2.1/24 and 2001:db8::1: either all addresses need a prefix length, or none if the claim names a network`,
+		`["192.0.2.1","2001:db8::1","192.0.2.2"]`: `addresses: a device on a network can have at most one address of each family`,
 	}
 	for written, want := range addresses {
 		_, err := ParseDeviceConfig([]byte(`{"addresses":` + written + `}`))
@@ -87,7 +87,7 @@ func TestParseAddresses(t *testing.T) {
 	for written, want := range map[string]string{
 		`{}`: `routes: must be a list of 1 to 64 routes`, `[]`: `routes: must be a list of 1 to 64 routes`,
 		repeat(65, `{"to":"10.%d.0.0/16","via":"192.0.2.1"}`): `routes: must be a list of 1 to 64 routes`,
-		`["10.0.0.0/8"]`: `routes[0]: must be an object of to, via and metric`, `[null]`: `routes[0]: must be an object of to, via and metric`,
+		`["10.0.0.0/8"]`: `routes[0]: must be an object with the fields to, via and metric`, `[null]`: `routes[0]: must be an object with the fields to, via and metric`,
 		`[{"to":"10.0.0.0/8","via":"192.0.2.1","table":7}]`:                             `routes[0]: unknown field "table", allowed are metric, preferred, to and via`,
 		`[{"TO":"10.0.0.0/8","via":"192.0.2.1"}]`:                                       `routes[0]: unknown field "TO", allowed are metric, preferred, to and via`,
 		`[{"to":"10.0.0.0/8","to":"11.0.0.0/8","via":"192.0.2.1"}]`:                     `routes[0]: field "to" is given twice`,

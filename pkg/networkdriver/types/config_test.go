@@ -148,13 +148,13 @@ func TestJoined(t *testing.T) {
 		`driver: "../x" is not vfio-pci, the only supported driver`: {Driver: "../x"},
 		`network: "a.b" is not the name of a network: at most 63 lower case letters, digits and '-', beginning and ending with a letter or digit, are allowed`: {Network: "a.b", Joined: &Network{}},
 		`vlan: 100 cannot be combined with network n, which sets the VLAN; leave one of them out`:                                                              {Network: "n", Vlan: &rate, Joined: &Network{}},
-		`joined.vlan: 4095 is not in 0..4094`:                                    {Network: "n", Joined: &Network{VLAN: 4095}},
-		`joined.vlanPriority: 8 is not in 0..7`:                                  {Network: "n", Joined: &Network{VLAN: 1, VLANPriority: 8}},
-		`joined.vlanProtocol: "802.1Q" is not 802.1ad`:                           {Network: "n", Joined: &Network{VLAN: 1, VLANProtocol: "802.1Q"}},
-		`joined.vlan: is missing although priority or protocol of a tag are set`: {Network: "n", Joined: &Network{VLANPriority: 1}},
-		`joined.mtu: -1 is not in 0..65535`:                                      {Network: "n", Joined: &Network{MTU: -1}},
-		`joined.vf.linkState: "up" is not a state`:                               {Network: "n", Joined: &Network{VF: VFRights{LinkState: "up"}}},
-		`joined.vf.minTxRate: -1 is not in 0..2147483647`:                        {Network: "n", Joined: &Network{VF: VFRights{MinTxRate: &negative}}},
+		`joined.vlan: 4095 is not in 0..4094`:                       {Network: "n", Joined: &Network{VLAN: 4095}},
+		`joined.vlanPriority: 8 is not in 0..7`:                     {Network: "n", Joined: &Network{VLAN: 1, VLANPriority: 8}},
+		`joined.vlanProtocol: "802.1Q" is not 802.1ad`:              {Network: "n", Joined: &Network{VLAN: 1, VLANProtocol: "802.1Q"}},
+		`joined.vlan: is required with a VLAN priority or protocol`: {Network: "n", Joined: &Network{VLANPriority: 1}},
+		`joined.mtu: -1 is not in 0..65535`:                         {Network: "n", Joined: &Network{MTU: -1}},
+		`joined.vf.linkState: "up" is not a VF link state`:          {Network: "n", Joined: &Network{VF: VFRights{LinkState: "up"}}},
+		`joined.vf.minTxRate: -1 is not in 0..2147483647`:           {Network: "n", Joined: &Network{VF: VFRights{MinTxRate: &negative}}},
 	} {
 		require.EqualError(t, cfg.Check(), want)
 	}

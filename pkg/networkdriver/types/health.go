@@ -57,8 +57,8 @@ type Fault struct {
 
 // Examiner is the part of a device manager that reports the health of its devices.
 type Examiner interface {
-	// Examine returns the current health conditions of each device, or the error that prevents it from telling. It
-	// queries what devices share, such as a PF, only once. Unless fresh is true, it may reuse earlier answers that are
+	// Examine returns the current health conditions of each device, or the error that occurred while checking it. It
+	// queries a shared resource, such as a PF, only once. Unless fresh is true, it may reuse earlier answers that are
 	// expensive to get.
 	Examine(ctx context.Context, devices []Prepared, fresh bool) ([][]Fault, []error)
 	// WatchLinks calls notify once it is subscribed to link events, and for each event that may change the result of

@@ -268,7 +268,7 @@ func (n *Network) check() error {
 	case n.VLANProtocol != "" && n.VLANProtocol != v2alpha1.VlanProtocol8021ad:
 		return fmt.Errorf("vlanProtocol: %.64q is not %s", n.VLANProtocol, v2alpha1.VlanProtocol8021ad)
 	case n.VLAN == 0 && (n.VLANPriority != 0 || n.VLANProtocol != ""):
-		return errors.New("vlan: is missing although priority or protocol of a tag are set")
+		return errors.New("vlan: is required with a VLAN priority or protocol")
 	case n.MTU < 0 || n.MTU > maxMTU:
 		return fmt.Errorf("mtu: %d is not in 0..%d", n.MTU, maxMTU)
 	}
@@ -287,7 +287,7 @@ const maxAddresses, maxRoutes = 2, 33 + MaxRoutes
 
 func (n *Network) checkAddresses() error {
 	if len(n.Addresses) > maxAddresses {
-		return fmt.Errorf("addresses: there are %d, at most %d are given", len(n.Addresses), maxAddresses)
+		return fmt.Errorf("addresses: there are %d, at most %d are allowed", len(n.Addresses), maxAddresses)
 	}
 	for i, a := range n.Addresses {
 		if !a.IsValid() || a.Addr().Is4In6() || a.Addr().Zone() != "" {
@@ -298,7 +298,7 @@ func (n *Network) checkAddresses() error {
 		return fmt.Errorf("lacks: %.64q is neither %s nor %s", n.Lacks, IPv4, IPv6)
 	}
 	if len(n.Routes) > maxRoutes {
-		return fmt.Errorf("routes: there are %d, at most %d are set", len(n.Routes), maxRoutes)
+		return fmt.Errorf("routes: there are %d, at most %d are allowed", len(n.Routes), maxRoutes)
 	}
 	for i, r := range n.Routes {
 		if !r.To.IsValid() || r.To != r.To.Masked() || !r.Via.IsValid() || r.To.Addr().Is4() != r.Via.Is4() || r.Via.Zone() != "" || r.Metric < 0 || r.Metric > math.MaxInt32 {
@@ -313,7 +313,7 @@ func (r VFRights) Check() error {
 	switch r.LinkState {
 	case "", v2alpha1.LinkStateAuto, v2alpha1.LinkStateEnable, v2alpha1.LinkStateDisable:
 	default:
-		return fmt.Errorf("linkState: %.64q is not a state", r.LinkState)
+		return fmt.Errorf("linkState: %.64q is not a VF link state", r.LinkState)
 	}
 	for _, rate := range []struct {
 		field string

@@ -57,7 +57,8 @@ func (c DeviceConfig) CheckTogether() error {
 	return c.WithAllAddresses().checkInline()
 }
 
-// checkConflicts refuses combinations that no other configuration of the request can make valid.
+// checkConflicts refuses parameters that exclude each other. It is valid before the request's configurations are
+// merged, because merging cannot remove such a conflict.
 func (c DeviceConfig) checkConflicts() error {
 	c = c.WithAllAddresses()
 	if c.Network != "" && c.Vlan != nil {
@@ -126,7 +127,7 @@ func (c DeviceConfig) checkKeepAddresses() error {
 	return nil
 }
 
-// CheckKept refuses a network that conflicts with keepAddresses, or that requires keepAddresses if it is not set.
+// CheckKept checks keepAddresses against the network. Some networks forbid the parameter, and others require it.
 func (c DeviceConfig) CheckKept() error {
 	switch n := c.Joined; {
 	case n == nil:
@@ -134,7 +135,7 @@ func (c DeviceConfig) CheckKept() error {
 	case c.KeepAddresses && (n.Offer != nil || len(n.Addresses) > 0):
 		return fmt.Errorf("keepAddresses: network %s has subnets, from which devices get addresses; leave the parameter out, or name a network without subnets", c.Network)
 	case !c.KeepAddresses && n.Derive != nil:
-		return fmt.Errorf("network: %s derives routes and has no subnets, which is for physical NICs that keep their addresses: ask for keepAddresses", c.Network)
+		return fmt.Errorf("network: %s derives routes and has no subnets, so it is only for physical NICs that keep their addresses: set keepAddresses", c.Network)
 	}
 	return nil
 }
@@ -156,14 +157,14 @@ func (c DeviceConfig) checkAddressing() error {
 		case a.IsInline() && c.Network != "":
 			return fmt.Errorf("addresses[%d]: %s has a prefix length, which network %s sets; write the address alone", i, a, c.Network)
 		case a.IsInline() && (a.Bits == 0 || !isHost(a.Addr, a.Prefix())):
-			return fmt.Errorf("addresses[%d]: %s is not a host of its subnet: allowed are prefix lengths from 1 on, and neither the first address of a subnet nor, "+
-				"of IPv4, the last", i, a)
+			return fmt.Errorf("addresses[%d]: %s is not a host of its subnet: the prefix length must be at least 1, and the address must not be "+
+				"the subnet's first address or its IPv4 broadcast address", i, a)
 		case seen[a.Addr]:
 			return fmt.Errorf("addresses[%d]: %s is given twice", i, a.Addr)
 		case a.IsInline() != c.Addresses[0].IsInline():
-			return fmt.Errorf("addresses[%d]: %s and %s: either all have a prefix length, or, in a network, none has", i, c.Addresses[0], a)
+			return fmt.Errorf("addresses[%d]: %s and %s: either all addresses need a prefix length, or none if the claim names a network", i, c.Addresses[0], a)
 		case !a.IsInline() && families[a.Addr.Is4()]:
-			return errors.New("addresses: in a network a device has one address of each family at most")
+			return errors.New("addresses: a device on a network can have at most one address of each family")
 		}
 		seen[a.Addr], families[a.Addr.Is4()] = true, true
 	}

@@ -2501,7 +2501,7 @@ spec:
         type(a) != string ? 'must be a string' :
         !(isIP(a) ? ip.isCanonical(a) : isCIDR(a) && string(cidr(a)) == a) ? strings.quote(a.size() > 64 ? a.substring(0, 64) : a) +
           ' is not an address in canonical form: write 192.0.2.10 with a network; without a network, add ' +
-          'the prefix length of its subnet, as 192.0.2.10/24' :
+          'the prefix length of its subnet, such as 192.0.2.10/24' :
         !(isIP(a) ? ip(a) : cidr(a).ip()).isGlobalUnicast() ? a +
           ' cannot be assigned: it must be a unicast address, and not loopback or link-local' :
         isCIDR(a) && has(c.opaque.parameters.network) && type(c.opaque.parameters.network) == string ? a +
@@ -2510,7 +2510,7 @@ spec:
   - name: badFamilies
     expression: >-
       variables.withAddresses.filter(c, [4, 6].exists(f, c.opaque.parameters.addresses.filter(a, type(a) == string && isIP(a) && ip(a).family() == f).size() > 1)).map(c,
-        'addresses: in a network a device has one address of each family at most')
+        'addresses: a device on a network can have at most one address of each family')
   # The devices of a bond share its addresses.
   - name: severalDevices
     expression: >-
@@ -2524,7 +2524,7 @@ spec:
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.routes)).map(c, c.opaque.parameters.routes).filter(v, type(v) == list && v.size() <= 64).map(l,
         l.transformList(i, r, 'routes[' + string(i) + ']' + (
-        type(r) != map ? ': must be an object of to, via and metric' :
+        type(r) != map ? ': must be an object with the fields to, via and metric' :
         r.exists(k, !(k in ['metric', 'preferred', 'to', 'via'])) ? r.filter(k, !(k in ['metric', 'preferred', 'to', 'via'])).map(k,
           ': unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are metric, preferred, to and via')[0] :
         r.exists(k, r[k] == null) ? ': ' + r.filter(k, r[k] == null)[0] + ': null is not a value; leave the field out' :
@@ -2532,12 +2532,12 @@ spec:
         !has(r.to) ? '.to: is missing' :
         type(r.to) != string ? '.to: must be a string' :
         !isCIDR(r.to) || string(cidr(r.to).masked()) != r.to ? '.to: ' + strings.quote(r.to.size() > 64 ? r.to.substring(0, 64) : r.to) +
-          ' is not a destination with no bit set beyond the prefix length, in canonical form, as 198.51.100.0/24' :
+          ' is not a subnet in canonical form without host bits, such as 198.51.100.0/24' :
         has(r.preferred) && r.preferred && !r.to.endsWith('/0') ? '.preferred: only a default route can be preferred' :
         !has(r.via) ? (has(r.preferred) && r.preferred ? '' : '.via: is missing') :
         type(r.via) != string ? '.via: must be a string' :
         !isIP(r.via) || !ip.isCanonical(r.via) ? '.via: ' + strings.quote(r.via.size() > 64 ? r.via.substring(0, 64) : r.via) +
-          ' is not an address in canonical form, as 192.0.2.1' :
+          ' is not an address in canonical form, such as 192.0.2.1' :
         has(r.metric) && (type(r.metric) != int || r.metric < 0 || r.metric > 2147483647) ? '.metric: ' +
           (type(r.metric) == string ? (r.metric.size() > 62 ? strings.quote(r.metric).substring(0, 64) : strings.quote(r.metric)) :
           type(r.metric) == bool || type(r.metric) == double || type(r.metric) == int ? string(r.metric) : 'the value') + ' is not a whole number from 0 to 2147483647' :

@@ -149,7 +149,7 @@ func (g *Guard) permitLate(pod spec, name string, row *tables.DRAAllocation) err
 			return g.check(c, row)
 		}
 	} else if most, _ := g.allowed(row); most < netAdmin {
-		return fmt.Errorf("the API server has not told the agent yet which capabilities container %s has, and pool %s limits them", name, row.Pool)
+		return fmt.Errorf("the agent has not yet read the capabilities of container %s from the API server, and pool %s limits them", name, row.Pool)
 	}
 	return nil
 }

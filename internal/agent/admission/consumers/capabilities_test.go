@@ -107,7 +107,7 @@ func TestEphemeralContainers(t *testing.T) {
 		return err
 	}
 	require.NoError(t, admit("app"), "it was permitted before the pool became stricter, and is started again")
-	require.ErrorContains(t, admit("debug"), "has not told the agent yet which capabilities container debug has, and pool pool")
+	require.ErrorContains(t, admit("debug"), "has not yet read the capabilities of container debug from the API server, and pool pool")
 
 	pod.Spec.EphemeralContainers = ephemeral(adding("NET_ADMIN"))
 	require.NoError(t, g.pods.Update(pod))
@@ -131,7 +131,7 @@ func TestEphemeralContainers(t *testing.T) {
 	ran := sandboxOf("ns", "holder")
 	ran.Ran = true
 	_, err = g.Admit(ran, "late", nil)
-	require.ErrorContains(t, err, "which capabilities", "its pod was deleted by force")
+	require.ErrorContains(t, err, "capabilities of container", "its pod was deleted by force")
 	require.NoError(t, g.pods.Add(pod))
 
 	g.Pool = func(string) poolConfig { return poolConfig{PodCapabilities: v2alpha1.CapabilitiesNetAdmin} }

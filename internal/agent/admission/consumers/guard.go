@@ -24,8 +24,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// Guard blocks containers whose pod lacks devices that its spec requests. It knows no pod until [Guard.Follow] has
-// listed them.
+// Guard blocks containers whose pod lacks devices that its spec requests. It knows no pods until [Guard.Follow] has
+// listed the node's pods.
 type Guard struct {
 	// Driver and Node are the names of the driver and the node.
 	Driver, Node string
@@ -111,7 +111,7 @@ func (g *Guard) admitUnknown(s executor.Sandbox) error {
 		near = near || row.ClaimNamespace == s.PodNamespace
 	}
 	if near && !g.isHost(s.NetNS) {
-		return errors.New("the API server has not told the agent of the pod yet, and the pod may use another pod's claim")
+		return errors.New("the agent has not yet read the pod from the API server, and the pod may use another pod's claim")
 	}
 	return nil
 }

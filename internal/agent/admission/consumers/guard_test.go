@@ -114,7 +114,7 @@ func TestUnknownPod(t *testing.T) {
 	ran.Ran, onHost.NetNS = true, ""
 	require.NoError(t, admit(sandboxOf("ns", "holder")), "its sandbox is recreated while the API server is unreachable")
 	for range 2 { // before the pods are listed, and after
-		require.ErrorContains(t, admit(fresh), "has not told the agent")
+		require.ErrorContains(t, admit(fresh), "has not yet read the pod")
 		require.NoError(t, admit(ran), "containers are restarted while the API server is unreachable")
 		require.NoError(t, admit(onHost), "it may be what brings the API server back")
 		require.NoError(t, admit(sandboxOf("other", "new")))

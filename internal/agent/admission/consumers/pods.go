@@ -33,8 +33,8 @@ func (u use) lists(container, request string) bool {
 	return slices.ContainsFunc(u.listed[container], func(r string) bool { return r == "" || r == resourceclaim.BaseRequestRef(request) })
 }
 
-// wants reports whether the pod needs the request's devices. A pod that lists only other requests, such as one for a
-// GPU, may share the claim for those.
+// wants reports whether the pod needs the request's devices. A pod may share a claim only to use its other requests,
+// such as a GPU.
 func (u use) wants(request string) bool {
 	for container := range u.listed {
 		if u.lists(container, request) {

@@ -21,7 +21,7 @@ func (e *Executor) Admit(s Sandbox, environment, devices []string) error {
 		// A pod can forge a marker. Another namespace's claim gets the same error as an unknown one, which names nothing.
 		foreign := len(rows) > 0 && rows[0].ClaimNamespace != s.PodNamespace
 		if foreign || len(rows) == 0 && marker.Sandbox != s.ID {
-			return fmt.Errorf("the claim with uid %s is not prepared, or not by this driver any more", marker.Claim)
+			return fmt.Errorf("the claim with uid %s is not prepared by this driver", marker.Claim)
 		}
 		for _, row := range rows {
 			if err := CheckInPlace(e.deps.Events, row, s); err != nil {

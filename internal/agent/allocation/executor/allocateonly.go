@@ -14,8 +14,9 @@ import (
 )
 
 // A CNI plugin moves an allocate-only device into its pod before the runtime reports the sandbox, and returns the
-// device when the sandbox stops. The driver only inspects such a device at the points where it would move or change
-// another. When the claim is released, the driver restores whatever the plugin left changed, as it does after any pod.
+// device when the sandbox stops. Where the driver would move or change an ordinary device, it only inspects an
+// allocate-only device. When the claim is released, the driver restores whatever the plugin left changed, as it does
+// after any pod.
 
 // errNotTaken refuses a sandbox that would run without its device.
 var errNotTaken = errors.New("no CNI plugin has brought the device into the pod: the pod's annotation k8s.v1.cni.cncf.io/networks has to name a " +

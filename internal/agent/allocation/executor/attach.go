@@ -57,7 +57,7 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 		case row.Releasing:
 			return fmt.Errorf("%s: the claim is being unprepared, its devices stay out of the pod", describe(row))
 		case row.ClaimNamespace != s.PodNamespace:
-			// A restored row may have its pod from the claim's status, which others can write.
+			// The pod of a restored row may come from the claim's status, which is untrusted.
 			return fmt.Errorf("%s: the claim is not in the namespace of pod %s", describe(row), s.Pod())
 		case !attachedTo(row, s.ID):
 			moves = append(moves, begin(row))
@@ -172,7 +172,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 func (e *Executor) recover(ctx context.Context, m *move) error {
 	if m.now.PreparedDevice.Link().Physical() {
 		if err := e.deps.Links.Detach(ctx, "", m.now.PreparedDevice); err != nil {
-			return fmt.Errorf("fetch the link, which is not on the host: %w", err)
+			return fmt.Errorf("return the link from another network namespace to the host: %w", err)
 		}
 		return nil
 	}
@@ -196,7 +196,7 @@ func (e *Executor) undo(ctx context.Context, moves []*move, s Sandbox) {
 	})
 }
 
-// discardOrphans undoes everything that was done for rows that no longer exist, because nothing else would.
+// discardOrphans undoes the work on devices whose rows were removed meanwhile. No later release would find them.
 func (e *Executor) discardOrphans(ctx context.Context, lost []*move, s Sandbox) {
 	e.undo(ctx, lost, s)
 	for _, m := range lost {

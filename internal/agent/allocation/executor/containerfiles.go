@@ -103,9 +103,9 @@ func (e *Executor) Redescribe(ctx context.Context, uid kubetypes.UID) error {
 // RemoveMetadata removes the metadata files of a claim that no longer exists.
 func (e *Executor) RemoveMetadata(claim tables.ClaimRef) { e.deps.Metadata.Remove(claim) }
 
-// RemoveOtherMetadata removes the metadata of all claims except those that kubelet may consider prepared: the given
-// claims, those with rows and those that need to be prepared again. Their containers cannot start without the files,
-// and kubelet never asks for the files again. No claim may be prepared during the call.
+// RemoveOtherMetadata removes the metadata of stale claims. It keeps the given claims, claims with prepared devices,
+// and claims that need to be prepared again. Kubelet may consider all of these prepared, so it would not request their
+// files again, and their containers could not start. Do not call it concurrently with Prepare.
 func (e *Executor) RemoveOtherMetadata(claims []tables.ClaimRef) {
 	e.deps.Metadata.RemoveOthers(slices.Concat(claims, e.ClaimsToReprepare()))
 }

@@ -107,8 +107,8 @@ type StatusWriter interface {
 
 // Metadata manages the files from which programs in a pod learn about their devices.
 type Metadata interface {
-	// Update rewrites a claim's files for containers that start from now on. It takes all of the claim's rows, of which
-	// there must be at least one.
+	// Update rewrites a claim's files for containers that start from now on. Pass all of the claim's rows; the list
+	// must not be empty.
 	Update(rows []*tables.DRAAllocation) error
 	// Remove removes the files of a claim.
 	Remove(claim tables.ClaimRef)

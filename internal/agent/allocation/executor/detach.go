@@ -79,7 +79,7 @@ func (e *Executor) closeGates(moves []*move) {
 	}
 }
 
-// moveOut returns the move's link to the host and records that in the move. The claim's gate must be closed.
+// moveOut returns the device's link to the host and records the result in m. The claim's gate must be closed.
 func (e *Executor) moveOut(ctx context.Context, m *move, netns string) error {
 	if err := e.returnLink(ctx, netns, m.now); err != nil {
 		return err

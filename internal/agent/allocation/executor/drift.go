@@ -27,8 +27,8 @@ func (e driftError) Error() string {
 
 func (e driftError) Unwrap() []error { return []error{e.drift, e.cause} }
 
-// verifyBeforeMove corrects drift on links that are about to be moved. It first records which links those are. A VF
-// that is recreated after the check has a different link, outside its VLAN, and that link must not be moved instead.
+// verifyBeforeMove corrects drift on links that are about to be moved. It first records their interface indexes. A VF
+// that is recreated after the check has a new index and no VLAN, so the move must refuse it.
 func (e *Executor) verifyBeforeMove(ctx context.Context, moves []*move) {
 	for _, m := range moves {
 		if id := m.now.PreparedDevice.Link(); id.IsZero() || !id.Physical() {
@@ -41,8 +41,8 @@ func (e *Executor) verifyBeforeMove(ctx context.Context, moves []*move) {
 	e.repairDrift(ctx, moves)
 }
 
-// repairDrift compares the devices with the kernel and sets up again those that differ, except for devices that are
-// being released. It records a failure in the move.
+// repairDrift compares the devices with the kernel and repeats the setup of each device that differs, unless it is
+// being released. It records a failure in the device's move.
 func (e *Executor) repairDrift(ctx context.Context, moves []*move) {
 	var rows []*tables.DRAAllocation
 	var of []*move
@@ -67,7 +67,7 @@ func (e *Executor) repair(ctx context.Context, m *move, drift error) {
 		_, m.wrongVLAN = errors.AsType[types.WrongVLANError](drift)
 		return
 	}
-	e.log.Warn("Device was not as its claim has it and was set up again", "device", m.row.DeviceName,
+	e.log.Warn("Device had drifted from its claim's configuration and was set up again", "device", m.row.DeviceName,
 		"claim", m.row.Claim(), "pod", m.row.Pod(), "vlan", m.row.Config.VLAN(), "reason", drift)
 }
 
@@ -133,10 +133,10 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 	return suspects
 }
 
-// linkMisplaced reports whether the device's link is not where the row records it. It does not check a virtual link
-// that only its pod can delete, because a pod that deletes the link does not need it. A subinterface is also deleted
-// with its parent, for example when a bond is recreated. Finding a subinterface that its pod has moved elsewhere would
-// require a search of all namespaces.
+// linkMisplaced reports whether the device's link is not where the row records it. It skips a virtual link that only
+// its pod can delete, because that deletion is intended. It does check a subinterface, which also disappears with its
+// parent, for example when a bond is recreated. Finding a subinterface that its pod has moved elsewhere would require a
+// search of all namespaces.
 func (e *Executor) linkMisplaced(ctx context.Context, row *tables.DRAAllocation) bool {
 	link := row.PreparedDevice.Link()
 	if row.Attachment == nil || link.IsZero() {
@@ -174,7 +174,7 @@ func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID, sandboxesOf
 		return err
 	}
 	defer unlock()
-	// List the sandboxes under the locks, so that one that has stopped meanwhile does not get its devices back.
+	// List the sandboxes under the locks, so that a sandbox that has just stopped does not get its devices back.
 	known := sandboxesOf(pod)
 	var living []Sandbox
 	for _, s := range known {

@@ -35,7 +35,7 @@ func (c *Claim) Use(ctx context.Context, sandboxes []Sandbox) (Use, error) {
 		}
 		switch held, err := c.exec.deps.Claims.IsHeld(ctx, row); {
 		case err != nil:
-			return Unused, fmt.Errorf("read the claim, whose device %s is in pod %s, which runs: %w", row.DeviceName, row.Pod(), err)
+			return Unused, fmt.Errorf("device %s is in the running pod %s: read its claim: %w", row.DeviceName, row.Pod(), err)
 		case held:
 			return UsedByHolder, nil
 		default:

@@ -125,7 +125,7 @@ func (c *Claim) rollBack(ctx context.Context, claim tables.ClaimRef, done []*tab
 					r.Releasing = true
 				})
 			}})
-			cause = fmt.Errorf("%w; and device %s could not be freed again: %w", cause, row.DeviceName, err)
+			cause = fmt.Errorf("%w; releasing device %s failed too: %w", cause, row.DeviceName, err)
 			continue
 		}
 		changes = append(changes, change{row, func(present *tables.DRAAllocation) *tables.DRAAllocation {
@@ -197,8 +197,9 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 	return row, nil
 }
 
-// setUpAgain repeats the setup of a prepared device, which may give it a new identity. The move gets that identity only
-// after the journal has it. Otherwise, nothing would retry the write, and the agent's next run would lose the link.
+// setUpAgain repeats the setup of a prepared device, which may create a new link. It saves the new state in the journal
+// before it updates m.now. In the opposite order, a failed write would not be retried, and a restarted agent could not
+// find the link.
 func (e *Executor) setUpAgain(ctx context.Context, m *move) error {
 	m.now.Returned = false
 	dev, err := e.deps.Devices.Setup(ctx, m.now.PreparedDevice, m.now.Config)

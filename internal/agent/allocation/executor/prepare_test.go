@@ -260,7 +260,7 @@ func TestPrepareRollsBack(t *testing.T) {
 	delete(f.node.fail, "setup b")
 	f.node.fail["apply claim"] = errors.New("no API server")
 	f.node.fail["free a"] = errors.New("stuck")
-	require.EqualError(t, claim.Prepare(t.Context(), plan), `record the devices in the claim's status: no API server; and device a could not be freed again: stuck`)
+	require.EqualError(t, claim.Prepare(t.Context(), plan), `record the devices in the claim's status: no API server; releasing device a failed too: stuck`)
 	require.Equal(t, []string{"setup a", "setup b", "apply claim", "free b", "free a"}, f.node.takeCalls())
 	require.Equal(t, []tables.ClaimRef{ref}, f.node.withdrawn)
 	require.Len(t, f.rows(), 1)

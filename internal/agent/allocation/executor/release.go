@@ -121,7 +121,7 @@ func (e *Executor) rollBackSetUp(ctx context.Context, row *tables.DRAAllocation)
 // failure does not prevent the release.
 func (e *Executor) uncommit(row *tables.DRAAllocation) {
 	if err := e.deps.Journal.Save(row, false); err != nil {
-		e.log.Warn("Cannot record the release of a device in the journal; if the agent exits before the release completes, the claim decides whether the device stays prepared",
+		e.log.Warn("Cannot record a device's release in the journal; after an agent restart, the device may stay prepared",
 			"device", row.DeviceName, "claim", row.Claim(), "error", err)
 	}
 }

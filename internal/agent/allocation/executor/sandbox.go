@@ -22,7 +22,8 @@ type Sandbox struct {
 	NetNS string
 	// Handler is the runtime handler that the pod's RuntimeClass names. It is empty for the default runtime.
 	Handler string
-	// Populated says that it has containers, which a sandbox left over does not. Only [Room.Synchronize] looks at it.
+	// Populated is true if the sandbox has containers. A leftover sandbox has none. Only [Executor.Synchronize] reads
+	// it.
 	Populated bool
 	// Ran is true if a container was running in the sandbox when the runtime last listed all sandboxes. That container
 	// may have started while the agent was down.

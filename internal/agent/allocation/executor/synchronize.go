@@ -146,8 +146,8 @@ func (e *Executor) fail(rows []*tables.DRAAllocation, failure error) {
 	}
 }
 
-// locate finds the move's device and records where it is. It reports whether the device is in one of the sandboxes, or
-// in a namespace that the pod has moved it to. A physical device without a link is an error.
+// locate finds the device and records its location in its move. It reports whether the device is in one of the
+// sandboxes, or in a namespace that the pod has moved it to. A physical device without a link is an error.
 func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (inPlace bool, err error) {
 	dev := m.now.PreparedDevice
 	var seen podnet.Location
@@ -197,9 +197,9 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (in
 }
 
 // mayBeUnconfigured reports whether a previous run of the agent may have exited between moving a link into the sandbox
-// and adding its addresses or its RDMA device. An open gate proves that the attach had finished. Containers alone do
-// not, because those that do not list the claim can start while the agent is down. Once both exist, the link belongs to
-// the pod, which may have reconfigured it.
+// and adding its addresses or its RDMA device. An open gate proves that the attach had finished. A running container is
+// no proof, because it may not list the claim. Once the gate is open and the pod has containers, the pod may have
+// reconfigured the link.
 func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s Sandbox) bool {
 	workAfterMove := row.Config.InPod() != nil || row.Config.RDMA || row.Config.Bond != nil
 	return workAfterMove && !(s.Populated && e.deps.Gate.WasOpened(row.ClaimUID, s.ID))

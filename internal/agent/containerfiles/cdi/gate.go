@@ -82,7 +82,7 @@ type Gate struct {
 	Sandbox, NetNS string
 	// Exposed lists the devices that a userspace driver opens through device files, such as VFIO and RDMA devices.
 	Exposed []Exposed
-	// Hardware lists the claim's bus devices that have exactly one interface, which is in the sandbox.
+	// Hardware lists the claim's hardware devices whose only interface was moved into the sandbox.
 	Hardware []gatehook.Device
 	// ClaimName and Pod are the namespace/name of the claim and of the pod that has its devices. They are used only in
 	// messages.

@@ -15,7 +15,7 @@ import (
 // nodeRoot is the node's root directory if the agent shares the node's process IDs.
 const nodeRoot = "/proc/1/root"
 
-// checkExecutable returns an error if the container runtime cannot execute the hook, which is the file info.
+// checkExecutable returns an error if the container runtime cannot execute the hook, which info describes.
 func checkExecutable(hook string, info fs.FileInfo) error {
 	if !info.Mode().IsRegular() || info.Mode()&0o100 == 0 {
 		return fmt.Errorf("%s is not an executable file (%s)", hook, info.Mode())

@@ -36,7 +36,8 @@ var errUnresolved = errors.New("the container runtime does not resolve CDI devic
 
 // ReadMarkers returns the markers in a container's environment, and updates [Files.State] from them. A container that
 // has one of the driver's CDI devices but no marker shows that the runtime does not resolve CDI devices. A marker that
-// matches an open gate shows that it does. Any other marker proves nothing, because a pod can set its own environment.
+// matches an open gate shows that the runtime resolves them. Any other marker proves nothing, because a pod can set its
+// own environment.
 func (f *Files) ReadMarkers(environment, devices []string) []Marker {
 	markers := MarkersIn(environment)
 	kind := parser.QualifiedName(f.vendor, class, "")

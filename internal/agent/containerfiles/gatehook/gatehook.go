@@ -67,7 +67,7 @@ type Place struct {
 	// Sandbox is the runtime's ID of the sandbox that owns the namespace. The kernel can reuse a namespace's identity
 	// immediately when a sandbox is recreated, but the runtime never reuses a sandbox ID.
 	Sandbox string `json:"sandbox"`
-	// Hardware lists the bus devices that have exactly one interface, which was moved into NetNS.
+	// Hardware lists the hardware devices whose only interface was moved into NetNS.
 	Hardware []Device `json:"hardware,omitempty"`
 	// Claim and Pod are the namespace/name of the claim and of the pod that has the devices. They are used only in
 	// messages.

@@ -44,8 +44,8 @@ type link struct {
 type links interface {
 	// list returns the host's interfaces. Ours are listed under the name of their device, even if they were renamed.
 	list() ([]link, error)
-	// create creates the device's interface. It keeps an existing one whose index is keep, and replaces any other, so
-	// that no earlier changes remain.
+	// create creates the device's interface. An existing interface stays only if its index equals keep. Otherwise it is
+	// replaced, so that no earlier changes remain.
 	create(name string, keep int) (link, error)
 	// delete deletes the device's interface, whatever its current name is. It is not an error if the interface is gone.
 	delete(name string) error

@@ -38,7 +38,7 @@ func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) (
 		var link netlink.Link
 		if d.Original == nil {
 			if link, err = host.Find(d.identity(), nil); err != nil {
-				errs[i] = fmt.Errorf("look at NIC %s: %w", d.Addr, err)
+				errs[i] = fmt.Errorf("inspect NIC %s: %w", d.Addr, err)
 				continue
 			}
 		}

@@ -158,10 +158,10 @@ func TestScan(t *testing.T) {
 		"0000-03-00-2": "its interface ens1f2 is configured as an SR-IOV PF",
 		"0000-04-00-0": "its interface member is part of the node's own network: it has the upper device bond0",
 		"0000-05-00-0": "its interface uplink is part of the node's own network: it carries a default route",
-		"0000-06-00-0": "it has several interfaces, port0 and port1, and a NIC cannot be published in part",
+		"0000-06-00-0": "it has several interfaces, port0 and port1, which cannot be published separately",
 		"0000-0a-00-0": "pods have links on its interface shared0",
 		"0000-07-00-0": "its interface is not in the host's network namespace",
-		"bond0":        "it is a link of kind bond and no hardware: the kernel would refuse to move it, or delete it with the pod",
+		"bond0":        "it is a link of kind bond and not a hardware device: the kernel would refuse to move it, or delete it with the pod",
 	}, skipped)
 
 	d := devices["0000-03-00-0"]

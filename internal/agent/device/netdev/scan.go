@@ -56,7 +56,7 @@ func (m *Manager) skipReason(c card, dev *Device, links []netlink.Link, view *ho
 	prepared := m.node.Prepared != nil && m.node.Prepared(dev.name())
 	switch {
 	case len(found) > 1:
-		return fmt.Sprintf("it has several interfaces, %s and %s, and a NIC cannot be published in part", found[0].Attrs().Name, found[1].Attrs().Name)
+		return fmt.Sprintf("it has several interfaces, %s and %s, which cannot be published separately", found[0].Attrs().Name, found[1].Attrs().Name)
 	case len(found) == 0 && prepared:
 		return "" // the interface is in a pod
 	case len(found) == 0:
@@ -119,7 +119,7 @@ func (m *Manager) devlinkSwitchdev(addr string) bool {
 	return err == nil && card.Attrs.Eswitch.Mode == "switchdev"
 }
 
-// virtual explains why virtual interfaces that a pool of physical NICs names are not published.
+// virtual returns a reason for skipping each virtual interface that is named by a pool of physical NICs.
 func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
 	for _, l := range links {
 		name, kind := l.Attrs().Name, l.Type()
@@ -128,7 +128,7 @@ func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
 		}
 		for _, p := range m.pools() {
 			if p.Filter != nil && slices.Contains(p.Filter.DeviceManagers, Type.String()) && slices.Contains(p.Filter.IfNames, name) {
-				skipped = append(skipped, types.Skipped{Device: name, Reason: fmt.Sprintf("it is a link of kind %s and no hardware: "+
+				skipped = append(skipped, types.Skipped{Device: name, Reason: fmt.Sprintf("it is a link of kind %s and not a hardware device: "+
 					"the kernel would refuse to move it, or delete it with the pod", kind)})
 				break
 			}

@@ -97,7 +97,7 @@ func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *Device) (m
 	was := d.Original
 	if vf.pf.mirrorsMAC() && was.VF.MAC != "" && was.VF.MAC == was.Link.MAC {
 		// The entry was probably a copy of the interface's address. A fixed address would stop later pods from changing
-		// theirs, so clear it. The PF copies the address again when the interface is restored.
+		// their MAC address, so clear the entry. The PF copies the address again when the interface is restored.
 		return "", true, nil
 	}
 	return was.VF.MAC, table[vf.id].MAC != was.VF.MAC, nil

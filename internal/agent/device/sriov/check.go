@@ -76,7 +76,7 @@ func (m *Manager) checkDriver(d *Device, driver string) error {
 	case err != nil:
 		return err
 	case now == "":
-		return fmt.Errorf("no driver is bound to it instead of %s", driver)
+		return fmt.Errorf("no driver is bound to it, expected %s", driver)
 	case now != driver:
 		return fmt.Errorf("the driver %s is bound to it instead of %s", now, driver)
 	}

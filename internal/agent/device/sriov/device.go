@@ -216,7 +216,7 @@ func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 	case d.rdmaOnly:
 		return device.CheckRDMAOnly(d.name(), cfg)
 	case d.Original != nil && d.Original.Rebound:
-		return errors.New("driver: the VF was prepared for another driver than its own")
+		return errors.New("driver: the VF was prepared for a different driver")
 	case d.hasLink():
 		return nil
 	case cfg.PodIfName != "":

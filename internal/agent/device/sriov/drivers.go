@@ -77,8 +77,8 @@ func (m *Manager) checkOverride(addr, allowed string) (override string, err erro
 	return override, err
 }
 
-// mustBind reports whether Prepare has to bind a driver: the requested one, or the VF's own one again so that it adopts
-// [Original.AssignedMAC].
+// mustBind reports whether Prepare has to bind a driver: either the requested driver, or the VF's current driver again,
+// so that the VF adopts [Original.AssignedMAC].
 func (m *Manager) mustBind(vf *virtFn, d *Device, cfg types.DeviceConfig) bool {
 	switch {
 	case cfg.Driver != "":

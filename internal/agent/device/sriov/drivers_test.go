@@ -163,7 +163,7 @@ func TestDriver(t *testing.T) {
 	require.True(t, restored.Link().IsZero())
 	devices, _ = node.scan(m)
 	require.Equal(t, d.Attrs(), devices[vf0].Merge(restored).Attrs())
-	require.ErrorContains(t, restored.Validate(withVLAN(1001)), "driver: the VF was prepared for another driver than its own")
+	require.ErrorContains(t, restored.Validate(withVLAN(1001)), "driver: the VF was prepared for a different driver")
 	require.NoError(t, m.Check(t.Context(), []types.Prepared{{Device: restored, Config: vfio(1001)}})[0])
 
 	for range 2 { // it can be repeated

@@ -84,7 +84,7 @@ func (m *Manager) examinePort(d *Device, fresh bool) (*port, error) {
 		return pf, nil
 	}
 	if pf.fault, err = m.linkFault(fn); err != nil {
-		return nil, fmt.Errorf("look at PF %s: %w", fn.ifName, err)
+		return nil, fmt.Errorf("inspect PF %s: %w", fn.ifName, err)
 	}
 	pf.vfs, err = m.tables.of(addr, fresh, func() (map[int]VFSettings, error) { return m.readVFTable(fn) })
 	if err != nil {

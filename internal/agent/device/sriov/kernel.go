@@ -304,8 +304,8 @@ func (k rtnetlink) WatchLinks(ctx context.Context, ready func(), changed func(in
 	})
 }
 
-// concernsVF is false for pod interfaces and other virtual interfaces that are not stacked on another one. Those change
-// constantly on a busy node.
+// concernsVF is false for virtual interfaces without a parent, such as those of pods, which change constantly on a busy
+// node.
 func concernsVF(l netlink.Link) bool {
 	if l.Attrs().ParentDevBus == "pci" {
 		return true

@@ -47,11 +47,11 @@ type Params struct {
 	PFs *PFLocks
 	// Owners records which program on the node owns each NIC. A VF that another program owns is not prepared.
 	Owners ownership.NICs
-	// Drivers tracks driver changes. It is shared or created like PFs.
+	// Drivers tracks driver changes. Successive managers share it. It may be nil.
 	Drivers *Drivers
-	// Speeds records the highest link speed of each PF. It is shared or created like PFs.
+	// Speeds records the highest link speed of each PF. Successive managers share it. It may be nil.
 	Speeds *nic.Speeds
-	// Work tracks the creation of VFs. It is shared or created like PFs.
+	// Work tracks the creation of VFs. Successive managers share it. It may be nil.
 	Work *PFWork
 }
 

@@ -69,8 +69,8 @@ type pfState struct {
 	failed  failure
 }
 
-// application identifies one application of vfCount: the provisioner, the number and the PF. Each configuration has its
-// own provisioner. A new ifindex at the same address means that the PF's driver has restarted and lost its VFs.
+// application records that a provisioner has applied a vfCount to a PF. Each configuration has its own provisioner. A
+// new ifindex at the same address means that the PF's driver has restarted and lost its VFs.
 type application struct {
 	by    *provisioner
 	count int
@@ -123,7 +123,7 @@ func (p *provisioner) begin(ctx context.Context, name string, want int) finding 
 	}
 	if !pf.since.IsZero() && time.Since(pf.since) >= hangLimit {
 		pf.found = finding{"vfCount", fmt.Sprintf("PF %s: its driver has not answered for more than %s and cannot be interrupted; "+
-			"see dmesg, only a restart of the node may help; other PFs are served", name, hangLimit)}
+			"check dmesg, and reboot the node if this persists; other PFs keep working", name, hangLimit)}
 		return pf.found
 	}
 	known := finding{}
@@ -154,7 +154,7 @@ func (p *provisioner) provisionPF(ctx context.Context, pf *pfState, name string,
 		return finding{"ifName", err.Error()}
 	}
 	if want < 0 {
-		return finding{"vfCount", fmt.Sprintf("PF %s: %d VFs are wanted, 0 or more are allowed", name, want)}
+		return finding{"vfCount", fmt.Sprintf("PF %s: %d VFs are wanted, but the number must not be negative", name, want)}
 	}
 	dir := filepath.Join(p.sysfs.root, "class/net", name)
 	if _, err := os.Stat(dir); err != nil {

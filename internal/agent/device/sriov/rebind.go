@@ -69,7 +69,7 @@ func (m *Manager) checkCanRebind(d *Device) error {
 	if vf.pf.ifName != "" && !vf.pf.infiniBand {
 		pf, err := m.kernel.PortState(vf.pf.ifIndex)
 		if err != nil {
-			return fmt.Errorf("look at PF %s: %w", vf.pf.ifName, err)
+			return fmt.Errorf("inspect PF %s: %w", vf.pf.ifName, err)
 		}
 		if !pf.Up { // the VF's driver would get no answer from the PF, and no MAC address
 			return fmt.Errorf("its physical function %s is down: ip link set %[1]s up", vf.pf.ifName)

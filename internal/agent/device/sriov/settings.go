@@ -185,7 +185,7 @@ func (m *Manager) changeAll(ctx context.Context, vf *virtFn, found, want VFSetti
 const undoTimeout = 10 * time.Second
 
 // settingsToRestore returns the current values of the VF settings that wanted changes. It fails if the PF does not
-// report one of them, because that one could not be restored.
+// report such a setting, because the setting could not be restored.
 func settingsToRestore(found, wanted types.VFRights) (types.VFRights, error) {
 	var was types.VFRights
 	var missing []string

@@ -193,7 +193,7 @@ func TestSettingsThatCannotBeRestored(t *testing.T) {
 		require.Empty(t, node.kernel.changes)
 	}
 	refused(everything, "vf: the PF does not report the VF settings [trust spoofCheck linkState minTxRate and maxTxRate]")
-	refused(types.Network{MTU: 1501}, "mtu: 1501 is more than its PF ens1f0 has, 1500")
+	refused(types.Network{MTU: 1501}, "mtu: 1501 is more than the MTU of its PF ens1f0, 1500")
 	node.kernel.noTable = true
 	refused(types.Network{VF: types.VFRights{Trust: ptr.To(true)}}, "vf: ")
 

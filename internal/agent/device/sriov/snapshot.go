@@ -110,7 +110,7 @@ func (m *Manager) checkMTU(vf *virtFn, mtu int) error {
 		return fmt.Errorf("read its PF %s: %w", vf.pf.ifName, err)
 	}
 	if mtu > pf.MTU {
-		return fmt.Errorf("mtu: %d is more than its PF %s has, %d", mtu, vf.pf.ifName, pf.MTU)
+		return fmt.Errorf("mtu: %d is more than the MTU of its PF %s, %d", mtu, vf.pf.ifName, pf.MTU)
 	}
 	return nil
 }

@@ -209,7 +209,7 @@ func (s sysfs) vfIDs(addr string) (map[string]int, error) {
 func (s sysfs) incarnation(addr string) (string, error) {
 	var st unix.Stat_t
 	if err := unix.Stat(s.path(addr), &st); err != nil {
-		return "", fmt.Errorf("look at PCI device %s: %w", addr, err)
+		return "", fmt.Errorf("inspect PCI device %s: %w", addr, err)
 	}
 	return strconv.FormatUint(st.Ino, 10), nil
 }

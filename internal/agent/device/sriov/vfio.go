@@ -98,7 +98,7 @@ func (m *Manager) checkMinor(addr string) error {
 func (m *Manager) refuseMinor(addr string, minor int) error {
 	for _, other := range m.drivers.withMinor(minor) {
 		if other != addr {
-			return fmt.Errorf("driver: its device file would be the one that containers still have for the lost VF %s: if this persists, delete their pod", other)
+			return fmt.Errorf("driver: containers of the lost VF %s still have the device file that this VF would get: if this persists, delete their pod", other)
 		}
 	}
 	return nil

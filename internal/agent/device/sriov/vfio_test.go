@@ -62,7 +62,7 @@ func TestLostMinor(t *testing.T) {
 	node.remove("devices/virtual/vfio/11")
 	require.NoError(t, m.checkMinor(d.Addr), "it may have its own again")
 	_, err = other.Setup(t.Context(), vfio(8))
-	require.ErrorContains(t, err, "one that containers still have for the lost VF "+vfAddr)
+	require.ErrorContains(t, err, "containers of the lost VF "+vfAddr)
 	require.Equal(t, "igbvf", node.driverOf(other.Addr))
 	require.Zero(t, node.kernel.vfs[pf][1].VLAN)
 

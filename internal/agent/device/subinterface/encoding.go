@@ -98,7 +98,7 @@ func (l *link) checkCreated() error {
 		return fmt.Errorf("%s link %s: mtu %d is not in 1..%d", l.manager, l.name, l.mtu, maxMTU)
 	case l.manager != types.DeviceManagerTypeMacvlan:
 		if l.mac != "" {
-			return fmt.Errorf("%s link %s: mac is not its own", l.manager, l.name)
+			return fmt.Errorf("%s link %s: mac does not belong to this link", l.manager, l.name)
 		}
 		return nil
 	}

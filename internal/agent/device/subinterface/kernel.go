@@ -180,8 +180,8 @@ func (k kernel) create(h *rtlink.Conn, l *link, lower netlink.Link, cfg types.De
 	return index, nil
 }
 
-// remove deletes the subinterface under whatever name it has, and its VLAN interface if no other subinterface uses
-// that. It is not an error if the subinterface is gone.
+// remove deletes the subinterface under whatever name it has, and also its VLAN interface if that has no other users.
+// It is not an error if the subinterface is gone.
 func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 	if err := ctx.Err(); err != nil {
 		return err

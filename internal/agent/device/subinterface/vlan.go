@@ -105,14 +105,14 @@ func (k kernel) isolateHost(vlanLink string) error {
 	} {
 		path := filepath.Join(k.sysctls, s.family, "conf", vlanLink, s.name)
 		if err := os.WriteFile(path, []byte(s.value), 0); err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
-			return fmt.Errorf("keep the host out of the VLAN of %s: %w", vlanLink, err)
+			return fmt.Errorf("isolate the host from the VLAN of %s: %w", vlanLink, err)
 		}
 	}
 	return nil
 }
 
-// leaveVLAN removes the device's mark from the VLAN interface, and deletes the interface with the last mark. It leaves
-// interfaces that others created.
+// leaveVLAN removes the alternative name that marks the device as a user of the VLAN interface. If no user is left, it
+// deletes the VLAN interface, unless the driver did not create it.
 func (k kernel) leaveVLAN(h *rtlink.Conn, l *link, vlan int) error {
 	mark := markOf(l.name)
 	v, err := h.ByName(mark)

@@ -24,7 +24,8 @@ var rdmaCounter = counter("device_rdma_port_total",
 	"Port counters of the pod's RDMA device. On a macvlan or ipvlan parent, they include all users of the port.",
 	"counter")
 
-// collectRDMA returns the metrics of the row's RDMA device, if its pod uses one. values are those of [labels].
+// collectRDMA returns the metrics of the row's RDMA device, if its pod uses one. values holds one value for each of
+// [labels].
 func (c *Collector) collectRDMA(row *tables.DRAAllocation, values []string) (metrics []prometheus.Metric, err error) {
 	if c.RDMA == nil || !row.Config.RDMA || row.Attachment == nil {
 		return nil, nil
@@ -60,7 +61,7 @@ func ReadRDMA(netns, name string) (map[string]uint64, error) {
 	return counters, err
 }
 
-// addTrafficCounters adds the counters that only sysfs has. It shows no device that is exclusive to a pod.
+// addTrafficCounters adds the counters that only sysfs has. The host's sysfs omits devices that are exclusive to a pod.
 func addTrafficCounters(counters map[string]uint64, dir string) {
 	files, _ := filepath.Glob(filepath.Join(dir, "ports/*/counters/port_*"))
 	for _, file := range files {

@@ -72,6 +72,7 @@ type config struct {
 	winner *config
 }
 
+// class is the set of nodes that the same configs select. Its key has one bit for each config.
 type class struct {
 	key     string
 	members []*config
