@@ -117,6 +117,16 @@ var requestNames = map[uint16]string{
 	unix.RTM_DELLINKPROP: "RTM_DELLINKPROP",
 	unix.RTM_DELLINK:     "RTM_DELLINK",
 	unix.RTM_GETROUTE:    "RTM_GETROUTE",
+	unix.RTM_NEWROUTE:    "RTM_NEWROUTE",
+	unix.RTM_DELROUTE:    "RTM_DELROUTE",
+	unix.RTM_GETADDR:     "RTM_GETADDR",
+	unix.RTM_NEWADDR:     "RTM_NEWADDR",
+	unix.RTM_DELADDR:     "RTM_DELADDR",
+	unix.RTM_GETNEIGH:    "RTM_GETNEIGH",
+	unix.RTM_NEWNEIGH:    "RTM_NEWNEIGH",
+	unix.RTM_GETNEXTHOP:  "RTM_GETNEXTHOP",
+	unix.RTM_GETQDISC:    "RTM_GETQDISC",
+	unix.RTM_GETTFILTER:  "RTM_GETTFILTER",
 }
 
 // execute sends a request and returns the replies of the given type.
@@ -128,6 +138,15 @@ func (c *Conn) execute(req *nl.NetlinkRequest, answer uint16) ([][]byte, error) 
 func (c *Conn) prepare(req *nl.NetlinkRequest) {
 	c.log.Debug("rtnetlink request", "request", requestNames[req.Type])
 	req.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: c.socket}
+}
+
+// Request sends a request of a type such as RTM_NEWROUTE, with data as its header and attributes, and waits for the
+// acknowledgement. flags are added to NLM_F_ACK. The error is or wraps the kernel's error.
+func (c *Conn) Request(request, flags uint16, data ...nl.NetlinkRequestData) error {
+	req := nl.NewNetlinkRequest(int(request), int(flags)|unix.NLM_F_ACK)
+	req.Data = data
+	_, err := c.execute(req, 0)
+	return err
 }
 
 // Dump sends a dump request of a type such as RTM_GETROUTE, with data as its header and attributes. It decodes each

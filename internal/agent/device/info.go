@@ -8,6 +8,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 
+	"github.com/cilium/networkdriver/internal/kernel/linkconfig"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rdma"
@@ -35,6 +36,8 @@ type Info struct {
 	PolicyRouted bool
 	// Addressing holds the addresses and routes that a prepared device had on the host.
 	Addressing nic.Addressing
+	// HostConfig is everything that a prepared device had on the host. It is nil if only Addressing was recorded.
+	HostConfig *linkconfig.Config
 
 	// PCI is set for a PCI function.
 	PCI PCI

@@ -179,6 +179,7 @@ func (m *Mover) bringUp(
 	if err := m.applyLinkSettings(pod, link, config.LinkSettings()); err != nil {
 		return err
 	}
+	m.copyHostSysctls(pod.NS, attrs.Name, dev, config)
 	if err := m.writeSysctls(pod.NS, attrs.Name, config); err != nil {
 		return err
 	}
@@ -193,7 +194,7 @@ func (m *Mover) bringUp(
 			return err
 		}
 	}
-	return m.copyHostAddressing(pod, attrs.Index, dev, config, resuming)
+	return m.copyHostAddressing(pod, link, dev, config, resuming)
 }
 
 // describeAttachment returns the attachment of a link, including its current addresses. Member 0 of a bond stands for

@@ -6,76 +6,102 @@ package podnet
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
+	"path/filepath"
+	"slices"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/kernel/linkconfig"
+	"github.com/cilium/networkdriver/internal/osthread"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 
-// hostAddressing returns the host addresses and routes that a device's link keeps in the pod. The result is empty
-// unless the claim sets keepAddresses.
+// hostAddressing returns the host addresses of a device's link that may get a routing rule in the pod. The result is
+// empty unless the claim sets keepAddresses.
 func hostAddressing(dev types.Device, config types.DeviceConfig) nic.Addressing {
 	if !config.KeepAddresses {
 		return nic.Addressing{}
 	}
-	own := device.InfoOf(dev).Addressing
-	addrs := own.Addresses
-	own.Addresses = nil
-	for _, a := range addrs {
-		if !a.ForPod() {
-			continue
-		}
-		a.Label = "" // the label contains the host's name for the link
-		if a.Local.Is6() {
-			a.Flags |= unix.IFA_F_NODAD // the NIC had this address a moment ago, so it is no duplicate
-		}
-		own.Addresses = append(own.Addresses, a)
-	}
-	return own
+	addrs := slices.Clone(device.InfoOf(dev).Addressing.Addresses)
+	return nic.Addressing{Addresses: slices.DeleteFunc(addrs, func(a nic.Address) bool { return !a.ForPod() })}
 }
 
-// copyHostAddressing adds the host's addresses and routes to a link that is up in the pod. Routes from the host's
-// policy tables, and the routes that the network derives, go into the link's own table, which serves traffic from the
-// link's addresses.
+// hostConfig returns the configuration that a device's link had on the host.
+func hostConfig(dev types.Device) *linkconfig.Config {
+	info := device.InfoOf(dev)
+	if info.HostConfig != nil {
+		return info.HostConfig
+	}
+	return linkconfig.FromAddressing(info.Addressing, nil)
+}
+
+// copyHostSysctls gives a link in the pod the sysctls that it had on the host, except those that its configuration
+// sets. A failure is only logged, because a sysctl can depend on others that only the host has.
+func (m *Mover) copyHostSysctls(ns *netnamespace.Namespace, name string, dev types.Device, config types.DeviceConfig) {
+	if !config.KeepAddresses {
+		return
+	}
+	files, configured := hostConfig(dev).PodSysctls(name), sysctls(name, config)
+	maps.DeleteFunc(files, func(file, _ string) bool { return configured[file] != "" })
+	if len(files) == 0 {
+		return
+	}
+	err := osthread.Run(func() (err error) {
+		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
+			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
+		}
+		for _, file := range slices.Sorted(maps.Keys(files)) {
+			err = errors.Join(err, linkconfig.SetSysctl(filepath.Join(m.cfg.NetSysctls, file), files[file]))
+		}
+		return err
+	})
+	if err != nil {
+		m.log.Warn("Cannot copy the host's sysctls of a NIC into the pod", "device", dev.IfName(), "error", err)
+	}
+}
+
+// copyHostAddressing adds the host's addresses, routes and neighbors to a link that is up in the pod. Routes from the
+// host's policy tables, and the routes that the network derives, go into the link's own table, which serves traffic
+// from the link's addresses.
 func (m *Mover) copyHostAddressing(
-	pod *nic.Place, index int, dev types.Device, config types.DeviceConfig, resuming bool,
+	pod *nic.Place, link netlink.Link, dev types.Device, config types.DeviceConfig, resuming bool,
 ) error {
-	own := hostAddressing(dev, config)
-	if len(own.Addresses) == 0 {
+	if !config.KeepAddresses {
 		return nil
 	}
-	if err := pod.RestoreAddresses(index, own.Addresses, own.Age()); err != nil {
+	index := link.Attrs().Index
+	table := firstTable + index
+	own := hostConfig(dev).ForPod(table)
+	if err := errors.Join(own.AddAddresses(pod.Conn, link), own.AddNeighbors(pod.Conn, index)); err != nil {
 		return err
 	}
-	table := firstTable + index
-	var main, policy []nic.Route
-	for _, r := range own.Routes {
-		if r.InMain() {
-			main = append(main, r)
-			continue
-		}
-		r.Table = table
-		policy = append(policy, r)
+	if err := own.AddMACs(pod.Conn, index); err != nil { // some drivers accept them only in SR-IOV mode
+		m.log.Warn("Cannot copy the additional MAC addresses of a NIC into the pod",
+			"device", dev.IfName(), "error", err)
 	}
-	policy = append(policy, m.derive(config.InPod().Derive, own.Addresses, table)...)
-	switch err := pod.AddOwnRoutes(index, main); {
+	addrs := hostAddressing(dev, config).Addresses
+	derived := m.derive(config.InPod().Derive, addrs, table)
+	switch err := own.AddRoutes(pod.Conn, index); {
 	case errors.Is(err, nic.ErrRouteExists):
 		return podConflict{err}
-	case err != nil || len(policy) == 0:
+	case err != nil || len(derived) == 0 && !own.HasRoutesIn(table):
 		return err
 	}
-	for _, a := range own.Addresses {
+	for _, a := range addrs {
 		subnet := a.Subnet()
 		err := policyRoute(pod, index, table, a.Local, subnet)
 		if err != nil && !(resuming && errors.Is(err, unix.EEXIST)) {
 			return fmt.Errorf("keep address %s: %w", netip.PrefixFrom(a.Local, a.PrefixLen), err)
 		}
 	}
-	return pod.AddOwnRoutes(index, policy)
+	return pod.AddOwnRoutes(index, derived)
 }
 
 // derive returns the policy routes that a network derives from the addresses, or nil if it derives none.

@@ -59,6 +59,9 @@ type View struct {
 	policy map[int]bool
 	// learned holds the links that carry a learned default route in the main or default table.
 	learned map[int]bool
+	// Losses maps an interface index to configuration that the node would lose permanently if the link left. [Scan]
+	// leaves it empty.
+	Losses map[int]string
 }
 
 // Scan reads the network configuration once, so that one snapshot serves a whole device discovery. nodeIPs are the

@@ -77,5 +77,8 @@ func (d *Device) refuse(link netlink.Link, readHost func() (*hostnet.View, error
 	if reason := view.Reason(attrs.Index); reason != "" && !d.PolicyRouted {
 		return fmt.Errorf("its interface %s is part of the node's own network: it %s", attrs.Name, reason)
 	}
+	if reason := refuseLoss(attrs, view); reason != "" {
+		return errors.New(reason)
+	}
 	return nil
 }

@@ -61,13 +61,6 @@ type Original struct {
 	Own *Own `json:"-"`
 }
 
-// Own is the host configuration that a NIC loses when it moves, and the ethtool settings that a pod can change.
-type Own struct {
-	nic.Addressing
-	Settings nic.Settings `json:"settings,omitzero"`
-	Sysctls  Sysctls      `json:"sysctls"`
-}
-
 var traits = device.Traits{
 	Manager:         Type,
 	Noun:            "a physical NIC",
@@ -91,7 +84,7 @@ func (d *Device) Info() device.Info {
 		info.CheckConfig = func(cfg types.DeviceConfig) error { return device.CheckRDMAOnly(d.name(), cfg) }
 	}
 	if d.Original != nil && d.Original.Own != nil {
-		info.Addressing = d.Original.Own.Addressing
+		info.Addressing, info.HostConfig = d.Original.Own.Addressing, d.Original.Own.Config
 	}
 	return info
 }

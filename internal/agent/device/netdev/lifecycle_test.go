@@ -50,7 +50,7 @@ func newNode(t *testing.T) *node {
 	fake.card("0000:03:00.0", "", "pci", "0000:03:00.0")
 	n := &node{Manager: fake.manager(nil), Handle: h, path: path}
 	n.open = func() (*nic.Place, error) { return nic.Open(slog.New(slog.DiscardHandler), path, fake.root) }
-	n.readHost = n.readHostNetwork
+	n.readHost, n.isHardware = n.readHostNetwork, isRail
 
 	link := n.link(t, "rail0")
 	addr, err := netlink.ParseAddr("10.1.2.5/31")

@@ -5,12 +5,12 @@
 // a virtual machine. It publishes the NICs that the node does not use and that have no VFs.
 //
 // A NIC is identified by its PCI address, and moves into a pod unchanged. When it returns, package podnet restores the
-// interface, and this package restores its addresses, routes, sysctls and ethtool settings.
+// interface, and this package restores its ethtool settings and the configuration that the kernel dropped (package
+// linkconfig). A NIC with configuration that cannot be restored is not published.
 package netdev
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net/netip"
 	"time"
@@ -50,6 +50,8 @@ type Manager struct {
 	open func() (*nic.Place, error)
 	// readHost lists the host's interfaces and determines which of them the node uses.
 	readHost func(nodeIPs []netip.Addr) ([]netlink.Link, *hostnet.View, error)
+	// isHardware reports whether a link can be the interface of a NIC.
+	isHardware func(netlink.Link) bool
 	// inSwitchdevMode asks the kernel for the mode of the PF with the PCI address.
 	inSwitchdevMode func(addr string) bool
 }
@@ -63,6 +65,7 @@ func newManager(node types.Node, c *config, speeds *nic.Speeds, changes *driverb
 		idleTracker: &idleTracker{busy: map[string]time.Time{}},
 		open:        func() (*nic.Place, error) { return nic.OpenOwn(node.Logger, node.SysfsPath) },
 	}
+	m.isHardware = func(l netlink.Link) bool { return l.Attrs().ParentDev != "" }
 	m.readHost, m.inSwitchdevMode = m.readHostNetwork, m.devlinkSwitchdev
 	if c != nil {
 		m.config = *c
@@ -112,14 +115,10 @@ func (m *Manager) readHostNetwork(nodeIPs []netip.Addr) ([]netlink.Link, *hostne
 	if err := addConnections(view, kernel, "/proc/thread-self"); err != nil {
 		return nil, nil, err
 	}
-	shared, err := host.SharedRoutes()
-	if err != nil {
+	if err := addCilium(view, host.Conn, links); err != nil {
 		return nil, nil, err
 	}
-	for index, to := range shared {
-		view.Add(index, fmt.Sprintf("is a next hop of the multipath route to %s", to))
-	}
-	return links, view, addCilium(view, host.Conn, links)
+	return links, view, m.addLosses(view, host, links)
 }
 
 func (m *Manager) pools() []v2alpha1.CiliumNetworkDriverDevicePoolConfig {

@@ -87,14 +87,11 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 	if err := original.Link.Validate(); err != nil {
 		return nil, fmt.Errorf("its interface %.64q could not be restored to its current state: %w", link.Attrs().Name, err)
 	}
-	own := &Own{}
-	if own.Addressing, err = host.Addressing(link.Attrs().Index); err != nil {
+	own, err := d.manager.readOwn(host, link)
+	if err != nil {
 		return nil, err
 	}
 	if own.Settings, err = host.Settings(link); err != nil {
-		return nil, err
-	}
-	if own.Sysctls, err = readSysctls(d.manager.node.NetSysctls, link.Attrs().Name); err != nil {
 		return nil, err
 	}
 	original.Own = own

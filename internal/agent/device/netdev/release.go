@@ -5,21 +5,21 @@ package netdev
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Release implements [device.Device]. It restores the addresses, routes and settings of a NIC that has returned to the
-// host.
+// Release implements [device.Device]. It restores the configuration of a NIC that has returned to the host.
 func (d *Device) Release(ctx context.Context, _ types.DeviceConfig, _ device.ReleaseOptions) error {
 	if d.Original == nil {
 		return nil
 	}
 	err := ctx.Err()
 	if err == nil && !d.rdmaOnly {
-		err = d.restore()
+		err = d.restore(ctx)
 	}
 	if err == nil {
 		err = d.manager.owners.GiveUp(d.ownerKey())
@@ -30,7 +30,7 @@ func (d *Device) Release(ctx context.Context, _ types.DeviceConfig, _ device.Rel
 	return nil
 }
 
-func (d *Device) restore() error {
+func (d *Device) restore(ctx context.Context) error {
 	log := d.manager.log.With("device", d.name(), "interface", d.Original.Link.Name)
 	host, link, err := d.onHost()
 	if err != nil {
@@ -46,17 +46,20 @@ func (d *Device) restore() error {
 		log.Warn("The original addresses, routes and settings of a NIC are unknown; if they are missing, reconfigure the NIC on the node")
 		return nil
 	}
-	if err := own.Sysctls.write(d.manager.node.NetSysctls, link.Attrs().Name); err != nil {
+	config, index := own.config(), link.Attrs().Index
+	if err := config.RestoreSysctls(ctx, host.Conn, link, d.manager.node.NetSysctls); err != nil {
 		// The kernel manages some sysctls itself, and some depend on others.
 		log.Warn("Cannot restore the settings of a NIC that returned from a pod", "error", err)
 	}
-	index := link.Attrs().Index
-	if err := host.RestoreAddresses(index, own.ForRestore(), own.Age()); err != nil {
+	if err := config.AddAddresses(host.Conn, link); err != nil {
 		return err
 	}
-	if err := host.RestoreRoutes(index, own.Routes); err != nil {
+	if err := config.AddRoutes(host.Conn, index); err != nil {
 		// Another interface may have taken over the routes, or the link may be down. Neither must block the release.
 		log.Warn("Cannot restore the routes of a NIC that returned from a pod", "error", err)
+	}
+	if err := errors.Join(config.AddNeighbors(host.Conn, index), config.AddMACs(host.Conn, index)); err != nil {
+		log.Warn("Cannot restore the neighbors or MAC addresses of a NIC that returned from a pod", "error", err)
 	}
 	return host.RestoreSettings(link, own.Settings)
 }

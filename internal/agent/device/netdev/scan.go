@@ -74,6 +74,9 @@ func (m *Manager) skipReason(c card, dev *Device, links []netlink.Link, view *ho
 		return fmt.Sprintf("its interface %s is the uplink of an embedded switch in switchdev mode, and must stay on the host",
 			found[0].Attrs().Name)
 	}
+	if reason := refuseLoss(found[0].Attrs(), view); reason != "" {
+		return reason
+	}
 	m.describe(dev, found[0])
 	if view.Reason(found[0].Attrs().Index) == "" {
 		return ""
@@ -93,12 +96,28 @@ func (m *Manager) refuse(c card, link *netlink.LinkAttrs, need func(index int) s
 		return fmt.Sprintf("its interface %s is part of the node's own network: it %s", link.Name, reason)
 	case c.vfs > 0:
 		return fmt.Sprintf("its interface %s has %d VFs, which would lose their physical function", link.Name, c.vfs)
-	case m.config.needed[link.Name] != "":
-		return fmt.Sprintf("its interface %s %s", link.Name, m.config.needed[link.Name])
-	case m.node.Shared != nil && slices.ContainsFunc(subinterface.DevicesOn(link.Name), m.node.Shared):
-		return fmt.Sprintf("pods have links on its interface %s", link.Name) // the host cannot see them
+	}
+	for _, name := range namesOf(link) {
+		switch {
+		case m.config.needed[name] != "":
+			return fmt.Sprintf("its interface %s %s", name, m.config.needed[name])
+		case m.node.Shared != nil && slices.ContainsFunc(subinterface.DevicesOn(name), m.node.Shared):
+			return fmt.Sprintf("pods have links on its interface %s", name) // the host cannot see them
+		}
 	}
 	return ""
+}
+
+// namesOf returns the names by which a configuration can refer to a link.
+func namesOf(link *netlink.LinkAttrs) []string { return append([]string{link.Name}, link.AltNames...) }
+
+// refuseLoss returns what the node would lose permanently if the NIC went to a pod, or "".
+func refuseLoss(link *netlink.LinkAttrs, view *hostnet.View) string {
+	if view.Losses[link.Index] == "" {
+		return ""
+	}
+	return fmt.Sprintf("the configuration of its interface %s could not be restored after a pod: it %s; remove that "+
+		"to use the NIC", link.Name, view.Losses[link.Index])
 }
 
 // refuseRDMAOnly returns why a card without an interface must not go to a pod, or "".
@@ -126,8 +145,10 @@ func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
 		if kind == "device" {
 			continue
 		}
+		isNamed := func(wanted string) bool { return slices.Contains(namesOf(l.Attrs()), wanted) }
 		for _, p := range m.pools() {
-			if p.Filter != nil && slices.Contains(p.Filter.DeviceManagers, Type.String()) && slices.Contains(p.Filter.IfNames, name) {
+			if p.Filter != nil && slices.Contains(p.Filter.DeviceManagers, Type.String()) &&
+				slices.ContainsFunc(p.Filter.IfNames, isNamed) {
 				skipped = append(skipped, types.Skipped{Device: name, Reason: fmt.Sprintf("it is a link of kind %s and not a hardware device: "+
 					"the kernel would refuse to move it, or delete it with the pod", kind)})
 				break
