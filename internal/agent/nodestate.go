@@ -78,6 +78,17 @@ func (s nodeState) shared(device string) bool {
 	return false
 }
 
+// preparedShares returns the shares that claims have, of all devices.
+func (s nodeState) preparedShares() (shares []types.Prepared) {
+	for row := range s.allocations.All(s.db.ReadTxn()) {
+		if row.Inventoried() != row.DeviceName {
+			shares = append(shares,
+				types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment})
+		}
+	}
+	return shares
+}
+
 // quarantine returns the reason for each quarantined device, and a channel that is closed when they may have changed.
 func (s nodeState) quarantine() (map[string]string, <-chan struct{}) {
 	entries, changed := s.journal.Table.AllWatch(s.db.ReadTxn())

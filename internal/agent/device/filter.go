@@ -27,7 +27,9 @@ func (i Info) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
 	return allows(f.DeviceManagers, i.Manager.String()) &&
 		allows(f.IfNames, ifName) &&
 		(i.IgnoresPFNames || allows(f.PfNames, i.VF.PFName)) &&
-		(i.IgnoresParentIfNames || allows(f.ParentIfNames, parentIfName)) &&
+		(i.IgnoresParentIfNames || allows(f.ParentIfNames, parentIfName) ||
+			i.IsShared() && slices.ContainsFunc(i.AltNames,
+				func(name string) bool { return allows(f.ParentIfNames, name) })) &&
 		allows(f.PciAddrs, i.PCI.Address) &&
 		allows(f.VendorIDs, i.PCI.Vendor) &&
 		allows(f.DeviceIDs, i.PCI.DeviceID) &&

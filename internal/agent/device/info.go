@@ -24,6 +24,8 @@ type Info struct {
 	Name string
 	// KernelIfName is the interface name on the host, or the last known one while the interface is in a pod.
 	KernelIfName string
+	// AltNames are the alternative names of that interface.
+	AltNames []string
 	// MTU is in bytes, and MAC is in colon notation.
 	MTU int
 	MAC string

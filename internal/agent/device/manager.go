@@ -25,7 +25,8 @@ type Manager interface {
 
 	// Check reports for each prepared device how it has drifted from its configuration, or nil. It changes nothing
 	// (Prepare repairs drift) and reads little, because pod starts wait for it. A [types.WrongVLANError] means that the
-	// device is in the wrong VLAN and must leave its pod until it is repaired.
+	// device is in the wrong VLAN and must leave its pod until it is repaired. A [RepairableDrift] brings its own
+	// repair.
 	Check(ctx context.Context, devices []types.Prepared) []error
 
 	// ReportsHealth is true if the manager implements Examine and WatchLinks. The agent then also reports prepared

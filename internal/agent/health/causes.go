@@ -47,6 +47,8 @@ var rules = map[types.Cause]rule{
 	types.CauseDuplicateMAC: {"duplicate-mac", debounceDelay, true, false},
 	types.CauseFailing:      {"failing", failingDelay, true, false},
 	types.CauseVLANFiltered: {"vlan-filtered", debounceDelay, false, false},
+	types.CauseWrongMode:    {"wrong-mode", debounceDelay, false, false},
+	types.CauseMTUTooSmall:  {"mtu-too-small", debounceDelay, false, false},
 	types.CauseSlowLink:     {"slow-link", debounceDelay, false, false},
 }
 

@@ -46,7 +46,7 @@ type Params struct {
 	Reports     statedb.Table[*inventory.Report]
 	// Examiners are the device managers that report health.
 	Examiners map[types.DeviceManagerType]types.Examiner
-	// ExamineShare returns the conditions of a prepared share of a device. It may be nil.
+	// ExamineShare returns conditions of a prepared share of a device, in addition to its manager's. It may be nil.
 	ExamineShare func(types.Prepared) ([]types.Fault, error)
 	// Pods checks the carrier of those managers' devices inside pods.
 	Pods Pods

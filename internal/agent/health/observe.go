@@ -40,9 +40,13 @@ func (s *observation) whyUnknown() string {
 	return strings.Join(slices.Compact(reasons), "; ")
 }
 
+func (s *observation) has(device string, cause types.Cause) bool {
+	return slices.ContainsFunc(s.faults[device], func(f types.Fault) bool { return f.Cause == cause })
+}
+
 func (s *observation) add(device string, faults ...types.Fault) {
 	for _, fault := range faults {
-		if !slices.ContainsFunc(s.faults[device], func(f types.Fault) bool { return f.Cause == fault.Cause }) {
+		if !s.has(device, fault.Cause) {
 			s.faults[device] = append(s.faults[device], fault)
 		}
 	}
@@ -80,6 +84,14 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	}
 	s.bondPeers = bondPeers(prepared)
 	byManager := map[types.DeviceManagerType]*examined{}
+	enlist := func(manager types.DeviceManagerType, name string, device types.Prepared) {
+		e := byManager[manager]
+		if e == nil {
+			e = &examined{}
+			byManager[manager] = e
+		}
+		e.names, e.devices = append(e.names, name), append(e.devices, device)
+	}
 	inventoried := map[string]bool{}
 	for row := range devices {
 		inventoried[row.Name] = true
@@ -88,16 +100,11 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 			s.add(row.Name, types.Fault{Cause: left.Cause, Of: left.Of, Message: left.Reason})
 			continue
 		}
-		e := byManager[row.Manager]
-		if e == nil {
-			e = &examined{}
-			byManager[row.Manager] = e
-		}
 		device := types.Prepared{Device: row.Dev}
 		if p := prepared[row.Name]; p != nil && p.Manager == row.Manager && !p.Releasing {
 			device = types.Prepared{Device: p.PreparedDevice, Config: p.Config}
 		}
-		e.names, e.devices = append(e.names, row.Name), append(e.devices, device)
+		enlist(row.Manager, row.Name, device)
 	}
 	for name, row := range prepared {
 		s.add(name)
@@ -107,14 +114,20 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		case left.Cause != "":
 			s.add(name, types.Fault{Cause: left.Cause, Of: left.Of, Message: left.Reason})
 		case row.Releasing: // the interface may be in the middle of being recreated
+		case isShare(row): // it keeps working when its parent leaves the configuration
 		case !isSkipped && m.Examiners[row.Manager] != nil && reported[row.Manager]:
 			s.add(name, types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF, Message: "the node does not have it any more"})
 		}
 		if row.Error != "" {
 			s.add(name, failing(row))
 		}
-		if m.ExamineShare != nil && row.Inventoried() != name && !row.Releasing {
-			faults, err := m.ExamineShare(types.Prepared{Device: row.PreparedDevice, Config: row.Config})
+		if !isShare(row) || row.Releasing {
+			continue
+		}
+		share := types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment}
+		enlist(row.Manager, name, share)
+		if m.ExamineShare != nil {
+			faults, err := m.ExamineShare(share)
 			s.add(name, faults...)
 			if err != nil {
 				s.unknown[name] = err
@@ -131,7 +144,20 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		}
 	}
 	m.examinePods(s, prepared, fresh)
+	s.omitInherited(prepared)
 	return s
+}
+
+func isShare(row *tables.DRAAllocation) bool { return row.Inventoried() != row.DeviceName }
+
+// omitInherited removes the conditions that a share has in common with its parent, which reports them to all its pods.
+func (s *observation) omitInherited(prepared map[string]*tables.DRAAllocation) {
+	for name, row := range prepared {
+		if faults, known := s.faults[name]; known && isShare(row) {
+			s.faults[name] = slices.DeleteFunc(faults,
+				func(f types.Fault) bool { return s.has(row.Inventoried(), f.Cause) })
+		}
+	}
 }
 
 // failing returns the condition for a device whose row has an error. The message omits the error, which can change with

@@ -104,7 +104,9 @@ func (m *Monitor) examinePods(s *observation, prepared map[string]*tables.DRAAll
 	if fresh {
 		var rows []*tables.DRAAllocation
 		for _, row := range prepared {
-			if a := row.Attachment; a != nil && !a.Moved && a.IfIndex != 0 && !row.Releasing && m.Examiners[row.Manager] != nil {
+			// A share has the carrier of the host interface below it, which its manager examines.
+			if a := row.Attachment; a != nil && !a.Moved && a.IfIndex != 0 && !row.Releasing && !isShare(row) &&
+				m.Examiners[row.Manager] != nil {
 				rows = append(rows, row)
 			}
 		}

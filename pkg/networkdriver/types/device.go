@@ -69,6 +69,8 @@ type Device interface {
 type Prepared struct {
 	Device Device
 	Config DeviceConfig
+	// Attachment is nil unless the device is known to be in a pod.
+	Attachment *Attachment
 }
 
 // WrongVLANError reports that a device is not in its claim's VLAN. Such a device may be in another tenant's network.

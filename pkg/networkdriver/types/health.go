@@ -17,7 +17,7 @@ const (
 	CauseLinkMissing Cause = "LinkMissing"
 	// CauseDriverGone means that the device has lost its kernel driver.
 	CauseDriverGone Cause = "DriverGone"
-	// CausePFDown means that an administrator has set the VF's PF down.
+	// CausePFDown means that an administrator has set down a VF's PF, or a subinterface's parent or VLAN interface.
 	CausePFDown Cause = "PFDown"
 	// CauseNoCarrier means that the device has no link: its PF has no carrier, or the PF keeps the VF's link down.
 	CauseNoCarrier Cause = "NoCarrier"
@@ -27,14 +27,20 @@ const (
 	CauseFailing Cause = "Failing"
 	// CauseVLANFiltered means that Cilium's program on a macvlan or ipvlan parent drops the subinterface's VLAN.
 	CauseVLANFiltered Cause = "VLANFiltered"
+	// CauseWrongMode means that another interface has changed the mode that all ipvlan interfaces of a parent share.
+	CauseWrongMode Cause = "WrongMode"
+	// CauseMTUTooSmall means that a subinterface's parent or VLAN interface has a smaller MTU than its claim.
+	CauseMTUTooSmall Cause = "MTUTooSmall"
 	// CauseSlowLink means that the PF's link is slower than its highest speed since the agent started.
 	CauseSlowLink Cause = "SlowLink"
 )
 
 // Causes returns all causes, the most severe first.
 func Causes() []Cause {
-	return []Cause{CauseQuarantined, CauseLinkMissing, CauseDriverGone, CausePFDown, CauseNoCarrier, CauseDuplicateMAC, CauseFailing,
-		CauseVLANFiltered, CauseSlowLink}
+	return []Cause{
+		CauseQuarantined, CauseLinkMissing, CauseDriverGone, CausePFDown, CauseNoCarrier, CauseDuplicateMAC,
+		CauseFailing, CauseVLANFiltered, CauseWrongMode, CauseMTUTooSmall, CauseSlowLink,
+	}
 }
 
 // The subjects of a health condition. The subject is the value of the device's taint.

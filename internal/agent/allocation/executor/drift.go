@@ -12,6 +12,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -62,7 +63,11 @@ func (e *Executor) repairDrift(ctx context.Context, moves []*move) {
 }
 
 func (e *Executor) repair(ctx context.Context, m *move, drift error) {
-	if err := e.setUpAgain(ctx, m); err != nil {
+	correct := func(ctx context.Context) error { return e.setUpAgain(ctx, m) }
+	if repairable, ok := errors.AsType[device.RepairableDrift](drift); ok {
+		correct = repairable.Repair
+	}
+	if err := correct(ctx); err != nil {
 		m.err = stage.In("setup", driftError{drift, err})
 		_, m.wrongVLAN = errors.AsType[types.WrongVLANError](drift)
 		return

@@ -166,7 +166,8 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 		var places []int
 		for i, row := range rows {
 			if row.Manager == manager && !row.Config.AllocateOnly {
-				devices = append(devices, types.Prepared{Device: row.PreparedDevice, Config: row.Config})
+				devices = append(devices,
+					types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment})
 				places = append(places, i)
 			}
 		}

@@ -4,6 +4,7 @@
 package subinterface
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -12,12 +13,16 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
@@ -41,14 +46,6 @@ func hash(device string) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// The kernel's modes, by their names in the API.
-var (
-	macvlanModes = map[string]netlink.MacvlanMode{
-		"bridge": netlink.MACVLAN_MODE_BRIDGE, "private": netlink.MACVLAN_MODE_PRIVATE, "vepa": netlink.MACVLAN_MODE_VEPA,
-	}
-	ipvlanModes = map[string]netlink.IPVlanMode{"L2": netlink.IPVLAN_MODE_L2, "L3": netlink.IPVLAN_MODE_L3}
-)
-
 // kernel creates subinterfaces of one type in a network namespace.
 type kernel struct {
 	log *slog.Logger
@@ -59,16 +56,35 @@ type kernel struct {
 	sysfs, sysctls string
 	// node provides the Node's addresses and may be nil. It is a pointer because devices are compared with
 	// reflect.DeepEqual, which treats function fields as unequal.
-	node *types.Node
-	// vlans serializes the creation and deletion of VLAN interfaces.
-	vlans *keylock.Locks[string]
+	node  *types.Node
+	state *state
+}
+
+// state is what the managers of one kind share across configuration changes.
+type state struct {
+	// namespaces finds the network namespaces that may have interfaces on a parent.
+	namespaces netnamespace.Search
+	// locks serializes the changes in one VLAN, by its ID. The ID 0 stands for the parents themselves.
+	locks keylock.Locks[int]
+	// forcedMTUs maps the name of a subinterface to its MTU. See [observed.noteForcedMTU].
+	forcedMTUs sync.Map
+	// watched holds the indexes of the interfaces that the last Examine has read.
+	watched atomic.Pointer[map[int]bool]
 }
 
 func (k kernel) open() (*rtlink.Conn, error) { return rtlink.DialPath(k.log, k.netns) }
 
-func (k kernel) watch(ctx context.Context, notify func(), matters func(name string) bool) error {
+// openHost is like open, for callers that also search other namespaces.
+func (k kernel) openHost() (*nic.Place, error) {
+	if k.netns == "" {
+		return nic.OpenOwn(k.log, "")
+	}
+	return nic.Open(k.log, k.netns, "")
+}
+
+func (k kernel) watch(ctx context.Context, notify func(), matters func(netlink.Link) bool) error {
 	return rtlink.Subscribe(ctx, k.netns, notify, func(l netlink.Link) {
-		if matters(l.Attrs().Name) {
+		if matters(l) {
 			notify()
 		}
 	})
@@ -100,55 +116,65 @@ func (k kernel) find(h *rtlink.Conn, device string) (netlink.Link, error) {
 	return nil, nil
 }
 
-// add creates the subinterface, in the configuration's VLAN if it has one, and returns its index. It keeps the
-// subinterface if it already exists with the recorded index.
+// add creates the subinterface, in the configuration's VLAN if it has one, and returns its index. It repairs or refuses
+// a path that cannot carry the claim's frames. It keeps the subinterface if it already exists with the recorded index.
 func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig) (index int, err error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	h, err := k.open()
-	if err != nil {
-		return 0, err
-	}
-	defer h.Close()
-	present, err := k.find(h, l.name)
-	switch {
-	case err != nil:
-		return 0, err
-	case present != nil && present.Attrs().Index == l.index:
-		return l.index, nil
-	case present != nil:
-		if err := h.Delete(present.Attrs().Index); err != nil {
-			return 0, fmt.Errorf("remove a leftover link: %w", err)
-		}
-	}
-	lower, err := h.ByName(l.placement.Parent)
-	if err == nil && lower == nil {
-		err = errors.New("there is no such interface on the node")
-	}
-	if err != nil {
-		return 0, err
-	}
-	vlan := cfg.VLAN()
-	if vlan == 0 {
-		return k.create(h, l, lower, cfg)
-	}
-	unlock, err := k.vlans.Lock(ctx, k.kind)
+	unlock, err := k.state.locks.Lock(ctx, cfg.VLAN())
 	if err != nil {
 		return 0, err
 	}
 	defer unlock()
-	if lower, err = k.joinVLAN(h, lower, vlan, l.name); err == nil {
-		index, err = k.create(h, l, lower, cfg)
-	}
+	h, err := k.openHost()
 	if err != nil {
-		return 0, errors.Join(err, k.leaveVLAN(h, l, vlan))
+		return 0, err
 	}
-	return index, nil
+	defer h.Close()
+	present, err := k.find(h.Conn, l.name)
+	if err != nil {
+		return 0, err
+	}
+	if present != nil && (present.Attrs().Index != l.index || modeOf(present) != l.mode()) {
+		if err := h.Delete(present.Attrs().Index); err != nil {
+			return 0, fmt.Errorf("remove a leftover link: %w", err)
+		}
+		present = nil
+	}
+	p, err := k.preparePath(ctx, h, l, cfg)
+	if present != nil {
+		return l.index, err
+	}
+	if err == nil {
+		index, err = k.create(ctx, h, l, p.lower(), cfg)
+	}
+	if err != nil && cfg.VLAN() != 0 {
+		err = errors.Join(err, k.leaveVLAN(context.WithoutCancel(ctx), h, l, cfg.VLAN()))
+	}
+	return index, err
 }
 
-func (k kernel) create(h *rtlink.Conn, l *link, lower netlink.Link, cfg types.DeviceConfig) (index int, err error) {
-	if err := k.checkNode(h, lower, cfg); err != nil {
+// preparePath returns the interfaces below the subinterface once they can carry the claim's frames.
+func (k kernel) preparePath(ctx context.Context, h *nic.Place, l *link, cfg types.DeviceConfig) (p path, err error) {
+	if p.parent, err = h.ByName(l.placement.Parent); err != nil {
+		return path{}, err
+	} else if p.parent == nil {
+		return path{}, errors.New("there is no such interface on the node")
+	}
+	if err := p.check(cfg); err != nil || cfg.VLAN() == 0 {
+		return p, err
+	}
+	if p.vlan, err = k.joinVLAN(ctx, h, p.parent, cfg.VLAN(), l.name); err != nil {
+		return path{}, err
+	}
+	return p, p.check(cfg)
+}
+
+func (k kernel) create(
+	ctx context.Context, h *nic.Place, l *link, lower netlink.Link, cfg types.DeviceConfig,
+) (index int, err error) {
+	if err := k.checkNode(h.Conn, lower, cfg); err != nil {
 		return 0, err
 	}
 	attrs := netlink.NewLinkAttrs()
@@ -159,11 +185,16 @@ func (k kernel) create(h *rtlink.Conn, l *link, lower netlink.Link, cfg types.De
 		}
 		err = h.AddLink(&netlink.Macvlan{LinkAttrs: attrs, Mode: macvlanModes[l.placement.Mode]})
 	} else {
+		if err := k.checkMode(ctx, h, lower, l.mode()); err != nil {
+			return 0, err
+		}
 		err = h.AddLink(&netlink.IPVlan{LinkAttrs: attrs, Mode: ipvlanModes[l.placement.Mode]})
 	}
 	switch {
-	case errors.Is(err, unix.EBUSY):
-		return 0, fmt.Errorf("it is a port of a bridge or bond, or has links of another kind: %w", err)
+	case errors.Is(err, unix.EBUSY) && lower.Attrs().MasterIndex != 0:
+		return 0, fmt.Errorf("%s is a port of a bridge or bond: ip link set %[1]s nomaster: %w", lower.Attrs().Name, err)
+	case errors.Is(err, unix.EBUSY), errors.Is(err, unix.EINVAL):
+		return 0, cmp.Or(k.checkMode(ctx, h, lower, l.mode()), fmt.Errorf("%s refuses it: %w", lower.Attrs().Name, err))
 	case errors.Is(err, unix.EOPNOTSUPP):
 		return 0, fmt.Errorf("the kernel has no %s links: %w", k.kind, err)
 	case err != nil:
@@ -186,12 +217,12 @@ func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	h, err := k.open()
+	h, err := k.openHost()
 	if err != nil {
 		return err
 	}
 	defer h.Close()
-	present, err := k.find(h, l.name)
+	present, err := k.find(h.Conn, l.name)
 	if err != nil {
 		return err
 	}
@@ -200,13 +231,14 @@ func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 			return err
 		}
 	}
+	k.state.forcedMTUs.Delete(l.name)
 	if vlan == 0 {
 		return nil
 	}
-	unlock, err := k.vlans.Lock(ctx, k.kind)
+	unlock, err := k.state.locks.Lock(ctx, vlan)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	return k.leaveVLAN(h, l, vlan)
+	return k.leaveVLAN(ctx, h, l, vlan)
 }

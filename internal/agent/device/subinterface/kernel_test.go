@@ -18,9 +18,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/testenv"
-	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // host is a network namespace with the NIC nic0, which is one end of a veth pair.
@@ -28,6 +26,8 @@ type host struct {
 	*netlink.Handle
 	t testing.TB
 	k kernel
+	// namespaces are the other namespaces of the node.
+	namespaces []string
 }
 
 func newHost(t testing.TB, kind types.DeviceManagerType) *host {
@@ -43,9 +43,12 @@ func newHost(t testing.TB, kind types.DeviceManagerType) *host {
 	attrs.Name, attrs.Flags = "nic0", net.FlagUp
 	require.NoError(t, h.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "switch"}))
 	require.NoError(t, h.LinkSetUp(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "switch"}}))
-	return &host{h, t, kernel{
-		log: slog.New(slog.DiscardHandler), netns: path, kind: kind.String(), sysfs: t.TempDir(), sysctls: t.TempDir(), vlans: &keylock.Locks[string]{},
-	}}
+	node := &host{Handle: h, t: t}
+	node.k = kernel{
+		log: slog.New(slog.DiscardHandler), netns: path, kind: kind.String(), sysfs: t.TempDir(), sysctls: t.TempDir(),
+		state: &state{namespaces: node.search},
+	}
+	return node
 }
 
 func (h *host) names() []string {
@@ -284,7 +287,7 @@ func TestVLAN(t *testing.T) {
 	}
 
 	// The agent exited before it marked its VLAN link or created a subinterface on it.
-	conn, err := rtlink.DialPath(h.k.log, h.k.netns)
+	conn, err := h.k.openHost()
 	require.NoError(t, err)
 	defer conn.Close()
 	nic, err := conn.ByName("nic0")
@@ -294,12 +297,12 @@ func TestVLAN(t *testing.T) {
 	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
 	require.NoError(t, one.Free(t.Context(), cfg))
 	require.Equal(t, before, h.names())
-	_, err = h.k.joinVLAN(conn, nic, vlan, one.IfName())
+	_, err = h.k.joinVLAN(t.Context(), conn, nic, vlan, one.IfName())
 	require.NoError(t, err)
 	require.NoError(t, one.Free(t.Context(), cfg))
 	require.Equal(t, before, h.names())
 
-	attrs.Name, attrs.Group = "storage", 0
+	attrs.Name, attrs.Group, attrs.Flags = "storage", 0, net.FlagUp
 	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
 	one, err = one.Setup(t.Context(), cfg)
 	require.NoError(t, err)

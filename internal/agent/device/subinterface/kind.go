@@ -8,18 +8,20 @@
 // also gets a VLAN interface on the host, which is deleted with its last subinterface.
 //
 // The package recognizes its interfaces by their alias, networkdriver:<device>, so it never attaches or deletes others.
+// It checks the interfaces below a subinterface at Prepare, before the move into the pod, and while the pod runs. It
+// repairs those that only the driver uses, and refuses or reports the rest.
 package subinterface
 
 import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
-	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Parent is the configuration of one macvlan or ipvlan parent.
 type Parent struct {
-	// IfName is its interface name.
+	// IfName is its interface name, or one of its alternative names.
 	IfName string
 	// Mode is the macvlan or ipvlan mode, as the API names it.
 	Mode string
@@ -59,7 +61,10 @@ func IPvlan() device.Kind {
 
 func kind(manager types.DeviceManagerType, parentsOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent) device.Kind {
 	return device.NewKind(manager, parentsOf, func(node types.Node) func(*[]Parent) device.Manager {
-		k := kernel{log: node.Logger, node: &node, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls, vlans: &keylock.Locks[string]{}}
+		k := kernel{
+			log: node.Logger, node: &node, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls,
+			state: &state{namespaces: netnamespace.Reachable},
+		}
 		return func(parents *[]Parent) device.Manager {
 			m := &Manager{log: node.Logger, kernel: k, kind: manager}
 			if parents != nil {

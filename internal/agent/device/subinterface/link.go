@@ -78,9 +78,18 @@ func (l *link) checkConfig(cfg types.DeviceConfig) error {
 		return fmt.Errorf("vlan: the node routes for L3 subinterfaces of %s and is not in VLAN %d; "+
 			"ask an administrator to use mode L2 for this parent", l.placement.Parent, cfg.VLAN())
 	case l.mtu != 0 && cfg.MTU() > l.mtu:
-		return fmt.Errorf("mtu: %d is more than the MTU of the %s parent, %d", cfg.MTU(), l.manager, l.mtu)
+		return fmt.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d; lower it, or ask an "+
+			"administrator to raise the parent's", cfg.MTU(), l.manager, l.parentName(), l.mtu)
 	}
 	return nil
+}
+
+// parentName returns the parent's name in the configuration, or its device name if that is unknown.
+func (l *link) parentName() string {
+	if l.placement == nil {
+		return l.of
+	}
+	return l.placement.Parent
 }
 
 // WithPrepared implements [device.Device]. A scan never returns a subinterface.

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -33,18 +35,16 @@ func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 	return rescan.Loop[types.Snapshot]{
 		Logger: m.log, What: m.kind.String() + " parents", Watch: m.watch,
 		Scan: func(*types.Snapshot) (types.Snapshot, error) { return m.scan() },
+		After: func() {
+			if err := m.kernel.sweepVLANs(ctx, m.parents); err != nil && ctx.Err() == nil {
+				m.log.Warn("Cannot remove unused VLAN interfaces, retrying", "error", err)
+			}
+		},
 	}.Run(ctx, publish)
 }
 
 func (m *Manager) watch(ctx context.Context, notify func()) error {
-	return m.kernel.watch(ctx, notify, func(name string) bool {
-		for _, p := range m.parents {
-			if p.IfName == name {
-				return true
-			}
-		}
-		return false
-	})
+	return m.kernel.watch(ctx, notify, func(l netlink.Link) bool { return isParent(l, m.parents) })
 }
 
 // scan finds the parents. A parent that is missing, down or without a carrier is skipped with a cause, so that the
@@ -55,40 +55,51 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	if err != nil {
 		return s, err
 	}
+	configured := map[int]string{} // the first name under which the configuration lists each interface
 	for i, p := range m.parents {
-		name := nameOf(m.kind, p.IfName)
-		problem := func(format string, args ...any) {
+		problem := func(field, message string) {
 			s.Problems = append(s.Problems, types.Problem{
-				Field: fmt.Sprintf("%s.parents[%d].ifName", m.kind, i), Message: p.IfName + " " + fmt.Sprintf(format, args...),
+				Field: fmt.Sprintf("%s.parents[%d].%s", m.kind, i, field), Message: p.IfName + " " + message,
 			})
 		}
-		found, ok := nics[p.IfName]
-		switch {
-		case !ok:
-			problem("is not an interface of the node")
-			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Cause: types.CauseLinkMissing, Of: types.OfPF,
-				Reason: fmt.Sprintf("its parent %s is not there", p.IfName)})
-		case found.unsuitable != "":
-			problem("%s, so that it cannot have %s links", found.unsuitable, m.kind)
-			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Reason: fmt.Sprintf("its parent %s %s", p.IfName, found.unsuitable)})
-		case !found.up:
-			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Cause: types.CausePFDown, Of: types.OfPF,
-				Reason: fmt.Sprintf("its parent %s is down: ip link set %s up", p.IfName, p.IfName)})
-		case !found.carrier:
-			s.Skipped = append(s.Skipped, types.Skipped{Device: name, Cause: types.CauseNoCarrier, Of: types.OfPF,
-				Reason: fmt.Sprintf("its parent %s has no carrier: check the cable and the switch", p.IfName)})
-		default:
-			hardware := m.kernel.hardwareOf(p, found.ports)
-			if p.RDMA && hardware.rdma.Name == "" {
-				s.Problems = append(s.Problems, types.Problem{
-					Field:   fmt.Sprintf("%s.parents[%d].rdma", m.kind, i),
-					Message: p.IfName + " has no RDMA device; load the NIC's RDMA kernel module on the node",
-				})
-			}
-			s.Devices = append(s.Devices, device.Row(&parent{
-				kernel: m.kernel, Parent: p, manager: m.kind, mtu: found.mtu, ports: found.ports, hardware: hardware,
-			}))
+		skip := func(f types.Fault) {
+			s.Skipped = append(s.Skipped,
+				types.Skipped{Device: nameOf(m.kind, p.IfName), Cause: f.Cause, Of: f.Of, Reason: f.Message})
 		}
+		found, ok := nics[p.IfName]
+		if !ok {
+			problem("ifName", "is not an interface of the node")
+			skip(types.Fault{Cause: types.CauseLinkMissing, Of: types.OfPF,
+				Message: "its parent " + p.IfName + " is not there"})
+			continue
+		}
+		if first := configured[found.attrs.Index]; first != "" {
+			problem("ifName", "is the same interface as "+first+": remove one of the two entries")
+			skip(types.Fault{Message: fmt.Sprintf("its parent %s is the same interface as %s", p.IfName, first)})
+			continue
+		}
+		configured[found.attrs.Index] = p.IfName
+		if found.unsuitable != "" {
+			problem("ifName", fmt.Sprintf("%s, so that it cannot have %s links", found.unsuitable, m.kind))
+			skip(types.Fault{Message: fmt.Sprintf("its parent %s %s", p.IfName, found.unsuitable)})
+			continue
+		}
+		if pending := m.kernel.pendingMode(found, mode{m.kind, p.Mode}); pending != "" {
+			problem("mode", pending)
+		}
+		if fault, faulty := stateFault("parent", found.attrs); faulty {
+			skip(fault)
+			continue
+		}
+		dev := &parent{
+			kernel: m.kernel, Parent: p, manager: m.kind, kernelName: found.attrs.Name, altNames: found.attrs.AltNames,
+			mtu: found.attrs.MTU, ports: found.ports,
+		}
+		p.IfName = found.attrs.Name // sysfs does not know alternative names
+		if dev.hardware = m.kernel.hardwareOf(p, found.ports); p.RDMA && dev.hardware.rdma.Name == "" {
+			problem("rdma", "has no RDMA device; load the NIC's RDMA kernel module on the node")
+		}
+		s.Devices = append(s.Devices, device.Row(dev))
 	}
 	return s, nil
 }

@@ -5,6 +5,7 @@ package subinterface
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -16,20 +17,31 @@ import (
 
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // nicInfo describes a NIC that may become a parent.
 type nicInfo struct {
-	up, carrier bool
-	mtu         int
+	attrs *netlink.LinkAttrs
+	// uppers are the host's interfaces on top of it.
+	uppers []netlink.Link
 	// ports are the physical NICs below a bond or bridge.
 	ports []string
 	// unsuitable is why the NIC cannot be a parent, as a phrase that follows its name, or "" if it can be one.
 	unsuitable string
 }
 
-// nics returns the interfaces of the namespace by name.
+// hasName reports whether the name is the interface's name or one of its alternative names, as for ip-link(8).
+func hasName(attrs *netlink.LinkAttrs, name string) bool {
+	return attrs.Name == name || slices.Contains(attrs.AltNames, name)
+}
+
+func isParent(l netlink.Link, parents []Parent) bool {
+	return slices.ContainsFunc(parents, func(p Parent) bool { return hasName(l.Attrs(), p.IfName) })
+}
+
+// nics returns the interfaces of the namespace by name and by alternative name.
 func (k kernel) nics() (map[string]nicInfo, error) {
 	h, err := k.open()
 	if err != nil {
@@ -40,9 +52,12 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := map[int]string{}
+	names, uppers := map[int]string{}, map[int][]netlink.Link{}
 	for _, l := range links {
 		names[l.Attrs().Index] = l.Attrs().Name
+		if lower := l.Attrs().ParentIndex; nic.IsOn(l, lower) {
+			uppers[lower] = append(uppers[lower], l)
+		}
 	}
 	nodes, err := k.nodeInterfaces(h)
 	if err != nil {
@@ -61,9 +76,10 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 		if unsuitable == "" {
 			unsuitable = nodes[attrs.Index]
 		}
-		nics[attrs.Name] = nicInfo{
-			up: attrs.RawFlags&unix.IFF_UP != 0, carrier: attrs.RawFlags&unix.IFF_LOWER_UP != 0,
-			mtu: attrs.MTU, ports: ports[attrs.Index], unsuitable: unsuitable,
+		for _, name := range append([]string{attrs.Name}, attrs.AltNames...) {
+			nics[name] = nicInfo{
+				attrs: attrs, uppers: uppers[attrs.Index], ports: ports[attrs.Index], unsuitable: unsuitable,
+			}
 		}
 	}
 	return nics, nil
@@ -151,6 +167,9 @@ func (k kernel) checkNode(h *rtlink.Conn, lower netlink.Link, cfg types.DeviceCo
 		if reason := nodes[lower.Attrs().Index]; reason != "" {
 			return fmt.Errorf("%s %s", lower.Attrs().Name, reason)
 		}
+	}
+	if mac, err := net.ParseMAC(cfg.MAC); err == nil && slices.Equal(mac, lower.Attrs().HardwareAddr) {
+		return fmt.Errorf("mac: %s is the address of %s itself; choose another one", mac, lower.Attrs().Name)
 	}
 	pod := cfg.InPod()
 	if pod == nil {

@@ -17,20 +17,23 @@ import (
 type parent struct {
 	device.Defaults
 	Parent
-	kernel   kernel
-	manager  types.DeviceManagerType
-	mtu      int
-	ports    []string
-	hardware hardware
+	kernel  kernel
+	manager types.DeviceManagerType
+	// kernelName and altNames are the names of the interface. The configuration may use any of them.
+	kernelName string
+	altNames   []string
+	mtu        int
+	ports      []string
+	hardware   hardware
 }
 
 // Info implements [device.Device]. It has no link, because the parent itself never moves.
 func (p *parent) Info() device.Info {
 	return device.Info{
-		Traits: traitsOf(p.manager), Name: p.name(), KernelIfName: p.Parent.IfName, MTU: p.mtu,
+		Traits: traitsOf(p.manager), Name: p.name(), KernelIfName: p.kernelName, AltNames: p.altNames, MTU: p.mtu,
 		PCI: p.hardware.topology, RDMAName: p.hardware.rdma.Name,
 		// The ports of a bond or bridge may have VFs, which are on the same L2 segment as the subinterfaces.
-		Ports:  append([]string{p.Parent.IfName}, p.ports...),
+		Ports:  append([]string{p.kernelName}, p.ports...),
 		Shares: p.Links, NewShare: p.newShare,
 	}
 }

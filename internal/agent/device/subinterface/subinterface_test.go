@@ -23,6 +23,7 @@ func newManager(kind types.DeviceManagerType, parents ...Parent) *Manager {
 
 func macvlanParent() parentRow {
 	p := &parent{manager: types.DeviceManagerTypeMacvlan, Parent: Parent{IfName: "bond0.7", Mode: "bridge", Links: 2}, mtu: 1500}
+	p.kernelName = p.IfName
 	return p.Row().(parentRow)
 }
 
@@ -171,7 +172,7 @@ func TestWire(t *testing.T) {
 		&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Index: 6, Name: "br0"}},
 		&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Index: 7, Name: "pod", MasterIndex: 6}},
 	}, "device")
-	bridge := &parent{Parent: Parent{IfName: "br0"}, ports: ports[6]}
+	bridge := &parent{Parent: Parent{IfName: "uplink"}, kernelName: "br0", ports: ports[6]}
 	require.Equal(t, map[string][]string{"shared": {"br0", "pf0", "pf1"}}, pools.Assignment{"shared": {{Dev: bridge.Row()}}}.PFs())
 }
 

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+)
+
+// ReportsHealth implements [device.Manager].
+func (m *Manager) ReportsHealth() bool { return true }
+
+// Examine implements [device.Manager]. It examines prepared subinterfaces. The scan reports the health of parents.
+func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, []error) {
+	seen, errs := m.observeAll(devices)
+	faults, watched := make([][]types.Fault, len(devices)), map[int]bool{}
+	for i, o := range seen {
+		if o == nil {
+			continue
+		}
+		watched[o.parent.Attrs().Index], watched[o.lower().Attrs().Index] = true, true
+		faults[i] = o.faults(o.config.MTU())
+		if fault, found := o.modeFault(); found {
+			faults[i] = append(faults[i], fault)
+		}
+	}
+	m.kernel.state.watched.Store(&watched)
+	return faults, errs
+}
+
+// WatchLinks implements [device.Manager].
+func (m *Manager) WatchLinks(ctx context.Context, notify func()) error {
+	return m.kernel.watch(ctx, notify, func(l netlink.Link) bool {
+		watched := m.kernel.state.watched.Load()
+		return watched != nil && (*watched)[l.Attrs().Index]
+	})
+}
+
+// observeAll calls [share.observe] for those devices that are subinterfaces.
+func (m *Manager) observeAll(devices []types.Prepared) ([]*observed, []error) {
+	var h *rtlink.Conn
+	dial := sync.OnceValue(func() (err error) {
+		h, err = m.kernel.open()
+		return err
+	})
+	seen, errs := make([]*observed, len(devices)), make([]error, len(devices))
+	for i, p := range devices {
+		l, ok := device.From(p.Device).(*link)
+		if !ok {
+			continue
+		}
+		err := dial()
+		if err == nil {
+			seen[i], err = share{l, p.Config, p.Attachment}.observe(h)
+		}
+		if err != nil {
+			errs[i] = fmt.Errorf("read the interfaces below %s: %w", l.name, err)
+		}
+	}
+	if h != nil {
+		h.Close()
+	}
+	return seen, errs
+}

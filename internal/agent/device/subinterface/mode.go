@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// The kernel's modes, by their names in the API.
+var (
+	macvlanModes = map[string]netlink.MacvlanMode{
+		"bridge": netlink.MACVLAN_MODE_BRIDGE, "private": netlink.MACVLAN_MODE_PRIVATE,
+		"vepa": netlink.MACVLAN_MODE_VEPA,
+	}
+	ipvlanModes = map[string]netlink.IPVlanMode{"L2": netlink.IPVLAN_MODE_L2, "L3": netlink.IPVLAN_MODE_L3}
+)
+
+// passthru is the macvlan mode in which one interface has its lower interface to itself.
+const passthru = "passthru"
+
+// mode is how a macvlan or ipvlan interface uses its lower interface. It is zero for other interfaces.
+type mode struct {
+	kind types.DeviceManagerType
+	// name is the name in the API, or a similar one for a mode that the API lacks. It includes the flags of ipvlan.
+	name string
+}
+
+func (m mode) String() string { return fmt.Sprintf("%s mode %s", m.kind, m.name) }
+
+// modeOf returns the mode that the kernel reports for an interface.
+func modeOf(l netlink.Link) mode {
+	switch l := l.(type) {
+	case *netlink.Macvtap:
+		return modeOf(&l.Macvlan)
+	case *netlink.IPVtap:
+		return modeOf(&l.IPVlan)
+	case *netlink.Macvlan:
+		return mode{types.DeviceManagerTypeMacvlan, map[netlink.MacvlanMode]string{
+			netlink.MACVLAN_MODE_BRIDGE: "bridge", netlink.MACVLAN_MODE_PRIVATE: "private",
+			netlink.MACVLAN_MODE_VEPA: "vepa", netlink.MACVLAN_MODE_PASSTHRU: passthru,
+			netlink.MACVLAN_MODE_SOURCE: "source",
+		}[l.Mode]}
+	case *netlink.IPVlan:
+		name := map[netlink.IPVlanMode]string{
+			netlink.IPVLAN_MODE_L2: "L2", netlink.IPVLAN_MODE_L3: "L3", netlink.IPVLAN_MODE_L3S: "L3S",
+		}[l.Mode]
+		flag := map[netlink.IPVlanFlag]string{
+			netlink.IPVLAN_FLAG_PRIVATE: " private", netlink.IPVLAN_FLAG_VEPA: " vepa",
+		}[l.Flag]
+		return mode{types.DeviceManagerTypeIPvlan, name + flag}
+	}
+	return mode{}
+}
+
+// excludes reports whether an interface in this mode rules out a second one in the wanted mode on the same lower
+// interface. The kernel refuses to mix the kinds. It accepts another ipvlan mode, but switches all existing interfaces
+// to that mode (ipvlan_link_new in drivers/net/ipvlan/ipvlan_main.c).
+func (m mode) excludes(wanted mode) bool {
+	if m.kind == types.DeviceManagerTypeMacvlan {
+		return wanted.kind != m.kind || m.name == passthru
+	}
+	return m.kind == types.DeviceManagerTypeIPvlan && m != wanted
+}
+
+// mode returns the mode with which the subinterface is created. The placement must be known.
+func (l *link) mode() mode { return mode{l.manager, l.placement.Mode} }
+
+// checkMode refuses a subinterface that cannot share the lower interface with the interfaces that are on it already.
+func (k kernel) checkMode(ctx context.Context, h *nic.Place, lower netlink.Link, wanted mode) error {
+	for upper, err := range h.Uppers(ctx, lower.Attrs().Index, k.state.namespaces) {
+		if err != nil {
+			return fmt.Errorf("look for other interfaces on %s: %w", lower.Attrs().Name, err)
+		}
+		present := modeOf(upper.Link)
+		if present.excludes(wanted) {
+			return fmt.Errorf("%s uses %s in %s, which rules out %s: the pod waits until all such interfaces are gone, "+
+				"or until the NodeConfig matches them", describe(upper), lower.Attrs().Name, present, wanted)
+		}
+		if present != (mode{}) {
+			break // the other interfaces are compatible with this one
+		}
+	}
+	return nil
+}
+
+// describe names an interface for a tenant, who must not learn the names in other pods.
+func describe(upper nic.Upper) string {
+	switch {
+	case isSubinterface(upper):
+		return "another pod"
+	case upper.NetNS == "":
+		return "the host's interface " + upper.Attrs().Name
+	}
+	return "an interface in another network namespace"
+}
+
+// sharesOf returns the prepared subinterfaces of both kinds that a parent has.
+func (k kernel) sharesOf(parent *netlink.LinkAttrs) (shares []share) {
+	if k.node == nil || k.node.PreparedShares == nil {
+		return nil
+	}
+	for _, p := range k.node.PreparedShares() {
+		l, ok := device.From(p.Device).(*link)
+		if ok && l.placement != nil && hasName(parent, l.placement.Parent) {
+			shares = append(shares, share{l, p.Config, p.Attachment})
+		}
+	}
+	return shares
+}
+
+// pendingMode returns why the configured mode of a parent cannot take effect yet, or "". It enters no namespace,
+// because each scan calls it. It therefore misses the interfaces that other programs have given to pods.
+func (k kernel) pendingMode(found nicInfo, wanted mode) string {
+	for _, s := range k.sharesOf(found.attrs) {
+		if s.mode().excludes(wanted) {
+			return fmt.Sprintf("has pods in %s, so the change to %s is pending: delete those pods, or undo the change",
+				s.mode(), wanted)
+		}
+	}
+	for _, upper := range found.uppers {
+		if present := modeOf(upper); present.excludes(wanted) && !isSubinterface(upper) {
+			return fmt.Sprintf("carries the interface %s in %s, which rules out %s: delete that interface, "+
+				"or use its mode", upper.Attrs().Name, present, wanted)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+)
+
+// users describes who depends on a host interface.
+type users struct {
+	// subinterfaces are the driver's interfaces on top of it.
+	subinterfaces []nic.Upper
+	// foreign describes one other use, or is "" if there is none.
+	foreign string
+	// foreignIPvlan is true if an ipvlan interface on top of it is not the driver's.
+	foreignIPvlan bool
+}
+
+// usersOf enters all network namespaces, so it is for rare steps: a repair, or the release of a VLAN's last pod.
+func (k kernel) usersOf(ctx context.Context, h *nic.Place, lower netlink.Link) (u users, err error) {
+	if u.foreign, err = hostUseOf(h.Conn, lower); err != nil {
+		return users{}, err
+	}
+	for upper, err := range h.Uppers(ctx, lower.Attrs().Index, k.state.namespaces) {
+		switch {
+		case err != nil:
+			return users{}, fmt.Errorf("look for other interfaces on %s: %w", lower.Attrs().Name, err)
+		case isSubinterface(upper):
+			u.subinterfaces = append(u.subinterfaces, upper)
+		default:
+			u.foreign = describe(upper)
+			u.foreignIPvlan = u.foreignIPvlan || modeOf(upper.Link).kind == types.DeviceManagerTypeIPvlan
+		}
+	}
+	return u, nil
+}
+
+// hostUseOf describes how the host itself uses an interface, or returns "".
+func hostUseOf(h *rtlink.Conn, l netlink.Link) (string, error) {
+	if l.Attrs().MasterIndex != 0 {
+		return "a bridge, bond or VRF of the host", nil
+	}
+	addrs, err := h.Addrs(l.Attrs().Index)
+	for _, a := range addrs {
+		if a.Scope != unix.RT_SCOPE_LINK { // the kernel adds a link-local address by itself
+			return "the host's address " + a.IP.String(), nil
+		}
+	}
+	return "", err
+}
+
+// isSubinterface reports whether this package created a macvlan or ipvlan interface.
+func isSubinterface(l netlink.Link) bool {
+	attrs := l.Attrs()
+	return (l.Type() == "macvlan" || l.Type() == "ipvlan") &&
+		(strings.HasPrefix(attrs.Alias, aliasPrefix) || attrs.Alias == "" && attrs.Group == unfinishedGroup)
+}

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package health
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/agent/device/inventory/inventorytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// shareOfNIC is a share of the device "nic".
+type shareOfNIC struct{ *inventorytest.Device }
+
+func (shareOfNIC) SharedName() string { return "nic" }
+
+// A share has conditions of its own, which do not affect its parent. It does not repeat those of its parent, and it is
+// still examined after its parent has left the configuration.
+func TestShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "nic")
+		txn := w.db.WriteTxn(w.allocations)
+		_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{
+			DeviceName: "nic-0", Manager: types.DeviceManagerTypeSRIOV, Pool: "pool",
+			PreparedDevice: shareOfNIC{&inventorytest.Device{Name: "nic-0", Manager: types.DeviceManagerTypeSRIOV}},
+		})
+		require.NoError(t, err)
+		txn.Commit()
+		w.run()
+		settled := func() map[string][]string {
+			time.Sleep(2 * recoveryDelay)
+			return w.causes()
+		}
+
+		w.observe("nic-0", fault(types.CausePFDown))
+		require.Equal(t, map[string][]string{"nic-0": {"PFDown"}}, settled())
+		w.publish(nil, types.Skipped{Device: "nic", Cause: types.CausePFDown, Of: types.OfPF, Reason: "down"})
+		require.Equal(t, map[string][]string{"nic": {"PFDown"}}, settled())
+		w.publish(nil)
+		require.Equal(t, map[string][]string{"nic-0": {"PFDown"}}, settled())
+		w.observe("nic-0")
+		require.Empty(t, settled())
+	})
+}
