@@ -157,6 +157,7 @@ var areas = []area{
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
 	{name: "long-chart", tier: long, tests: []string{"TestLongChartKinds", "TestLongAgentGone"}},
 	{name: "long-kinds", tier: long, tests: []string{"TestLongFullNICs", "TestLongUnlikeNodes", "TestLongHostDeviceRenews"}},
+	{name: "long-subinterfaces", tier: long, tests: []string{"TestLongSubinterfacePath"}},
 	{
 		name: "long-userspace", tier: long,
 		tests: []string{"TestLongDriverRounds", "TestLongVFIOReboot", "TestLongDriverUnloaded", "TestLongWithoutACS"},
