@@ -104,8 +104,8 @@ func (a *allocation) with(addrs []netip.Prefix, subnets []types.Subnet) *tables.
 	return a.row.With(func(r *tables.DRAAllocation) { r.Config.Joined = withAddresses(a.network, addrs, subnets) })
 }
 
-// allocateInSubnet first tries a pseudo-random address. If that address is taken, it tries the free addresses of the
-// same block, and then other blocks.
+// allocateInSubnet tries pseudo-random addresses by name. If they are all taken, the subnet is almost full, and it
+// lists blocks to find the last free addresses.
 func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) error {
 	if subnet.Certain {
 		return a.allocateStatic(ctx, subnet, subnet.Addresses.Ranges()[0].From())
@@ -116,6 +116,9 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 		seed = fmt.Sprintf("%s/%s", a.network.Reservation.Label(a.row.ClaimNamespace, a.row.PodName), subnet.Prefix)
 	}
 	seen, taken := map[netip.Prefix]bool{}, map[netip.Addr]bool{}
+	if ok, err := a.probe(ctx, subnet, seed, taken); ok || err != nil {
+		return err
+	}
 	try := func(block netip.Prefix) (bool, error) {
 		if seen[block] {
 			return false, nil
@@ -125,12 +128,6 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 	}
 	draw := 0
 	for addr := range draws(subnet.Addresses, seed) {
-		if draw == 0 {
-			if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
-				return err
-			}
-			taken[addr] = true
-		}
 		if ok, err := try(blockOf(addr)); ok || err != nil {
 			return err
 		}
@@ -146,6 +143,7 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 			return err
 		}
 	}
+	a.full.add(a.row.Config.Network, subnet.Prefix)
 	return errFull
 }
 
@@ -181,12 +179,12 @@ func (a *allocation) allocateStatic(ctx context.Context, subnet types.Subnet, ad
 	if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
 		return err
 	}
-	present, err := a.objects.Get(ctx, v2alpha1.AddressName(a.row.Config.Network, addr))
-	if apierrors.IsNotFound(err) {
-		return fmt.Errorf("%w: address %s was released just now; retry", errFull, addr)
-	}
+	present, err := a.read(ctx, addr)
 	if err != nil {
-		return fmt.Errorf("read the owner of address %s: %w", addr, err)
+		return err
+	}
+	if present == nil {
+		return fmt.Errorf("%w: address %s was released just now; retry", errFull, addr)
 	}
 	if ok, err := a.reallocate(ctx, subnet, addr, present); ok || err != nil {
 		return err

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"maps"
 	"math/big"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -20,7 +19,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -138,51 +136,6 @@ func TestAllocateWholeRange(t *testing.T) {
 				require.Equal(t, some.Config.Joined.Addresses, got.Config.Joined.Addresses)
 			})
 		})
-	}
-}
-
-// In a range of 101,000 addresses that is up to 90 % full, 99 % of allocations need at most one list and one more
-// Create.
-func TestAllocateInLargeRange(t *testing.T) {
-	const hosts, tries = 101000, 300
-	objects := newObjects()
-	n := newNode(objects, "node1")
-	s := subnet(t, "10.0.0.0/8", "", v2alpha1.AddressRange{From: "10.0.0.0", To: addressAt(subnet(t, "10.0.0.0/8", "", v2alpha1.AddressRange{From: "10.0.0.0", To: "10.255.255.255"}).Addresses,
-		big.NewInt(hosts-1)).String()})
-	order := rand.New(rand.NewPCG(1, 2)).Perm(hosts)
-	taken := 0
-	fill := func(share float64) {
-		for ; float64(taken) < share*hosts; taken++ {
-			addr := addressAt(s.Addresses, big.NewInt(int64(order[taken])))
-			object := n.object(rowFor(fmt.Sprint("other", taken), s), addr)
-			if err := objects.Create(t.Context(), object); err != nil && !apierrors.IsAlreadyExists(err) {
-				require.NoError(t, err)
-			}
-		}
-	}
-	for _, share := range []float64{0.5, 0.9, 0.99} {
-		fill(share)
-		// A network that reserves addresses needs one more list, for the pod's reservations.
-		for kind, most := range map[string]int{"claim": 3, "pod": 4} {
-			var calls []int
-			for i := range tries {
-				objects.calls = nil
-				row := rowFor(fmt.Sprint(share, kind, i), s)
-				if kind == "pod" {
-					row = podRow(fmt.Sprint(share, kind, i), "claim", s)
-				}
-				row, err := n.Allocate(t.Context(), row, func(*tables.DRAAllocation) error { return nil })
-				require.NoError(t, err)
-				calls = append(calls, len(objects.calls))
-				delete(objects.objects, v2alpha1.AddressName("storage", row.Config.Joined.Addresses[0].Addr()))
-			}
-			slices.Sort(calls)
-			p99 := calls[tries*99/100]
-			t.Logf("%.0f %% full, for a %s: %d requests at the median, %d for 99 of 100, %d at most", 100*share, kind, calls[tries/2], p99, calls[tries-1])
-			if share <= 0.9 {
-				require.LessOrEqual(t, p99, most)
-			}
-		}
 	}
 }
 

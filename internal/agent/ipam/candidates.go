@@ -4,6 +4,7 @@
 package ipam
 
 import (
+	"crypto/sha256"
 	"hash/fnv"
 	"iter"
 	"math/big"
@@ -42,13 +43,16 @@ func draws(set *netipx.IPSet, seed string) iter.Seq[netip.Addr] {
 		size.Add(size, v2alpha1.SizeOfRange(r))
 	}
 	return func(yield func(netip.Addr) bool) {
-		for i := byte(0); ; i++ {
-			hash := fnv.New128a()
-			_, _ = hash.Write(append([]byte(seed), 0, i))
-			number := new(big.Int).SetBytes(hash.Sum(nil))
+		hash := fnv.New128a()
+		_, _ = hash.Write(append([]byte(seed), 0, 0))
+		for sum := hash.Sum(nil); ; {
+			number := new(big.Int).SetBytes(sum)
 			if !yield(addressAt(set, number.Mod(number, size))) {
 				return
 			}
+			// With FNV over a counter, all seeds would step through the set alike, and taken addresses would form runs.
+			next := sha256.Sum256(sum)
+			sum = next[:]
 		}
 	}
 }

@@ -14,16 +14,22 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	coreclient "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/util/flowcontrol"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/client"
 )
+
+// getQPS and getBurst limit the reads of addresses by name. A search in a network that is 90% full takes ten of them,
+// so they must not use up the rate limit of the other claims' requests.
+const getQPS, getBurst = 200, 400
 
 // Client reads networks, and reads and writes addresses.
 type Client struct {
 	core   coreclient.CoreV1Interface
 	custom rest.Interface
 	params runtime.ParameterCodec
+	gets   flowcontrol.RateLimiter
 }
 
 var (
@@ -31,7 +37,7 @@ var (
 	_ Objects = (*Client)(nil)
 )
 
-// NewClient returns a client for the API server in config. It shares the rate limiter of core.
+// NewClient returns a client for the API server in config. Except for Get, it shares the rate limiter of core.
 func NewClient(config *rest.Config, core coreclient.CoreV1Interface) (*Client, error) {
 	config = rest.CopyConfig(config)
 	config.RateLimiter = core.RESTClient().GetRateLimiter()
@@ -39,7 +45,8 @@ func NewClient(config *rest.Config, core coreclient.CoreV1Interface) (*Client, e
 	if err != nil {
 		return nil, fmt.Errorf("create the client for networks and addresses: %w", err)
 	}
-	return &Client{core: core, custom: custom, params: params}, nil
+	gets := flowcontrol.NewTokenBucketRateLimiter(getQPS, getBurst)
+	return &Client{core: core, custom: custom, params: params, gets: gets}, nil
 }
 
 // ListNetworks implements [Reader].
@@ -71,7 +78,7 @@ func (c *Client) Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriv
 // Get implements [Objects].
 func (c *Client) Get(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
 	address := &v2alpha1.CiliumNetworkDriverAddress{}
-	return address, c.custom.Get().Resource(v2alpha1.AddressResource).Name(name).Do(ctx).Into(address)
+	return address, c.custom.Get().Throttle(c.gets).Resource(v2alpha1.AddressResource).Name(name).Do(ctx).Into(address)
 }
 
 // InBlock implements [Objects]. With resource version "0" the API server answers from its cache immediately. Otherwise

@@ -25,8 +25,9 @@ const (
 	releaseTimeout = 2 * time.Second
 	// minRetry and maxRetry bound the delay between background attempts to release an address.
 	minRetry, maxRetry = time.Second, time.Minute
-	// reconcileInterval is how often the node's Address objects are compared with its devices.
-	reconcileInterval = time.Hour
+	// reconcileInterval is how often the addresses of the node's devices are read by name. listInterval is how often
+	// the node's Address objects are listed without a cause, which makes the API server scan all addresses.
+	reconcileInterval, listInterval = time.Hour, 24 * time.Hour
 	// maxDraws is how many random blocks of a subnet are searched before the blocks are searched in order. maxBlocks
 	// limits that second search.
 	maxDraws, maxBlocks = 16, 4096
@@ -71,6 +72,8 @@ type Keeper struct {
 	// pendingRelease lists the devices whose addresses could not be released. If the journal could not be written
 	// either, it may still list the address, so Run checks again until the object is gone.
 	pendingRelease map[claimDevice]bool
+
+	full fullSubnets
 
 	// wake tells Run to reconcile soon.
 	wake watchable.Signal

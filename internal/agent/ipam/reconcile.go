@@ -38,12 +38,17 @@ func (k *Keeper) reconcileSoon() { k.wake.Notify() }
 // run of the agent or by a failed [Keeper.Release]. Call Run only after the journal has been restored completely.
 func (k *Keeper) Run(ctx context.Context) error {
 	retry := backoff.New(minRetry, maxRetry)
+	var nextList time.Time // zero if there is a cause to list now
 	for {
 		woken := k.wake.Changed()
 		wait := reconcileInterval
-		err := k.reconcile(ctx)
+		var err error
+		if !time.Now().Before(nextList) || !k.ownsAll(ctx) {
+			nextList = time.Now().Add(listInterval)
+			err = k.reconcile(ctx)
+		}
 		if err != nil || k.hasPendingRelease() {
-			wait = retry.Next()
+			wait, nextList = retry.Next(), time.Time{}
 		} else {
 			retry.Reset()
 		}
@@ -54,6 +59,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		select {
 		case <-timer.C:
 		case <-woken:
+			nextList = time.Time{}
 			if !pause.For(ctx, minRetry) {
 				return nil
 			}
@@ -63,6 +69,13 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 		timer.Stop()
 	}
+}
+
+// ownsAll reports whether the API server confirms each address of the node's devices.
+func (k *Keeper) ownsAll(ctx context.Context) bool {
+	return !slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
+		return row.Config.Joined != nil && !row.Releasing && k.CheckOwnership(ctx, row) != nil
+	})
 }
 
 // reconcile releases the node's addresses that no device has. It also restores the Address objects that someone else

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// takeVerbs returns how often each kind of call was made, and forgets the calls.
+func (o *fakeObjects) takeVerbs() map[string]int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	verbs := map[string]int{}
+	for _, call := range o.calls {
+		verb, _, _ := strings.Cut(call, " ")
+		verbs[verb]++
+	}
+	o.calls = nil
+	return verbs
+}
+
+// The allocator itself fills the range, so that candidates that follow each other in runs would show in the counts.
+func TestAllocationCostDependsOnlyOnFill(t *testing.T) {
+	for _, cidr := range []string{"10.0.0.0/20", "10.0.0.0/18", "2001:db8::/115"} {
+		t.Run(cidr, func(t *testing.T) {
+			objects, s := newObjects(), subnet(t, cidr, "")
+			n := newNode(objects, "node1")
+			allocate := func(claim string) netip.Addr {
+				row, err := n.Allocate(t.Context(), rowFor(claim, s), func(*tables.DRAAllocation) error { return nil })
+				require.NoError(t, err)
+				return row.Config.Joined.Addresses[0].Addr()
+			}
+			for i := range 9 << (s.Prefix.Addr().BitLen() - s.Prefix.Bits()) / 10 {
+				allocate(fmt.Sprint("other", i))
+			}
+			objects.takeVerbs()
+			const claims = 1000
+			for i := range claims {
+				delete(objects.objects, v2alpha1.AddressName("storage", allocate(fmt.Sprint("claim", i))))
+			}
+			verbs := objects.takeVerbs()
+			require.InDelta(t, 10*claims, verbs["get"], claims, "one in ten candidates is free")
+			require.LessOrEqual(t, verbs["create"], 2*claims)
+			require.LessOrEqual(t, verbs["list"], claims/200)
+		})
+	}
+}
+
+func TestFullSubnetIsNotProbedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		objects, s := newObjects(), subnet(t, "192.0.2.0/26", "")
+		n := newNode(objects, "node1")
+		for i := range 62 {
+			_, err := n.Allocate(t.Context(), rowFor(fmt.Sprint(i), s), n.save)
+			require.NoError(t, err)
+		}
+		attempt := func() map[string]int {
+			objects.takeVerbs()
+			_, err := n.Allocate(t.Context(), rowFor("late", s), n.save)
+			require.ErrorIs(t, err, errFull)
+			return objects.takeVerbs()
+		}
+		first := attempt()
+		require.Greater(t, first["get"], 20)
+		require.Equal(t, map[string]int{"create": 1, "get": 1, "list": 1}, attempt())
+		time.Sleep(fullMemory)
+		require.Equal(t, first, attempt())
+	})
+}
+
+func TestRoutineCheckReadsByName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		objects := newObjects()
+		n := newNode(objects, "node1")
+		row, err := n.Allocate(t.Context(), rowFor("a", subnet(t, "192.0.2.7/32", "")), n.save)
+		require.NoError(t, err)
+		_, end := n.start(t)
+		defer end()
+		after := func(d time.Duration) map[string]int {
+			time.Sleep(d)
+			synctest.Wait()
+			return objects.takeVerbs()
+		}
+		require.Equal(t, 1, after(time.Minute)["node"])
+		require.Equal(t, map[string]int{"get": 2}, after(2*reconcileInterval))
+
+		stray := n.object(rowFor("gone"), netip.MustParseAddr("192.0.2.8"))
+		require.NoError(t, objects.Create(t.Context(), stray))
+		require.Equal(t, 1, after(listInterval)["node"])
+		require.Equal(t, []string{"storage.192.0.2.7"}, objects.names(), "an object that no device has is released")
+
+		objects.mu.Lock()
+		clear(objects.objects)
+		objects.mu.Unlock()
+		after(reconcileInterval)
+		require.NoError(t, n.CheckOwnership(t.Context(), row), "a deleted object is restored")
+	})
+}

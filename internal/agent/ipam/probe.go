@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"sync"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+const (
+	// maxProbes is how many candidates are read by name before blocks are listed. In a subnet that is 90% full, they
+	// are all taken in one of 850 allocations.
+	maxProbes = 64
+	// fullMemory is how long a subnet that had no free address is searched by lists alone. Otherwise, each pod that
+	// waits for an address would repeat all probes every few seconds.
+	fullMemory = time.Minute
+)
+
+// probe tries the seed's candidates one by one, and adds those that it cannot have to taken. The API server finds an
+// object by name at a constant cost, whereas any list makes it scan all addresses of the cluster.
+func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string, taken map[netip.Addr]bool) (bool, error) {
+	left := maxProbes
+	if a.full.has(a.row.Config.Network, subnet.Prefix) {
+		left = 1
+	}
+	for addr := range draws(subnet.Addresses, seed) {
+		if !taken[addr] {
+			// The first choice is not read, so that it costs one request if it is free.
+			if ok, err := a.tryCandidate(ctx, subnet, addr, len(taken) > 0); ok || err != nil {
+				return ok, err
+			}
+			taken[addr] = true
+		}
+		if left--; left == 0 {
+			break
+		}
+	}
+	return false, nil
+}
+
+// tryCandidate allocates the address if it is free, or if an earlier attempt for the same device has it.
+func (a *allocation) tryCandidate(ctx context.Context, subnet types.Subnet, addr netip.Addr, readFirst bool) (bool, error) {
+	var present *v2alpha1.CiliumNetworkDriverAddress
+	var err error
+	if readFirst {
+		if present, err = a.read(ctx, addr); err != nil {
+			return false, err
+		}
+	}
+	if present == nil {
+		if ok, err := a.tryAddress(ctx, subnet, addr); ok || err != nil {
+			return ok, err
+		}
+		if present, err = a.read(ctx, addr); present == nil {
+			return false, err
+		}
+	}
+	return a.reallocate(ctx, subnet, addr, present)
+}
+
+// read returns the object of an address of the network, or nil if there is none.
+func (a *allocation) read(ctx context.Context, addr netip.Addr) (*v2alpha1.CiliumNetworkDriverAddress, error) {
+	present, err := a.objects.Get(ctx, v2alpha1.AddressName(a.row.Config.Network, addr))
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the owner of address %s: %w", addr, err)
+	}
+	return present, nil
+}
+
+// fullSubnets remembers the subnets that recently had no free address. The zero value is empty.
+type fullSubnets struct {
+	mu    sync.Mutex // guards until
+	until map[networkSubnet]time.Time
+}
+
+type networkSubnet struct {
+	network string
+	prefix  netip.Prefix
+}
+
+func (f *fullSubnets) add(network string, prefix netip.Prefix) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(f.until, func(_ networkSubnet, until time.Time) bool { return now.After(until) })
+	if f.until == nil {
+		f.until = map[networkSubnet]time.Time{}
+	}
+	f.until[networkSubnet{network, prefix}] = now.Add(fullMemory)
+}
+
+func (f *fullSubnets) has(network string, prefix netip.Prefix) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return time.Now().Before(f.until[networkSubnet{network, prefix}])
+}
