@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/allocation"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/dhcp"
 	"github.com/cilium/networkdriver/internal/agent/nri"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/rdma"
@@ -29,6 +30,8 @@ type LifecycleParams struct {
 
 	// Node gives the executor access to the node's devices, links and files.
 	Node executor.Dependencies
+	// DHCP talks to the DHCP servers on the pods' networks.
+	DHCP dhcp.Servers
 	// The remaining fields are passed on to the fields of the same name in packages admission, allocation and nri.
 	Claims      allocation.ClaimGetter
 	Networks    admission.Networks
@@ -55,12 +58,15 @@ type Lifecycle struct {
 	Manager  *allocation.Manager
 	Restorer *allocation.Restorer
 	Hooks    *nri.Hooks
+	Renewer  *dhcp.Renewer
 }
 
 // NewLifecycle connects the components. The agent calls it with the real kernel and API server, and the simulation
 // with simulated ones.
 func NewLifecycle(p LifecycleParams) *Lifecycle {
 	p.Node.RefusedHandlers = executor.Handlers(p.Config.RefusedRuntimeHandlers)
+	p.Node.Leases = p.DHCP
+	p.Node.AddressSteps = append([]executor.AddressStep{dhcp.Step{Servers: p.DHCP}}, p.Node.AddressSteps...)
 	exec := executor.New(p.Logger, p.DB, p.Allocations, p.Node, p.MoveMetrics)
 	hooks := nri.New(exec, p.AdmitBySpec, p.Node.Events, p.Logger)
 	hooks.PreparedPods = exec.PreparedPods
@@ -81,5 +87,6 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		Sandboxes: hooks, SandboxesOf: hooks.KnownSandboxesOf, Events: p.Node.Events, Metrics: p.ClaimMetrics,
 		Status: p.Status, MayUse: p.MayUse, BeforeWork: p.BeforeWork,
 	})
-	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks}
+	renewer := &dhcp.Renewer{Logger: p.Logger, Servers: p.DHCP, Devices: exec}
+	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks, Renewer: renewer}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/agent/dhcp"
 	"github.com/cilium/networkdriver/internal/agent/dra"
 	"github.com/cilium/networkdriver/internal/agent/health"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
@@ -122,8 +123,9 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		DriverName: driver, BootID: a.bootID,
 		Node: executor.Dependencies{
 			Links: host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
-			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{},
+			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
 		},
+		DHCP:   dhcp.NewClient(log),
 		Claims: claims, Networks: ipam.NewResolver(a.networks, a.node.labels, state.sharedSegment), Pools: state.pools,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: guard.Permit, Events: a.events,
 		Managers: managers, Observer: writer, Journal: book, Addresses: keeper, AdmitBySpec: guard.Admit,

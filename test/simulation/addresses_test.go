@@ -44,6 +44,9 @@ func (s *sim) network() v2alpha1.CiliumNetworkDriverNetwork {
 		n.Spec.Subnets[0].Ranges[0].To = fmt.Sprint("192.0.3.", 1+shareCount)
 		n.Spec.Subnets[2].Ranges[0].To = fmt.Sprintf("2001:db8::%x", 0x102+shareCount)
 	}
+	if s.usesDHCP() {
+		n.Spec.Subnets, n.Spec.DHCP = n.Spec.Subnets[2:], &v2alpha1.NetworkDHCP{}
+	}
 	return *n
 }
 
@@ -242,6 +245,12 @@ func (s *sim) addressViolations(allocated map[string]*claim) []string {
 			continue
 		}
 		want := 2
+		if s.usesDHCP() {
+			want = 1
+		}
+		if s.needsLease(c, v) && !s.kernel.namespaces[v.netns].own && !v.leased.valid() {
+			say("%s of claim %s has no lease", v, c.name)
+		}
 		if s.isBond(c) && c.devices()[0] != v.name {
 			want = 0
 		}

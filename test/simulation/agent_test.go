@@ -117,7 +117,7 @@ func (s *sim) startAgent() {
 	a.Lifecycle = agent.NewLifecycle(agent.LifecycleParams{
 		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, DriverName: driverName, BootID: s.bootID,
 		Config: agent.Config{NodeName: nodeName, GateHookPath: "simulated"},
-		Node:   node.dependencies(), Claims: a.client, Networks: resolver, Pools: node,
+		Node:   node.dependencies(), Claims: a.client, Networks: resolver, Pools: node, DHCP: dhcpClient{node},
 		Managers: []agentdevice.Manager{agentdevice.FromManager(manager{s.kernel}), agentdevice.FromManager(virtualManager{})},
 		Observer: a.writer, Status: a.writer, Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
 		MayUse: func(sb executor.Sandbox, name string) bool {
@@ -193,6 +193,7 @@ func (a *agentRun) session() {
 	if !s.mutant.keepAll {
 		go func() { _ = a.keeper.Run(ctx("addresses")) }()
 	}
+	go func() { _ = a.Renewer.Run(ctx("dhcp")) }()
 	go a.discover()
 	go a.ensure(ctx("ensure"))
 	_, discovered := a.devices.Initialized(a.db.ReadTxn())

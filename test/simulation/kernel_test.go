@@ -57,6 +57,7 @@ type vf struct {
 	bond string
 	// addresses are the addresses that the link got when it last entered a pod. Outside a pod it has none.
 	addresses []netip.Prefix
+	leased    leased
 
 	// upset is the time of the last outside change, retagged that of the last outside change to only the VLAN, and
 	// entered the time when the link last entered a pod.
@@ -240,7 +241,7 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 		v.addresses = plain(dev).note.Own
 	}
 	if entered {
-		v.own, v.probed, v.bond = nil, false, ""
+		v.own, v.probed, v.bond, v.leased = nil, false, "", leased{}
 		v.entered = time.Now()
 		k.sim.checkEntered(v, ns, actor)
 	}

@@ -156,7 +156,9 @@ func (s *sim) checkRead(ctr *container, c *claim, read []v1beta1.Device) {
 		}
 		got := ""
 		if n := said.NetworkData; n != nil {
-			got = fmt.Sprint(n.InterfaceName, n.HardwareAddress, n.IPs)
+			// The simulated kernel does not list leased addresses.
+			ips := slices.DeleteFunc(slices.Clone(n.IPs), func(ip string) bool { return strings.HasPrefix(ip, "203.0.113.") })
+			got = fmt.Sprint(n.InterfaceName, n.HardwareAddress, ips)
 		}
 		vlan := ptr.Deref(said.Attributes[metadata.AttributeVLAN].IntValue, 0)
 		if got != want || c.driver == "" && int(vlan) != c.vlan {

@@ -387,6 +387,6 @@ func (w *simNode) dependencies() executor.Dependencies {
 	return executor.Dependencies{
 		Links: w, Devices: w, Journal: w, Addresses: w, Status: w.writer, Claims: w.writer, Gate: w,
 		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
-		AddressSteps: []executor.AddressStep{probe{w}},
+		AddressSteps: []executor.AddressStep{probe{w}}, Interfaces: w,
 	}
 }

@@ -50,6 +50,7 @@ type sim struct {
 	dir     string   // of the node's files
 	bootID  string
 	others  []*otherNode
+	dhcp    dhcpServer
 	// killAfter, if not empty, kills the agent after the effect of the first call whose name contains it.
 	killAfter string
 	names     int

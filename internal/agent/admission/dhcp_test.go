@@ -9,12 +9,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-func TestNetworkWithDHCPIsRefused(t *testing.T) {
+func TestDevicesThatCannotUseDHCP(t *testing.T) {
 	w := &wanted{request: "net", config: types.DeviceConfig{Network: "lan", Joined: &types.Network{}}}
-	require.NoError(t, new(Checker).checkInterface(w))
+	dummy := device.Info{Traits: device.Traits{Manager: types.DeviceManagerTypeDummy}}
+	require.NoError(t, checkDHCP(w, dummy))
+
 	w.config.Joined.DHCP = &v2alpha1.NetworkDHCP{}
-	require.ErrorContains(t, new(Checker).checkInterface(w), "network lan: this agent has no DHCP client")
+	require.NoError(t, checkDHCP(w, device.Info{LinkType: device.LinkEthernet}))
+	require.ErrorContains(t, checkDHCP(w, dummy), "network lan uses DHCP, but a dummy interface reaches no server")
+	require.ErrorContains(t, checkDHCP(w, device.Info{LinkType: device.LinkInfiniBand}), "only on Ethernet")
+	require.ErrorContains(t, w.config.CheckUserspace(), "DHCP, but the device has no interface")
+	w.config.KeepAddresses = true
+	require.ErrorContains(t, checkDHCP(w, device.Info{}), "keepAddresses")
 }

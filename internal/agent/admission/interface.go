@@ -65,10 +65,6 @@ func (c *Checker) checkInterface(w *wanted) error {
 		return permanentError{fmt.Errorf("request %q: parameters: %w", w.request, err)}
 	}
 	n := w.config.InPod()
-	if n != nil && n.DHCP != nil {
-		return fmt.Errorf("request %q: network %s: this agent has no DHCP client; replace spec.dhcp with subnets",
-			w.request, w.config.Network)
-	}
 	if n == nil || w.config.Userspace || c.KnowsClusterCIDRs {
 		return nil
 	}

@@ -102,7 +102,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		PodUID:  row.PodUID,
 		BootID:  bootID,
 		Journal: journal,
-		Config:  row.Config,
+		Config:  row.Config.WithLease(nil), // otherwise, every renewal would write the claim
 		Device:  device,
 	})
 	if err != nil {
@@ -132,6 +132,9 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		}
 		if n := row.Config.Joined; n != nil && n.Lacks != "" {
 			s.Message += fmt.Sprintf(", without an %s address: network %s has no subnet of that family for this node", n.Lacks, row.Config.Network)
+		}
+		if lease := row.Config.Lease(); lease != nil {
+			s.Message += fmt.Sprintf("; DHCP server %s has leased %s to it", lease.Server, lease.Address)
 		}
 	case row.PreparedDevice.Link().IsZero():
 		s.Ready = metav1.ConditionTrue

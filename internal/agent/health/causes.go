@@ -46,6 +46,7 @@ var rules = map[types.Cause]rule{
 	types.CauseNoCarrier:    {"no-carrier", debounceDelay, false, true},
 	types.CauseDuplicateMAC: {"duplicate-mac", debounceDelay, true, false},
 	types.CauseFailing:      {"failing", failingDelay, true, false},
+	types.CauseLeaseLost:    {"lease-lost", debounceDelay, false, false},
 	types.CauseVLANFiltered: {"vlan-filtered", debounceDelay, false, false},
 	types.CauseWrongMode:    {"wrong-mode", debounceDelay, false, false},
 	types.CauseMTUTooSmall:  {"mtu-too-small", debounceDelay, false, false},

@@ -200,7 +200,7 @@ func (m *Monitor) update(seen *observation) (until time.Time) {
 	// A row depends on the conditions of the device's bond peers too, so all devices have to be stepped first.
 	for name := range seen.faults {
 		before, _, found := m.Table.Get(txn, tables.HealthByDevice(name))
-		redundant := m.hasWorkingPeer(name, seen)
+		redundant := m.hasWorkingPeer(name, seen) && !m.devices[name].lostLease()
 		if !changed[name] && (!found || before.Redundant == redundant) {
 			continue
 		}

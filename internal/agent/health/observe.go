@@ -118,6 +118,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		case !isSkipped && m.Examiners[row.Manager] != nil && reported[row.Manager]:
 			s.add(name, types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF, Message: "the node does not have it any more"})
 		}
+		s.examineLease(row)
 		if row.Error != "" {
 			s.add(name, failing(row))
 		}

@@ -5,17 +5,17 @@ package podnet
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/osthread"
+	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/util/logonce"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -151,25 +151,13 @@ func (p *announcement) send(log *slog.Logger) error {
 	if err := p.checkCarrier(log, ns); err != nil {
 		return err
 	}
-	return osthread.Run(func() error {
-		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
+	var errs []error
+	for _, a := range p.addrs {
+		if err := p.announce(a.Addr()); err != nil {
+			errs = append(errs, fmt.Errorf("announce %s: %w", a.Addr(), err))
 		}
-		// Protocol 0: the socket receives nothing.
-		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-		if err != nil {
-			return fmt.Errorf("open a packet socket: %w", err)
-		}
-		defer func() { _ = unix.Close(fd) }()
-		var errs []error
-		for _, a := range p.addrs {
-			frame, to := p.frame(a.Addr())
-			if err := unix.Sendto(fd, frame, 0, to); err != nil {
-				errs = append(errs, fmt.Errorf("announce %s: %w", a.Addr(), err))
-			}
-		}
-		return errors.Join(errs...)
-	})
+	}
+	return errors.Join(errs...)
 }
 
 // checkCarrier returns an error if the link cannot send frames now.
@@ -185,8 +173,7 @@ func (p *announcement) checkCarrier(log *slog.Logger, ns *netnamespace.Namespace
 		return err
 	case link == nil:
 		return unix.ENODEV
-	// In kernel 6.1, IFF_RUNNING lags behind.
-	case link.Attrs().RawFlags&(unix.IFF_RUNNING|unix.IFF_LOWER_UP) != unix.IFF_RUNNING|unix.IFF_LOWER_UP:
+	case !packet.HasCarrier(link):
 		return errNoCarrier
 	}
 	if link.Type() == "bond" {
@@ -195,58 +182,20 @@ func (p *announcement) checkCarrier(log *slog.Logger, ns *netnamespace.Namespace
 	return nil
 }
 
-// frame returns the packet that announces an address, and its link-layer destination.
-func (p *announcement) frame(addr netip.Addr) ([]byte, *unix.SockaddrLinklayer) {
-	to := &unix.SockaddrLinklayer{Ifindex: p.index, Halen: 6}
-	if addr.Is4() {
-		to.Protocol = htons(unix.ETH_P_ARP)
-		copy(to.Addr[:], []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff})
-		return arpAnnouncement(p.mac, addr), to
+// announce sends the frame that announces an address: an ARP request whose sender and target are the address (RFC 5227,
+// 3), or an advertisement to all nodes that overrides their cached entry (RFC 4861, 4.4).
+func (p *announcement) announce(addr netip.Addr) error {
+	etherType, to, frame := uint16(unix.ETH_P_ARP), packet.Broadcast(), packet.ARPRequest(p.mac, addr, addr)
+	if addr.Is6() {
+		const advertisement, override, targetMAC = 136, 0x20, 2
+		etherType = unix.ETH_P_IPV6
+		to, frame = packet.NDP(addr, netip.IPv6LinkLocalAllNodes(),
+			slices.Concat([]byte{advertisement, 0, 0, 0, override, 0, 0, 0}, addr.AsSlice(), []byte{targetMAC, 1}, p.mac))
 	}
-	to.Protocol = htons(unix.ETH_P_IPV6)
-	copy(to.Addr[:], []byte{0x33, 0x33, 0, 0, 0, 1}) // ff02::1
-	return neighbourAdvertisement(p.mac, addr), to
-}
-
-func htons(n uint16) uint16 { return n<<8 | n>>8 }
-
-// arpAnnouncement is an ARP request whose sender and target are the address (RFC 5227, 3).
-func arpAnnouncement(mac net.HardwareAddr, addr netip.Addr) []byte {
-	frame := make([]byte, 0, 28)
-	frame = append(frame, 0, 1, 0x08, 0, 6, 4, 0, 1) // Ethernet, IPv4, lengths, request
-	frame = append(append(frame, mac...), addr.AsSlice()...)
-	frame = append(frame, 0, 0, 0, 0, 0, 0)
-	return append(frame, addr.AsSlice()...)
-}
-
-// neighbourAdvertisement builds an advertisement to all nodes that overrides their cached entry for the address (RFC
-// 4861, 4.4: flag O).
-func neighbourAdvertisement(mac net.HardwareAddr, addr netip.Addr) []byte {
-	all := netip.MustParseAddr("ff02::1").As16()
-	src := addr.As16()
-	message := make([]byte, 32)
-	message[0], message[4] = 136, 0x20
-	copy(message[8:], src[:])
-	message[24], message[25] = 2, 1 // target's hardware address, in units of 8 bytes
-	copy(message[26:], mac)
-
-	// The checksum covers a pseudo-header of addresses, length and protocol (RFC 8200, 8.1).
-	sum := uint32(len(message)) + unix.IPPROTO_ICMPV6
-	for _, part := range [][]byte{src[:], all[:], message} {
-		for i := 0; i < len(part); i += 2 {
-			sum += uint32(binary.BigEndian.Uint16(part[i:]))
-		}
+	conn, err := packet.Open(p.netns, p.index, etherType, nil)
+	if err != nil {
+		return err
 	}
-	for sum>>16 != 0 {
-		sum = sum&0xffff + sum>>16
-	}
-	binary.BigEndian.PutUint16(message[2:], ^uint16(sum))
-
-	header := make([]byte, 40)
-	header[0] = 0x60
-	binary.BigEndian.PutUint16(header[4:], uint16(len(message)))
-	header[6], header[7] = unix.IPPROTO_ICMPV6, 255
-	copy(header[8:], src[:])
-	copy(header[24:], all[:])
-	return append(header, message...)
+	defer conn.Close()
+	return conn.Send(to, frame)
 }

@@ -127,7 +127,7 @@ func (c DeviceConfig) InPod() *Network {
 		return nil
 	}
 	if c.Joined != nil || len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses && !c.hasSysctls() {
-		return c.Joined
+		return c.Joined.includingLease()
 	}
 	n := &Network{Routes: c.Routes}
 	for _, a := range c.Addresses {

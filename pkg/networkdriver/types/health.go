@@ -25,6 +25,8 @@ const (
 	CauseDuplicateMAC Cause = "DuplicateMAC"
 	// CauseFailing means that attaching or releasing the device keeps failing.
 	CauseFailing Cause = "Failing"
+	// CauseLeaseLost means that the device's DHCP lease has ended and no server has granted a new one.
+	CauseLeaseLost Cause = "LeaseLost"
 	// CauseVLANFiltered means that Cilium's program on a macvlan or ipvlan parent drops the subinterface's VLAN.
 	CauseVLANFiltered Cause = "VLANFiltered"
 	// CauseWrongMode means that another interface has changed the mode that all ipvlan interfaces of a parent share.
@@ -39,7 +41,7 @@ const (
 func Causes() []Cause {
 	return []Cause{
 		CauseQuarantined, CauseLinkMissing, CauseDriverGone, CausePFDown, CauseNoCarrier, CauseDuplicateMAC,
-		CauseFailing, CauseVLANFiltered, CauseWrongMode, CauseMTUTooSmall, CauseSlowLink,
+		CauseFailing, CauseLeaseLost, CauseVLANFiltered, CauseWrongMode, CauseMTUTooSmall, CauseSlowLink,
 	}
 }
 

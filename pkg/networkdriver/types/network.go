@@ -40,6 +40,8 @@ type Network struct {
 	Link *LinkSettings `json:"link,omitempty"`
 	// DHCP is set if the IPv4 address comes from a DHCP server.
 	DHCP *v2alpha1.NetworkDHCP `json:"dhcp,omitempty"`
+	// Lease is the address from that server, or nil. [DeviceConfig.InPod] lists it among the addresses.
+	Lease *Lease `json:"lease,omitempty"`
 	// Addresses are the addresses allocated to the device, with their prefix lengths, at most one for each family.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
 	// Lacks names a family in which the network has subnets, but none for the device's node. The device has no address
@@ -278,7 +280,7 @@ func (n *Network) check() error {
 	if err := n.Interface.check(); err != nil {
 		return fmt.Errorf("interface.%w", err)
 	}
-	return n.checkAddresses()
+	return errors.Join(n.Lease.check(), n.checkAddresses())
 }
 
 // A network gives a device at most one address for each family, and the API's maximum of routes plus one derived route.

@@ -21,7 +21,8 @@ type AddressStep interface {
 	Applies(row *tables.DRAAllocation) bool
 	// Run works on the interface that row.Attachment describes. The interface is up, possibly without a carrier yet,
 	// and does not have the network's addresses and routes. The executor adds those of the last saved network
-	// afterwards. save writes a changed copy of row.Config.Joined to the journal, and stays in effect if Run fails.
+	// afterwards. save writes a changed copy of row.Config.Joined to the journal, and stays in effect if Run fails. It
+	// first removes the addresses that the copy lacks from the interface.
 	//
 	// Run may take seconds, and runs concurrently for different devices. It must return when the context ends, which
 	// happens when the sandbox stops, another device of the pod fails, or [MoveTimeout] has passed. After an error, all
@@ -53,7 +54,7 @@ func (e *Executor) configForMove(row *tables.DRAAllocation) types.DeviceConfig {
 	config := configWithMAC(row)
 	if len(e.addressSteps(row)) > 0 {
 		network := *config.Joined
-		network.Addresses, network.Routes = nil, nil
+		network.Addresses, network.Routes, network.Lease = nil, nil, nil
 		config.Joined = &network
 	}
 	return config
@@ -76,7 +77,10 @@ func (e *Executor) configureAddresses(ctx context.Context, m *move, s Sandbox) e
 	var saveErr error
 	save := func(network *types.Network) error {
 		next := m.now.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
-		if saveErr = e.deps.Journal.Save(next, true); saveErr == nil {
+		if saveErr = e.removeFormerAddresses(next.Attachment, m.now.Config, next.Config); saveErr == nil {
+			saveErr = e.deps.Journal.Save(next, true)
+		}
+		if saveErr == nil {
 			m.now = next
 		}
 		return saveErr
@@ -84,8 +88,13 @@ func (e *Executor) configureAddresses(ctx context.Context, m *move, s Sandbox) e
 	for _, step := range e.addressSteps(m.now) {
 		switch err := step.Run(ctx, m.now, save); {
 		case saveErr != nil:
-			return fmt.Errorf("write the device's addresses to the journal: %w", saveErr)
+			return fmt.Errorf("change the device's addresses: %w", saveErr)
 		case err != nil:
+			return addressStepError{err}
+		}
+	}
+	if m.now.Config.Lease() != nil {
+		if err := e.deps.Interfaces.ApplyLease(m.now.Attachment, m.now.Config); err != nil {
 			return addressStepError{err}
 		}
 	}

@@ -189,6 +189,8 @@ func (e *Executor) undo(ctx context.Context, moves []*move, s Sandbox) {
 	defer cancel()
 	moves = filter(moves, func(m *move) bool { return attachedTo(m.now, s.ID) })
 	e.closeGates(moves)
+	// A device that returns to a running pod may belong to a bond that still uses the lease.
+	e.releaseLeases(ctx, filter(moves, func(m *move) bool { return !m.now.Attachment.Again }))
 	concurrently(moves, func(m *move) {
 		if err := e.moveOut(ctx, m, s.NetNS); err != nil {
 			m.err = errors.Join(m.err, fmt.Errorf("return the link to the host: %w", err))

@@ -30,6 +30,9 @@ type Dependencies struct {
 	Clock     Clock
 	// AddressSteps run in this order for each device that they apply to. The list may be empty.
 	AddressSteps []AddressStep
+	// Interfaces and Leases are needed only with address steps.
+	Interfaces Interfaces
+	Leases     Leases
 	// RefusedHandlers are the runtime handlers whose pods get no devices.
 	RefusedHandlers Handlers
 }

@@ -34,6 +34,7 @@ func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
 		}
 	}
 	e.closeGates(moves)
+	e.releaseLeases(ctx, moves)
 	concurrently(moves, func(m *move) {
 		from := s.NetNS
 		if m.row.Attachment != nil {

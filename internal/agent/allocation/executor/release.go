@@ -65,6 +65,7 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 	c.exec.uncommit(row)
 	c.exec.deps.Gate.CloseGate(row.ClaimUID)
 	if !row.Returned {
+		c.exec.releaseLease(ctx, row)
 		netns := ""
 		if row.Attachment != nil {
 			netns = row.Attachment.NetNS

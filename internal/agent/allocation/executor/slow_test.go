@@ -90,6 +90,7 @@ func networkWith(address string) *types.Network {
 func newStepFixture(t *testing.T, step stepFunc) (f *fixture, a, b fakeDevice) {
 	f = newFixture(t)
 	f.deps.Links, f.deps.AddressSteps = slowLinks{Links: f.node}, []AddressStep{step}
+	f.deps.Interfaces = f.node
 	a, b = f.prepare("pod", "a", 1), f.prepare("pod", "b", 2)
 	for _, row := range f.rows() {
 		f.insert(row.With(func(r *tables.DRAAllocation) { r.Config.Joined = networkWith("192.0.2.1/24") }))
@@ -127,6 +128,7 @@ func TestAddressStepRunsBeforeAddressesAndGate(t *testing.T) {
 		require.Equal(t, []string{"192.0.2.9/24"}, f.row("b").Attachment.IPs)
 		require.Equal(t, networkWith("192.0.2.9/24"), f.row("b").Config.Joined)
 		require.Equal(t, map[string]bool{"b": true}, f.node.journaled)
+		require.Contains(t, f.node.takeCalls(), "remove 192.0.2.1/24", "an interrupted attach may have added it")
 	})
 }
 

@@ -77,6 +77,9 @@ func (l *link) checkConfig(cfg types.DeviceConfig) error {
 	case cfg.VLAN() != 0 && l.placement != nil && l.placement.Mode == "L3":
 		return fmt.Errorf("vlan: the node routes for L3 subinterfaces of %s and is not in VLAN %d; "+
 			"ask an administrator to use mode L2 for this parent", l.placement.Parent, cfg.VLAN())
+	case cfg.UsesDHCP() && l.placement != nil && l.placement.Mode == "L3":
+		return fmt.Errorf("network: %s uses DHCP, but L3 subinterfaces of %s cannot broadcast; "+
+			"ask an administrator to use mode L2 for this parent", cfg.Network, l.placement.Parent)
 	case l.mtu != 0 && cfg.MTU() > l.mtu:
 		return fmt.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d; lower it, or ask an "+
 			"administrator to raise the parent's", cfg.MTU(), l.manager, l.parentName(), l.mtu)

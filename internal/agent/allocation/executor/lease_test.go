@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+func (w *fakeNode) RemoveAddress(_ *types.Attachment, address netip.Prefix) error {
+	return w.enter("remove " + address.String())
+}
+
+func (w *fakeNode) ApplyLease(a *types.Attachment, config types.DeviceConfig) error {
+	return w.enter("apply " + config.Lease().Address.String() + " to " + a.IfName)
+}
+
+type fakeLeases struct{ *fakeNode }
+
+func (l fakeLeases) Release(_ context.Context, row *tables.DRAAllocation) error {
+	return l.enter("release " + row.Config.Lease().Address.String())
+}
+
+func leaseOf(address string) *types.Lease {
+	return &types.Lease{Address: netip.MustParsePrefix(address)}
+}
+
+// newLeaseFixture prepares device a in a network with DHCP, whose server leases 192.0.2.50.
+func newLeaseFixture(t *testing.T) *fixture {
+	f := newFixture(t)
+	f.deps.Leases = fakeLeases{f.node}
+	f.deps.Interfaces = f.node
+	f.deps.AddressSteps = []AddressStep{stepFunc(
+		func(_ context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
+			return save(row.Config.WithLease(leaseOf("192.0.2.50/24")).Joined)
+		})}
+	f.prepare("pod", "a", 1)
+	f.insert(f.row("a").With(func(r *tables.DRAAllocation) {
+		r.Config.PodIfName, r.Config.Joined = "net1", &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}
+	}))
+	return f
+}
+
+func TestLifeOfLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+		followed := make(chan *tables.DRAAllocation)
+		go f.FollowInterfaces(t.Context(), func(*tables.DRAAllocation) bool { return true },
+			func(_ context.Context, row *tables.DRAAllocation) { followed <- row })
+		require.NoError(t, f.Attach(t.Context(), pod))
+		require.Contains(t, f.node.takeCalls(), "apply 192.0.2.50/24 to net1")
+		first := <-followed
+
+		require.NoError(t, f.SetLease(t.Context(), first, nil))
+		require.Contains(t, f.node.takeCalls(), "remove 192.0.2.50/24")
+		require.True(t, f.row("a").LostLease())
+		require.ErrorIs(t, f.SetLease(t.Context(), first, leaseOf("192.0.2.50/24")), errDeviceChanged)
+
+		require.NoError(t, f.SetLease(t.Context(), <-followed, leaseOf("192.0.2.51/24")))
+		require.False(t, f.row("a").LostLease())
+		require.Equal(t, []string{"192.0.2.51/24"}, f.row("a").Attachment.IPs)
+		f.node.takeCalls()
+		last := <-followed
+
+		require.NoError(t, f.Detach(t.Context(), pod))
+		require.Equal(t, []string{"remove 192.0.2.51/24", "release 192.0.2.51/24", "detach a"}, f.node.takeCalls())
+		require.Nil(t, f.row("a").Config.Lease())
+		require.False(t, f.row("a").LostLease())
+		require.ErrorIs(t, f.SetLease(t.Context(), last, leaseOf("192.0.2.51/24")), errDeviceChanged)
+	})
+}
+
+func TestLeaseIsReleasedOnlyAfterItsAddressIsGone(t *testing.T) {
+	f := newLeaseFixture(t)
+	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s1")))
+	f.node.fail["remove 192.0.2.50/24"] = errors.New("injected")
+	require.NoError(t, f.release(t.Context(), "pod"))
+	calls := f.node.takeCalls()
+	require.Contains(t, calls, "remove 192.0.2.50/24")
+	require.NotContains(t, calls, "release 192.0.2.50/24")
+}
+
+func TestFailedAttachReleasesLease(t *testing.T) {
+	f := newLeaseFixture(t)
+	f.node.fail["apply 192.0.2.50/24 to net1"] = errors.New("injected")
+	require.ErrorContains(t, f.Attach(t.Context(), newSandbox("pod", "s1")), "injected")
+	require.Contains(t, f.node.takeCalls(), "release 192.0.2.50/24")
+}
+
+func TestBondKeepsLeaseWithoutMember0(t *testing.T) {
+	f := newLeaseFixture(t)
+	f.prepare("pod", "b", 2)
+	bond := f.row("a").Config
+	bond.Bond = &types.Bond{}
+	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config, r.LostFrom = bond, "s1" }))
+	bond.BondMember = 1
+	f.insert(f.row("b").With(func(r *tables.DRAAllocation) {
+		r.Config, r.Attachment = bond, &types.Attachment{SandboxID: "s1", IfName: "net1_1", IfIndex: 2}
+	}))
+	require.True(t, f.row("a").LostLease())
+	rows, _ := f.inPods()
+	require.Len(t, rows, 1)
+	require.NoError(t, f.SetLease(t.Context(), rows[0], leaseOf("192.0.2.50/24")))
+	require.Contains(t, f.node.takeCalls(), "apply 192.0.2.50/24 to net1")
+	require.False(t, f.row("a").LostLease())
+	require.Nil(t, f.row("a").Attachment)
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package dhcp
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/insomniacslk/dhcp/dhcpv4"
+	"go4.org/netipx"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// Any host on the L2 segment can answer, so these limits apply to every reply.
+const (
+	// minLeaseTime keeps a server from making the agent renew and write its journal all the time.
+	minLeaseTime = 20 * time.Second
+	// maxLeaseTime replaces a longer or infinite lease time.
+	maxLeaseTime = 365 * 24 * time.Hour
+	// minPrefixLen keeps a subnet mask from acting as a default route.
+	minPrefixLen = 8
+	maxRoutes    = 32
+	// firstMetric plus the interface's index is the metric of its routes. They then collide neither with the routes of
+	// eth0, which win, nor with those of another lease.
+	firstMetric = 1000
+)
+
+// reply is a server's message, and the hardware address that it came from.
+type reply struct {
+	*dhcpv4.DHCPv4
+	from net.HardwareAddr
+}
+
+// lease checks an offer or an acknowledgement and returns its lease, without routes. The lease runs from the time at
+// which the request was sent.
+func (r *reply) lease(sent time.Time) (*types.Lease, error) {
+	addr, server := ipv4(r.YourIPAddr), ipv4(r.ServerIdentifier())
+	mask := r.SubnetMask()
+	if mask == nil {
+		mask = r.YourIPAddr.DefaultMask()
+	}
+	bits, _ := mask.Size() // 0 if the mask is not contiguous
+	address, duration := netip.PrefixFrom(addr, bits), min(r.IPAddressLeaseTime(0), maxLeaseTime)
+	switch {
+	case !server.IsGlobalUnicast() && !server.IsLinkLocalUnicast():
+		return nil, fmt.Errorf("%s sent no valid server identifier", r.from)
+	case bits < minPrefixLen:
+		return nil, fmt.Errorf("server %s sent the subnet mask %s, which is invalid or shorter than /%d",
+			server, net.IP(mask), minPrefixLen)
+	case !isHost(address, addr):
+		return nil, fmt.Errorf("server %s offered %s, which is not the address of a host", server, address)
+	case duration < minLeaseTime:
+		return nil, fmt.Errorf("server %s offered a lease of %s, but the minimum is %s", server, duration, minLeaseTime)
+	}
+	// The defaults are those of RFC 2131, 4.4.5.
+	renew, rebind := r.IPAddressRenewalTime(duration/2), r.IPAddressRebindingTime(duration/8*7)
+	if renew < minLeaseTime/2 || rebind < renew || rebind >= duration {
+		renew, rebind = duration/2, duration/8*7
+	}
+	return &types.Lease{
+		Address: address, Server: server, ServerMAC: r.from.String(),
+		Renew: sent.Add(renew), Rebind: sent.Add(rebind), Expires: sent.Add(duration),
+	}, nil
+}
+
+// routes returns the reply's routes that an interface with the address and the index can use. Classless routes replace
+// the router option (RFC 3442).
+func (r *reply) routes(address netip.Prefix, index int) (routes []types.Route) {
+	sent := r.ClasslessStaticRoute()
+	if sent == nil {
+		for _, router := range r.Router() {
+			if !router.IsUnspecified() {
+				sent = append(sent, &dhcpv4.Route{Dest: &net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)}, Router: router})
+			}
+		}
+	}
+	for _, s := range sent {
+		bits, _ := s.Dest.Mask.Size()
+		route := types.Route{To: netip.PrefixFrom(ipv4(s.Dest.IP), bits).Masked(), Metric: firstMetric + index}
+		if !s.Router.IsUnspecified() { // otherwise, the destination is on the L2 segment
+			if route.Via = ipv4(s.Router); !isHost(address, route.Via) || route.Via == address.Addr() {
+				continue
+			}
+		}
+		if len(routes) < maxRoutes && !slices.ContainsFunc(routes, func(r types.Route) bool { return r.To == route.To }) {
+			routes = append(routes, route)
+		}
+	}
+	return routes
+}
+
+// isHost reports whether a host in the subnet can have the address.
+func isHost(subnet netip.Prefix, addr netip.Addr) bool {
+	const pointToPoint = 31 // has no network and broadcast addresses (RFC 3021)
+	if !subnet.Contains(addr) || !addr.IsGlobalUnicast() || addr.As4()[0] == 0 {
+		return false
+	}
+	return subnet.Bits() >= pointToPoint || addr != subnet.Masked().Addr() && addr != netipx.PrefixLastIP(subnet)
+}
+
+// ipv4 converts an address of a message. A missing address becomes 0.0.0.0.
+func ipv4(ip net.IP) netip.Addr {
+	addr, _ := netip.AddrFromSlice(ip.To4())
+	return cmp.Or(addr, netip.IPv4Unspecified())
+}

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package health
+
+import (
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// examineLease adds the condition of a device whose DHCP lease has ended.
+func (s *observation) examineLease(row *tables.DRAAllocation) {
+	if !row.LostLease() {
+		return
+	}
+	s.add(row.DeviceName, types.Fault{Cause: types.CauseLeaseLost, Of: types.OfVF, Message: "its DHCP lease in network " +
+		row.Config.Network + " has ended, and the pod has lost the address: check the DHCP server; the agent keeps asking"})
+}
+
+// lostLease reports whether the device has that condition. In a bond, no other member makes up for it.
+func (d conditions) lostLease() bool {
+	e := d[types.CauseLeaseLost]
+	return e != nil && e.active
+}

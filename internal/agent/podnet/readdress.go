@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
+
+	"github.com/cilium/networkdriver/internal/agent/packet"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// RemoveAddress removes an address and its routing rule from an attached interface, if the interface has them.
+func (m *Mover) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
+	return m.changeAttached(a, func(pod *nic.Place, index int) error {
+		if err := pod.DeleteAddr(index, &netlink.Addr{IPNet: netipx.PrefixIPNet(address)}); err != nil {
+			return fmt.Errorf("remove address %s: %w", address, err)
+		}
+		return removeRules(pod, []netip.Addr{address.Addr()})
+	})
+}
+
+// ApplyLease gives an attached interface the address and the routes of the configuration's lease. The address gets the
+// lease's lifetime, so that the kernel removes it in time even if the agent is down.
+func (m *Mover) ApplyLease(a *types.Attachment, config types.DeviceConfig) error {
+	lease, leased := config.Lease(), *config.Joined
+	leased.Addresses, leased.Routes = nil, nil // the pod may have changed those
+	config.Joined = &leased
+	seconds := int(time.Until(lease.Expires).Seconds())
+	if seconds <= 0 {
+		return errors.New("the lease has expired already")
+	}
+	return m.changeAttached(a, func(pod *nic.Place, index int) error {
+		address := &netlink.Addr{IPNet: netipx.PrefixIPNet(lease.Address), ValidLft: seconds, PreferedLft: seconds}
+		if err := pod.ReplaceAddr(index, address); err != nil {
+			return fmt.Errorf("add address %s: %w", lease.Address, err)
+		}
+		return configure(pod, index, config, true)
+	})
+}
+
+func (m *Mover) changeAttached(a *types.Attachment, change func(pod *nic.Place, index int) error) error {
+	host, err := m.openHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	pod, err := m.openPod(a.NetNS, host.NS.ID)
+	if err != nil {
+		return err
+	}
+	defer pod.Close()
+	link, err := packet.Find(pod.Conn, a)
+	if err != nil {
+		return err
+	}
+	return change(pod, link.Attrs().Index)
+}

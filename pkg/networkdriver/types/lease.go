@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package types
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Lease is an IPv4 address from a DHCP server. It is immutable, and only the journal stores it.
+type Lease struct {
+	// Address has the prefix length of its subnet.
+	Address netip.Prefix `json:"address"`
+	// Routes are the server's routes, if the network uses them.
+	Routes []Route `json:"routes,omitempty"`
+	// Server identifies the server. ServerMAC is the hardware address of the server or of its relay.
+	Server    netip.Addr `json:"server"`
+	ServerMAC string     `json:"serverMAC"`
+	// From Renew on, the agent asks the server to extend the lease. From Rebind on, it asks any server.
+	Renew   time.Time `json:"renew"`
+	Rebind  time.Time `json:"rebind"`
+	Expires time.Time `json:"expires"`
+}
+
+func (l *Lease) check() error {
+	if l != nil && (!l.Address.IsValid() || !l.Address.Addr().Is4() || !l.Server.Is4()) {
+		return errors.New("lease: needs an IPv4 address and an IPv4 server")
+	}
+	return nil
+}
+
+// UsesDHCP reports whether the device's interface gets its IPv4 address from a DHCP server. In a bond, member 0 does.
+func (c DeviceConfig) UsesDHCP() bool {
+	return c.Joined != nil && c.Joined.DHCP != nil && c.BondMember == 0
+}
+
+// Lease returns the device's lease, or nil.
+func (c DeviceConfig) Lease() *Lease {
+	if c.Joined == nil {
+		return nil
+	}
+	return c.Joined.Lease
+}
+
+// WithLease returns the configuration with another lease, or with none.
+func (c DeviceConfig) WithLease(lease *Lease) DeviceConfig {
+	if c.Lease() != lease {
+		network := *c.Joined
+		network.Lease = lease
+		c.Joined = &network
+	}
+	return c
+}
+
+// includingLease returns the network, which may be nil, with the address and routes of its lease among its own.
+func (n *Network) includingLease() *Network {
+	if n == nil || n.Lease == nil {
+		return n
+	}
+	all := *n
+	all.Addresses = slices.Concat([]netip.Prefix{n.Lease.Address}, n.Addresses)
+	all.Routes, all.Lease = slices.Concat(n.Lease.Routes, n.Routes), nil
+	return &all
+}

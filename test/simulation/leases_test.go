@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/agent/dhcp"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+const leaseTime = 2 * time.Minute
+
+// usesDHCP reports whether the network's IPv4 addresses come from a DHCP server.
+func (s *sim) usesDHCP() bool { return s.seed%5 == 2 && s.mutant == (mutant{}) }
+
+// dhcpServer gives a client its present address, or else the lowest free one. An address that is released or expires
+// too early thus soon has two users.
+type dhcpServer struct {
+	bindings [256]binding // by the last byte of the address
+	down     bool
+}
+
+type binding struct {
+	client  string
+	expires time.Time
+}
+
+// leased is a leased address on a link. The kernel removes it when it expires.
+type leased struct {
+	address netip.Prefix
+	expires time.Time
+}
+
+func (l leased) valid() bool { return time.Now().Before(l.expires) }
+
+func clientOf(row *tables.DRAAllocation) string { return string(row.PodUID) + "/" + row.DeviceName }
+
+// grant extends the client's lease, or gives it a new one if isNew is true.
+func (d *dhcpServer) grant(client string, isNew bool) (*types.Lease, error) {
+	now, host := time.Now(), 0
+	for i := len(d.bindings) - 1; i > 1; i-- {
+		if b := d.bindings[i]; b.client == client && now.Before(b.expires) {
+			host = i
+			break
+		} else if isNew && !now.Before(b.expires) {
+			host = i
+		}
+	}
+	if host == 0 {
+		return nil, dhcp.ErrRefused
+	}
+	d.bindings[host] = binding{client, now.Add(leaseTime)}
+	return &types.Lease{
+		Address: netip.MustParsePrefix(fmt.Sprintf("203.0.113.%d/24", host)), Server: netip.MustParseAddr("203.0.113.1"),
+		Renew: now.Add(leaseTime / 2), Rebind: now.Add(leaseTime / 8 * 7), Expires: now.Add(leaseTime),
+	}, nil
+}
+
+// dhcpClient implements [dhcp.Servers]. It loses messages as often as the kernel fails.
+type dhcpClient struct{ *simNode }
+
+func (c dhcpClient) exchange(ctx context.Context, what string, row *tables.DRAAllocation, takes span, serve func() error,
+) (err error) {
+	s := c.sim
+	s.do(&call{
+		process: c.process, key: actorOf(ctx) + ": " + what + " the lease of " + row.DeviceName, takes: takes,
+		early: func() bool { return ctx.Err() != nil },
+		effect: func() {
+			err = errors.New("no DHCP server answered")
+			inPod := s.kernel.vf(row.PreparedDevice.IfName()).netns == row.Attachment.NetNS
+			if ctx.Err() == nil && inPod && !s.dhcp.down && !s.chance(s.faults.kernel) {
+				err = serve()
+			}
+		},
+	})
+	return err
+}
+
+func (c dhcpClient) Acquire(ctx context.Context, row *tables.DRAAllocation) (lease *types.Lease, err error) {
+	err = c.exchange(ctx, "acquire", row, span{0, 3 * time.Second}, func() (err error) {
+		lease, err = c.sim.dhcp.grant(clientOf(row), true)
+		return err
+	})
+	return lease, err
+}
+
+func (c dhcpClient) Renew(ctx context.Context, row *tables.DRAAllocation) (lease *types.Lease, err error) {
+	err = c.exchange(ctx, "renew", row, span{0, time.Second}, func() (err error) {
+		lease, err = c.sim.dhcp.grant(clientOf(row), false)
+		return err
+	})
+	return lease, err
+}
+
+func (c dhcpClient) Release(ctx context.Context, row *tables.DRAAllocation) error {
+	return c.exchange(ctx, "release", row, c.kernelTime(), func() error {
+		if b := &c.sim.dhcp.bindings[row.Config.Lease().Address.Addr().As4()[3]]; b.client == clientOf(row) {
+			*b = binding{}
+		}
+		return nil
+	})
+}
+
+// changeAttached changes the link of an attachment.
+func (w *simNode) changeAttached(what string, a *types.Attachment, change func(*vf)) error {
+	return w.ask(w.ctx, fmt.Sprint(what, " of link ", a.IfIndex, " in ", a.NetNS), nil, func() error {
+		for _, v := range w.sim.kernel.in(a.NetNS) {
+			if v.attachment().IfIndex == a.IfIndex {
+				change(v)
+				return nil
+			}
+		}
+		return errors.New("no such link")
+	})
+}
+
+func (w *simNode) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
+	return w.changeAttached("remove an address", a, func(v *vf) {
+		if v.leased.address == address {
+			v.leased = leased{}
+		}
+	})
+}
+
+func (w *simNode) ApplyLease(a *types.Attachment, config types.DeviceConfig) error {
+	return w.changeAttached("apply the lease", a, func(v *vf) {
+		v.leased = leased{config.Lease().Address, config.Lease().Expires}
+	})
+}
+
+// checkLease checks that a link in a pod uses a leased address only while the server has bound it to that link.
+func (s *sim) checkLease(v *vf, p *pod) {
+	if !v.leased.valid() {
+		return
+	}
+	b := s.dhcp.bindings[v.leased.address.Addr().As4()[3]]
+	if b.client != string(p.uid)+"/"+v.name || b.expires.Before(v.leased.expires) {
+		s.fail("%s has %s until %s, but the server's binding is %v", v, v.leased.address, v.leased.expires, b)
+	}
+}
+
+// needsLease reports whether the link should have a leased address.
+func (s *sim) needsLease(c *claim, v *vf) bool {
+	return s.usesDHCP() && c.network != "" && (!s.isBond(c) || c.devices()[0] == v.name)
+}
+
+// TestLeases takes a bond and a single VF through an agent restart and an outage of the DHCP server.
+func TestLeases(t *testing.T) {
+	const seed = 7 // has DHCP and bonds
+	dir := stateDir(t)
+	synctest.Test(t, func(t *testing.T) {
+		s := newSim(seed, dir, mutant{})
+		s.startAgent()
+		s.startKubelet(map[kubetypes.UID]*claimInfo{})
+		go s.controlPlane()
+		for _, c := range s.api.newPod("leased", nil, 2, 1).claims {
+			c.network, c.vlan = theNetwork.Name, int(theNetwork.Spec.Vlan)
+		}
+		leases := func() (valid int) {
+			for _, v := range s.kernel.vfs {
+				if v.netns != "" && v.leased.valid() {
+					valid++
+				}
+			}
+			return valid
+		}
+		s.converge("after the start")
+		s.killAgent()
+		s.startAgent()
+		if s.runFor(3*leaseTime, func() bool { return leases() != 2 }); leases() != 2 {
+			s.fail("%d leases are left after a restart of the agent", leases())
+		}
+
+		s.dhcp.down = true
+		s.runFor(leaseTime+time.Second, func() bool { return false })
+		for row := range s.agent.allocations.All(s.agent.db.ReadTxn()) {
+			if row.LostLease() != row.Config.UsesDHCP() || leases() != 0 {
+				s.fail("%s: LostLease is %v without a server, and %d leases are left", row.DeviceName, row.LostLease(), leases())
+			}
+		}
+		s.dhcp.down = false
+		s.converge("after the server is back")
+
+		s.endAll()
+		s.runFor(time.Minute, func() bool { return leases() == 0 && len(s.runtime.sandboxes) == 0 })
+		if s.dhcp.bindings != [256]binding{} {
+			s.fail("the leases were not released: %v", s.dhcp.bindings[:4])
+		}
+		s.shutdown()
+		result{seed: seed, steps: s.steps, failure: s.failure, trace: s.trace}.report(t)
+	})
+}
