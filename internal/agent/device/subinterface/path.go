@@ -41,7 +41,9 @@ func (p path) faults(mtu int) []types.Fault {
 			continue
 		}
 		attrs := hop.link.Attrs()
-		if fault, found := stateFault(hop.role, attrs); found {
+		fault, found := stateFault(hop.role, attrs)
+		// A parent without a carrier does not explain why the VLAN interface is down.
+		if found && (!isUp(attrs) || isUp(p.lower().Attrs())) {
 			state = []types.Fault{fault}
 		}
 		if attrs.MTU < mtu {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
@@ -21,6 +22,29 @@ import (
 func (p *pod) becomesHealthy() {
 	p.h.t.Helper()
 	require.Eventually(p.h.t, func() bool { return len(p.health()) == 0 }, time.Minute, 20*time.Millisecond)
+}
+
+// A problem is reported for the lowest interface that explains it.
+func TestPathCheck(t *testing.T) {
+	const down, noCarrier, running = 0, unix.IFF_UP, unix.IFF_UP | unix.IFF_LOWER_UP
+	hop := func(name string, flags uint32, mtu int) netlink.Link {
+		return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: name, RawFlags: flags, MTU: mtu}}
+	}
+	for _, c := range []struct {
+		path path
+		want string
+	}{
+		{path{hop("eth0", running, 9000), hop("eth0.7", down, 9000)}, "VLAN interface eth0.7 is down"},
+		{path{hop("eth0", noCarrier, 9000), hop("eth0.7", down, 9000)}, "VLAN interface eth0.7 is down"},
+		{path{hop("eth0", down, 9000), hop("eth0.7", down, 9000)}, "parent eth0 is down"},
+		{path{hop("eth0", running, 9000), hop("eth0.7", running, 1500)}, "VLAN interface eth0.7 has MTU 1500"},
+		{path{hop("eth0", running, 1500), hop("eth0.7", running, 1500)}, "parent eth0 has MTU 1500"},
+	} {
+		require.ErrorContains(t, c.path.check(network(7, 9000)), c.want)
+	}
+	// A claim can tolerate the taints of its parent.
+	require.NoError(t, path{hop("eth0", noCarrier, 1500), hop("eth0.7", noCarrier, 1500)}.check(network(7, 0)))
+	require.NoError(t, path{parent: hop("eth0", down, 1500)}.check(network(0, 0)))
 }
 
 // A subinterface reports its parent by the parent's present name, and a link event announces the change.
