@@ -20,6 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
 
+	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -80,6 +81,8 @@ type Mover struct {
 
 	// masters serializes the changes of bonds and VRFs, which the kernel serializes anyway.
 	masters sync.Mutex
+	// sysctlLocks serializes the writes of sysctls in each pod.
+	sysctlLocks keylock.Locks[netnamespace.ID]
 	// mu guards renames.
 	mu sync.Mutex
 	// renames tracks the links that returned to the host while other links were using their names.

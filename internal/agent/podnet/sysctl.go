@@ -4,6 +4,7 @@
 package podnet
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -58,7 +59,13 @@ func sysctls(name string, config types.DeviceConfig) map[string]string {
 // that opens them, so the writing thread enters the namespace first.
 func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, config types.DeviceConfig) error {
 	files := sysctls(name, config)
-	err := osthread.Run(func() error {
+	// Some sysctls need changes to the pod's other interfaces, which may be arriving at the same time.
+	unlock, err := m.sysctlLocks.Lock(context.Background(), ns.ID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	err = osthread.Run(func() error {
 		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
 		}
@@ -69,6 +76,9 @@ func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, config typ
 			}
 			if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ERANGE) {
 				return podConflict{fmt.Errorf("the kernel refuses the value %s: %w", files[file], err)}
+			}
+			if err == nil {
+				err = makeEffective(filepath.Join(m.cfg.NetSysctls, file), files[file])
 			}
 			if err != nil {
 				return err
