@@ -22,3 +22,174 @@
   field: spec.routes[]
   what: the validation rule "!has(self.preferred) || !self.preferred || self.to.endsWith('/0')" is new or changed
   reason: The rule applies only to routes with preferred, which 0.2.0 does not have. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.routes) || has(self.subnets) && self.routes.all(r, self.subnets.exists(s,
+    s.cidr.contains(':') == r.to.contains(':')))" is new or changed
+  reason: 0.2.0 reported such a network as Invalid, and no claim could join it.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.routes) || !has(self.subnets) || self.routes.all(r, !isCIDR(r.to) || r.metric !=
+    (r.to.contains(':') ? 256 : 0) || self.subnets.map(s, isCIDR(s.cidr) && s.cidr.contains(':') == r.to.contains(':'),
+    cidr(s.cidr) == cidr(r.to)) != [true])" is new or changed
+  reason: The kernel refuses the route, so no device could attach. Remove the route or change its metric.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.routes) || !has(self.subnets) || self.routes.all(r, !has(r.via) ||
+    self.subnets.all(s, r.via.contains(':') || !isIP(r.via) || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength() > 30 ||
+    !cidr(s.cidr).containsIP(r.via) || !(cidr(s.cidr).ip() == ip(r.via)) && !r.via.split('.', 4).all(i, n,
+    cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4,
+    2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))" is new or changed
+  reason: Linux refuses a broadcast address as a next hop, and before 5.14 a network address too. Name the router.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "self.?interface.?sysctlIPv6.?disable_ipv6.orValue('0') == '0' || !has(self.subnets) ||
+    !self.subnets.exists(s, s.cidr.contains(':'))" is new or changed
+  reason: The rule applies only to a field that 0.2.0 does not have. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.dhcp) || !has(self.subnets) || self.subnets.all(s, s.cidr.contains(':'))" is new or
+    changed
+  reason: The rule applies only to a field that 0.2.0 does not have. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.routes
+  what: >-
+    the validation rule "self.all(i, a, self.all(j, b, i >= j || a.metric != b.metric && !(a.metric + b.metric == 1024
+    && a.metric * b.metric == 0 && a.to.contains(':')) || !isCIDR(a.to) || !isCIDR(b.to) || !(cidr(a.to) ==
+    cidr(b.to))))" is new or changed
+  reason: The kernel refuses the route, so no device could attach. Remove the route or change its metric.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.routes[].to
+  what: >-
+    the validation rule "isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked()" is new or changed
+  reason: The rule replaces a stricter one. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.routes[].via
+  what: >-
+    the validation rule "isIP(self)" is new or changed
+  reason: The rule replaces a stricter one. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.routes[].via
+  what: >-
+    the validation rule "!isIP(self) || ip(self).isGlobalUnicast() || ip(self).isLinkLocalUnicast() ||
+    ip(self).isUnspecified()" is new or changed
+  reason: 0.2.0 reported such a network as Invalid, and no claim could join it.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[]
+  what: >-
+    the validation rule "!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr) || ip(self.gateway).family() ==
+    cidr(self.cidr).ip().family()" is new or changed
+  reason: The rule replaces a stricter one. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[]
+  what: >-
+    the validation rule "!has(self.gateway) || self.gateway.contains(':') || !isIP(self.gateway) || !isCIDR(self.cidr)
+    || cidr(self.cidr).prefixLength() > 30 || !cidr(self.cidr).containsIP(self.gateway) || !(cidr(self.cidr).ip() ==
+    ip(self.gateway)) && !self.gateway.split('.', 4).all(i, n, cidr(self.cidr).prefixLength() >= 8 * i + 8 || (int(n) +
+    1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(self.cidr).prefixLength() > 8 * i ? cidr(self.cidr).prefixLength() - 8 * i
+    : 0] == 0)" is new or changed
+  reason: 0.2.0 reported such a network as Invalid, and no claim could join it.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[]
+  what: >-
+    the validation rule "!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr) ||
+    !cidr(self.cidr).containsIP(self.gateway) || cidr(self.cidr).prefixLength() < (self.cidr.contains(':') ? 128 : 32)"
+    is new or changed
+  reason: The rule replaces a stricter one. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[]
+  what: >-
+    the validation rule "!has(self.staticRanges) || !isCIDR(self.cidr) || self.staticRanges.all(r, (!isIP(r.from) ||
+    cidr(self.cidr).containsIP(r.from)) && (!isIP(r.to) || cidr(self.cidr).containsIP(r.to)))" is new or changed
+  reason: The rule applies only to a field that 0.2.0 does not have. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[].cidr
+  what: >-
+    the validation rule "isCIDR(self) && cidr(self) == cidr(self).masked()" is new or changed
+  reason: The rule replaces a stricter one. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[].cidr
+  what: >-
+    the validation rule "!isCIDR(self) || cidr(self).masked().ip().isGlobalUnicast()" is new or changed
+  reason: 0.2.0 reported such a network as Invalid, and no claim could join it.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[].exclude[]
+  what: >-
+    the validation rule "isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked() || self.matches('^([0-9.]+ *-
+    *[0-9.]+|[^ -]*:[^ -]* *- *[^ -]*:[^ -]*)$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^ -]+$'))" is new or
+    changed
+  reason: The rule replaces a stricter one. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[].gateway
+  what: >-
+    the validation rule "isIP(self)" is new or changed
+  reason: The rule replaces a stricter one. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[].gateway
+  what: >-
+    the validation rule "!isIP(self) || ip(self).isGlobalUnicast() || ip(self).isLinkLocalUnicast()" is new or changed
+  reason: 0.2.0 reported such a network as Invalid, and no claim could join it.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[].ranges[]
+  what: >-
+    the validation rule "!isIP(self.from) || !isIP(self.to) || self.from.contains(':') || self.to.contains(':') || [0,
+    1, 2, 3].map(i, (int(self.to.split('.', 4)[i]) - int(self.from.split('.', 4)[i])) * [16777216, 65536, 256,
+    1][i]).sum() >= 0" is new or changed
+  reason: 0.2.0 reported such a network as Invalid, and no claim could join it.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[].ranges[].from
+  what: >-
+    the validation rule "isIP(self)" is new or changed
+  reason: The rule replaces a stricter one. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[].ranges[].to
+  what: >-
+    the validation rule "isIP(self)" is new or changed
+  reason: The rule replaces a stricter one. No object becomes invalid.

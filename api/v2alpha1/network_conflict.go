@@ -9,6 +9,8 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
+
+	"go4.org/netipx"
 )
 
 // SharedSegment describes why two disjoint lists of pools are on the same L2 segment, for example because both have VFs
@@ -16,7 +18,7 @@ import (
 // +kubebuilder:object:generate=false
 type SharedSegment func(pools, others []string) string
 
-// Conflict describes an older network in all whose subnets overlap this network's on the same L2 segment, which
+// Conflict describes an older network in all whose addresses overlap this network's on the same L2 segment, which
 // prevents claims from joining this network. It returns "" if there is none. The result depends only on the arguments,
 // so the agents and the operator agree. Until the operator has observed this network's current generation, newer
 // networks count too: their devices may hold addresses that were allocated before this network changed.
@@ -59,16 +61,51 @@ func (n *CiliumNetworkDriverNetwork) overlapping(all []CiliumNetworkDriverNetwor
 	}
 }
 
-// overlap returns the first subnet that overlaps one of other's subnets, or "" if there is none.
+// overlap returns the first subnet in which one network could allocate an address that the other allocates too or uses
+// as a router. It returns "" if there is none.
 func (s *CiliumNetworkDriverNetworkSpec) overlap(other *CiliumNetworkDriverNetworkSpec) string {
-	for _, a := range s.Subnets {
-		for _, b := range other.Subnets {
-			if overlaps(a.CIDR, b.CIDR) {
-				return a.CIDR
+	if !s.sharesSubnet(other) {
+		return ""
+	}
+	own, theirs := s.ManagedAddresses(), other.ManagedAddresses()
+	var common netipx.IPSetBuilder
+	common.AddSet(without(own, without(own, theirs, other.routers())))
+	common.AddSet(without(theirs, without(theirs, s.routers())))
+	prefixes := s.prefixes()
+	if i := slices.IndexFunc(prefixes, build(&common).OverlapsPrefix); i >= 0 {
+		return prefixes[i].String()
+	}
+	return ""
+}
+
+func (s *CiliumNetworkDriverNetworkSpec) sharesSubnet(other *CiliumNetworkDriverNetworkSpec) bool {
+	others := other.prefixes()
+	return slices.ContainsFunc(s.prefixes(), func(p netip.Prefix) bool { return slices.ContainsFunc(others, p.Overlaps) })
+}
+
+// SpareAddresses returns the addresses outside the ranges of a valid network that a device may still have. If several
+// networks on one L2 segment share a subnet, only the oldest has its spare addresses, so that no address can be
+// allocated in two networks.
+func (n *CiliumNetworkDriverNetwork) SpareAddresses(
+	all []CiliumNetworkDriverNetwork, segment SharedSegment,
+) *netipx.IPSet {
+	var spare netipx.IPSetBuilder
+	spare.AddSet(n.Spec.collect(func(sets subnetSets) *netipx.IPSet { return without(sets.hosts, sets.managed) }))
+	for i := range all {
+		other := &all[i]
+		if other.Name == n.Name || !n.Spec.sharesSubnet(&other.Spec) ||
+			n.Spec.Reaches(other.Spec.Vlan, other.Spec.Pools, segment) == "" {
+			continue
+		}
+		spare.RemoveSet(other.Spec.ManagedAddresses())
+		spare.RemoveSet(other.Spec.routers())
+		if other.OlderThan(n) {
+			for _, cidr := range other.Spec.prefixes() {
+				spare.RemovePrefix(cidr)
 			}
 		}
 	}
-	return ""
+	return build(&spare)
 }
 
 // OlderThan reports whether the network was created before the other one. The name breaks a tie.
@@ -89,10 +126,4 @@ func (s *CiliumNetworkDriverNetworkSpec) Reaches(vlan int32, pools []string, seg
 		return "in the same VLAN and on one L2 segment: " + how
 	}
 	return ""
-}
-
-func overlaps(a, b string) bool {
-	one, err1 := netip.ParsePrefix(a)
-	two, err2 := netip.ParsePrefix(b)
-	return err1 == nil && err2 == nil && one.Overlaps(two)
 }

@@ -26,7 +26,8 @@ type NetworkInterface struct {
 	// +kubebuilder:validation:Maximum=2
 	RPFilter *int32 `json:"rpFilter,omitempty"`
 
-	// forwarding enables IPv4 and IPv6 forwarding of packets that arrive on this interface.
+	// forwarding forwards packets that arrive on this interface. Linux then forwards IPv6 from all interfaces of the
+	// pod.
 	//
 	// +optional
 	Forwarding *bool `json:"forwarding,omitempty"`
@@ -49,6 +50,7 @@ type NetworkInterface struct {
 	//
 	// +optional
 	// +kubebuilder:validation:XValidation:rule="self.all(k, k in ['accept_dad', 'accept_ra', 'accept_ra_defrtr', 'accept_ra_pinfo', 'accept_redirects', 'accept_source_route', 'addr_gen_mode', 'autoconf', 'dad_transmits', 'disable_ipv6', 'forwarding', 'hop_limit', 'ignore_routes_with_linkdown', 'keep_addr_on_down', 'ndisc_notify', 'proxy_ndp', 'router_solicitations', 'use_tempaddr'])",message="only these sysctls are allowed: accept_dad, accept_ra, accept_ra_defrtr, accept_ra_pinfo, accept_redirects, accept_source_route, addr_gen_mode, autoconf, dad_transmits, disable_ipv6, forwarding, hop_limit, ignore_routes_with_linkdown, keep_addr_on_down, ndisc_notify, proxy_ndp, router_solicitations, use_tempaddr"
+	// +kubebuilder:validation:XValidation:rule="int(self.?hop_limit.orValue('1')) >= 1 && int(self.?hop_limit.orValue('1')) <= 255 && self.?addr_gen_mode.orValue('0') in ['0', '1', '3']",message="hop_limit must be 1 to 255, and addr_gen_mode 0, 1 or 3"
 	SysctlIPv6 *Sysctls `json:"sysctlIPv6,omitempty"`
 
 	// allMulticast receives all multicast frames.

@@ -4,6 +4,7 @@
 package v2alpha1
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -114,12 +115,17 @@ func (v *NetworkVRF) validate(path *field.Path) field.ErrorList {
 	return errs
 }
 
-// validateCombinations refuses DHCP, preferred routes and VRFs where other fields would keep them from working.
+// validateCombinations refuses settings that other fields would keep from working.
 func (s *CiliumNetworkDriverNetworkSpec) validateCombinations(path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	isIPv4 := func(subnet NetworkSubnet) bool { return !strings.Contains(subnet.CIDR, ":") }
 	if s.DHCP != nil && slices.ContainsFunc(s.Subnets, isIPv4) {
 		errs = append(errs, field.Forbidden(path.Child("dhcp"), "dhcp replaces IPv4 subnets: remove one of them"))
+	}
+	if s.Interface != nil && cmp.Or(s.Interface.SysctlIPv6.Map()["disable_ipv6"], "0") != "0" &&
+		slices.ContainsFunc(s.Subnets, func(subnet NetworkSubnet) bool { return !isIPv4(subnet) }) {
+		errs = append(errs, field.Forbidden(path.Child("interface", "sysctlIPv6"),
+			"disable_ipv6 excludes IPv6 subnets: remove one of them"))
 	}
 	hasOwnTable := s.PolicyRouting != nil
 	for i, r := range s.Routes {

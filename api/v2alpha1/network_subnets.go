@@ -11,32 +11,85 @@ import (
 	"net/netip"
 
 	"go4.org/netipx"
+
+	"github.com/cilium/networkdriver/internal/ipspec"
 )
 
-// Addresses returns the allocatable addresses of the i-th subnet of a valid network. It also excludes the next hops of
-// the network's routes, because a pod with a router's address would cut off all other pods.
+// Addresses returns the addresses of the i-th subnet of a valid network that are allocated dynamically.
 func (s *CiliumNetworkDriverNetworkSpec) Addresses(i int) (*netipx.IPSet, error) {
 	subnet, err := s.Subnets[i].Addresses()
 	if err != nil {
 		return nil, err
 	}
-	var set netipx.IPSetBuilder
-	set.AddSet(subnet)
-	for _, route := range s.Routes {
-		if via, err := netip.ParseAddr(route.Via); err == nil {
-			set.Remove(via)
+	return without(subnet, s.routers()), nil
+}
+
+// ManagedAddresses returns the addresses that the network allocates, dynamically or from its staticRanges. A subnet
+// that cannot be parsed has none.
+func (s *CiliumNetworkDriverNetworkSpec) ManagedAddresses() *netipx.IPSet {
+	return s.collect(func(sets subnetSets) *netipx.IPSet { return sets.managed })
+}
+
+// collect returns the union of one set of each subnet, without the routers.
+func (s *CiliumNetworkDriverNetworkSpec) collect(pick func(subnetSets) *netipx.IPSet) *netipx.IPSet {
+	var union netipx.IPSetBuilder
+	for i := range s.Subnets {
+		if sets, err := s.Subnets[i].sets(); err == nil {
+			union.AddSet(pick(sets))
 		}
 	}
-	cidr, err := parseSubnet(s.Subnets[i].CIDR)
-	if err != nil {
-		return nil, fmt.Errorf("cidr: %w", err)
+	return without(build(&union), s.routers())
+}
+
+// routers returns the gateways and next hops. They are never allocated, because a pod with a router's address would
+// cut off all other pods.
+func (s *CiliumNetworkDriverNetworkSpec) routers() *netipx.IPSet {
+	var routers netipx.IPSetBuilder
+	add := func(text string) {
+		if addr, err := netip.ParseAddr(text); err == nil {
+			routers.Add(addr)
+		}
+	}
+	for _, subnet := range s.Subnets {
+		add(subnet.Gateway)
+	}
+	for _, route := range s.Routes {
+		add(route.Via)
 	}
 	if p := s.PolicyRouting; p != nil && p.Derive != nil {
-		if router, ok := p.Derive.nextHop(cidr); ok {
-			set.Remove(router)
+		for _, cidr := range s.prefixes() {
+			if router, ok := p.Derive.nextHop(cidr); ok {
+				routers.Add(router)
+			}
 		}
 	}
-	return set.IPSet()
+	return build(&routers)
+}
+
+// prefixes returns the subnets that can be parsed.
+func (s *CiliumNetworkDriverNetworkSpec) prefixes() (prefixes []netip.Prefix) {
+	for _, subnet := range s.Subnets {
+		if cidr, err := ipspec.ParseSubnet(subnet.CIDR); err == nil {
+			prefixes = append(prefixes, cidr)
+		}
+	}
+	return prefixes
+}
+
+// build returns the builder's set. The builder skips invalid values, such as a reversed range, and Validate reports
+// them.
+func build(b *netipx.IPSetBuilder) *netipx.IPSet {
+	set, _ := b.IPSet()
+	return set
+}
+
+func without(set *netipx.IPSet, others ...*netipx.IPSet) *netipx.IPSet {
+	var rest netipx.IPSetBuilder
+	rest.AddSet(set)
+	for _, other := range others {
+		rest.RemoveSet(other)
+	}
+	return build(&rest)
 }
 
 // nextHop returns the next hop of the routes derived from the subnet's addresses. It returns false for a /31, where
@@ -54,46 +107,80 @@ func (d *DerivedRoutes) nextHop(cidr netip.Prefix) (netip.Addr, bool) {
 	return netip.AddrFrom4(bytes), true
 }
 
-// Addresses returns the allocatable addresses of a valid subnet, without considering the network's routes.
+// Addresses returns the addresses of a valid subnet that are allocated dynamically, without considering the network's
+// routes.
 func (s *NetworkSubnet) Addresses() (*netipx.IPSet, error) {
-	cidr, err := parseSubnet(s.CIDR)
+	sets, err := s.sets()
+	return sets.dynamic, err
+}
+
+// subnetSets are the addresses of a subnet. Each set contains the next.
+type subnetSets struct {
+	// hosts are all addresses that a device may have.
+	hosts *netipx.IPSet
+	// managed are the hosts in ranges and staticRanges.
+	managed *netipx.IPSet
+	// dynamic are the managed addresses outside staticRanges.
+	dynamic *netipx.IPSet
+}
+
+func (s *NetworkSubnet) sets() (subnetSets, error) {
+	cidr, err := ipspec.ParseSubnet(s.CIDR)
 	if err != nil {
-		return nil, fmt.Errorf("cidr: %w", err)
+		return subnetSets{}, fmt.Errorf("cidr: %w", err)
 	}
+	hosts, err := s.hosts(cidr)
+	if err != nil {
+		return subnetSets{}, err
+	}
+	static, err := setOf(s.StaticRanges)
+	if err != nil {
+		return subnetSets{}, fmt.Errorf("staticRanges%w", err)
+	}
+	ranges := hosts
+	if len(s.Ranges) > 0 {
+		if ranges, err = setOf(s.Ranges); err != nil {
+			return subnetSets{}, fmt.Errorf("ranges%w", err)
+		}
+	}
+	managed := without(hosts, without(hosts, ranges, static))
+	return subnetSets{hosts: hosts, managed: managed, dynamic: without(managed, static)}, nil
+}
+
+func (s *NetworkSubnet) hosts(cidr netip.Prefix) (*netipx.IPSet, error) {
 	var set netipx.IPSetBuilder
-	if len(s.Ranges) == 0 {
-		set.AddPrefix(cidr)
-	}
-	for i, r := range s.Ranges {
-		from, err := netip.ParseAddr(r.From)
-		if err != nil {
-			return nil, fmt.Errorf("ranges[%d].from: %w", i, err)
-		}
-		to, err := netip.ParseAddr(r.To)
-		if err != nil {
-			return nil, fmt.Errorf("ranges[%d].to: %w", i, err)
-		}
-		set.AddRange(netipx.IPRangeFrom(from, to))
-	}
-	if cidr.Bits() < cidr.Addr().BitLen()-1 {
-		set.Remove(cidr.Addr())
-		if cidr.Addr().Is4() {
-			set.Remove(netipx.PrefixLastIP(cidr))
+	set.AddPrefix(cidr)
+	for _, edge := range []netip.Addr{cidr.Addr(), netipx.PrefixLastIP(cidr)} {
+		if !ipspec.IsHost(edge, cidr) {
+			set.Remove(edge)
 		}
 	}
 	for i, value := range s.Exclude {
-		excluded, err := parseExcluded(value)
+		excluded, err := ipspec.ParseRange(value)
 		if err != nil {
 			return nil, fmt.Errorf("exclude[%d]: %w", i, err)
 		}
-		set.RemovePrefix(excluded)
+		set.RemoveRange(excluded)
 	}
 	if s.Gateway != "" {
-		gateway, err := netip.ParseAddr(s.Gateway)
+		gateway, err := ipspec.ParseAddress(s.Gateway)
 		if err != nil {
 			return nil, fmt.Errorf("gateway: %w", err)
 		}
 		set.Remove(gateway)
+	}
+	return set.IPSet()
+}
+
+// setOf returns the union of the ranges. An error starts with the index of the range.
+func setOf(ranges []AddressRange) (*netipx.IPSet, error) {
+	var set netipx.IPSetBuilder
+	for i, r := range ranges {
+		parsed, err := ipspec.ParseRange(r.From + "-" + r.To)
+		if err != nil {
+			return nil, fmt.Errorf("[%d]: %s to %s is not a range of addresses", i, r.From, r.To)
+		}
+		set.AddRange(parsed)
 	}
 	return set.IPSet()
 }

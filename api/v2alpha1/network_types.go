@@ -58,7 +58,10 @@ type CiliumNetworkDriverNetworkList struct {
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.vlanPriority) || self.vlanPriority == 0 || (has(self.vlan) && self.vlan > 0)",message="vlanPriority requires a VLAN: set vlan or remove vlanPriority",fieldPath=".vlanPriority"
 // +kubebuilder:validation:XValidation:rule="!has(self.subnets) || self.subnets.all(i, a, self.subnets.all(j, b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr) || !cidr(a.cidr).containsCIDR(b.cidr)))",message="two subnets of a network must not overlap",fieldPath=".subnets"
-// +kubebuilder:validation:XValidation:rule="!has(self.routes) || self.routes.all(r, has(r.via) || !isCIDR(r.to) || (has(self.subnets) && self.subnets.exists(s, isCIDR(s.cidr) && has(s.gateway) && cidr(s.cidr).ip().family() == cidr(r.to).ip().family())))",message="a route without via needs a subnet of its family with a gateway",fieldPath=".routes"
+// +kubebuilder:validation:XValidation:rule="!has(self.routes) || has(self.subnets) && self.routes.all(r, self.subnets.exists(s, s.cidr.contains(':') == r.to.contains(':')))",message="a route needs a subnet of its IP family",fieldPath=".routes"
+// +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.routes.all(r, !isCIDR(r.to) || r.metric != (r.to.contains(':') ? 256 : 0) || self.subnets.map(s, isCIDR(s.cidr) && s.cidr.contains(':') == r.to.contains(':'), cidr(s.cidr) == cidr(r.to)) != [true])",message="the subnet has a route already: remove the route to it",fieldPath=".routes"
+// +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.routes.all(r, !has(r.via) || self.subnets.all(s, r.via.contains(':') || !isIP(r.via) || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via) || !(cidr(s.cidr).ip() == ip(r.via)) && !r.via.split('.', 4).all(i, n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))",message="via must not be a network or broadcast address",fieldPath=".routes"
+// +kubebuilder:validation:XValidation:rule="self.?interface.?sysctlIPv6.?disable_ipv6.orValue('0') == '0' || !has(self.subnets) || !self.subnets.exists(s, s.cidr.contains(':'))",message="disable_ipv6 excludes IPv6 subnets: remove one of them",fieldPath=".interface.sysctlIPv6"
 // +kubebuilder:validation:XValidation:rule="!has(self.policyRouting) || has(self.policyRouting.derive) || has(self.subnets)",message="policyRouting requires subnets or derive",fieldPath=".policyRouting"
 // +kubebuilder:validation:XValidation:rule="!has(self.addressReuse) || self.addressReuse.mode == 'None' || has(self.subnets)",message="addressReuse requires subnets",fieldPath=".addressReuse"
 // +kubebuilder:validation:XValidation:rule="!has(self.mtu) || self.mtu >= 1280 || !has(self.subnets) || self.subnets.all(s, !isCIDR(s.cidr) || cidr(s.cidr).ip().family() == 4)",message="must be at least 1280 in a network with IPv6",fieldPath=".mtu"
@@ -145,6 +148,7 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +listMapKey=to
 	// +listMapKey=metric
 	// +kubebuilder:validation:MaxItems=32
+	// +kubebuilder:validation:XValidation:rule="self.all(i, a, self.all(j, b, i >= j || a.metric != b.metric && !(a.metric + b.metric == 1024 && a.metric * b.metric == 0 && a.to.contains(':')) || !isCIDR(a.to) || !isCIDR(b.to) || !(cidr(a.to) == cidr(b.to))))",message="two routes to one destination need different metrics"
 	Routes []NetworkRoute `json:"routes,omitempty"`
 
 	// policyRouting gives each device its own routing table for traffic from its addresses, so that two devices in one
@@ -202,15 +206,18 @@ type NetworkAddressReuse struct {
 
 // NetworkSubnet is a subnet of a network.
 //
-// +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).containsIP(self.gateway)",message="must be an address of the subnet",fieldPath=".gateway"
-// +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).prefixLength() < (cidr(self.cidr).ip().family() == 4 ? 32 : 128)",message="a single-address subnet cannot have a gateway",fieldPath=".gateway"
+// +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr) || ip(self.gateway).family() == cidr(self.cidr).ip().family()",message="the gateway must be in the subnet's IP family",fieldPath=".gateway"
+// +kubebuilder:validation:XValidation:rule="!has(self.gateway) || self.gateway.contains(':') || !isIP(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).prefixLength() > 30 || !cidr(self.cidr).containsIP(self.gateway) || !(cidr(self.cidr).ip() == ip(self.gateway)) && !self.gateway.split('.', 4).all(i, n, cidr(self.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(self.cidr).prefixLength() > 8 * i ? cidr(self.cidr).prefixLength() - 8 * i : 0] == 0)",message="the gateway must not be a network or broadcast address",fieldPath=".gateway"
+// +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr) || !cidr(self.cidr).containsIP(self.gateway) || cidr(self.cidr).prefixLength() < (self.cidr.contains(':') ? 128 : 32)",message="the gateway must not be the subnet's only address",fieldPath=".gateway"
 // +kubebuilder:validation:XValidation:rule="!has(self.ranges) || !isCIDR(self.cidr) || self.ranges.all(r, (!isIP(r.from) || cidr(self.cidr).containsIP(r.from)) && (!isIP(r.to) || cidr(self.cidr).containsIP(r.to)))",message="a range must be in the subnet",fieldPath=".ranges"
+// +kubebuilder:validation:XValidation:rule="!has(self.staticRanges) || !isCIDR(self.cidr) || self.staticRanges.all(r, (!isIP(r.from) || cidr(self.cidr).containsIP(r.from)) && (!isIP(r.to) || cidr(self.cidr).containsIP(r.to)))",message="a static range must be in the subnet",fieldPath=".staticRanges"
 type NetworkSubnet struct {
 	// cidr is the subnet, for example 192.0.2.0/24 or 2001:db8::/64.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=43
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && string(cidr(self).masked()) == self",message="must be a subnet with no bit set beyond the prefix length, in canonical form: for example 192.0.2.0/24 or 2001:db8::/64"
+	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a CIDR without host bits",messageExpression="'must be a CIDR without host bits; write %s'.format([string(cidr(self.find('[0-9A-Fa-f:./]+')).masked())])"
+	// +kubebuilder:validation:XValidation:rule="!isCIDR(self) || cidr(self).masked().ip().isGlobalUnicast()",message="must be unicast, and not loopback or link-local"
 	CIDR string `json:"cidr"`
 
 	// ranges limits the allocatable addresses; by default the whole subnet is used. The gateway is never allocated. In
@@ -221,20 +228,28 @@ type NetworkSubnet struct {
 	// +kubebuilder:validation:MaxItems=16
 	Ranges []AddressRange `json:"ranges,omitempty"`
 
-	// exclude lists addresses and subnets that are never allocated.
+	// staticRanges are allocated only to claims that request an address.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=16
+	StaticRanges []AddressRange `json:"staticRanges,omitempty"`
+
+	// exclude lists addresses that are never allocated.
 	//
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
-	// +kubebuilder:validation:items:MaxLength=43
-	// +kubebuilder:validation:items:XValidation:rule="isIP(self) ? ip.isCanonical(self) : isCIDR(self) && string(cidr(self).masked()) == self",message="must be an address or a subnet in canonical form"
+	// +kubebuilder:validation:items:MaxLength=81
+	// +kubebuilder:validation:items:XValidation:rule="isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked() || self.matches('^([0-9.]+ *- *[0-9.]+|[^ -]*:[^ -]* *- *[^ -]*:[^ -]*)$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^ -]+$'))",message="must be an address, FIRST-LAST or a CIDR without host bits",messageExpression="'must be an address, FIRST-LAST or a CIDR without host bits; write %s'.format([string(cidr(self.find('[0-9A-Fa-f:./]+')).masked())])"
 	Exclude []string `json:"exclude,omitempty"`
 
 	// gateway is the subnet's router and the next hop of routes without via. It does not add a default route.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=39
-	// +kubebuilder:validation:XValidation:rule="isIP(self) && ip.isCanonical(self)",message="must be an address in canonical form"
+	// +kubebuilder:validation:XValidation:rule="isIP(self)",message="must be an IP address",messageExpression="'must be an IP address; write %s'.format([string(ip(self.find('[0-9A-Fa-f:.]+')))])"
+	// +kubebuilder:validation:XValidation:rule="!isIP(self) || ip(self).isGlobalUnicast() || ip(self).isLinkLocalUnicast()",message="must be unicast"
 	Gateway string `json:"gateway,omitempty"`
 
 	// nodeSelector limits the subnet to nodes with these Node labels, such as one rack. If unset, all nodes use it.
@@ -256,19 +271,21 @@ type SubnetNodeSelector struct {
 }
 
 // AddressRange is an inclusive range of addresses.
+//
+// +kubebuilder:validation:XValidation:rule="!isIP(self.from) || !isIP(self.to) || self.from.contains(':') || self.to.contains(':') || [0, 1, 2, 3].map(i, (int(self.to.split('.', 4)[i]) - int(self.from.split('.', 4)[i])) * [16777216, 65536, 256, 1][i]).sum() >= 0",message="from must not be greater than to"
 type AddressRange struct {
 	// from is the first address.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=39
-	// +kubebuilder:validation:XValidation:rule="isIP(self) && ip.isCanonical(self)",message="must be an address in canonical form"
+	// +kubebuilder:validation:XValidation:rule="isIP(self)",message="must be an IP address",messageExpression="'must be an IP address; write %s'.format([string(ip(self.find('[0-9A-Fa-f:.]+')))])"
 	From string `json:"from"`
 
 	// to is the last address. It must not be lower than from.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=39
-	// +kubebuilder:validation:XValidation:rule="isIP(self) && ip.isCanonical(self)",message="must be an address in canonical form"
+	// +kubebuilder:validation:XValidation:rule="isIP(self)",message="must be an IP address",messageExpression="'must be an IP address; write %s'.format([string(ip(self.find('[0-9A-Fa-f:.]+')))])"
 	To string `json:"to"`
 }
 
@@ -281,15 +298,16 @@ type NetworkRoute struct {
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=43
-	// +kubebuilder:validation:XValidation:rule="isCIDR(self) && string(cidr(self).masked()) == self",message="must be a subnet with no bit set beyond the prefix length, in canonical form: for example 192.0.2.0/24 or 2001:db8::/64"
+	// +kubebuilder:validation:XValidation:rule="isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be an address or a CIDR without host bits",messageExpression="'must be an address or a CIDR without host bits; write %s'.format([self == 'default' ? '0.0.0.0/0 or ::/0' : string(cidr(self.find('[0-9A-Fa-f:./]+')).masked())])"
 	To string `json:"to"`
 
-	// via is the next hop. It must be in one of the subnets and is never allocated. It defaults to the gateway of the
-	// device's subnet.
+	// via is the next hop, and is never allocated. It defaults to the gateway of the device's subnet. 0.0.0.0 or ::
+	// means none.
 	//
 	// +optional
 	// +kubebuilder:validation:MaxLength=39
-	// +kubebuilder:validation:XValidation:rule="isIP(self) && ip.isCanonical(self)",message="must be an address in canonical form"
+	// +kubebuilder:validation:XValidation:rule="isIP(self)",message="must be an IP address",messageExpression="'must be an IP address; write %s'.format([string(ip(self.find('[0-9A-Fa-f:.]+')))])"
+	// +kubebuilder:validation:XValidation:rule="!isIP(self) || ip(self).isGlobalUnicast() || ip(self).isLinkLocalUnicast() || ip(self).isUnspecified()",message="must be unicast or all zero"
 	Via string `json:"via,omitempty"`
 
 	// metric is the route's priority; the lowest wins. 0 uses the kernel's default.
@@ -334,8 +352,8 @@ type DerivedRoutes struct {
 	RouteDstPrefixLen int32 `json:"routeDstPrefixLen"`
 }
 
-// ConditionNetworkConflicting is True on a network that overlaps an older network on the same L2 segment, that is, in
-// the same VLAN and with a pool or a PF in common. Claims cannot join a conflicting network.
+// ConditionNetworkConflicting is True on a network that has addresses of an older network on the same L2 segment, that
+// is, in the same VLAN and with a pool or a PF in common. Claims cannot join a conflicting network.
 const ConditionNetworkConflicting = "Conflicting"
 
 // ConditionNetworkUntagged is True on a network without a VLAN. Its VFs send frames unchanged, so a pod can tag its own
@@ -410,7 +428,7 @@ type NetworkSubnetStatus struct {
 	// +optional
 	Reserved int64 `json:"reserved,omitempty"`
 
-	// free is the number of free addresses, capped at 2^63-1.
+	// free is the number of free addresses outside staticRanges, capped at 2^63-1.
 	//
 	// +required
 	Free int64 `json:"free"`

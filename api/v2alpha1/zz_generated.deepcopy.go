@@ -1017,6 +1017,11 @@ func (in *NetworkSubnet) DeepCopyInto(out *NetworkSubnet) {
 		*out = make([]AddressRange, len(*in))
 		copy(*out, *in)
 	}
+	if in.StaticRanges != nil {
+		in, out := &in.StaticRanges, &out.StaticRanges
+		*out = make([]AddressRange, len(*in))
+		copy(*out, *in)
+	}
 	if in.Exclude != nil {
 		in, out := &in.Exclude, &out.Exclude
 		*out = make([]string, len(*in))

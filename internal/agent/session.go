@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/agent/nri"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -99,6 +100,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 	})
 	keeper := ipam.NewBackgroundKeeper(ipam.Params{
 		Logger: log, Objects: a.networks, Node: node, Held: state.held, Metrics: a.metrics.ipam,
+		NodeAddresses: hostnet.OwnAddresses(log),
 	})
 	guard := &consumers.Guard{
 		Driver: driver, Node: node, Client: a.Clientset.CoreV1(), Prompt: a.PriorityClient.CoreV1(),

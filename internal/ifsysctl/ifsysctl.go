@@ -6,6 +6,7 @@
 package ifsysctl
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -44,9 +45,19 @@ func (n Names) Check(sysctls map[string]string) error {
 			return fmt.Errorf("only these sysctls are allowed: %s; remove %.64q", strings.Join(n, ", "), name)
 		}
 		value := sysctls[name]
-		if number, err := strconv.Atoi(value); err != nil || strconv.Itoa(number) != value || number < -1 || number > 999 {
+		number, err := strconv.Atoi(value)
+		if err != nil || strconv.Itoa(number) != value || number < -1 || number > 999 {
 			return fmt.Errorf("a value must be a whole number from -1 to 999; correct %s", name)
+		}
+		if isRefusedByKernel(name, number) {
+			return errors.New("hop_limit must be 1 to 255, and addr_gen_mode 0, 1 or 3")
 		}
 	}
 	return nil
+}
+
+// isRefusedByKernel knows the limits that every kernel has. addr_gen_mode 2 needs a secret that cannot be set here.
+func isRefusedByKernel(name string, value int) bool {
+	return name == "hop_limit" && (value < 1 || value > 255) ||
+		name == "addr_gen_mode" && !slices.Contains([]int{0, 1, 3}, value)
 }

@@ -96,7 +96,7 @@ var areas = []area{
 		name: "ipam", tier: regular,
 		tests: []string{
 			"TestNetworks", "TestNetworkPermissions", "TestNetworkAddresses", "TestNetworkFull", "TestJumboFrames",
-			"TestNetworkReuse", "TestInlineAddresses", "TestStaticAddresses",
+			"TestNetworkReuse", "TestInlineAddresses", "TestStaticAddresses", "TestSharedSubnet",
 		},
 		paths: []string{agent + "ipam/", "internal/l2segment/", "operator/pkg/networkdriver/networks/"},
 	},

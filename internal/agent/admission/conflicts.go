@@ -274,20 +274,34 @@ func checkAddresses(devices []*wanted) error {
 	return nil
 }
 
-// checkRoutes refuses duplicate routes in the pod's main table. Routes that depend on IPAM are not known yet, and a
+// tableRoute is a route in the table of a VRF, or in the main table if vrf is empty.
+type tableRoute struct {
+	vrf string
+	types.RouteKey
+}
+
+// sharedRoutes returns the device's routes in the tables that it shares with other devices.
+func sharedRoutes(config types.DeviceConfig) (routes []tableRoute) {
+	for _, key := range append(config.MainRoutes(), config.VRFRoutes()...) {
+		routes = append(routes, tableRoute{config.LinkSettings().VRF.Name, key})
+	}
+	return routes
+}
+
+// checkRoutes refuses duplicate routes in one table of the pod. Routes that depend on IPAM are not known yet, and a
 // duplicate among them fails when it is added.
 func (c *Checker) checkRoutes(txn statedb.ReadTxn, claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) error {
-	taken := map[types.RouteKey]holder{}
+	taken := map[tableRoute]holder{}
 	for row := range c.Allocations.List(txn, tables.AllocationsByPod(pod.UID)) {
 		if row.ClaimUID == claim.UID {
 			continue
 		}
-		for _, route := range row.Config.MainRoutes() {
+		for _, route := range sharedRoutes(row.Config) {
 			taken[route] = holder{row.ClaimRef(), row.Request}
 		}
 	}
 	for _, w := range devices {
-		for _, route := range w.config.MainRoutes() {
+		for _, route := range sharedRoutes(w.config) {
 			other, clash := taken[route]
 			switch {
 			case clash && other == holder{claim, w.request}:

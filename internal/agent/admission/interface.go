@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -21,7 +22,9 @@ func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network
 	if n.Offer != nil {
 		offer = *n.Offer
 	}
-	for i, r := range routes {
+	routes = slices.Clone(routes)
+	for i := range routes {
+		r := &routes[i]
 		subnets := slices.DeleteFunc(slices.Clone(offer.Subnets), func(s types.Subnet) bool {
 			return s.Prefix.Addr().Is4() != r.To.Addr().Is4()
 		})
@@ -29,9 +32,11 @@ func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network
 			return nil, fmt.Errorf("routes[%d]: the network has no %s subnet for this node; remove the route",
 				i, types.FamilyOf(r.To.Addr()))
 		}
+		r.OnLink = !slices.ContainsFunc(subnets, func(s types.Subnet) bool { return s.Prefix.Contains(r.Via) })
 		for _, s := range subnets {
-			if resolved, ok := s.Route(r); !ok || !resolved.Via.IsValid() {
-				return nil, fmt.Errorf("routes[%d].via: must be the address of a router in subnet %s", i, s.Prefix)
+			_, applies := s.Route(*r)
+			if !applies || ipspec.IsNetworkOrBroadcast(r.Via, s.Prefix) || s.Certain && s.Addresses.Contains(r.Via) {
+				return nil, fmt.Errorf("routes[%d].via: must be the address of a router for subnet %s", i, s.Prefix)
 			}
 		}
 	}

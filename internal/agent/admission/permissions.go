@@ -222,6 +222,9 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 		if network.Offer != nil && network.Offer.Reserve {
 			network.Reservation = &v2alpha1.AddressReservation{Claim: nameInPod(claim), Request: resourceclaim.BaseRequestRef(w.request), Ordinal: w.ordinal}
 		}
+		if rule, _ := c.Pools.ClaimParameters(w.pool); network.Offer != nil {
+			network.Offer.AllowSpare = rule == v2alpha1.ClaimsAny
+		}
 		if w.config.Joined, err = ipam.WithStaticIPs(network, w.config.Addresses); err != nil {
 			return permanentError{fmt.Errorf("request %q: network %s: parameters: %w", w.request, w.config.Network, err)}
 		}

@@ -34,6 +34,10 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 	if network == nil || network.Offer == nil {
 		return row, nil
 	}
+	network, err := k.withoutUsedAddresses(network)
+	if err != nil {
+		return nil, fmt.Errorf("network %s: %w", row.Config.Network, err)
+	}
 	a := &allocation{
 		Keeper: k, row: row, save: save, network: network, blocks: map[string][]v2alpha1.CiliumNetworkDriverAddress{},
 	}
@@ -109,6 +113,9 @@ func (a *allocation) with(addrs []netip.Prefix, subnets []types.Subnet) *tables.
 func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) error {
 	if subnet.Certain {
 		return a.allocateStatic(ctx, subnet, subnet.Addresses.Ranges()[0].From())
+	}
+	if isEmpty(subnet.Addresses) {
+		return errFull
 	}
 	seed := fmt.Sprintf("%s/%s/%s/%s", a.row.ClaimUID, a.row.Request, a.row.DeviceName, subnet.Prefix)
 	if a.network.Reservation != nil {

@@ -65,6 +65,8 @@ type Keeper struct {
 	// held and waits are [Params.Held] and [Params.Waits].
 	held  func() []*tables.DRAAllocation
 	waits func(row *tables.DRAAllocation, message string)
+	// nodeAddresses is [Params.NodeAddresses].
+	nodeAddresses func() ([]netip.Addr, error)
 
 	mu sync.Mutex // guards the fields below
 	// retained lists the devices that stayed in a pod after their claim was dropped. See [Keeper.Retain].
@@ -96,6 +98,9 @@ type Params struct {
 	Held func() []*tables.DRAAllocation
 	// Waits is called when the deprecated [Keeper.Take] begins to wait for an address. It may be nil.
 	Waits func(row *tables.DRAAllocation, message string)
+	// NodeAddresses returns the addresses of the node's interfaces, which are never allocated dynamically. It may be
+	// nil.
+	NodeAddresses func() ([]netip.Addr, error)
 	// Metrics may be nil.
 	Metrics *Metrics
 }
@@ -104,7 +109,7 @@ type Params struct {
 func NewKeeper(p Params) *Keeper {
 	return &Keeper{
 		Metrics: p.Metrics, log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held, waits: p.Waits,
-		retained: map[claimDevice]bool{}, pendingRelease: map[claimDevice]bool{},
+		retained: map[claimDevice]bool{}, pendingRelease: map[claimDevice]bool{}, nodeAddresses: p.NodeAddresses,
 	}
 }
 

@@ -87,6 +87,7 @@ func (r *Resolver) Resolve(ctx context.Context, queries []Query) ([]*types.Netwo
 		}
 		if network := read[q.Network]; found[i].Offer != nil {
 			found[i].Offer.Unjudged = network.Status.ObservedGeneration != network.Generation || network.HasOverlap(all, r.sharedSegment)
+			found[i].Offer.Spare = network.SpareAddresses(all, r.sharedSegment)
 		}
 	}
 	return found, nil

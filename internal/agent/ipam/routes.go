@@ -4,12 +4,43 @@
 package ipam
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
+
+// offeredRoute converts a network's route for [types.Subnet.Route]. subnets are those of all nodes, so that a route
+// means the same on each node. An error starts with the field's name.
+func offeredRoute(written v2alpha1.NetworkRoute, subnets []v2alpha1.NetworkSubnet) (types.Route, error) {
+	route := types.Route{Metric: int(written.Metric), Preferred: written.Preferred}
+	var err error
+	if route.To, err = ipspec.ParseDestination(written.To); err != nil {
+		return route, fmt.Errorf("to: %w", err)
+	}
+	if written.Via == "" {
+		hasGateway := slices.ContainsFunc(subnets, func(s v2alpha1.NetworkSubnet) bool {
+			gateway, err := netip.ParseAddr(s.Gateway)
+			return err == nil && gateway.Is4() == route.To.Addr().Is4()
+		})
+		if !hasGateway {
+			route.Via = netip.PrefixFrom(route.To.Addr(), 0).Masked().Addr() // 0.0.0.0 or ::
+		}
+		return route, nil
+	}
+	if route.Via, err = ipspec.ParseAddress(written.Via); err != nil {
+		return route, fmt.Errorf("via: %w", err)
+	}
+	route.OnLink = !slices.ContainsFunc(subnets, func(s v2alpha1.NetworkSubnet) bool {
+		prefix, err := netip.ParsePrefix(s.CIDR)
+		return err == nil && prefix.Contains(route.Via)
+	})
+	return route, nil
+}
 
 // withAddresses returns a copy of the network with the allocated addresses and the routes that follow from them.
 // subnets[i] is the subnet of addrs[i].
@@ -34,7 +65,11 @@ func withAddresses(n *types.Network, addrs []netip.Prefix, subnets []types.Subne
 	}
 	derived, _ := policyroute.Derive(*n.Offer.Derive, own)
 	for _, r := range derived {
-		done.Routes = append(done.Routes, types.Route{To: r.Dst, Via: r.NextHop})
+		// The kernel refuses a second route with the same key, so a route that the network lists takes precedence.
+		route := types.Route{To: r.Dst, Via: r.NextHop}
+		if !slices.ContainsFunc(done.Routes, func(listed types.Route) bool { return listed.Key() == route.Key() }) {
+			done.Routes = append(done.Routes, route)
+		}
 	}
 	return &done
 }

@@ -84,7 +84,7 @@ func missingFamily(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, offer *types.O
 
 // nodeSubnets returns the network's subnets that select this node, together with the network's routes.
 func (r *Resolver) nodeSubnets(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (*types.Offer, error) {
-	offer := &types.Offer{Reserve: spec.KeepFor() > 0}
+	offer := &types.Offer{Reserve: spec.KeepFor() > 0, Static: spec.ManagedAddresses()}
 	node := r.node()
 	for i, s := range spec.Subnets {
 		if s.NodeSelector != nil && !labelsMatch(s.NodeSelector.MatchLabels, node) {
@@ -109,15 +109,9 @@ func (r *Resolver) nodeSubnets(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (*
 		return nil, errors.New("no subnet selects this node; check spec.subnets[].nodeSelector")
 	}
 	for i, written := range spec.Routes {
-		route := types.Route{Metric: int(written.Metric), Preferred: written.Preferred}
-		var err error
-		if route.To, err = netip.ParsePrefix(written.To); err != nil {
-			return nil, fmt.Errorf("spec.routes[%d].to: %w", i, err)
-		}
-		if written.Via != "" {
-			if route.Via, err = netip.ParseAddr(written.Via); err != nil {
-				return nil, fmt.Errorf("spec.routes[%d].via: %w", i, err)
-			}
+		route, err := offeredRoute(written, spec.Subnets)
+		if err != nil {
+			return nil, fmt.Errorf("spec.routes[%d].%w", i, err)
 		}
 		offer.Routes = append(offer.Routes, route)
 	}

@@ -6,6 +6,8 @@ package ipam
 import (
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 
 	"go4.org/netipx"
@@ -17,7 +19,7 @@ import (
 // An error begins with the parameter's name and states what is allowed.
 func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, error) {
 	if len(asked) == 0 {
-		return n, nil
+		return n, checkDynamic(n.Offer)
 	}
 	if n.Offer == nil {
 		return nil, errors.New("addresses: the network has no subnets, so it cannot assign addresses; remove the parameter")
@@ -42,10 +44,18 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 			return nil, fmt.Errorf("addresses[%d]: cannot assign %s: the network has no subnet of that IP family for this node", i, a)
 		case subnet == nil:
 			return nil, fmt.Errorf("addresses[%d]: %s is in none of the network's subnets for this node: choose an address in %s", i, a, strings.Join(inFamily, ", "))
-		case !subnet.Addresses.Contains(a.Addr):
-			return nil, fmt.Errorf("addresses[%d]: %s is not assignable in subnet %s: it is outside the ranges, excluded, "+
-				"a gateway, or the network or broadcast address",
-				i, a, subnet.Prefix)
+		case subnet.Addresses.Contains(a.Addr):
+		case contains(offer.Static, a.Addr):
+			chosen.OutsideRanges = true
+		case !contains(offer.Spare, a.Addr):
+			return nil, fmt.Errorf("addresses[%d]: %s is not assignable in subnet %s: it is excluded, a gateway, "+
+				"the network or broadcast address, or belongs to another network; choose another address", i, a, subnet.Prefix)
+		case !offer.AllowSpare:
+			return nil, fmt.Errorf("addresses[%d]: %s is not assignable in subnet %s: it is outside the ranges; "+
+				"ask an administrator to list it in the subnet's staticRanges", i, a, subnet.Prefix)
+		default:
+			// The operator checks only the ranges for addresses that pods still have from another network.
+			chosen.OutsideRanges, offer.Unjudged = true, true
 		}
 		var only netipx.IPSetBuilder
 		only.Add(a.Addr)
@@ -57,5 +67,23 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 		offer.Subnets = append(others, *subnet)
 	}
 	chosen.Offer = &offer
-	return &chosen, nil
+	return &chosen, checkDynamic(&offer)
+}
+
+func contains(set *netipx.IPSet, addr netip.Addr) bool { return set != nil && set.Contains(addr) }
+
+// checkDynamic refuses an offer that has only static ranges in an IP family, because waiting would not help.
+func checkDynamic(offer *types.Offer) error {
+	if offer == nil {
+		return nil
+	}
+	for _, s := range offer.Subnets {
+		family := types.FamilyOf(s.Prefix.Addr())
+		if !slices.ContainsFunc(offer.Subnets, func(other types.Subnet) bool {
+			return types.FamilyOf(other.Prefix.Addr()) == family && !isEmpty(other.Addresses)
+		}) {
+			return fmt.Errorf("addresses: the network has only staticRanges for %s; request an address of %s", family, s.Prefix)
+		}
+	}
+	return nil
 }

@@ -57,7 +57,8 @@ func TestWithStaticIPs(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []netip.Prefix{netip.MustParsePrefix("192.0.2.200/24"), netip.MustParsePrefix("2001:db8::7/64")}, taken.Config.Joined.Addresses)
 
-	const notAssignable = "is not assignable in subnet %s: it is outside the ranges, excluded, a gateway, or the network or broadcast address"
+	const notAssignable = "is not assignable in subnet %s: it is excluded, a gateway, the network or broadcast address, " +
+		"or belongs to another network; choose another address"
 	for addr, want := range map[string]string{
 		"203.0.113.1":   "is in none of the network's subnets for this node: choose an address in 192.0.2.0/24, 198.51.100.0/24",
 		"192.0.2.1":     fmt.Sprintf(notAssignable, "192.0.2.0/24"),

@@ -34,12 +34,16 @@ const (
 func configure(pod *nic.Place, index int, config types.DeviceConfig, resuming bool) error {
 	n := config.InPod()
 	alreadyAdded := func(err error) bool { return resuming && errors.Is(err, unix.EEXIST) }
+	// The address steps bring a link in without its configuration, so resuming alone does not mean that it had one.
+	wasConfigured := resuming && len(n.Addresses) == 0
 	for _, a := range n.Addresses {
 		addr := &netlink.Addr{IPNet: netipx.PrefixIPNet(a)}
 		if a.Addr().Is6() {
 			addr.Flags = unix.IFA_F_NODAD // the address is unique to the pod, so it can be used at once
 		}
-		if err := pod.AddAddr(index, addr); err != nil && !alreadyAdded(err) {
+		if err := pod.AddAddr(index, addr); alreadyAdded(err) {
+			wasConfigured = true
+		} else if err != nil {
 			return fmt.Errorf("add address %s: %w", a, err)
 		}
 	}
@@ -53,20 +57,10 @@ func configure(pod *nic.Place, index int, config types.DeviceConfig, resuming bo
 		}
 	}
 	for _, r := range n.Routes {
-		table := table
-		if r.Preferred {
-			table = preferredTable
-		}
-		err := pod.AddRoute(&netlink.Route{LinkIndex: index, Dst: netipx.PrefixIPNet(r.To), Gw: r.Via.AsSlice(),
-			Priority: r.Metric, Table: table})
-		switch {
-		case err == nil || alreadyAdded(err):
-		case errors.Is(err, unix.EEXIST):
-			return podConflict{fmt.Errorf("route to %s: the pod has one already", r.To)}
-		case config.Network == "" && isUnreachableGateway(err):
-			return podConflict{fmt.Errorf("add route to %s via %s: %w", r.To, r.Via, err)}
-		default:
-			return fmt.Errorf("add route to %s via %s: %w", r.To, r.Via, err)
+		route := kernelRoute(r, index, table)
+		err := addRoute(pod, route)
+		if err != nil && !(alreadyAdded(err) && (wasConfigured || linkHasRoute(pod, route))) {
+			return routeError(r, err)
 		}
 	}
 	return nil

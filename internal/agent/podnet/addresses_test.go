@@ -215,12 +215,6 @@ func TestPolicyRouting(t *testing.T) {
 
 // If part of the configuration fails, the link returns to the host and no rule is left behind.
 func TestAddressesFail(t *testing.T) {
-	inline := func(to, via string) types.DeviceConfig {
-		config, err := types.ParseDeviceConfig([]byte(`{"podIfName": "net1",
-			"addresses": ["192.0.2.10/24", "2001:db8::10/64"], "routes": [{"to": "` + to + `", "via": "` + via + `"}]}`))
-		require.NoError(t, err)
-		return config
-	}
 	for name, tt := range map[string]struct {
 		config   types.DeviceConfig
 		err      string
@@ -229,14 +223,11 @@ func TestAddressesFail(t *testing.T) {
 		"route already exists": {
 			withAddresses(false, route("10.0.0.0/8", "192.0.2.1", 0)), "route to 10.0.0.0/8: the pod has one already", true,
 		},
-		"unreachable router of a network": {
-			withAddresses(true, route("10.0.0.0/8", "198.51.100.1", 0)), "add route to 10.0.0.0/8 via 198.51.100.1: ", false,
+		"default route already exists": {
+			withAddresses(false, route("0.0.0.0/0", "192.0.2.1", 0)), "write preferred: true to use this route instead", true,
 		},
-		"unreachable inline IPv4 router": {
-			inline("172.16.0.0/12", "198.51.100.1"), "add route to 172.16.0.0/12 via 198.51.100.1: ", true,
-		},
-		"unreachable inline IPv6 router": {
-			inline("2001:db8:1::/48", "2001:db8:2::1"), "add route to 2001:db8:1::/48 via 2001:db8:2::1: ", true,
+		"the kernel refuses the next hop": {
+			withAddresses(true, route("fd00::/8", "2001:db8::10", 0)), "add route to fd00::/8 via 2001:db8::10: ", true,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -245,6 +236,8 @@ func TestAddressesFail(t *testing.T) {
 			require.NoError(t, f.pod.LinkSetUp(f.pod.link("eth0")))
 			require.NoError(t, f.pod.RouteAdd(&netlink.Route{LinkIndex: other.id.Index, Scope: netlink.SCOPE_LINK,
 				Dst: netipx.PrefixIPNet(netip.MustParsePrefix("10.0.0.0/8"))}))
+			require.NoError(t, f.pod.RouteAdd(&netlink.Route{LinkIndex: other.id.Index, Scope: netlink.SCOPE_LINK,
+				Dst: netipx.PrefixIPNet(netip.MustParsePrefix("0.0.0.0/0"))}))
 			_, err := f.Attach(f.ctx, f.pod.path, dev, tt.config)
 			require.ErrorContains(t, err, tt.err)
 			require.Equal(t, tt.conflict, errors.Is(err, ErrPodConflict), "%v", err)

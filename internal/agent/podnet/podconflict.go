@@ -10,7 +10,7 @@ import (
 )
 
 // ErrPodConflict matches, with [errors.Is], an error of [Mover.Attach] that the pod or its claim caused, and not the
-// node: the pod already has the interface name or a route, or the gateway of an inline route is unreachable.
+// node: the pod already has the interface name or a route, or the kernel refuses the next hop of a route.
 // It does not match if the link could not be returned to the host afterwards.
 var ErrPodConflict = errors.New("the device's configuration conflicts with the pod's network")
 

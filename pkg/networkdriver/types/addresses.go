@@ -8,9 +8,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"net/netip"
 	"slices"
+
+	"github.com/cilium/networkdriver/internal/ipspec"
 )
 
 // MaxAddresses and MaxRoutes limit the addresses and routes parameters to what fits in a claim's status.
@@ -40,84 +41,14 @@ func (a Address) String() string {
 // MarshalText implements [encoding.TextMarshaler].
 func (a Address) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
-// UnmarshalText implements [encoding.TextUnmarshaler]. It accepts only the canonical form.
+// UnmarshalText implements [encoding.TextUnmarshaler].
 func (a *Address) UnmarshalText(text []byte) error {
-	parsed := Address{Bits: -1}
-	prefix, err := netip.ParsePrefix(string(text))
-	if err == nil {
-		parsed = Address{prefix.Addr(), prefix.Bits()}
-	} else {
-		parsed.Addr, err = netip.ParseAddr(string(text))
+	addr, bits, err := ipspec.ParseInterfaceAddress(string(text))
+	if err != nil {
+		return fmt.Errorf("%.64q %w", text, err)
 	}
-	if err != nil || parsed.Addr.Zone() != "" || parsed.Addr.Is4In6() || parsed.String() != string(text) {
-		return fmt.Errorf("%.64q is not an address in canonical form: write 192.0.2.10 with a network; without a network, add "+
-			"the prefix length of its subnet, such as 192.0.2.10/24", text)
-	}
-	*a = parsed
+	*a = Address{addr, bits}
 	return nil
-}
-
-// metric returns the priority that the kernel gives the route (IP6_RT_PRIO_USER for none).
-func (r Route) metric() int {
-	if r.Metric == 0 && r.To.Addr().Is6() {
-		return 1024
-	}
-	return r.Metric
-}
-
-// RouteKey identifies a route. A routing table has at most one route for each key.
-type RouteKey struct {
-	To     netip.Prefix
-	Metric int // the kernel's value, which is never 0 for IPv6
-}
-
-// key returns the route's key. Preferred routes have their own table, so their keys have negative metrics and differ from
-// those of all other routes.
-func (r Route) key() RouteKey {
-	if r.Preferred {
-		return RouteKey{r.To, -1 - r.metric()}
-	}
-	return RouteKey{r.To, r.metric()}
-}
-
-// MainRoutes returns the routes that the device adds to the pod's main routing table, as far as they are known before
-// its addresses are allocated. It omits routes to the addresses' own subnets, because the kernel accepts duplicates of
-// those.
-func (c DeviceConfig) MainRoutes() []RouteKey {
-	n := c.InPod()
-	if n == nil {
-		return nil
-	}
-	routes := n.Routes
-	if n.Offer != nil {
-		routes = n.Offer.commonRoutes()
-	}
-	var keys []RouteKey
-	for _, r := range routes {
-		if !n.PolicyRouting || r.Preferred {
-			keys = append(keys, r.key())
-		}
-	}
-	return keys
-}
-
-// commonRoutes returns the routes that a device gets regardless of the subnets that its addresses come from.
-func (o *Offer) commonRoutes() []Route {
-	var common []Route
-	for _, r := range o.Routes {
-		of := 0
-		all := true
-		for _, s := range o.Subnets {
-			if s.Prefix.Addr().Is4() == r.To.Addr().Is4() {
-				_, gets := s.Route(r)
-				of, all = of+1, all && gets
-			}
-		}
-		if of > 0 && all {
-			common = append(common, r)
-		}
-	}
-	return common
 }
 
 // InPod returns the IP configuration of the interface in the pod, either from its network or from inline parameters. It
@@ -129,9 +60,12 @@ func (c DeviceConfig) InPod() *Network {
 	if c.Joined != nil || len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses && !c.hasSysctls() {
 		return c.Joined.includingLease()
 	}
-	n := &Network{Routes: c.Routes}
+	n := &Network{}
 	for _, a := range c.Addresses {
 		n.Addresses = append(n.Addresses, a.Prefix())
+	}
+	for _, r := range c.Routes {
+		n.Routes = append(n.Routes, r.Resolve(n.Addresses))
 	}
 	return n
 }
@@ -181,7 +115,10 @@ func addressOf(family Family) func(json.RawMessage) (Address, error) {
 		if err != nil || text == "" {
 			return a, err
 		}
-		if a.UnmarshalText([]byte(text)) != nil || FamilyOf(a.Addr) != family {
+		if err := a.UnmarshalText([]byte(text)); err != nil {
+			return a, err
+		}
+		if FamilyOf(a.Addr) != family {
 			return a, fmt.Errorf("%.64q is not an %s address", text, family)
 		}
 		return a, nil
@@ -205,57 +142,4 @@ func parseString(raw json.RawMessage) (text string, err error) {
 		return "", errors.New("must be a string")
 	}
 	return text, json.Unmarshal(raw, &text)
-}
-
-// parseRoute decodes an item of the routes parameter. The caller puts the item's path in front of the error.
-func parseRoute(raw json.RawMessage, r *Route) error {
-	if !bytes.HasPrefix(raw, []byte("{")) {
-		return errors.New(": must be an object with the fields to, via and metric")
-	}
-	fields, err := parseObject(raw, "metric", "preferred", "to", "via")
-	if err != nil {
-		return fmt.Errorf(": %w", err)
-	}
-	if preferred, ok := fields["preferred"]; ok && json.Unmarshal(preferred, &r.Preferred) != nil {
-		return errors.New(".preferred: must be true or false")
-	}
-	for _, f := range []struct {
-		name string
-		raw  json.RawMessage
-		set  func(string) error
-	}{{"to", fields["to"], r.setTo}, {"via", fields["via"], r.setVia}} {
-		if len(f.raw) == 0 && f.name == "via" && r.Preferred {
-			continue // the gateway of the network's subnet
-		}
-		if len(f.raw) == 0 {
-			return fmt.Errorf(".%s: is missing", f.name)
-		}
-		text, err := parseString(f.raw)
-		if err == nil {
-			err = f.set(text)
-		}
-		if err != nil {
-			return fmt.Errorf(".%s: %w", f.name, err)
-		}
-	}
-	if metric, ok := fields["metric"]; ok {
-		if err := json.Unmarshal(metric, &r.Metric); err != nil || r.Metric < 0 || r.Metric > math.MaxInt32 {
-			return fmt.Errorf(".metric: %.64s is not a whole number from 0 to %d", metric, math.MaxInt32)
-		}
-	}
-	return nil
-}
-
-func (r *Route) setTo(text string) (err error) {
-	if r.To, err = netip.ParsePrefix(text); err != nil || r.To.Addr().Is4In6() || r.To.Masked().String() != text {
-		return fmt.Errorf("%.64q is not a subnet in canonical form without host bits, such as 198.51.100.0/24", text)
-	}
-	return nil
-}
-
-func (r *Route) setVia(text string) (err error) {
-	if r.Via, err = netip.ParseAddr(text); err != nil || r.Via.Is4In6() || r.Via.Zone() != "" || r.Via.String() != text {
-		return fmt.Errorf("%.64q is not an address in canonical form, such as 192.0.2.1", text)
-	}
-	return nil
 }

@@ -47,26 +47,23 @@ func TestParseAddresses(t *testing.T) {
 		require.NoError(t, err, parameters)
 	}
 
-	const form = ` is not an address in canonical form: write 192.0.2.10 with a network; without a network, add the prefix length of its subnet, such as 192.0.2.10/24`
+	const form = ` must be an IP address`
 	const unicast = ` cannot be assigned: it must be a unicast address, and not loopback or link-local`
 	const host = ` is not a host of its subnet: the prefix length must be at least 1, and the address must not be the subnet's first address or its IPv4 broadcast address`
-	const to = ` is not a subnet in canonical form without host bits, such as 198.51.100.0/24`
-	const via = ` is not an address in canonical form, such as 192.0.2.1`
+	const to = ` must be an address or a CIDR without host bits`
 	addresses := map[string]string{
 		`"192.0.2.1"`: `addresses: must be a list of 1 to 16 addresses`, `[]`: `addresses: must be a list of 1 to 16 addresses`, `{}`: `addresses: must be a list of 1 to 16 addresses`,
 		`null`:                        `addresses: null is not a value; leave the field out`,
 		repeat(17, `"192.0.2.%d/24"`): `addresses: must be a list of 1 to 16 addresses`,
 		`["192.0.2.1/24",7]`:          `addresses[1]: must be a string`, `[null]`: `addresses[0]: must be a string`, `[["192.0.2.1"]]`: `addresses[0]: must be a string`,
 		`[""]`:                                `addresses[0]: ""` + form,
-		`["192.0.2.1/"]`:                      `addresses[0]: "192.0.2.1/"` + form,
-		`["192.0.2.1/33"]`:                    `addresses[0]: "192.0.2.1/33"` + form,
-		`["192.0.2.1/024"]`:                   `addresses[0]: "192.0.2.1/024"` + form,
+		`["192.0.2.1/"]`:                      `addresses[0]: "192.0.2.1/"` + form + `; write 192.0.2.1`,
+		`["192.0.2.1/33"]`:                    `addresses[0]: "192.0.2.1/33"` + form + `; write 192.0.2.1`,
+		`["192.0.2.1/024"]`:                   `addresses[0]: "192.0.2.1/024"` + form + `; write 192.0.2.1`,
 		`["192.0.2.01"]`:                      `addresses[0]: "192.0.2.01"` + form,
-		`["2001:DB8::1"]`:                     `addresses[0]: "2001:DB8::1"` + form,
-		`["2001:db8:0::1/64"]`:                `addresses[0]: "2001:db8:0::1/64"` + form,
 		`["::ffff:192.0.2.1"]`:                `addresses[0]: "::ffff:192.0.2.1"` + form,
 		`["::ffff:192.0.2.1/120"]`:            `addresses[0]: "::ffff:192.0.2.1/120"` + form,
-		`["2001:db8::1%eth0"]`:                `addresses[0]: "2001:db8::1%eth0"` + form,
+		`["2001:db8::1%eth0"]`:                `addresses[0]: "2001:db8::1%eth0"` + form + `; write 2001:db8::1`,
 		`["` + strings.Repeat("1", 99) + `"]`: `addresses[0]: "` + strings.Repeat("1", 64) + `"` + form,
 		`["0.0.0.0"]`:                         `addresses[0]: 0.0.0.0` + unicast, `["::/64"]`: `addresses[0]: ::/64` + unicast,
 		`["127.0.0.1/8"]`: `addresses[0]: 127.0.0.1/8` + unicast, `["::1"]`: `addresses[0]: ::1` + unicast,
@@ -93,22 +90,19 @@ func TestParseAddresses(t *testing.T) {
 		`[{"to":"10.0.0.0/8","to":"11.0.0.0/8","via":"192.0.2.1"}]`:                     `routes[0]: field "to" is given twice`,
 		`[{"to":null,"via":"192.0.2.1"}]`:                                               `routes[0]: to: null is not a value; leave the field out`,
 		`[{"via":"192.0.2.1"}]`:                                                         `routes[0].to: is missing`,
-		`[{"to":"10.0.0.0/8"}]`:                                                         `routes[0].via: is missing`,
 		`[{"to":7,"via":"192.0.2.1"}]`:                                                  `routes[0].to: must be a string`,
 		`[{"to":"10.0.0.0/8","via":["192.0.2.1"]}]`:                                     `routes[0].via: must be a string`,
-		`[{"to":"10.0.0.1/8","via":"192.0.2.1"}]`:                                       `routes[0].to: "10.0.0.1/8"` + to,
-		`[{"to":"10.0.0.0","via":"192.0.2.1"}]`:                                         `routes[0].to: "10.0.0.0"` + to,
-		`[{"to":"default","via":"192.0.2.1"}]`:                                          `routes[0].to: "default"` + to,
+		`[{"to":"10.0.0.1/8","via":"192.0.2.1"}]`:                                       `routes[0].to: "10.0.0.1/8"` + to + `; write 10.0.0.0/8`,
+		`[{"to":"default","via":"192.0.2.1"}]`:                                          `routes[0].to: "default"` + to + `; write 0.0.0.0/0 or ::/0`,
 		`[{"to":"::ffff:10.0.0.0/104","via":"192.0.2.1"}]`:                              `routes[0].to: "::ffff:10.0.0.0/104"` + to,
-		`[{"to":"2001:DB8::/32","via":"2001:db8::1"}]`:                                  `routes[0].to: "2001:DB8::/32"` + to,
-		`[{"to":"10.0.0.0/8","via":"192.0.2.1/24"}]`:                                    `routes[0].via: "192.0.2.1/24"` + via,
-		`[{"to":"::/0","via":"fe80::1%eth0"}]`:                                          `routes[0].via: "fe80::1%eth0"` + via,
-		`[{"to":"10.0.0.0/8","via":"::ffff:192.0.2.1"}]`:                                `routes[0].via: "::ffff:192.0.2.1"` + via,
+		`[{"to":"10.0.0.0/8","via":"192.0.2.1/24"}]`:                                    `routes[0].via: "192.0.2.1/24"` + form + `; write 192.0.2.1`,
+		`[{"to":"::/0","via":"fe80::1%eth0"}]`:                                          `routes[0].via: "fe80::1%eth0"` + form + `; write fe80::1`,
+		`[{"to":"10.0.0.0/8","via":"::ffff:192.0.2.1"}]`:                                `routes[0].via: "::ffff:192.0.2.1"` + form,
 		`[{"to":"10.0.0.0/8","via":"2001:db8::1"}]`:                                     `routes[0].via: 2001:db8::1 is not of the family of 10.0.0.0/8`,
 		`[{"to":"10.0.0.0/8","via":"192.0.2.1","metric":-1}]`:                           `routes[0].metric: -1 is not a whole number from 0 to 2147483647`,
 		`[{"to":"10.0.0.0/8","via":"192.0.2.1","metric":2147483648}]`:                   `routes[0].metric: 2147483648 is not a whole number from 0 to 2147483647`,
 		`[{"to":"10.0.0.0/8","via":"192.0.2.1","metric":1.5}]`:                          `routes[0].metric: 1.5 is not a whole number from 0 to 2147483647`,
-		`[{"to":"10.0.0.0/8","via":"192.0.2.1","metric":"7"}]`:                          `routes[0].metric: "7" is not a whole number from 0 to 2147483647`,
+		`[{"to":"10.0.0.0/8","via":"192.0.2.1","metric":"7"}]`:                          `routes[0].metric: "7" is not a whole number from 0 to 2147483647; remove the quotes and write 7`,
 		`[{"to":"10.0.0.0/8","via":"192.0.2.1"},{"to":"10.0.0.0/8","via":"192.0.2.2"}]`: `routes[1]: there is another route to 10.0.0.0/8 with the same metric`,
 		`[{"to":"::/0","via":"fe80::1","metric":1024},{"to":"::/0","via":"fe80::2"}]`:   `routes[1]: there is another route to ::/0 with the same metric`,
 	} {
@@ -116,7 +110,7 @@ func TestParseAddresses(t *testing.T) {
 		require.EqualError(t, err, want, written)
 	}
 	for written, want := range map[string]string{
-		`{"network":"storage","addresses":["192.0.2.1/24"]}`:                     `addresses[0]: 192.0.2.1/24 has a prefix length, which network storage sets; write the address alone`,
+		`{"network":"storage","addresses":["192.0.2.1/24"]}`:                     `addresses[0]: 192.0.2.1/24 has a prefix length, which network storage sets; write the address alone: 192.0.2.1`,
 		`{"network":"storage","routes":[{"to":"10.0.0.0/8","via":"192.0.2.1"}]}`: `routes: cannot be combined with network storage, which sets them; leave one of them out`,
 	} {
 		_, err := ParseDeviceConfig([]byte(written))
@@ -126,16 +120,13 @@ func TestParseAddresses(t *testing.T) {
 
 // Inline IP configuration is checked for consistency once it is complete, and again in a record.
 func TestCheckByHand(t *testing.T) {
-	const unreachable = ` is unreachable: it must be a host in one of the device's subnets, or an IPv6 link-local address`
 	for written, want := range map[string]string{
-		`{"addresses":["192.0.2.10"]}`:                                                                `addresses[0]: 192.0.2.10 has no prefix length, which is required without a network; name the network, or add the length`,
-		`{"routes":[{"to":"10.0.0.0/8","via":"192.0.2.1"}]}`:                                          `routes[0].via: 192.0.2.1` + unreachable,
-		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.3.1"}]}`:            `routes[0].via: 192.0.3.1` + unreachable,
-		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.2.255"}]}`:          `routes[0].via: 192.0.2.255` + unreachable,
-		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.2.0"}]}`:            `routes[0].via: 192.0.2.0` + unreachable,
-		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.2.10"}]}`:           `routes[0].via: 192.0.2.10 is an address of the device itself; use another host of its subnet`,
-		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"192.0.2.0/24","via":"192.0.2.1"}]}`:          `routes[0].to: 192.0.2.0/24 is the subnet of the address 192.0.2.10/24, which has a route of its own; leave it out`,
-		`{"addresses":["2001:db8::10/64"],"routes":[{"to":"2001:db8:1::/48","via":"2001:db8:2::1"}]}`: `routes[0].via: 2001:db8:2::1` + unreachable,
+		`{"addresses":["192.0.2.10"]}`:                                                       `addresses[0]: 192.0.2.10 has no prefix length, which is required without a network; name the network, or add the length`,
+		`{"routes":[{"to":"10.0.0.0/8","via":"192.0.2.1"}]}`:                                 `routes[0].to: 10.0.0.0/8 needs an IPv4 address on the device; add one to addresses`,
+		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.2.255"}]}`: `routes[0].via: 192.0.2.255 must not be a network or broadcast address`,
+		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.2.0"}]}`:   `routes[0].via: 192.0.2.0 must not be a network or broadcast address`,
+		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.2.10"}]}`:  `routes[0].via: 192.0.2.10 is an address of the device itself; use another host of its subnet`,
+		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"192.0.2.0/24","via":"192.0.2.1"}]}`: `routes[0].to: 192.0.2.0/24 is the subnet of the address 192.0.2.10/24, which has a route of its own; leave it out`,
 	} {
 		cfg, err := ParseDeviceConfig([]byte(written))
 		require.NoError(t, err, "others may say what is missing: %s", written)

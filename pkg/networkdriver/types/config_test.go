@@ -59,7 +59,7 @@ func TestParseDeviceConfig(t *testing.T) {
 
 		`{"vlan":-1}`:                   `vlan: -1 is not in 0..4094`,
 		`{"vlan":4095}`:                 `vlan: 4095 is not in 0..4094`,
-		`{"vlan":"100"}`:                `vlan: "100" is not a whole number from 0 to 4094`,
+		`{"vlan":"100"}`:                `vlan: "100" is not a whole number from 0 to 4094; remove the quotes and write 100`,
 		`{"vlan":1.5}`:                  `vlan: 1.5 is not a whole number from 0 to 4094`,
 		`{"vlan":true}`:                 `vlan: true is not a whole number from 0 to 4094`,
 		`{"vlan":[1]}`:                  `vlan: [1] is not a whole number from 0 to 4094`,
@@ -77,7 +77,7 @@ func TestParseDeviceConfig(t *testing.T) {
 		`{"driver":null}`:                          `driver: null is not a value; leave the field out`,
 		`{"driver":""}`:                            `driver: "" is not vfio-pci, the only supported driver`,
 		`{"driver":"igbvf"}`:                       `driver: "igbvf" is not vfio-pci, the only supported driver`,
-		`{"vhost":"true"}`:                         `vhost: a JSON string is not a bool`,
+		`{"vhost":"true"}`:                         `vhost: a JSON string is not a bool; remove the quotes and write true`,
 		`{"rdma":1}`:                               `rdma: a JSON number is not a bool`,
 		`{"driver":"vfio-pci","rdma":true}`:        `rdma: cannot be combined with driver vfio-pci, which removes the VF's RDMA device; leave one of them out`,
 		`{"driver":"vfio-pci","podIfName":"net1"}`: `podIfName: "net1" cannot be combined with driver vfio-pci, which leaves no interface to name; leave one of them out`,

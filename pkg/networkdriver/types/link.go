@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -82,6 +83,11 @@ func (c DeviceConfig) CheckLink() error {
 		return fmt.Errorf("network: %s uses VRF %s, which has its own routing table; remove keepAddresses and routes",
 			c.Network, vrf)
 	}
+	return c.checkIPv6()
+}
+
+// checkIPv6 refuses settings with which the kernel turns IPv6 off, if the device needs it.
+func (c DeviceConfig) checkIPv6() error {
 	disabled, set := c.InterfaceSysctlIPv6["disable_ipv6"]
 	if !set {
 		disabled = c.LinkSettings().SysctlIPv6["disable_ipv6"]
@@ -110,25 +116,25 @@ func (c DeviceConfig) CheckUserspace() error {
 }
 
 func (c DeviceConfig) getsIPv6() bool {
-	n := c.InPod()
-	if n == nil {
-		return false
-	}
-	if n.Offer != nil && slices.ContainsFunc(n.Offer.Subnets, func(s Subnet) bool { return s.Prefix.Addr().Is6() }) {
+	if slices.ContainsFunc(c.Addresses, func(a Address) bool { return a.Addr.Is6() }) ||
+		slices.ContainsFunc(c.Routes, func(r Route) bool { return r.To.Addr().Is6() }) {
 		return true
 	}
-	for _, a := range n.Addresses {
-		if a.Addr().Is6() {
-			return true
-		}
-	}
-	return false
+	n := c.Joined
+	return n != nil && (slices.ContainsFunc(n.Addresses, func(a netip.Prefix) bool { return a.Addr().Is6() }) ||
+		n.Offer != nil && slices.ContainsFunc(n.Offer.Subnets, func(s Subnet) bool { return s.Prefix.Addr().Is6() }))
 }
 
 // CanonicalMAC returns a unicast Ethernet address in lower-case colon notation. It accepts colons, hyphens, dots or no
-// separator, in either case.
+// separator, in either case. Between colons, a byte may lack its leading zero, as BSD tools print it.
 func CanonicalMAC(text string) (string, error) {
-	mac, err := net.ParseMAC(text)
+	groups := strings.Split(text, ":")
+	for i, group := range groups {
+		if len(group) == 1 {
+			groups[i] = "0" + group
+		}
+	}
+	mac, err := net.ParseMAC(strings.Join(groups, ":"))
 	switch {
 	case err != nil || len(mac) != 6:
 		return "", fmt.Errorf("%.64q is not a MAC address such as 02:00:5e:10:00:01", text)
@@ -150,7 +156,7 @@ func parseMAC(raw json.RawMessage) (string, error) {
 
 func parseMTU(raw json.RawMessage) (mtu int, err error) {
 	if err := json.Unmarshal(raw, &mtu); err != nil || mtu < minMTU || mtu > maxMTU {
-		return 0, fmt.Errorf("must be a whole number from %d to %d, without quotes", minMTU, maxMTU)
+		return 0, fmt.Errorf("must be a whole number from %d to %d%s", minMTU, maxMTU, unquoteHint(raw))
 	}
 	return mtu, nil
 }

@@ -44,6 +44,8 @@ type Network struct {
 	Lease *Lease `json:"lease,omitempty"`
 	// Addresses are the addresses allocated to the device, with their prefix lengths, at most one for each family.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
+	// OutsideRanges is true if an address is a static IP that the network would not allocate dynamically.
+	OutsideRanges bool `json:"outsideRanges,omitempty"`
 	// Lacks names a family in which the network has subnets, but none for the device's node. The device has no address
 	// of that family.
 	Lacks Family `json:"lacks,omitempty"`
@@ -78,36 +80,29 @@ func FamilyOf(addr netip.Addr) Family {
 	return IPv6
 }
 
-// Route is a route in a pod.
-type Route struct {
-	// To is the destination, with no bit set beyond its prefix length.
-	To netip.Prefix `json:"to"`
-	// Via is the next hop, of the same family.
-	Via netip.Addr `json:"via"`
-	// Metric is the route's priority, 0 for the kernel's default.
-	Metric int `json:"metric,omitempty"`
-	// Preferred makes a default route win over that of the pod's primary interface.
-	Preferred bool `json:"preferred,omitempty"`
-}
-
 // Offer holds the addresses and routes that a network makes available to the devices of one node.
 type Offer struct {
 	// Subnets are in the order in which they are tried.
 	Subnets []Subnet
-	// Routes are the network's routes. A route without a next hop uses the gateway of the device's subnet. A route
-	// whose next hop is outside the device's subnet is omitted.
+	// Static holds the addresses that a claim may request, besides those of the subnets. It may be nil.
+	Static *netipx.IPSet
+	// Spare holds the addresses outside the network's ranges that a claim may request if AllowSpare is set. It may be
+	// nil.
+	Spare      *netipx.IPSet
+	AllowSpare bool
+	// Routes are the network's routes, which [Subnet.Route] resolves.
 	Routes []Route
 	// Derive specifies the routes to derive from IPv4 addresses, or is nil.
 	Derive *policyroute.Config
 	// Reserve keeps the addresses for the next pod with the same name.
 	Reserve bool
 	// Unjudged means that the agent must check each address for overlap itself. It is true if the operator has not
-	// checked this version of the network yet, or if another network on the same L2 segment has some of the same
-	// addresses.
+	// checked this version of the network yet, if another network on the same L2 segment has some of the same
+	// addresses, or if the claim requests a spare address.
 	Unjudged bool
 }
 
-// Subnet is a subnet and the addresses in it that can be allocated.
+// Subnet is a subnet and the addresses in it that are allocated dynamically.
 type Subnet struct {
 	Prefix    netip.Prefix
 	Addresses *netipx.IPSet
@@ -115,14 +110,6 @@ type Subnet struct {
 	Gateway netip.Addr
 	// Certain is true if Addresses holds only the static IP that the claim requested.
 	Certain bool
-}
-
-// Route resolves a network's route for a device in this subnet. It returns false if the route does not apply.
-func (s Subnet) Route(r Route) (Route, bool) {
-	if !r.Via.IsValid() && s.Prefix.Addr().Is4() == r.To.Addr().Is4() {
-		r.Via = s.Gateway
-	}
-	return r, r.Via.IsValid() && s.Prefix.Contains(r.Via)
 }
 
 // InterfaceSettings are the sysctls that a network can set on an interface in a pod. A nil field keeps the pod's
@@ -220,6 +207,8 @@ func (c DeviceConfig) MTU() int {
 
 // CheckLinkless refuses the network settings that need a network interface. The VLAN and the VF settings do not,
 // because the PF applies them.
+//
+// Deprecated: Use [DeviceConfig.CheckUserspace]. The pod's program can apply addresses, routes and the MTU.
 func (c DeviceConfig) CheckLinkless() error {
 	n := c.Joined
 	switch {
@@ -303,7 +292,7 @@ func (n *Network) checkAddresses() error {
 		return fmt.Errorf("routes: there are %d, at most %d are allowed", len(n.Routes), maxRoutes)
 	}
 	for i, r := range n.Routes {
-		if !r.To.IsValid() || r.To != r.To.Masked() || !r.Via.IsValid() || r.To.Addr().Is4() != r.Via.Is4() || r.Via.Zone() != "" || r.Metric < 0 || r.Metric > math.MaxInt32 {
+		if !r.isWellFormed() || r.Via.IsValid() && r.To.Addr().Is4() != r.Via.Is4() {
 			return fmt.Errorf("routes[%d]: is not a route", i)
 		}
 	}

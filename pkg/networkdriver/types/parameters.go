@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -215,7 +216,7 @@ func parseObject(raw []byte, allowed ...string) (map[string]json.RawMessage, err
 func parseValue[T any](raw json.RawMessage) (value T, err error) {
 	err = json.Unmarshal(raw, &value)
 	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		err = fmt.Errorf("a JSON %s is not a %s", typeErr.Value, typeErr.Type)
+		err = fmt.Errorf("a JSON %s is not a %s%s", typeErr.Value, typeErr.Type, unquoteHint(raw))
 	}
 	return value, err
 }
@@ -234,7 +235,17 @@ func checkedString(check func(string) error) func(json.RawMessage) (string, erro
 func parseVLAN(raw json.RawMessage) (*int, error) {
 	var vlan int
 	if err := json.Unmarshal(raw, &vlan); err != nil {
-		return nil, fmt.Errorf("%.64s is not a whole number from 0 to %d", raw, MaxVLAN)
+		return nil, fmt.Errorf("%.64s is not a whole number from 0 to %d%s", raw, MaxVLAN, unquoteHint(raw))
 	}
 	return &vlan, validateVLAN(vlan)
+}
+
+var quotedScalar = regexp.MustCompile(`^"(0|[1-9][0-9]{0,9}|true|false)"$`)
+
+// unquoteHint returns the end of an error message if a number or a boolean was written as a string, and otherwise "".
+func unquoteHint(raw json.RawMessage) string {
+	if match := quotedScalar.FindSubmatch(raw); match != nil {
+		return "; remove the quotes and write " + string(match[1])
+	}
+	return ""
 }

@@ -30,7 +30,7 @@ const (
 	RecordVersionAllocateOnly = 6
 	// RecordVersionLink marks a record with a setting that release 0.2.0 does not know, such as a MAC address or a
 	// bond. That agent would attach the device without the setting and would not undo it. It also leaves the device's
-	// journal entry alone, because each of these settings is a field that it does not know.
+	// journal entry alone, because each of these settings is a field or a value that it refuses.
 	RecordVersionLink = 7
 )
 
@@ -58,8 +58,11 @@ func (c DeviceConfig) needsVersionLink() bool {
 	n := c.InPod()
 	return c.IPv4Addr.Addr.IsValid() || c.IPv6Addr.Addr.IsValid() || c.MAC != "" || c.PodMTU != 0 || c.hasSysctls() ||
 		c.Bond != nil || c.Userspace ||
-		n != nil && (n.Link != nil || n.DHCP != nil || slices.ContainsFunc(n.Routes, func(r Route) bool { return r.Preferred }))
+		n != nil && (n.Link != nil || n.DHCP != nil || n.OutsideRanges || slices.ContainsFunc(n.Routes, isNewRoute))
 }
+
+// isNewRoute reports whether release 0.2.0 could not add the resolved route.
+func isNewRoute(r Route) bool { return r.Preferred || r.OnLink || !r.Via.IsValid() }
 
 // Record is the persistent state of one prepared device, stored in status.devices[].data of its ResourceClaim. It
 // survives a reboot of the node and the loss of the journal. Anyone who can write the claim's status can forge it, so

@@ -6,12 +6,10 @@ package types
 import (
 	"errors"
 	"fmt"
-	"math"
 	"net/netip"
 	"slices"
 
-	"go4.org/netipx"
-
+	"github.com/cilium/networkdriver/internal/ipspec"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
@@ -79,7 +77,10 @@ func (c DeviceConfig) checkConflicts() error {
 	if err := c.checkKeepAddresses(); err != nil {
 		return err
 	}
-	return c.checkAddressing()
+	if err := c.checkAddressing(); err != nil {
+		return err
+	}
+	return c.checkIPv6()
 }
 
 func validateVLAN(vlan int) error {
@@ -155,8 +156,9 @@ func (c DeviceConfig) checkAddressing() error {
 		case !a.Addr.IsGlobalUnicast():
 			return fmt.Errorf("addresses[%d]: %s cannot be assigned: it must be a unicast address, and not loopback or link-local", i, a)
 		case a.IsInline() && c.Network != "":
-			return fmt.Errorf("addresses[%d]: %s has a prefix length, which network %s sets; write the address alone", i, a, c.Network)
-		case a.IsInline() && (a.Bits == 0 || !isHost(a.Addr, a.Prefix())):
+			return fmt.Errorf("addresses[%d]: %s has a prefix length, which network %s sets; write the address alone: %s",
+				i, a, c.Network, a.Addr)
+		case a.IsInline() && (a.Bits == 0 || !ipspec.IsHost(a.Addr, a.Prefix())):
 			return fmt.Errorf("addresses[%d]: %s is not a host of its subnet: the prefix length must be at least 1, and the address must not be "+
 				"the subnet's first address or its IPv4 broadcast address", i, a)
 		case seen[a.Addr]:
@@ -177,15 +179,16 @@ func (c DeviceConfig) checkRoutes() error {
 	}
 	taken := map[RouteKey]bool{}
 	for i, r := range c.Routes {
-		key := r.key()
+		key := r.Key()
 		switch {
-		case !r.To.IsValid() || r.To != r.To.Masked() || r.To.Addr().Is4In6() || !r.Via.IsValid() && !r.Preferred || r.Via.Is4In6() || r.Via.Zone() != "" ||
-			r.Metric < 0 || r.Metric > math.MaxInt32:
+		case !r.isWellFormed():
 			return fmt.Errorf("routes[%d]: is not a route", i) // only possible in a stored record
 		case r.Preferred && r.To.Bits() != 0:
 			return fmt.Errorf("routes[%d].preferred: only a default route can be preferred", i)
 		case r.Via.IsValid() && r.To.Addr().Is4() != r.Via.Is4():
 			return fmt.Errorf("routes[%d].via: %s is not of the family of %s", i, r.Via, r.To)
+		case r.Via.IsValid() && !ipspec.IsUnicast(r.Via) && !r.Via.IsUnspecified():
+			return fmt.Errorf("routes[%d].via: %s must be unicast or all zero", i, r.Via)
 		case taken[key]:
 			return fmt.Errorf("routes[%d]: there is another route to %s with the same metric", i, r.To)
 		}
@@ -204,32 +207,34 @@ func (c DeviceConfig) checkInline() error {
 			return fmt.Errorf("addresses[%d]: %s has no prefix length, which is required without a network; name the network, or add the length", i, a)
 		}
 	}
+	addresses := make([]netip.Prefix, len(c.Addresses))
+	for i, a := range c.Addresses {
+		addresses[i] = a.Prefix()
+	}
 	for i, r := range c.Routes {
-		if !r.Via.IsValid() {
-			return fmt.Errorf("routes[%d].via: is missing, and there is no network whose gateway could be used", i)
-		}
-		reached := r.Via.Is6() && r.Via.IsLinkLocalUnicast()
-		for _, a := range c.Addresses {
-			switch {
-			case r.Via == a.Addr:
-				return fmt.Errorf("routes[%d].via: %s is an address of the device itself; use another host of its subnet", i, r.Via)
-			case r.To == a.Prefix().Masked():
-				return fmt.Errorf("routes[%d].to: %s is the subnet of the address %s, which has a route of its own; leave it out", i, r.To, a)
-			}
-			reached = reached || a.Prefix().Contains(r.Via) && isHost(r.Via, a.Prefix())
-		}
-		if !reached {
-			return fmt.Errorf("routes[%d].via: %s is unreachable: it must be a host in one of the device's subnets, or an IPv6 link-local address", i, r.Via)
+		if err := checkInlineRoute(r, addresses); err != nil {
+			return fmt.Errorf("routes[%d]%w", i, err)
 		}
 	}
 	return nil
 }
 
-// isHost reports whether a host can have the address. That excludes the first address of the subnet and, in IPv4, the
-// last.
-func isHost(addr netip.Addr, subnet netip.Prefix) bool {
-	if subnet.Bits() >= addr.BitLen()-1 {
-		return true
+// checkInlineRoute checks a route against the device's addresses. The caller puts its path in front of the error.
+func checkInlineRoute(r Route, addresses []netip.Prefix) error {
+	hasSource := r.Via.Is6() && r.Via.IsLinkLocalUnicast() // the router may advertise a prefix
+	for _, a := range addresses {
+		switch {
+		case r.Via == a.Addr():
+			return fmt.Errorf(".via: %s is an address of the device itself; use another host of its subnet", r.Via)
+		case r.To == a.Masked():
+			return fmt.Errorf(".to: %s is the subnet of the address %s, which has a route of its own; leave it out", r.To, a)
+		case ipspec.IsNetworkOrBroadcast(r.Via, a) && r.Resolve(addresses).OnLink:
+			return fmt.Errorf(".via: %s must not be a network or broadcast address", r.Via)
+		}
+		hasSource = hasSource || a.Addr().Is4() == r.To.Addr().Is4()
 	}
-	return addr != subnet.Masked().Addr() && (addr.Is6() || addr != netipx.PrefixLastIP(subnet.Masked()))
+	if !hasSource {
+		return fmt.Errorf(".to: %s needs an %s address on the device; add one to addresses", r.To, FamilyOf(r.To.Addr()))
+	}
+	return nil
 }

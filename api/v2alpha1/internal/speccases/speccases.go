@@ -115,19 +115,17 @@ policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 16}}`},
 	{Name: "no subnet in subnets", YAML: `{namespaceSelector: {}, subnets: []}`, Field: "spec.subnets", SchemaOnly: true},
 	{Name: "host bits", YAML: subnet(`cidr: 192.0.2.1/24`), Field: "spec.subnets[0].cidr"},
 	{Name: "no prefix length", YAML: subnet(`cidr: 192.0.2.0`), Field: "spec.subnets[0].cidr"},
-	{Name: "IPv6 not canonical", YAML: subnet(`cidr: '2001:DB8::/64'`), Field: "spec.subnets[0].cidr"},
 	{Name: "IPv4-mapped", YAML: subnet(`cidr: '::ffff:192.0.2.0/120'`), Field: "spec.subnets[0].cidr"},
 	{Name: "no CIDR", YAML: `{namespaceSelector: {}, subnets: [{gateway: 192.0.2.1}]}`, Field: "spec.subnets[0].cidr", SchemaOnly: true},
-	{Name: "multicast", YAML: subnet(`cidr: 224.0.0.0/24`), Field: "spec.subnets[0].cidr", GoOnly: true},
-	{Name: "loopback", YAML: subnet(`cidr: 127.0.0.0/24`), Field: "spec.subnets[0].cidr", GoOnly: true},
-	{Name: "gateway elsewhere", YAML: subnet(`cidr: 192.0.2.0/24, gateway: 192.0.3.1`), Field: "spec.subnets[0].gateway"},
+	{Name: "multicast", YAML: subnet(`cidr: 224.0.0.0/24`), Field: "spec.subnets[0].cidr"},
+	{Name: "loopback", YAML: subnet(`cidr: 127.0.0.0/24`), Field: "spec.subnets[0].cidr"},
 	{Name: "gateway of the other family", YAML: subnet(`cidr: 192.0.2.0/24, gateway: '2001:db8::1'`), Field: "spec.subnets[0].gateway"},
 	{Name: "gateway is no address", YAML: subnet(`cidr: 192.0.2.0/24, gateway: router`), Field: "spec.subnets[0].gateway"},
 	{Name: "gateway of one address", YAML: subnet(`cidr: 192.0.2.1/32, gateway: 192.0.2.1`), Field: "spec.subnets[0].gateway"},
-	{Name: "gateway is the subnet's own address", YAML: subnet(`cidr: 192.0.2.0/24, gateway: 192.0.2.0`), Field: "spec.subnets[0].gateway", GoOnly: true},
-	{Name: "gateway is the broadcast address", YAML: subnet(`cidr: 192.0.2.0/24, gateway: 192.0.2.255`), Field: "spec.subnets[0].gateway", GoOnly: true},
+	{Name: "gateway is the subnet's own address", YAML: subnet(`cidr: 192.0.2.0/24, gateway: 192.0.2.0`), Field: "spec.subnets[0].gateway"},
+	{Name: "gateway is the broadcast address", YAML: subnet(`cidr: 192.0.2.0/24, gateway: 192.0.2.255`), Field: "spec.subnets[0].gateway"},
 	{Name: "range elsewhere", YAML: subnet(`cidr: 192.0.2.0/24, ranges: [{from: 192.0.2.1, to: 192.0.3.1}]`), Field: "spec.subnets[0].ranges"},
-	{Name: "range reversed", YAML: subnet(`cidr: 192.0.2.0/24, ranges: [{from: 192.0.2.9, to: 192.0.2.10}, {from: 192.0.2.20, to: 192.0.2.9}]`), Field: "spec.subnets[0].ranges[1]", GoOnly: true},
+	{Name: "range reversed", YAML: subnet(`cidr: 192.0.2.0/24, ranges: [{from: 192.0.2.9, to: 192.0.2.10}, {from: 192.0.2.20, to: 192.0.2.9}]`), Field: "spec.subnets[0].ranges[1]"},
 	{Name: "range end is no address", YAML: subnet(`cidr: 192.0.2.0/24, ranges: [{from: 192.0.2.1, to: 192.0.2}]`), Field: "spec.subnets[0].ranges[0].to"},
 	{Name: "no allocatable address", YAML: subnet(`cidr: 192.0.2.0/30, gateway: 192.0.2.1, exclude: [192.0.2.2]`), Field: "spec.subnets[0]", GoOnly: true},
 	{Name: "bad exclude", YAML: subnet(`cidr: 192.0.2.0/24, exclude: [192.0.2.1/24]`), Field: "spec.subnets[0].exclude[0]"},
@@ -135,9 +133,7 @@ policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 16}}`},
 	{Name: "subnets overlap", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}, {cidr: 10.0.0.0/8}, {cidr: 192.0.2.128/25}]}`, Field: "spec.subnets"},
 	{Name: "subnet twice", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}, {cidr: 192.0.2.0/24}]}`, Field: "spec.subnets"},
 	{Name: "route twice", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24, gateway: 192.0.2.1}], routes: [{to: 10.0.0.0/8}, {to: 10.0.0.0/8, metric: 0}]}`, Field: "spec.routes[1]"},
-	{Name: "route without a gateway", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24, gateway: 192.0.2.1}], routes: [{to: '2001:db8::/32'}]}`, Field: "spec.routes"},
 	{Name: "route via the other family", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], routes: [{to: 10.0.0.0/8, via: '2001:db8::1'}]}`, Field: "spec.routes[0].via"},
-	{Name: "route via elsewhere", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], routes: [{to: 10.0.0.0/8, via: 192.0.3.1}]}`, Field: "spec.routes[0].via", GoOnly: true},
 	{Name: "route with host bits", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24, gateway: 192.0.2.1}], routes: [{to: 10.0.0.1/8}]}`, Field: "spec.routes[0].to"},
 	{Name: "negative metric", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24, gateway: 192.0.2.1}], routes: [{to: 10.0.0.0/8, metric: -1}]}`, Field: "spec.routes[0].metric"},
 	{Name: "routes derived from addresses that NICs keep", YAML: `{namespaceSelector: {}, policyRouting: {derive: {nexthopNetAddrOffset: 0, routeDstPrefixLen: 16}}}`},
@@ -156,6 +152,39 @@ policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 16}}`},
 	{Name: "reuse for more than a year", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: PodName, retain: 8761h}}`, Field: "spec.addressReuse.retain"},
 	{Name: "reuse with a negative duration", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: PodName, retain: -1h}}`, Field: "spec.addressReuse.retain"},
 	{Name: "reuse for days", YAML: `{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], addressReuse: {mode: PodName, retain: 7d}}`, Field: "spec.addressReuse.retain"},
+	{Name: "other spellings", YAML: subnet(`cidr: 'FD00:0:0:1::/64', gateway: 'FD00:0:0:1::0001',
+  ranges: [{from: 'FD00:0:0:1::A', to: 'fd00:0:0:1:0:0:0:ff'}], exclude: ['FD00:0:0:1::B - FD00:0:0:1::C']`)},
+	{Name: "excluded range", YAML: subnet(`cidr: 10.0.0.0/24, exclude: [10.0.0.1-10.0.0.9]`)},
+	{Name: "excluded range without an end", YAML: subnet(`cidr: 10.0.0.0/24, exclude: [10.0.0.1-9]`), Field: "spec.subnets[0].exclude[0]"},
+	{Name: "excluded range of two families", YAML: subnet(`cidr: 10.0.0.0/24, exclude: ['10.0.0.1-fd00::1']`), Field: "spec.subnets[0].exclude[0]"},
+	{Name: "excluded range reversed", YAML: subnet(`cidr: 10.0.0.0/24, exclude: [10.0.0.9-10.0.0.1]`), Field: "spec.subnets[0].exclude[0]", GoOnly: true},
+	{Name: "IPv6 range reversed", YAML: subnet(`cidr: 'fd00::/64', ranges: [{from: 'fd00::9', to: 'fd00::1'}]`), Field: "spec.subnets[0].ranges[0]", GoOnly: true},
+	{Name: "range over several bytes", YAML: subnet(`cidr: 10.0.0.0/8, ranges: [{from: 10.0.255.255, to: 10.1.0.0}]`)},
+	{Name: "only static ranges", YAML: subnet(`cidr: 10.0.0.0/24, staticRanges: [{from: 10.0.0.0, to: 10.0.0.255}]`)},
+	{Name: "static range elsewhere", YAML: subnet(`cidr: 10.0.0.0/24, staticRanges: [{from: 10.0.1.1, to: 10.0.1.2}]`), Field: "spec.subnets[0].staticRanges"},
+	{Name: "one subnet in two spellings", YAML: `{namespaceSelector: {}, subnets: [{cidr: 'fd00::/64'}, {cidr: 'FD00::/64'}]}`, Field: "spec.subnets"},
+	{Name: "on-link gateway", YAML: subnet(`cidr: 192.0.2.7/32, gateway: 192.0.3.255`)},
+	{Name: "link-local gateway", YAML: subnet(`cidr: 'fd75::/64', gateway: 'fe80::1'`)},
+	{Name: "gateway that only looks like a broadcast address", YAML: subnet(`cidr: 10.1.0.0/21, gateway: 10.1.6.255`)},
+	{Name: "gateway is the broadcast address of a /21", YAML: subnet(`cidr: 10.1.0.0/21, gateway: 10.1.7.255`), Field: "spec.subnets[0].gateway"},
+	{Name: "multicast gateway", YAML: subnet(`cidr: 192.0.2.0/24, gateway: 224.0.0.1`), Field: "spec.subnets[0].gateway"},
+	{Name: "routes as routers have them", YAML: routes(`{to: 'fd00::/8', via: 'FE80::1'}, {to: 224.0.0.0/4}, {to: 10.0.0.1},
+  {to: 10.0.0.0/8, via: 192.0.3.1}, {to: '::/0', via: '::'}, {to: 'fd75::/64'}`)},
+	{Name: "route to another subnet", YAML: `
+{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}, {cidr: 192.0.3.0/24}], routes: [{to: 192.0.2.0/24}]}`},
+	{Name: "route to the only subnet", YAML: routes(`{to: 192.0.2.0/24}`), Field: "spec.routes"},
+	{Name: "route to the only IPv6 subnet", YAML: routes(`{to: 'FD75::/64', metric: 256}`), Field: "spec.routes"},
+	{Name: "route in two spellings", YAML: routes(`{to: 'fd00::/8'}, {to: 'FD00::/8'}`), Field: "spec.routes"},
+	{Name: "route twice with the default metric", YAML: routes(`{to: '::/0'}, {to: '::/0', metric: 1024}`), Field: "spec.routes"},
+	{Name: "route via the broadcast address", YAML: routes(`{to: 10.0.0.0/8, via: 192.0.2.255}`), Field: "spec.routes"},
+	{Name: "route via loopback", YAML: routes(`{to: 10.0.0.0/8, via: 127.0.0.1}`), Field: "spec.routes[0].via"},
+	{Name: "route without a subnet of its family", YAML: `
+{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], routes: [{to: '2001:db8::/32'}]}`, Field: "spec.routes"},
+	{Name: "preferred route without subnets", YAML: `
+{namespaceSelector: {}, routes: [{to: 0.0.0.0/0, via: 192.0.2.1, preferred: true}]}`, Field: "spec.routes"},
+	{Name: "IPv6 subnet without IPv6", YAML: `
+{namespaceSelector: {}, subnets: [{cidr: 'fd00::/64'}], interface: {sysctlIPv6: {disable_ipv6: "1"}}}`, Field: "spec.interface.sysctlIPv6"},
+	{Name: "hop limit too high", YAML: settings(`sysctlIPv6: {hop_limit: "256"}`), Field: "spec.interface.sysctlIPv6"},
 	{Name: "negative rate", YAML: `{namespaceSelector: {}, vf: {maxTxRate: -1}}`, Field: "spec.vf.maxTxRate"},
 }
 
@@ -359,6 +388,10 @@ matchExpressions:
 var longKey = strings.Repeat("d", 63) + "." + strings.Repeat("e", 63) + "/" + strings.Repeat("k", 63)
 
 func settings(fields string) string { return "{namespaceSelector: {}, interface: {" + fields + "}}" }
+
+func routes(items string) string {
+	return "{namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}, {cidr: 'fd75::/64'}], routes: [" + items + "]}"
+}
 
 func subnet(fields string) string {
 	return fmt.Sprintf("{namespaceSelector: {}, subnets: [{%s}]}", fields)

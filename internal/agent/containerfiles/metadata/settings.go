@@ -32,6 +32,9 @@ func routesOf(config types.DeviceConfig) string {
 		if r.Via.IsValid() {
 			text += " via " + r.Via.String()
 		}
+		if r.OnLink {
+			text += " onlink"
+		}
 		if r.Metric != 0 {
 			text += fmt.Sprint(" metric ", r.Metric)
 		}

@@ -13,57 +13,73 @@ import (
 	"slices"
 	"strings"
 
+	"go4.org/netipx"
+
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
+
+// subnetCount counts the addresses of a subnet.
+type subnetCount struct {
+	prefix netip.Prefix
+	// dynamic holds the addresses that can be free.
+	dynamic        *netipx.IPSet
+	used, reserved int64
+	// taken counts the used and reserved addresses in dynamic. The others are static IPs, or from a former range.
+	taken int64
+}
+
+// subnetCounts returns a count for each valid subnet. The Ready condition reports the others.
+func subnetCounts(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (counts []*subnetCount) {
+	for i := range spec.Subnets {
+		prefix, prefixErr := netip.ParsePrefix(spec.Subnets[i].CIDR)
+		if set, err := spec.Addresses(i); err == nil && prefixErr == nil {
+			counts = append(counts, &subnetCount{prefix: prefix, dynamic: set})
+		}
+	}
+	return counts
+}
+
+func (c *subnetCount) add(a *address) {
+	if a.inUse() {
+		c.used++
+	} else {
+		c.reserved++
+	}
+	if c.dynamic.Contains(a.addr) {
+		c.taken++
+	}
+}
 
 // count counts the network's addresses.
 func count(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address], claims int) {
 	status := &network.Status
 	status.UsedAddresses, status.ReservedAddresses, status.FreeAddresses, status.Subnets = 0, 0, 0, nil
 	status.Claims = int32(min(claims, math.MaxInt32))
-	prefixes := prefixesOf(network)
-	used, reserved := map[netip.Prefix]int64{}, map[netip.Prefix]int64{}
-	left := map[string]*big.Int{} // by family
+	subnets := subnetCounts(&network.Spec)
 	for a := range addresses {
-		of := used
 		if a.inUse() {
 			status.UsedAddresses++
 		} else {
 			status.ReservedAddresses++
-			of = reserved
 		}
-		if i := slices.IndexFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a.addr) }); i >= 0 {
-			of[prefixes[i]]++
+		if i := slices.IndexFunc(subnets, func(c *subnetCount) bool { return c.prefix.Contains(a.addr) }); i >= 0 {
+			subnets[i].add(a)
 		}
 	}
-	for i := range network.Spec.Subnets {
-		s := &network.Spec.Subnets[i]
-		set, err := network.Spec.Addresses(i)
-		if err != nil {
-			continue // The Ready condition reports the invalid subnet.
-		}
-		prefix, err := netip.ParsePrefix(s.CIDR)
-		if err != nil {
-			continue
-		}
-		// Addresses that are no longer allocatable may still be in use, so the difference can be negative.
-		free := max(v2alpha1.CountAddresses(set)-used[prefix]-reserved[prefix], 0)
-		status.Subnets = append(status.Subnets, v2alpha1.NetworkSubnetStatus{CIDR: s.CIDR, Used: used[prefix], Reserved: reserved[prefix], Free: free})
-		if free > math.MaxInt64-status.FreeAddresses {
-			status.FreeAddresses = math.MaxInt64
-		} else {
-			status.FreeAddresses += free
-		}
+	left := map[string]*big.Int{} // by family
+	for _, c := range subnets {
+		free := v2alpha1.CountAddresses(c.dynamic) - c.taken
+		status.Subnets = append(status.Subnets,
+			v2alpha1.NetworkSubnetStatus{CIDR: c.prefix.String(), Used: c.used, Reserved: c.reserved, Free: free})
+		status.FreeAddresses += min(free, math.MaxInt64-status.FreeAddresses)
 		family := "IPv4"
-		if prefix.Addr().Is6() {
+		if c.prefix.Addr().Is6() {
 			family = "IPv6"
 		}
 		if left[family] == nil {
 			left[family] = new(big.Int)
 		}
-		if exact := new(big.Int).Sub(v2alpha1.SizeOfSet(set), big.NewInt(used[prefix]+reserved[prefix])); exact.Sign() > 0 {
-			left[family].Add(left[family], exact)
-		}
+		left[family].Add(left[family], new(big.Int).Sub(v2alpha1.SizeOfSet(c.dynamic), big.NewInt(c.taken)))
 	}
 	var words []string
 	for _, family := range slices.Sorted(maps.Keys(left)) {
@@ -85,14 +101,4 @@ func rounded(n *big.Int) string {
 		power++
 	}
 	return fmt.Sprintf("2^%d", power)
-}
-
-// prefixesOf returns the network's subnets.
-func prefixesOf(network *v2alpha1.CiliumNetworkDriverNetwork) (prefixes []netip.Prefix) {
-	for _, s := range network.Spec.Subnets {
-		if prefix, err := netip.ParsePrefix(s.CIDR); err == nil {
-			prefixes = append(prefixes, prefix)
-		}
-	}
-	return prefixes
 }

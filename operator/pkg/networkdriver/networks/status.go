@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
-	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -171,6 +171,8 @@ func setConditions(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.
 		message = truncated(message)
 		ready.Status, ready.Reason, ready.Message = metav1.ConditionFalse, reasonConflicting, message
 		conflicting.Status, conflicting.Reason, conflicting.Message = metav1.ConditionTrue, reasonConflicting, message
+	} else if notes := withoutEffect(&network.Spec); len(notes) > 0 {
+		ready.Message = truncated(ready.Message + ", but " + strings.Join(notes, "; "))
 	}
 	untagged := metav1.Condition{Type: v2alpha1.ConditionNetworkUntagged, Status: metav1.ConditionFalse, Reason: reasonVLAN}
 	if network.Spec.Vlan == 0 {
@@ -184,15 +186,15 @@ func setConditions(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.
 	}
 }
 
-// stillUsed describes an address in the network's subnets and L2 segment that a device obtained from another network,
+// stillUsed describes an address in the network's ranges and L2 segment that a device obtained from another network,
 // or returns "". That other network may have been changed or deleted since.
 func stillUsed(
 	network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address], segments v2alpha1.SharedSegment,
 ) string {
-	prefixes := prefixesOf(network)
+	managed := network.Spec.ManagedAddresses()
 	reaches := map[string]string{} // by pool
 	for a := range addresses {
-		if !a.inUse() || a.vlan != network.Spec.Vlan || !slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(a.addr) }) {
+		if !a.inUse() || a.vlan != network.Spec.Vlan || !managed.Contains(a.addr) {
 			continue
 		}
 		how, known := reaches[a.pool]

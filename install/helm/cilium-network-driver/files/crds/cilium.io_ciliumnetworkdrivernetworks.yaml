@@ -183,8 +183,9 @@ spec:
                         as rx-gro
                       rule: self.all(k, k.matches('^[a-z0-9_-]{1,32}$'))
                   forwarding:
-                    description: forwarding enables IPv4 and IPv6 forwarding of packets
-                      that arrive on this interface.
+                    description: |-
+                      forwarding forwards packets that arrive on this interface. Linux then forwards IPv6 from all interfaces of the
+                      pod.
                     type: boolean
                   groIPv4MaxSize:
                     description: groIPv4MaxSize needs Linux 6.3.
@@ -261,6 +262,10 @@ spec:
                         'forwarding', 'hop_limit', 'ignore_routes_with_linkdown',
                         'keep_addr_on_down', 'ndisc_notify', 'proxy_ndp', 'router_solicitations',
                         'use_tempaddr'])
+                    - message: hop_limit must be 1 to 255, and addr_gen_mode 0, 1
+                        or 3
+                      rule: int(self.?hop_limit.orValue('1')) >= 1 && int(self.?hop_limit.orValue('1'))
+                        <= 255 && self.?addr_gen_mode.orValue('0') in ['0', '1', '3']
                   vrf:
                     description: vrf puts the interface and its routes into a VRF.
                     properties:
@@ -442,18 +447,24 @@ spec:
                       maxLength: 43
                       type: string
                       x-kubernetes-validations:
-                      - message: 'must be a subnet with no bit set beyond the prefix
-                          length, in canonical form: for example 192.0.2.0/24 or 2001:db8::/64'
-                        rule: isCIDR(self) && string(cidr(self).masked()) == self
+                      - message: must be an address or a CIDR without host bits
+                        messageExpression: '''must be an address or a CIDR without
+                          host bits; write %s''.format([self == ''default'' ? ''0.0.0.0/0
+                          or ::/0'' : string(cidr(self.find(''[0-9A-Fa-f:./]+'')).masked())])'
+                        rule: isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked()
                     via:
                       description: |-
-                        via is the next hop. It must be in one of the subnets and is never allocated. It defaults to the gateway of the
-                        device's subnet.
+                        via is the next hop, and is never allocated. It defaults to the gateway of the device's subnet. 0.0.0.0 or ::
+                        means none.
                       maxLength: 39
                       type: string
                       x-kubernetes-validations:
-                      - message: must be an address in canonical form
-                        rule: isIP(self) && ip.isCanonical(self)
+                      - message: must be an IP address
+                        messageExpression: '''must be an IP address; write %s''.format([string(ip(self.find(''[0-9A-Fa-f:.]+'')))])'
+                        rule: isIP(self)
+                      - message: must be unicast or all zero
+                        rule: '!isIP(self) || ip(self).isGlobalUnicast() || ip(self).isLinkLocalUnicast()
+                          || ip(self).isUnspecified()'
                   required:
                   - to
                   type: object
@@ -471,6 +482,12 @@ spec:
                 - to
                 - metric
                 x-kubernetes-list-type: map
+                x-kubernetes-validations:
+                - message: two routes to one destination need different metrics
+                  rule: self.all(i, a, self.all(j, b, i >= j || a.metric != b.metric
+                    && !(a.metric + b.metric == 1024 && a.metric * b.metric == 0 &&
+                    a.to.contains(':')) || !isCIDR(a.to) || !isCIDR(b.to) || !(cidr(a.to)
+                    == cidr(b.to))))
               subnets:
                 description: |-
                   subnets provide the addresses. A device gets one address per IP family, from the first subnet that selects its
@@ -484,19 +501,26 @@ spec:
                       maxLength: 43
                       type: string
                       x-kubernetes-validations:
-                      - message: 'must be a subnet with no bit set beyond the prefix
-                          length, in canonical form: for example 192.0.2.0/24 or 2001:db8::/64'
-                        rule: isCIDR(self) && string(cidr(self).masked()) == self
+                      - message: must be a CIDR without host bits
+                        messageExpression: '''must be a CIDR without host bits; write
+                          %s''.format([string(cidr(self.find(''[0-9A-Fa-f:./]+'')).masked())])'
+                        rule: isCIDR(self) && cidr(self) == cidr(self).masked()
+                      - message: must be unicast, and not loopback or link-local
+                        rule: '!isCIDR(self) || cidr(self).masked().ip().isGlobalUnicast()'
                     exclude:
-                      description: exclude lists addresses and subnets that are never
-                        allocated.
+                      description: exclude lists addresses that are never allocated.
                       items:
-                        maxLength: 43
+                        maxLength: 81
                         type: string
                         x-kubernetes-validations:
-                        - message: must be an address or a subnet in canonical form
-                          rule: 'isIP(self) ? ip.isCanonical(self) : isCIDR(self)
-                            && string(cidr(self).masked()) == self'
+                        - message: must be an address, FIRST-LAST or a CIDR without
+                            host bits
+                          messageExpression: '''must be an address, FIRST-LAST or
+                            a CIDR without host bits; write %s''.format([string(cidr(self.find(''[0-9A-Fa-f:./]+'')).masked())])'
+                          rule: isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked()
+                            || self.matches('^([0-9.]+ *- *[0-9.]+|[^ -]*:[^ -]* *-
+                            *[^ -]*:[^ -]*)$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^
+                            -]+$'))
                       maxItems: 64
                       type: array
                       x-kubernetes-list-type: set
@@ -506,8 +530,11 @@ spec:
                       maxLength: 39
                       type: string
                       x-kubernetes-validations:
-                      - message: must be an address in canonical form
-                        rule: isIP(self) && ip.isCanonical(self)
+                      - message: must be an IP address
+                        messageExpression: '''must be an IP address; write %s''.format([string(ip(self.find(''[0-9A-Fa-f:.]+'')))])'
+                        rule: isIP(self)
+                      - message: must be unicast
+                        rule: '!isIP(self) || ip(self).isGlobalUnicast() || ip(self).isLinkLocalUnicast()'
                     nodeSelector:
                       description: nodeSelector limits the subnet to nodes with these
                         Node labels, such as one rack. If unset, all nodes use it.
@@ -543,20 +570,64 @@ spec:
                             maxLength: 39
                             type: string
                             x-kubernetes-validations:
-                            - message: must be an address in canonical form
-                              rule: isIP(self) && ip.isCanonical(self)
+                            - message: must be an IP address
+                              messageExpression: '''must be an IP address; write %s''.format([string(ip(self.find(''[0-9A-Fa-f:.]+'')))])'
+                              rule: isIP(self)
                           to:
                             description: to is the last address. It must not be lower
                               than from.
                             maxLength: 39
                             type: string
                             x-kubernetes-validations:
-                            - message: must be an address in canonical form
-                              rule: isIP(self) && ip.isCanonical(self)
+                            - message: must be an IP address
+                              messageExpression: '''must be an IP address; write %s''.format([string(ip(self.find(''[0-9A-Fa-f:.]+'')))])'
+                              rule: isIP(self)
                         required:
                         - from
                         - to
                         type: object
+                        x-kubernetes-validations:
+                        - message: from must not be greater than to
+                          rule: '!isIP(self.from) || !isIP(self.to) || self.from.contains('':'')
+                            || self.to.contains('':'') || [0, 1, 2, 3].map(i, (int(self.to.split(''.'',
+                            4)[i]) - int(self.from.split(''.'', 4)[i])) * [16777216,
+                            65536, 256, 1][i]).sum() >= 0'
+                      maxItems: 16
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    staticRanges:
+                      description: staticRanges are allocated only to claims that
+                        request an address.
+                      items:
+                        description: AddressRange is an inclusive range of addresses.
+                        properties:
+                          from:
+                            description: from is the first address.
+                            maxLength: 39
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be an IP address
+                              messageExpression: '''must be an IP address; write %s''.format([string(ip(self.find(''[0-9A-Fa-f:.]+'')))])'
+                              rule: isIP(self)
+                          to:
+                            description: to is the last address. It must not be lower
+                              than from.
+                            maxLength: 39
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be an IP address
+                              messageExpression: '''must be an IP address; write %s''.format([string(ip(self.find(''[0-9A-Fa-f:.]+'')))])'
+                              rule: isIP(self)
+                        required:
+                        - from
+                        - to
+                        type: object
+                        x-kubernetes-validations:
+                        - message: from must not be greater than to
+                          rule: '!isIP(self.from) || !isIP(self.to) || self.from.contains('':'')
+                            || self.to.contains('':'') || [0, 1, 2, 3].map(i, (int(self.to.split(''.'',
+                            4)[i]) - int(self.from.split(''.'', 4)[i])) * [16777216,
+                            65536, 256, 1][i]).sum() >= 0'
                       maxItems: 16
                       type: array
                       x-kubernetes-list-type: atomic
@@ -565,16 +636,31 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - fieldPath: .gateway
-                    message: must be an address of the subnet
+                    message: the gateway must be in the subnet's IP family
                     rule: '!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr)
-                      || cidr(self.cidr).containsIP(self.gateway)'
+                      || ip(self.gateway).family() == cidr(self.cidr).ip().family()'
                   - fieldPath: .gateway
-                    message: a single-address subnet cannot have a gateway
-                    rule: '!has(self.gateway) || !isCIDR(self.cidr) || cidr(self.cidr).prefixLength()
-                      < (cidr(self.cidr).ip().family() == 4 ? 32 : 128)'
+                    message: the gateway must not be a network or broadcast address
+                    rule: '!has(self.gateway) || self.gateway.contains('':'') || !isIP(self.gateway)
+                      || !isCIDR(self.cidr) || cidr(self.cidr).prefixLength() > 30
+                      || !cidr(self.cidr).containsIP(self.gateway) || !(cidr(self.cidr).ip()
+                      == ip(self.gateway)) && !self.gateway.split(''.'', 4).all(i,
+                      n, cidr(self.cidr).prefixLength() >= 8 * i + 8 || (int(n) +
+                      1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(self.cidr).prefixLength()
+                      > 8 * i ? cidr(self.cidr).prefixLength() - 8 * i : 0] == 0)'
+                  - fieldPath: .gateway
+                    message: the gateway must not be the subnet's only address
+                    rule: '!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr)
+                      || !cidr(self.cidr).containsIP(self.gateway) || cidr(self.cidr).prefixLength()
+                      < (self.cidr.contains('':'') ? 128 : 32)'
                   - fieldPath: .ranges
                     message: a range must be in the subnet
                     rule: '!has(self.ranges) || !isCIDR(self.cidr) || self.ranges.all(r,
+                      (!isIP(r.from) || cidr(self.cidr).containsIP(r.from)) && (!isIP(r.to)
+                      || cidr(self.cidr).containsIP(r.to)))'
+                  - fieldPath: .staticRanges
+                    message: a static range must be in the subnet
+                    rule: '!has(self.staticRanges) || !isCIDR(self.cidr) || self.staticRanges.all(r,
                       (!isIP(r.from) || cidr(self.cidr).containsIP(r.from)) && (!isIP(r.to)
                       || cidr(self.cidr).containsIP(r.to)))'
                 maxItems: 8
@@ -659,10 +745,28 @@ spec:
               rule: '!has(self.subnets) || self.subnets.all(i, a, self.subnets.all(j,
                 b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr) || !cidr(a.cidr).containsCIDR(b.cidr)))'
             - fieldPath: .routes
-              message: a route without via needs a subnet of its family with a gateway
-              rule: '!has(self.routes) || self.routes.all(r, has(r.via) || !isCIDR(r.to)
-                || (has(self.subnets) && self.subnets.exists(s, isCIDR(s.cidr) &&
-                has(s.gateway) && cidr(s.cidr).ip().family() == cidr(r.to).ip().family())))'
+              message: a route needs a subnet of its IP family
+              rule: '!has(self.routes) || has(self.subnets) && self.routes.all(r,
+                self.subnets.exists(s, s.cidr.contains('':'') == r.to.contains('':'')))'
+            - fieldPath: .routes
+              message: 'the subnet has a route already: remove the route to it'
+              rule: '!has(self.routes) || !has(self.subnets) || self.routes.all(r,
+                !isCIDR(r.to) || r.metric != (r.to.contains('':'') ? 256 : 0) || self.subnets.map(s,
+                isCIDR(s.cidr) && s.cidr.contains('':'') == r.to.contains('':''),
+                cidr(s.cidr) == cidr(r.to)) != [true])'
+            - fieldPath: .routes
+              message: via must not be a network or broadcast address
+              rule: '!has(self.routes) || !has(self.subnets) || self.routes.all(r,
+                !has(r.via) || self.subnets.all(s, r.via.contains('':'') || !isIP(r.via)
+                || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via)
+                || !(cidr(s.cidr).ip() == ip(r.via)) && !r.via.split(''.'', 4).all(i,
+                n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256,
+                128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength()
+                - 8 * i : 0] == 0)))'
+            - fieldPath: .interface.sysctlIPv6
+              message: 'disable_ipv6 excludes IPv6 subnets: remove one of them'
+              rule: self.?interface.?sysctlIPv6.?disable_ipv6.orValue('0') == '0'
+                || !has(self.subnets) || !self.subnets.exists(s, s.cidr.contains(':'))
             - fieldPath: .policyRouting
               message: policyRouting requires subnets or derive
               rule: '!has(self.policyRouting) || has(self.policyRouting.derive) ||
@@ -787,8 +891,8 @@ spec:
                       maxLength: 43
                       type: string
                     free:
-                      description: free is the number of free addresses, capped at
-                        2^63-1.
+                      description: free is the number of free addresses outside staticRanges,
+                        capped at 2^63-1.
                       format: int64
                       type: integer
                     reserved:

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"go4.org/netipx"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// withoutUsedAddresses returns a copy of the network that offers neither the node's own addresses nor the next hops of
+// its routes, to which a claim can add.
+func (k *Keeper) withoutUsedAddresses(n *types.Network) (*types.Network, error) {
+	var used []netip.Addr
+	for _, route := range n.Offer.Routes {
+		used = append(used, route.Via)
+	}
+	if k.nodeAddresses != nil {
+		own, err := k.nodeAddresses()
+		if err != nil {
+			return nil, fmt.Errorf("read the node's own addresses: %w", err)
+		}
+		used = append(used, own...)
+	}
+	return withoutAddresses(n, used)
+}
+
+// withoutAddresses returns a copy of the network that does not allocate the addresses dynamically.
+func withoutAddresses(n *types.Network, addrs []netip.Addr) (*types.Network, error) {
+	rest, offer := *n, *n.Offer
+	rest.Offer, offer.Subnets = &offer, slices.Clone(offer.Subnets)
+	for i, subnet := range offer.Subnets {
+		if subnet.Certain {
+			continue
+		}
+		var set netipx.IPSetBuilder
+		set.AddSet(subnet.Addresses)
+		for _, addr := range addrs {
+			if subnet.Prefix.Contains(addr) {
+				set.Remove(addr)
+			}
+		}
+		var err error
+		if offer.Subnets[i].Addresses, err = set.IPSet(); err != nil {
+			return nil, fmt.Errorf("subnet %s: %w", subnet.Prefix, err)
+		}
+	}
+	return &rest, nil
+}
+
+func isEmpty(set *netipx.IPSet) bool { return set != nil && len(set.Ranges()) == 0 }

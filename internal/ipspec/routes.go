@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipspec
+
+import (
+	"net/netip"
+
+	"go4.org/netipx"
+)
+
+// The kernel's metrics of IPv6 routes: that of an address's own subnet (IP6_RT_PRIO_ADDRCONF), and that of a route
+// without a metric (IP6_RT_PRIO_USER). Both are 0 in IPv4.
+const (
+	SubnetMetricIPv6  = 256
+	defaultMetricIPv6 = 1024
+)
+
+// Metric returns the metric that the kernel gives a route. A table has one route for each destination and metric.
+func Metric(to netip.Prefix, metric int) int {
+	if metric == 0 && to.Addr().Is6() {
+		return defaultMetricIPv6
+	}
+	return metric
+}
+
+// IsSubnetRoute reports whether the kernel adds this very route for an address in the subnet.
+func IsSubnetRoute(to netip.Prefix, metric int, subnet netip.Prefix) bool {
+	if to.Addr().Is6() {
+		return to == subnet && metric == SubnetMetricIPv6
+	}
+	return to == subnet && metric == 0
+}
+
+// IsMulticast reports whether a destination has only multicast addresses, which need no gateway.
+func IsMulticast(to netip.Prefix) bool {
+	return to.Addr().IsMulticast() && netipx.PrefixLastIP(to).IsMulticast()
+}
+
+// IsHost reports whether a device can have the address in the subnet. That excludes the first address and, in IPv4,
+// the last, unless the subnet has at most two.
+func IsHost(addr netip.Addr, subnet netip.Prefix) bool {
+	if subnet.Bits() >= addr.BitLen()-1 {
+		return subnet.Contains(addr)
+	}
+	return subnet.Contains(addr) && addr != subnet.Masked().Addr() && (addr.Is6() || addr != netipx.PrefixLastIP(subnet))
+}
+
+// IsUnicast reports whether a router can have the address.
+func IsUnicast(addr netip.Addr) bool { return addr.IsGlobalUnicast() || addr.IsLinkLocalUnicast() }
+
+// IsNetworkOrBroadcast reports whether the address is the first or last of an IPv4 subnet and so cannot be a router's.
+// The first address of an IPv6 subnet can: it is the routers' anycast address.
+func IsNetworkOrBroadcast(addr netip.Addr, subnet netip.Prefix) bool {
+	return addr.Is4() && subnet.Contains(addr) && !IsHost(addr, subnet)
+}
