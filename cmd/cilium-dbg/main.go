@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/cilium/hive/shell"
@@ -71,29 +70,21 @@ func statedbCommand(program func() *debugapi.Client) *cobra.Command {
 }
 
 func devicesCommand(program func() *debugapi.Client) *cobra.Command {
-	output := ""
+	var output format
 	cmd := &cobra.Command{
 		Use: "networkdriver", Short: "Print the network devices and the pods that have them",
-		Args: cobra.NoArgs,
+		Args:              cobra.NoArgs,
+		PersistentPreRunE: func(*cobra.Command, []string) error { return output.check() },
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output != "table" && output != "json" {
-				return fmt.Errorf("--output: %q is neither table nor json", output)
-			}
 			devices, err := program().Devices(cmd.Context())
 			if err != nil {
 				return err
 			}
-			if output == "table" {
-				return printDevices(cmd.OutOrStdout(), devices)
-			}
-			raw, err := json.Marshal(devices)
-			if err != nil {
-				return err
-			}
-			return printJSON(cmd.OutOrStdout(), raw)
+			return printAs(output, cmd.OutOrStdout(), devices, printDevices)
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "table", "Format: table or json")
+	cmd.PersistentFlags().StringVarP((*string)(&output), "output", "o", "table", "Format: table or json")
+	cmd.AddCommand(checkCommand(program, &output))
 	return cmd
 }
 
@@ -136,6 +127,7 @@ func statusCommand(program func() *debugapi.Client) *cobra.Command {
 func bugreportCommand(program func() *debugapi.Client) *cobra.Command {
 	output := ""
 	params := bugreport.Params{JournalDir: defaultJournalDir, CDIDir: defaultCDIDir, Links: bugreport.ReadLinks}
+	params.Sysfs = "/sys" // The agent's container is on the host network, so its own sysfs shows the host's interfaces.
 	cmd := &cobra.Command{
 		Use: "bugreport", Short: "Collect diagnostics of the program and the node into an archive, without secrets",
 		Args: cobra.NoArgs,
@@ -153,7 +145,7 @@ func bugreportCommand(program func() *debugapi.Client) *cobra.Command {
 				return errors.New("refusing to write the archive to a terminal: use --output or redirect it, as in " +
 					"> bugreport.tar.gz")
 			}
-			params.Program, params.Now = program(), time.Now()
+			params.Program, params.CheckNode, params.Now = program(), program().CheckNode, time.Now()
 			missing, err := bugreport.Write(cmd.Context(), out, params)
 			for _, m := range missing {
 				fmt.Fprintln(cmd.ErrOrStderr(), "Not in the archive:", m)
@@ -204,7 +196,7 @@ func printJSON(w io.Writer, raw json.RawMessage) error {
 }
 
 func printDevices(w io.Writer, devices []debugapi.Device) error {
-	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
+	table := newTable(w)
 	fmt.Fprintln(table, "DEVICE\tMANAGER\tPOOL\tCLAIM\tPOD\tINTERFACE\tVLAN\tNETWORK\tADDRESSES\tHEALTH\tSTATE")
 	for _, d := range devices {
 		vlan, state, health := "", d.State, "Healthy"
@@ -246,7 +238,7 @@ func printPools(w io.Writer, devices []debugapi.Device) error {
 	if len(pools) == 0 {
 		return nil
 	}
-	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
+	table := newTable(w)
 	fmt.Fprintln(table, "\nPOOL\tPREPARED\tFREE")
 	for _, pool := range slices.Sorted(maps.Keys(pools)) {
 		fmt.Fprintf(table, "%s\t%d\t%d\n", pool, prepared[pool], free[pool])

@@ -28,6 +28,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/internal/util/lastlog"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
@@ -52,13 +53,13 @@ func (d device) Free(context.Context, types.DeviceConfig) error                 
 func (d device) Merge(types.Device) types.Device                                      { return d }
 
 // startAgent serves the local API over real tables with test data.
-func startAgent(t *testing.T, socket string) *health.Checks {
+func startAgent(t *testing.T, socket string, more ...cell.Cell) *health.Checks {
 	t.Helper()
 	var checks *health.Checks
 	lines := lastlog.New()
 	_, err := lines.Write([]byte("level=INFO msg=Starting\n"))
 	require.NoError(t, err)
-	h := hive.New(statedb.Cell, health.Cell, debugapi.Cell,
+	h := hive.New(statedb.Cell, health.Cell, debugapi.Cell, cell.Group(more...),
 		cell.Provide(func() *lastlog.Ring { return lines }),
 		cell.Provide(tables.NewDeviceTable, tables.NewAllocationTable, tables.NewHealthTable, inventory.NewReportTable, tables.NewPoolTable),
 		cell.Invoke(func(c *health.Checks, db *statedb.DB, devices statedb.RWTable[*tables.DRADevice],
@@ -209,7 +210,7 @@ sriov-pool   3          1
 func TestBugreport(t *testing.T) {
 	dir := t.TempDir()
 	socket, file := filepath.Join(dir, "run", "cilium.sock"), filepath.Join(dir, "bugreport.tar.gz")
-	startAgent(t, socket)
+	startAgent(t, socket, withChecks(&checker{node: nodecheck.Report{Kernel: "6.12.0"}}))
 	args := []string{"bugreport", "--socket-path", socket, "--journal-dir", dir, "--cdi-spec-dir", dir}
 	out, err := dbg(t, append(args, "-o", file)...)
 	require.NoError(t, err)
@@ -228,7 +229,10 @@ func TestBugreport(t *testing.T) {
 		require.Contains(t, files["bugreport/devices.json"], `"0000-03-00-9"`)
 		require.Contains(t, files["bugreport/tables.json"], `"networkdriver-dra-devices"`)
 		require.Contains(t, files["bugreport/status.json"], `"ready": true`)
-		require.NotContains(t, files, "bugreport/missing.txt")
+		require.Contains(t, files["bugreport/check.json"], `"kernel": "6.12.0"`)
+		if _, err := os.Stat("/sys/bus/pci/devices"); err == nil {
+			require.NotContains(t, files, "bugreport/missing.txt")
+		}
 	}
 }
 

@@ -106,6 +106,8 @@ type Agent struct {
 	// silent lists the PFs that report no counters for VFs with a userspace driver.
 	silent *watchable.Value[[]string]
 
+	checks checkState
+
 	// started is closed once the session exists.
 	started chan struct{}
 	// notReady is the reason why the driver is not serving. The readiness check reports it.

@@ -28,7 +28,7 @@ func (a *Agent) newManagers(log *slog.Logger, state nodeState, devices *inventor
 	for _, kind := range kinds.All() {
 		runner := &managerRunner{
 			Kind: kind, log: log, inventory: devices, supervisor: a.supervisor, configs: configs,
-			quarantine: state.quarantine,
+			quarantine: state.quarantine, checked: &a.checks.devices,
 			make: kind.Start(types.Node{
 				Logger: log, SysfsPath: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath,
 				Addresses: a.node.addresses, Prepared: state.prepared, Shared: state.shared, Pools: state.pools.get,
@@ -67,6 +67,8 @@ type managerRunner struct {
 	configs    *managerConfigs
 	// quarantine returns the reason for each quarantined device, and a channel that is closed when they change.
 	quarantine func() (map[string]string, <-chan struct{})
+	// checked lists the devices that are out of service for a check.
+	checked *watchable.Value[[]string]
 	// make creates a manager from its configuration.
 	make func(config any) device.Manager
 }
@@ -123,10 +125,11 @@ func (r *managerRunner) start(ctx context.Context, health cell.Health, config an
 	}
 }
 
-// publish publishes each new snapshot, without the quarantined devices, until the context ends.
+// publish publishes each new snapshot, without the quarantined and the checked devices, until the context ends.
 func (r *managerRunner) publish(ctx context.Context, snapshots <-chan types.Snapshot) {
 	var last *types.Snapshot
 	reasons, changed := r.quarantine()
+	checked, checkChanged := r.checked.Get()
 	for {
 		select {
 		case s := <-snapshots:
@@ -136,10 +139,14 @@ func (r *managerRunner) publish(ctx context.Context, snapshots <-chan types.Snap
 			if reasons, changed = r.quarantine(); last == nil || maps.Equal(before, reasons) {
 				continue
 			}
+		case <-checkChanged:
+			if checked, checkChanged = r.checked.Get(); last == nil {
+				continue
+			}
 		case <-ctx.Done():
 			return
 		}
-		r.inventory.Publish(r.Type, withoutQuarantined(*last, reasons))
+		r.inventory.Publish(r.Type, withoutChecked(withoutQuarantined(*last, reasons), checked))
 	}
 }
 

@@ -60,7 +60,7 @@ func TestManagerRunner(t *testing.T) {
 	m := &scripted{runs: make(chan func(context.Context, func(types.Snapshot)) error)}
 	made := make(chan any, 10)
 	r := &managerRunner{
-		log: log, supervisor: newSupervisor(log), configs: configs,
+		log: log, supervisor: newSupervisor(log), configs: configs, checked: &watchable.Value[[]string]{},
 		inventory: inventory.New(log, db, devices, reports, allocations),
 		Kind: device.NewKind(types.DeviceManagerTypeDummy,
 			func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *v2alpha1.DummyDeviceManagerConfig {

@@ -61,6 +61,7 @@ var sessionJobs = slices.Concat([]sessionJob{
 	{"nri", (*session).connectRuntime, false},
 	{"hand-over", enableWhenConnected(allocation.StepReassign, allocation.StepForget), false},
 	{"ensure", (*session).scanForDrift, false},
+	{"device-check", (*session).serveChecks, false},
 	{"kubelet", (*session).serveKubelet, true},
 })
 

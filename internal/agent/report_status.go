@@ -60,6 +60,7 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 			v.Pools = append(v.Pools, p.PoolName)
 		}
 	}
+	a.checks.view.Store(new(v))
 	a.metrics.node.CountDevices(v.Allocations, v.PoolStatus())
 	if a.config == nil {
 		return

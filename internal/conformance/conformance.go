@@ -58,6 +58,10 @@ type Suite struct {
 	// Journal, if not nil, stores each device's snapshot before the device changes. The suite calls forget after it has
 	// released the device.
 	Journal func(snapshot device.Device, cfg types.DeviceConfig) (forget func() error, err error)
+	// NoRebind refuses the feature that rebinds the driver, because the administrator has forbidden that.
+	NoRebind bool
+	// BeginRebind, if not nil, stores the device in the form that is valid after a driver rebind, before that begins.
+	BeginRebind func(ctx context.Context, next device.Device) error
 }
 
 // Outcome is the verdict on one feature.
@@ -144,6 +148,12 @@ func (s Suite) claim(
 	if err := free.Info().Validate(f.config); err != nil {
 		return refusal{err}
 	}
+	if f.rebind && s.NoRebind {
+		return refusal{errors.New("driver rebinds are disabled on this node")}
+	}
+	if info := free.Info(); f.rebind && (!info.Rebindable || info.Link().IsZero()) {
+		return refusal{fmt.Errorf("%s has no interface that a driver rebind would recreate", info.Name)}
+	}
 	before, err := s.Node.State(ctx, free.Info())
 	if err != nil {
 		return fmt.Errorf("read the state of %s: %w", free.Info().Name, err)
@@ -188,8 +198,13 @@ func (s Suite) release(ctx context.Context, d device.Device, f feature, t *Timin
 		return err
 	}
 	return timed(&t.Release, func() error {
-		if info := d.Info(); f.rebind && info.Rebindable && !info.Link().IsZero() {
-			err := d.Rebind(ctx, device.RebindOptions{Checkpoint: func(next device.Device) error { d = next; return nil }})
+		if f.rebind {
+			err := d.Rebind(ctx, device.RebindOptions{Checkpoint: func(next device.Device) error {
+				if d = next; s.BeginRebind == nil {
+					return nil
+				}
+				return s.BeginRebind(ctx, next)
+			}})
 			if err = errors.Join(err, detach(d)); err != nil {
 				return err
 			}

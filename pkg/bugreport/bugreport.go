@@ -2,8 +2,8 @@
 // Copyright Authors of Cilium
 
 // Package bugreport collects diagnostics of an agent or the operator into an archive that is safe to share. It collects
-// only what this package lists explicitly: never a whole directory, a process's environment, or a file that the driver
-// did not write. It removes anything that looks like a secret before adding a file.
+// only what this package lists explicitly: never a whole directory, a process's environment, or, outside sysfs, a file
+// that the driver did not write. It removes anything that looks like a secret before adding a file.
 package bugreport
 
 import (
@@ -27,6 +27,7 @@ import (
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
@@ -53,7 +54,11 @@ type Params struct {
 	JournalDir, CDIDir string
 	// Links reads the links of the node.
 	Links func() ([]Link, error)
-	Now   time.Time
+	// Sysfs is the mount point of a sysfs that shows those links. If it is empty, the report omits the PFs' trees.
+	Sysfs string
+	// CheckNode returns the agent's report on the node, which has the cards' firmware versions. It may be nil.
+	CheckNode func(context.Context) (nodecheck.Report, error)
+	Now       time.Time
 }
 
 // reportFile is a file in the archive.
@@ -87,6 +92,16 @@ func Write(ctx context.Context, w io.Writer, p Params) (missing []string, err er
 		{"tables.json", func(ctx context.Context) ([]byte, error) { return p.Program.Dump(ctx) }},
 		{"log.txt", p.Program.Log},
 		{"links.json", func(context.Context) ([]byte, error) { return encode(p.Links()) }},
+	}
+	if p.CheckNode != nil {
+		check := func(ctx context.Context) ([]byte, error) { return encode(p.CheckNode(ctx)) }
+		collected = append(collected, reportFile{"check.json", check})
+	}
+	if p.Sysfs != "" {
+		trees, err := sysfsFiles(p.Sysfs)
+		if collected = append(collected, trees...); err != nil {
+			missing = append(missing, err.Error())
+		}
 	}
 	journal, err := journalFiles(cmp.Or(config["journal-dir"], p.JournalDir))
 	if err != nil {

@@ -4,6 +4,7 @@
 package bugreport
 
 import (
+	"encoding/hex"
 	"log/slog"
 
 	"github.com/vishvananda/netlink"
@@ -28,6 +29,9 @@ type Link struct {
 	Device string `json:"device,omitempty"`
 	// VFs is a PF's VF table, as its driver reports it.
 	VFs []netlink.VfInfo `json:"vfs,omitempty"`
+	// RawVFTable is a PF's RTM_NEWLINK message without the netlink header, in hexadecimal. Unlike VFs, it shows which
+	// attributes the driver leaves out.
+	RawVFTable string `json:"rawVFTable,omitempty"`
 	// VFError is the error from reading the VF table.
 	VFError string `json:"vfError,omitempty"`
 }
@@ -51,7 +55,11 @@ func ReadLinks() ([]Link, error) {
 			OperState: a.OperState.String(), Master: a.MasterIndex, Parent: a.ParentIndex, Device: a.ParentDev,
 		}
 		if a.ParentDev != "" {
-			if link.VFs, err = readVFs(conn, a.Index); err != nil {
+			message, err := conn.VFTable(a.Index)
+			if err == nil {
+				err = link.addVFs(message)
+			}
+			if err != nil {
 				link.VFError = err.Error()
 			}
 		}
@@ -60,14 +68,14 @@ func ReadLinks() ([]Link, error) {
 	return links, nil
 }
 
-func readVFs(conn *rtlink.Conn, pf int) ([]netlink.VfInfo, error) {
-	message, err := conn.VFTable(pf)
-	if err != nil {
-		return nil, err
+// addVFs adds the VF table from the link's message. It keeps a message that it cannot decode.
+func (l *Link) addVFs(message []byte) error {
+	decoded, err := netlink.LinkDeserialize(nil, message)
+	if err == nil {
+		l.VFs = decoded.Attrs().Vfs
 	}
-	link, err := netlink.LinkDeserialize(nil, message)
-	if err != nil {
-		return nil, err
+	if err != nil || len(l.VFs) > 0 {
+		l.RawVFTable = hex.EncodeToString(message)
 	}
-	return link.Attrs().Vfs, nil
+	return err
 }

@@ -107,7 +107,11 @@ func (c *Client) Version(ctx context.Context) (string, error) {
 func (c *Client) Log(ctx context.Context) ([]byte, error) { return c.get(ctx, "/log", http.StatusOK) }
 
 func (c *Client) get(ctx context.Context, path string, want ...int) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://local"+path, nil)
+	return c.do(ctx, http.MethodGet, path, nil, want...)
+}
+
+func (c *Client) do(ctx context.Context, method, path string, content io.Reader, want ...int) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, method, "http://local"+path, content)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,8 @@
 //	GET /log           the last lines of the log, as text
 //	GET /version       the program's version, as text
 //	GET /networkdriver the devices and what they are used for, see [Device]
+//	GET /networkdriver/check    what would keep the driver from working on the node
+//	POST /networkdriver/check   tests a free device; the only route that changes the node
 //	GET /healthz       200 when the agent is alive, else 503; the body is a [health.Status]
 //	GET /readyz        200 when the agent can serve, else 503; the same body
 package debugapi
@@ -32,6 +34,7 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/spf13/pflag"
 
+	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/internal/util/lastlog"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/httpserver"
@@ -51,6 +54,7 @@ var Cell = cell.Module(
 	"Local API on a unix socket",
 
 	cell.Config(Config{SocketPath: DefaultSocketPath}),
+	cell.Provide(func() *nodecheck.Slot { return &nodecheck.Slot{} }),
 	cell.Invoke(serve),
 )
 
@@ -73,6 +77,8 @@ type Params struct {
 	Settings cell.AllSettings
 	// LastLog holds the most recent log lines. It is nil if the program does not retain any.
 	LastLog *lastlog.Ring `optional:"true"`
+	// NodeCheck leads to the agent. It may be nil.
+	NodeCheck *nodecheck.Slot `optional:"true"`
 }
 
 // NewHandler returns the API.
@@ -106,6 +112,7 @@ func NewHandler(p Params) http.Handler {
 		}
 		writeText(w, p.LastLog.Lines())
 	})
+	addCheckRoutes(mux, p.NodeCheck)
 	p.Checks.AddRoutes(mux)
 	return mux
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/agent/nodeconfig/ciliumnode"
+	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/health"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -64,6 +65,8 @@ type Params struct {
 	Health  *health.Checks
 	// Shutdowner stops the application if only a restart can fix the driver. Every hive provides one.
 	Shutdowner hive.Shutdowner
+	// NodeCheck comes from the cell of package debugapi. Without it, cilium-dbg cannot check the node.
+	NodeCheck *nodecheck.Slot `optional:"true"`
 
 	Devices     statedb.RWTable[*tables.DRADevice]
 	Allocations statedb.Table[*tables.DRAAllocation]
@@ -104,6 +107,9 @@ func addAgent(p Params, allocations statedb.RWTable[*tables.DRAAllocation]) erro
 	p.Health.AddReadiness("network-driver", a.Ready)
 	p.Health.AddLiveness("network-driver", a.Alive)
 	p.Jobs.Add(a.Jobs()...)
+	if p.NodeCheck != nil {
+		p.NodeCheck.Agent = a
+	}
 	if config.AutoCreateCiliumNodeResource {
 		publisher, err := ciliumnode.NewPublisher(p.Logger, p.RESTConfig, config.NodeName)
 		if err != nil {

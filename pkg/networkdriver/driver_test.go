@@ -44,6 +44,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
 	"github.com/cilium/networkdriver/internal/fakecluster"
+	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/health"
@@ -145,6 +146,7 @@ type testAgent struct {
 	checks *health.Checks
 	client kubernetes.Interface
 	db     *statedb.DB
+	slot   nodecheck.Slot
 	stop   func()
 }
 
@@ -179,6 +181,7 @@ func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...run
 			func() *rest.Config { return &rest.Config{Host: server.URL} },
 			func() prometheus.Registerer { return prometheus.NewRegistry() },
 			func() *health.Checks { return a.checks },
+			func() *nodecheck.Slot { return &a.slot },
 		),
 		Cell,
 		cell.Invoke(func(db *statedb.DB) { a.db = db }),

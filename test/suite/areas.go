@@ -139,8 +139,11 @@ var areas = []area{
 	},
 	{
 		name: "chart", tier: regular,
-		tests: []string{"TestChart"},
-		paths: []string{"install/", "tools/images/", "operator/pkg/networkdriver/devicemap/", "cmd/cilium-operator/"},
+		tests: []string{"TestChart", "TestCheckCommand"},
+		paths: []string{
+			"install/", "tools/images/", "operator/pkg/networkdriver/devicemap/", "cmd/cilium-operator/",
+			"internal/nodecheck/", agent + "devicecheck/",
+		},
 	},
 	{
 		name: "platforms", tier: regular, likeMain: true, tests: []string{"TestOwnCluster"},

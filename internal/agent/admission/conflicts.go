@@ -66,7 +66,7 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 		for _, key := range macReservations(w) {
 			resources[key], clashes[key] = w.request, func(holder) error { return errMACInUse(w) }
 		}
-		key := "device/" + w.name
+		key := deviceKey(w.name)
 		resources[key] = w.request
 		clashes[key] = func(by holder) error {
 			return fmt.Errorf("request %q: device %s is being prepared for claim %s (uid %s)", w.request, w.name, by.claim, by.claim.UID)

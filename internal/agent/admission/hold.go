@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package admission
+
+import (
+	"fmt"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// Held is a free device that no claim can get until Done is called.
+type Held struct {
+	*tables.DRADevice
+	Pool string
+	Done func()
+}
+
+// Hold keeps all claims but the given one from a free device. The device must be in a pool, because another program may
+// use any other device without the agent's knowledge.
+func (c *Checker) Hold(claim tables.ClaimRef, name string) (held Held, err error) {
+	// Reserve before reading the tables, as Admit does.
+	done, _, by := c.reserved.take(claim, map[string]string{deviceKey(name): ""})
+	if done == nil {
+		return Held{}, fmt.Errorf("device %s is being prepared for claim %s; choose a free device", name, by.claim)
+	}
+	defer func() {
+		if err != nil {
+			done()
+		}
+	}()
+	txn := c.DB.ReadTxn()
+	if row, _, used := c.Allocations.Get(txn, tables.AllocationsOf(name)); used {
+		return Held{}, fmt.Errorf("device %s is in use by pod %s; choose a free device", name, row.Pod())
+	}
+	entry, _, found := c.Devices.Get(txn, tables.DeviceByName(name))
+	if !found {
+		return Held{}, fmt.Errorf("the node has no usable device %.64q; cilium-dbg networkdriver lists the devices", name)
+	}
+	pool := c.poolOf(txn, entry)
+	if pool == "" {
+		return Held{}, fmt.Errorf("device %s is in no pool, so another program may be using it; add it to a pool", name)
+	}
+	return Held{DRADevice: entry, Pool: pool, Done: done}, nil
+}
+
+// deviceKey is the name of a device in [reservations].
+func deviceKey(name string) string { return "device/" + name }
