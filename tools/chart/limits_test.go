@@ -72,9 +72,21 @@ func (c *cluster) testLargestParameters(t *testing.T) {
 	}
 	require.NoError(t, c.createClass(t, v2alpha1.DefaultDriverName, repeated(`{"vlan":4094,"podIfName":"0123456789abcde"}`)...))
 	list := func(n int, item string) string { return "[" + strings.Repeat(item+",", n-1) + item + "]" }
-	most := `{"vlan":4094,"addresses":` + list(16, `"2001:db8:ffff:ffff:ffff:ffff:ffff:1/112"`) +
-		`,"routes":` + list(64, `{"to":"2001:db8:eeee:eeee:eeee:eeee:eeee:1/128","via":"2001:db8:ffff:ffff:ffff:ffff:ffff:2","metric":2147483647}`) + `}`
-	require.NoError(t, c.createClass(t, v2alpha1.DefaultDriverName, repeated(most)...))
+	numbered := func(n int, item string) string {
+		items := make([]string, n)
+		for i := range items {
+			items[i] = fmt.Sprintf(item, 100+i)
+		}
+		return "[" + strings.Join(items, ",") + "]"
+	}
+	for address, route := range map[string]string{
+		`"2001:1db8:ffff:ffff:ffff:ffff:ffff:1%d/112"`: `{"to":"2001:1db8:eeee:eeee:eeee:eeee:eeee:1%d/128",` +
+			`"via":"2001:1db8:ffff:ffff:ffff:ffff:ffff:2222","metric":2147483647}`,
+		`"192.168.%d.100/24"`: `{"to":"198.151.100.%d/32","via":"192.168.100.200","metric":2147483647}`,
+	} {
+		most := `{"vlan":4094,"addresses":` + numbered(16, address) + `,"routes":` + numbered(64, route) + `}`
+		require.NoError(t, c.createClass(t, v2alpha1.DefaultDriverName, repeated(most)...))
+	}
 	longAddress := fmt.Sprintf(`{"addresses":[%q]}`, strings.Repeat("1", size-100))
 	longRoute := fmt.Sprintf(`{"routes":[{"to":%q,"via":"192.0.2.1"}]}`, strings.Repeat("1", size-100))
 	for _, parameters := range []string{manyFields("1"), longField, longName, longValue, longAddress, longRoute, `{"addresses":` + list(size/8, `"1"`) + `}`} {

@@ -75,7 +75,7 @@ spec: {%s}`, config(driver, parameters)), metav1.CreateOptions{DryRun: dryRun})
 		`{"keepAddresses": true, "addresses": ["192.0.2.10/24"]}`, `{"keepAddresses": true, "routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1"}]}`,
 		`{"addresses": "192.0.2.1"}`, `{"addresses": []}`, `{"addresses": {}}`, `{"addresses": null}`, `{"addresses": [7]}`, `{"addresses": [null]}`, `{"addresses": ["192.0.2.1/24", ""]}`,
 		`{"addresses": [` + strings.Repeat(`"192.0.2.1",`, 16) + `"192.0.2.1"]}`, `{"addresses": ["192.0.2.01"]}`, `{"addresses": ["192.0.2.1/33"]}`,
-		`{"addresses": ["192.0.2.1/024"]}`, `{"addresses": ["2001:DB8::1"]}`, `{"addresses": ["2001:db8:0::1/64"]}`, `{"addresses": ["::ffff:192.0.2.1"]}`,
+		`{"addresses": ["192.0.2.1/024"]}`, `{"addresses": ["::ffff:192.0.2.1"]}`,
 		`{"addresses": ["::ffff:192.0.2.1/120"]}`, `{"addresses": ["fe80::1%eth0"]}`, `{"addresses": ["0.0.0.0"]}`, `{"addresses": ["127.0.0.1/8"]}`, `{"addresses": ["ff02::1"]}`,
 		`{"addresses": ["224.0.0.1/24"]}`, `{"addresses": ["169.254.0.1/16"]}`, `{"addresses": ["fe80::1/64"]}`, `{"addresses": ["255.255.255.255/32"]}`,
 		`{"addresses": ["192.0.2.1", "192.0.2.2"]}`, `{"addresses": ["2001:db8::1", "2001:db8::2"]}`, `{"addresses": ["` + strings.Repeat("1", 99) + `"]}`,
@@ -83,15 +83,31 @@ spec: {%s}`, config(driver, parameters)), metav1.CreateOptions{DryRun: dryRun})
 		`{"routes": {}}`, `{"routes": []}`, `{"routes": null}`, `{"routes": ["10.0.0.0/8"]}`, `{"routes": [null]}`,
 		`{"routes": [` + strings.Repeat(`{"to": "10.0.0.0/8", "via": "192.0.2.1"},`, 64) + `{"to": "10.0.0.0/8", "via": "192.0.2.1"}]}`,
 		`{"routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1", "table": 7}]}`, `{"routes": [{"TO": "10.0.0.0/8", "via": "192.0.2.1"}]}`,
-		`{"routes": [{"to": null, "via": "192.0.2.1"}]}`, `{"routes": [{"via": "192.0.2.1"}]}`, `{"routes": [{"to": "10.0.0.0/8"}]}`,
+		`{"routes": [{"to": null, "via": "192.0.2.1"}]}`, `{"routes": [{"via": "192.0.2.1"}]}`,
 		`{"routes": [{"to": 7, "via": "192.0.2.1"}]}`, `{"routes": [{"to": "10.0.0.0/8", "via": ["192.0.2.1"]}]}`, `{"routes": [{"to": "10.0.0.1/8", "via": "192.0.2.1"}]}`,
-		`{"routes": [{"to": "10.0.0.0", "via": "192.0.2.1"}]}`, `{"routes": [{"to": "default", "via": "192.0.2.1"}]}`, `{"routes": [{"to": "::ffff:10.0.0.0/104", "via": "192.0.2.1"}]}`,
+		`{"routes": [{"to": "default", "via": "192.0.2.1"}]}`, `{"routes": [{"to": "::ffff:10.0.0.0/104", "via": "192.0.2.1"}]}`,
 		`{"routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1/24"}]}`, `{"routes": [{"to": "::/0", "via": "fe80::1%eth0"}]}`, `{"routes": [{"to": "10.0.0.0/8", "via": "2001:db8::1"}]}`,
 		`{"routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1", "metric": -1}]}`, `{"routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1", "metric": 2147483648}]}`,
 		`{"routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1", "metric": 1.5}]}`, `{"routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1", "metric": "7"}]}`,
 		`{"routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1", "metric": true}]}`, `{"routes": [{"to": "::/0", "via": "fe80::1"}, {"to": "10.0.0.1/8", "via": "192.0.2.1"}]}`,
+		`{"mtu": "9000"}`, `{"routes": [{"to": "::/0", "preferred": "true"}]}`, `{"mac": "3:0:0:0:0:1"}`,
+		`{"addresses": [" FD00::5/64"]}`, `{"ipv4Addr": "192.0.2.1 "}`, `{"ipv4Addr": "127.0.0.1/8"}`,
+		`{"addresses": ["192.0.2.0/24"]}`, `{"addresses": ["10.1.7.255/21"]}`, `{"addresses": ["FD00::/64"]}`,
+		`{"addresses": ["192.0.2.1/0"]}`, `{"addresses": ["fd00::5/64", "FD00:0::5/80"]}`,
+		`{"addresses": ["192.0.2.1/24", "fd00::5"]}`, `{"addresses": ["192.0.2.1"], "ipv4Addr": "192.0.2.2"}`,
+		`{"routes": [{"to": "10.0.0.0/8", "via": "224.0.0.1"}]}`, `{"routes": [{"to": "::/0", "via": "::1"}]}`,
+		`{"routes": [{"to": "fd00::/8"}, {"to": "FD00:0::/8", "metric": 1024}]}`,
+		`{"routes": [{"to": "10.0.0.1"}, {"to": "10.0.0.1/32"}]}`,
+		`{"addresses": ["192.0.2.10/25"], "routes": [{"to": "10.0.0.0/8", "via": "192.0.2.127"}]}`,
+		`{"ipv6Addr": "fd00::5/64", "routes": [{"to": "::/0", "via": "FD00::5"}]}`,
+		`{"addresses": ["fd00::5/64"], "routes": [{"to": "FD00::/64"}]}`,
+		`{"addresses": ["fd00::5/64"], "mtu": 1279}`, `{"ipv6Addr": "fd00::5/64", "interfaceSysctlIPv6": {"disable_ipv6": 1}}`,
+		`{"interfaceSysctlIPv6": {"hop_limit": 256}}`, `{"interfaceSysctlIPv6": {"addr_gen_mode": "2"}}`,
 	} {
-		_, wrong := drivertypes.ParseDeviceConfig([]byte(parameters))
+		config, wrong := drivertypes.ParseDeviceConfig([]byte(parameters))
+		if wrong == nil {
+			wrong = config.CheckTogether()
+		}
 		require.Error(t, wrong, parameters)
 		for kind, create := range kinds {
 			err := create(driver, parameters)
@@ -109,6 +125,10 @@ spec: {%s}`, config(driver, parameters)), metav1.CreateOptions{DryRun: dryRun})
 		`{"driver": "vfio-pci", "vlan": 5, "vhost": true}`, `{"vhost": false}`, `{"rdma": true, "podIfName": "rdma0"}`, `{"keepAddresses": true, "network": "rail"}`, `{"keepAddresses": false, "vlan": 5}`, `{"driver": "vfio-pci", "rdma": false}`,
 		`{"network": "storage", "addresses": ["192.0.2.10", "2001:db8::10"]}`, `{"addresses": ["192.0.2.10"]}`, `{"addresses": ["192.0.2.10/24", "192.0.2.11/24", "2001:db8::10/64"]}`,
 		`{"vlan": 5, "addresses": ["192.0.2.10/24"], "routes": [{"to": "0.0.0.0/0", "via": "192.0.2.1", "metric": 2147483647}, {"to": "::/0", "via": "fe80::1"}]}`,
+		`{"addresses": ["FD00::5/64", "10.1.6.255/21", "192.0.2.0/31"], "ipv6Addr": "fd00:0::5/64", "mac": "2:1:0:0:0:1"}`,
+		`{"addresses": ["192.0.2.10/32"], "routes": [{"to": "224.0.0.0/4"}, {"to": "10.0.0.1", "via": "169.254.1.1"}]}`,
+		`{"ipv6Addr": "fd00::5/64", "routes": [{"to": "::/0", "via": "FD00::"}, {"to": "::/0", "via": "::", "preferred": true}]}`,
+		`{"ipv6Addr": "fd00::5/64", "interfaceSysctlIPv6": {"disable_ipv6": "0", "hop_limit": 255}}`,
 	} {
 		_, err := drivertypes.ParseDeviceConfig([]byte(parameters))
 		require.NoError(t, err, parameters)

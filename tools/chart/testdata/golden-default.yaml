@@ -1016,8 +1016,8 @@ spec:
     message: 'status.devices: the network driver''s agent may change entries of these drivers only: networkdriver.cilium.io'
 ---
 # What the agent would refuse when it prepares a claim is refused here when somebody writes it, with the same words.
-# What only the agent sees: a field, address or route given twice, a VLAN for a device that has none, addresses that are no
-# hosts of their subnets, routers that are in none of them, and what class and claim say together.
+# What only the agent sees: a field given twice, a VLAN for a device that has none, and what class, claim and network
+# say together.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -1065,6 +1065,8 @@ spec:
       'router_solicitations', 'use_tempaddr']}
   - name: objects
     expression: variables.configs.filter(c, type(c.opaque.parameters) == map)
+  - name: parameters
+    expression: variables.objects.map(c, c.opaque.parameters)
   # Each of these is what is wrong with the first bad one, or nothing. What is quoted is cut as the agent does it: of a
   # longer message the API server would show nothing.
   - name: kind
@@ -1094,15 +1096,18 @@ spec:
   - name: vhostTypes
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.vhost)).map(c, c.opaque.parameters.vhost).filter(v, v != null && type(v) != bool).map(v,
-        'vhost: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool')
+        'vhost: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool' +
+        (type(v) == string && v.matches('^(0|[1-9][0-9]{0,9}|true|false)$') ? '; remove the quotes and write ' + v : ''))
   - name: rdmaTypes
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.rdma)).map(c, c.opaque.parameters.rdma).filter(v, v != null && type(v) != bool).map(v,
-        'rdma: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool')
+        'rdma: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool' +
+        (type(v) == string && v.matches('^(0|[1-9][0-9]{0,9}|true|false)$') ? '; remove the quotes and write ' + v : ''))
   - name: keepTypes
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.keepAddresses)).map(c, c.opaque.parameters.keepAddresses).filter(v, v != null && type(v) != bool).map(v,
-        'keepAddresses: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool')
+        'keepAddresses: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool' +
+        (type(v) == string && v.matches('^(0|[1-9][0-9]{0,9}|true|false)$') ? '; remove the quotes and write ' + v : ''))
   - name: drivers
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.driver)).map(c, c.opaque.parameters.driver).filter(v, type(v) == string && v != 'vfio-pci').map(v,
@@ -1114,7 +1119,7 @@ spec:
     expression: >-
       variables.vlans.filter(v, type(v) != int).map(v,
         'vlan: ' + (type(v) == string ? (v.size() > 62 ? strings.quote(v).substring(0, 64) : strings.quote(v)) : type(v) == bool || type(v) == double ? string(v) : 'the value') +
-        ' is not a whole number from 0 to 4094')
+        ' is not a whole number from 0 to 4094' + (type(v) == string && v.matches('^(0|[1-9][0-9]{0,9}|true|false)$') ? '; remove the quotes and write ' + v : ''))
   - name: vlanRanges
     expression: >-
       variables.vlans.filter(v, type(v) == int && (v < 0 || v > 4094)).map(v,
@@ -1149,19 +1154,41 @@ spec:
       variables.objects.filter(c, has(c.opaque.parameters.addresses) && type(c.opaque.parameters.addresses) == list && c.opaque.parameters.addresses.size() <= 16)
   - name: badAddresses
     expression: >-
-      variables.withAddresses.map(c, c.opaque.parameters.addresses.transformList(i, a, 'addresses[' + string(i) + ']: ' + (
-        type(a) != string ? 'must be a string' :
-        !(isIP(a) ? ip.isCanonical(a) : isCIDR(a) && string(cidr(a)) == a) ? strings.quote(a.size() > 64 ? a.substring(0, 64) : a) +
-          ' is not an address in canonical form: write 192.0.2.10 with a network; without a network, add ' +
-          'the prefix length of its subnet, such as 192.0.2.10/24' :
-        !(isIP(a) ? ip(a) : cidr(a).ip()).isGlobalUnicast() ? a +
-          ' cannot be assigned: it must be a unicast address, and not loopback or link-local' :
-        isCIDR(a) && has(c.opaque.parameters.network) && type(c.opaque.parameters.network) == string ? a +
-          ' has a prefix length, which network ' + c.opaque.parameters.network + ' sets; write the address alone' : '')
+      variables.withAddresses.map(c, c.opaque.parameters.addresses.transformList(i, v, type(v) != string || !isIP(v) && !isCIDR(v),
+        'addresses[' + string(i) + ']: ' + (type(v) != string ? 'must be a string' : strings.quote(v.size() > 64 ? v.substring(0, 64) : v) + ' must be an IP address' +
+          [v.find('[0-9A-Fa-f:./]+')].map(s, isCIDR(s) ? '; write ' + string(cidr(s)) : [v.find('[0-9A-Fa-f:.]+')].map(a, isIP(a) ? '; write ' + string(ip(a)) : '')[0])[0]))).filter(l, l.size() > 0).map(l, l[0])
+  # For each configuration, its well-formed addresses in canonical form: as written, without the length, their subnets,
+  # and the first and last addresses of those, which no host can have.
+  - name: addresses
+    expression: >-
+      variables.parameters.map(p, [dyn(has(p.addresses) && type(p.addresses) == list && p.addresses.size() <= 16 ? p.addresses : []),
+        dyn(['ipv4Addr', 'ipv6Addr'].filter(k, k in p).map(k, p[k]))].map(l, l.filter(a, type(a) == string && (isIP(a) || isCIDR(a))).map(a,
+        isIP(a) ? string(ip(a)) : string(cidr(a))))).map(both, both[0] + both[1].filter(a, !(a in both[0])))
+  - name: hosts
+    expression: variables.addresses.map(l, l.map(a, a.split('/')[0]))
+  - name: subnets
+    expression: >-
+      variables.addresses.map(l, l.map(a, isCIDR(a) ? string(cidr(a).masked()) : ''))
+  - name: edges
+    expression: >-
+      variables.subnets.map(l, l.map(s, s == '' || cidr(s).prefixLength() > (s.contains(':') ? 126 : 30) ? [] :
+        [string(cidr(s).ip())] + (s.contains(':') ? [] : [string(cidr(s).ip()).split('.').transformList(i, n, string(int(n) +
+        [255, 127, 63, 31, 15, 7, 3, 1, 0][[0, [8, cidr(s).prefixLength() - 8 * i].min()].max()])).join('.')])))
+  - name: badHosts
+    expression: >-
+      variables.parameters.transformList(c, p, variables.addresses[c].transformList(i, a, [variables.hosts[c][i]].map(host, 'addresses[' + string(i) + ']: ' + (
+        !ip(host).isGlobalUnicast() ? a + ' cannot be assigned: it must be a unicast address, and not loopback or link-local' :
+        a != host && has(p.network) && type(p.network) == string ? a +
+          ' has a prefix length, which network ' + p.network + ' sets; write the address alone: ' + host :
+        a.endsWith('/0') || host in variables.edges[c][i] ? a + ' is not a host of its subnet: the prefix length must be at least 1, ' +
+          "and the address must not be the subnet's first address or its IPv4 broadcast address" :
+        variables.hosts[c].indexOf(host) != i ? host + ' is given twice' :
+        isIP(a) != isIP(variables.addresses[c][0]) ? variables.addresses[c][0] + ' and ' + a +
+          ': either all addresses need a prefix length, or none if the claim names a network' : ''))[0]
         ).filter(m, !m.endsWith(']: '))).filter(l, l.size() > 0).map(l, l[0])
   - name: badFamilies
     expression: >-
-      variables.withAddresses.filter(c, [4, 6].exists(f, c.opaque.parameters.addresses.filter(a, type(a) == string && isIP(a) && ip(a).family() == f).size() > 1)).map(c,
+      variables.addresses.filter(l, [4, 6].exists(f, l.filter(a, isIP(a) && ip(a).family() == f).size() > 1)).map(l,
         'addresses: a device on a network can have at most one address of each family')
   # The devices of a bond share its addresses.
   - name: severalDevices
@@ -1180,21 +1207,57 @@ spec:
         r.exists(k, !(k in ['metric', 'preferred', 'to', 'via'])) ? r.filter(k, !(k in ['metric', 'preferred', 'to', 'via'])).map(k,
           ': unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are metric, preferred, to and via')[0] :
         r.exists(k, r[k] == null) ? ': ' + r.filter(k, r[k] == null)[0] + ': null is not a value; leave the field out' :
-        has(r.preferred) && type(r.preferred) != bool ? '.preferred: must be true or false' :
+        has(r.preferred) && type(r.preferred) != bool ? '.preferred: must be true or false' +
+          [r.preferred].map(v, (type(v) == string && v.matches('^(0|[1-9][0-9]{0,9}|true|false)$') ? '; remove the quotes and write ' + v : ''))[0] :
         !has(r.to) ? '.to: is missing' :
         type(r.to) != string ? '.to: must be a string' :
-        !isCIDR(r.to) || string(cidr(r.to).masked()) != r.to ? '.to: ' + strings.quote(r.to.size() > 64 ? r.to.substring(0, 64) : r.to) +
-          ' is not a subnet in canonical form without host bits, such as 198.51.100.0/24' :
+        !isIP(r.to) && !(isCIDR(r.to) && cidr(r.to) == cidr(r.to).masked()) ? [r.to].map(v, '.to: ' + strings.quote(v.size() > 64 ? v.substring(0, 64) : v) +
+          ' must be an address or a CIDR without host bits' + (v == 'default' ? '; write 0.0.0.0/0 or ::/0' :
+          [v.find('[0-9A-Fa-f:./]+')].map(s, isCIDR(s) ? '; write ' + string(cidr(s).masked()) : '')[0]))[0] :
         has(r.preferred) && r.preferred && !r.to.endsWith('/0') ? '.preferred: only a default route can be preferred' :
-        !has(r.via) ? (has(r.preferred) && r.preferred ? '' : '.via: is missing') :
-        type(r.via) != string ? '.via: must be a string' :
-        !isIP(r.via) || !ip.isCanonical(r.via) ? '.via: ' + strings.quote(r.via.size() > 64 ? r.via.substring(0, 64) : r.via) +
-          ' is not an address in canonical form, such as 192.0.2.1' :
+        has(r.via) && type(r.via) != string ? '.via: must be a string' :
+        has(r.via) && !isIP(r.via) ? [r.via].map(v, '.via: ' + strings.quote(v.size() > 64 ? v.substring(0, 64) : v) + ' must be an IP address' +
+          [v.find('[0-9A-Fa-f:.]+')].map(a, isIP(a) ? '; write ' + string(ip(a)) : '')[0])[0] :
         has(r.metric) && (type(r.metric) != int || r.metric < 0 || r.metric > 2147483647) ? '.metric: ' +
           (type(r.metric) == string ? (r.metric.size() > 62 ? strings.quote(r.metric).substring(0, 64) : strings.quote(r.metric)) :
-          type(r.metric) == bool || type(r.metric) == double || type(r.metric) == int ? string(r.metric) : 'the value') + ' is not a whole number from 0 to 2147483647' :
-        ip(r.via).family() != cidr(r.to).ip().family() ? '.via: ' + r.via + ' is not of the family of ' + r.to : ''))
+          type(r.metric) == bool || type(r.metric) == double || type(r.metric) == int ? string(r.metric) : 'the value') + ' is not a whole number from 0 to 2147483647' +
+          [r.metric].map(v, (type(v) == string && v.matches('^(0|[1-9][0-9]{0,9}|true|false)$') ? '; remove the quotes and write ' + v : ''))[0] : ''))
         .filter(m, !m.endsWith(']'))).filter(l, l.size() > 0).map(l, l[0])
+  # For each configuration, its routes if all are well-formed, and their destinations and keys in canonical form.
+  - name: routes
+    expression: >-
+      variables.parameters.map(p, variables.badRoutes.size() == 0 && has(p.routes) && type(p.routes) == list && p.routes.size() <= 64 ? p.routes : [])
+  - name: destinations
+    expression: >-
+      variables.routes.map(l, l.map(r, string(cidr(isCIDR(r.to) ? r.to : r.to + (r.to.contains(':') ? '/128' : '/32')))))
+  - name: routeKeys
+    expression: >-
+      variables.routes.transformList(c, l, l.transformList(i, r, variables.destinations[c][i] + (r.?preferred.orValue(false) ? '!' : ' ') +
+        (r.?metric.orValue(0) == 0 && r.to.contains(':') ? '1024' : string(r.?metric.orValue(0)))))
+  - name: routesTwice
+    expression: >-
+      variables.routeKeys.transformList(c, l, l.transformList(i, k, l.indexOf(k) != i,
+        'routes[' + string(i) + ']: there is another route to ' + variables.destinations[c][i] + ' with the same metric')).filter(l, l.size() > 0).map(l, l[0])
+  - name: badNextHops
+    expression: >-
+      variables.routes.transformList(c, l, l.transformList(i, r, has(r.via), [string(ip(r.via))].map(via, 'routes[' + string(i) + '].via: ' + via + (
+        via.contains(':') != r.to.contains(':') ? ' is not of the family of ' + variables.destinations[c][i] :
+        !ip(via).isGlobalUnicast() && !ip(via).isLinkLocalUnicast() && !ip(via).isUnspecified() ? ' must be unicast or all zero' :
+        via in variables.hosts[c] ? ' is an address of the device itself; use another host of its subnet' :
+        !via.contains(':') && variables.edges[c].exists(e, via in e) ? ' must not be a network or broadcast address' : '.'))[0]
+        ).filter(m, !m.endsWith('.'))).filter(l, l.size() > 0).map(l, l[0])
+  - name: subnetRoutes
+    expression: >-
+      variables.destinations.transformList(c, l, l.transformList(i, to, to in variables.subnets[c],
+        'routes[' + string(i) + '].to: ' + to + ' is the subnet of the address ' + variables.addresses[c][variables.subnets[c].indexOf(to)] +
+        ', which has a route of its own; leave it out')).filter(l, l.size() > 0).map(l, l[0])
+  - name: withoutIPv6
+    expression: >-
+      variables.parameters.transformList(c, p, (variables.addresses[c] + variables.destinations[c]).exists(a, a.contains(':')),
+        has(p.mtu) && type(p.mtu) == int && p.mtu < 1280 ? 'mtu: ' + string(p.mtu) + " is too low for the device's IPv6 address; use at least 1280" :
+        has(p.interfaceSysctlIPv6) && type(p.interfaceSysctlIPv6) == map && has(p.interfaceSysctlIPv6.disable_ipv6) &&
+          p.interfaceSysctlIPv6.disable_ipv6 != 0 && p.interfaceSysctlIPv6.disable_ipv6 != '0' ?
+          'interfaceSysctlIPv6: disable_ipv6 is set, but the device gets an IPv6 address; remove one of them' : '').filter(m, m != '')
   - name: together
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.network) && type(c.opaque.parameters.network) == string &&
@@ -1213,41 +1276,47 @@ spec:
         ', which leaves no interface to name; leave one of them out')
   - name: driven
     expression: >-
-      variables.objects.map(c, c.opaque.parameters).filter(p, has(p.driver) && type(p.driver) == string &&
+      variables.parameters.filter(p, has(p.driver) && type(p.driver) == string &&
         variables.sysctlNames.exists(k, k in p && type(p[k]) == map && p[k].size() > 0)).map(p,
         'driver: ' + p.driver + ' leaves no interface that could have sysctls; remove one of them')
   - name: macs
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.mac)).map(c, c.opaque.parameters.mac).map(v, 'mac: ' + (
         type(v) != string ? 'must be a string' :
-        v.size() > 17 || !v.matches('^(?i)([0-9a-f]{2}(:[0-9a-f]{2}){5}|[0-9a-f]{2}(-[0-9a-f]{2}){5}|[0-9a-f]{4}([.][0-9a-f]{4}){2}|[0-9a-f]{12})$') ?
+        v.size() > 17 || !v.matches('^(?i)([0-9a-f]{1,2}(:[0-9a-f]{1,2}){5}|[0-9a-f]{2}(-[0-9a-f]{2}){5}|[0-9a-f]{4}([.][0-9a-f]{4}){2}|[0-9a-f]{12})$') ?
           strings.quote(v.size() > 64 ? v.substring(0, 64) : v) + ' is not a MAC address such as 02:00:5e:10:00:01' :
-        v.matches('^.[13579bdfBDF]') ? v + ' is a multicast address; the first byte must be even, such as 02' :
+        v.matches('^([^:][13579bdfBDF]|[13579bdfBDF]:)') ? v + ' is a multicast address; the first byte must be even, such as 02' :
         v.matches('^[0:.-]+$') ? v + ' is all zero; choose another address or leave the field out' : '')).filter(m, m != 'mac: ')
   - name: mtus
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.mtu)).map(c, c.opaque.parameters.mtu).filter(v,
-        type(v) != int || v < 68 || v > 65535).map(v, 'mtu: must be a whole number from 68 to 65535, without quotes')
+        type(v) != int || v < 68 || v > 65535).map(v, 'mtu: must be a whole number from 68 to 65535' +
+        (type(v) == string && v.matches('^(0|[1-9][0-9]{0,9}|true|false)$') ? '; remove the quotes and write ' + v : ''))
   - name: familyAddresses
     expression: >-
-      variables.objects.map(c, c.opaque.parameters).map(p, ['4', '6'].filter(f, ('ipv' + f + 'Addr') in p).map(f,
-        [p['ipv' + f + 'Addr']].map(a, 'ipv' + f + 'Addr: ' + (
-        type(a) != string ? 'must be a string' :
-        a == '' || a.size() <= 64 && (isIP(a) ? string(ip(a).family()) == f : isCIDR(a) && string(cidr(a).ip().family()) == f) ? '' :
-        strings.quote(a.size() > 64 ? a.substring(0, 64) : a) + ' is not an IPv' + f + ' address'))[0]
+      variables.parameters.map(p, ['4', '6'].filter(f, ('ipv' + f + 'Addr') in p).map(f,
+        [p['ipv' + f + 'Addr']].map(v, 'ipv' + f + 'Addr: ' + (
+        type(v) != string ? 'must be a string' :
+        v == '' ? '' :
+        !isIP(v) && !isCIDR(v) ? strings.quote(v.size() > 64 ? v.substring(0, 64) : v) + ' must be an IP address' +
+          [v.find('[0-9A-Fa-f:./]+')].map(s, isCIDR(s) ? '; write ' + string(cidr(s)) : [v.find('[0-9A-Fa-f:.]+')].map(a, isIP(a) ? '; write ' + string(ip(a)) : '')[0])[0] :
+        v.contains(':') == (f == '6') ? '' : strings.quote(v) + ' is not an IPv' + f + ' address'))[0]
         ).filter(m, !m.endsWith('Addr: '))).filter(l, l.size() > 0).map(l, l[0])
   - name: sysctls
     expression: >-
-      variables.objects.map(c, c.opaque.parameters).map(p, variables.sysctlNames.filter(f, f in p).map(f, f + ': ' + (
+      variables.parameters.map(p, variables.sysctlNames.filter(f, f in p).map(f, f + ': ' + (
         type(p[f]) != map ? 'must be an object of sysctl names and values' :
         p[f].exists(k, !(k in variables.sysctlNames[f])) ? 'only these sysctls are allowed: ' + variables.sysctlNames[f].join(', ') +
           '; remove ' + p[f].filter(k, !(k in variables.sysctlNames[f])).map(k, strings.quote(k.size() > 64 ? k.substring(0, 64) : k))[0] :
         (p[f].filter(k, type(p[f][k]) != string && type(p[f][k]) != int || !string(p[f][k]).matches('^(-1|0|[1-9][0-9]{0,2})$')).map(k,
-          'a value must be a whole number from -1 to 999; correct ' + k) + [''])[0])
+          'a value must be a whole number from -1 to 999; correct ' + k) +
+          p[f].filter(k, (type(p[f][k]) == string || type(p[f][k]) == int) && (k == 'addr_gen_mode' && !(string(p[f][k]) in ['0', '1', '3']) ||
+            k == 'hop_limit' && !string(p[f][k]).matches('^([1-9][0-9]?|1[0-9][0-9]|2[0-4][0-9]|25[0-5])$'))).map(k,
+          'hop_limit must be 1 to 255, and addr_gen_mode 0, 1 or 3') + [''])[0])
         ).filter(m, !m.endsWith(': '))).filter(l, l.size() > 0).map(l, l[0])
   - name: bonds
     expression: >-
-      variables.objects.map(c, c.opaque.parameters).filter(p, has(p.bond)).map(p,
+      variables.parameters.filter(p, has(p.bond)).map(p,
         type(p.bond) != map ? 'bond: must be an object such as {mode: ActiveBackup}' :
         p.bond.exists(k, !(k in ['allowSamePF', 'mode'])) ? p.bond.filter(k, !(k in ['allowSamePF', 'mode'])).map(k,
           'bond: unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are allowSamePF and mode')[0] :
@@ -1276,8 +1345,9 @@ spec:
   - name: problems
     expression: >-
       variables.kind + variables.field + variables.nulls + variables.nameTypes + variables.networkTypes + variables.driverTypes + variables.vhostTypes + variables.rdmaTypes + variables.keepTypes + variables.vlanTypes + variables.vlanRanges + variables.badNames + variables.networks + variables.drivers +
-      variables.listForms + variables.badAddresses + variables.badFamilies + variables.severalDevices + variables.badRoutes + variables.together + variables.linkless + variables.driven + variables.macs + variables.mtus +
-      variables.familyAddresses + variables.sysctls + variables.bonds + variables.verbs + variables.kept
+      variables.listForms + variables.badAddresses + variables.badHosts + variables.badFamilies + variables.severalDevices + variables.badRoutes + variables.together + variables.linkless + variables.driven + variables.macs + variables.mtus +
+      variables.familyAddresses + variables.sysctls + variables.bonds + variables.verbs + variables.kept +
+      variables.badNextHops + variables.routesTwice + variables.subnetRoutes + variables.withoutIPv6
   validations:
   - expression: variables.problems.size() == 0
     reason: Invalid
