@@ -201,7 +201,10 @@ func (a *attachment) addresses() []string {
 	addresses := slices.Clone(a.IPs)
 	for i, text := range addresses {
 		prefix, err := netip.ParsePrefix(text)
-		isSubnet := func(s v2alpha1.NetworkSubnet) bool { return s.CIDR == prefix.Masked().String() }
+		isSubnet := func(s v2alpha1.NetworkSubnet) bool {
+			subnet, err := netip.ParsePrefix(s.CIDR)
+			return err == nil && subnet == prefix.Masked()
+		}
 		if err == nil && a.joined != nil && slices.ContainsFunc(a.joined.Spec.Subnets, isSubnet) {
 			addresses[i] = prefix.Addr().String()
 		}
