@@ -150,7 +150,7 @@ func (e *T) testMACAndPreferredRoute() {
 		"routes": [{"to": "0.0.0.0/0", "preferred": true}], "interfaceSysctlIPv4": {"arp_ignore": "1"}}`)
 	e.customPod("user", e.node.Name(), "router", func(pod *corev1.Pod) {
 		c := &pod.Spec.Containers[0]
-		c.Command = []string{"sh", "-c", "echo ok >/tmp/ready; exec httpd -f -p 8080 -h /tmp"}
+		c.Command = []string{"sh", "-c", "echo ok >/tmp/ready; httpd -p 8080 -h /tmp; exec ping " + outsideAddress}
 		c.ReadinessProbe = &corev1.Probe{PeriodSeconds: 2, TimeoutSeconds: 5, ProbeHandler: corev1.ProbeHandler{
 			HTTPGet: &corev1.HTTPGetAction{Path: "/ready", Port: intstr.FromInt32(8080)},
 		}}
@@ -161,7 +161,6 @@ func (e *T) testMACAndPreferredRoute() {
 	require.Equal(e, "1400\n1", e.mustInPod("user", "cat /sys/class/net/net1/mtu /proc/sys/net/ipv4/conf/net1/arp_ignore"))
 
 	e.waitReachable("user", outsideAddress)
-	e.mustInPod("user", "setsid ping "+outsideAddress+" </dev/null >/dev/null 2>&1 &")
 	frame := e.onNode(e.nodes[1], "timeout 60 tcpdump -Z root -n -e -c 1 -i lan icmp and dst "+outsideAddress+" 2>&1")
 	require.Contains(e, frame, mac+" >")
 	answer, _ := e.inPod("user", "wget -T 10 -O - http://10.96.0.1:443/")
