@@ -193,3 +193,75 @@
   what: >-
     the validation rule "isIP(self)" is new or changed
   reason: The rule replaces a stricter one. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernodeconfigs.cilium.io
+  version: v2alpha1
+  field: spec.pools[].filter.pciAddrs[]
+  what: >-
+    the validation rule
+    "self.matches('(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7]$')"
+    is new or changed
+  reason: The rule accepts more spellings. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernodeconfigs.cilium.io
+  version: v2alpha1
+  field: spec.pools[].filter.vendorIDs[]
+  what: >-
+    the validation rule
+    "self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')"
+    is new or changed
+  reason: The rule accepts more spellings. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernodeconfigs.cilium.io
+  version: v2alpha1
+  field: spec.pools[].filter.deviceIDs[]
+  what: >-
+    the validation rule
+    "self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')"
+    is new or changed
+  reason: The rule accepts more spellings. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdrivernodeconfigs.cilium.io
+  version: v2alpha1
+  field: spec.deviceManagerConfigs.sriov.ifaces[]
+  what: >-
+    the validation rule
+    "!has(self.resize) || self.resize != 'WhenFree' || has(self.vfCount) && self.vfCount > 0"
+    is new or changed
+  reason: The rule applies only to entries with resize, which 0.2.0 does not have. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdriverclusterconfigs.cilium.io
+  version: v2alpha1
+  field: spec.spec.pools[].filter.pciAddrs[]
+  what: >-
+    the validation rule
+    "self.matches('(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7]$')"
+    is new or changed
+  reason: The rule accepts more spellings. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdriverclusterconfigs.cilium.io
+  version: v2alpha1
+  field: spec.spec.pools[].filter.vendorIDs[]
+  what: >-
+    the validation rule
+    "self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')"
+    is new or changed
+  reason: The rule accepts more spellings. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdriverclusterconfigs.cilium.io
+  version: v2alpha1
+  field: spec.spec.pools[].filter.deviceIDs[]
+  what: >-
+    the validation rule
+    "self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')"
+    is new or changed
+  reason: The rule accepts more spellings. No object becomes invalid.
+- from: v0.2.0
+  crd: ciliumnetworkdriverclusterconfigs.cilium.io
+  version: v2alpha1
+  field: spec.spec.deviceManagerConfigs.sriov.ifaces[]
+  what: >-
+    the validation rule
+    "!has(self.resize) || self.resize != 'WhenFree' || has(self.vfCount) && self.vfCount > 0"
+    is new or changed
+  reason: The rule applies only to entries with resize, which 0.2.0 does not have. No object becomes invalid.

@@ -26,7 +26,10 @@ const MaxSkippedDevices = 64
 // MaxPoolPFs limits the length of status.pools[].pfs.
 const MaxPoolPFs = 64
 
-// MaxReasonLength limits the length of a skipped device's reason, in characters.
+// MaxPFs limits the length of status.pfs.
+const MaxPFs = 128
+
+// MaxReasonLength limits the length of a skipped device's reason and of a pool's or PF's message, in characters.
 const MaxReasonLength = 1024
 
 // CiliumNetworkDriverNodeConfigStatus reports how the node's agent applied the configuration.
@@ -77,6 +80,13 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=1024
 	Pools []DevicePoolStatus `json:"pools,omitempty"`
+
+	// pfs reports on sriov.ifaces and sriov.pfSelectors.
+	//
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=128
+	PFs []PFStatus `json:"pfs,omitempty"`
 
 	// rdmaMode is the RDMA network namespace mode; see rdma-system(8). It is unset if the kernel has no RDMA.
 	//
@@ -176,7 +186,59 @@ type DevicePoolStatus struct {
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=15
 	PFs []string `json:"pfs,omitempty"`
+
+	// message explains why the pool is empty, and names settings without effect.
+	//
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	Message string `json:"message,omitempty"`
 }
+
+// PFStatus reports on one configured physical function, or on an entry of the configuration that matches none.
+type PFStatus struct {
+	// entry is the path of the entry.
+	//
+	// +required
+	Entry string `json:"entry"`
+
+	// name is the PF's interface name.
+	//
+	// +optional
+	Name string `json:"name,omitempty"`
+
+	// vfs is the current number of VFs.
+	//
+	// +optional
+	VFs int32 `json:"vfs"`
+
+	// state is Configured, Waiting, Changing, Skipped or Failed.
+	//
+	// +required
+	State PFState `json:"state"`
+
+	// message gives the progress or the cause.
+	//
+	// +optional
+	// +kubebuilder:validation:MaxLength=1024
+	Message string `json:"message,omitempty"`
+}
+
+// PFState is the state of a configured physical function.
+type PFState string
+
+// The states of a physical function.
+const (
+	// PFConfigured means that the PF is as configured.
+	PFConfigured PFState = "Configured"
+	// PFWaiting means that the agent changes the PF later, usually when its VFs are no longer in use.
+	PFWaiting PFState = "Waiting"
+	// PFChanging means that the kernel is creating or removing VFs.
+	PFChanging PFState = "Changing"
+	// PFSkipped means that a selector matches no PF, or one that it must leave alone.
+	PFSkipped PFState = "Skipped"
+	// PFFailed means that a setting cannot be applied. The node is Degraded.
+	PFFailed PFState = "Failed"
+)
 
 // SkippedDevice is a device that is deliberately not published.
 type SkippedDevice struct {

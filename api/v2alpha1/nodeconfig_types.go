@@ -134,46 +134,12 @@ type CiliumNetworkDriverDeviceManagerConfig struct {
 	IPvlan *IPvlanDeviceManagerConfig `json:"ipvlan,omitempty"`
 }
 
-// SRIOVDeviceManagerConfig configures the manager of SR-IOV virtual functions (VFs). The manager discovers the VFs of
-// every physical function (PF) on the node. Ifaces is needed only to create VFs.
-type SRIOVDeviceManagerConfig struct {
-	// enabled turns the manager on.
-	//
-	// +required
-	Enabled bool `json:"enabled"`
-
-	// ifaces lists the PFs on which to create VFs.
-	//
-	// +optional
-	// +listType=map
-	// +listMapKey=ifName
-	// +kubebuilder:validation:MaxItems=64
-	Ifaces []SRIOVDeviceConfig `json:"ifaces,omitempty"`
-}
-
-// SRIOVDeviceConfig configures one physical function.
-type SRIOVDeviceConfig struct {
-	// ifName is the PF's interface name.
-	//
-	// +required
-	// +kubebuilder:validation:MaxLength=15
-	// +kubebuilder:validation:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
-	IfName string `json:"ifName"`
-
-	// vfCount is the number of VFs to create if the PF has none. Existing VFs are never changed. It must not exceed the
-	// PF's sriov_totalvfs.
-	//
-	// +required
-	// +kubebuilder:validation:Minimum=0
-	// +kubebuilder:validation:Maximum=4096
-	VfCount int32 `json:"vfCount"`
-}
-
 // DummyDeviceManagerConfig configures the manager of dummy links.
 type DummyDeviceManagerConfig struct {
 	// enabled turns the manager on.
 	//
-	// +required
+	// +optional
+	// +kubebuilder:default=false
 	Enabled bool `json:"enabled"`
 
 	// count is the number of dummy links to publish: dummy0, dummy1 and so on.
@@ -190,7 +156,8 @@ type DummyDeviceManagerConfig struct {
 type NetdevDeviceManagerConfig struct {
 	// enabled turns the manager on.
 	//
-	// +required
+	// +optional
+	// +kubebuilder:default=false
 	Enabled bool `json:"enabled"`
 }
 
@@ -199,7 +166,8 @@ type NetdevDeviceManagerConfig struct {
 type MacvlanDeviceManagerConfig struct {
 	// enabled turns the manager on.
 	//
-	// +required
+	// +optional
+	// +kubebuilder:default=false
 	Enabled bool `json:"enabled"`
 
 	// parents lists the parent interfaces.
@@ -248,7 +216,8 @@ type MacvlanParent struct {
 type IPvlanDeviceManagerConfig struct {
 	// enabled turns the manager on.
 	//
-	// +required
+	// +optional
+	// +kubebuilder:default=false
 	Enabled bool `json:"enabled"`
 
 	// parents lists the parent interfaces.
@@ -408,19 +377,37 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
-	// +kubebuilder:validation:items:MaxLength=15
-	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
+	// +kubebuilder:validation:items:MaxLength=127
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name or alternative name: printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	IfNames []string `json:"ifNames,omitempty"`
 
-	// pfNames matches the name of a VF's PF. Physical NICs and subinterfaces never match. Dummy links ignore this
-	// field; exclude them with deviceManagers.
+	// pfNames matches the name of a VF's PF, and optionally the VF's index: ens1f0#0,2-7. Physical NICs and
+	// subinterfaces never match. Dummy links ignore this field; exclude them with deviceManagers.
 	//
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
-	// +kubebuilder:validation:items:MaxLength=15
-	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
+	// +kubebuilder:validation:items:MaxLength=255
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name or alternative name: printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	PfNames []string `json:"pfNames,omitempty"`
+
+	// pfPciAddrs matches the PCI address of a VF's PF, with optional VF indexes as in pfNames.
+	//
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=127
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7](#[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*)?$')",message="must be a PCI address with an optional list of VFs, for example 0000:03:00.0 or 03:00.0#0,2-7"
+	PfPciAddrs []string `json:"pfPciAddrs,omitempty"`
+
+	// pfDeviceIDs matches the PCI device ID of a VF's PF.
+	//
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=6
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')",message="must be one PCI identifier of four hexadecimal digits, for example 8086 or 0x8086"
+	PfDeviceIDs []string `json:"pfDeviceIDs,omitempty"`
 
 	// parentIfNames matches the parent of a subinterface. VFs ignore this field. Dummy links and physical NICs never
 	// match.
@@ -428,8 +415,8 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
-	// +kubebuilder:validation:items:MaxLength=15
-	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
+	// +kubebuilder:validation:items:MaxLength=127
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name or alternative name: printable ASCII characters without space, '/' and ':', not '.' or '..'"
 	ParentIfNames []string `json:"parentIfNames,omitempty"`
 
 	// pciAddrs matches the PCI address of a VF or NIC. Other devices never match this field, vendorIDs, deviceIDs or
@@ -438,8 +425,8 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=256
-	// +kubebuilder:validation:items:MaxLength=16
-	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[0-9a-f]{4,8}:[0-9a-f]{2}:[01][0-9a-f][.][0-7]$')",message="must be a PCI address as the kernel writes it, domain:bus:device.function in lower case hexadecimal, for example 0000:03:00.1"
+	// +kubebuilder:validation:items:MaxLength=20
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7]$')",message="must be a PCI address, [domain:]bus:device.function in hexadecimal, for example 0000:03:00.1 or 03:00.1"
 	PciAddrs []string `json:"pciAddrs,omitempty"`
 
 	// vendorIDs matches the PCI vendor of a VF or NIC.
@@ -448,7 +435,7 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=6
-	// +kubebuilder:validation:items:XValidation:rule="self.matches('^0x[0-9a-f]{4}$')",message="must be a PCI identifier: 0x and four lower case hexadecimal digits, for example 0x8086"
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')",message="must be one PCI identifier of four hexadecimal digits, for example 8086 or 0x8086"
 	VendorIDs []string `json:"vendorIDs,omitempty"`
 
 	// deviceIDs matches the PCI device ID of a VF or NIC. A VF's ID differs from its PF's.
@@ -457,7 +444,7 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=6
-	// +kubebuilder:validation:items:XValidation:rule="self.matches('^0x[0-9a-f]{4}$')",message="must be a PCI identifier: 0x and four lower case hexadecimal digits, for example 0x8086"
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')",message="must be one PCI identifier of four hexadecimal digits, for example 8086 or 0x8086"
 	DeviceIDs []string `json:"deviceIDs,omitempty"`
 
 	// drivers matches the kernel driver of a VF or NIC, such as igbvf or vfio-pci.

@@ -13,14 +13,14 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/cilium/networkdriver/internal/devicematch"
 )
 
 // Limits from the CRD schema.
 const (
 	maxRegistrationSeconds  = 3600
 	maxRegistrationAttempts = 100000
-	maxIfaces               = 64
-	maxVfCount              = 4096
 	maxDummyCount           = 1024
 	maxParents              = 16
 	maxLinks                = 256
@@ -29,7 +29,10 @@ const (
 	maxTotalIfNames         = 512
 	maxDomainLength         = 63
 	maxIfNameLength         = 15
-	maxPCIAddrLength        = 16
+	maxAltNameLength        = 127
+	maxPFNameLength         = 255
+	maxPFAddrLength         = 127
+	maxPCIAddrLength        = 20
 	maxPCIIDLength          = 6
 	maxDriverLength         = 64
 	maxAttributes           = 8
@@ -67,6 +70,8 @@ type format struct {
 	pattern   *regexp.Regexp
 	refuse    []string
 	message   string
+	// canonical, if set, maps all spellings of a valid value to one.
+	canonical func(string) string
 }
 
 var (
@@ -83,15 +88,32 @@ var (
 		refuse:    []string{".", ".."},
 		message:   "must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'",
 	}
+	// altNameFormat also accepts alternative names, and pfNameFormat leaves room for a list of VFs.
+	altNameFormat = format{
+		maxLength: maxAltNameLength, pattern: ifNameFormat.pattern, refuse: ifNameFormat.refuse,
+		message: "must be an interface name or alternative name: printable ASCII characters without space, '/' and ':', not '.' or '..'",
+	}
+	pfNameFormat = format{
+		maxLength: maxPFNameLength, pattern: ifNameFormat.pattern, refuse: ifNameFormat.refuse,
+		message: altNameFormat.message,
+	}
 	pciAddrFormat = format{
 		maxLength: maxPCIAddrLength,
-		pattern:   regexp.MustCompile(`^[0-9a-f]{4,8}:[0-9a-f]{2}:[01][0-9a-f][.][0-7]$`),
-		message:   "must be a PCI address as the kernel writes it, domain:bus:device.function in lower case hexadecimal, for example 0000:03:00.1",
+		pattern:   regexp.MustCompile(`(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7]$`),
+		message:   "must be a PCI address, [domain:]bus:device.function in hexadecimal, for example 0000:03:00.1 or 03:00.1",
+		canonical: canonicalBy(devicematch.ParsePCIAddress),
+	}
+	pfAddrFormat = format{
+		maxLength: maxPFAddrLength,
+		pattern:   regexp.MustCompile(`(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7](#[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*)?$`),
+		message:   "must be a PCI address with an optional list of VFs, for example 0000:03:00.0 or 03:00.0#0,2-7",
+		canonical: canonicalBy(devicematch.ParsePCIAddress),
 	}
 	pciIDFormat = format{
 		maxLength: maxPCIIDLength,
-		pattern:   regexp.MustCompile(`^0x[0-9a-f]{4}$`),
-		message:   "must be a PCI identifier: 0x and four lower case hexadecimal digits, for example 0x8086",
+		pattern:   regexp.MustCompile(`(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$`),
+		message:   "must be one PCI identifier of four hexadecimal digits, for example 8086 or 0x8086",
+		canonical: canonicalBy(devicematch.ParsePCIID),
 	}
 	driverFormat = format{
 		maxLength: maxDriverLength,
@@ -251,20 +273,8 @@ func (m *CiliumNetworkDriverDeviceManagerConfig) validate(path *field.Path) fiel
 			errs = append(errs, validateParent(parentsPath.Index(i), p.IfName, p.Mode, p.Links, ipvlanModes, seen)...)
 		}
 	}
-	if m.SRIOV == nil {
-		return errs
-	}
-	path = path.Child("sriov", "ifaces")
-	errs = append(errs, validateLength(path, len(m.SRIOV.Ifaces), maxIfaces)...)
-	seen := map[string]bool{}
-	for i, iface := range m.SRIOV.Ifaces {
-		name := path.Index(i).Child("ifName")
-		if seen[iface.IfName] {
-			errs = append(errs, field.Duplicate(name, iface.IfName))
-		}
-		seen[iface.IfName] = true
-		errs = append(errs, ifNameFormat.validate(name, iface.IfName)...)
-		errs = append(errs, validateRange(path.Index(i).Child("vfCount"), iface.VfCount, 0, maxVfCount)...)
+	if m.SRIOV != nil {
+		errs = append(errs, m.SRIOV.validate(path.Child("sriov"))...)
 	}
 	return errs
 }
@@ -353,21 +363,47 @@ func (f *CiliumNetworkDriverDeviceFilter) validate(path *field.Path) field.Error
 		}
 		return field.ErrorList{field.NotSupported(path, value, deviceManagers)}
 	})
-	for _, set := range []struct {
-		field    string
-		values   []string
-		maxItems int
-		format   format
-	}{
-		{"ifNames", f.IfNames, 64, ifNameFormat},
-		{"pfNames", f.PfNames, 64, ifNameFormat},
-		{"parentIfNames", f.ParentIfNames, 64, ifNameFormat},
-		{"pciAddrs", f.PciAddrs, 256, pciAddrFormat},
-		{"vendorIDs", f.VendorIDs, 64, pciIDFormat},
-		{"deviceIDs", f.DeviceIDs, 64, pciIDFormat},
-		{"drivers", f.Drivers, 64, driverFormat},
-	} {
-		errs = append(errs, validateSet(path.Child(set.field), set.values, set.maxItems, set.format.validate)...)
+	return slices.Concat(errs,
+		altNameFormat.validateSet(path.Child("ifNames"), f.IfNames, 64),
+		pfNameFormat.validateSet(path.Child("pfNames"), f.PfNames, 64),
+		pfAddrFormat.validateSet(path.Child("pfPciAddrs"), f.PfPciAddrs, 64),
+		pciIDFormat.validateSet(path.Child("pfDeviceIDs"), f.PfDeviceIDs, 64),
+		altNameFormat.validateSet(path.Child("parentIfNames"), f.ParentIfNames, 64),
+		validateHardware(path, f.PciAddrs, f.VendorIDs, f.DeviceIDs, f.Drivers))
+}
+
+// validateHardware validates the lists that pool filters and PF selectors have in common.
+func validateHardware(path *field.Path, pciAddrs, vendorIDs, deviceIDs, drivers []string) field.ErrorList {
+	return slices.Concat(
+		pciAddrFormat.validateSet(path.Child("pciAddrs"), pciAddrs, 256),
+		pciIDFormat.validateSet(path.Child("vendorIDs"), vendorIDs, 64),
+		pciIDFormat.validateSet(path.Child("deviceIDs"), deviceIDs, 64),
+		driverFormat.validateSet(path.Child("drivers"), drivers, 64))
+}
+
+// canonicalBy returns a function that rewrites each value that parse accepts in its canonical spelling.
+func canonicalBy[T fmt.Stringer](parse func(string) (T, bool)) func(string) string {
+	return func(text string) string {
+		if value, ok := parse(text); ok {
+			return value.String()
+		}
+		return text
+	}
+}
+
+// validateSet also refuses two spellings of one value, which the schema cannot recognize.
+func (f format) validateSet(path *field.Path, values []string, maxItems int) field.ErrorList {
+	errs := validateSet(path, values, maxItems, f.validate)
+	if f.canonical == nil {
+		return errs
+	}
+	spellings := map[string]string{}
+	for i, value := range values {
+		key := f.canonical(value)
+		if other, seen := spellings[key]; seen && other != value {
+			errs = append(errs, field.Invalid(path.Index(i), value, fmt.Sprintf("is the same as %q; remove one", other)))
+		}
+		spellings[key] = value
 	}
 	return errs
 }

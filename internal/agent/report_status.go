@@ -59,6 +59,9 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 		for _, p := range a.active.Pools {
 			v.Pools = append(v.Pools, p.PoolName)
 		}
+		devices, devicesChanged := a.Devices.AllWatch(a.DB.ReadTxn())
+		watch.Add(devicesChanged)
+		v.ExplainPools(a.active.Pools, statedb.Collect(devices))
 	}
 	a.checks.view.Store(new(v))
 	a.metrics.node.CountDevices(v.Allocations, v.PoolStatus())

@@ -120,6 +120,21 @@ func (n *Node) addVF() {
 	n.bind(f, n.Card.VFDriver)
 }
 
+func (n *Node) removeLastVF() {
+	f := n.vfs[len(n.vfs)-1]
+	n.vfs = n.vfs[:f.id]
+	if f.driver != "" {
+		n.unbind(f)
+	}
+	if f.representor != nil {
+		n.hide(f.representor)
+		delete(n.links, f.representor.Index)
+	}
+	n.remove(n.pf.path(fmt.Sprint("virtfn", f.id)))
+	n.remove("bus/pci/devices/" + f.addr)
+	n.remove(f.path())
+}
+
 func (n *Node) bind(f *function, driver string) {
 	f.driver = driver
 	n.symlink(f.path(), filepath.Join("bus/pci/drivers", driver, f.addr))
@@ -144,7 +159,7 @@ func (n *Node) WriteAttribute(path, value string) error {
 	value = strings.TrimSpace(value)
 	switch file {
 	case "sriov_numvfs":
-		return n.createVFs(value)
+		return n.setVFCount(value)
 	case "driver_override":
 		return n.withVF(dir, func(f *function) error {
 			if f.override = value; value == "" {
@@ -180,11 +195,23 @@ func (n *Node) WriteAttribute(path, value string) error {
 	return unix.EACCES
 }
 
-// createVFs adds the VFs one after another, as sriov_enable does.
-func (n *Node) createVFs(value string) error {
+// setVFCount adds or removes the VFs one after another. Like sriov_numvfs_store, it refuses to change a nonzero number
+// to another.
+func (n *Node) setVFCount(value string) error {
 	count, err := strconv.Atoi(value)
-	if err != nil {
+	have := 0
+	n.locked(func() { have = len(n.vfs) })
+	switch {
+	case err != nil:
 		return unix.EINVAL
+	case count == have:
+		return nil
+	case count != 0 && have != 0:
+		return unix.EBUSY
+	}
+	for range have {
+		time.Sleep(n.Card.BindTime)
+		n.locked(n.removeLastVF)
 	}
 	for range count {
 		time.Sleep(n.Card.CreateTime)

@@ -53,7 +53,7 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 		}
 		entry, _, found := tables.DeviceOffered(txn, c.Devices, w.published)
 		if !found {
-			return nil, fmt.Errorf("request %q: device %s is gone: the node has no usable device of this name", w.request, w.published)
+			return nil, c.reportGone(claim, pod, w)
 		}
 		w.entry, w.manager = entry, entry.Manager
 		if w.device, err = shareOf(entry.Dev, claim, w); err != nil {
@@ -83,6 +83,19 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 		return nil, clashes[taken](by)
 	}
 	return release, nil
+}
+
+// ReasonDeviceGone is the event reason for a claim whose allocated device is no longer published.
+const ReasonDeviceGone = "DeviceGone"
+
+// reportGone records an event about a device that is not in the inventory, and returns the error.
+func (c *Checker) reportGone(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, w *wanted) error {
+	err := fmt.Errorf("request %q: device %s is gone: the node has no usable device of this name", w.request, w.published)
+	if c.Events != nil {
+		c.Events.WarnClaim(claim, pod, ReasonDeviceGone,
+			err.Error()+"; the pod waits for the device to return, so delete the pod to get another device")
+	}
+	return err
 }
 
 // shareOf returns the claim's share of a shared device, or the device itself if it is not shared. An error completes

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/devicematch"
 )
 
 // Match reports whether a pool filter selects the device. Every field that the filter sets must match, so an empty
@@ -18,25 +19,35 @@ func (i Info) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
 	if f == nil || i.ShareOf != "" || i.PolicyRouted && !f.PolicyRouted {
 		return false
 	}
+	isPFName := func(name string) bool { return isNameOf(name, i.VF.PFName, i.VF.PFAltNames) }
+	isPFAddr := func(addr string) bool { return devicematch.HasPCIAddress([]string{addr}, i.VF.PF.Address) }
+	isName := func(name string) bool { return isNameOf(name, i.KernelIfName, i.AltNames) }
 	// Only parentIfNames selects a shared NIC by name. A pool that lists ifNames or pfNames expects exclusive devices,
 	// which isolate tenants better than subinterfaces do.
-	ifName, parentIfName := i.KernelIfName, ""
-	if i.IsShared() {
-		ifName, parentIfName = "", i.KernelIfName
-	}
-	return allows(f.DeviceManagers, i.Manager.String()) &&
-		allows(f.IfNames, ifName) &&
-		(i.IgnoresPFNames || allows(f.PfNames, i.VF.PFName)) &&
-		(i.IgnoresParentIfNames || allows(f.ParentIfNames, parentIfName) ||
-			i.IsShared() && slices.ContainsFunc(i.AltNames,
-				func(name string) bool { return allows(f.ParentIfNames, name) })) &&
-		allows(f.PciAddrs, i.PCI.Address) &&
-		allows(f.VendorIDs, i.PCI.Vendor) &&
-		allows(f.DeviceIDs, i.PCI.DeviceID) &&
-		allows(f.Drivers, i.PCI.Driver)
+	return (len(f.DeviceManagers) == 0 || slices.Contains(f.DeviceManagers, i.Manager.String())) &&
+		(len(f.IfNames) == 0 || !i.IsShared() && slices.ContainsFunc(f.IfNames, isName)) &&
+		(len(f.PfNames) == 0 || i.IgnoresPFNames || devicematch.HasVF(f.PfNames, i.VF.Index, isPFName)) &&
+		(len(f.PfPciAddrs) == 0 || devicematch.HasVF(f.PfPciAddrs, i.VF.Index, isPFAddr)) &&
+		(len(f.PfDeviceIDs) == 0 || devicematch.HasPCIID(f.PfDeviceIDs, i.VF.PF.DeviceID)) &&
+		(len(f.ParentIfNames) == 0 || i.IgnoresParentIfNames ||
+			i.IsShared() && slices.ContainsFunc(f.ParentIfNames, isName)) &&
+		i.PCI.matches(f.PciAddrs, f.VendorIDs, f.DeviceIDs, f.Drivers)
 }
 
-// allows reports whether one field of a filter is unset or lists the value.
-func allows(field []string, value string) bool {
-	return len(field) == 0 || value != "" && slices.Contains(field, value)
+// isNameOf compares a name with those of an interface, as ip link does.
+func isNameOf(name, ifName string, altNames []string) bool {
+	return name != "" && name == ifName || slices.Contains(altNames, name)
+}
+
+// SelectedBy reports whether the selector matches this function, which must be a PF.
+func (p PCI) SelectedBy(s v2alpha1.SRIOVPFSelector) bool {
+	return p.matches(s.PciAddrs, s.VendorIDs, s.DeviceIDs, s.Drivers)
+}
+
+// matches reports whether each list is empty or has the function's value.
+func (p PCI) matches(addresses, vendors, deviceIDs, drivers []string) bool {
+	return (len(addresses) == 0 || devicematch.HasPCIAddress(addresses, p.Address)) &&
+		(len(vendors) == 0 || devicematch.HasPCIID(vendors, p.Vendor)) &&
+		(len(deviceIDs) == 0 || devicematch.HasPCIID(deviceIDs, p.DeviceID)) &&
+		(len(drivers) == 0 || devicematch.HasDriver(drivers, p.Driver))
 }

@@ -110,6 +110,9 @@ type PCI struct {
 type VF struct {
 	// PFName is the interface name of the physical function.
 	PFName string
+	// PFAltNames are that interface's alternative names, and PF identifies the physical function.
+	PFAltNames []string
+	PF         PCI
 	// Index is the VF's number on the PF.
 	Index int
 	// Representor is the name of the VF's representor on the host. It is empty unless the PF is in switchdev mode.

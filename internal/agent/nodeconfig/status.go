@@ -344,8 +344,13 @@ func normalize(status, known v2alpha1.CiliumNetworkDriverNodeConfigStatus, now m
 	status.Pools = status.Pools[:min(len(status.Pools), maxPools)]
 	for i := range status.Pools {
 		pool := &status.Pools[i]
+		pool.Message = truncate.UTF8(pool.Message, v2alpha1.MaxReasonLength)
 		slices.Sort(pool.PFs)
 		pool.PFs = pool.PFs[:min(len(pool.PFs), v2alpha1.MaxPoolPFs)]
+	}
+	status.PFs = status.PFs[:min(len(status.PFs), v2alpha1.MaxPFs)]
+	for i := range status.PFs {
+		status.PFs[i].Message = truncate.UTF8(status.PFs[i].Message, v2alpha1.MaxReasonLength)
 	}
 	slices.SortFunc(status.SkippedDevices, func(a, b v2alpha1.SkippedDevice) int {
 		return cmp.Or(cmp.Compare(a.Manager, b.Manager), cmp.Compare(a.Device, b.Device))

@@ -18,9 +18,11 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/dra"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/nodeconfig"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Reasons of the conditions Ready and Degraded.
@@ -38,6 +40,7 @@ const (
 	ReasonPublicationFailed  = "PublicationFailed"
 
 	ReasonAsConfigured     = "AsConfigured"
+	ReasonInProgress       = "InProgress"
 	ReasonRestartRequired  = "RestartRequired"
 	ReasonConfigNotMet     = "ConfigNotMet"
 	ReasonPoolConflict     = "PoolConflict"
@@ -77,6 +80,8 @@ type View struct {
 	Allocations []*tables.DRAAllocation
 	// Pools lists the names of the configured pools.
 	Pools []string
+	// PoolMessages explains the pools that are empty or have settings without effect.
+	PoolMessages map[string]string
 	// WithoutCounters lists the PFs that report no counters for VFs with a userspace driver.
 	WithoutCounters []string
 	// Advertised counts the devices that each pool publishes.
@@ -127,6 +132,22 @@ func (v *View) AddKubelet(k dra.State) {
 	}
 }
 
+// ExplainPools sets PoolMessages from the pools' configuration and the inventory. It does nothing before the first
+// publication, because the devices and the API server's features are not known until then.
+func (v *View) ExplainPools(configs []v2alpha1.CiliumNetworkDriverDevicePoolConfig, devices []*tables.DRADevice) {
+	if v.Advertised == nil {
+		return
+	}
+	node := pools.Node{
+		Devices: devices, Allocations: v.Allocations, Taints: v.Features[v2alpha1.FeatureDeviceTaints],
+		Skipped: map[types.DeviceManagerType][]types.Skipped{},
+	}
+	for _, r := range v.Reports {
+		node.Skipped[r.Manager] = r.Skipped
+	}
+	v.PoolMessages = pools.Explain(configs, node)
+}
+
 // KeepPFs keeps the pools' PFs from the status that the previous agent wrote until all devices are known. Otherwise,
 // pools that share an L2 segment would appear separate in the meantime.
 func (v *View) KeepPFs(before []v2alpha1.DevicePoolStatus) {
@@ -156,6 +177,7 @@ func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 			Manager: r.Manager.String(), Devices: int32(r.Devices), Skipped: int32(len(r.Skipped)),
 		})
 		s.SkippedDevices = append(s.SkippedDevices, skippedDevices(r)...)
+		s.PFs = append(s.PFs, r.PFs...)
 		for _, p := range r.Problems {
 			degraded = append(degraded, Problem{ReasonConfigNotMet, p.Field + ": " + p.Message})
 		}
@@ -184,7 +206,7 @@ func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	}
 	s.Conditions = []metav1.Condition{
 		nodeconfig.Condition(v2alpha1.ConditionReady, len(v.NotReady) == 0, ready.Reason, ready.Message),
-		degradedCondition(degraded),
+		degradedCondition(degraded, s.PFs),
 		v.gateCondition(),
 	}
 	return s
@@ -226,8 +248,18 @@ func skippedDevices(r *inventory.Report) []v2alpha1.SkippedDevice {
 	return list
 }
 
-// degradedCondition returns a condition with the reason of the first problem and the messages of all.
-func degradedCondition(problems []Problem) metav1.Condition {
+// degradedCondition returns a condition with the reason of the first problem and the messages of all. Work on a PF is
+// no problem, but the condition shows it if there is nothing else to report.
+func degradedCondition(problems []Problem, pfs []v2alpha1.PFStatus) metav1.Condition {
+	var progress []string
+	for _, pf := range pfs {
+		if pf.State == v2alpha1.PFWaiting || pf.State == v2alpha1.PFChanging {
+			progress = append(progress, pf.Message)
+		}
+	}
+	if len(problems) == 0 && len(progress) > 0 {
+		return nodeconfig.Condition(v2alpha1.ConditionDegraded, false, ReasonInProgress, strings.Join(progress, "; "))
+	}
 	if len(problems) == 0 {
 		return nodeconfig.Condition(v2alpha1.ConditionDegraded, false, ReasonAsConfigured, "all of the configuration is applied")
 	}
@@ -248,7 +280,7 @@ func (v View) PoolStatus() []v2alpha1.DevicePoolStatus {
 		return counts[name]
 	}
 	for _, name := range v.Pools {
-		pool(name)
+		pool(name).Message = v.PoolMessages[name]
 	}
 	for name, n := range v.Advertised {
 		pool(name).Devices, pool(name).Free = int32(n), int32(v.Free[name])

@@ -118,3 +118,27 @@ func TestPodFaultDoesNotDegradeNode(t *testing.T) {
 	row.PodFault = true
 	require.False(t, degraded())
 }
+
+func TestStatusShowsProgressOfPFs(t *testing.T) {
+	pfs := []v2alpha1.PFStatus{
+		{Entry: "sriov.ifaces[0]", State: v2alpha1.PFChanging, Message: "creating 64 VFs"},
+		{Entry: "sriov.pfSelectors[0]", State: v2alpha1.PFSkipped, Message: "no PF"},
+	}
+	s := View{Reports: []*inventory.Report{{Manager: "sr-iov", PFs: pfs}}}.Status()
+	require.Equal(t, pfs, s.PFs)
+	require.Equal(t, metav1.Condition{
+		Type: v2alpha1.ConditionDegraded, Status: metav1.ConditionFalse, Reason: ReasonInProgress, Message: "creating 64 VFs",
+	}, *meta.FindStatusCondition(s.Conditions, v2alpha1.ConditionDegraded))
+}
+
+func TestStatusExplainsEmptyPools(t *testing.T) {
+	configs := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{
+		{PoolName: "a", Filter: &v2alpha1.CiliumNetworkDriverDeviceFilter{}},
+	}
+	v := View{Pools: []string{"a"}, Reports: []*inventory.Report{{Manager: "sr-iov"}}}
+	v.ExplainPools(configs, nil)
+	require.Empty(t, v.Status().Pools[0].Message, "the devices are not known yet")
+	v.AddKubelet(dra.State{Publication: &dra.Publication{Pools: map[string]int{}}})
+	v.ExplainPools(configs, nil)
+	require.Equal(t, "no device matches: the pool's device managers have found none", v.Status().Pools[0].Message)
+}

@@ -5,6 +5,8 @@ package types
 
 import (
 	"context"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 // DeviceManagerType names a device manager. It is published as the deviceManager attribute and is what a pool
@@ -46,6 +48,8 @@ type Snapshot struct {
 	Skipped []Skipped
 	// Problems are the parts of the configuration that cannot be applied at the moment.
 	Problems []Problem
+	// PFs reports on the physical functions that the manager configures.
+	PFs []v2alpha1.PFStatus
 }
 
 // Skipped is a device that a manager found but does not publish.

@@ -225,6 +225,8 @@ pools: [{name: shared, filter: {deviceManagers: [macvlan, ipvlan], parentIfNames
 	{Name: "parent of both macvlan and ipvlan", YAML: `
 deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0}]}, ipvlan: {enabled: true, parents: [{ifName: eth1}, {ifName: eth0}]}}`,
 		Field: "deviceManagerConfigs"},
+	{Name: "parent with a slash", YAML: `deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: a/b}]}}`,
+		Field: "deviceManagerConfigs.macvlan.parents[0].ifName"},
 	{Name: "unknown mode of macvlan", YAML: `deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0, mode: passthru}]}}`,
 		Field: "deviceManagerConfigs.macvlan.parents[0].mode"},
 	{Name: "unknown mode of ipvlan", YAML: `deviceManagerConfigs: {ipvlan: {enabled: true, parents: [{ifName: eth0, mode: l2}]}}`,
@@ -305,19 +307,21 @@ pools: [{name: a, filter: {ifNames: [v0], drivers: [igbvf]}}, {name: b, filter: 
 	{Name: "unknown device manager", YAML: filter(`deviceManagers: [sriov]`), Field: "pools[0].filter.deviceManagers[0]"},
 	{Name: "the same value twice", YAML: filter(`pfNames: [a, b, a]`), Field: "pools[0].filter.pfNames[2]"},
 	{Name: "ifNames empty", YAML: filter(`ifNames: [""]`), Field: "pools[0].filter.ifNames[0]"},
-	{Name: "ifNames too long", YAML: filter(`ifNames: [abcdefghijklmnop]`), Field: "pools[0].filter.ifNames[0]"},
+	{Name: "ifNames too long", YAML: filter(`ifNames: [` + strings.Repeat("n", 128) + `]`), Field: "pools[0].filter.ifNames[0]"},
+	{Name: "alternative names", YAML: filter(`ifNames: [enp175s0f0npf0vf12], pfNames: [enP10p175s0f0np0x], parentIfNames: [uplink-to-the-core]`)},
+	{Name: "VF ranges", YAML: filter(`pfNames: ["enp175s0f0np0#0,2-7"], pfPciAddrs: ["03:00.0#0,2-7", "03:00.1"], pfDeviceIDs: [158B]`)},
+	{Name: "open VF range", YAML: filter(`pfPciAddrs: ["03:00.0#2-"]`), Field: "pools[0].filter.pfPciAddrs[0]"},
+	{Name: "PF device with its vendor", YAML: filter(`pfDeviceIDs: ["8086:1"]`), Field: "pools[0].filter.pfDeviceIDs[0]"},
 	{Name: "ifNames with a slash", YAML: filter(`ifNames: [ok, a/b]`), Field: "pools[0].filter.ifNames[1]"},
 	{Name: "pfNames with a space", YAML: filter(`pfNames: ["a b"]`), Field: "pools[0].filter.pfNames[0]"},
 	{Name: "pfNames with a line break", YAML: filter(`pfNames: ["a\n"]`), Field: "pools[0].filter.pfNames[0]"},
 	{Name: "parentIfNames is dots", YAML: filter(`parentIfNames: [".."]`), Field: "pools[0].filter.parentIfNames[0]"},
-	{Name: "PCI address without a domain", YAML: filter(`pciAddrs: ["03:00.1"]`), Field: "pools[0].filter.pciAddrs[0]"},
-	{Name: "PCI address in upper case", YAML: filter(`pciAddrs: ["0000:0A:00.1"]`), Field: "pools[0].filter.pciAddrs[0]"},
+	{Name: "spellings of PCI addresses", YAML: filter(`pciAddrs: ["03:00.1", "0000:0A:00.1", 0000-03-00-2, "pci@0000:03:00.3"]`)},
 	{Name: "PCI address with function 8", YAML: filter(`pciAddrs: ["0000:03:00.8"]`), Field: "pools[0].filter.pciAddrs[0]"},
 	{Name: "PCI address with device 20", YAML: filter(`pciAddrs: ["0000:03:20.0"]`), Field: "pools[0].filter.pciAddrs[0]"},
-	{Name: "PCI address with dashes", YAML: filter(`pciAddrs: ["0000-03-00-1"]`), Field: "pools[0].filter.pciAddrs[0]"},
 	{Name: "PCI address too long", YAML: filter(`pciAddrs: ["0000:03:00.1/../x"]`), Field: "pools[0].filter.pciAddrs[0]"},
-	{Name: "vendor without 0x", YAML: filter(`vendorIDs: ["8086"]`), Field: "pools[0].filter.vendorIDs[0]"},
-	{Name: "device in upper case", YAML: filter(`deviceIDs: ["0x10CA"]`), Field: "pools[0].filter.deviceIDs[0]"},
+	{Name: "spellings of IDs", YAML: filter(`vendorIDs: ["8086", "0x15B3"], deviceIDs: ["10CA"]`)},
+	{Name: "decimal vendor", YAML: filter(`vendorIDs: ["32902"]`), Field: "pools[0].filter.vendorIDs[0]"},
 	{Name: "driver with a slash", YAML: filter(`drivers: [../igbvf]`), Field: "pools[0].filter.drivers[0]"},
 	{Name: "filter field that is no list", YAML: filter(`pfNames: ens1f0`), Field: "pools[0].filter.pfNames", SchemaOnly: true},
 
@@ -325,18 +329,25 @@ pools: [{name: a, filter: {ifNames: [v0], drivers: [igbvf]}}, {name: b, filter: 
 	{Name: "negative vfCount", YAML: iface(`ifName: ens1f0, vfCount: -1`), Field: "deviceManagerConfigs.sriov.ifaces[0].vfCount"},
 	{Name: "too large vfCount", YAML: iface(`ifName: ens1f0, vfCount: 4097`), Field: "deviceManagerConfigs.sriov.ifaces[0].vfCount"},
 	{Name: "vfCount is text", YAML: iface(`ifName: ens1f0, vfCount: "4"`), Field: "deviceManagerConfigs.sriov.ifaces[0].vfCount", SchemaOnly: true},
-	{Name: "no vfCount", YAML: iface(`ifName: ens1f0`), Field: "deviceManagerConfigs.sriov.ifaces[0].vfCount", SchemaOnly: true},
+	{Name: "no vfCount", YAML: iface(`ifName: ens1f0, mtu: 9000`)},
+	{Name: "resize", YAML: iface(`ifName: ens1f0, vfCount: 6, resize: WhenFree`)},
+	{Name: "resize without vfCount", YAML: iface(`ifName: ens1f0, resize: WhenFree`), Field: "deviceManagerConfigs.sriov.ifaces[0].resize"},
+	{Name: "unknown resize", YAML: iface(`ifName: ens1f0, vfCount: 6, resize: Always`), Field: "deviceManagerConfigs.sriov.ifaces[0].resize"},
+	{Name: "PF MTU too small", YAML: iface(`ifName: ens1f0, mtu: 67`), Field: "deviceManagerConfigs.sriov.ifaces[0].mtu"},
+	{Name: "PF selector", YAML: pfSelector(`vendorIDs: [15B3], deviceIDs: ["0x101d"], drivers: [mlx5_core], pciAddrs: ["03:00.0"], vfCount: 8, mtu: 9000, resize: WhenFree`)},
+	{Name: "PF selector for everything", YAML: pfSelector(`drivers: [], vfCount: 8`), Field: "deviceManagerConfigs.sriov.pfSelectors[0]"},
+	{Name: "PF selector with a bad address", YAML: pfSelector(`pciAddrs: ["03:00"]`), Field: "deviceManagerConfigs.sriov.pfSelectors[0].pciAddrs[0]"},
+	{Name: "PF selector that resizes to nothing", YAML: pfSelector(`drivers: [ice], resize: WhenFree`), Field: "deviceManagerConfigs.sriov.pfSelectors[0].resize"},
 	{Name: "empty PF", YAML: iface(`ifName: "", vfCount: 1`), Field: "deviceManagerConfigs.sriov.ifaces[0].ifName"},
-	{Name: "PF too long", YAML: iface(`ifName: abcdefghijklmnop, vfCount: 1`), Field: "deviceManagerConfigs.sriov.ifaces[0].ifName"},
+	{Name: "PF too long", YAML: iface(`vfCount: 1, ifName: ` + strings.Repeat("n", 128)), Field: "deviceManagerConfigs.sriov.ifaces[0].ifName"},
 	{Name: "PF is a path", YAML: iface(`ifName: ../eth0, vfCount: 1`), Field: "deviceManagerConfigs.sriov.ifaces[0].ifName"},
 	{Name: "PF is a dot", YAML: iface(`ifName: ".", vfCount: 1`), Field: "deviceManagerConfigs.sriov.ifaces[0].ifName"},
 	{Name: "PF with a colon", YAML: iface(`ifName: "eth0:1", vfCount: 1`), Field: "deviceManagerConfigs.sriov.ifaces[0].ifName"},
 	{Name: "the same PF twice", YAML: iface(`ifName: ens1f0, vfCount: 4}, {ifName: ens1f0, vfCount: 2`), Field: "deviceManagerConfigs.sriov.ifaces[1]"},
 	{Name: "negative count", YAML: `deviceManagerConfigs: {dummy: {enabled: true, count: -1}}`, Field: "deviceManagerConfigs.dummy.count"},
 	{Name: "too large count", YAML: `deviceManagerConfigs: {dummy: {enabled: true, count: 1025}}`, Field: "deviceManagerConfigs.dummy.count"},
-	{Name: "neither enabled nor disabled", YAML: `deviceManagerConfigs: {dummy: {count: 1}}`, Field: "deviceManagerConfigs.dummy.enabled", SchemaOnly: true},
+	{Name: "enabled omitted", YAML: `deviceManagerConfigs: {dummy: {count: 1}, sriov: {}, netdev: {}, macvlan: {}, ipvlan: {}}`},
 	{Name: "physical NICs", YAML: `{deviceManagerConfigs: {netdev: {enabled: true}}, pools: [{name: p, filter: {deviceManagers: [netdev], policyRouted: true}}]}`},
-	{Name: "physical NICs neither enabled nor disabled", YAML: `deviceManagerConfigs: {netdev: {}}`, Field: "deviceManagerConfigs.netdev.enabled", SchemaOnly: true},
 
 	// Registration.
 	{Name: "empty driver name", YAML: `driverName: ""`, Field: "driverName"},
@@ -409,6 +420,10 @@ func filter(fields string) string {
 
 func iface(fields string) string {
 	return fmt.Sprintf("deviceManagerConfigs: {sriov: {enabled: true, ifaces: [{%s}]}}", fields)
+}
+
+func pfSelector(fields string) string {
+	return fmt.Sprintf("deviceManagerConfigs: {sriov: {enabled: true, pfSelectors: [{%s}]}}", fields)
 }
 
 // pools generates pools that each have the given number of distinct ifNames values.

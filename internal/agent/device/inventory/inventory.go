@@ -182,6 +182,7 @@ func (i *Inventory) apply(txn statedb.WriteTxn, manager types.DeviceManagerType)
 		Devices:  len(s.byName),
 		Skipped:  slices.Concat(s.Skipped, s.rejected),
 		Problems: s.Problems,
+		PFs:      s.PFs,
 	}
 	if old, _, found := i.reports.Get(txn, ReportByManager(manager)); !found || !reflect.DeepEqual(old, report) {
 		i.reports.Insert(txn, report)

@@ -10,6 +10,7 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/cilium/statedb/index"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -26,6 +27,8 @@ type Report struct {
 	Skipped []types.Skipped
 	// Problems are the parts of the manager's configuration that cannot be applied.
 	Problems []types.Problem
+	// PFs reports on the physical functions that the manager configures.
+	PFs []v2alpha1.PFStatus `json:",omitempty" yaml:",omitempty"`
 }
 
 // TableHeader implements [statedb.TableWritable].

@@ -17,6 +17,8 @@ import (
 type config struct {
 	// needed maps an interface name to the reason why another device manager needs that interface.
 	needed map[string]string
+	// sriov is the configuration of the SR-IOV manager, whose selectors may need PFs. It may be nil.
+	sriov *v2alpha1.SRIOVDeviceManagerConfig
 }
 
 // Kind returns the kind for physical NICs.
@@ -26,7 +28,7 @@ func Kind() device.Kind {
 			if all.Netdev == nil || !all.Netdev.Enabled {
 				return nil
 			}
-			return &config{needed: neededBy(all)}
+			return &config{needed: neededBy(all), sriov: all.SRIOV}
 		},
 		func(node types.Node) func(*config) device.Manager {
 			speeds, changes, owners := &nic.Speeds{}, &driverbind.Changes{}, ownership.NICs{Dir: nicowner.Default}

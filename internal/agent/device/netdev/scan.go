@@ -5,8 +5,6 @@ package netdev
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -96,6 +94,8 @@ func (m *Manager) refuse(c card, link *netlink.LinkAttrs, need func(index int) s
 		return fmt.Sprintf("its interface %s is part of the node's own network: it %s", link.Name, reason)
 	case c.vfs > 0:
 		return fmt.Sprintf("its interface %s has %d VFs, which would lose their physical function", link.Name, c.vfs)
+	case m.selectedForVFs(c, namesOf(link)):
+		return fmt.Sprintf("its interface %s is selected as an SR-IOV PF (deviceManagerConfigs.sriov.pfSelectors)", link.Name)
 	}
 	for _, name := range namesOf(link) {
 		switch {
@@ -131,7 +131,7 @@ func refuseRDMAOnly(c card) string {
 // devlinkSwitchdev reports whether a PF is in switchdev mode, in which its interface cannot change namespace
 // (mlx5e_fix_features). Without VFs, sysfs does not show the mode.
 func (m *Manager) devlinkSwitchdev(addr string) bool {
-	if _, err := os.Stat(filepath.Join(string(m.sysfs), "bus/pci/devices", addr, "sriov_totalvfs")); err != nil {
+	if !m.sysfs.isPF(addr) {
 		return false
 	}
 	card, err := netlink.DevLinkGetDeviceByName("pci", addr) // fails if the driver has no devlink

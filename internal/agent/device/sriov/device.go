@@ -63,6 +63,8 @@ type Device struct {
 	// are read from the kernel and not stored.
 	infiniBand, rdmaOnly bool
 	representor          string
+	// facts is nil unless a scan found the device.
+	facts *filterFacts
 }
 
 // Original is the state from before Prepare, which Release restores.
@@ -132,14 +134,17 @@ var traits = device.Traits{
 
 // Info implements [device.Device].
 func (d *Device) Info() device.Info {
+	facts := cmp.Or(d.facts, &filterFacts{})
 	return device.Info{
 		Traits: traits, Name: d.name(), KernelIfName: d.KernelIfaceName, MTU: d.MTU, MAC: d.MAC, LinkSpeed: d.LinkSpeed,
-		PolicyRouted: d.PolicyRouted, RDMAName: d.rdma.Name, OwnerKey: d.ownerKey(),
+		PolicyRouted: d.PolicyRouted, RDMAName: d.rdma.Name, OwnerKey: d.ownerKey(), AltNames: facts.altNames,
 		PCI: device.PCI{
 			Address: d.Addr, Vendor: d.Vendor, DeviceID: d.DeviceID, Driver: d.Driver,
 			Root: d.PCIeRoot, NUMANode: d.NUMANode, IOMMUGroup: d.IOMMUGroup,
 		},
-		VF:          device.VF{PFName: d.PFName, Index: d.VFID, Representor: d.representor},
+		VF: device.VF{
+			PFName: d.PFName, Index: d.VFID, Representor: d.representor, PFAltNames: facts.pfAltNames, PF: facts.pf,
+		},
 		LinkType:    d.linkType(),
 		CheckConfig: d.checkConfig,
 		ReadLink:    d.identity, ReadHostState: d.hostState, ReadRDMADevice: d.currentRDMADevice,
@@ -236,6 +241,11 @@ func (d *Device) WithPrepared(prepared device.Device) device.Device {
 	merged := *p
 	merged.Original, merged.Rates = nil, nil
 	merged.manager, merged.LinkSpeed = d.manager, d.LinkSpeed
+	if d.facts != nil && p.Original != nil {
+		facts := *d.facts
+		facts.altNames = p.Original.Link.AltNames
+		merged.facts = &facts
+	}
 	return &merged
 }
 

@@ -343,6 +343,18 @@ func (k *fakeKernel) SetUp(index int) error {
 	return k.setUpErr
 }
 
+func (k *fakeKernel) SetMTU(index, mtu int) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if mtu > 9216 {
+		return unix.EINVAL
+	}
+	l := k.links[index]
+	l.MTU = mtu
+	k.links[index] = l
+	return nil
+}
+
 func (k *fakeKernel) PortState(index int) (PortState, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -488,7 +500,7 @@ func (p *provisioner) await(t *testing.T) {
 		p.work.mu.Lock()
 		defer p.work.mu.Unlock()
 		for _, pf := range p.work.pfs {
-			if !pf.since.IsZero() {
+			if pf.running {
 				return false
 			}
 		}

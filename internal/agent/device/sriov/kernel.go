@@ -89,6 +89,7 @@ type kernel interface {
 	// Restore gives an interface the state, as far as its names are free.
 	Restore(index int, want nic.State) error
 	SetUp(index int) error
+	SetMTU(index, mtu int) error
 	// PortState reads whether an interface is up and has a carrier.
 	PortState(index int) (PortState, error)
 	// VFs reads a PF's VF table, by VF index. The table is nil if the PF's driver has none, and it lacks VFs that are in
@@ -224,6 +225,10 @@ func (k rtnetlink) SetUp(index int) error {
 	return k.with(func(host *nic.Place) error {
 		return host.Change(index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP})
 	})
+}
+
+func (k rtnetlink) SetMTU(index, mtu int) error {
+	return k.with(func(host *nic.Place) error { return host.Change(index, rtlink.Change{MTU: mtu}) })
 }
 
 func (k rtnetlink) PortState(index int) (s PortState, err error) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package sriov manages SR-IOV virtual functions. It creates VFs on configured physical functions that have none, and
+// Package sriov manages SR-IOV virtual functions. It creates VFs on configured physical functions, and
 // finds the VFs of all PFs in sysfs. It sets a VF's VLAN on the PF, where the pod cannot change it.
 //
 // A VF is identified by its PCI address. Interface names, the PF and the VF's index are looked up again for every
@@ -28,7 +28,7 @@ import (
 // Params holds the dependencies of a [Manager].
 type Params struct {
 	Logger *slog.Logger
-	// Config names the PFs on which to create VFs. The manager also finds the VFs of other PFs; the pools decide which
+	// Config selects the PFs to configure. The manager also finds the VFs of other PFs; the pools decide which
 	// VFs are published.
 	Config *v2alpha1.SRIOVDeviceManagerConfig
 	// SysfsPath is where the host's sysfs is mounted. Creating VFs requires a writable mount.
@@ -39,6 +39,8 @@ type Params struct {
 	// Prepared reports whether the named device is prepared for a claim. The interface of such a device may be in a
 	// pod, where a scan cannot see it. The prepared devices must be restored before Run is called.
 	Prepared func(name string) bool
+	// Shared reports whether claims have subinterfaces of the named device. It may be nil.
+	Shared func(name string) bool
 	// Selected reports whether any pool selects the device. A VF that carries a default route of a policy routing table
 	// is published only then. Nil selects nothing.
 	Selected func(types.Device) bool
@@ -57,14 +59,13 @@ type Params struct {
 
 // Manager is the device manager of SR-IOV virtual functions.
 type Manager struct {
-	log      *slog.Logger
-	sysfs    sysfs
-	rdma     rdma.Sysfs
-	kernel   kernel
-	nodeIPs  func() ([]netip.Addr, <-chan struct{})
-	prepared func(name string) bool
-	selected func(types.Device) bool
-	// provisioner is used by Run only.
+	log          *slog.Logger
+	sysfs        sysfs
+	rdma         rdma.Sysfs
+	kernel       kernel
+	nodeIPs      func() ([]netip.Addr, <-chan struct{})
+	prepared     func(name string) bool
+	selected     func(types.Device) bool
 	provisioner  *provisioner
 	pfs          *PFLocks
 	drivers      *Drivers
@@ -107,12 +108,12 @@ func newManager(p Params, k kernel) *Manager {
 	if m.speeds == nil {
 		m.speeds = &nic.Speeds{}
 	}
-	m.provisioner = &provisioner{log: p.Logger, sysfs: m.sysfs, kernel: k, write: nicsysfs.SetAttribute, work: p.Work}
+	m.provisioner = &provisioner{Manager: m, write: nicsysfs.SetAttribute, work: p.Work, shared: p.Shared}
 	if p.Work == nil {
 		m.provisioner.work = NewPFWork()
 	}
 	if p.Config != nil {
-		m.provisioner.ifaces = p.Config.Ifaces
+		m.provisioner.config = *p.Config
 	}
 	return m
 }
@@ -158,7 +159,7 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 // can take long. If the scan fails, the previous devices stay, but the provisioning problems are still updated.
 func (m *Manager) scanAndProvision(ctx context.Context, last *types.Snapshot) (types.Snapshot, error) {
 	next, err := m.scan()
-	problems := m.provisioner.provision(ctx)
+	pfs, problems := m.provisioner.provision(ctx)
 	switch {
 	case err != nil && last == nil:
 		return types.Snapshot{}, fmt.Errorf("%w (provisioning problems: %v)", err, problems)
@@ -166,7 +167,7 @@ func (m *Manager) scanAndProvision(ctx context.Context, last *types.Snapshot) (t
 		m.log.Error("Cannot scan for SR-IOV VFs; keeping the previous inventory", "problems", problems, "error", err)
 		next = types.Snapshot{Devices: last.Devices, Skipped: last.Skipped}
 	}
-	next.Problems = problems
+	next.PFs, next.Problems = pfs, problems
 	return next, nil
 }
 
@@ -191,5 +192,7 @@ func (m *Manager) logChanges(last *types.Snapshot, next types.Snapshot) {
 			m.log.Warn("SR-IOV configuration cannot be met", "field", p.Field, "reason", p.Message)
 		}
 	}
-	m.log.Info("Discovered SR-IOV VFs", "devices", len(next.Devices), "skipped", len(next.Skipped))
+	if last == nil || len(last.Devices) != len(next.Devices) || len(last.Skipped) != len(next.Skipped) {
+		m.log.Info("Discovered SR-IOV VFs", "devices", len(next.Devices), "skipped", len(next.Skipped))
+	}
 }

@@ -165,6 +165,10 @@ func TestRunPublishesProblemsWithoutScan(t *testing.T) {
 		numVFs := filepath.Join(bus, pfAddr, "sriov_numvfs")
 		node.write(numVFs, "2")
 		r := run(t, node.manager(Params{Config: sriovConfig(v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 2})}))
+		after(rescan.QuietPeriod)
+		r.mu.Lock()
+		r.snapshots = r.snapshots[1:] // the first one has no state of the PF yet
+		r.mu.Unlock()
 		node.kernel.with(func() { node.kernel.scanErr = errors.New("boom") })
 		node.write(numVFs, "4")
 		after(rescan.PollInterval + rescan.QuietPeriod)
@@ -247,7 +251,7 @@ func provision(t *testing.T, m *Manager) []types.Problem {
 	t.Helper()
 	m.provisioner.provision(t.Context())
 	m.provisioner.await(t)
-	problems := m.provisioner.provision(t.Context())
+	_, problems := m.provisioner.provision(t.Context())
 	m.provisioner.await(t)
 	return problems
 }
@@ -259,7 +263,7 @@ func TestProvision(t *testing.T) {
 	writes := node.attach(m)
 	require.Empty(t, provision(t, m))
 	require.Equal(t, []int{pf}, node.kernel.up, "the PF is up before VFs are made")
-	require.Equal(t, []string{"/class/net/ens1f0/device/sriov_numvfs=4"}, *writes)
+	require.Equal(t, []string{"/bus/pci/devices/0000:03:00.0/sriov_numvfs=4"}, *writes)
 	require.True(t, strings.HasPrefix(node.read(filepath.Join(bus, pfAddr, "sriov_numvfs")), "4"))
 	devices, _ := node.scan(m)
 	require.Len(t, devices, 4)
@@ -282,10 +286,10 @@ func TestProvisionProblems(t *testing.T) {
 		"unknown PF":          {"0", v2alpha1.SRIOVDeviceConfig{IfName: "nosuch0", VfCount: 4}, "ifName", "PF nosuch0: the node has no interface of this name"},
 		"no PF":               {"0", v2alpha1.SRIOVDeviceConfig{IfName: "plain0", VfCount: 4}, "ifName", "PF plain0: the interface is not an SR-IOV physical function"},
 		"path":                {"0", v2alpha1.SRIOVDeviceConfig{IfName: "../net/ens1f0", VfCount: 4}, "ifName", `"../net/ens1f0" contains '/', which an interface name must not`},
-		"none wanted, some":   {"4", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 0}, "vfCount", "PF ens1f0: 0 VFs are wanted and it has 4, which are left"},
-		"none wanted, none":   {"0", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 0}, "", ""},
+		"no count, some":      {"4", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 0}, "", ""},
+		"no count, none":      {"0", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 0}, "", ""},
 		"as many as wanted":   {"4", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 4}, "", ""},
-		"unreadable number":   {"many", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 4}, "ifName", "PF ens1f0: read the number of VFs"},
+		"unreadable number":   {"many", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 4}, "vfCount", "PF ens1f0: read the number of VFs"},
 		"sysfs does not take": {"0", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 4}, "vfCount", "PF ens1f0: making 4 VFs (its limit is 7) failed: cannot allocate memory; the firmware"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -299,7 +303,7 @@ func TestProvisionProblems(t *testing.T) {
 			m := node.manager(Params{Config: sriovConfig(tc.iface, v2alpha1.SRIOVDeviceConfig{IfName: "ens2f0", VfCount: 3})})
 			var written []string
 			m.provisioner.write = func(path, value string) error {
-				if strings.Contains(path, pfName) {
+				if strings.Contains(path, pfAddr) {
 					return unix.ENOMEM
 				}
 				written = append(written, value)
@@ -408,9 +412,9 @@ func TestHungPF(t *testing.T) {
 				v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: count}, v2alpha1.SRIOVDeviceConfig{IfName: other, VfCount: count})})
 			m.provisioner.write = func(path, value string) error {
 				mu.Lock()
-				writes = append(writes, filepath.Base(filepath.Dir(filepath.Dir(path)))+"="+value)
+				writes = append(writes, filepath.Base(filepath.Dir(path))+"="+value)
 				mu.Unlock()
-				if strings.Contains(path, pfName) {
+				if strings.Contains(path, pfAddr) {
 					<-hung
 				}
 				return os.WriteFile(path, []byte(value), 0o600)
@@ -432,11 +436,13 @@ func TestHungPF(t *testing.T) {
 		r, stop := start(3)
 		after(0)
 		require.Equal(t, []string{"2+0"}, r.kinds(), "published while it hangs")
+		after(hangLimit - time.Second)
+		require.Empty(t, last(r).Problems)
 		after(rescan.PollInterval)
 		require.Len(t, last(r).Problems, 1)
 		require.Contains(t, last(r).Problems[0].Message, "PF ens1f0: its driver has not answered")
 		require.Equal(t, "sriov.ifaces[0].vfCount", last(r).Problems[0].Field)
-		require.ElementsMatch(t, []string{"ens1f0=3", "ens2f0=3"}, writes)
+		require.ElementsMatch(t, []string{pfAddr + "=3", otherAddr + "=3"}, writes)
 		stop()
 
 		// A new configuration applies to the other PFs at once, and to this PF when its driver responds.
@@ -444,7 +450,7 @@ func TestHungPF(t *testing.T) {
 		r, stop = start(5)
 		after(rescan.QuietPeriod)
 		require.Len(t, last(r).Problems, 1)
-		require.ElementsMatch(t, []string{"ens1f0=3", "ens2f0=3", "ens2f0=5"}, writes)
+		require.ElementsMatch(t, []string{pfAddr + "=3", otherAddr + "=3", otherAddr + "=5"}, writes)
 		close(hung)
 		after(rescan.PollInterval)
 		require.Len(t, last(r).Problems, 1)

@@ -26,7 +26,13 @@ func (d *Device) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.De
 	if err != nil {
 		return nil, fmt.Errorf("set up VF %s: %w", d.Addr, err)
 	}
-	prepared, err := d.manager.prepare(ctx, d, cfg)
+	if first {
+		err = d.checkAvailable()
+	}
+	var prepared *Device
+	if err == nil {
+		prepared, err = d.manager.prepare(ctx, d, cfg)
+	}
 	if err != nil {
 		if first {
 			err = errors.Join(err, d.manager.owners.GiveUp(d.ownerKey()))

@@ -7,221 +7,239 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"log/slog"
-	"os"
-	"path/filepath"
+	"slices"
 	"strconv"
-	"sync"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-const (
-	// retryInterval is the minimum time between attempts to create VFs after the kernel refused.
-	retryInterval = 30 * time.Second
-	// hangLimit is how long a PF's driver may block before that is reported. Some cards take seconds to create many
-	// VFs.
-	hangLimit = 5 * time.Second
-)
+// retryInterval is the minimum time between attempts to create VFs or to set an MTU.
+const retryInterval = 30 * time.Second
 
-// PFWork tracks the creation of VFs on the node's PFs, with one goroutine for each PF. It outlives the manager that
-// started a goroutine, because access to sriov_numvfs blocks on the PF's driver and cannot be canceled.
-type PFWork struct {
-	// changed is signaled when the state of a PF has changed.
-	changed chan struct{}
-
-	mu  sync.Mutex // guards pfs and, unless noted otherwise, the fields of each pfState
-	pfs map[string]*pfState
-}
-
-// NewPFWork returns an empty PFWork.
-func NewPFWork() *PFWork {
-	return &PFWork{changed: make(chan struct{}, 1), pfs: map[string]*pfState{}}
-}
-
-// notify tells the running manager to scan again.
-func (w *PFWork) notify() {
-	select {
-	case w.changed <- struct{}{}:
-	default:
-	}
-}
-
-// pfState is the provisioning state of one configured PF.
-type pfState struct {
-	// since is when the PF's goroutine started, or zero if none is running. want is the number of VFs that it is to
-	// create.
-	since time.Time
-	want  int
-	// found is the problem that the last goroutine found for want VFs.
-	found finding
-
-	// Only the PF's goroutine uses the following fields.
-
-	// applied records the last successful application of vfCount.
-	applied application
-	failed  failure
-}
-
-// application records that a provisioner has applied a vfCount to a PF. Each configuration has its own provisioner. A
-// new ifindex at the same address means that the PF's driver has restarted and lost its VFs.
+// application identifies one application of an entry to a PF. Each configuration has its own provisioner. A new ifindex
+// at the same address means that the PF's driver has restarted and lost its VFs.
 type application struct {
 	by    *provisioner
-	count int
-	addr  string
 	index int
 }
 
-// finding names a field of a PF's configuration that cannot be applied, and why. It is zero if there is no problem.
-type finding struct{ field, message string }
-
-type failure struct {
-	of      application
-	retryAt time.Time
+// attempt is a change that must not be repeated at every scan, with what to report in the meantime.
+type attempt struct {
+	of application
+	at time.Time
 	finding
 }
 
-// provisioner creates VFs on the configured PFs that have none. It never changes a nonzero number, because that
-// requires removing all VFs, including those in use. It also respects an administrator who changes the number later:
-// vfCount is applied again only after the PF's driver restarts, the configuration changes or the agent restarts.
+func (a attempt) isRecent(of application) bool { return a.of == of && time.Since(a.at) < retryInterval }
+
+// provisioner configures PFs. Unless an entry allows a resize, it never changes a nonzero number of VFs, and it respects
+// an administrator who changes the number later: vfCount is applied again only after the PF's driver restarts, the
+// configuration changes or the agent restarts.
 type provisioner struct {
-	log    *slog.Logger
-	sysfs  sysfs
-	kernel kernel
-	ifaces []v2alpha1.SRIOVDeviceConfig
+	*Manager
+	config v2alpha1.SRIOVDeviceManagerConfig
 	work   *PFWork
+	// shared is [Params.Shared].
+	shared func(name string) bool
 	// write writes a sysfs attribute.
 	write func(path, value string) error
 }
 
-// provision starts creating the missing VFs of every PF, and returns the problems known so far. It does not wait for
-// any PF.
-func (p *provisioner) provision(ctx context.Context) []types.Problem {
-	var problems []types.Problem
-	for i, iface := range p.ifaces {
-		if f := p.begin(ctx, iface.IfName, int(iface.VfCount)); f.message != "" {
-			problems = append(problems, types.Problem{Field: fmt.Sprintf("sriov.ifaces[%d].%s", i, f.field), Message: f.message})
+// provision starts to configure every PF, and returns what is known so far. It does not wait for any PF.
+func (p *provisioner) provision(ctx context.Context) (pfs []v2alpha1.PFStatus, problems []types.Problem) {
+	targets := p.targets()
+	p.work.keepOnly(targets)
+	for _, t := range targets {
+		status := v2alpha1.PFStatus{Entry: t.entry, Name: t.name}
+		found := []finding{t.unusable}
+		if t.unusable == (finding{}) {
+			vfs := p.sysfs.countVFs(t.addr)
+			status.VFs = int32(vfs)
+			found = p.work.begin(t, vfs, func(pf *pfState) result { return p.apply(ctx, pf, t) })
+		}
+		var messages []string
+		for _, f := range found {
+			messages = append(messages, f.message)
+			if status.State != v2alpha1.PFFailed {
+				status.State = f.state
+			}
+			if f.state == v2alpha1.PFFailed {
+				field := strings.TrimSuffix(t.entry+"."+f.field, ".")
+				problems = append(problems, types.Problem{Field: field, Message: f.message})
+			}
+		}
+		if status.Message = strings.Join(messages, "; "); found != nil {
+			pfs = append(pfs, status)
 		}
 	}
-	return problems
+	return pfs, problems
 }
 
-// begin starts a goroutine for the PF unless one is running, and returns the PF's known problem.
-func (p *provisioner) begin(ctx context.Context, name string, want int) finding {
-	p.work.mu.Lock()
-	defer p.work.mu.Unlock()
-	pf := p.work.pfs[name]
-	if pf == nil {
-		pf = &pfState{}
-		p.work.pfs[name] = pf
+// apply configures one PF. The MTU comes first, because some drivers reset all VFs when it changes. An MTU that cannot
+// be set does not keep the VFs from being created.
+func (p *provisioner) apply(ctx context.Context, pf *pfState, t target) result {
+	mtu := p.applyMTU(ctx, pf, t)
+	vfs, withdraw := p.applyVFCount(ctx, pf, t)
+	found := slices.DeleteFunc(slices.Compact([]finding{mtu, vfs}), func(f finding) bool { return f == finding{} })
+	if len(found) == 0 {
+		found = []finding{{state: v2alpha1.PFConfigured}}
 	}
-	if !pf.since.IsZero() && time.Since(pf.since) >= hangLimit {
-		pf.found = finding{"vfCount", fmt.Sprintf("PF %s: its driver has not answered for more than %s and cannot be interrupted; "+
-			"check dmesg, and reboot the node if this persists; other PFs keep working", name, hangLimit)}
-		return pf.found
-	}
-	known := finding{}
-	if pf.want == want {
-		known = pf.found
-	}
-	if pf.since.IsZero() {
-		pf.since, pf.want = time.Now(), want
-		go p.run(ctx, name, pf, want)
-	}
-	return known
+	return result{found, withdraw}
 }
 
-// run provisions one PF and stores the result.
-func (p *provisioner) run(ctx context.Context, name string, pf *pfState, want int) {
-	found := p.provisionPF(ctx, pf, name, want)
-	p.work.mu.Lock()
-	defer p.work.mu.Unlock()
-	if found != pf.found {
-		p.work.notify()
+// applyMTU raises the PF's MTU if it is too low.
+func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) finding {
+	if t.want.mtu == 0 {
+		return finding{}
 	}
-	pf.found, pf.since = found, time.Time{}
-}
-
-// provisionPF creates the PF's VFs if that is allowed, and returns the problem if it cannot.
-func (p *provisioner) provisionPF(ctx context.Context, pf *pfState, name string, want int) finding {
-	if err := nic.ValidateName(name); err != nil {
-		return finding{"ifName", err.Error()}
-	}
-	if want < 0 {
-		return finding{"vfCount", fmt.Sprintf("PF %s: %d VFs are wanted, but the number must not be negative", name, want)}
-	}
-	dir := filepath.Join(p.sysfs.root, "class/net", name)
-	if _, err := os.Stat(dir); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return finding{"ifName", fmt.Sprintf("PF %s: the node has no interface of this name", name)}
-		}
-		return finding{"ifName", fmt.Sprintf("PF %s: %v", name, err)}
-	}
-	limit, err := readInt(filepath.Join(dir, "device/sriov_totalvfs"))
-	if err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return finding{"ifName", fmt.Sprintf("PF %s: the interface is not an SR-IOV physical function (it has no device/sriov_totalvfs)", name)}
-		}
-		return finding{"ifName", fmt.Sprintf("PF %s: read the limit of VFs: %v", name, err)}
-	}
-	have, err := readInt(filepath.Join(dir, "device/sriov_numvfs"))
-	if err != nil {
-		return finding{"ifName", fmt.Sprintf("PF %s: read the number of VFs: %v", name, err)}
-	}
-	present, err := p.application(dir, want)
+	l, err := p.kernel.Link(t.index)
+	present := application{p, t.index}
 	switch {
 	case err != nil:
-		return finding{"ifName", fmt.Sprintf("PF %s: %v", name, err)}
-	case want > limit:
-		return finding{"vfCount", fmt.Sprintf("PF %s: %d VFs are wanted, it supports at most %d (sriov_totalvfs)", name, want, limit)}
-	case have == want:
-		pf.applied, pf.failed = present, failure{}
+		return t.failed("mtu", "read its interface: %v", err)
+	case l.MTU >= t.want.mtu:
 		return finding{}
-	case have != 0:
-		return finding{"vfCount", fmt.Sprintf("PF %s: %d VFs are wanted and it has %d, which are left as they are: "+
-			"changing the count requires removing all of them first", name, want, have)}
-	case pf.applied == present:
-		return finding{"vfCount", fmt.Sprintf("PF %s: %d VFs are wanted and it has 0, because something else removed them: "+
-			"they are recreated when the manager's configuration changes or the agent restarts", name, want)}
-	case ctx.Err() != nil:
-		return finding{}
-	case pf.failed.of == present && time.Now().Before(pf.failed.retryAt):
-		return pf.failed.finding
+	case pf.raised.isRecent(present):
+		return pf.raised.finding
+	case p.hasSubinterfaces(l):
+		return t.in(v2alpha1.PFWaiting, "raising its MTU waits until no pod has a subinterface of it")
 	}
-	if err := p.makeVFs(dir, present.index, want); err != nil {
-		pf.failed = failure{present, time.Now().Add(retryInterval), finding{"vfCount",
-			fmt.Sprintf("PF %s: making %d VFs (its limit is %d) failed: %v%s", name, want, limit, err, likelyCause(err))}}
-		return pf.failed.finding
+	if refusal := p.protect(ctx, t, "mtu"); refusal != (finding{}) {
+		return refusal
 	}
-	pf.applied, pf.failed = present, failure{}
-	p.log.Info("Made SR-IOV VFs", "pf", name, "vfs", want)
-	p.work.notify()
+	if err := p.kernel.SetMTU(t.index, t.want.mtu); err != nil {
+		pf.raised = attempt{present, time.Now(), t.failed("mtu",
+			"raising its MTU from %d to %d failed: %v; ip -d link shows its maxmtu", l.MTU, t.want.mtu, err)}
+		return pf.raised.finding
+	}
+	pf.raised = attempt{present, time.Now(), t.failed("mtu",
+		"something else lowered its MTU from %d again; check the node's network configuration", t.want.mtu)}
+	p.log.Info("Raised the MTU of a PF", "pf", t.name, "mtu", t.want.mtu, "before", l.MTU)
 	return finding{}
 }
 
-// application identifies the application of count to the PF whose interface has the sysfs directory dir.
-func (p *provisioner) application(dir string, count int) (application, error) {
-	target, err := os.Readlink(filepath.Join(dir, "device"))
-	if err != nil {
-		return application{}, err
+// hasSubinterfaces reports whether pods have subinterfaces of the PF. The kernel would copy a new MTU into those of
+// ipvlan (ipvlan_device_event).
+func (p *provisioner) hasSubinterfaces(pf link) bool {
+	return p.shared != nil && slices.ContainsFunc(append([]string{pf.Name}, pf.AltNames...), func(name string) bool {
+		return slices.ContainsFunc(subinterface.DevicesOn(name), p.shared)
+	})
+}
+
+// applyVFCount creates or recreates the PF's VFs if that is allowed. withdraw is as in [result].
+func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (_ finding, withdraw bool) {
+	want := t.want.vfCount
+	switch {
+	case want == 0:
+		return finding{}, false
+	case want < 0:
+		return t.failed("vfCount", "%d VFs are wanted, but the number must not be negative", want), false
 	}
-	index, err := readInt(filepath.Join(dir, "ifindex"))
-	return application{by: p, count: count, addr: filepath.Base(target), index: index}, err
+	limit, err := readInt(p.sysfs.path(t.addr, "sriov_totalvfs"))
+	if err != nil {
+		return t.failed("vfCount", "read the limit of VFs: %v", err), false
+	}
+	have, err := readInt(p.sysfs.path(t.addr, "sriov_numvfs"))
+	present := application{p, t.index}
+	switch {
+	case err != nil:
+		return t.failed("vfCount", "read the number of VFs: %v", err), false
+	case want > limit:
+		return t.failed("vfCount", "%d VFs are wanted, it supports at most %d (sriov_totalvfs)", want, limit), false
+	case have == want:
+		pf.applied, pf.created, pf.resized = present, attempt{}, attempt{}
+		return finding{}, false
+	case have != 0 && t.want.resize:
+		return p.resize(ctx, pf, t, have)
+	case have != 0:
+		return t.failed("vfCount", "%d VFs are wanted and it has %d, which are left as they are: "+
+			"set resize: WhenFree, or remove all of them", want, have), false
+	case pf.applied == present && !t.want.resize:
+		return t.failed("vfCount", "%d VFs are wanted and it has 0, because something else removed them: "+
+			"they are recreated when the manager's configuration changes or the agent restarts", want), false
+	}
+	return p.create(ctx, pf, t, limit), false
+}
+
+// create creates the VFs of a PF that has none.
+func (p *provisioner) create(ctx context.Context, pf *pfState, t target, limit int) finding {
+	present := application{p, t.index}
+	if pf.created.isRecent(present) {
+		return pf.created.finding
+	}
+	// An entry that names the PF may create VFs on the node's own NIC, which is the only way on a node with one NIC.
+	refusal := t.replaced(ctx)
+	if t.want.bySelector {
+		refusal = p.protect(ctx, t, "vfCount")
+	}
+	if refusal != (finding{}) {
+		return refusal
+	}
+	if err := p.makeVFs(pf, t, t.want.vfCount); err != nil {
+		pf.created = attempt{present, time.Now(), t.failed("vfCount",
+			"making %d VFs (its limit is %d) failed: %v%s", t.want.vfCount, limit, err, likelyCause(err))}
+		return pf.created.finding
+	}
+	pf.applied, pf.created = present, attempt{}
+	return finding{}
+}
+
+// replaced returns a finding if the target's configuration is no longer in effect.
+func (t target) replaced(ctx context.Context) finding {
+	if ctx.Err() == nil {
+		return finding{}
+	}
+	return t.in(v2alpha1.PFWaiting, "the configuration has changed")
+}
+
+// protect returns why the agent must not change the PF, or zero. Many drivers reset the link when the MTU or the number
+// of VFs changes, which would disconnect a node that uses the PF.
+func (p *provisioner) protect(ctx context.Context, t target, field string) finding {
+	nodeIPs, _ := p.nodeIPs()
+	if len(nodeIPs) == 0 {
+		return t.in(v2alpha1.PFWaiting, "the Node has no address in its status yet, so any PF could be the node's own")
+	}
+	view, err := p.kernel.HostNetwork(nodeIPs)
+	if err != nil {
+		return t.failed(field, "read the node's own network: %v", err)
+	}
+	switch need := view.Need(t.index); {
+	case need != "" && t.want.bySelector:
+		return t.in(v2alpha1.PFSkipped, "it is part of the node's own network: it %s; "+
+			"to create VFs on it anyway, name it in sriov.ifaces", need)
+	case need != "":
+		return t.failed(field, "it is part of the node's own network: it %s; make this change on the node", need)
+	}
+	switch owner, err := p.owners.Owner(nic.PCI(t.addr).Key()); {
+	case err != nil:
+		return t.failed(field, "%v", err)
+	case owner != nil:
+		return t.in(v2alpha1.PFWaiting, "%s", owner)
+	}
+	return t.replaced(ctx)
 }
 
 // makeVFs sets the PF up first and leaves it up. With some drivers, a VF that is created while its PF is down never
 // works.
-func (p *provisioner) makeVFs(dir string, index, count int) error {
-	if err := p.kernel.SetUp(index); err != nil {
-		return fmt.Errorf("set it up: %w", err)
+func (p *provisioner) makeVFs(pf *pfState, t target, count int) error {
+	if t.index != 0 {
+		if err := p.kernel.SetUp(t.index); err != nil {
+			return fmt.Errorf("set it up: %w", err)
+		}
 	}
-	return p.write(filepath.Join(dir, "device/sriov_numvfs"), strconv.Itoa(count))
+	p.work.beginStep(pf, fmt.Sprintf("creating %d VFs", count))
+	if err := p.write(p.sysfs.path(t.addr, "sriov_numvfs"), strconv.Itoa(count)); err != nil {
+		return err
+	}
+	p.log.Info("Made SR-IOV VFs", "pf", t.name, "vfs", count)
+	return nil
 }
 
 // likelyCause explains to the user what the errors of sriov_enable (drivers/pci/iov.c) usually mean.

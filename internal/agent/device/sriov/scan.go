@@ -8,13 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
-	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -33,17 +31,18 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		return types.Snapshot{}, err
 	}
 	var s types.Snapshot
-	pfs := map[string]*physFn{}
+	pfs, pfFacts := map[string]*physFn{}, map[string]filterFacts{}
 	for _, addr := range addrs {
 		vf, err := m.sysfs.virtFn(addr, pfs)
 		if errors.Is(err, errNotVF) || errors.Is(err, errGone) {
 			continue
 		}
 		reason, fault := "", types.Fault{}
+		var d *Device
 		switch {
 		case err != nil:
 			reason = fmt.Sprintf("cannot be read: %v", err)
-		case !strings.HasPrefix(vf.class, nicdriver.ClassEthernet) && !strings.HasPrefix(vf.class, nicdriver.ClassInfiniBand):
+		case !isNetworkClass(vf.class):
 			// An accelerator can have hundreds of VFs, so they share one entry.
 			all := types.Skipped{Device: device.PCIName(vf.pf.addr),
 				Reason: fmt.Sprintf("its VFs are neither Ethernet nor InfiniBand controllers (PCI class %s)", vf.class)}
@@ -52,16 +51,22 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			}
 			continue
 		default:
+			d = m.device(vf)
+			if d.facts, err = m.filterFactsOf(vf, pfFacts); err != nil {
+				return types.Snapshot{}, err
+			}
 			if was := m.drivers.originalOf(addr); was != nil && vf.pf.reachable() && !was.wasRecreated() {
-				s.Devices = append(s.Devices, device.Row(m.device(vf).WithPrepared(was)))
+				s.Devices = append(s.Devices, device.Row(d.WithPrepared(was)))
 				continue
 			}
 			fault = vf.unusable()
 			reason = cmp.Or(fault.Message, m.sysfs.missingGUID(vf))
+			// A withdrawn VF gets no cause, because a claim can tolerate the taint of an unhealthy one.
+			if err := m.checkNotWithdrawn(vf.pf.addr, vf.pf.ifName); err != nil && !m.isPrepared(vf) {
+				reason, fault = err.Error(), types.Fault{}
+			}
 		}
-		var d *Device
 		if reason == "" {
-			d = m.device(vf)
 			reason = m.usedByNode(vf.netdev, d, view)
 		}
 		if reason == "" {
@@ -69,7 +74,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 				reason = err.Error()
 			}
 		}
-		if reason == "" && vf.linkMissing() && (m.prepared == nil || !m.prepared(device.PCIName(addr))) {
+		if reason == "" && vf.linkMissing() && !m.isPrepared(vf) {
 			reason = fmt.Sprintf("its interface is not in the host's network namespace although the driver %s is bound", vf.driver)
 			fault = types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF}
 		}
@@ -84,6 +89,8 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	}
 	return s, nil
 }
+
+func (m *Manager) isPrepared(vf *virtFn) bool { return m.prepared != nil && m.prepared(vf.name()) }
 
 // missingGUID returns why an InfiniBand VF cannot join its subnet, or "".
 func (s sysfs) missingGUID(vf *virtFn) string {

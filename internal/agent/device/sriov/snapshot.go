@@ -18,6 +18,9 @@ import (
 // Snapshot implements [device.Device].
 func (d *Device) Snapshot(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
 	err := d.manager.owners.CheckFree(d.ownerKey())
+	if err == nil && d.Original == nil {
+		err = d.checkAvailable()
+	}
 	if err != nil {
 		return nil, fmt.Errorf("set up VF %s: %w", d.Addr, err)
 	}

@@ -107,12 +107,10 @@ func (l *lab) testProvisioned(t *testing.T) {
 	link, err := netlink.LinkByName(before.KernelIfaceName)
 	require.NoError(t, err)
 	for _, want := range []int32{2, 6, 200} {
-		p := &provisioner{log: l.log, sysfs: l.sysfs, kernel: l.kernel, work: NewPFWork(),
-			ifaces: []v2alpha1.SRIOVDeviceConfig{{IfName: l.pfName, VfCount: want}},
-			write:  func(path, value string) error { return fmt.Errorf("unexpected write of %s to %s", value, path) }}
-		p.provision(t.Context())
-		p.await(t)
-		problems := p.provision(t.Context())
+		m := newManager(Params{Logger: l.log, SysfsPath: l.sysfs.root,
+			Config: sriovConfig(v2alpha1.SRIOVDeviceConfig{IfName: l.pfName, VfCount: want})}, l.kernel)
+		m.provisioner.write = func(path, value string) error { return fmt.Errorf("unexpected write of %s to %s", value, path) }
+		problems := provision(t, m)
 		require.Len(t, problems, 1)
 		require.NotContains(t, problems[0].Message, "unexpected write")
 	}

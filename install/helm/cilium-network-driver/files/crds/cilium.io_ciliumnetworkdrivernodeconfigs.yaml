@@ -99,15 +99,15 @@ spec:
                         minimum: 0
                         type: integer
                       enabled:
+                        default: false
                         description: enabled turns the manager on.
                         type: boolean
-                    required:
-                    - enabled
                     type: object
                   ipvlan:
                     description: ipvlan configures the manager of ipvlan subinterfaces.
                     properties:
                       enabled:
+                        default: false
                         description: enabled turns the manager on.
                         type: boolean
                       parents:
@@ -156,13 +156,12 @@ spec:
                         x-kubernetes-list-map-keys:
                         - ifName
                         x-kubernetes-list-type: map
-                    required:
-                    - enabled
                     type: object
                   macvlan:
                     description: macvlan configures the manager of macvlan subinterfaces.
                     properties:
                       enabled:
+                        default: false
                         description: enabled turns the manager on.
                         type: boolean
                       parents:
@@ -212,58 +211,162 @@ spec:
                         x-kubernetes-list-map-keys:
                         - ifName
                         x-kubernetes-list-type: map
-                    required:
-                    - enabled
                     type: object
                   netdev:
                     description: netdev configures the manager of physical NICs.
                     properties:
                       enabled:
+                        default: false
                         description: enabled turns the manager on.
                         type: boolean
-                    required:
-                    - enabled
                     type: object
                   sriov:
                     description: sriov configures the manager of SR-IOV virtual functions.
                     properties:
                       enabled:
+                        default: false
                         description: enabled turns the manager on.
                         type: boolean
                       ifaces:
-                        description: ifaces lists the PFs on which to create VFs.
+                        description: ifaces configures PFs by name.
                         items:
                           description: SRIOVDeviceConfig configures one physical function.
                           properties:
                             ifName:
                               description: ifName is the PF's interface name.
-                              maxLength: 15
+                              maxLength: 127
                               type: string
                               x-kubernetes-validations:
-                              - message: 'must be an interface name: 1 to 15 printable
-                                  ASCII characters without space, ''/'' and '':'',
-                                  not ''.'' or ''..'''
+                              - message: 'must be an interface name or alternative
+                                  name: printable ASCII characters without space,
+                                  ''/'' and '':'', not ''.'' or ''..'''
                                 rule: self.matches('^[!-.0-9;-~]+$') && self != '.'
                                   && self != '..'
+                            mtu:
+                              description: mtu raises the PF's MTU. It never lowers
+                                it.
+                              format: int32
+                              maximum: 65535
+                              minimum: 68
+                              type: integer
+                            resize:
+                              description: resize is when to recreate VFs whose number
+                                is not vfCount. The default is Never.
+                              enum:
+                              - Never
+                              - WhenFree
+                              type: string
                             vfCount:
-                              description: |-
-                                vfCount is the number of VFs to create if the PF has none. Existing VFs are never changed. It must not exceed the
-                                PF's sriov_totalvfs.
+                              default: 0
+                              description: vfCount is the number of VFs, at most the
+                                PF's sriov_totalvfs. If it is 0 or unset, the VFs
+                                stay as they are.
                               format: int32
                               maximum: 4096
                               minimum: 0
                               type: integer
                           required:
                           - ifName
-                          - vfCount
                           type: object
+                          x-kubernetes-validations:
+                          - fieldPath: .resize
+                            message: 'resize: WhenFree needs a vfCount of 1 or more'
+                            rule: '!has(self.resize) || self.resize != ''WhenFree''
+                              || has(self.vfCount) && self.vfCount > 0'
                         maxItems: 64
                         type: array
                         x-kubernetes-list-map-keys:
                         - ifName
                         x-kubernetes-list-type: map
-                    required:
-                    - enabled
+                      pfSelectors:
+                        description: pfSelectors configures other PFs by their hardware.
+                          The first selector whose lists all match applies.
+                        items:
+                          description: |-
+                            SRIOVPFSelector configures the physical functions that match one value of each list that is set. It skips a PF that
+                            is part of the node's own network.
+                          properties:
+                            deviceIDs:
+                              description: deviceIDs matches the PF's device ID.
+                              items:
+                                maxLength: 6
+                                type: string
+                                x-kubernetes-validations:
+                                - message: must be one PCI identifier of four hexadecimal
+                                    digits, for example 8086 or 0x8086
+                                  rule: self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')
+                              maxItems: 64
+                              type: array
+                              x-kubernetes-list-type: set
+                            drivers:
+                              description: drivers matches the PF's driver.
+                              items:
+                                maxLength: 64
+                                type: string
+                                x-kubernetes-validations:
+                                - message: 'must be the name of a kernel driver: letters,
+                                    digits, ''.'', ''_'' and ''-'''
+                                  rule: self.matches('^[A-Za-z0-9._-]+$')
+                              maxItems: 64
+                              type: array
+                              x-kubernetes-list-type: set
+                            mtu:
+                              description: mtu is as in ifaces.
+                              format: int32
+                              maximum: 65535
+                              minimum: 68
+                              type: integer
+                            pciAddrs:
+                              description: pciAddrs matches the PF's address.
+                              items:
+                                maxLength: 20
+                                type: string
+                                x-kubernetes-validations:
+                                - message: must be a PCI address, [domain:]bus:device.function
+                                    in hexadecimal, for example 0000:03:00.1 or 03:00.1
+                                  rule: self.matches('(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7]$')
+                              maxItems: 256
+                              type: array
+                              x-kubernetes-list-type: set
+                            resize:
+                              description: resize is as in ifaces.
+                              enum:
+                              - Never
+                              - WhenFree
+                              type: string
+                            vendorIDs:
+                              description: vendorIDs matches the PF's vendor.
+                              items:
+                                maxLength: 6
+                                type: string
+                                x-kubernetes-validations:
+                                - message: must be one PCI identifier of four hexadecimal
+                                    digits, for example 8086 or 0x8086
+                                  rule: self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')
+                              maxItems: 64
+                              type: array
+                              x-kubernetes-list-type: set
+                            vfCount:
+                              description: vfCount is as in ifaces.
+                              format: int32
+                              maximum: 4096
+                              minimum: 0
+                              type: integer
+                          type: object
+                          x-kubernetes-validations:
+                          - message: a selector needs vendorIDs, deviceIDs, drivers
+                              or pciAddrs
+                            rule: has(self.vendorIDs) && size(self.vendorIDs) > 0
+                              || has(self.deviceIDs) && size(self.deviceIDs) > 0 ||
+                              has(self.drivers) && size(self.drivers) > 0 || has(self.pciAddrs)
+                              && size(self.pciAddrs) > 0
+                          - fieldPath: .resize
+                            message: 'resize: WhenFree needs a vfCount of 1 or more'
+                            rule: '!has(self.resize) || self.resize != ''WhenFree''
+                              || has(self.vfCount) && self.vfCount > 0'
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
                     type: object
                 type: object
                 x-kubernetes-validations:
@@ -371,9 +474,9 @@ spec:
                             maxLength: 6
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a PCI identifier: 0x and four lower
-                                case hexadecimal digits, for example 0x8086'
-                              rule: self.matches('^0x[0-9a-f]{4}$')
+                            - message: must be one PCI identifier of four hexadecimal
+                                digits, for example 8086 or 0x8086
+                              rule: self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')
                           maxItems: 64
                           type: array
                           x-kubernetes-list-type: set
@@ -409,12 +512,12 @@ spec:
                             ifNames matches the interface name on the host, or the last known one for a VF in a pod. Subinterfaces never
                             match.
                           items:
-                            maxLength: 15
+                            maxLength: 127
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be an interface name: 1 to 15 printable
-                                ASCII characters without space, ''/'' and '':'', not
-                                ''.'' or ''..'''
+                            - message: 'must be an interface name or alternative name:
+                                printable ASCII characters without space, ''/'' and
+                                '':'', not ''.'' or ''..'''
                               rule: self.matches('^[!-.0-9;-~]+$') && self != '.'
                                 && self != '..'
                           maxItems: 64
@@ -425,12 +528,12 @@ spec:
                             parentIfNames matches the parent of a subinterface. VFs ignore this field. Dummy links and physical NICs never
                             match.
                           items:
-                            maxLength: 15
+                            maxLength: 127
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be an interface name: 1 to 15 printable
-                                ASCII characters without space, ''/'' and '':'', not
-                                ''.'' or ''..'''
+                            - message: 'must be an interface name or alternative name:
+                                printable ASCII characters without space, ''/'' and
+                                '':'', not ''.'' or ''..'''
                               rule: self.matches('^[!-.0-9;-~]+$') && self != '.'
                                 && self != '..'
                           maxItems: 64
@@ -441,29 +544,54 @@ spec:
                             pciAddrs matches the PCI address of a VF or NIC. Other devices never match this field, vendorIDs, deviceIDs or
                             drivers.
                           items:
-                            maxLength: 16
+                            maxLength: 20
                             type: string
                             x-kubernetes-validations:
-                            - message: must be a PCI address as the kernel writes
-                                it, domain:bus:device.function in lower case hexadecimal,
-                                for example 0000:03:00.1
-                              rule: self.matches('^[0-9a-f]{4,8}:[0-9a-f]{2}:[01][0-9a-f][.][0-7]$')
+                            - message: must be a PCI address, [domain:]bus:device.function
+                                in hexadecimal, for example 0000:03:00.1 or 03:00.1
+                              rule: self.matches('(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7]$')
                           maxItems: 256
+                          type: array
+                          x-kubernetes-list-type: set
+                        pfDeviceIDs:
+                          description: pfDeviceIDs matches the PCI device ID of a
+                            VF's PF.
+                          items:
+                            maxLength: 6
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be one PCI identifier of four hexadecimal
+                                digits, for example 8086 or 0x8086
+                              rule: self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')
+                          maxItems: 64
                           type: array
                           x-kubernetes-list-type: set
                         pfNames:
                           description: |-
-                            pfNames matches the name of a VF's PF. Physical NICs and subinterfaces never match. Dummy links ignore this
-                            field; exclude them with deviceManagers.
+                            pfNames matches the name of a VF's PF, and optionally the VF's index: ens1f0#0,2-7. Physical NICs and
+                            subinterfaces never match. Dummy links ignore this field; exclude them with deviceManagers.
                           items:
-                            maxLength: 15
+                            maxLength: 255
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be an interface name: 1 to 15 printable
-                                ASCII characters without space, ''/'' and '':'', not
-                                ''.'' or ''..'''
+                            - message: 'must be an interface name or alternative name:
+                                printable ASCII characters without space, ''/'' and
+                                '':'', not ''.'' or ''..'''
                               rule: self.matches('^[!-.0-9;-~]+$') && self != '.'
                                 && self != '..'
+                          maxItems: 64
+                          type: array
+                          x-kubernetes-list-type: set
+                        pfPciAddrs:
+                          description: pfPciAddrs matches the PCI address of a VF's
+                            PF, with optional VF indexes as in pfNames.
+                          items:
+                            maxLength: 127
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a PCI address with an optional list
+                                of VFs, for example 0000:03:00.0 or 03:00.0#0,2-7
+                              rule: self.matches('(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7](#[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*)?$')
                           maxItems: 64
                           type: array
                           x-kubernetes-list-type: set
@@ -479,9 +607,9 @@ spec:
                             maxLength: 6
                             type: string
                             x-kubernetes-validations:
-                            - message: 'must be a PCI identifier: 0x and four lower
-                                case hexadecimal digits, for example 0x8086'
-                              rule: self.matches('^0x[0-9a-f]{4}$')
+                            - message: must be one PCI identifier of four hexadecimal
+                                digits, for example 8086 or 0x8086
+                              rule: self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')
                           maxItems: 64
                           type: array
                           x-kubernetes-list-type: set
@@ -666,6 +794,37 @@ spec:
                   and that this status describes.
                 format: int64
                 type: integer
+              pfs:
+                description: pfs reports on sriov.ifaces and sriov.pfSelectors.
+                items:
+                  description: PFStatus reports on one configured physical function,
+                    or on an entry of the configuration that matches none.
+                  properties:
+                    entry:
+                      description: entry is the path of the entry.
+                      type: string
+                    message:
+                      description: message gives the progress or the cause.
+                      maxLength: 1024
+                      type: string
+                    name:
+                      description: name is the PF's interface name.
+                      type: string
+                    state:
+                      description: state is Configured, Waiting, Changing, Skipped
+                        or Failed.
+                      type: string
+                    vfs:
+                      description: vfs is the current number of VFs.
+                      format: int32
+                      type: integer
+                  required:
+                  - entry
+                  - state
+                  type: object
+                maxItems: 128
+                type: array
+                x-kubernetes-list-type: atomic
               poolUse:
                 description: |-
                   poolUse summarizes free and advertised devices per pool for display, such as "sriov-pool 4/7". It may be
@@ -696,6 +855,11 @@ spec:
                       format: int32
                       minimum: 0
                       type: integer
+                    message:
+                      description: message explains why the pool is empty, and names
+                        settings without effect.
+                      maxLength: 1024
+                      type: string
                     name:
                       description: name is the name of the pool.
                       maxLength: 63

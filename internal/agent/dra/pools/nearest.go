@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package pools
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/devicematch"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
+
+// filterField describes one list of a filter. [device.Info.Match] alone decides what matches.
+type filterField struct {
+	name string
+	list func(*filter) *[]string
+	// value returns what the list would have to contain to match the device.
+	value func(device.Info) string
+	// identifies is true if a value stands for particular hardware, not for a type of it.
+	identifies bool
+}
+
+func filterFields() []filterField {
+	nameIf := func(shared bool) func(device.Info) string {
+		return func(i device.Info) string {
+			if i.IsShared() != shared {
+				return ""
+			}
+			return i.KernelIfName
+		}
+	}
+	withIndex := func(pf string, i device.Info) string {
+		if pf == "" {
+			return ""
+		}
+		return fmt.Sprintf("%s#%d", pf, i.VF.Index)
+	}
+	return []filterField{
+		{"ifNames", func(f *filter) *[]string { return &f.IfNames }, nameIf(false), true},
+		{"pfNames", func(f *filter) *[]string { return &f.PfNames },
+			func(i device.Info) string { return withIndex(i.VF.PFName, i) }, true},
+		{"pfPciAddrs", func(f *filter) *[]string { return &f.PfPciAddrs },
+			func(i device.Info) string { return withIndex(i.VF.PF.Address, i) }, true},
+		{"pfDeviceIDs", func(f *filter) *[]string { return &f.PfDeviceIDs },
+			func(i device.Info) string { return i.VF.PF.DeviceID }, false},
+		{"parentIfNames", func(f *filter) *[]string { return &f.ParentIfNames }, nameIf(true), true},
+		{"pciAddrs", func(f *filter) *[]string { return &f.PciAddrs },
+			func(i device.Info) string { return i.PCI.Address }, true},
+		{"vendorIDs", func(f *filter) *[]string { return &f.VendorIDs },
+			func(i device.Info) string { return i.PCI.Vendor }, false},
+		{"deviceIDs", func(f *filter) *[]string { return &f.DeviceIDs },
+			func(i device.Info) string { return i.PCI.DeviceID }, false},
+		{"drivers", func(f *filter) *[]string { return &f.Drivers },
+			func(i device.Info) string { return i.PCI.Driver }, false},
+	}
+}
+
+// only returns a filter that tests nothing but this field.
+func (field filterField) only(values ...string) *filter {
+	f := &filter{PolicyRouted: true}
+	*field.list(f) = values
+	return f
+}
+
+// miss describes how a device differs from a filter.
+type miss struct {
+	device string
+	// causes has a text for each field that does not match.
+	causes []string
+	// unrelated counts the causes that do not come from confusing a VF with its PF.
+	unrelated int
+	// similarity adds up the lengths of the prefixes that the device's values share with the filter's.
+	similarity int
+}
+
+// nearestMiss describes the device of the filter's managers that is closest to matching, or returns "" if there is
+// none.
+func nearestMiss(f *filter, devices []*tables.DRADevice) string {
+	var misses []miss
+	for _, row := range devices {
+		if len(f.DeviceManagers) == 0 || slices.Contains(f.DeviceManagers, row.Manager.String()) {
+			if m := missOf(f, device.InfoOf(row.Dev)); len(m.causes) > 0 {
+				misses = append(misses, m)
+			}
+		}
+	}
+	if len(misses) == 0 {
+		return ""
+	}
+	nearest := slices.MinFunc(misses, func(a, b miss) int {
+		return cmp.Or(cmp.Compare(a.unrelated, b.unrelated), cmp.Compare(len(a.causes), len(b.causes)),
+			cmp.Compare(b.similarity, a.similarity), cmp.Compare(a.device, b.device))
+	})
+	return fmt.Sprintf("the nearest is %s, but %s", nearest.device, strings.Join(nearest.causes, ", and "))
+}
+
+func missOf(f *filter, i device.Info) miss {
+	m := miss{device: i.Name}
+	// The most common mistake is to describe the PF instead of its VFs.
+	pf := device.Info{KernelIfName: i.VF.PFName, AltNames: i.VF.PFAltNames, PCI: i.VF.PF}
+	for _, field := range filterFields() {
+		values := *field.list(f)
+		only := field.only(values...)
+		if len(values) == 0 || i.Match(only) {
+			continue
+		}
+		value := field.value(i)
+		cause := fmt.Sprintf("%s has %s and the device has %s", field.name, abbreviate(values), cmp.Or(value, "none"))
+		if pf.Match(only) {
+			cause += fmt.Sprintf(" (%s belongs to its PF; select a PF with pfNames, pfPciAddrs or pfDeviceIDs)",
+				field.value(pf))
+		} else {
+			m.unrelated++
+		}
+		m.causes = append(m.causes, cause)
+		m.similarity += similarity(values, value)
+	}
+	if i.PolicyRouted && !f.PolicyRouted {
+		m.causes = append(m.causes, "it has a default route in a policy table, which needs policyRouted: true")
+	}
+	return m
+}
+
+// similarity returns the length of the longest prefix that value shares with one of the values.
+func similarity(values []string, value string) (longest int) {
+	for _, other := range values {
+		if address, ok := devicematch.ParsePCIAddress(other); ok {
+			other = address.String()
+		}
+		n := 0
+		for n < min(len(other), len(value)) && other[n] == value[n] {
+			n++
+		}
+		longest = max(longest, n)
+	}
+	return longest
+}
