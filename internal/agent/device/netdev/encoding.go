@@ -77,6 +77,7 @@ func (m *Manager) decodeRecord(data []byte) (*Device, error) {
 	if err := d.check(); err != nil {
 		return nil, fmt.Errorf("decode NIC: %w", err)
 	}
+	d.altNames = d.Original.Link.AltNames
 	c, err := m.sysfs.card(d.Addr)
 	switch {
 	case errors.Is(err, errVF):
@@ -91,7 +92,7 @@ func (m *Manager) decodeRecord(data []byte) (*Device, error) {
 	seen := m.device(c)
 	seen.rdmaOnly = d.Original.RDMAOnly // the module ib_ipoib can be loaded or unloaded during a claim
 	seen.KernelIfaceName, seen.MTU, seen.MAC = d.KernelIfaceName, d.MTU, d.MAC
-	seen.PolicyRouted, seen.Original = d.PolicyRouted, d.Original
+	seen.PolicyRouted, seen.Original, seen.altNames = d.PolicyRouted, d.Original, d.altNames
 	return seen, nil
 }
 

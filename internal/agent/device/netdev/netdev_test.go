@@ -210,6 +210,36 @@ func TestPolicyRouted(t *testing.T) {
 	require.Empty(t, devices["0000-03-00-0"].KernelIfName(), "by which the inventory keeps what it has until the next scan")
 }
 
+// A configuration can name a NIC by an alternative name, as ip(8) can.
+func TestAlternativeNames(t *testing.T) {
+	h := newHost(t)
+	h.card("0000:03:00.0", "rail0", "pci", "0000:03:00.0")
+	h.card("0000:04:00.0", "parent0", "pci", "0000:04:00.0")
+	h.card("0000:05:00.0", "shared0", "pci", "0000:05:00.0")
+	h.card("0000:06:00.0", "", "pci", "0000:06:00.0")
+	h.link("bond0", &netlink.Bond{})
+	for _, l := range h.links {
+		l.Attrs().AltNames = []string{"alt-" + l.Attrs().Name}
+	}
+	h.shared, h.prepared["0000-06-00-0"] = "macvlan-alt-shared0", true
+	filter := &v2alpha1.CiliumNetworkDriverDeviceFilter{
+		DeviceManagers: []string{"netdev"}, IfNames: []string{"alt-rail0", "alt-rail1", "alt-bond0"},
+	}
+	h.pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "p", Filter: filter}}
+	m := h.manager(&config{needed: map[string]string{"alt-parent0": "is a subinterface parent"}})
+	devices, skipped := h.scan(m)
+	require.True(t, devices["0000-03-00-0"].Match(filter))
+	require.Equal(t, "its interface alt-parent0 is a subinterface parent", skipped["0000-04-00-0"])
+	require.Equal(t, "pods have links on its interface alt-shared0", skipped["0000-05-00-0"])
+	require.Contains(t, skipped["bond0"], "it is a link of kind bond")
+
+	// A NIC stays in its pool while it is in a pod, also after a restart of the agent.
+	prepared, err := m.RestoreDevice([]byte(`{"pciAddr": "0000:06:00.0", "kernelIfName": "rail1",
+		"original": {"link": {"name": "rail1", "altNames": ["alt-rail1"]}}}`))
+	require.NoError(t, err)
+	require.True(t, devices["0000-06-00-0"].Merge(prepared).Match(filter))
+}
+
 func TestMatch(t *testing.T) {
 	d := &Device{Addr: "0000:03:00.0", KernelIfaceName: "ens1f0", Vendor: "0x8086", DeviceID: "0x10c9", Driver: "igb"}
 	type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
