@@ -10,7 +10,7 @@
 //	ipam            allocates IP addresses               podnet       moves and configures links in pods
 //	journal         checkpoints devices on the node      claimstatus  writes the status of claims
 //	containerfiles  writes CDI specs and metadata files
-//	dhcp            obtains and renews DHCP leases
+//	dhcp            obtains and renews DHCP leases       dad          detects duplicate addresses
 //
 // An [Agent] follows the NodeConfig. Once it knows the driver's name, it builds a session, which holds every component
 // that depends on that name. jobs.go lists the session's jobs and what each one waits for.

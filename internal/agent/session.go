@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/claimstatus"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
+	"github.com/cilium/networkdriver/internal/agent/dad"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
@@ -48,6 +49,7 @@ type session struct {
 	inventory *inventory.Inventory
 	mover     *podnet.Mover
 	announcer *podnet.Announcer
+	reporter  *dad.Reporter
 	writer    *claimstatus.Writer
 	gate      *cdi.Files
 	metadata  *metadata.Files
@@ -120,15 +122,21 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Announcer: podnet.NewAnnouncer(a.Logger), Checkers: checkers, Owners: owners, HostNetNS: a.hostNetNS,
 		RebindReason: a.Config.rebindReason(guard.Administered),
 	})
+	resolver := ipam.NewResolver(a.networks, a.node.labels, state.sharedSegment)
+	servers, prober := dhcp.NewClient(log), dad.Prober{Logger: log}
+	preventer := &dad.Preventer{
+		Probes: prober, Allocated: ipam.Replacer{Keeper: keeper.Keeper, Resolver: resolver},
+		Leased: dhcp.Step{Servers: servers}, Events: a.events,
+	}
 	lifecycle := NewLifecycle(LifecycleParams{
 		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Config: a.Config,
 		DriverName: driver, BootID: a.bootID,
 		Node: executor.Dependencies{
 			Links: host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
 			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
+			AddressSteps: []executor.AddressStep{preventer},
 		},
-		DHCP:   dhcp.NewClient(log),
-		Claims: claims, Networks: ipam.NewResolver(a.networks, a.node.labels, state.sharedSegment), Pools: state.pools,
+		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: guard.Permit, Events: a.events,
 		Managers: managers, Observer: writer, Journal: book, Addresses: keeper, AdmitBySpec: guard.Admit,
 		Status: writer, MayUse: guard.MayUse,
@@ -158,7 +166,8 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Lifecycle: lifecycle, nodeState: state, agent: a, log: log, spec: *spec,
 		inventory: devices, mover: host.Mover, announcer: host.Announcer, writer: writer, gate: gate, metadata: files,
 		keeper: keeper, guard: guard, health: monitor, nri: plugin, kubelet: kubelet,
-		configs: configs, managers: runners, fromLast: a.last != nil, compared: compared,
+		reporter: &dad.Reporter{Logger: log, Probes: prober, Devices: lifecycle.Manager.Executor, Events: a.events},
+		configs:  configs, managers: runners, fromLast: a.last != nil, compared: compared,
 	}
 }
 

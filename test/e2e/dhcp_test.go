@@ -4,15 +4,17 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestDHCP takes a VF through the life of a lease from dnsmasq.
+// TestDHCP takes a VF through the life of a lease from dnsmasq, and then through a conflict with that server's address.
 func TestDHCP(t *testing.T) {
 	e := startSRIOV(t)
 	n := e.node
@@ -60,4 +62,38 @@ func TestDHCP(t *testing.T) {
 
 	e.deletePods("user")
 	awaitLog("DHCPRELEASE(br-uplink) "+address, 1)
+
+	e.testDuplicateAddress()
+}
+
+// testDuplicateAddress gives a pod the address that the DHCP server has.
+func (e *T) testDuplicateAddress() {
+	const taken, free = lab.DHCPServerAddress, "10.77.9.2"
+	subnetUpTo := func(last string) string {
+		return fmt.Sprintf(`"subnets": [{"cidr": "10.77.9.0/24", "ranges": [{"from": %q, "to": %q}]}]`, taken, last)
+	}
+	patch := func(field string) {
+		e.mustShell(fmt.Sprintf(`kubectl patch ciliumnetworkdrivernetwork %s --type=merge -p '{"spec": {%s}}'`,
+			e.networkName("lan"), field))
+	}
+	patch(`"dhcp": null, ` + subnetUpTo(taken))
+	e.pod("reported", e.node.Name(), "lan")
+	e.waitRunning("reported")
+	e.waitForEvent("reported", "the host with MAC address", taken)
+	e.eventually("the claim's condition", func() string {
+		conditions := e.claimOf("reported").Status.Devices[0].Conditions
+		if !meta.IsStatusConditionFalse(conditions, "UniqueAddresses") {
+			return fmt.Sprint(conditions)
+		}
+		return ""
+	})
+	e.deletePodsAndWaitForRelease("reported")
+
+	patch(`"duplicateAddressDetection": "Prevent"`)
+	e.pod("prevented", e.node.Name(), "lan")
+	e.waitForEvent("prevented", taken, "cannot get another address")
+	patch(subnetUpTo(free))
+	e.waitRunning("prevented")
+	require.Contains(e, e.mustInPod("prevented", "ip address show net1"), free+"/24")
+	e.waitReachable("prevented", taken)
 }

@@ -44,6 +44,9 @@ func (s *sim) network() v2alpha1.CiliumNetworkDriverNetwork {
 		n.Spec.Subnets[0].Ranges[0].To = fmt.Sprint("192.0.3.", 1+shareCount)
 		n.Spec.Subnets[2].Ranges[0].To = fmt.Sprintf("2001:db8::%x", 0x102+shareCount)
 	}
+	if s.probesAddresses() {
+		n.Spec.DuplicateAddressDetection = v2alpha1.DetectionPrevent
+	}
 	if s.usesDHCP() {
 		n.Spec.Subnets, n.Spec.DHCP = n.Spec.Subnets[2:], &v2alpha1.NetworkDHCP{}
 	}

@@ -64,6 +64,7 @@ type agentRun struct {
 	metadata                     *metadata.Files
 	writer                       *claimstatus.Writer
 	keeper                       *ipam.BackgroundKeeper
+	resolver                     *ipam.Resolver
 	client                       client
 	prepareSlots, unprepareSlots chan struct{}
 	// drivers serializes the driver changes of each VF. away lists the VFs that are not bound to their original driver.
@@ -91,7 +92,7 @@ func (s *sim) startAgent() {
 	s.agent, a.kill = a, s.killAgent
 	log := slog.New(&logHandler{sim: s, process: a.process})
 	a.client = client{sim: s, process: a.process, node: nodeName}
-	resolver := ipam.NewResolver(objects{a.client}, func() labels.Set { return nil }, l2segment.NewTable().Between)
+	a.resolver = ipam.NewResolver(objects{a.client}, func() labels.Set { return nil }, l2segment.NewTable().Between)
 	a.keeper = ipam.NewBackgroundKeeper(ipam.Params{
 		Logger: log, Objects: objects{a.client}, Node: nodeName, Held: a.held,
 	})
@@ -117,7 +118,7 @@ func (s *sim) startAgent() {
 	a.Lifecycle = agent.NewLifecycle(agent.LifecycleParams{
 		Logger: log, DB: a.db, Devices: a.devices, Allocations: a.allocations, DriverName: driverName, BootID: s.bootID,
 		Config: agent.Config{NodeName: nodeName, GateHookPath: "simulated"},
-		Node:   node.dependencies(), Claims: a.client, Networks: resolver, Pools: node, DHCP: dhcpClient{node},
+		Node:   node.dependencies(), Claims: a.client, Networks: a.resolver, Pools: node, DHCP: dhcpClient{node},
 		Managers: []agentdevice.Manager{agentdevice.FromManager(manager{s.kernel}), agentdevice.FromManager(virtualManager{})},
 		Observer: a.writer, Status: a.writer, Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
 		MayUse: func(sb executor.Sandbox, name string) bool {

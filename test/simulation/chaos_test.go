@@ -21,6 +21,8 @@ type faults struct {
 	remade float64
 	// starved is the probability that a container takes up to a minute to start.
 	starved float64
+	// foreign is the probability that another host answers the probe for an address.
+	foreign float64
 	since   time.Time
 	// quiet stops the injected failures and the workload.
 	quiet bool
@@ -98,7 +100,7 @@ func (s *sim) makePod(shared []*claim) {
 // chaos injects failures.
 func (s *sim) chaos() {
 	s.do(&call{process: s.world, key: "weather", effect: func() {
-		s.faults = faults{since: time.Now()}
+		s.faults = faults{since: time.Now(), foreign: 0.2}
 		for _, p := range []*float64{&s.faults.apiLost, &s.faults.kernel, &s.faults.slow, &s.faults.disk} {
 			*p = [...]float64{0, 0, 0.01, 0.03, 0.15}[s.rng.IntN(5)]
 		}

@@ -163,8 +163,8 @@ func (s *sim) checkStarted(ctr *container, had []*vf, read []v1beta1.Device) {
 				s.fail("container %s of pod %s was started in %s without %s of claim %s", ctr.name, p.name, sb.id, v, c.name)
 			} else if c.network != "" && !s.isBond(c) && v.netns == sb.netns && len(v.addresses) == 0 && !s.recentlyUpset(v) {
 				s.fail("container %s of pod %s was started before %s had its addresses", ctr.name, p.name, v)
-			} else if s.needsLease(c, v) && v.netns == sb.netns && time.Since(v.entered) < leaseTime/2 && !v.leased.valid() &&
-				!s.recentlyUpset(v) {
+			} else if s.needsLease(c, v) && v.netns == sb.netns && time.Since(v.entered) < leaseTime/2 &&
+				!v.leased.valid() && !s.recentlyUpset(v) {
 				s.fail("container %s of pod %s was started before %s had a lease", ctr.name, p.name, v)
 			}
 		}

@@ -62,16 +62,17 @@ func (d *dhcpServer) grant(client string, isNew bool) (*types.Lease, error) {
 	}
 	d.bindings[host] = binding{client, now.Add(leaseTime)}
 	return &types.Lease{
-		Address: netip.MustParsePrefix(fmt.Sprintf("203.0.113.%d/24", host)), Server: netip.MustParseAddr("203.0.113.1"),
-		Renew: now.Add(leaseTime / 2), Rebind: now.Add(leaseTime / 8 * 7), Expires: now.Add(leaseTime),
+		Address: netip.MustParsePrefix(fmt.Sprintf("203.0.113.%d/24", host)),
+		Server:  netip.MustParseAddr("203.0.113.1"),
+		Renew:   now.Add(leaseTime / 2), Rebind: now.Add(leaseTime / 8 * 7), Expires: now.Add(leaseTime),
 	}, nil
 }
 
 // dhcpClient implements [dhcp.Servers]. It loses messages as often as the kernel fails.
 type dhcpClient struct{ *simNode }
 
-func (c dhcpClient) exchange(ctx context.Context, what string, row *tables.DRAAllocation, takes span, serve func() error,
-) (err error) {
+func (c dhcpClient) exchange(ctx context.Context, what string, row *tables.DRAAllocation, takes span,
+	serve func() error) (err error) {
 	s := c.sim
 	s.do(&call{
 		process: c.process, key: actorOf(ctx) + ": " + what + " the lease of " + row.DeviceName, takes: takes,
@@ -112,16 +113,29 @@ func (c dhcpClient) Release(ctx context.Context, row *tables.DRAAllocation) erro
 	})
 }
 
+func (c dhcpClient) Decline(ctx context.Context, row *tables.DRAAllocation) error {
+	return c.Release(ctx, row)
+}
+
+// linkOf returns the link of an attachment, or nil.
+func (k *kernel) linkOf(a *types.Attachment) *vf {
+	for _, v := range k.in(a.NetNS) {
+		if v.attachment().IfIndex == a.IfIndex {
+			return v
+		}
+	}
+	return nil
+}
+
 // changeAttached changes the link of an attachment.
 func (w *simNode) changeAttached(what string, a *types.Attachment, change func(*vf)) error {
 	return w.ask(w.ctx, fmt.Sprint(what, " of link ", a.IfIndex, " in ", a.NetNS), nil, func() error {
-		for _, v := range w.sim.kernel.in(a.NetNS) {
-			if v.attachment().IfIndex == a.IfIndex {
-				change(v)
-				return nil
-			}
+		v := w.sim.kernel.linkOf(a)
+		if v == nil {
+			return errors.New("no such link")
 		}
-		return errors.New("no such link")
+		change(v)
+		return nil
 	})
 }
 
@@ -186,7 +200,8 @@ func TestLeases(t *testing.T) {
 		s.runFor(leaseTime+time.Second, func() bool { return false })
 		for row := range s.agent.allocations.All(s.agent.db.ReadTxn()) {
 			if row.LostLease() != row.Config.UsesDHCP() || leases() != 0 {
-				s.fail("%s: LostLease is %v without a server, and %d leases are left", row.DeviceName, row.LostLease(), leases())
+				s.fail("%s: LostLease is %v without a server, and %d leases are left",
+					row.DeviceName, row.LostLease(), leases())
 			}
 		}
 		s.dhcp.down = false

@@ -157,7 +157,8 @@ func (s *sim) checkRead(ctr *container, c *claim, read []v1beta1.Device) {
 		got := ""
 		if n := said.NetworkData; n != nil {
 			// The simulated kernel does not list leased addresses.
-			ips := slices.DeleteFunc(slices.Clone(n.IPs), func(ip string) bool { return strings.HasPrefix(ip, "203.0.113.") })
+			ips := slices.DeleteFunc(slices.Clone(n.IPs),
+				func(ip string) bool { return strings.HasPrefix(ip, "203.0.113.") })
 			got = fmt.Sprint(n.InterfaceName, n.HardwareAddress, ips)
 		}
 		vlan := ptr.Deref(said.Attributes[metadata.AttributeVLAN].IntValue, 0)

@@ -19,6 +19,9 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/dad"
+	"github.com/cilium/networkdriver/internal/agent/dhcp"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -387,6 +390,10 @@ func (w *simNode) dependencies() executor.Dependencies {
 	return executor.Dependencies{
 		Links: w, Devices: w, Journal: w, Addresses: w, Status: w.writer, Claims: w.writer, Gate: w,
 		Metadata: simMetadata{w}, Events: w, Clock: executor.SystemClock{},
-		AddressSteps: []executor.AddressStep{probe{w}}, Interfaces: w,
+		AddressSteps: []executor.AddressStep{&dad.Preventer{
+			Probes: w, Allocated: ipam.Replacer{Keeper: w.keeper.Keeper, Resolver: w.resolver},
+			Leased: dhcp.Step{Servers: dhcpClient{w}}, Events: w,
+		}},
+		Interfaces: w,
 	}
 }

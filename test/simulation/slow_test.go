@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/dad"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -45,28 +47,35 @@ func (w *simNode) awaitSlowMove(ctx context.Context, dev types.Device, to string
 // probesAddresses reports whether addresses are probed before containers start.
 func (s *sim) probesAddresses() bool { return s.seed%3 == 0 }
 
-// probe is an address step that takes up to three seconds and fails as often as the kernel does.
-type probe struct{ *simNode }
-
-func (p probe) Applies(*tables.DRAAllocation) bool { return p.sim.probesAddresses() }
-
-func (p probe) Run(ctx context.Context, row *tables.DRAAllocation, _ func(*types.Network) error) (err error) {
-	s := p.sim
+// Probe takes up to three seconds and fails as often as the kernel does. While failures are injected, another host has
+// some of the addresses.
+func (w *simNode) Probe(ctx context.Context, a *types.Attachment, addresses []netip.Prefix,
+) (conflicts []dad.Conflict, err error) {
+	s := w.sim
 	s.do(&call{
-		process: p.process, key: actorOf(ctx) + ": probe " + row.DeviceName, takes: span{0, 3 * time.Second},
+		process: w.process, key: fmt.Sprint(actorOf(ctx), ": probe link ", a.IfIndex), takes: span{0, 3 * time.Second},
 		early: func() bool { return ctx.Err() != nil },
 		effect: func() {
-			switch v := s.kernel.vf(row.PreparedDevice.IfName()); {
+			switch v := s.kernel.linkOf(a); {
 			case ctx.Err() != nil:
 				err = ctx.Err()
-			case v.netns != row.Attachment.NetNS || s.chance(s.faults.kernel):
+			case v == nil || s.chance(s.faults.kernel):
 				err = errors.New("injected: the probe fails")
 			default:
-				v.probed = true
+				for _, address := range addresses {
+					if s.mutant == (mutant{}) && s.chance(s.faults.foreign) {
+						conflicts = append(conflicts, dad.Conflict{Address: address.Addr()})
+					}
+				}
+				v.probed = len(conflicts) == 0
 			}
 		},
 	})
-	return err
+	return conflicts, err
+}
+
+func (w *simNode) DuplicateAddress(row *tables.DRAAllocation, message string) {
+	w.sim.log("event for %s: %s", row.PodName, message)
 }
 
 // checkProbed checks that a link in a pod has no address that is yet to be probed.

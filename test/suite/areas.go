@@ -100,7 +100,10 @@ var areas = []area{
 		},
 		paths: []string{agent + "ipam/", "internal/l2segment/", "operator/pkg/networkdriver/networks/"},
 	},
-	{name: "dhcp", tier: regular, tests: []string{"TestDHCP"}, paths: []string{agent + "dhcp/", agent + "packet/"}},
+	{
+		name: "dhcp", tier: regular, tests: []string{"TestDHCP"},
+		paths: []string{agent + "dhcp/", agent + "dad/", agent + "packet/"},
+	},
 	{
 		name: "userspace", tier: regular,
 		tests: []string{"TestDPDK", "TestDriverRounds", "TestForeignGroup", "TestDriverOfVF", "TestRDMA", "TestNoCounters"},

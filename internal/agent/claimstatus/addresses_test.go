@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/claimtest"
@@ -19,8 +20,9 @@ import (
 // attachedStatus returns the status of an attached device in the network.
 func attachedStatus(t *testing.T, network types.Network, change func(*tables.DRAAllocation)) deviceStatus {
 	row := &tables.DRAAllocation{
-		DeviceName: "a", PreparedDevice: &claimtest.Device{Name: "a"}, Attachment: &types.Attachment{IfName: "net1"},
-		Config: types.DeviceConfig{Network: "lan", Joined: &network},
+		DeviceName: "a", Pool: "p", PreparedDevice: &claimtest.Device{Name: "a"},
+		Attachment: &types.Attachment{IfName: "net1"},
+		Config:     types.DeviceConfig{Network: "lan", Joined: &network},
 	}
 	s, err := statusOf(row.With(change), testNode, testBoot, "")
 	require.NoError(t, err)
@@ -31,7 +33,8 @@ func TestRenewalDoesNotChangeStatus(t *testing.T) {
 	until := func(expires time.Time) deviceStatus {
 		return attachedStatus(t, types.Network{DHCP: &v2alpha1.NetworkDHCP{}}, func(r *tables.DRAAllocation) {
 			r.Config = r.Config.WithLease(&types.Lease{
-				Address: netip.MustParsePrefix("192.0.2.50/24"), Server: netip.MustParseAddr("192.0.2.1"), Expires: expires,
+				Address: netip.MustParsePrefix("192.0.2.50/24"), Server: netip.MustParseAddr("192.0.2.1"),
+				Expires: expires,
 			})
 		})
 	}
@@ -39,4 +42,28 @@ func TestRenewalDoesNotChangeStatus(t *testing.T) {
 	require.Equal(t, "interface net1 is in the pod; DHCP server 192.0.2.1 has leased 192.0.2.50/24 to it", s.Message)
 	require.Contains(t, s.Data, `"version":7`, "release 0.2.0 must leave the device alone")
 	require.Equal(t, s, until(time.Now().Add(time.Hour)))
+}
+
+func TestStatusOfProbes(t *testing.T) {
+	network := types.Network{Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.5/24")}}
+	s := attachedStatus(t, network, func(r *tables.DRAAllocation) { r.Probe.Conflicts = "another host has it" })
+	entries, err := configured(applyConfigOf(tables.ClaimRef{}, testDriver, []deviceStatus{s}, nil))
+	require.NoError(t, err)
+	require.True(t, meta.IsStatusConditionTrue(entries[0].Conditions, "Ready"))
+	require.True(t, meta.IsStatusConditionFalse(entries[0].Conditions, "UniqueAddresses"))
+	read, _ := statusesIn(entries, Owner{Driver: testDriver, Node: testNode})
+	require.Equal(t, []deviceStatus{s}, read)
+	require.Contains(t, s.Data, `"version":2`, "release 0.2.0 must read a device with the default mode")
+
+	s = attachedStatus(t, network, func(r *tables.DRAAllocation) { r.Probe.Skipped = "no broadcast" })
+	require.Equal(t,
+		"interface net1 is in the pod; its addresses were not probed for duplicates: no broadcast", s.Message)
+	require.NotContains(t, s.conditions(), "UniqueAddresses")
+
+	userspace := func(r *tables.DRAAllocation) { r.Config.Userspace = true }
+	require.Contains(t, attachedStatus(t, network, userspace).Message,
+		"not probed for duplicates: the device has a userspace")
+	network.Detection = v2alpha1.DetectionOff
+	require.NotContains(t, attachedStatus(t, network, userspace).Message, "probed")
+	require.Contains(t, attachedStatus(t, network, func(*tables.DRAAllocation) {}).Data, `"version":7`)
 }

@@ -49,9 +49,11 @@ type deviceStatus struct {
 	Reason  string
 	Message string
 	Health  deviceHealth
-	IfName  string
-	MAC     string
-	IPs     []string
+	// Conflicts is the message of the condition UniqueAddresses, or empty if the entry has no such condition.
+	Conflicts string
+	IfName    string
+	MAC       string
+	IPs       []string
 }
 
 // deviceHealth is the content of the Healthy condition. An empty Status means that the entry has no such condition.
@@ -144,6 +146,8 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 	default:
 		s.Message = "set up, and waiting for the pod's sandbox"
 	}
+	s.Message += unprobed(row)
+	s.Conflicts = truncate.UTF8(row.Probe.Conflicts, maxMessageLen)
 	if row.Error != "" {
 		s.Ready = metav1.ConditionFalse
 		s.Message = row.Error
@@ -189,6 +193,8 @@ func statusesIn(entries []resourceapi.AllocatedDeviceStatus, owner Owner) ([]dev
 				s.Ready, s.Reason, s.Message = c.Status, c.Reason, c.Message
 			case conditionHealthy:
 				s.Health = deviceHealth{c.Status, c.Reason, c.Message}
+			case conditionUniqueAddresses:
+				s.Conflicts = c.Message
 			default:
 				continue
 			}
@@ -217,6 +223,9 @@ func (s *deviceStatus) conditions() map[string]metav1.ConditionStatus {
 	conditions := map[string]metav1.ConditionStatus{conditionReady: s.Ready}
 	if s.Health.Status != "" {
 		conditions[conditionHealthy] = s.Health.Status
+	}
+	if s.Conflicts != "" {
+		conditions[conditionUniqueAddresses] = metav1.ConditionFalse
 	}
 	return conditions
 }
@@ -262,6 +271,14 @@ func applyConfigOf(claim tables.ClaimRef, driver string, statuses []deviceStatus
 				WithReason(s.Health.Reason).
 				WithMessage(s.Health.Message).
 				WithLastTransitionTime(since[s.key()+"/"+conditionHealthy].at))
+		}
+		if s.Conflicts != "" {
+			entry.WithConditions(metaapply.Condition().
+				WithType(conditionUniqueAddresses).
+				WithStatus(metav1.ConditionFalse).
+				WithReason(reasonDuplicateAddress).
+				WithMessage(s.Conflicts).
+				WithLastTransitionTime(since[s.key()+"/"+conditionUniqueAddresses].at))
 		}
 		if s.IfName != "" || s.MAC != "" || len(s.IPs) > 0 {
 			network := resourceapply.NetworkDeviceData()

@@ -133,7 +133,8 @@ func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
 func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 	lease, err := r.lease(sent)
 	// A pod with an address of the node could intercept the node's traffic.
-	if err == nil && slices.ContainsFunc(a.own, func(o hostnet.Address) bool { return o.Addr == lease.Address.Addr() }) {
+	if err == nil &&
+		slices.ContainsFunc(a.own, func(o hostnet.Address) bool { return o.Addr == lease.Address.Addr() }) {
 		err = fmt.Errorf("server %s offered %s, which is an address of the node", lease.Server, lease.Address)
 	}
 	if err != nil {
@@ -190,6 +191,11 @@ func (c *Client) Release(_ context.Context, row *tables.DRAAllocation) error {
 	})
 }
 
+// Decline implements [Servers].
+func (c *Client) Decline(_ context.Context, row *tables.DRAAllocation) error {
+	return c.tell(row, request{kind: dhcpv4.MessageTypeDecline, options: naming(row.Config.Lease())})
+}
+
 // tell sends a message that servers do not answer.
 func (c *Client) tell(row *tables.DRAAllocation, r request) error {
 	t, err := c.begin(row)
@@ -203,7 +209,8 @@ func (c *Client) tell(row *tables.DRAAllocation, r request) error {
 // naming returns the options that name a lease in a message from a client without an address.
 func naming(lease *types.Lease) []dhcpv4.Option {
 	return []dhcpv4.Option{
-		dhcpv4.OptServerIdentifier(lease.Server.AsSlice()), dhcpv4.OptRequestedIPAddress(lease.Address.Addr().AsSlice()),
+		dhcpv4.OptServerIdentifier(lease.Server.AsSlice()),
+		dhcpv4.OptRequestedIPAddress(lease.Address.Addr().AsSlice()),
 	}
 }
 

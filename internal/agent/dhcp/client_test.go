@@ -32,7 +32,8 @@ var (
 func newRow(useRoutes bool) *tables.DRAAllocation {
 	return &tables.DRAAllocation{
 		DeviceName: "vf", PodUID: "pod", Attachment: &types.Attachment{IfName: "net1"},
-		Config: types.DeviceConfig{Network: "lan", Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{UseRoutes: useRoutes}}},
+		Config: types.DeviceConfig{Network: "lan",
+			Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{UseRoutes: useRoutes}}},
 	}
 }
 
@@ -46,10 +47,11 @@ type server struct {
 }
 
 func validReply(kind dhcpv4.MessageType) *dhcpv4.DHCPv4 {
-	return &dhcpv4.DHCPv4{OpCode: dhcpv4.OpcodeBootReply, YourIPAddr: net.IP{192, 0, 2, 50}, Options: dhcpv4.OptionsFromList(
-		dhcpv4.OptMessageType(kind), dhcpv4.OptServerIdentifier(net.IP{192, 0, 2, 1}),
-		dhcpv4.OptSubnetMask(net.CIDRMask(24, 32)), dhcpv4.OptIPAddressLeaseTime(2*time.Minute),
-		dhcpv4.OptRouter(net.IP{192, 0, 2, 1}))}
+	return &dhcpv4.DHCPv4{OpCode: dhcpv4.OpcodeBootReply, YourIPAddr: net.IP{192, 0, 2, 50},
+		Options: dhcpv4.OptionsFromList(
+			dhcpv4.OptMessageType(kind), dhcpv4.OptServerIdentifier(net.IP{192, 0, 2, 1}),
+			dhcpv4.OptSubnetMask(net.CIDRMask(24, 32)), dhcpv4.OptIPAddressLeaseTime(2*time.Minute),
+			dhcpv4.OptRouter(net.IP{192, 0, 2, 1}))}
 }
 
 func frameOf(message []byte) *packet.Frame {
@@ -154,7 +156,7 @@ func TestRoutesOfReply(t *testing.T) {
 		routesOf(true, dhcpv4.WithGeneric(dhcpv4.OptionClasslessStaticRoute, []byte{
 			12, 10, 17, 192, 0, 2, 2, // has bits beyond the prefix length
 			12, 10, 16, 192, 0, 2, 3, // the same destination
-			8, 11, 198, 51, 100, 1, // the router is in another subnet
+			8, 11, 192, 0, 2, 255, // the router is the broadcast address
 			8, 12, 192, 0, 2, 50, // the router is the client
 		})))
 }
@@ -237,7 +239,8 @@ func TestRenewer(t *testing.T) {
 func FuzzReply(f *testing.F) {
 	valid := validReply(dhcpv4.MessageTypeAck)
 	f.Add(frameOf(valid.ToBytes()).Payload)
-	valid.UpdateOption(dhcpv4.OptGeneric(dhcpv4.OptionClasslessStaticRoute, []byte{0, 192, 0, 2, 1, 9, 10, 255, 0, 0, 0, 0}))
+	valid.UpdateOption(dhcpv4.OptGeneric(dhcpv4.OptionClasslessStaticRoute,
+		[]byte{0, 192, 0, 2, 1, 9, 10, 255, 0, 0, 0, 0}))
 	valid.UpdateOption(dhcpv4.OptRenewTimeValue(time.Second))
 	f.Add(frameOf(valid.ToBytes()).Payload)
 	f.Fuzz(func(t *testing.T, payload []byte) {
@@ -259,7 +262,7 @@ func FuzzReply(f *testing.F) {
 		require.LessOrEqual(t, len(lease.Routes), maxRoutes)
 		for _, route := range lease.Routes {
 			require.True(t, route.To.IsValid() && route.To == route.To.Masked(), route)
-			require.True(t, !route.Via.IsValid() || lease.Address.Contains(route.Via), route)
+			require.True(t, !route.Via.IsValid() || route.OnLink != lease.Address.Contains(route.Via), route)
 		}
 		require.NoError(t, newRow(true).Config.WithLease(lease).Check())
 	})

@@ -29,10 +29,12 @@ func startDnsmasq(t *testing.T, netns string) (awaitLog func(text string, count 
 	require.NoError(t, err)
 	defer log.Close()
 	testenv.IP(t, netns, "address add 192.0.2.1/24 dev lan")
-	cmd := testenv.Command(t, netns, testenv.Dnsmasq(t), "--no-daemon", "--conf-file=/dev/null", "--port=0", "--no-ping",
+	cmd := testenv.Command(t, netns, testenv.Dnsmasq(t),
+		"--no-daemon", "--conf-file=/dev/null", "--port=0", "--no-ping",
 		"--interface=lan", "--dhcp-authoritative", "--dhcp-range=192.0.2.50,192.0.2.59,2m",
 		"--dhcp-leasefile="+filepath.Join(dir, "leases"),
-		"--dhcp-option=121,0.0.0.0/0,192.0.2.1,198.51.100.0/24,192.0.2.2,203.0.113.0/24,0.0.0.0")
+		"--dhcp-option=121,0.0.0.0/0,192.0.2.1,198.51.100.0/24,192.0.2.2,203.0.113.0/24,0.0.0.0,"+
+			"172.16.0.0/12,169.254.0.1")
 	cmd.Stderr = log
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
@@ -65,6 +67,7 @@ func TestLeaseFromDnsmasq(t *testing.T) {
 	require.Regexp(t, lease.Address.String()+`.*\n *valid_lft 1?\d\dsec`, testenv.IP(t, pod, "address show net1"))
 	require.Contains(t, testenv.IP(t, pod, "route get 198.51.100.7"), "via 192.0.2.2 dev net1")
 	require.Contains(t, testenv.IP(t, pod, "route get 203.0.113.7"), "203.0.113.7 dev net1")
+	require.Contains(t, testenv.IP(t, pod, "route get 172.16.0.7"), "via 169.254.0.1 dev net1")
 	require.Contains(t, testenv.IP(t, pod, "route get 10.0.0.1"), "dev eth0", "the pod keeps its default route")
 	require.Contains(t, testenv.IP(t, pod, "route get 10.0.0.1 oif net1"), "via 192.0.2.1")
 
@@ -98,6 +101,18 @@ func TestLeaseFromDnsmasq(t *testing.T) {
 	row.Config = row.Config.WithLease(lease)
 	require.NoError(t, client.Release(ctx, row))
 	awaitLog("DHCPRELEASE(lan) "+lease.Address.Addr().String(), 1)
+}
+
+func TestDeclinedAddressIsReplaced(t *testing.T) {
+	pod, peer := testenv.Segment(t)
+	awaitLog := startDnsmasq(t, peer)
+	row, step := newRow(false), Step{NewClient(slog.New(slog.DiscardHandler))}
+	row.Attachment.NetNS = pod
+	require.NoError(t, step.Run(t.Context(), row, func(n *types.Network) error { row.Config.Joined = n; return nil }))
+	var next *types.Lease
+	require.NoError(t, step.Replace(t.Context(), row, func(n *types.Network) error { next = n.Lease; return nil }))
+	awaitLog("DHCPDECLINE(lan) "+row.Config.Lease().Address.Addr().String(), 1)
+	require.NotEqual(t, row.Config.Lease().Address, next.Address)
 }
 
 func TestInterfaceWithoutServer(t *testing.T) {

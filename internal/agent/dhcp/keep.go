@@ -34,6 +34,8 @@ type Servers interface {
 	Renew(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
 	// Release returns the row's lease to its server.
 	Release(ctx context.Context, row *tables.DRAAllocation) error
+	// Decline tells the server that another host has the address of the row's lease.
+	Decline(ctx context.Context, row *tables.DRAAllocation) error
 }
 
 // Step is the executor's address step that obtains a lease before the pod's containers start.
@@ -46,9 +48,21 @@ func (Step) Applies(row *tables.DRAAllocation) bool { return row.Config.UsesDHCP
 func (s Step) Run(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
 	lease, err := acquire(ctx, s.Servers, row)
 	if err != nil {
-		return fmt.Errorf("network %s: get a lease for interface %s: %w", row.Config.Network, row.Attachment.IfName, err)
+		return fmt.Errorf("network %s: get a lease for interface %s: %w",
+			row.Config.Network, row.Attachment.IfName, err)
 	}
 	return save(row.Config.WithLease(lease).Joined)
+}
+
+// Replace declines the row's lease, whose address another host has, and obtains another.
+func (s Step) Replace(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
+	if err := save(row.Config.WithLease(nil).Joined); err != nil {
+		return err
+	}
+	if err := s.Servers.Decline(ctx, row); err != nil {
+		return fmt.Errorf("decline the lease: %w", err)
+	}
+	return s.Run(ctx, row, save)
 }
 
 func acquire(ctx context.Context, servers Servers, row *tables.DRAAllocation) (*types.Lease, error) {

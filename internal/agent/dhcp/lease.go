@@ -14,6 +14,7 @@ import (
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"go4.org/netipx"
 
+	"github.com/cilium/networkdriver/internal/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -48,12 +49,12 @@ func (r *reply) lease(sent time.Time) (*types.Lease, error) {
 	bits, _ := mask.Size() // 0 if the mask is not contiguous
 	address, duration := netip.PrefixFrom(addr, bits), min(r.IPAddressLeaseTime(0), maxLeaseTime)
 	switch {
-	case !server.IsGlobalUnicast() && !server.IsLinkLocalUnicast():
+	case !isRoutable(server) && !server.IsLinkLocalUnicast():
 		return nil, fmt.Errorf("%s sent no valid server identifier", r.from)
 	case bits < minPrefixLen:
 		return nil, fmt.Errorf("server %s sent the subnet mask %s, which is invalid or shorter than /%d",
 			server, net.IP(mask), minPrefixLen)
-	case !isHost(address, addr):
+	case !isRoutable(addr) || !ipspec.IsHost(addr, address):
 		return nil, fmt.Errorf("server %s offered %s, which is not the address of a host", server, address)
 	case duration < minLeaseTime:
 		return nil, fmt.Errorf("server %s offered a lease of %s, but the minimum is %s", server, duration, minLeaseTime)
@@ -74,35 +75,38 @@ func (r *reply) lease(sent time.Time) (*types.Lease, error) {
 func (r *reply) routes(address netip.Prefix, index int) (routes []types.Route) {
 	sent := r.ClasslessStaticRoute()
 	if sent == nil {
+		all := netipx.PrefixIPNet(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
 		for _, router := range r.Router() {
 			if !router.IsUnspecified() {
-				sent = append(sent, &dhcpv4.Route{Dest: &net.IPNet{IP: net.IPv4zero, Mask: net.CIDRMask(0, 32)}, Router: router})
+				sent = append(sent, &dhcpv4.Route{Dest: all, Router: router})
 			}
 		}
 	}
 	for _, s := range sent {
 		bits, _ := s.Dest.Mask.Size()
-		route := types.Route{To: netip.PrefixFrom(ipv4(s.Dest.IP), bits).Masked(), Metric: firstMetric + index}
-		if !s.Router.IsUnspecified() { // otherwise, the destination is on the L2 segment
-			if route.Via = ipv4(s.Router); !isHost(address, route.Via) || route.Via == address.Addr() {
-				continue
-			}
+		to, via := netip.PrefixFrom(ipv4(s.Dest.IP), bits).Masked(), ipv4(s.Router)
+		if !via.IsUnspecified() && !isNeighbour(address, via) { // without a router, the destination is on the segment
+			continue
 		}
-		if len(routes) < maxRoutes && !slices.ContainsFunc(routes, func(r types.Route) bool { return r.To == route.To }) {
+		route := types.Route{To: to, Via: via, Metric: firstMetric + index}.Resolve([]netip.Prefix{address})
+		if len(routes) < maxRoutes &&
+			!slices.ContainsFunc(routes, func(r types.Route) bool { return r.To == route.To }) {
 			routes = append(routes, route)
 		}
 	}
 	return routes
 }
 
-// isHost reports whether a host in the subnet can have the address.
-func isHost(subnet netip.Prefix, addr netip.Addr) bool {
-	const pointToPoint = 31 // has no network and broadcast addresses (RFC 3021)
-	if !subnet.Contains(addr) || !addr.IsGlobalUnicast() || addr.As4()[0] == 0 {
-		return false
+// isNeighbour reports whether another host on the interface's L2 segment can have the address. It may be outside the
+// subnet, as the router of a /32 lease is.
+func isNeighbour(own netip.Prefix, addr netip.Addr) bool {
+	if own.Contains(addr) {
+		return addr != own.Addr() && ipspec.IsHost(addr, own)
 	}
-	return subnet.Bits() >= pointToPoint || addr != subnet.Masked().Addr() && addr != netipx.PrefixLastIP(subnet)
+	return isRoutable(addr) || addr.IsLinkLocalUnicast()
 }
+
+func isRoutable(addr netip.Addr) bool { return addr.IsGlobalUnicast() && addr.As4()[0] != 0 }
 
 // ipv4 converts an address of a message. A missing address becomes 0.0.0.0.
 func ipv4(ip net.IP) netip.Addr {

@@ -4,6 +4,8 @@
 package health
 
 import (
+	"fmt"
+
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -13,8 +15,9 @@ func (s *observation) examineLease(row *tables.DRAAllocation) {
 	if !row.LostLease() {
 		return
 	}
-	s.add(row.DeviceName, types.Fault{Cause: types.CauseLeaseLost, Of: types.OfVF, Message: "its DHCP lease in network " +
-		row.Config.Network + " has ended, and the pod has lost the address: check the DHCP server; the agent keeps asking"})
+	s.add(row.DeviceName, types.Fault{Cause: types.CauseLeaseLost, Of: types.OfVF, Message: fmt.Sprintf(
+		"its DHCP lease in network %s has ended, and the pod has lost the address; check the DHCP server",
+		row.Config.Network)})
 }
 
 // lostLease reports whether the device has that condition. In a bond, no other member makes up for it.

@@ -26,7 +26,8 @@ func TestBondWithoutLeaseIsUnhealthy(t *testing.T) {
 				DeviceName: name, Pool: "pool", Manager: types.DeviceManagerTypeSRIOV, ClaimUID: "claim", PodUID: "pod",
 				PreparedDevice: &inventorytest.Device{Name: name}, Attachment: &types.Attachment{IfIndex: 1 + i},
 				Config: types.DeviceConfig{
-					Bond: &types.Bond{}, BondMember: i, Network: "lan", Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}},
+					Bond: &types.Bond{}, BondMember: i, Network: "lan",
+					Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}},
 				},
 			})
 			require.NoError(t, err)

@@ -35,6 +35,9 @@ func (r *Resolver) settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (*typ
 		n.Link = linkSettings(i)
 	}
 	n.DHCP = spec.DHCP
+	if spec.DuplicateAddressDetection != v2alpha1.DetectionReport {
+		n.Detection = spec.DuplicateAddressDetection
+	}
 	if len(spec.Subnets) == 0 {
 		n.Derive = deriveConfig(spec)
 		return n, nil

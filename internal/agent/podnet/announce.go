@@ -190,7 +190,8 @@ func (p *announcement) announce(addr netip.Addr) error {
 		const advertisement, override, targetMAC = 136, 0x20, 2
 		etherType = unix.ETH_P_IPV6
 		to, frame = packet.NDP(addr, netip.IPv6LinkLocalAllNodes(),
-			slices.Concat([]byte{advertisement, 0, 0, 0, override, 0, 0, 0}, addr.AsSlice(), []byte{targetMAC, 1}, p.mac))
+			slices.Concat([]byte{advertisement, 0, 0, 0, override, 0, 0, 0}, addr.AsSlice(),
+				[]byte{targetMAC, 1}, p.mac))
 	}
 	conn, err := packet.Open(p.netns, p.index, etherType, nil)
 	if err != nil {

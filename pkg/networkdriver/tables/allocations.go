@@ -50,6 +50,8 @@ type DRAAllocation struct {
 	PodClaim string `json:",omitempty"`
 	// Attachment describes the link while it is in the pod. It is nil otherwise.
 	Attachment *types.Attachment `json:",omitempty"`
+	// Probe is the result of duplicate address detection while the link is in the pod. It is not persisted.
+	Probe ProbeResult `json:",omitzero"`
 	// Held is true if the device has been in its pod, or may have been before the agent restarted. The pod then keeps
 	// the device for as long as the claim is reserved for it.
 	Held bool `json:",omitempty"`

@@ -42,6 +42,8 @@ type Network struct {
 	DHCP *v2alpha1.NetworkDHCP `json:"dhcp,omitempty"`
 	// Lease is the address from that server, or nil. [DeviceConfig.InPod] lists it among the addresses.
 	Lease *Lease `json:"lease,omitempty"`
+	// Detection is the mode of duplicate address detection. It is empty for Report, so that release 0.2.0 can read it.
+	Detection v2alpha1.DuplicateAddressDetection `json:"duplicateAddressDetection,omitempty"`
 	// Addresses are the addresses allocated to the device, with their prefix lengths, at most one for each family.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
 	// OutsideRanges is true if an address is a static IP that the network would not allocate dynamically.

@@ -58,7 +58,8 @@ func (c DeviceConfig) needsVersionLink() bool {
 	n := c.InPod()
 	return c.IPv4Addr.Addr.IsValid() || c.IPv6Addr.Addr.IsValid() || c.MAC != "" || c.PodMTU != 0 || c.hasSysctls() ||
 		c.Bond != nil || c.Userspace ||
-		n != nil && (n.Link != nil || n.DHCP != nil || n.OutsideRanges || slices.ContainsFunc(n.Routes, isNewRoute))
+		n != nil && (n.Link != nil || n.DHCP != nil || n.Detection != "" || n.OutsideRanges ||
+			slices.ContainsFunc(n.Routes, isNewRoute))
 }
 
 // isNewRoute reports whether release 0.2.0 could not add the resolved route.

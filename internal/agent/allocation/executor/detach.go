@@ -85,6 +85,7 @@ func (e *Executor) moveOut(ctx context.Context, m *move, netns string) error {
 	if err := e.returnLink(ctx, netns, m.now); err != nil {
 		return err
 	}
+	m.now.Probe = tables.ProbeResult{}
 	m.now.Attachment, m.now.Returned = nil, !m.now.Config.AllocateOnly
 	return nil
 }

@@ -25,7 +25,8 @@ func (e *Executor) FollowInterfaces(ctx context.Context, wanted func(*tables.DRA
 		rows, changed := e.inPods()
 		rows = slices.DeleteFunc(rows, func(row *tables.DRAAllocation) bool { return !wanted(row) })
 		for known, cancel := range followed {
-			if i := slices.IndexFunc(rows, func(r *tables.DRAAllocation) bool { return sameInterface(r, known) }); i >= 0 {
+			i := slices.IndexFunc(rows, func(r *tables.DRAAllocation) bool { return sameInterface(r, known) })
+			if i >= 0 {
 				rows = slices.Delete(rows, i, i+1)
 			} else {
 				cancel()
@@ -108,4 +109,12 @@ func (e *Executor) changeInPod(ctx context.Context, seen *tables.DRAAllocation, 
 		return err
 	}
 	return e.update(put(m.now))
+}
+
+// SetProbeResult records the result of duplicate address detection for a row from [Executor.FollowInterfaces].
+func (e *Executor) SetProbeResult(ctx context.Context, seen *tables.DRAAllocation, result tables.ProbeResult) error {
+	return e.changeInPod(ctx, seen, func(m *move) error {
+		m.now.Probe = result
+		return nil
+	})
 }

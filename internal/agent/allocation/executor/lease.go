@@ -48,7 +48,8 @@ func (e *Executor) SetLease(ctx context.Context, seen *tables.DRAAllocation, lea
 			e.deps.Links.Announce(m.now.Attachment, m.now.Config)
 		}
 		if err != nil {
-			e.log.Warn("Cannot record a DHCP lease on the node", "device", seen.DeviceName, "pod", seen.Pod(), "error", err)
+			e.log.Warn("Cannot record a DHCP lease on the node",
+				"device", seen.DeviceName, "pod", seen.Pod(), "error", err)
 		}
 		return nil
 	})

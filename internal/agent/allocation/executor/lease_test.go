@@ -115,3 +115,13 @@ func TestBondKeepsLeaseWithoutMember0(t *testing.T) {
 	require.False(t, f.row("a").LostLease())
 	require.Nil(t, f.row("a").Attachment)
 }
+
+func TestProbeResultEndsWithAttachment(t *testing.T) {
+	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	require.NoError(t, f.Attach(t.Context(), pod))
+	result := tables.ProbeResult{Conflicts: "another host has it"}
+	require.NoError(t, f.SetProbeResult(t.Context(), f.row("a"), result))
+	require.Equal(t, result, f.row("a").Probe)
+	require.NoError(t, f.Detach(t.Context(), pod))
+	require.Zero(t, f.row("a").Probe)
+}

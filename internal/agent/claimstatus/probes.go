@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package claimstatus
+
+import (
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+const (
+	// conditionUniqueAddresses is present, and false, only while another host has an address of the device. It is
+	// separate from Healthy, because any host on the L2 segment can cause it.
+	conditionUniqueAddresses = "UniqueAddresses"
+	reasonDuplicateAddress   = "DuplicateAddress"
+)
+
+// unprobed returns the end of the Ready condition's message for a device whose addresses could not be probed, or "".
+func unprobed(row *tables.DRAAllocation) string {
+	why := row.Probe.Skipped
+	if row.Config.Userspace && row.Config.Detection() != v2alpha1.DetectionOff {
+		why = "the device has a userspace driver"
+	}
+	if why == "" {
+		return ""
+	}
+	return "; its addresses were not probed for duplicates: " + why
+}
