@@ -6,6 +6,7 @@ package netdev
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 
@@ -41,8 +42,9 @@ type Device struct {
 	// LinkSpeed is the highest speed in Mbit/s that the link has had since the agent started, or 0 if unknown.
 	LinkSpeed int `json:"-"`
 
-	// altNames are the interface's alternative names on the host.
-	altNames []string
+	// altNames are the interface's alternative names on the host, separated by spaces. A slice would make Device
+	// incomparable, which breaks its released API.
+	altNames string
 
 	id      nic.Identity
 	rdma    rdma.Device
@@ -81,7 +83,7 @@ func (d *Device) Info() device.Info {
 			Address: d.Addr, Vendor: d.Vendor, DeviceID: d.DeviceID, Driver: d.Driver, Root: d.PCIeRoot, NUMANode: d.NUMANode,
 		},
 		ReadLink: d.identity, ReadHostState: d.hostState, ReadRDMADevice: d.currentRDMADevice,
-		LinkType: d.linkType, AltNames: d.altNames,
+		LinkType: d.linkType, AltNames: strings.Fields(d.altNames),
 	}
 	if d.rdmaOnly {
 		info.CheckConfig = func(cfg types.DeviceConfig) error { return device.CheckRDMAOnly(d.name(), cfg) }

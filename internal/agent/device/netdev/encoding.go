@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -77,7 +78,7 @@ func (m *Manager) decodeRecord(data []byte) (*Device, error) {
 	if err := d.check(); err != nil {
 		return nil, fmt.Errorf("decode NIC: %w", err)
 	}
-	d.altNames = d.Original.Link.AltNames
+	d.altNames = strings.Join(d.Original.Link.AltNames, " ")
 	c, err := m.sysfs.card(d.Addr)
 	switch {
 	case errors.Is(err, errVF):

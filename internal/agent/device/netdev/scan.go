@@ -6,6 +6,7 @@ package netdev
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
@@ -179,7 +180,7 @@ func (m *Manager) device(c card) *Device {
 func (m *Manager) describe(d *Device, link netlink.Link) {
 	state := nic.Read(link)
 	d.KernelIfaceName, d.MTU, d.MAC = state.Name, state.MTU, state.MAC
-	d.altNames = state.AltNames
+	d.altNames = strings.Join(state.AltNames, " ")
 	d.LinkSpeed = m.speeds.Observe(d.Addr, m.sysfs.speed(state.Name))
 	d.rdma, _ = m.rdma.Of(d.Addr, state.Name)
 }
