@@ -122,6 +122,7 @@ func (cp *ControlPlane) commandLines(l layout, bin []string, controllers bool) (
 			"--service-account-signing-key-file=" + pki("service-account.key"),
 			"--service-cluster-ip-range=10.96.0.0/16", "--allow-privileged=true",
 			"--kubelet-preferred-address-types=InternalIP",
+			"--enable-aggregator-routing", // Without kube-proxy, webhooks are reachable only at their pods' addresses.
 			"--audit-policy-file=" + filepath.Join(cp.dir, "audit-policy.yaml"), "--audit-log-path=" + cp.AuditLog(),
 		},
 	}
