@@ -66,6 +66,7 @@ ResourceClaims and the driver's own resources. "kubectl ndev pod NAME" diagnoses
 	root.PersistentFlags().StringVar(&options.Driver, "driver", "",
 		"Show only devices of this driver (default: all drivers that the NodeConfigs name)")
 	root.AddCommand(podCommand(config, print, streams, &options))
+	root.AddCommand(convertCommand(config, print, streams))
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
 	root.SetErr(streams.ErrOut)

@@ -29,7 +29,7 @@ const chartDir = "install/helm/cilium-network-driver"
 var foreignNames = strings.Fields(`
 	--reuse-values --shell-sock-path
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox CreateContainerError
-	addSourceHints max_tx_rate vlanQoS bpf.vlanBypass cleanState
+	addSourceHints bpf.vlanBypass cleanState
 	bnxt_re fail_over_mac max_bonds ib_umad mlx5_ib spc_t
 `)
 

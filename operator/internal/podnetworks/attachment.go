@@ -60,7 +60,7 @@ func (a *attachment) load(ctx context.Context, objects client.Reader, namespace 
 	err := objects.Get(ctx, a.Network, a.template)
 	if apierrors.IsNotFound(err) || err == nil && a.template.Labels[multus.AttachmentLabel] != "true" {
 		return fmt.Errorf("a ResourceClaimTemplate with that name and the label %s=true %w; create it from the "+
-			"NetworkAttachmentDefinition's settings", multus.AttachmentLabel, errUnavailable)
+			"NetworkAttachmentDefinition with kubectl ndev convert", multus.AttachmentLabel, errUnavailable)
 	}
 	if err != nil {
 		return err

@@ -114,7 +114,7 @@ func TestRefusedNetworks(t *testing.T) {
 	objects := fakeObjects(t)
 	for networks, want := range map[string]string{
 		"missing":                "network red/missing: a ResourceClaimTemplate with that name and the label",
-		"unlabeled":              "create it from the NetworkAttachmentDefinition",
+		"unlabeled":              "from the NetworkAttachmentDefinition with kubectl ndev convert",
 		"plain@eth0":             "podIfName:",
 		"two":                    "exactly one device",
 		"plain, bond@bond0":      `the bond needs a member with the interface "net2"`,

@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package manifest reads Kubernetes objects from files as people save them.
+//
+// Objects are untyped trees. A scalar from YAML keeps its text, because YAML would read the PCI ID 15e3 as 15000.
+package manifest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// MaxMiB limits the size of all files together.
+const MaxMiB = 8
+
+// Object is one object of the input.
+type Object struct {
+	// File is empty for an object that was read from a cluster.
+	File string
+	// Content is nil for a document that is not a mapping.
+	Content map[string]any
+}
+
+// Text returns the string at a path of keys, or "".
+func (o Object) Text(path ...string) string {
+	var value any = o.Content
+	for _, key := range path {
+		mapping, _ := value.(map[string]any)
+		value = mapping[key]
+	}
+	text, _ := value.(string)
+	return text
+}
+
+// Read returns the objects in files and directories. The path "-" stands for stdin.
+func Read(paths []string, stdin io.Reader) ([]Object, error) {
+	r := reader{remaining: MaxMiB << 20}
+	for _, path := range paths {
+		var err error
+		if path == "-" {
+			err = r.read("standard input", stdin)
+		} else {
+			err = r.readPath(path)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return r.objects, nil
+}
+
+type reader struct {
+	remaining int64
+	objects   []Object
+}
+
+// readPath reads a file, or the YAML and JSON files below a directory except for hidden ones.
+func (r *reader) readPath(root string) error {
+	if info, err := os.Stat(root); err != nil || !info.IsDir() {
+		return r.readFile(root)
+	}
+	return fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
+		hidden := path != "." && strings.HasPrefix(filepath.Base(path), ".")
+		switch extension := strings.ToLower(filepath.Ext(path)); {
+		case err != nil:
+			return fmt.Errorf("%s: %w", root, err)
+		case hidden && entry.IsDir():
+			return fs.SkipDir
+		case hidden, entry.IsDir(), !slices.Contains([]string{".yaml", ".yml", ".json"}, extension):
+			return nil
+		}
+		return r.readFile(filepath.Join(root, path))
+	})
+}
+
+func (r *reader) readFile(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return r.read(path, file)
+}
+
+func (r *reader) read(name string, from io.Reader) error {
+	data, err := io.ReadAll(io.LimitReader(from, r.remaining+1))
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	if r.remaining -= int64(len(data)); r.remaining < 0 {
+		return fmt.Errorf("%s: the input is larger than %d MiB; leave out the unrelated objects", name, MaxMiB)
+	}
+	documents, err := decode(data)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	r.add(name, documents, nil)
+	return nil
+}
+
+// add flattens lists. The API server omits the type of a list's items, so they inherit it from the list.
+func (r *reader) add(file string, value any, inherited map[string]any) {
+	if list, isList := value.([]any); isList {
+		for _, item := range list {
+			r.add(file, item, inherited)
+		}
+		return
+	}
+	if value == nil {
+		return
+	}
+	object := Object{File: file}
+	object.Content, _ = value.(map[string]any)
+	if object.Content != nil && object.Text("kind") == "" {
+		maps.Copy(object.Content, inherited)
+	}
+	items, hasItems := object.Content["items"]
+	if kind, isList := strings.CutSuffix(object.Text("kind"), "List"); isList && hasItems {
+		r.add(file, items, map[string]any{"apiVersion": object.Text("apiVersion"), "kind": kind})
+		return
+	}
+	r.objects = append(r.objects, object)
+}
+
+// decode returns the documents of a YAML or JSON stream in UTF-8, or in UTF-16 as Windows PowerShell writes it.
+func decode(data []byte) ([]any, error) {
+	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	if err != nil {
+		return nil, err
+	}
+	// Concatenating files leaves their byte order marks at the start of lines.
+	data = bytes.ReplaceAll(data, []byte("\n\uFEFF"), []byte("\n"))
+	if documents, err := DecodeJSON(data); err == nil {
+		return documents, nil
+	}
+	return decodeYAML(data)
+}
+
+// DecodeJSON returns the values of a JSON stream. Numbers keep their text.
+func DecodeJSON(data []byte) ([]any, error) {
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	var values []any
+	for {
+		var value any
+		switch err := decoder.Decode(&value); {
+		case errors.Is(err, io.EOF):
+			return values, nil
+		case err != nil:
+			return nil, err
+		}
+		values = append(values, value)
+	}
+}

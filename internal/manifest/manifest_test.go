@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package manifest
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding/unicode"
+)
+
+func parse(text string) ([]Object, error) { return Read([]string{"-"}, strings.NewReader(text)) }
+
+func TestWaysToSaveObjects(t *testing.T) {
+	const (
+		first, second = "apiVersion: v1\nkind: A\nid: 15e3\n", "apiVersion: v1\nkind: A\nid: '0x10'\n"
+		documents     = first + "---\n" + second
+		one, two      = `{"apiVersion": "v1", "kind": "A", "id": "15e3"}`, `{"apiVersion": "v1", "kind": "A", "id": "0x10"}`
+	)
+	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(one + "\r\n" + two)
+	require.NoError(t, err)
+	for name, text := range map[string]string{
+		"documents":       documents,
+		"empty documents": "# comment\n---\n---\n" + first + "...\n--- # comment\n" + second + "---\n",
+		"CRLF":            strings.ReplaceAll(documents, "\n", "\r\n"),
+		"BOMs":            "\uFEFF" + first + "\uFEFF---\n" + second,
+		"UTF-16":          utf16,
+		"JSON stream":     "\t" + one + two,
+		"JSON array":      "[" + one + "," + two + "]",
+		"JSON documents":  one + "\n---\n" + two,
+		"nested lists":    "kind: List\nitems:\n- " + one + "\n- {kind: List, items: [" + two + "]}\n- {kind: List, items: }",
+		"typed list":      "{apiVersion: v1, kind: AList, items: [{id: 15e3}, {id: 0x10}]}",
+		"merge key":       "- &first " + one + "\n- {id: 0x10, <<: *first}",
+	} {
+		objects, err := parse(text)
+		require.NoError(t, err, name)
+		require.Equal(t, []Object{
+			{"standard input", map[string]any{"apiVersion": "v1", "kind": "A", "id": "15e3"}},
+			{"standard input", map[string]any{"apiVersion": "v1", "kind": "A", "id": "0x10"}},
+		}, objects, name)
+	}
+}
+
+func TestBadInput(t *testing.T) {
+	bomb := "a0: &a0 [x, x]\n"
+	for i := range 40 {
+		bomb += fmt.Sprintf("a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
+	}
+	for text, want := range map[string]string{
+		"kind: A\nkind: B\n":       `standard input: line 2: the key "kind" is repeated`,
+		"a: 1\n---\nb: 1\n c: 2":   "line 4",
+		"name: {{ .Values.name }}": "render it first",
+		"a: &a [*a]":               "nested too deeply",
+		bomb:                       "aliases expand too far",
+	} {
+		_, err := parse(text)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+type endless struct{}
+
+func (endless) Read(p []byte) (int, error) { return len(p), nil }
+
+func TestSizeLimit(t *testing.T) {
+	_, err := Read([]string{"-"}, endless{})
+	require.ErrorContains(t, err, "larger than 8 MiB")
+
+	half := strings.Repeat(" ", MaxMiB<<19)
+	file := filepath.Join(t.TempDir(), "half.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(half), 0o600))
+	_, err = Read([]string{file, file}, nil)
+	require.NoError(t, err)
+	_, err = Read([]string{file, file, "-"}, io.LimitReader(endless{}, 1))
+	require.ErrorContains(t, err, "larger than 8 MiB", "the limit is for all files together")
+}
+
+func TestDirectory(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"a.yaml", "b/c.JSON", "README.md", ".git/d.yml"} {
+		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(`{"kind": "A"}`), 0o600))
+	}
+	objects, err := Read([]string{dir}, nil)
+	require.NoError(t, err)
+	require.Len(t, objects, 2)
+	require.Equal(t, filepath.Join(dir, "b", "c.JSON"), objects[1].File)
+}

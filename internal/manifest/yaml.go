@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package manifest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	// maxDepth also ends an alias that contains itself.
+	maxDepth = 200
+	// maxAliasGrowth is the number of bytes that aliases may add to a file.
+	maxAliasGrowth = 1 << 20
+)
+
+func decodeYAML(data []byte) ([]any, error) {
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	// A node counts as its text and one more byte, so a file without aliases costs at most twice its size.
+	e := expander{budget: 2*len(data) + maxAliasGrowth}
+	var documents []any
+	for {
+		var node yaml.Node
+		switch err := decoder.Decode(&node); {
+		case errors.Is(err, io.EOF):
+			return documents, nil
+		case err != nil:
+			return nil, err
+		}
+		for _, root := range node.Content {
+			document, err := e.value(root, 0)
+			if err != nil {
+				return nil, err
+			}
+			documents = append(documents, document)
+		}
+	}
+}
+
+// expander turns YAML nodes into maps, slices and strings.
+type expander struct{ budget int }
+
+func (e *expander) value(node *yaml.Node, depth int) (any, error) {
+	if e.budget -= 1 + len(node.Value); e.budget < 0 || depth > maxDepth {
+		return nil, fmt.Errorf("line %d: the document is nested too deeply, or its aliases expand too far", node.Line)
+	}
+	switch {
+	case node.Kind == yaml.AliasNode:
+		return e.value(node.Alias, depth+1)
+	case node.Kind == yaml.ScalarNode && node.ShortTag() == "!!null":
+		return nil, nil
+	case node.Kind == yaml.ScalarNode:
+		return node.Value, nil
+	}
+	children := make([]any, len(node.Content))
+	for i, child := range node.Content {
+		var err error
+		if children[i], err = e.value(child, depth+1); err != nil {
+			return nil, err
+		}
+	}
+	if node.Kind == yaml.SequenceNode {
+		return children, nil
+	}
+	return mapping(node, children)
+}
+
+// mapping pairs the expanded children of a mapping node. Its own keys win over those that "<<" merges in.
+func mapping(node *yaml.Node, children []any) (map[string]any, error) {
+	result := map[string]any{}
+	var merged []any
+	for i := 0; i+1 < len(children); i += 2 {
+		key, isText := children[i].(string)
+		_, isRepeated := result[key]
+		switch at := node.Content[i]; {
+		case !isText:
+			return nil, fmt.Errorf("line %d: a key must be text; if the file is a template, render it first", at.Line)
+		case isRepeated:
+			return nil, fmt.Errorf(`line %d: the key %.64q is repeated; remove one, or separate objects with "---"`,
+				at.Line, key)
+		case at.ShortTag() != "!!merge":
+			result[key] = children[i+1]
+		default:
+			others, isList := children[i+1].([]any)
+			if !isList {
+				others = []any{children[i+1]}
+			}
+			merged = append(merged, others...)
+		}
+	}
+	for _, other := range merged {
+		values, isMapping := other.(map[string]any)
+		if !isMapping {
+			return nil, fmt.Errorf(`line %d: "<<" must name mappings`, node.Line)
+		}
+		for key, value := range values {
+			if _, isSet := result[key]; !isSet {
+				result[key] = value
+			}
+		}
+	}
+	return result, nil
+}

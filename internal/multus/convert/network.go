@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+
+	"go4.org/netipx"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+// maxPoolsOfNetwork is the limit of the network API.
+const maxPoolsOfNetwork = 32
+
+// network is the attachments that share a network.
+type network struct {
+	name        string
+	attachments []*attachment
+}
+
+// networks returns the networks, and enters their names into the attachments. Attachments with equal subnets and
+// settings share a network, because separate networks would conflict or give out each address twice.
+func (c *converter) networks(attachments []*attachment) []runtime.Object {
+	var all []*network
+	taken, bySpec := names{}, map[string]*network{}
+	for _, a := range attachments {
+		if !a.needsNetwork() {
+			continue
+		}
+		spec, _ := json.Marshal(a.spec) // No field's type can fail.
+		n := bySpec[string(spec)]
+		if n == nil || len(a.spec.Subnets) == 0 {
+			text := a.name.String()
+			if a.name.Namespace == metav1.NamespaceDefault {
+				text = a.name.Name
+			}
+			n = &network{name: taken.take(text, a.name.String())}
+			all, bySpec[string(spec)] = append(all, n), n
+		} else {
+			a.source.notef("changed: it shares the network %s, which has the same subnets and settings", n.name)
+		}
+		n.attachments, a.parameters.Network = append(n.attachments, a), n.name
+	}
+	noteOverlaps(all)
+	objects := make([]runtime.Object, len(all))
+	for i, n := range all {
+		objects[i] = c.networkObject(n)
+		c.general["Interfaces on a network ignore IPv6 router advertisements, unless it sets acceptRA."] = true
+	}
+	return objects
+}
+
+func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwork {
+	object := &v2alpha1.CiliumNetworkDriverNetwork{
+		TypeMeta:   metav1.TypeMeta{APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NetworkKind},
+		ObjectMeta: metav1.ObjectMeta{Name: n.name},
+		Spec:       n.attachments[0].spec,
+	}
+	var pools []string
+	var namespaces []v2alpha1.LabelValue
+	anyPool := false
+	for _, a := range n.attachments {
+		namespaces = append(namespaces, v2alpha1.LabelValue(a.name.Namespace))
+		// A pod chooses the members of a bond, and a resource outside the input can have any number of pools.
+		if anyPool = anyPool || a.resource == nil || a.resource.poolCount == 0; !anyPool {
+			pools = append(pools, a.resource.poolNames()...)
+		}
+	}
+	slices.Sort(pools)
+	if pools = slices.Compact(pools); !anyPool && len(pools) <= maxPoolsOfNetwork {
+		object.Spec.Pools = pools
+	}
+	if !slices.ContainsFunc(n.attachments, c.isGlobal) {
+		object.Spec.NamespaceSelector = &v2alpha1.LabelSelector{MatchExpressions: []v2alpha1.LabelSelectorRequirement{{
+			Key: corev1.LabelMetadataName, Operator: metav1.LabelSelectorOpIn, Values: slices.Compact(namespaces),
+		}}}
+	}
+	return object
+}
+
+// noteOverlaps reports the networks that can allocate the same address in the same VLAN.
+func noteOverlaps(networks []*network) {
+	type span struct {
+		netipx.IPRange
+		vlan    int32
+		network *network
+	}
+	var spans []span
+	for _, n := range networks {
+		spec := &n.attachments[0].spec
+		for i := range spec.Subnets {
+			addresses, _ := spec.Addresses(i) // The spec is valid.
+			for _, r := range addresses.Ranges() {
+				spans = append(spans, span{r, spec.Vlan, n})
+			}
+		}
+	}
+	slices.SortStableFunc(spans, func(a, b span) int {
+		return cmp.Or(cmp.Compare(a.vlan, b.vlan), a.From().Compare(b.From()))
+	})
+	var furthest span
+	for _, s := range spans {
+		if s.vlan == furthest.vlan && s.Overlaps(furthest.IPRange) {
+			s.network.attachments[0].source.notef("changed: its addresses overlap with those of network %s in "+
+				"the same VLAN; on one L2 segment they conflict, so give them equal settings or separate ranges",
+				furthest.network.name)
+		}
+		if s.vlan != furthest.vlan || furthest.To().Less(s.To()) {
+			furthest = s
+		}
+	}
+}

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+// readPolicy reads a SriovNetworkNodePolicy.
+func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
+	spec := root.child("spec")
+	nic := spec.child("nicSelector")
+	name, count := spec.text("resourceName"), spec.number("numVfs")
+	p := &pool{
+		source: root.source, resourceKey: c.ResourcePrefix + "/" + name, nodes: map[string]string{},
+		priority: spec.number("priority"), mtu: spec.number("mtu"),
+		filter: v2alpha1.CiliumNetworkDriverDeviceFilter{
+			DeviceManagers: []string{managerSRIOV}, VendorIDs: nic.texts("vendor"), PfDeviceIDs: nic.texts("deviceID"),
+			PfNames: nic.texts("pfNames"), PfPciAddrs: nic.texts("rootDevices"),
+		},
+	}
+	switch f := p.filter; {
+	case nic.has("netFilter"):
+		nic.fail("netFilter", "the driver cannot select devices by their cloud network; select them by pfNames")
+	case count == 0:
+		spec.ignore(spec.keys()...)
+		root.source.notef("ignored: the policy creates no VFs")
+		return
+	case name == "":
+		spec.fail("resourceName", "is missing")
+	case len(f.VendorIDs)+len(f.PfDeviceIDs)+len(f.PfNames)+len(f.PfPciAddrs) == 0:
+		nic.fail("", "selects no PF; set vendor, deviceID, pfNames or rootDevices")
+	case spec.has("vdpaType"):
+		spec.fail("vdpaType", "the driver does not support vDPA")
+	}
+	nodes := spec.child("nodeSelector")
+	for _, key := range nodes.keys() {
+		p.nodes[key] = nodes.text(key)
+	}
+	deviceType := spec.text("deviceType")
+	if !slices.Contains([]string{"", "netdevice", vfioDriver}, deviceType) {
+		spec.fail("deviceType", "%.64q is not netdevice or vfio-pci", deviceType)
+	}
+	p.class = readClass(spec, "deviceType", deviceType == vfioDriver)
+	if !spec.flag("externallyManaged") {
+		p.declarePFs(count)
+		spec.changed("numVfs", "the agent drains no node; it changes the number when no VF of the PF is in use")
+	}
+	notePolicy(spec)
+	c.addPools(p)
+}
+
+// declarePFs makes the agent create the VFs and set the MTU.
+func (p *pool) declarePFs(count int32) {
+	for _, name := range withoutVFRanges(p.filter.PfNames) {
+		p.ifaces = append(p.ifaces,
+			v2alpha1.SRIOVDeviceConfig{IfName: name, VfCount: count, MTU: p.mtu, Resize: v2alpha1.ResizeWhenFree})
+	}
+	if len(p.ifaces) == 0 {
+		p.pfs = &v2alpha1.SRIOVPFSelector{
+			VendorIDs: p.filter.VendorIDs, DeviceIDs: p.filter.PfDeviceIDs,
+			PciAddrs: withoutVFRanges(p.filter.PfPciAddrs),
+			VfCount:  count, MTU: p.mtu, Resize: v2alpha1.ResizeWhenFree,
+		}
+	}
+}
+
+// withoutVFRanges turns a sorted list such as ens1f0#0-1, ens1f0#4-5 into ens1f0.
+func withoutVFRanges(pfs []string) []string {
+	var names []string
+	for _, pf := range pfs {
+		name, _, _ := strings.Cut(pf, "#")
+		names = append(names, name)
+	}
+	return slices.Compact(names)
+}
+
+// notePolicy reports the fields of a policy that have no exact equivalent.
+func notePolicy(spec *fields) {
+	if spec.has("mtu") {
+		spec.changed("mtu", "VFs get the MTU only through the networks that are converted in the same run")
+	}
+	if spec.has("priority") {
+		spec.changed("priority", "it decides only between equal nicSelectors; "+
+			"if others overlap, the first pool by name gets the VF and the node reports PoolConflict")
+	}
+	if mode := spec.text("eSwitchMode"); mode != "" && mode != "legacy" {
+		spec.dropped("eSwitchMode", "the agent does not change the mode; set it with devlink when the node boots")
+	}
+	spec.drop("linkType", "the agent does not change the link type in the card's firmware")
+}

@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+// Names of device managers in a pool's filter.
+const (
+	managerSRIOV   = "sr-iov"
+	managerNetdev  = "netdev"
+	managerMacvlan = "macvlan"
+	managerIPvlan  = "ipvlan"
+)
+
+// linksPerParent is kubelet's default limit of pods, because the CNI plugins had no limit.
+const linksPerParent = 110
+
+// pool is a part of a resource, with the configuration that its nodes need for it.
+type pool struct {
+	source      *source
+	resourceKey string
+	class       class
+	mtu         int32
+	// nodes are the labels of its nodes.
+	nodes map[string]string
+	// priority decides between equal filters. The lowest number wins.
+	priority int32
+	filter   v2alpha1.CiliumNetworkDriverDeviceFilter
+	ifaces   []v2alpha1.SRIOVDeviceConfig
+	// pfs selects the PFs to configure if their names are unknown.
+	pfs *v2alpha1.SRIOVPFSelector
+	// mode is the mode of a macvlan or ipvlan parent.
+	mode string
+	// mayBePhysical is true if the device plugin's selector also matched physical NICs.
+	mayBePhysical bool
+}
+
+// addPools adds the pools of one source, unless the source has failed or one of them is invalid.
+func (c *converter) addPools(pools ...*pool) {
+	for _, p := range pools {
+		alone := c.newClusterConfig(nodeGroup{equal: p.nodes})
+		p.addTo(&alone.Spec.Spec, "pool")
+		if err := validate(alone); err != nil {
+			p.source.failf("its ClusterConfig would be invalid: %v", err)
+		}
+	}
+	for _, p := range pools {
+		if !p.source.failed() {
+			r, isNew := c.resource(p.resourceKey)
+			r.setClass(p, isNew)
+			c.pools = append(c.pools, p)
+		}
+	}
+}
+
+func validate(config *v2alpha1.CiliumNetworkDriverClusterConfig) error {
+	config = config.DeepCopy()
+	config.Spec.Spec.Default()
+	return config.Validate()
+}
+
+// addTo adds the pool to a node's configuration, and enables its device managers.
+func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name string) {
+	config := v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: name, Filter: &p.filter}
+	m := spec.DeviceManagerConfigs
+	for _, manager := range p.filter.DeviceManagers {
+		switch manager {
+		case managerSRIOV:
+			m.SRIOV = cmp.Or(m.SRIOV, &v2alpha1.SRIOVDeviceManagerConfig{Enabled: true})
+			p.addPFs(m.SRIOV)
+		case managerNetdev:
+			m.Netdev = &v2alpha1.NetdevDeviceManagerConfig{Enabled: true}
+		case managerMacvlan:
+			m.Macvlan = cmp.Or(m.Macvlan, &v2alpha1.MacvlanDeviceManagerConfig{Enabled: true})
+			m.Macvlan.Parents = append(m.Macvlan.Parents,
+				v2alpha1.MacvlanParent{IfName: p.filter.ParentIfNames[0], Mode: p.mode, Links: linksPerParent})
+		case managerIPvlan:
+			m.IPvlan = cmp.Or(m.IPvlan, &v2alpha1.IPvlanDeviceManagerConfig{Enabled: true})
+			m.IPvlan.Parents = append(m.IPvlan.Parents,
+				v2alpha1.IPvlanParent{IfName: p.filter.ParentIfNames[0], Mode: p.mode, Links: linksPerParent})
+		}
+	}
+	if p.mode != "" {
+		config.PodCapabilities = v2alpha1.CapabilitiesNetAdmin // The default would refuse pods that Multus starts.
+	}
+	spec.Pools = append(spec.Pools, config)
+}
+
+// addPFs adds the pool's PFs. As with the operator, policies that divide a PF get the highest VF count and MTU.
+func (p *pool) addPFs(sriov *v2alpha1.SRIOVDeviceManagerConfig) {
+	for _, pf := range p.ifaces {
+		i := slices.IndexFunc(sriov.Ifaces, func(o v2alpha1.SRIOVDeviceConfig) bool { return o.IfName == pf.IfName })
+		if i < 0 {
+			sriov.Ifaces = append(sriov.Ifaces, pf)
+			continue
+		}
+		known := &sriov.Ifaces[i]
+		known.VfCount, known.MTU = max(known.VfCount, pf.VfCount), max(known.MTU, pf.MTU)
+	}
+	if p.pfs == nil {
+		return
+	}
+	for i := range sriov.PFSelectors {
+		if known := &sriov.PFSelectors[i]; slices.Equal(known.VendorIDs, p.pfs.VendorIDs) &&
+			slices.Equal(known.DeviceIDs, p.pfs.DeviceIDs) && slices.Equal(known.PciAddrs, p.pfs.PciAddrs) {
+			known.VfCount, known.MTU = max(known.VfCount, p.pfs.VfCount), max(known.MTU, p.pfs.MTU)
+			return
+		}
+	}
+	sriov.PFSelectors = append(sriov.PFSelectors, *p.pfs)
+}
+
+// clusterConfigs returns one ClusterConfig for each group of nodes that have the same pools.
+func (c *converter) clusterConfigs() ([]runtime.Object, error) {
+	slices.SortStableFunc(c.pools, func(a, b *pool) int { return cmp.Compare(a.priority, b.priority) })
+	groups, err := groupNodes(c.pools)
+	if err != nil {
+		return nil, err
+	}
+	var configs []runtime.Object
+	for _, group := range groups {
+		config := c.newClusterConfig(group)
+		c.fill(&config.Spec.Spec, group.pools)
+		if err := validate(config); err != nil {
+			return nil, fmt.Errorf("a node's pools do not fit into a ClusterConfig; convert fewer objects: %w", err)
+		}
+		configs = append(configs, config)
+		c.general["Only one ClusterConfig can manage a node. Convert all objects in one run, and merge the result "+
+			"with the ClusterConfigs that you have."] = true
+	}
+	if len(groups) > 1 {
+		c.general["Each combination of node selectors has a ClusterConfig. Delete those that match no node."] = true
+	}
+	return configs, nil
+}
+
+// fill adds pools to a node's configuration. Of those with equal filters, it keeps the first.
+func (c *converter) fill(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, pools []*pool) {
+	count := map[*resource]int{}
+	for i, p := range pools {
+		same := slices.IndexFunc(pools[:i], func(other *pool) bool { return reflect.DeepEqual(other.filter, p.filter) })
+		if same >= 0 {
+			if winner := pools[same].resourceKey; winner != p.resourceKey {
+				p.source.notef("changed: on nodes that have both, resource %s gets the devices of %s",
+					winner, p.resourceKey)
+			}
+			if sriov := spec.DeviceManagerConfigs.SRIOV; sriov != nil && p.priority == pools[same].priority {
+				p.addPFs(sriov)
+			}
+			continue
+		}
+		r := c.resources[p.resourceKey]
+		p.addTo(spec, r.poolName(count[r]))
+		count[r]++
+		r.poolCount = max(r.poolCount, count[r])
+	}
+}
+
+func (c *converter) newClusterConfig(group nodeGroup) *v2alpha1.CiliumNetworkDriverClusterConfig {
+	config := &v2alpha1.CiliumNetworkDriverClusterConfig{
+		TypeMeta:   metav1.TypeMeta{APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.ClusterConfigKind},
+		ObjectMeta: metav1.ObjectMeta{Name: "converted"},
+	}
+	config.Spec.Spec.DriverName = c.DriverName
+	config.Spec.Spec.DeviceManagerConfigs = &v2alpha1.CiliumNetworkDriverDeviceManagerConfig{}
+	if len(group.equal)+len(group.unequal) == 0 {
+		return config
+	}
+	config.Name += "-" + shortHash(fmt.Sprint(group.equal, group.unequal))
+	selector := &v2alpha1.LabelSelector{MatchLabels: map[string]v2alpha1.LabelValue{}}
+	for key, value := range group.equal {
+		selector.MatchLabels[key] = v2alpha1.LabelValue(value)
+	}
+	for _, key := range slices.Sorted(maps.Keys(group.unequal)) {
+		requirement := v2alpha1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpNotIn}
+		for _, value := range group.unequal[key] {
+			requirement.Values = append(requirement.Values, v2alpha1.LabelValue(value))
+		}
+		selector.MatchExpressions = append(selector.MatchExpressions, requirement)
+	}
+	config.Spec.NodeSelector = selector
+	return config
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"math/big"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"go4.org/netipx"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+func (c *converter) readWhereabouts(a *attachment, f *fields) {
+	ranges := f.children("ipRanges")
+	if f.has("range") {
+		ranges = slices.Insert(ranges, 0, f)
+	}
+	var subnets []*subnet
+	for _, r := range ranges {
+		subnets = append(subnets, a.readWhereaboutsRange(r))
+	}
+	checkRangeSets(f, "ipRanges", subnets)
+	if gateway := f.address("gateway"); gateway.IsValid() {
+		a.setWhereaboutsGateway(f, gateway)
+	}
+	allocated, _ := c.allocated.IPSet() // readIPPool adds only valid addresses.
+	if !slices.ContainsFunc(subnets, func(s *subnet) bool { return allocated.OverlapsPrefix(s.cidr) }) {
+		f.changed("type", "the driver does not know the addresses that whereabouts has given out; "+
+			"to exclude them, pass --exclude-allocated or include the IPPools")
+		return
+	}
+	for _, s := range subnets {
+		s.excluded.AddSet(allocated)
+	}
+	f.changed("type", "the addresses that whereabouts has given out are excluded; stop it from allocating more, "+
+		"and convert again when its pods are gone")
+}
+
+// readWhereaboutsRange reads a range, which is SUBNET or FIRST-LAST/LENGTH.
+func (a *attachment) readWhereaboutsRange(f *fields) *subnet {
+	cidr, from, to := f.text("range"), f.address("range_start"), f.address("range_end")
+	if first, last, found := strings.Cut(cidr, "-"); found {
+		cidr, from, to = last, f.parseAddress("range", first), f.parsePrefix("range", last).Addr()
+	}
+	s := a.addRange(f, "range", cidr, from, to)
+	for _, text := range f.texts("exclude") {
+		if strings.Contains(text, "/") {
+			s.excluded.AddPrefix(f.parsePrefix("exclude", text))
+		} else {
+			s.excluded.Add(f.parseAddress("exclude", text))
+		}
+	}
+	return s
+}
+
+// setWhereaboutsGateway gives the section's one gateway to the subnet that has it, or else to those of its IP family.
+func (a *attachment) setWhereaboutsGateway(f *fields, gateway netip.Addr) {
+	isInside := slices.ContainsFunc(a.subnets, func(s *subnet) bool { return s.cidr.Contains(gateway) })
+	for _, s := range a.subnets {
+		if s.cidr.Contains(gateway) || !isInside && s.cidr.Addr().Is4() == gateway.Is4() {
+			s.gateway = gateway
+		}
+	}
+	if a.gateway(gateway) != gateway {
+		f.dropped("gateway", "no range is in its IP family")
+	}
+}
+
+// readIPPool reads the addresses that whereabouts has given out. The keys are offsets from the range's address.
+func (c *converter) readIPPool(root *fields, _ types.NamespacedName) {
+	spec := root.child("spec")
+	cidr, allocations := spec.parsePrefix("range", spec.text("range")), spec.child("allocations")
+	for _, key := range allocations.keys() {
+		allocations.ignore(key)
+		address := addOffset(cidr.Addr(), key)
+		if !cidr.Contains(address) {
+			allocations.fail("", "%.64q is not the offset of an address in %s", key, cidr)
+			return
+		}
+		c.allocated.Add(address)
+	}
+}
+
+// addOffset returns the zero value unless the offset is a decimal number and the sum is an address.
+func addOffset(base netip.Addr, offset string) netip.Addr {
+	const maxDigits = 39
+	if len(offset) > maxDigits {
+		return netip.Addr{}
+	}
+	sum, isNumber := new(big.Int).SetString(offset, 10)
+	if !isNumber || sum.Sign() < 0 || sum.Add(sum, new(big.Int).SetBytes(base.AsSlice())).BitLen() > base.BitLen() {
+		return netip.Addr{}
+	}
+	address, _ := netip.AddrFromSlice(sum.FillBytes(base.AsSlice()))
+	return address
+}
+
+// joinClosest reduces sorted ranges to at most limit by closing the smallest gaps between them.
+func joinClosest(ranges []netipx.IPRange, limit int) []netipx.IPRange {
+	if len(ranges) <= limit {
+		return ranges
+	}
+	type gap struct {
+		before int
+		size   *big.Int
+	}
+	gaps := make([]gap, len(ranges)-1)
+	for i := range gaps {
+		gaps[i] = gap{i + 1, v2alpha1.SizeOfRange(netipx.IPRangeFrom(ranges[i].To(), ranges[i+1].From()))}
+	}
+	slices.SortStableFunc(gaps, func(a, b gap) int { return a.size.Cmp(b.size) })
+	var joined netipx.IPSetBuilder
+	for _, r := range ranges {
+		joined.AddRange(r)
+	}
+	for _, g := range gaps[:len(ranges)-limit] {
+		joined.AddRange(netipx.IPRangeFrom(ranges[g.before-1].To(), ranges[g.before].From()))
+	}
+	return rangesOf(&joined)
+}
+
+// rangesOf ignores the builder's error. Only a source that has failed adds an invalid range.
+func rangesOf(builder *netipx.IPSetBuilder) []netipx.IPRange {
+	set, _ := builder.IPSet()
+	return set.Ranges()
+}

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/cli-runtime/pkg/genericclioptions"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"k8s.io/cli-runtime/pkg/printers"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/manifest"
+	"github.com/cilium/networkdriver/internal/multus/convert"
+	"github.com/cilium/networkdriver/pkg/clusterdevices"
+)
+
+// conversion holds the flags of the command convert.
+type conversion struct {
+	convert.Options
+	config           *genericclioptions.ConfigFlags
+	files            []string
+	excludeAllocated bool
+}
+
+func convertCommand(config *genericclioptions.ConfigFlags, print *printing, streams genericiooptions.IOStreams,
+) *cobra.Command {
+	c := &conversion{config: config}
+	cmd := &cobra.Command{
+		Use:   "convert",
+		Short: "Print the objects that replace those of Multus and the SR-IOV Network Operator",
+		Long: fmt.Sprintf(`Reads SriovNetworkNodePolicies, SriovNetworks, NetworkAttachmentDefinitions and the SR-IOV
+device plugin's ConfigMap from files or from all namespaces of the cluster. Prints ClusterConfigs, DeviceClasses,
+networks and claim templates, and changes nothing in the cluster. Pods in the input supply the members of bonds and the
+subnets of static addresses. Files may have %d MiB together.
+
+Standard error names every field that is not carried or whose meaning changes. If an object cannot be converted, the
+command prints the others and exits with status 1.`, manifest.MaxMiB),
+		Example: `  kubectl ndev convert > converted.yaml    # from the cluster
+  kubectl ndev convert -f manifests/       # from the YAML and JSON files below a directory
+  helm template . | kubectl ndev convert -f -`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			objects, err := c.read(cmd.Context(), streams.In)
+			if err != nil {
+				return err
+			}
+			c.Namespace, c.DriverName = *config.Namespace, cmp.Or(c.DriverName, v2alpha1.DefaultDriverName)
+			result, err := convert.Convert(objects, c.Options)
+			if err != nil {
+				return err
+			}
+			return print.conversion(streams, result)
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringSliceVarP(&c.files, "filename", "f", nil, "Read a file, a directory or - instead of the cluster")
+	flags.BoolVar(&c.excludeAllocated, "exclude-allocated", false,
+		"Exclude the addresses that whereabouts has given out in the cluster")
+	flags.BoolVar(&c.NamespaceIsolation, "namespace-isolation", false,
+		"Let only pods of its own namespace use a network, unless that namespace is default")
+	flags.StringVar(&c.ResourcePrefix, "resource-prefix", "openshift.io",
+		"The prefix of the SR-IOV Network Operator's resource names")
+	flags.StringVar(&c.DefaultMaster, "default-master", "", "The parent of macvlan and ipvlan networks that name none")
+	flags.StringVar(&c.DriverName, "driver", "", "The driver's name, if it is not "+v2alpha1.DefaultDriverName)
+	return cmd
+}
+
+// read connects to the cluster only if it needs to.
+func (c *conversion) read(ctx context.Context, stdin io.Reader) ([]manifest.Object, error) {
+	objects, err := manifest.Read(c.files, stdin)
+	switch {
+	case err != nil:
+		return nil, errors.New(clusterdevices.Safe(err.Error()))
+	case len(c.files) > 0 && !c.excludeAllocated:
+		return objects, nil
+	case len(c.files) == 0 && *c.config.Namespace != "":
+		return nil, errors.New("--namespace applies only to files, because a ClusterConfig serves all namespaces")
+	}
+	restConfig, err := c.config.ToRESTConfig()
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := convert.Connect(restConfig)
+	if err == nil && len(c.files) == 0 {
+		objects, err = cluster.Objects(ctx)
+	}
+	if err != nil || !c.excludeAllocated {
+		return objects, err
+	}
+	pools, err := cluster.IPPools(ctx)
+	return append(objects, pools...), err
+}
+
+// conversion prints the objects as YAML documents, or as a List in the format that the user chose.
+func (p *printing) conversion(streams genericiooptions.IOStreams, result convert.Result) error {
+	list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "v1", "kind": "List"}}
+	for _, object := range result.Objects {
+		list.Items = append(list.Items, *object)
+	}
+	printed, err := p.object(streams.Out, list)
+	documents := &printers.YAMLPrinter{}
+	for i := 0; !printed && err == nil && i < len(result.Objects); i++ {
+		err = documents.PrintObj(result.Objects[i], streams.Out)
+	}
+	if err != nil {
+		return err
+	}
+	for _, line := range result.Report {
+		fmt.Fprintln(streams.ErrOut, clusterdevices.Safe(line))
+	}
+	if result.Failed > 0 {
+		return fmt.Errorf(`the output is incomplete; see the %d lines with "not converted"`, result.Failed)
+	}
+	if len(result.Objects) == 0 {
+		fmt.Fprintln(streams.ErrOut, "The input has nothing to convert.")
+	}
+	return nil
+}
