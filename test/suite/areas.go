@@ -162,6 +162,12 @@ var areas = []area{
 	{name: "long-causes", tier: long, tests: []string{"TestLongCauses", "TestLongVanishedVF", "TestLongAligned"}},
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
+	{
+		name: "multus", tier: long, tests: []string{"TestLongMultus"},
+		paths: []string{
+			"internal/multus/", "operator/internal/podnetworks/", "operator/internal/services/", "Documentation/multus.md",
+		},
+	},
 	{name: "long-chart", tier: long, tests: []string{"TestLongChartKinds", "TestLongAgentGone"}},
 	{name: "long-kinds", tier: long, tests: []string{"TestLongFullNICs", "TestLongUnlikeNodes", "TestLongHostDeviceRenews"}},
 	{name: "long-subinterfaces", tier: long, tests: []string{"TestLongSubinterfacePath"}},
