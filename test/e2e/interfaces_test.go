@@ -163,7 +163,7 @@ func (e *T) testMACAndPreferredRoute() {
 	e.waitReachable("user", outsideAddress)
 	frame := e.onNode(e.nodes[1], "timeout 60 tcpdump -Z root -n -e -c 1 -i lan icmp and dst "+outsideAddress+" 2>&1")
 	require.Contains(e, frame, mac+" >")
-	answer, _ := e.inPod("user", "wget -T 10 -O - http://10.96.0.1:443/")
+	answer, _ := e.inPod("user", `(printf 'GET / HTTP/1.0\r\n\r\n'; sleep 5) | nc -w 10 10.96.0.1 443`)
 	require.Contains(e, answer, "400", "the API server refuses HTTP without TLS")
 }
 
