@@ -162,6 +162,7 @@ var areas = []area{
 	{name: "long-causes", tier: long, tests: []string{"TestLongCauses", "TestLongVanishedVF", "TestLongAligned"}},
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
+	{name: "long-resize", tier: long, likeMain: true, tests: []string{"TestLongResize"}},
 	{
 		name: "multus", tier: long, tests: []string{"TestLongMultus"},
 		paths: []string{
