@@ -17,39 +17,24 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/osthread"
-	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // sysctl reads a network sysctl in the namespace.
 func (ns *testNS) sysctl(file string) string {
 	ns.tb.Helper()
-	opened, err := netnamespace.Open(ns.path)
-	require.NoError(ns.tb, err)
-	defer opened.Close()
 	var value []byte
-	require.NoError(ns.tb, osthread.Run(func() (err error) {
-		if err = unix.Setns(opened.FD, unix.CLONE_NEWNET); err == nil {
-			value, err = os.ReadFile("/proc/sys/net/" + file)
-		}
+	ns.run(func() (err error) {
+		value, err = os.ReadFile("/proc/sys/net/" + file)
 		return err
-	}))
+	})
 	return strings.TrimSpace(string(value))
 }
 
 // disableIPv6 disables IPv6 in the namespace. which is "all" or "default".
 func (ns *testNS) disableIPv6(which string) {
 	ns.tb.Helper()
-	opened, err := netnamespace.Open(ns.path)
-	require.NoError(ns.tb, err)
-	defer opened.Close()
-	require.NoError(ns.tb, osthread.Run(func() error {
-		if err := unix.Setns(opened.FD, unix.CLONE_NEWNET); err != nil {
-			return err
-		}
-		return os.WriteFile("/proc/sys/net/ipv6/conf/"+which+"/disable_ipv6", []byte("1"), 0)
-	}))
+	ns.setSysctl("ipv6/conf/"+which+"/disable_ipv6", "1")
 }
 
 func withAddresses(policy bool, routes ...types.Route) types.DeviceConfig {
