@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
@@ -17,6 +18,10 @@ import (
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
+
+// backgroundTimeout bounds the release of a device's addresses when no claim waits for it. It is long, because giving up
+// on a busy API server adds to its load: the retry needs a read, and then a list.
+const backgroundTimeout = 30 * time.Second
 
 // BackgroundKeeper is a [Keeper] whose Release does not wait for the API server, so that Unprepare does not either. If
 // the agent is killed first, its next run finds the addresses unused and releases them.
@@ -103,8 +108,8 @@ func (b *BackgroundKeeper) flush(ctx context.Context, claim kubetypes.UID) error
 	delete(b.queued, claim)
 	b.queuedMu.Unlock()
 	for _, row := range rows {
-		if ctx := context.WithoutCancel(ctx); !b.releaseCreated(ctx, row) {
-			b.Keeper.Release(ctx, row)
+		if !b.releaseCreated(ctx, row) {
+			b.Keeper.Release(context.WithoutCancel(ctx), row)
 		}
 	}
 	return nil
@@ -113,7 +118,7 @@ func (b *BackgroundKeeper) flush(ctx context.Context, claim kubetypes.UID) error
 // releaseCreated releases the row's addresses without reading them first. It returns false unless this run of the agent
 // has created all of their objects and nobody has changed them since.
 func (b *BackgroundKeeper) releaseCreated(ctx context.Context, row *tables.DRAAllocation) bool {
-	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
 	defer cancel()
 	for _, a := range row.Config.Joined.Addresses {
 		want := b.object(row, a.Addr())

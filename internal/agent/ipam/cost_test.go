@@ -4,7 +4,9 @@
 package ipam
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -105,5 +108,35 @@ func TestRoutineCheckReadsByName(t *testing.T) {
 		objects.mu.Unlock()
 		after(reconcileInterval)
 		require.NoError(t, n.CheckOwnership(t.Context(), row), "a deleted object is restored")
+	})
+}
+
+// busyObjects takes ten seconds to delete an object. It also returns the UID of a new one, as a real API server does.
+type busyObjects struct{ *fakeObjects }
+
+func (o busyObjects) Create(ctx context.Context, a *v2alpha1.CiliumNetworkDriverAddress) error {
+	err := o.fakeObjects.Create(ctx, a)
+	a.ObjectMeta = o.objects[a.Name].ObjectMeta
+	return err
+}
+
+func (o busyObjects) Delete(ctx context.Context, a *v2alpha1.CiliumNetworkDriverAddress) error {
+	if !pause.For(ctx, 10*time.Second) {
+		return ctx.Err()
+	}
+	return o.fakeObjects.Delete(ctx, a)
+}
+
+func TestBackgroundReleaseWaitsForBusyServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		objects := newObjects()
+		keeper := NewBackgroundKeeper(Params{Logger: slog.New(slog.DiscardHandler), Objects: busyObjects{objects}, Node: "node1"})
+		row, err := keeper.Allocate(t.Context(), rowFor("a", subnet(t, "192.0.2.0/24", "")),
+			func(*tables.DRAAllocation) error { return nil })
+		require.NoError(t, err)
+		keeper.Release(t.Context(), row)
+		keeper.flushAll(t.Context())
+		require.Equal(t, map[string]int{"create": 1, "delete": 1}, objects.takeVerbs())
+		require.Empty(t, objects.names())
 	})
 }
