@@ -12,6 +12,9 @@ import (
 	"syscall"
 )
 
+// tmpfsMagic is the file system type of tmpfs.
+const tmpfsMagic = 0x01021994
+
 // Option changes how [Write] works.
 type Option func(*options)
 
@@ -20,7 +23,8 @@ type options struct {
 	tempPath string
 }
 
-// Durable makes Write sync the file and its directory, so that the new content survives a power failure.
+// Durable makes Write sync the file and its directory, so that the new content survives a power failure. Nothing
+// on a tmpfs does, so nothing is synced there.
 func Durable() Option { return func(o *options) { o.durable = true } }
 
 // TempPath makes Write use a fixed temporary file, which must be in the target's directory. The caller can then find
@@ -34,6 +38,7 @@ func Write(path string, data []byte, mode fs.FileMode, opts ...Option) error {
 	for _, opt := range opts {
 		opt(&o)
 	}
+	o.durable = o.durable && !isTmpfs(filepath.Dir(path))
 	tmp, err := o.createTemp(path)
 	if err != nil {
 		return err
@@ -51,7 +56,7 @@ func Write(path string, data []byte, mode fs.FileMode, opts ...Option) error {
 		return err
 	}
 	if o.durable {
-		return SyncDir(filepath.Dir(path))
+		return syncDir(filepath.Dir(path))
 	}
 	return nil
 }
@@ -60,7 +65,8 @@ func (o options) createTemp(path string) (*os.File, error) {
 	if o.tempPath == "" {
 		return os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp")
 	}
-	f, err := os.OpenFile(o.tempPath, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|syscall.O_NOFOLLOW, 0o600)
+	// Without O_NONBLOCK, package os sets and clears that flag with four more system calls.
+	f, err := os.OpenFile(o.tempPath, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0o600)
 	if err != nil {
 		// Remove whatever has the name, such as a symbolic link, so that it does not block every later write.
 		_ = os.Remove(o.tempPath)
@@ -70,6 +76,18 @@ func (o options) createTemp(path string) (*os.File, error) {
 
 // SyncDir makes the creation, renaming and removal of files in dir survive a power failure.
 func SyncDir(dir string) error {
+	if isTmpfs(dir) {
+		return nil
+	}
+	return syncDir(dir)
+}
+
+func isTmpfs(dir string) bool {
+	var st syscall.Statfs_t
+	return syscall.Statfs(dir, &st) == nil && st.Type == tmpfsMagic
+}
+
+func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
