@@ -22,7 +22,7 @@ import (
 )
 
 // inNewNetNS runs the rest of the test in a network namespace of its own.
-func inNewNetNS(t *testing.T) {
+func inNewNetNS(t testing.TB) {
 	t.Helper()
 	testenv.Privileged(t)
 	// The thread is never unlocked, so that nothing else runs in the namespace.
@@ -32,7 +32,7 @@ func inNewNetNS(t *testing.T) {
 	t.Cleanup(func() { ns.Close() })
 }
 
-func addVeth(t *testing.T, name string) int {
+func addVeth(t testing.TB, name string) int {
 	t.Helper()
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name

@@ -63,6 +63,8 @@ type Device struct {
 	// are read from the kernel and not stored.
 	infiniBand, rdmaOnly bool
 	representor          string
+	// checked is set only between Snapshot and Prepare.
+	checked hostCheck
 	// facts is nil unless a scan found the device.
 	facts *filterFacts
 }

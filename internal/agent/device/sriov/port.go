@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
 )
@@ -30,8 +31,9 @@ type physFn struct {
 	infiniBand, rdmaOnly bool
 	// representors holds the interface names of the VFs' representors, by VF index.
 	representors map[int]string
-	// speed is the link speed in Mbit/s, or 0 if unknown. Only the PF of a [virtFn] has it.
-	speed int
+	// speed returns the link speed in Mbit/s, or 0 if unknown. It reads on first use, because the PF's driver may have
+	// to ask the firmware.
+	speed func() int
 	// vfIDs maps the PCI address of each VF to its index. It is filled on first use.
 	vfIDs map[string]int
 	// topologies caches the topology of the PF's VFs, by the content of their numa_node file.
@@ -54,6 +56,12 @@ func (s sysfs) physFn(addr string) (*physFn, error) {
 	if pf.representors = representors; dev != nil {
 		pf.ifName, pf.ifIndex, pf.mac = dev.name, dev.index, dev.mac
 	}
+	pf.speed = sync.OnceValue(func() int {
+		if pf.ifName == "" {
+			return 0
+		}
+		return s.speed(addr, pf.ifName)
+	})
 	if pf.driver, err = s.linkBase(addr, "driver"); err != nil {
 		return nil, err
 	}

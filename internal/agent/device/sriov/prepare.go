@@ -60,10 +60,12 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	if err != nil {
 		return nil, err
 	}
-	vf, err := m.findUsable(d, prepared.Original.unbinds())
+	vf, err := m.findUsable(prepared, prepared.Original.unbinds())
 	if err != nil {
 		return nil, err
 	}
+	prepared = new(*prepared)
+	prepared.checked = hostCheck{} // a repeated call checks for itself
 	prepared, recreated, err := m.adoptRecreated(ctx, vf, prepared)
 	if err != nil {
 		return nil, err
@@ -189,7 +191,7 @@ func (m *Manager) findUsable(d *Device, rebound bool) (*virtFn, error) {
 	if fault := vf.unusable(); fault.Cause != "" && !(rebound && vf.driver == "" && vf.pf.reachable()) {
 		return nil, errors.New(fault.Message)
 	}
-	if vf.netdev != nil {
+	if vf.netdev != nil && !d.checked.covers(vf.netdev) {
 		if err := m.refuseNodeInterface(vf.netdev, d.PolicyRouted); err != nil {
 			return nil, err
 		}

@@ -143,6 +143,11 @@ func (v *virtFn) linkMissing() bool {
 
 // device returns the VF as an unprepared device.
 func (m *Manager) device(v *virtFn) *Device {
+	return m.deviceWith(v, m.sysfs.topologyOf(v), m.speeds.Observe(v.pf.addr, v.pf.speed()))
+}
+
+// deviceWith is [Manager.device] for a caller that already knows the facts that are slow to read.
+func (m *Manager) deviceWith(v *virtFn, topology topology, linkSpeed int) *Device {
 	d := &Device{
 		Addr:     v.addr,
 		PFName:   v.pf.ifName,
@@ -154,15 +159,13 @@ func (m *Manager) device(v *virtFn) *Device {
 
 		infiniBand: v.pf.infiniBand, rdmaOnly: v.pf.rdmaOnly, representor: v.pf.representors[v.id],
 	}
-	d.LinkSpeed = m.speeds.Observe(v.pf.addr, v.pf.speed)
 	if v.netdev != nil {
 		d.KernelIfaceName, d.MTU, d.MAC = v.netdev.name, v.netdev.mtu, v.netdev.mac
 	}
 	// These calls fail if the value is unknown. The device is still published, without that attribute.
 	d.IOMMUGroup, _ = m.sysfs.iommuGroup(v.addr)
 	d.rdma, _ = m.rdma.Of(v.addr, d.KernelIfaceName)
-	topology := m.sysfs.topologyOf(v)
-	d.PCIeRoot, d.NUMANode = topology.pcieRoot, topology.numaNode
+	d.PCIeRoot, d.NUMANode, d.LinkSpeed = topology.pcieRoot, topology.numaNode, linkSpeed
 	return d
 }
 

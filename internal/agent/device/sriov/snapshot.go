@@ -41,16 +41,17 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 	if err != nil {
 		return nil, err
 	}
+	checked := newHostCheck(vf)
 	if cfg.Driver != "" {
 		if err := m.checkCanBind(vf, cfg.Driver); err != nil {
 			return nil, err
 		}
 	}
-	prepared, err := m.snapshotLink(ctx, vf, d.KernelIfaceName)
+	prepared, err := m.snapshotLink(ctx, vf, d)
 	if err != nil {
 		return nil, err
 	}
-	prepared.PolicyRouted = d.PolicyRouted
+	prepared.PolicyRouted, prepared.checked = d.PolicyRouted, checked
 	// The driver may have changed since the scheduler allocated the device.
 	if err := prepared.Info().Validate(cfg); err != nil {
 		return nil, err
@@ -119,12 +120,12 @@ func (m *Manager) checkMTU(vf *virtFn, mtu int) error {
 }
 
 // snapshotLink returns the VF as a prepared device, with the state of its interface.
-func (m *Manager) snapshotLink(ctx context.Context, vf *virtFn, knownName string) (*Device, error) {
+func (m *Manager) snapshotLink(ctx context.Context, vf *virtFn, scanned *Device) (*Device, error) {
 	incarnation, err := m.sysfs.incarnation(vf.addr)
 	if err != nil {
 		return nil, err
 	}
-	prepared := m.device(vf)
+	prepared := m.deviceWith(vf, topology{scanned.PCIeRoot, scanned.NUMANode}, scanned.LinkSpeed)
 	prepared.Original = &Original{Incarnation: incarnation}
 	if vf.netdev == nil {
 		if vf.linkMissing() {
@@ -133,8 +134,8 @@ func (m *Manager) snapshotLink(ctx context.Context, vf *virtFn, knownName string
 		return prepared, nil
 	}
 	l, err := m.kernel.Link(vf.netdev.index)
-	if err != nil || l.parent != vf.addr || l.Name != knownName {
-		l, err = m.linkAfterUdev(ctx, vf.addr, knownName)
+	if err != nil || l.parent != vf.addr || l.Name != scanned.KernelIfaceName {
+		l, err = m.linkAfterUdev(ctx, vf.addr, scanned.KernelIfaceName)
 	}
 	if err != nil {
 		return nil, err

@@ -149,9 +149,6 @@ func (s sysfs) readVirtFn(addr string, likelyID int, pfs map[string]*physFn) (*v
 		if pf, err = s.physFn(pfAddr); err != nil {
 			return nil, fmt.Errorf("read its physical function: %w", err)
 		}
-		if pf.ifName != "" {
-			pf.speed = s.speed(pfAddr, pf.ifName)
-		}
 		pfs[pfAddr] = pf
 	}
 	v.pf = pf
