@@ -228,6 +228,14 @@ func (cp *ControlPlane) StopProgram(name string) error {
 	return cp.onChange()
 }
 
+// PID returns the process ID of one of the programs, or 0 if it is stopped.
+func (cp *ControlPlane) PID(name string) int {
+	if p := cp.processes.Get(name); p != nil {
+		return p.PID
+	}
+	return 0
+}
+
 // Stop stops all programs. The data and logs stay.
 func (cp *ControlPlane) Stop() error {
 	var errs []error

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package fleet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
+	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
+
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/claimtest"
+	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+)
+
+// kubelet makes kubelet's calls to one agent.
+type kubelet struct {
+	root   string
+	plugin drapb.DRAPluginClient
+}
+
+// dial connects to a socket until the context ends. Calls wait for the socket to appear.
+func dial(ctx context.Context, path string) (*grpc.ClientConn, error) {
+	conn, err := grpc.NewClient("unix://"+path, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
+	if err == nil {
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+	}
+	return conn, err
+}
+
+func (k *kubelet) register(ctx context.Context) error {
+	registering, done := context.WithTimeout(ctx, patience)
+	defer done()
+	conn, err := dial(registering, filepath.Join(k.root, "plugins_registry", claimtest.Driver+"-reg.sock"))
+	if err != nil {
+		return err
+	}
+	registrar := registerapi.NewRegistrationClient(conn)
+	info, err := registrar.GetInfo(registering, &registerapi.InfoRequest{})
+	if err != nil {
+		return err
+	}
+	if conn, err = dial(ctx, info.Endpoint); err != nil {
+		return err
+	}
+	k.plugin = drapb.NewDRAPluginClient(conn)
+	_, err = registrar.NotifyRegistrationStatus(registering, &registerapi.RegistrationStatus{PluginRegistered: true})
+	return err
+}
+
+// pod is a scheduled pod with a generated claim for one device on the network.
+type pod struct {
+	agent  *agent
+	device string
+	claim  *resourceapi.ResourceClaim
+
+	// start sets the fields below.
+	sandbox executor.Sandbox
+	prepare time.Duration
+	address netip.Addr
+}
+
+// schedule creates the claims for that many pods on each node.
+func (c *cluster) schedule(agents []*agent, perNode int, prefix string) (pods []*pod) {
+	for i := range perNode {
+		for _, a := range agents {
+			claim := claimtest.NewClaim(fmt.Sprintf("%s-%s-%d", prefix, a.name, i), claimtest.With("net", deviceName(i)),
+				claimtest.FromClaim(`{"network":"`+network+`"}`))
+			owner := claim.Status.ReservedFor[0]
+			claim.UID, claim.Status.Allocation.Devices.Results[0].Pool = "", pools.Name(a.name, "pool")
+			claim.OwnerReferences = []metav1.OwnerReference{
+				{APIVersion: "v1", Kind: "Pod", Name: owner.Name, UID: owner.UID, Controller: new(true)},
+			}
+			pods = append(pods, &pod{agent: a, device: deviceName(i), claim: claim})
+		}
+	}
+	claims := c.admin.ResourceV1().ResourceClaims(metav1.NamespaceDefault)
+	each(c.tb, pods, 8, func(p *pod) error {
+		created, err := claims.Create(c.tb.Context(), p.claim, metav1.CreateOptions{})
+		if err != nil {
+			return err
+		}
+		created.Status = p.claim.Status
+		p.claim, err = claims.UpdateStatus(c.tb.Context(), created, metav1.UpdateOptions{})
+		return err
+	})
+	return pods
+}
+
+func (p *pod) claims() []*drapb.Claim {
+	return []*drapb.Claim{{Namespace: p.claim.Namespace, Name: p.claim.Name, Uid: string(p.claim.UID)}}
+}
+
+// start prepares the claim and attaches its device.
+func (p *pod) start() error {
+	ctx, began := p.agent.node.T.Context(), time.Now()
+	answer, err := p.agent.kubelet.plugin.NodePrepareResources(ctx, &drapb.NodePrepareResourcesRequest{Claims: p.claims()})
+	if err != nil {
+		return err
+	}
+	if failure := answer.Claims[string(p.claim.UID)].GetError(); failure != "" {
+		return errors.New(failure)
+	}
+	p.prepare, p.address = time.Since(began), p.agent.node.Row(p.device).Config.Joined.Addresses[0].Addr()
+	p.sandbox = p.agent.node.Host.StartSandbox(p.claim.Status.ReservedFor[0].Name, p.claim.Name)
+	return p.agent.exec.Attach(ctx, p.sandbox)
+}
+
+// stop detaches the device and unprepares the claim.
+func (p *pod) stop() error {
+	ctx := p.agent.node.T.Context()
+	p.agent.node.Host.StopSandbox(p.sandbox.ID)
+	if err := p.agent.exec.Detach(ctx, p.sandbox); err != nil {
+		return err
+	}
+	answer, err := p.agent.kubelet.plugin.NodeUnprepareResources(ctx, &drapb.NodeUnprepareResourcesRequest{Claims: p.claims()})
+	if failure := answer.GetClaims()[string(p.claim.UID)].GetError(); failure != "" {
+		return errors.New(failure)
+	}
+	return err
+}
+
+// checkUnique returns an error if two pods have the same address, or a pod has one of the other addresses.
+func checkUnique(pods []*pod, others map[netip.Addr]bool) error {
+	seen := map[netip.Addr]bool{}
+	for _, p := range pods {
+		if seen[p.address] || others[p.address] {
+			return fmt.Errorf("address %s of claim %s was allocated twice", p.address, p.claim.Name)
+		}
+		seen[p.address] = true
+	}
+	return nil
+}
