@@ -47,7 +47,9 @@ type counted struct {
 
 // RoundTrip implements [http.RoundTripper].
 func (c counted) RoundTrip(r *http.Request) (*http.Response, error) {
-	parser := request.RequestInfoFactory{APIPrefixes: sets.NewString("api", "apis"), GrouplessAPIPrefixes: sets.NewString("api")}
+	parser := request.RequestInfoFactory{
+		APIPrefixes: sets.NewString("api", "apis"), GrouplessAPIPrefixes: sets.NewString("api"),
+	}
 	info, parseErr := parser.NewRequestInfo(r)
 	response, err := c.next.RoundTrip(r)
 	if err != nil || parseErr != nil {
