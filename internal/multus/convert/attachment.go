@@ -176,7 +176,7 @@ func (c *converter) assignResource(a *attachment) {
 
 // addOwnPool adds the pool of a parent or a named device, unless another attachment has added it.
 func (c *converter) addOwnPool(p *pool) {
-	for _, other := range c.pools {
+	for _, other := range c.ownPools {
 		sameParent := p.mode != "" && slices.Equal(other.filter.ParentIfNames, p.filter.ParentIfNames)
 		if sameParent && other.mode != p.mode {
 			p.source.failf("a parent has one kind and mode, and %s uses %s as %s in mode %s", other.source.name,
@@ -186,7 +186,12 @@ func (c *converter) addOwnPool(p *pool) {
 			return
 		}
 	}
-	c.addPools(p)
+	if len(c.ownPools) == maxPools {
+		p.source.failf("it needs its own pool on every node, and a node has at most %d", maxPools)
+	}
+	if c.addPools(p); !p.source.failed() {
+		c.ownPools = append(c.ownPools, p)
+	}
 }
 
 func (c *converter) templates(attachments []*attachment) []runtime.Object {

@@ -62,7 +62,9 @@ type converter struct {
 	resources     map[string]*resource
 	resourceNames names
 	pools         []*pool
-	attachments   map[types.NamespacedName]*attachment
+	// ownPools are the pools of parents and named devices.
+	ownPools    []*pool
+	attachments map[types.NamespacedName]*attachment
 	// allocated has the addresses that whereabouts has given out.
 	allocated netipx.IPSetBuilder
 	// nvPools are the IPPools of nv-ipam, by name.

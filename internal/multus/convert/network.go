@@ -16,9 +16,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// maxPoolsOfNetwork is the limit of the network API.
-const maxPoolsOfNetwork = 32
-
 // network is the attachments that share a network.
 type network struct {
 	name        string
@@ -74,7 +71,7 @@ func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwo
 		}
 	}
 	slices.Sort(pools)
-	if pools = slices.Compact(pools); !anyPool && len(pools) <= maxPoolsOfNetwork {
+	if pools = slices.Compact(pools); !anyPool && len(pools) <= maxPools {
 		object.Spec.Pools = pools
 	}
 	if !slices.ContainsFunc(n.attachments, c.isGlobal) {

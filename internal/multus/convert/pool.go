@@ -24,6 +24,9 @@ const (
 	managerIPvlan  = "ipvlan"
 )
 
+// maxPools is the API's limit for a node and for a network.
+const maxPools = 32
+
 // linksPerParent is kubelet's default limit of pods, because the CNI plugins had no limit.
 const linksPerParent = 110
 
@@ -150,6 +153,9 @@ func (c *converter) clusterConfigs() ([]runtime.Object, error) {
 func (c *converter) fill(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, pools []*pool) {
 	count := map[*resource]int{}
 	for i, p := range pools {
+		if len(spec.Pools) > maxPools {
+			return // Validation refuses the result.
+		}
 		same := slices.IndexFunc(pools[:i], func(other *pool) bool { return reflect.DeepEqual(other.filter, p.filter) })
 		if same >= 0 {
 			if winner := pools[same].resourceKey; winner != p.resourceKey {
