@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Optional: the webhook for Multus annotations. Start the operator with --network-driver-multus-port=9443, and adapt the
-# Service's selector to its pods.
+# Optional: the webhook for Multus annotations. Start the operator with --network-driver-webhook-port=9443, and adapt
+# the Service's selector to its pods.
 ---
 # The operator sets the CA bundle.
 apiVersion: admissionregistration.k8s.io/v1

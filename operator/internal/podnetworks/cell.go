@@ -69,12 +69,13 @@ var Cell = cell.Module(
 
 // Config holds the cell's flags.
 type Config struct {
-	NetworkDriverMultusPort int
+	// The flag cannot be network-driver-multus-port. Kubelet sets its environment variable for the webhook's Service.
+	NetworkDriverWebhookPort int
 }
 
 // Flags implements [cell.Flagger].
 func (c Config) Flags(flags *pflag.FlagSet) {
-	flags.Int("network-driver-multus-port", c.NetworkDriverMultusPort,
+	flags.Int("network-driver-webhook-port", c.NetworkDriverWebhookPort,
 		"Port of the webhook that turns the Multus annotations of pods into claims; 0 disables it")
 }
 
@@ -90,9 +91,9 @@ type params struct {
 }
 
 func register(p params) error {
-	switch port := p.Config.NetworkDriverMultusPort; {
+	switch port := p.Config.NetworkDriverWebhookPort; {
 	case port < 0 || port > 65535:
-		return fmt.Errorf("--network-driver-multus-port: %d is not a port", port)
+		return fmt.Errorf("--network-driver-webhook-port: %d is not a port", port)
 	case port == 0 || !p.Operator.Enabled():
 		return nil
 	}
@@ -193,12 +194,12 @@ func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 
 func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 	server := webhook.NewServer(webhook.Options{
-		Host: o.host, Port: o.Config.NetworkDriverMultusPort,
+		Host: o.host, Port: o.Config.NetworkDriverWebhookPort,
 		TLSOpts: []func(*tls.Config){func(c *tls.Config) { c.GetCertificate = o.certificate.GetCertificate }},
 	})
 	server.Register(webhookPath, &admission.Webhook{Handler: mutator{objects}})
 	if err := server.Start(ctx); err != nil {
-		return fmt.Errorf("--network-driver-multus-port: %w", err)
+		return fmt.Errorf("--network-driver-webhook-port: %w", err)
 	}
 	return nil
 }

@@ -868,8 +868,8 @@ data:
   log-format: json
   network-driver-map-group-label: example.com/rack
   network-driver-map-port: "12200"
-  network-driver-multus-port: "9443"
   network-driver-refresh-interval: 5m
+  network-driver-webhook-port: "9443"
   network-driver-write-burst: "100"
   network-driver-write-qps: "5"
   operator-api-serve-addr: :9234
@@ -1785,7 +1785,7 @@ spec:
         example.com/team: net
       annotations:
         kubectl.kubernetes.io/default-container: cilium-operator
-        checksum/config: 4b04010ecb8e857e648be7d8925f691311ac92984de779d77f12da6d2dbdffde
+        checksum/config: 13f10209286450a4e24f0ad347e625bb3e564f094b562a187f34748dc782ca65
         example.com/note: operator
     spec:
       serviceAccountName: "cilium-network-driver-operator"

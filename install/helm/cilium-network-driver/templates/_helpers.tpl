@@ -202,7 +202,7 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- $_ := set $config "network-driver-services" "false" -}}
 {{- end -}}
 {{- if (.Values.multusAnnotations).enabled -}}
-{{- $_ := set $config "network-driver-multus-port" (toString .Values.multusAnnotations.port) -}}
+{{- $_ := set $config "network-driver-webhook-port" (toString .Values.multusAnnotations.port) -}}
 {{- end -}}
 {{- range $flag, $value := .Values.operator.extraConfig -}}
 {{- $_ := set $config $flag (include "network-driver.flag" $value) -}}
