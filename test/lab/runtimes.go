@@ -39,6 +39,12 @@ done
 exec /usr/local/libexec/crun "$@"
 `
 
+// gVisorScript starts runsc without its network stack. On the nodes' kernel, Debian's runsc mistakes the pod's network
+// namespace for the host's and refuses to start.
+const gVisorScript = `#!/bin/sh
+exec /usr/local/libexec/runsc --network=none "$@"
+`
+
 const containerdConfigPath = "/etc/containerd/config.toml"
 
 // AddRuntimes gives the nodes further runtime handlers, makes one of them the default, and restarts containerd. The
@@ -66,8 +72,10 @@ func (l *Lab) AddRuntimes(ctx context.Context, defaultHandler string) error {
 				return err
 			}
 		}
-		if err := n.WriteFile(ctx, "/usr/local/bin/"+Crun, []byte(crunScript), 0o755); err != nil {
-			return err
+		for name, script := range map[string]string{Crun: crunScript, GVisor: gVisorScript} {
+			if err := n.WriteFile(ctx, "/usr/local/bin/"+name, []byte(script), 0o755); err != nil {
+				return err
+			}
 		}
 		if _, err := n.Run(ctx, "ldconfig /usr/local/lib"); err != nil {
 			return err
@@ -118,7 +126,7 @@ func (l *Lab) runtimeFiles(ctx context.Context) (map[string]string, error) {
 		return nil, err
 	}
 	files := map[string]string{
-		"bin/" + GVisor:      filepath.Join(gVisor, "usr/bin/runsc"),
+		"libexec/runsc":      filepath.Join(gVisor, "usr/bin/runsc"),
 		"bin/" + CurrentRunc: filepath.Join(conda, "env/bin/runc"),
 		"libexec/crun":       filepath.Join(conda, "env/bin/crun"),
 	}
