@@ -22,6 +22,7 @@ type layout struct {
 	apiPort, etcdPort, peerPort int
 	schedulerPort, managerPort  int
 	reconciler                  string
+	hasNodes                    bool
 }
 
 func newLayout(network *controlPlaneNetwork) (layout, error) {
@@ -30,7 +31,7 @@ func newLayout(network *controlPlaneNetwork) (layout, error) {
 			host: network.addresses[0], bind: "0.0.0.0", advertise: network.advertise,
 			hosts:   append([]string{network.advertise}, network.addresses...),
 			apiPort: 443, etcdPort: 2379, peerPort: 2380, schedulerPort: 10259, managerPort: 10257,
-			reconciler: "lease",
+			reconciler: "lease", hasNodes: true,
 		}, nil
 	}
 	ports, err := freePorts(5)
@@ -122,7 +123,8 @@ func (cp *ControlPlane) commandLines(l layout, bin []string, controllers bool) (
 			"--service-account-signing-key-file=" + pki("service-account.key"),
 			"--service-cluster-ip-range=10.96.0.0/16", "--allow-privileged=true",
 			"--kubelet-preferred-address-types=InternalIP",
-			"--enable-aggregator-routing", // Without kube-proxy, webhooks are reachable only at their pods' addresses.
+			// Without kube-proxy, a webhook on a node is reachable only at its pods' addresses.
+			fmt.Sprintf("--enable-aggregator-routing=%t", l.hasNodes),
 			"--audit-policy-file=" + filepath.Join(cp.dir, "audit-policy.yaml"), "--audit-log-path=" + cp.AuditLog(),
 		},
 	}
