@@ -50,7 +50,7 @@ func command() *cobra.Command {
 	return cmd
 }
 
-// unusable returns why programs cannot be installed in a directory or run from it, or "".
+// unusable returns why programs cannot be installed in a directory or run from it, or "" if they can.
 func unusable(dir string) string {
 	var mount unix.Statfs_t
 	switch err := unix.Statfs(dir, &mount); {

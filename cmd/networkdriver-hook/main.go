@@ -2,8 +2,8 @@
 // Copyright Authors of Cilium
 
 // Command networkdriver-hook is the OCI createRuntime hook of containers that list a claim. It refuses a container
-// whose sandbox does not have the claim's devices. Its arguments are the file that names the right sandbox, followed by
-// the IOMMU groups whose device files the container receives.
+// whose sandbox does not have the claim's devices. Its arguments are the file that names the sandbox that has the
+// devices, followed by the IOMMU groups whose device files the container receives.
 package main
 
 import (

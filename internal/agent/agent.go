@@ -55,7 +55,8 @@ const reportInterval = 250 * time.Millisecond
 // hangLimit is how long work for the container runtime may take before the agent counts as hung.
 const hangLimit = time.Minute
 
-// stepHangLimit is the same for a claim's background step, whose own timeouts and rollback can add up to over a minute.
+// stepHangLimit is the corresponding limit for a claim's background step, whose own timeouts and rollback can add up to
+// over a minute.
 const stepHangLimit = 3 * time.Minute
 
 // apiPatience is how long the agent waits for the API server to return the node's configuration and claims. After that,
@@ -115,7 +116,7 @@ type Agent struct {
 
 	// Only the goroutine of run uses the fields below. The exception is session, which is set before started is closed.
 
-	// config is the newest node config, nil without one; active is the applied spec.
+	// config is the newest node config, or nil if there is none. active is the applied spec.
 	config *v2alpha1.CiliumNetworkDriverNodeConfig
 	active *v2alpha1.CiliumNetworkDriverNodeConfigSpec
 	// waiting is set until the API server answers. tooOld is set if the Kubernetes version is not supported.
@@ -182,8 +183,8 @@ func New(p Params) (*Agent, error) {
 	return a, nil
 }
 
-// newJournal returns the node's journal. Before the session exists, the agent uses one without a driver name, which
-// only reads entries and the saved NodeConfig.
+// newJournal returns the node's journal. Before the session exists, the agent uses a journal without a driver name,
+// which only reads entries and the saved NodeConfig.
 func (a *Agent) newJournal(driverName string) *journal.Journal {
 	return journal.New(journal.Params{
 		Logger: a.Logger, DB: a.DB, Table: a.Journal, Dir: a.Config.JournalDir, BootID: a.bootID,
@@ -220,9 +221,9 @@ func (a *Agent) startedSession() *session {
 	}
 }
 
-// run is the driver's main loop. The first valid node config, or pods that already have devices, start a session that
-// lasts until the agent stops. Later configs change the session's pools and device managers. While the API server is
-// unreachable, the last applied config serves as the first one.
+// run is the driver's main loop. It starts a session when the first valid node config arrives, or if pods already have
+// devices. The session lasts until the agent stops. Later configs change the session's pools and device managers. While
+// the API server is unreachable, the last applied config serves as the first one.
 func (a *Agent) run(ctx context.Context, health cell.Health) error {
 	a.Logger.Info("Starting the network driver", "node", a.Config.NodeName, "sysfs", a.Config.SysfsPath)
 	cluster := make(chan *nodestatus.Problem, 1)

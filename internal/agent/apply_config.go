@@ -118,7 +118,7 @@ func (a *Agent) serveExisting(ctx context.Context, driverName string) {
 	spec := &v2alpha1.CiliumNetworkDriverNodeConfigSpec{DriverName: driverName}
 	spec.Default()
 	if spec.Validate() != nil {
-		return // the name is what is invalid
+		return // the driver name itself is invalid
 	}
 	held, err := a.hasDevices(ctx, spec.DriverName)
 	switch {
@@ -184,7 +184,7 @@ func (s *session) registersAs(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) 
 		spec.DraRegistrationMaxAttempts == s.spec.DraRegistrationMaxAttempts
 }
 
-// configure gives the session the pools and device managers of the spec, or none of them for nil.
+// configure gives the session the pools and device managers of the spec, or none of them if the spec is nil.
 func (s *session) configure(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
 	if spec == nil {
 		spec = &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}
@@ -194,7 +194,8 @@ func (s *session) configure(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
 	s.configs.Set(spec.DeviceManagerConfigs)
 }
 
-// expectManagers registers the enabled device managers with the inventory, which is complete once all have published.
+// expectManagers registers the enabled device managers with the inventory. The inventory is complete once all of them
+// have published their devices.
 func (s *session) expectManagers() {
 	wanted, _ := s.configs.Get()
 	var enabled []types.DeviceManagerType

@@ -49,8 +49,8 @@ func (s *session) serveChecks(ctx context.Context, _ cell.Health) error {
 	return tester.Run(ctx)
 }
 
-// withoutChecked moves the named devices to the snapshot's skipped devices. It drops what the scan says about them,
-// because the check itself moves their interfaces and unbinds their drivers.
+// withoutChecked moves the named devices to the snapshot's skipped devices. It drops the scan's findings for those
+// devices, because the check itself moves their interfaces and unbinds their drivers.
 func withoutChecked(s types.Snapshot, names []string) types.Snapshot {
 	for _, name := range names {
 		before := len(s.Devices) + len(s.Skipped)
@@ -95,7 +95,7 @@ func (a *Agent) CheckNode() nodecheck.Report {
 			"a ClusterConfig, with a pool whose filter matches them", a.Config.NodeName))
 	}
 	for _, report := range v.Reports {
-		// The manager of physical NICs skips the node's own NICs, which is no problem.
+		// The manager of physical NICs skips the node's own NICs, which is expected.
 		if report.Manager == types.DeviceManagerTypeSRIOV && len(report.Skipped) > 0 {
 			first := report.Skipped[0]
 			r.Add(nodecheck.Warning, someOf(first.Device, len(report.Skipped)), "not published: "+first.Reason)
@@ -110,7 +110,7 @@ func (a *Agent) addRuntime(r *nodecheck.Report, v *nodestatus.View) {
 	switch _, err := os.Stat(a.Config.NRISocketPath); {
 	case v.Features[v2alpha1.FeatureNRI]:
 		r.NRI = "connected"
-	case v.DriverName != "": // the view has the reason
+	case v.DriverName != "": // the view already contains the reason
 		r.NRI = "not connected"
 	case err == nil:
 		r.NRI = "socket found; the agent connects once the node has a NodeConfig"
@@ -139,7 +139,7 @@ func (a *Agent) addHealth(r *nodecheck.Report) {
 	}
 }
 
-// someOf names the first of count devices.
+// someOf names the first of count devices, and adds how many more there are.
 func someOf(first string, count int) string {
 	if count == 1 {
 		return first

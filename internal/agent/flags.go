@@ -46,7 +46,7 @@ type Config struct {
 // The values of --renew-interfaces.
 const RebindAuto, RebindAlways, RebindNever = "auto", "always", "never"
 
-// rebindReason applies --renew-interfaces. The rule auto decides only if the flag is "auto".
+// rebindReason applies --renew-interfaces. The parameter auto decides only if the flag is "auto".
 func (c Config) rebindReason(auto executor.RebindReason) executor.RebindReason {
 	return func(ctx context.Context, row *tables.DRAAllocation) string {
 		switch c.RenewInterfaces {

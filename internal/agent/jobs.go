@@ -131,7 +131,8 @@ func enableWhenConnected(steps ...allocation.Step) func(*session, context.Contex
 	}
 }
 
-// watchQuarantine reports each newly quarantined device in a Node event, and to the manager, which rechecks it.
+// watchQuarantine reports each newly quarantined device in a Node event. It also reports the device to the allocation
+// manager, which rechecks the device.
 func (s *session) watchQuarantine(ctx context.Context, _ cell.Health) error {
 	s.Manager.Enable(allocation.StepRecheck)
 	var reported logonce.Problems[string]

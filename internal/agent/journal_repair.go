@@ -20,8 +20,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nicowner"
 )
 
-// journalRepairInterval is how long a deleted journal goes unnoticed. It is well below the time for which the gate hook
-// waits for its file.
+// journalRepairInterval is how long a deleted journal goes unnoticed. It is much shorter than the gate hook's wait for
+// its file.
 const journalRepairInterval = 2 * time.Second
 
 // repairJournal rewrites deleted files of the journal. If a mounted directory itself was deleted, it stops the agent,
@@ -61,7 +61,7 @@ func (a *Agent) repairOwners(context.Context) error {
 	return nil
 }
 
-// retakeNICs makes the agent the owner of prepared NICs that have none.
+// retakeNICs makes the agent the owner of prepared NICs that have no owner.
 func (s nodeState) retakeNICs(owners ownership.NICs) error {
 	owns := func(row *tables.DRAAllocation) bool { return !row.Releasing && !row.Config.AllocateOnly }
 	for row := range s.allocations.All(s.db.ReadTxn()) {

@@ -50,7 +50,8 @@ func newOwnNode(log *slog.Logger, nodes corev1client.NodeInterface, name string)
 	return n
 }
 
-// update records the Node's addresses. If the Node is deleted they are kept, because the machine still has them.
+// update records the Node's addresses. If the Node is deleted the addresses are kept, because the machine still has
+// them.
 func (n *ownNode) update(node *corev1.Node) {
 	if node == nil {
 		level := n.missing.Level(n.Name, slog.LevelWarn)

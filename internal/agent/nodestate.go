@@ -78,7 +78,7 @@ func (s nodeState) shared(device string) bool {
 	return false
 }
 
-// preparedShares returns the shares that claims have, of all devices.
+// preparedShares returns the shares of all devices that are prepared for claims.
 func (s nodeState) preparedShares() (shares []types.Prepared) {
 	for row := range s.allocations.All(s.db.ReadTxn()) {
 		if row.Inventoried() != row.DeviceName {

@@ -19,7 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
-// report updates the node config's status. It adds to watch the channels that signal the next change.
+// report updates the node config's status. It adds the channels that signal the next change to the watch set.
 func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	v := nodestatus.View{}
 	if a.session != nil {
@@ -73,7 +73,8 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	a.statuses.Update(a.config, v.Status())
 }
 
-// view collects the session's state for the node config's status. It adds to watch the channels that signal a change.
+// view collects the session's state for the node config's status. It adds the channels that signal a change to the
+// watch set.
 func (a *Agent) view(watch *statedb.WatchSet) nodestatus.View {
 	txn := a.DB.ReadTxn()
 	allocations, allocationsChanged := a.Allocations.AllWatch(txn)

@@ -87,7 +87,7 @@ func (s *supervisor) run(ctx context.Context, health cell.Health, name string, r
 	}
 }
 
-// changeable is an error that can wait for its cause to change.
+// changeable is an error with a method that waits until the error's cause changes.
 type changeable interface {
 	error
 	AwaitChange(context.Context)

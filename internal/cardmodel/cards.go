@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package cardmodel models SR-IOV network cards for tests. A [Card] describes a card's kernel drivers as data, and a
-// [Node] plays that card: it keeps a sysfs tree in a directory and answers what would be system calls.
+// [Node] simulates that card: it keeps a sysfs tree in a directory and has methods that replace system calls.
 //
 // The behavior is read from the source of Linux 6.12, and a comment names the function behind each fact. Firmware is
 // not modeled, and all durations are estimates. A Node waits with package time, so run it under testing/synctest.
@@ -49,9 +49,9 @@ type Card struct {
 	// MirrorsMAC makes the VF table copy the address that a VF chooses, when the VF sets it or goes up. An address that
 	// the PF has set stops an untrusted VF from choosing another.
 	MirrorsMAC bool
-	// ForgetsMAC clears such a copy when the VF goes down.
+	// ForgetsMAC clears the address that MirrorsMAC has copied when the VF goes down.
 	ForgetsMAC bool
-	// IgnoresSameMAC makes a request for the address that the table already shows do nothing.
+	// IgnoresSameMAC makes the PF ignore a request to set the address that the VF table already shows.
 	IgnoresSameMAC bool
 	// InitialMAC gives a new VF an address in the VF table.
 	InitialMAC bool
@@ -96,7 +96,7 @@ func IGB() Card {
 }
 
 // MLX5 returns an NVIDIA ConnectX Ethernet port in legacy mode. Its spoof check compares frames with the VF table even
-// if that has no address (esw_acl_ingress_lgcy_setup).
+// if the table has no address (esw_acl_ingress_lgcy_setup).
 func MLX5() Card {
 	return Card{
 		Name: "mlx5", PFDriver: "mlx5_core", VFDriver: "mlx5_core", Vendor: "0x15b3", VFDeviceID: "0x101e",

@@ -87,7 +87,7 @@ func (n *Node) hide(l *Link) {
 	}
 }
 
-// Link returns the interface with the index, in any namespace, and whether it has a carrier.
+// Link returns the interface with the given index, in any namespace, and whether it has a carrier.
 func (n *Node) Link(index int) (_ Link, carrier bool, _ error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -173,7 +173,7 @@ func (n *Node) ChooseMAC(vf int, mac string) error {
 // SetRepresentorUp sets the state of a VF's representor.
 func (n *Node) SetRepresentorUp(vf int, up bool) { n.locked(func() { n.vfs[vf].representor.Up = up }) }
 
-// PullCable takes the PF's carrier away.
+// PullCable removes the PF's carrier.
 func (n *Node) PullCable() { n.locked(func() { n.noCable = true }) }
 
 // SetBond makes the PF a port of bond0, and sets whether the bond has a carrier.

@@ -45,7 +45,7 @@ type Node struct {
 	pf    *function
 	vfs   []*function
 	links map[int]*Link
-	// serial numbers interfaces and random addresses.
+	// serial is a counter from which interface indexes and random addresses are derived.
 	serial int
 	// noCable is true while the PF has no carrier. bond is the PF's bond, or nil.
 	noCable bool
@@ -65,7 +65,7 @@ type function struct {
 	resetUntil, busyUntil time.Time
 }
 
-// NewNode returns a node whose card has the number of VFs. The PF and all representors are up.
+// NewNode returns a node whose card has the given number of VFs. The PF and all representors are up.
 func NewNode(tb testing.TB, card Card, vfs int) *Node {
 	n := &Node{Card: card, Sysfs: tb.TempDir(), tb: tb, links: map[int]*Link{}}
 	n.mkdir("bus/pci/drivers/" + vfioDriver)

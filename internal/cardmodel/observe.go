@@ -9,8 +9,8 @@ import (
 	"fmt"
 )
 
-// Send returns why a frame from one VF does not reach another. A userspace driver sends with the VF table's address,
-// or else with a random one.
+// Send returns why a frame from one VF does not reach another VF, or nil if it does. A userspace driver sends with the
+// VF table's address, or else with a random one.
 func (n *Node) Send(from, to int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

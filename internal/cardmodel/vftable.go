@@ -40,7 +40,7 @@ func (n *Node) Reset(vf int, duration time.Duration) {
 	n.locked(func() { n.vfs[vf].resetUntil = time.Now().Add(duration) })
 }
 
-// set applies a request of the kind. uses holds the settings that the card must support for the request.
+// set applies a request of the given kind. uses holds the settings that the card must support for the request.
 func (n *Node) set(vf int, kind Setting, uses map[Setting]bool, change func(*Entry)) error {
 	return n.withVF(VFAddr(vf), func(f *function) error {
 		for _, s := range []Setting{QinQ, Priority, MinRate, kind} {

@@ -53,14 +53,16 @@ type Suite struct {
 	Device device.Device
 	// Peer is another unprepared VF of the same PF, which receives the test frames. It may be nil.
 	Peer device.Device
-	// VLAN is the VLAN ID for the features that need one. Test frames reach the switch in this VLAN, and untagged.
+	// VLAN is the VLAN ID for the features that need one. The switch receives test frames both in this VLAN and
+	// untagged.
 	VLAN int
 	// Journal, if not nil, stores each device's snapshot before the device changes. The suite calls forget after it has
 	// released the device.
 	Journal func(snapshot device.Device, cfg types.DeviceConfig) (forget func() error, err error)
 	// NoRebind refuses the feature that rebinds the driver, because the administrator has forbidden that.
 	NoRebind bool
-	// BeginRebind, if not nil, stores the device in the form that is valid after a driver rebind, before that begins.
+	// BeginRebind, if not nil, stores the device in the form that is valid after a driver rebind, before the rebind
+	// begins.
 	BeginRebind func(ctx context.Context, next device.Device) error
 }
 
@@ -82,14 +84,15 @@ type Result struct {
 	Outcome Outcome `json:"outcome"`
 	// Reason explains any outcome but [Works].
 	Reason string `json:"reason,omitempty"`
-	// FramePassed is true if a frame reached the peer. A feature can work without it, if traffic cannot be tested.
+	// FramePassed is true if a frame reached the peer. A feature can count as working without a frame if traffic cannot
+	// be tested.
 	FramePassed bool `json:"framePassed"`
 	// Restored is false if the device or its peer may differ from its original state.
 	Restored bool `json:"restored"`
 	Timings
 }
 
-// Timings are the durations of the steps. A step that did not run has none.
+// Timings are the durations of the steps. A step that did not run has no duration.
 type Timings struct {
 	Prepare time.Duration `json:"prepare,omitempty"`
 	Attach  time.Duration `json:"attach,omitempty"`

@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	// etherType is 0x88b5, which IEEE 802 reserves for experiments, as a little-endian machine passes it to the kernel.
+	// etherType is 0x88b5, which IEEE 802 reserves for experiments, in the byte order in which a little-endian machine
+	// passes it to the kernel.
 	etherType = 0xb588
 	// A frame is sent every sendInterval for at most sendTimeout, because a link takes a while to get its carrier.
 	sendInterval = 100 * time.Millisecond
@@ -55,7 +56,7 @@ func (h *Host) Send(ctx context.Context, from device.Device, _ types.DeviceConfi
 	})
 }
 
-// exchange sends frames on one interface of the thread's namespace until one arrives on the other.
+// exchange sends frames on one interface of the thread's namespace until a frame arrives on the other interface.
 func exchange(ctx context.Context, from, to *netlink.LinkAttrs) error {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {

@@ -132,8 +132,8 @@ var vfAttributes = map[uint16]string{
 	nl.IFLA_VF_LINK_STATE: "link state", nl.IFLA_VF_TRUST: "trust",
 }
 
-// readVFEntry adds the VF's entry in the VF table. It keeps the raw values, so that it shares no mistake with the
-// decoder that it checks.
+// readVFEntry adds the VF's entry in the VF table. It keeps the raw values, so that a bug in the decoder under test
+// cannot affect the comparison.
 func readVFEntry(host *nic.Place, bus driverbind.Bus, vf device.VF, mac string, state map[string]string) error {
 	pf, err := host.ByName(vf.PFName)
 	if err != nil {

@@ -44,8 +44,8 @@ type PCIID uint64
 // String returns the ID as sysfs has it.
 func (id PCIID) String() string { return fmt.Sprintf("0x%04x", uint64(id)) }
 
-// ParsePCIID accepts four hexadecimal digits, or 0x and up to four, in any letter case. A shorter number without the
-// prefix could be decimal.
+// ParsePCIID accepts four hexadecimal digits, or 0x followed by up to four digits, in any letter case. A shorter number
+// without the prefix could be decimal.
 func ParsePCIID(text string) (PCIID, bool) {
 	var id uint64
 	if len(text) > 2 && strings.EqualFold(text[:2], "0x") {
@@ -57,7 +57,8 @@ func ParsePCIID(text string) (PCIID, bool) {
 	return PCIID(id), ok
 }
 
-// cutLast splits text at the last of the separators. Without one, all of text is after.
+// cutLast splits text at the last of the separators. If text has no separator, all of it is returned in the result
+// after.
 func cutLast(text, separators string) (before, after string, found bool) {
 	i := strings.LastIndexAny(text, separators)
 	return text[:max(i, 0)], text[i+1:], i >= 0

@@ -42,7 +42,8 @@ func SplitVFs(value string) (pf string, vfs VFs, err error) {
 	return pf, vfs, nil
 }
 
-// HasVF reports whether a value of the list selects the VF with the index, of the PF that isPF recognizes.
+// HasVF reports whether a value in the list selects the VF with the given index. isPF recognizes the name of that VF's
+// PF.
 func HasVF(list []string, index int, isPF func(string) bool) bool {
 	return slices.ContainsFunc(list, func(value string) bool {
 		if isPF(value) { // an interface name may contain '#'

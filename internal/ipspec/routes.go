@@ -9,8 +9,8 @@ import (
 	"go4.org/netipx"
 )
 
-// The kernel's metrics of IPv6 routes: that of an address's own subnet (IP6_RT_PRIO_ADDRCONF), and that of a route
-// without a metric (IP6_RT_PRIO_USER). Both are 0 in IPv4.
+// The kernel's metrics of IPv6 routes: the metric of the route to an address's own subnet (IP6_RT_PRIO_ADDRCONF), and
+// the default metric of other routes (IP6_RT_PRIO_USER). Both are 0 in IPv4.
 const (
 	SubnetMetricIPv6  = 256
 	defaultMetricIPv6 = 1024
@@ -37,8 +37,8 @@ func IsMulticast(to netip.Prefix) bool {
 	return to.Addr().IsMulticast() && netipx.PrefixLastIP(to).IsMulticast()
 }
 
-// IsHost reports whether a device can have the address in the subnet. That excludes the first address and, in IPv4,
-// the last, unless the subnet has at most two.
+// IsHost reports whether a device can have the address in the subnet. That excludes the first address and, in IPv4, the
+// last address, unless the subnet has at most two addresses.
 func IsHost(addr netip.Addr, subnet netip.Prefix) bool {
 	if subnet.Bits() >= addr.BitLen()-1 {
 		return subnet.Contains(addr)
@@ -49,8 +49,8 @@ func IsHost(addr netip.Addr, subnet netip.Prefix) bool {
 // IsUnicast reports whether a router can have the address.
 func IsUnicast(addr netip.Addr) bool { return addr.IsGlobalUnicast() || addr.IsLinkLocalUnicast() }
 
-// IsNetworkOrBroadcast reports whether the address is the first or last of an IPv4 subnet and so cannot be a router's.
-// The first address of an IPv6 subnet can: it is the routers' anycast address.
+// IsNetworkOrBroadcast reports whether the address is the first or last of an IPv4 subnet and so cannot belong to a
+// router. The first address of an IPv6 subnet can belong to a router: it is the routers' anycast address.
 func IsNetworkOrBroadcast(addr netip.Addr, subnet netip.Prefix) bool {
 	return addr.Is4() && subnet.Contains(addr) && !IsHost(addr, subnet)
 }

@@ -30,7 +30,7 @@ type Table struct {
 	// sharing is the inverse of ofNode: it maps a list of pools to their shared ports. It has few keys, because nodes
 	// of the same type have the same pools.
 	sharing map[string]map[port]struct{}
-	// links has one entry for each key of sharing, sorted by key.
+	// links has one entry for each key of the field sharing, sorted by key.
 	links []link
 }
 
@@ -120,8 +120,8 @@ type hop struct {
 	by   port
 }
 
-// Between describes the shortest chain of shared ports from one of pools to one of others, or returns "" if there is
-// none. It is a [v2alpha1.SharedSegment].
+// Between describes the shortest chain of shared ports from a pool in the first list to a pool in the second, or
+// returns "" if there is none. It is a [v2alpha1.SharedSegment].
 func (t *Table) Between(pools, others []string) string {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxDepth also ends an alias that contains itself.
+	// maxDepth limits the nesting, which also stops the expansion of an alias that contains itself.
 	maxDepth = 200
 	// maxAliasGrowth is the number of bytes that aliases may add to a file.
 	maxAliasGrowth = 1 << 20

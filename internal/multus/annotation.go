@@ -31,7 +31,8 @@ type Selection struct {
 	Interface string
 	IPs       []string
 	MAC       string
-	// DefaultRoute is true if the network gets the pod's default route. Without Gateways, it uses the network's own.
+	// DefaultRoute is true if the network gets the pod's default route. Without Gateways, the route uses the network's
+	// own gateways.
 	DefaultRoute bool
 	Gateways     []netip.Addr
 	// UnknownKeys are keys that the specification does not define. Multus ignores them.

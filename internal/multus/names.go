@@ -19,6 +19,7 @@ const (
 	// AllNamespacesAnnotation, with the value "true", lets pods of every namespace use a template that names no
 	// network. For a template that names a network, the network's namespaceSelector decides.
 	AllNamespacesAnnotation = "networkdriver.cilium.io/all-namespaces"
-	// BondLinksAnnotation marks the template of a bond. It lists the interface names of the members, with commas.
+	// BondLinksAnnotation marks the template of a bond. It lists the interface names of the members, separated by
+	// commas.
 	BondLinksAnnotation = "networkdriver.cilium.io/bond-links"
 )

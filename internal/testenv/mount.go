@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MountedDir returns an empty directory that is mounted with the flags, such as [unix.MS_NOEXEC].
+// MountedDir returns an empty directory that is mounted with the given flags, such as [unix.MS_NOEXEC].
 func MountedDir(tb testing.TB, flags uintptr) string {
 	tb.Helper()
 	Privileged(tb)

@@ -36,7 +36,7 @@ type Link struct {
 	VFError string `json:"vfError,omitempty"`
 }
 
-// ReadLinks returns the links in the current network namespace. In the agent's pod, that is the host's.
+// ReadLinks returns the links in the current network namespace. In the agent's pod, that is the host network namespace.
 func ReadLinks() ([]Link, error) {
 	conn, err := rtlink.DialPath(slog.New(slog.DiscardHandler), "")
 	if err != nil {

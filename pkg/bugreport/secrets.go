@@ -8,7 +8,8 @@ import (
 	"regexp"
 )
 
-// withoutSecrets removes the values of flags whose names suggest a secret. None of the project's own flags holds one.
+// withoutSecrets removes the values of flags whose names suggest a secret. None of the project's own flags holds a
+// secret.
 func withoutSecrets(config map[string]string) map[string]string {
 	kept := make(map[string]string, len(config))
 	for name, value := range config {

@@ -15,8 +15,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 )
 
-// sysfsValues lists the attributes whose values a report contains. Of all others it has only the names, because reading
-// them can block (sriov_numvfs), access the hardware (config, rom) or reveal serial numbers (vpd).
+// sysfsValues lists the attributes whose values a report contains. For all other attributes the report has only the
+// names, because reading them can block (sriov_numvfs), access the hardware (config, rom) or reveal serial numbers
+// (vpd).
 var sysfsValues = strings.Fields(`
 	class vendor device revision subsystem_vendor subsystem_device numa_node
 	sriov_totalvfs sriov_offset sriov_stride sriov_vf_device sriov_drivers_autoprobe
@@ -48,7 +49,8 @@ func sysfsFiles(root string) (files []reportFile, err error) {
 	return files, nil
 }
 
-// appendTree appends a line for each file and symbolic link below dir, with the prefix before its relative path.
+// appendTree appends a line for each file and symbolic link below dir, with the given prefix in front of each relative
+// path.
 func appendTree(text []byte, dir, prefix string) []byte {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -127,7 +127,7 @@ func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 	return nil
 }
 
-// listFirst makes the reflector list before it watches. For a short list that is simpler than streaming.
+// listFirst makes the reflector list before it watches. For a short list, listing is simpler than streaming.
 type listFirst struct{}
 
 // IsWatchListSemanticsUnSupported tells client-go not to stream the initial list.

@@ -12,8 +12,8 @@ import (
 )
 
 // IsPatchTestFailed reports whether a JSON patch could not be applied to the object, usually because a test operation
-// failed. The API server uses the same status code for a patch with an invalid result, but names fields only in that
-// case.
+// failed. The API server uses the same status code for a patch with an invalid result, but only that error names
+// fields.
 func IsPatchTestFailed(err error) bool {
 	var status apierrors.APIStatus
 	if !apierrors.IsInvalid(err) || !errors.As(err, &status) {

@@ -14,8 +14,8 @@ type unanswered struct{ error }
 
 func (e unanswered) Unwrap() error { return e.error }
 
-// Unanswered marks the error of a failed read, so that callers draw no conclusion about the object from it. It returns
-// nil and NotFound errors unchanged, because both are answers.
+// Unanswered marks the error of a failed read, so that callers draw no conclusion about the object from the error. It
+// returns nil and NotFound errors unchanged, because both are answers.
 func Unanswered(err error) error {
 	if err == nil || apierrors.IsNotFound(err) {
 		return err

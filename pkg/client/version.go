@@ -20,7 +20,7 @@ import (
 )
 
 // WaitForVersion polls the API server until it reports its version. It returns an error if ctx is canceled or the
-// version is older than needed, which has the form 1.34.
+// version is older than the parameter needed, which has the form 1.34.
 func WaitForVersion(ctx context.Context, server discovery.ServerVersionInterface, needed string, log *slog.Logger) (*version.Version, error) {
 	least, err := version.ParseGeneric(needed)
 	if err != nil {

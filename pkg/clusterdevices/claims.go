@@ -14,7 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// reasonBondDegraded marks a failed member of a bond that still works.
+// reasonBondDegraded marks a failed member whose bond still works.
 const reasonBondDegraded = "BondDegraded"
 
 // uses returns how claims use the given drivers' devices, in one namespace or, if namespace is empty, in all.

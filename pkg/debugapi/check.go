@@ -17,7 +17,7 @@ import (
 
 const checkPath = "/networkdriver/check"
 
-// maxCheckRequest is far more than a valid request has, in bytes.
+// maxCheckRequest limits a request's size in bytes. A valid request is much smaller.
 const maxCheckRequest = 4 << 10
 
 // addCheckRoutes adds the routes of "cilium-dbg networkdriver check". slot may be nil.

@@ -30,8 +30,8 @@ type Device struct {
 	Network   string   `json:"network,omitempty"`
 	Addresses []string `json:"addresses,omitempty"`
 	// State is Free, Prepared, Attached, Moved, Releasing, Failed, Missing (prepared, but not found by its manager) or
-	// NotOffered. A macvlan or ipvlan parent is listed besides its subinterfaces, as Free or, if it has reached its
-	// limit, as Full.
+	// NotOffered. A macvlan or ipvlan parent is listed in addition to its subinterfaces, as Free or, if it has reached
+	// its limit, as Full.
 	State string `json:"state"`
 	// Reason explains the states Failed and NotOffered.
 	Reason string `json:"reason,omitempty"`

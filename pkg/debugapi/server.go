@@ -77,7 +77,7 @@ type Params struct {
 	Settings cell.AllSettings
 	// LastLog holds the most recent log lines. It is nil if the program does not retain any.
 	LastLog *lastlog.Ring `optional:"true"`
-	// NodeCheck leads to the agent. It may be nil.
+	// NodeCheck gives access to the agent's checks. It may be nil.
 	NodeCheck *nodecheck.Slot `optional:"true"`
 }
 

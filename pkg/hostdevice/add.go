@@ -51,7 +51,7 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 			"driver", chosen.driver)
 		result, err := c.delegateAdd(ctx, "", nil, nil)
 		if err != nil {
-			// The sub-plugin has its own list of userspace drivers, which may lack this one.
+			// The sub-plugin has its own list of userspace drivers, which may lack this device's driver.
 			return nil, fmt.Errorf("device %s, which is bound to %s and has no network interface: %w",
 				c.conf.deviceID, chosen.driver, err)
 		}
@@ -167,8 +167,9 @@ func (c *call) choose(s selector) (choice, error) {
 	return choice{}, err
 }
 
-// releaseStale releases leftover attachments of the NIC. The NIC is on the host, so none of them is in use. Afterwards
-// the NIC has its original state, and not one that an interrupted call left behind. The caller holds the NIC's lock.
+// releaseStale releases leftover attachments of the NIC. The NIC is on the host, so none of those attachments is in
+// use. Afterwards the NIC has its original state, and not a state that an interrupted call left behind. The caller
+// holds the NIC's lock.
 func (c *call) releaseStale(ctx context.Context, host *nic.Place, id nic.Identity) error {
 	records, _, err := c.store.list()
 	if err != nil {
@@ -263,8 +264,8 @@ func (c *call) delegateAdd(ctx context.Context, device string, ipam *ipamConfig,
 	return result, nil
 }
 
-// verify checks that the NIC is in the container under the requested name. For a virtual NIC, it also records the index
-// there.
+// verify checks that the NIC is in the container under the requested name. For a virtual NIC, it also records the NIC's
+// interface index in the container.
 func (c *call) verify(pod *nic.Place, rec *record) error {
 	link, err := pod.ByName(c.args.IfName)
 	if err != nil {

@@ -56,7 +56,7 @@ type config struct {
 
 	// routes specifies the policy routes to derive, or is nil for none.
 	routes *policyroute.Config
-	// alone names the route field that is set when the other of the two is missing.
+	// alone is set if the configuration has only one of the two route fields. It names that field.
 	alone string
 	// allowNodeNetwork allows moving a NIC that the node itself needs. It is true only if the node configuration allows
 	// that too.
@@ -82,8 +82,8 @@ type config struct {
 	raw map[string]json.RawMessage
 }
 
-// parseConfig parses the network configuration. The first error means that the input is not a JSON object. The second
-// error lists invalid fields, which keep their defaults, so that an attachment can be released even if its
+// parseConfig parses the network configuration. The first error result means that the input is not a JSON object. The
+// second error lists invalid fields, which keep their defaults, so that an attachment can be released even if its
 // configuration has become invalid.
 func parseConfig(stdin []byte, node *nodeConfig) (*config, error, error) {
 	c := &config{}

@@ -23,9 +23,9 @@ const (
 	lockInterval = 5 * time.Millisecond
 )
 
-// lock waits until no other process works on the NIC with the key. The lock is held until every process has closed the
-// file. A sub-plugin inherits the file, so lock also waits for a sub-plugin whose parent was killed. Lock files are
-// never removed, because removing one that another process has just opened would grant the lock twice.
+// lock waits until no other process works on the NIC with the given key. The lock is held until every process has
+// closed the file. A sub-plugin inherits the file, so lock also waits for a sub-plugin whose parent was killed. Lock
+// files are never removed, because removing one that another process has just opened would grant the lock twice.
 func (s *store) lock(ctx context.Context, key string) (*os.File, error) {
 	name := strings.Map(func(r rune) rune {
 		if r == '/' || r == 0 {

@@ -20,7 +20,7 @@ const (
 	// DefaultNodeConfig is the path of the node configuration. It is next to the runtime's directory of network
 	// configurations, not inside it.
 	DefaultNodeConfig = "/etc/cni/amd-host-device.json"
-	// maxNodeConfigSize is far more than the file needs.
+	// maxNodeConfigSize limits the file's size. A real file is much smaller.
 	maxNodeConfigSize = 1 << 20
 
 	fieldRenew = "renewInterfaces"

@@ -30,8 +30,8 @@ func (c *call) own(r *record) error {
 	return nil
 }
 
-// disown releases the ownership of the NIC with the key, unless another record has the same key: all NICs of one device
-// share a key. The caller holds the NIC's lock.
+// disown releases the ownership of the NIC with the given key, unless another record has the same key, because all NICs
+// of one device share a key. The caller holds the NIC's lock.
 func (c *call) disown(key string) error {
 	recorded, err := c.isRecorded(key)
 	if err != nil || recorded {
@@ -49,7 +49,7 @@ func (c *call) isRecorded(key string) (bool, error) {
 }
 
 // disownUnrecorded releases the ownership of NICs that have no record. A killed call can leave such NICs, because
-// ownership begins before the record is saved and ends after it is deleted.
+// ownership begins before the record is saved and ends after the record is deleted.
 func (c *call) disownUnrecorded(ctx context.Context) error {
 	keys, err := c.owners.Owned(Name)
 	if err != nil {

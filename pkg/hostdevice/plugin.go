@@ -114,7 +114,8 @@ func (p *Plugin) verb(name string, strict bool, do func(context.Context, *call) 
 
 // newCall parses the configuration and opens the store. The caller must call done when the call is finished.
 func (p *Plugin) newCall(verb string, strict bool, args *skel.CmdArgs) (c *call, done func(), err error) {
-	// code is the CNI code for errors that keep the plugin from working at all. STATUS has a dedicated code for them.
+	// code is the CNI code for errors that keep the plugin from working at all. STATUS has a dedicated code for such
+	// errors.
 	code := types.ErrIOFailure
 	if verb == "STATUS" {
 		code = types.ErrPluginNotAvailable
@@ -179,7 +180,7 @@ func (c *call) openPod(host *nic.Place) (*nic.Place, error) {
 	return pod, nil
 }
 
-// exec returns an executor whose sub-plugins inherit the lock file, if it is not nil.
+// exec returns an executor whose sub-plugins inherit the lock file, if that file is not nil.
 func (c *call) exec(lock *os.File) executor { return executor{path: c.args.Path, file: lock} }
 
 // holder returns the newest record of a NIC that matches, or nil if there is none.

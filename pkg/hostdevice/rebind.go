@@ -27,8 +27,8 @@ import (
 // These values of renewInterfaces select when an interface is recreated.
 const (
 	// renewAuto recreates the interface after a pod that has its own user namespace. The plugin cannot see a pod's
-	// capabilities, but a rebind would not help after other pods: they can stack links either on no interface or on
-	// every interface of the host.
+	// capabilities, but a rebind would not help after other pods. Such a pod either cannot stack links at all, or can
+	// stack them on every interface of the host.
 	renewAuto   = "auto"
 	renewAlways = "always"
 	renewNever  = "never"
@@ -87,7 +87,7 @@ func (c *call) rebindObstacle(host *nic.Place, link netlink.Link, r *record) (wh
 	if vfs, err := sysfs.Attribute(filepath.Join(dir, "sriov_numvfs")); err == nil && vfs != "0" {
 		return "it has " + vfs + " VFs, which a rebind would destroy", nil
 	}
-	// While its PF is down, a VF's driver gets no reply from it.
+	// While the PF is down, the VF's driver gets no reply from the PF.
 	pfs, _ := sysfs.Links(filepath.Join(dir, "physfn"))
 	if len(pfs) == 1 {
 		if pf, err := host.ByName(pfs[0]); err == nil && pf != nil && pf.Attrs().Flags&net.FlagUp == 0 {
@@ -134,7 +134,7 @@ func (c *call) rebindDriver(ctx context.Context, host *nic.Place, r *record) err
 	if r.Rebind.IndexBefore == 0 {
 		link, err := c.fetch(ctx, host, r)
 		if link == nil || err != nil {
-			return err // if the interface is gone, so are the links that were stacked on it
+			return err // if the interface is gone, its stacked links are gone too
 		}
 		if r.Rebind.Driver, err = c.busOf(r).Driver(r.NIC.Device); err != nil {
 			return fmt.Errorf("NIC %s: %w", r.NIC, err)

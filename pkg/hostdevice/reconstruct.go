@@ -19,7 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// reconstruct builds a record for an attachment that has no readable one, because another version created the
+// reconstruct builds a record for an attachment that has no readable record, because another version created the
 // attachment or the file is damaged. It uses the NIC in the container that the configuration selects, or a NIC that a
 // destroyed namespace left on the host under the container's interface name. It returns nil if there is neither. The
 // record gets the NIC's addresses in the container and the addresses in the runtime's previous result.

@@ -23,7 +23,7 @@ import (
 const (
 	recordVersion = 1
 	recordSuffix  = ".json"
-	// maxRecordSize is far more than a NIC with hundreds of addresses needs.
+	// maxRecordSize limits a record's size. Even a NIC with hundreds of addresses needs much less.
 	maxRecordSize = 4 << 20
 	// abandonedAfter is the age after which a temporary file can no longer belong to a running writer.
 	abandonedAfter = time.Hour
@@ -48,15 +48,15 @@ type record struct {
 	// PodIndex is the interface index of a virtual NIC in the pod. The pod can change every other property that
 	// identifies such a NIC. It is zero if unknown, because earlier versions did not record it.
 	PodIndex int `json:"podIndex,omitempty"`
-	// VFPermMAC is the permanent MAC address of a VF. It is not part of the NIC field in memory, but it is in the file,
-	// because earlier versions compare it and would not find the NIC after a downgrade.
+	// VFPermMAC is the permanent MAC address of a VF. The field NIC omits this address in memory but includes it in the
+	// file, because earlier versions compare the address and would otherwise not find the NIC after a downgrade.
 	VFPermMAC string    `json:"vfPermanentMAC,omitempty"`
 	State     hostState `json:"state"`
 	// Settings are the NIC's ethtool(8) settings. Earlier versions did not record them.
 	Settings nic.Settings `json:"settings,omitzero"`
 	// Routes are the policy routes that were requested.
 	Routes []recordedRoute `json:"routes,omitempty"`
-	// Renewal is set if the NIC's interface must be recreated before it is restored.
+	// Rebind is set if the NIC's interface must be recreated before it is restored.
 	Rebind *rebind `json:"renewal,omitempty"`
 	// Refusals counts the releases that found the NIC on the host but could not restore it.
 	Refusals int `json:"refusals,omitempty"`

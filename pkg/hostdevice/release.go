@@ -85,8 +85,8 @@ func (c *call) fetch(ctx context.Context, host *nic.Place, r *record) (netlink.L
 }
 
 // accepts reports whether a matching link may be taken from a namespace. Outside the recorded namespace, the link must
-// have its host name in its alias, where the sub-plugin stores it. A link without that alias was moved there by
-// somebody else.
+// have its name on the host as its alias, which is where the sub-plugin stores that name. A link without that alias was
+// moved there by somebody else.
 func (r *record) accepts(ns netnamespace.ID, link netlink.Link) bool {
 	return ns == r.NetNSID || r.NIC.Matches(link) && link.Attrs().Alias == r.NIC.Name
 }

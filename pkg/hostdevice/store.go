@@ -78,7 +78,7 @@ func (s *store) list() (records []*record, broken []error, err error) {
 		r, err := s.load(attachment{id, ifName})
 		if err != nil {
 			broken = append(broken, err)
-		} else if r != nil { // a nil record was deleted after the listing
+		} else if r != nil { // nil means that the record was deleted after the listing
 			records = append(records, r)
 		}
 	}

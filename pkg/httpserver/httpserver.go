@@ -30,7 +30,7 @@ type Server struct {
 }
 
 const (
-	// maxConnections is far more than a cluster's Prometheus servers and probes keep open.
+	// maxConnections limits open connections. A cluster's Prometheus servers and probes need far fewer.
 	maxConnections = 64
 	maxHeaderBytes = 16 << 10
 	// These timeouts limit a request's header, its body and the response. By default, Prometheus gives up on a scrape
@@ -42,8 +42,8 @@ const (
 	idleTimeout = 90 * time.Second
 )
 
-// server builds the HTTP server. Unless it is local, anyone who can reach the node can connect without authentication,
-// so it needs limits.
+// server builds the HTTP server. A server that is not local needs limits, because anyone who can reach the node can
+// connect without authentication.
 func (s Server) server() *http.Server {
 	server := &http.Server{
 		Handler: s.Handler, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,

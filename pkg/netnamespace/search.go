@@ -169,8 +169,8 @@ func (w *walk) unnamed() {
 	w.held(w.held(processes, maxDescriptors))
 }
 
-// held divides a budget of descriptors equally among the processes and follows that many in each. It returns the
-// processes that may have more descriptors, and the budget that the other processes did not use.
+// held divides a budget of descriptors equally among the processes and follows that many descriptors in each process.
+// It returns the processes that may have more descriptors, and the budget that the other processes did not use.
 func (w *walk) held(processes []string, descriptors int) (crowded []string, left int) {
 	left = descriptors
 	for _, process := range processes {
@@ -246,8 +246,8 @@ func openUntrusted(path string) (*Namespace, error) {
 	if err != nil {
 		return nil, shortage(fmt.Errorf("%s: %w", path, err))
 	}
-	// If an ancestor of this process's user namespace owns the namespace, this process can neither enter it nor move a
-	// link into it.
+	// If an ancestor of this process's user namespace owns the namespace, this process can neither enter the namespace
+	// nor move a link into it.
 	if owner, err := unix.IoctlRetInt(ns.FD, unix.NS_GET_USERNS); err == nil {
 		_ = unix.Close(owner)
 	} else if errors.Is(err, unix.EPERM) {

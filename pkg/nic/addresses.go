@@ -173,8 +173,9 @@ func (p *Place) RestoreAddresses(index int, want []Address, elapsed uint32) erro
 	return errors.Join(errs...)
 }
 
-// inOrderOfAdding returns the order in which to add addresses so that the kernel lists them as given. The kernel lists
-// IPv4 addresses oldest first, and the oldest is its subnet's primary address. It lists IPv6 addresses newest first.
+// inOrderOfAdding returns the order in which to add addresses so that the kernel lists them in the given order. The
+// kernel lists IPv4 addresses oldest first, and the oldest is its subnet's primary address. It lists IPv6 addresses
+// newest first.
 func inOrderOfAdding(addrs []Address) []Address {
 	var four, six []Address
 	for _, a := range addrs {

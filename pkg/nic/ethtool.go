@@ -67,7 +67,7 @@ func words(name string, get, set uint32, count int, settable ...int) setting {
 }
 
 // channels is the setting for the numbers of queues. The kernel refuses fewer queues than the RSS indirection table
-// refers to, so a table that a pod has set is reset after a refusal.
+// refers to, so after a refusal, a table that a pod has set is reset.
 var channels = func() setting {
 	k := words("channels", unix.ETHTOOL_GCHANNELS, unix.ETHTOOL_SCHANNELS, 8, 4, 5, 6, 7)
 	write := k.write
@@ -128,8 +128,9 @@ const (
 	rxnfcSize     = 192
 )
 
-// errDriverManaged means that the host's flow rules are gone, and that the driver lets no user change rules. It then
-// created them itself, as bnxt does for accelerated RFS in older kernels, and they need not be restored.
+// errDriverManaged means that the host's flow rules are gone, and that the driver does not let users change rules. In
+// that case the driver created the rules itself, as bnxt does for accelerated RFS in older kernels, and they need not
+// be restored.
 var errDriverManaged = errors.New("the driver manages its flow rules")
 
 func deleteRule(d driver, location uint32) error {

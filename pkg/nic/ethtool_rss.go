@@ -70,8 +70,8 @@ func writeHashing(d driver, want, now []uint32) error {
 			n, _ = parseHash(now)
 		}
 	}
-	// A driver that cannot set the table, the key or the function refuses a request that contains it, even with the
-	// current value. Send only what differs.
+	// A driver that cannot set the table, the key or the function refuses a request that contains that item, even with
+	// the current value. Send only what differs.
 	table, key := w.table, w.key
 	size := uint32(len(table))
 	if slices.Equal(table, n.table) {
@@ -155,7 +155,7 @@ var hashFields = setting{
 				some = true
 				numbers = append(numbers, r.get(rxnfcData), r.get(rxnfcData+4))
 			case errors.Is(err, unix.EOPNOTSUPP) && kind == 0:
-				return nil, err // a driver that does not support this for TCP supports it for no flow type
+				return nil, err // without TCP support, a driver supports no flow type
 			case isUnsupported(err):
 				numbers = append(numbers, noFields, noFields)
 			default:

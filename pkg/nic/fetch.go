@@ -185,7 +185,7 @@ func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want Sta
 			}
 		}
 	}
-	// Restore logs a program that stays.
+	// Restore logs a program that could not be removed.
 	if err := from.removeXDP(link, want); err != nil && !errors.Is(err, unix.EBUSY) {
 		return nil, err
 	}
@@ -234,8 +234,8 @@ func (p *Place) nameAfterMove(want string) (string, error) {
 	return want, nil
 }
 
-// RemoveTakenAltNames removes those alternative names of a link in this namespace that another link uses in the
-// namespace there.
+// RemoveTakenAltNames removes each alternative name of a link in this namespace if another link uses that name in the
+// target namespace, which the parameter there specifies.
 func (p *Place) RemoveTakenAltNames(there *Place, link netlink.Link) (removed bool, err error) {
 	index := link.Attrs().Index
 	if here, err := p.ByIndex(index); err != nil || here == nil || here.Attrs().Name != link.Attrs().Name {

@@ -68,8 +68,8 @@ func IsUserspaceDriver(driver string) bool {
 }
 
 const (
-	// TempNamePattern names a NIC whose own name another link on the host has taken. The kernel replaces %d with the
-	// lowest free number.
+	// TempNamePattern names a NIC if another link on the host has taken the NIC's own name. The kernel replaces %d with
+	// the lowest free number.
 	TempNamePattern = tempNamePrefix + "%d"
 	tempNamePrefix  = "netdrv"
 )

@@ -27,7 +27,7 @@ type Identity struct {
 	// Alias is the text (IFLA_IFALIAS) that marks a virtual NIC. A link keeps its alias when it moves.
 	Alias string `json:"alias,omitempty"`
 	// MAC and Name are the NIC's MAC address and name on the host. Together they identify a virtual NIC that has no
-	// Alias to mark it, and whose host name is stored in its alias while it is in a pod.
+	// Alias to mark it, and whose alias holds its name on the host while the NIC is in a pod.
 	MAC  string `json:"mac,omitempty"`
 	Name string `json:"name,omitempty"`
 	// Index is the NIC's interface index on the host. The kernel keeps the index across a move unless it is taken in
@@ -69,9 +69,9 @@ func (id Identity) kind() string {
 	return id.Kind
 }
 
-// permMAC returns the permanent address of a hardware link. It ignores the one that the kernel reports for a virtual
-// link, which is not unique: all ipvlan links of a NIC report that NIC's address. It also ignores that of an
-// IPoIB link, which changes when the link is recreated.
+// permMAC returns the permanent address of a hardware link. It ignores the address that the kernel reports for a
+// virtual link, which is not unique: all ipvlan links of a NIC report that NIC's address. It also ignores the address
+// of an IPoIB link, which changes when the link is recreated.
 func permMAC(link netlink.Link) string {
 	if mac := link.Attrs().PermHWAddr; link.Type() == "device" && len(bytes.Trim(mac, "\x00")) != 0 {
 		return mac.String()

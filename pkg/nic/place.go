@@ -166,8 +166,8 @@ func (p *Place) deviceDir(id Identity) string {
 	return sysfs.DeviceDir(p.sysfs, id.Bus, id.Device)
 }
 
-// Elsewhere reports whether a NIC that is not in this namespace has a link in another one. If it has none, why gives
-// the reason. With an error, the answer is unknown.
+// Elsewhere reports whether a NIC that is not in this namespace has a link in another one. If the NIC has no link, the
+// result why gives the reason. If there is an error, the answer is unknown.
 func (p *Place) Elsewhere(ctx context.Context, id Identity) (found bool, why string, err error) {
 	if id.Physical() {
 		why := p.linkless(id)

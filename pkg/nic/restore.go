@@ -18,8 +18,8 @@ import (
 
 // Restore sets a link in this namespace to the wanted state, and sends no change if the link has that state already.
 // After a failure, it continues with the remaining properties. taken lists the wanted names that other links use now,
-// which is not an error. If its own name is taken, the link gets a temporary name, and Restore can be called again
-// later.
+// which is not an error. If the link's own name is taken, the link gets a temporary name, and Restore can be called
+// again later.
 func (p *Place) Restore(link netlink.Link, want State) (taken []string, err error) {
 	attrs := link.Attrs()
 	todo := Difference(link, want)

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrRouteExists is wrapped by the error for a route that cannot be added because another link has it.
+// ErrRouteExists is wrapped by the error for a route that cannot be added because another link has the same route.
 var ErrRouteExists = errors.New("already exists")
 
 // Route is a route through a NIC, as the kernel reports it.
@@ -32,7 +32,7 @@ type Route struct {
 	Metric   int `json:"metric,omitempty"`
 	Protocol int `json:"protocol,omitempty"`
 	Scope    int `json:"scope,omitempty"`
-	// MTU is the route's MTU in bytes, or 0 to use the NIC's.
+	// MTU is the route's MTU in bytes, or 0 to use the NIC's MTU.
 	MTU int `json:"mtu,omitempty"`
 }
 
@@ -113,8 +113,8 @@ func routeOf(r netlink.Route) Route {
 	return out
 }
 
-// AddOwnRoutes adds the routes to a link that is up and has its addresses. It is not an error if the link has a route
-// already, but it is if another link has it. AddOwnRoutes continues after a failure.
+// AddOwnRoutes adds the routes to a link that is up and has its addresses. A route that the link already has is not an
+// error, but a route that another link has causes an error. AddOwnRoutes continues after a failure.
 func (p *Place) AddOwnRoutes(index int, routes []Route) error {
 	return p.addRoutes(index, routes, p.AddRoute)
 }

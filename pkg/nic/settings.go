@@ -43,7 +43,7 @@ func (s Settings) Validate() error {
 
 // Settings reads a link's settings. It omits a setting that the driver does not support, and it logs and omits one that
 // cannot be read. Unreadable flow rules are an error, because a pod's rules could then not be distinguished from the
-// host's.
+// host's rules.
 func (p *Place) Settings(link netlink.Link) (Settings, error) {
 	all, err := read(p.driverOf(link), link.Attrs().Name, p.log)
 	if err != nil {
@@ -63,7 +63,7 @@ func read(d driver, name string, log *slog.Logger) (Settings, error) {
 		case err == nil && len(numbers) <= maxNumbers:
 			all[k.name] = numbers
 		case isUnsupported(err) && k.essential:
-			all[k.name] = []uint32{} // a pod may enable what the driver does not support now
+			all[k.name] = []uint32{} // a pod may enable a setting that is unsupported now
 		case isUnsupported(err):
 		case k.essential && err != nil:
 			return nil, fmt.Errorf("read the %s of link %q: %w", k.name, name, err)
@@ -126,9 +126,10 @@ type setting struct {
 	// essential marks a setting that must be readable before a NIC is given to a pod.
 	essential bool
 	read      func(driver) ([]uint32, error)
-	// write changes the setting from now to want.
+	// write changes the setting from the value now to the value want.
 	write func(d driver, want, now []uint32) error
-	// live, if not nil, copies from now into want the values that change by themselves or cannot be changed.
+	// live, if not nil, copies values from the parameter now into want if they change by themselves or cannot be
+	// changed.
 	live func(want, now []uint32) []uint32
 }
 

@@ -25,7 +25,7 @@ var stackedKinds = []string{"vlan", "macvlan", "macvtap", "ipvlan", "ipvtap", "m
 var errUnlisted = errors.New("cannot list the links of a network namespace")
 
 // removeStacked deletes the links that the pod stacked on a link. They would otherwise stay in the pod's namespace for
-// as long as anything holds it, and keep sending and receiving through the NIC after it has a new user.
+// as long as anything holds that namespace, and keep sending and receiving through the NIC after it has a new user.
 func (p *Place) removeStacked(index int) error {
 	links, err := p.List()
 	if err != nil {
@@ -63,8 +63,8 @@ func (p *Place) CheckUnshared(ctx context.Context, lower netlink.Link, namespace
 }
 
 // Shared finds the links in this namespace that a link in another namespace is stacked on. It maps each index to a
-// description of the stacked link. With an error, the result may be incomplete. The kernel shows a stacked link only in
-// its own namespace, so Shared enters every namespace. That is too slow for the container runtime's hooks.
+// description of the stacked link. If there is an error, the result may be incomplete. The kernel shows a stacked link
+// only in its own namespace, so Shared enters every namespace. That is too slow for the container runtime's hooks.
 func (p *Place) Shared(ctx context.Context, namespaces netnamespace.Search) (map[int]string, error) {
 	shared := map[int]string{}
 	var unlisted error

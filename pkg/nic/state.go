@@ -17,7 +17,7 @@ import (
 const (
 	// maxMTU is far above the MTU of any card, and low enough that arithmetic on it cannot overflow.
 	maxMTU = 1 << 24
-	// maxAltNames is more alternative names than any tool assigns.
+	// maxAltNames exceeds the number of alternative names that any tool assigns.
 	maxAltNames = 64
 	// Only the GUID at the end of an IPoIB address can be set (ipoib_check_lladdr). The queue pair number at its start
 	// changes when the link is recreated.

@@ -57,11 +57,11 @@ func (p *Place) Uppers(ctx context.Context, lower int, namespaces netnamespace.S
 	}
 }
 
-// IsOn reports whether the link is on top of the link of its own namespace that has the index.
+// IsOn reports whether the link is on top of the link that has the given index in the same namespace.
 func IsOn(link netlink.Link, lower int) bool {
 	index := link.Attrs().ParentIndex
 	switch link := link.(type) {
-	case *netlink.Veth: // the index is that of its peer
+	case *netlink.Veth: // a veth's parent index refers to its peer
 		return false
 	case *netlink.Vxlan:
 		index = link.VtepDevIndex

@@ -23,7 +23,7 @@ const Default Dir = "/run/cilium/networkdriver/nics"
 
 const (
 	suffix = ".json"
-	// maxSize is far more than an owner file needs.
+	// maxSize limits an owner file's size. A real file is much smaller.
 	maxSize = 64 << 10
 )
 

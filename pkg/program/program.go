@@ -73,7 +73,7 @@ func registerFlags(flags *pflag.FlagSet, settings *viper.Viper) {
 	own.Bool(flagDebug, false, "Log debug messages too")
 	own.String(flagLogFormat, formatText, "Format of the log: text or json")
 	own.VisitAll(func(f *pflag.Flag) {
-		// Both calls fail only without a name.
+		// Both calls fail only if the name is empty.
 		_ = settings.BindPFlag(f.Name, f)
 		_ = settings.BindEnv(f.Name, envPrefix+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_")))
 	})

@@ -40,7 +40,7 @@ func NewFollowerOn(dial func(*netnamespace.Namespace) (Socket, error)) *Follower
 }
 
 // Leave must be called before the device's interface leaves the host's namespace. It removes a Soft-RoCE device, which
-// the kernel would otherwise remove at some time after the move.
+// the kernel would otherwise remove at an unpredictable time after the move.
 func (f *Follower) Leave(d Device, host *netnamespace.Namespace) error {
 	if !d.Soft {
 		return nil

@@ -6,9 +6,9 @@
 //
 // The kernel does not move a NIC's RDMA device when the interface moves. In shared mode, which is the default, every
 // namespace sees the device. In exclusive mode (rdma-system(8)), only the namespace that contains the device can open
-// it, so it must be moved too. The kernel returns it to the initial namespace when its namespace is destroyed. A
-// Soft-RoCE device, which is emulated on top of an interface, is destroyed when the interface moves and must be
-// recreated.
+// it, so it must be moved too. The kernel returns the device to the initial namespace when the device's namespace is
+// destroyed. A Soft-RoCE device, which is emulated on top of an interface, is destroyed when the interface moves and
+// must be recreated.
 package rdma
 
 import (

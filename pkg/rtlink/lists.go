@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Addrs returns the addresses of the link with the index, or of all links if the index is 0. They are in the kernel's
-// order, in which the first IPv4 address of a subnet is its primary address.
+// Addrs returns the addresses of the link with the given index, or of all links if the index is 0. They are in the
+// kernel's order, in which the first IPv4 address of a subnet is its primary address.
 func (c *Conn) Addrs(index int) ([]netlink.Addr, error) {
 	var link netlink.Link
 	if index != 0 {

@@ -196,7 +196,7 @@ func linkRequest(msgType, flags, index int) (*nl.NetlinkRequest, *nl.IfInfomsg) 
 	return req, info
 }
 
-// ByIndex returns the link with the index, or nil if there is none.
+// ByIndex returns the link with the given index, or nil if there is none.
 func (c *Conn) ByIndex(index int) (netlink.Link, error) {
 	req, _ := linkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK, index)
 	return c.get(req, fmt.Sprintf("link with index %d", index))

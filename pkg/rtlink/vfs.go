@@ -33,7 +33,8 @@ func ParseVFs[T any](msg []byte, decode func(attrs []syscall.NetlinkRouteAttr) (
 
 // vfList returns the value of IFLA_VFINFO_LIST, or nil if the attributes have none. With counters, the list of about
 // 220 VFs overflows its 16-bit length field, so the list's end is found by walking its entries. The attribute that
-// follows cannot be mistaken for an entry: the one with the same number, IFLA_ADDRESS, comes before the list.
+// follows cannot be mistaken for an entry: the attribute with the same type number, IFLA_ADDRESS, comes before the
+// list.
 func vfList(attrs []byte) ([]byte, error) {
 	offset := 0
 	for attr, value := range Walk(attrs) {

@@ -25,7 +25,7 @@ func init() {
 	}
 }
 
-// moduleVersion returns the version of this module in a build, whose main module may be another.
+// moduleVersion returns the version of this module in a build, whose main module may be a different one.
 func moduleVersion(info *debug.BuildInfo) string {
 	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
 		if m.Path == module && m.Replace == nil && m.Version != "" && m.Version != "(devel)" {

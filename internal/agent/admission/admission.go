@@ -88,7 +88,7 @@ func New(p Params) *Checker {
 
 // Request is a claim that has passed all checks.
 type Request struct {
-	// Plan is what the executor has to do. It is nil if the claim is already prepared.
+	// Plan is what the executor has to do. Plan is nil if the claim is already prepared.
 	Plan *executor.Plan
 	// Result is the answer to kubelet once the plan has succeeded.
 	Result Result
@@ -128,13 +128,13 @@ func IsPermanent(err error) bool {
 type wanted struct {
 	request   string
 	ordinal   int32  // the device's index within its request, ignoring subrequests
-	pool      string // as configured
+	pool      string // the pool's name in the configuration
 	published string // the device's name in ResourceSlices
 	share     kubetypes.UID
-	name      string // on the node
+	name      string // the device's name on the node
 	config    types.DeviceConfig
-	asked     Asked                 // the parameters of the claim and its class, from which config is built
-	row       *tables.DRAAllocation // from an earlier Prepare for this claim and pod, or nil
+	asked     Asked                 // the parameters from the claim and its class; config is built from them
+	row       *tables.DRAAllocation // the state from an earlier Prepare for this claim and pod, or nil
 	entry     *tables.DRADevice     // the inventory entry; nil if the device is already set up
 	device    types.Device          // the device to set up; nil if it is already set up
 	manager   types.DeviceManagerType
@@ -175,8 +175,8 @@ func (c *Checker) Admit(ctx context.Context, claim *resourceapi.ResourceClaim, r
 		return Request{Result: c.resultOf(devices), Done: func() {}}, nil
 	}
 
-	// Reserve before reading the tables. A call that held the reservation earlier has written its devices to them by
-	// now.
+	// Reserve the devices before reading the tables. Any call that held the reservation earlier has by now written its
+	// devices to the tables.
 	release, err := c.reserve(ref, pod, devices)
 	if err != nil {
 		return Request{}, stage.In("device", err)
@@ -308,7 +308,7 @@ func newRow(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReferenc
 }
 
 // podClaimOf returns the name by which the pod refers to the claim, if it can be determined. A claim from a template
-// has the name in an annotation. For a claim that the scheduler created, it is the extended resource of the
+// has the name in an annotation. For a claim that the scheduler created, the name is the extended resource of the
 // DeviceClass. Only applications that open the device themselves (VFIO, RDMA) need the name.
 func (c *Checker) podClaimOf(ctx context.Context, claim *resourceapi.ResourceClaim, w *wanted) (string, error) {
 	switch {

@@ -31,7 +31,7 @@ func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceC
 	for _, result := range claiminfo.Results(claim, c.DriverName) {
 		pool, ours := pools.Configured(c.NodeName, result.Pool)
 		if !ours || ptr.Deref(result.AdminAccess, false) {
-			return // Prepare refuses it
+			return // Prepare refuses the claim
 		}
 		for waited := false; ; waited = true {
 			txn := c.DB.ReadTxn()
@@ -66,7 +66,8 @@ func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceC
 	}
 }
 
-// holdersOf reports whether one of the prepared devices belongs to the claim, and returns the first that does not.
+// holdersOf reports whether one of the prepared devices belongs to the claim, and returns the first device that belongs
+// to another claim.
 func holdersOf(rows iter.Seq2[*tables.DRAAllocation, statedb.Revision], claim kubetypes.UID) (own bool, other *tables.DRAAllocation) {
 	for row := range rows {
 		switch {

@@ -42,7 +42,8 @@ func ifNames(config types.DeviceConfig, device types.Device) (names []string) {
 	return names
 }
 
-// reserve looks the devices up in the inventory and keeps concurrent calls from taking them, or their names in the pod.
+// reserve looks the devices up in the inventory and keeps concurrent calls from taking the devices or their interface
+// names.
 func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) (release func(), err error) {
 	txn := c.DB.ReadTxn()
 	resources := map[string]string{}
@@ -60,7 +61,7 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 			return nil, permanentError{fmt.Errorf("request %q: device %s %w", w.request, w.published, err)}
 		}
 		if w.row != nil {
-			w.device = w.row.PreparedDevice // it has the link's original state
+			w.device = w.row.PreparedDevice // the prepared device has the link's original state
 		}
 		w.config.Userspace = needsUserspace(w.config, w.device)
 		for _, key := range macReservations(w) {
@@ -98,8 +99,8 @@ func (c *Checker) reportGone(claim tables.ClaimRef, pod resourceapi.ResourceClai
 	return err
 }
 
-// shareOf returns the claim's share of a shared device, or the device itself if it is not shared. An error completes
-// the sentence "device NAME ...".
+// shareOf returns the claim's share of a shared device, or the device itself if it is not shared. The text of an error
+// completes the sentence "device NAME ...".
 func shareOf(dev types.Device, claim tables.ClaimRef, w *wanted) (types.Device, error) {
 	info := device.InfoOf(dev)
 	switch {
@@ -330,9 +331,10 @@ func (c *Checker) checkRoutes(txn statedb.ReadTxn, claim tables.ClaimRef, pod re
 	return nil
 }
 
-// checkStale refuses to take a device from an earlier pod that still has its link and may be using it. Kubelet does not
-// unprepare a claim that is reassigned to the next pod, so nothing else releases the earlier pod's devices. For a
-// device without a link, a restarted agent cannot determine whether a running earlier pod has it.
+// checkStale refuses to take a device from an earlier pod that still has the device's link and may be using the device.
+// Kubelet does not unprepare a claim that is reassigned to the next pod, so nothing else releases the earlier pod's
+// devices. For a device without a link, a restarted agent cannot determine whether an earlier pod that is still running
+// has the device.
 func (c *Checker) checkStale(pod resourceapi.ResourceClaimConsumerReference, stale []*tables.DRAAllocation) error {
 	for _, row := range stale {
 		linkless := row.PreparedDevice.Link().IsZero() && row.PodUID != pod.UID

@@ -16,8 +16,8 @@ type Held struct {
 	Done func()
 }
 
-// Hold keeps all claims but the given one from a free device. The device must be in a pool, because another program may
-// use any other device without the agent's knowledge.
+// Hold prevents all claims except the given one from taking a free device. The device must be in a pool, because
+// another program may use any other device without the agent's knowledge.
 func (c *Checker) Hold(claim tables.ClaimRef, name string) (held Held, err error) {
 	// Reserve before reading the tables, as Admit does.
 	done, _, by := c.reserved.take(claim, map[string]string{deviceKey(name): ""})

@@ -12,8 +12,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// withPreferredRoutes returns a copy of the network with the claim's preferred routes. Each replaces the network's own
-// preferred route to the same destination.
+// withPreferredRoutes returns a copy of the network with the claim's preferred routes. Each of those routes replaces
+// the network's own preferred route to the same destination.
 func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network, error) {
 	if len(routes) == 0 {
 		return n, nil
@@ -48,7 +48,8 @@ func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network
 	return &joined, nil
 }
 
-// withoutAddresses returns a copy of the network for a member of a bond that does not own the bond's addresses.
+// withoutAddresses returns a copy of the network without addresses. It is for the members of a bond other than the one
+// that owns the bond's addresses.
 func withoutAddresses(n *types.Network) *types.Network {
 	member := *n
 	member.Offer = nil

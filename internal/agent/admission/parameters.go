@@ -173,9 +173,10 @@ func originOf(claim *resourceapi.ResourceClaim, results []resourceapi.DeviceRequ
 	}
 }
 
-// asWritten returns the request names that the claim's spec lists for a configuration, and the spec's configurations
-// that follow it. Newer schedulers omit the names from the allocation if they cover all requests. Without the spec, a
-// configuration that names the claim's only request would get the lower precedence of a configuration for all requests.
+// asWritten returns the request names that the claim's spec lists for a configuration. It also returns the
+// configurations that follow that one in the spec. Newer schedulers omit the names from the allocation if they cover
+// all requests. Without the spec, a configuration that names the claim's only request would get the lower precedence of
+// a configuration for all requests.
 func asWritten(entry resourceapi.DeviceAllocationConfiguration, spec []resourceapi.DeviceClaimConfiguration,
 	results []resourceapi.DeviceRequestAllocationResult,
 ) (names []string, rest []resourceapi.DeviceClaimConfiguration) {
@@ -285,10 +286,10 @@ type misdirected struct {
 // misdirectedConfigs returns the parameters in the claim's allocation whose driver has no device in it. asked holds the
 // parameters of this driver's devices, and is not empty.
 //
-// A driver can be absent for a good reason: the scheduler may have chosen another alternative. The content therefore
-// decides. The parameters are meant for this driver if they parse as its own and set something that is otherwise unset,
-// or if they do not parse and the driver name is nearly this driver's. Ignoring them would put the pod in the wrong
-// network.
+// A driver can be absent for a good reason: the scheduler may have chosen another alternative. The function therefore
+// examines the content of the parameters. The parameters are meant for this driver if they parse as its own and set
+// something that is otherwise unset, or if they do not parse and the driver name is nearly this driver's. Ignoring them
+// would put the pod in the wrong network.
 func misdirectedConfigs(claim *resourceapi.ResourceClaim, driver string, asked []Asked) []misdirected {
 	allocated := map[string]bool{}
 	for _, result := range claim.Status.Allocation.Devices.Results {
@@ -372,7 +373,8 @@ func nearlySame(a, b string) bool {
 }
 
 // checkMisdirected refuses a claim whose parameters name a misspelt driver. If all devices are already prepared it only
-// warns, so that a repeated Prepare does not break a running pod. It also only warns if the intent is unclear.
+// warns, so that a repeated Prepare does not break a running pod. If it is unclear which driver the parameters are
+// meant for, the result is also a warning.
 func (c *Checker) checkMisdirected(claim *resourceapi.ResourceClaim, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) error {
 	asked := make([]Asked, len(devices))
 	prepared := true

@@ -239,8 +239,9 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 }
 
 // checkAllocateOnly returns an error if a CNI plugin could not take a device of the claim as requested. Multus reads a
-// pod's claims from the pod's status, which lists those created from a template. Such claims also belong to a single
-// pod, which matters because the first pod could not release a device that a plugin has moved into a second pod.
+// pod's claims from the pod's status, which lists the claims that were created from a template. Such claims also belong
+// to a single pod, which matters because a device that a plugin has moved into a second pod could not be released for
+// the first pod.
 func checkAllocateOnly(claim *resourceapi.ResourceClaim, config types.DeviceConfig) error {
 	if claim.Annotations[resourceapi.PodResourceClaimAnnotation] == "" {
 		return errors.New("the device's pool has the mode AllocateOnly, and Multus finds devices only of claims that are made for a pod " +

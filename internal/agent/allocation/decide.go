@@ -44,14 +44,14 @@ const (
 	StepRelease
 	// StepReassign attaches devices to a pod that waits for them, and prepares the claim for that pod if necessary.
 	StepReassign
-	// StepReleaseOrphan releases a claim that no pod has reserved any more and that kubelet does not unprepare.
+	// StepReleaseOrphan releases a claim that is no longer reserved for any pod, if kubelet does not unprepare it.
 	StepReleaseOrphan
 	// StepRecheck tries again to restore a quarantined device.
 	StepRecheck
 	numSteps
 )
 
-// answerTime is longer than an answer takes to reach kubelet.
+// answerTime is longer than the answer to Unprepare takes to reach kubelet.
 const answerTime = 10 * time.Second
 
 // policies has the timing of each step. The field first is the delay before the first attempt, and retry is the delay
@@ -73,14 +73,14 @@ func (s Step) String() string { return policies[s].name }
 // timer is when a step runs next. The zero value means that the step is not scheduled.
 type timer struct {
 	due time.Time
-	// delay is the pause after the step's latest run, and 0 before its first.
+	// delay is the pause after the step's latest run, or 0 if the step has not run yet.
 	delay time.Duration
 }
 
 // schedule has a timer for each step of one claim.
 type schedule [numSteps]timer
 
-// after returns the schedule after a run of the step that ended at now.
+// after returns the schedule that applies after the step has run. now is the time at which the run ended.
 func (s schedule) after(step Step, now time.Time) schedule {
 	policy := policies[step]
 	if policy.retry == 0 {
@@ -127,10 +127,10 @@ func (c claimState) mustReprepare() bool { return c.needsReprepare && c.unprepar
 func isReleasing(row *tables.DRAAllocation) bool { return row.Releasing }
 func isAttached(row *tables.DRAAllocation) bool  { return row.Attachment != nil }
 
-// observed is what has happened around a claim since the last decision.
+// observed is the set of events that have affected a claim since the last decision.
 type observed struct {
 	now time.Time
-	// enabled has the steps whose preconditions the agent has reached since it started.
+	// enabled has the steps whose preconditions have been met since the agent started.
 	enabled [numSteps]bool
 	// drifted is true if the scan has found a device of the claim that differs from its row.
 	drifted bool
@@ -140,7 +140,7 @@ type observed struct {
 
 // decision is the result of [decide].
 type decision struct {
-	// step is to run now, unless it is noStep.
+	// step is the step to run now, or noStep.
 	step Step
 	// requeueAfter is the time until the next step is due. It is 0 if a step is due now or none is scheduled.
 	requeueAfter time.Duration

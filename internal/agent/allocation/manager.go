@@ -23,7 +23,7 @@ type ClaimGetter interface {
 	GetClaim(ctx context.Context, namespace, name string) (*resourceapi.ResourceClaim, error)
 }
 
-// StatusHints tells the claim status writer what lets it save API requests.
+// StatusHints gives the claim status writer information with which it can avoid API requests.
 type StatusHints interface {
 	// Preparing is called with a claim whose devices are about to be set up.
 	Preparing(claim *resourceapi.ResourceClaim)
@@ -42,7 +42,8 @@ type Params struct {
 	// Sandboxes and SandboxesOf list the node's sandboxes by namespace and by pod.
 	Sandboxes   admission.Sandboxes
 	SandboxesOf executor.SandboxesOf
-	// MayUse reports whether the sandbox's pod may list the claim with the given name. Nil means that any pod may.
+	// MayUse reports whether the sandbox's pod might list the claim with the given name. If MayUse is nil, every pod
+	// might.
 	MayUse func(s executor.Sandbox, claim string) bool
 	// Status may be nil.
 	Status StatusHints

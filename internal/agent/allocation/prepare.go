@@ -34,9 +34,9 @@ func (m *Manager) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceC
 	m.Admission.AwaitDevices(ctx, claim)
 }
 
-// Prepare sets up all devices of this driver that the claim is allocated. It checks everything before it changes
-// anything, and it releases what it has set up if a later step fails. A claim that is already prepared gets the same
-// result and is not changed.
+// Prepare sets up all devices of this driver that are allocated to the claim. It checks everything before it changes
+// anything, and it releases the devices that it has set up if a later step fails. A claim that is already prepared gets
+// the same result and is not changed.
 //
 // Prepare does not wait for an IP address to become free. Call it through [RetryWhileNoAddress].
 func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim) (_ admission.Result, err error) {
@@ -100,7 +100,8 @@ type noAddressError struct {
 func (e *noAddressError) Unwrap() error { return e.error }
 
 // RetryWhileNoAddress repeats a call of [Manager.Prepare] for up to 30 seconds while the claim's network is full or its
-// static IP is taken. The pauses are outside of prepare, so the claim holds no lock and no slot while it waits.
+// static IP is taken. The pauses are outside of the function prepare, so the claim holds no lock and no slot while it
+// waits.
 func RetryWhileNoAddress(ctx context.Context, prepare func() (admission.Result, error)) (admission.Result, error) {
 	start, delays := time.Now(), backoff.New(firstAddressWait, lastAddressWait)
 	for {

@@ -226,7 +226,7 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 	case StepRepair:
 		err := m.awaitMove(ctx, "repair of pod "+string(driftedPod), func(ctx context.Context) error {
 			return m.Executor.RepairPod(ctx, driftedPod, func(pod kubetypes.UID) []executor.Sandbox {
-				sandboxes, _ := m.SandboxesOf(pod) // Until the runtime has listed its sandboxes, no link moves into one.
+				sandboxes, _ := m.SandboxesOf(pod) // no link moves until the runtime has listed its sandboxes
 				return sandboxes
 			})
 		})

@@ -21,10 +21,10 @@ import (
 // reassignTimeout bounds reading a claim, and preparing it for its next pod.
 const reassignTimeout = 30 * time.Second
 
-// reassign gives a claim's devices to the pod that waits for them. No call triggers this attach: kubelet prepares a
-// claim only once, and the runtime rejects a gated container without calling the driver. reassign therefore retries the
-// attach to the pod's own sandbox, and moves the devices to the claim's next pod once the claim is no longer reserved
-// for the former one.
+// reassign gives a claim's devices to the pod that waits for them. Neither kubelet nor the runtime triggers this
+// attach: kubelet prepares a claim only once, and the runtime rejects a gated container without calling the driver.
+// reassign therefore retries the attach to the pod's own sandbox, and moves the devices to the claim's next pod once
+// the claim is no longer reserved for the former one.
 //
 // A pod has a sandbox only if kubelet believes that all of its claims are prepared.
 func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claimState) error {
@@ -40,7 +40,7 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 	}
 	mayWait := func(s executor.Sandbox) bool { return m.MayUse == nil || m.MayUse(s, ref.Name) }
 	if !reprepare && !slices.ContainsFunc(sandboxes, mayWait) {
-		return nil // A marked claim is read even if no pod waits, to find out whether it was deleted.
+		return nil // A claim that needs to be prepared again is read even if no pod waits, to detect its deletion.
 	}
 	readCtx, cancel := context.WithTimeout(ctx, reassignTimeout)
 	defer cancel()
@@ -48,7 +48,7 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 	switch {
 	case apierrors.IsNotFound(err) || err == nil && claim.UID != ref.UID:
 		if len(m.Executor.RowsOfClaim(ref.UID)) > 0 {
-			return nil // the marker must outlast the rows, so that this step removes the metadata later
+			return nil // keep the marker after the rows are gone, so that this step removes the metadata later
 		}
 		m.Executor.ClearNeedsReprepare(ref.UID)
 		m.Executor.RemoveMetadata(ref)
@@ -77,7 +77,7 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 	return err
 }
 
-// warnWaitingPods records an event for each waiting pod that names the pod that has the devices.
+// warnWaitingPods records an event for each waiting pod. The event names the pod that has the devices.
 func (m *Manager) warnWaitingPods(claim *resourceapi.ResourceClaim, holder *tables.DRAAllocation,
 	sandboxes []executor.Sandbox) {
 	for _, c := range claim.Status.ReservedFor {
@@ -87,8 +87,8 @@ func (m *Manager) warnWaitingPods(claim *resourceapi.ResourceClaim, holder *tabl
 	}
 }
 
-// moveToNextPod releases the former pod's devices, sets up the devices that the claim is allocated now, and attaches
-// them to the next pod.
+// moveToNextPod releases the former pod's devices, sets up the devices that are now allocated to the claim, and
+// attaches them to the next pod.
 func (m *Manager) moveToNextPod(ctx context.Context, claim *resourceapi.ResourceClaim) error {
 	pod, err := m.prepareNext(ctx, claim)
 	if err != nil {
@@ -96,7 +96,7 @@ func (m *Manager) moveToNextPod(ctx context.Context, claim *resourceapi.Resource
 	}
 	s := admission.NewestSandbox(m.Admission.LiveSandboxes(claim.Namespace), pod)
 	if s == nil {
-		return nil // the claim was unprepared meanwhile, or the pod's next sandbox will attach
+		return nil // the claim was unprepared meanwhile, or the attach waits for the pod's next sandbox
 	}
 	m.Logger.Info("Claim is passed on to the next pod that it is reserved for",
 		"claim", claiminfo.Ref(claim), "pod", s.Pod())

@@ -45,7 +45,7 @@ const firstRetry, lastRetry = 200 * time.Millisecond, time.Minute
 // Observer receives each claim's status after a restart, and the devices that were restored from it.
 type Observer interface {
 	Observe(claim *resourceapi.ResourceClaim, rows []*tables.DRAAllocation)
-	// Withdraw is the method of [executor.StatusWriter]. It makes the claim's status match the rows.
+	// Withdraw is the method of the same name in [executor.StatusWriter]. It makes the claim's status match the rows.
 	Withdraw(claim tables.ClaimRef)
 }
 
@@ -105,7 +105,7 @@ type podClaim struct {
 	pods            []podUse
 	// live holds the node's pods that have not terminated, by their UIDs in the API and in the runtime.
 	live   map[kubetypes.UID]bool
-	object *resourceapi.ResourceClaim // nil if it is gone
+	object *resourceapi.ResourceClaim // nil if the claim no longer exists
 	// left is true if one of the claim's devices is left in its pod, because it has neither a valid record nor a usable
 	// journal entry.
 	left bool
@@ -113,11 +113,12 @@ type podClaim struct {
 
 type podUse struct {
 	pod       *corev1.Pod
-	generated bool // from a template: the pod must own the claim
+	generated bool // the claim is from a template, so the pod must own it
 }
 
-// Restore inserts every device in the journal into the allocation table. It also inserts every device that a record,
-// the data in a claim's status, proves to be prepared for one of the node's pods. It ignores terminated pods.
+// Restore inserts every device in the journal into the allocation table. A record is a device's data in a claim's
+// status. Restore also inserts every device whose record proves that it is prepared for one of the node's pods. It
+// ignores terminated pods.
 //
 // The journal holds everything that was done on this node since it booted, so it takes precedence. A device with an
 // entry is set up for the entry's claim, and is released if the claim no longer holds it. A record that has this
@@ -129,13 +130,13 @@ type podUse struct {
 // allocation on this node, its reservation, and the device. A device with an invalid record is left in its pod, with a
 // warning. A record from another boot is not restored, so Prepare sets the device up again.
 //
-// If two claims are allocated the same device in the same pool, the older claim gets it and a warning is logged for the
-// other. In different pools both get it, and the publisher reports the conflict.
+// If the same device is allocated to two claims from the same pool, the older claim gets the device and a warning is
+// logged for the other claim. If the pools differ, both claims get the device, and the publisher reports the conflict.
 //
 // After [Restorer.RestoreFromJournal], Restore reaches the same result and corrects the devices that are already in the
 // table. No claim may be prepared between the two calls.
 //
-// Restore retries an unreachable API server until the context ends, and then restores nothing.
+// Restore retries an unreachable API server. If the context ends first, Restore restores nothing.
 func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 	claims, err := r.readAll(ctx, withClaimsOf(r.Journal.Entries(), claimsOf(pods)))
 	if err != nil {
@@ -202,7 +203,7 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 		return fmt.Errorf("restore devices: %w", err)
 	}
 	crashpoint.Here(crashpoint.RestoreRows)
-	for _, claim := range outdated { // only now are its devices in the table
+	for _, claim := range outdated { // the claim's devices are in the table only now
 		r.Observer.Withdraw(claim)
 	}
 	r.Logger.Info("Prepared devices restored", "devices", len(rows), "claims", len(claims), "pods", len(pods))
@@ -210,9 +211,9 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 }
 
 // RestoreFromJournal inserts a row for every device of the journal while the API server does not answer, so that pods
-// keep their devices and devices can be released. A device whose entry is not committed is marked as Releasing. Its
-// release must wait until [Restorer.Restore] has compared it with the claims, because an agent without a journal may
-// have prepared it since.
+// keep their devices and devices can be released. A device whose entry is not committed is marked as Releasing. The
+// release of such a device must wait until [Restorer.Restore] has compared the device with the claims, because an agent
+// without a journal may have prepared the device in the meantime.
 func (r *Restorer) RestoreFromJournal() error {
 	if r.journalOnly {
 		return nil
@@ -223,7 +224,7 @@ func (r *Restorer) RestoreFromJournal() error {
 	}
 	var rows []*tables.DRAAllocation
 	for _, row := range journaled {
-		row.Held = !row.Releasing // whether it was in the pod is not known
+		row.Held = !row.Releasing // the device may have been in the pod
 		rows = append(rows, row)
 	}
 	if err := r.insert(context.Background(), rows); err != nil {
@@ -259,8 +260,9 @@ func (r *Restorer) insert(ctx context.Context, rows []*tables.DRAAllocation) err
 	return nil
 }
 
-// HasAllocatedClaims reports whether any of the node's pods uses a claim that is allocated one of the driver's devices
-// on this node, prepared or not. It retries until the API server answers, and fails only if the context ends.
+// HasAllocatedClaims reports whether any of the node's pods uses a claim to which one of the driver's devices on this
+// node is allocated, whether or not the claim is prepared. It retries until the API server answers, and fails only if
+// the context ends.
 func (r *Restorer) HasAllocatedClaims(ctx context.Context, pods []*corev1.Pod) (bool, error) {
 	claims, err := r.readAll(ctx, claimsOf(pods))
 	if err != nil {
@@ -269,7 +271,7 @@ func (r *Restorer) HasAllocatedClaims(ctx context.Context, pods []*corev1.Pod) (
 	return slices.ContainsFunc(claims, func(c *podClaim) bool { return r.isHere(c.object) }), nil
 }
 
-// isHere reports whether the claim is allocated a device of the driver on this node.
+// isHere reports whether a device of the driver on this node is allocated to the claim.
 func (r *Restorer) isHere(claim *resourceapi.ResourceClaim) bool {
 	return claiminfo.IsAllocatedOn(claim, r.DriverName, r.NodeName)
 }

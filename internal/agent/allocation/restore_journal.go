@@ -33,7 +33,8 @@ type Journal interface {
 }
 
 // journaled returns the rows of the journal's entries by device. A row is Releasing if the device's Setup never
-// completed, or if its claim is deleted, no longer allocated the device, or no longer reserved for the pod.
+// completed, or if its claim is deleted, no longer has the device in its allocation, or is no longer reserved for the
+// pod.
 func (r *Restorer) journaled(isHeld func(*journal.Entry) bool) (map[string]*tables.DRAAllocation, error) {
 	rows := map[string]*tables.DRAAllocation{}
 	for _, e := range r.Journal.Entries() {
@@ -81,7 +82,7 @@ func (r *Restorer) Recheck(ctx context.Context, device string) error {
 		return err
 	}
 	row.Releasing = !e.Settled || err != nil || !r.isHeldByEntryPod(claim, e)
-	row.Held = !row.Releasing // it is unknown whether the device was in the pod
+	row.Held = !row.Releasing // the device may have been in the pod
 
 	lock, err := r.Executor.Lock(ctx, e.ClaimUID)
 	if err != nil {
@@ -132,7 +133,7 @@ func (r *Restorer) isHeldByEntryPod(claim *resourceapi.ResourceClaim, e *journal
 		slices.ContainsFunc(claim.Status.ReservedFor, func(c resourceapi.ResourceClaimConsumerReference) bool { return c.UID == e.PodUID })
 }
 
-// withClaimsOf adds the claims of the journal's entries to those of pods.
+// withClaimsOf adds the claims of the journal's entries to the claims of the node's pods.
 func withClaimsOf(entries []*journal.Entry, claims []*podClaim) []*podClaim {
 	for _, e := range entries {
 		known := slices.ContainsFunc(claims, func(c *podClaim) bool {
@@ -150,9 +151,9 @@ func (r *Restorer) isQuarantined(device string) bool {
 	return slices.ContainsFunc(r.Journal.Entries(), func(e *journal.Entry) bool { return e.Name == device && e.Quarantine != "" })
 }
 
-// claimEntry assigns the device's journal entry to the row's claim. It drops another claim's entry, because an agent
-// without a journal has prepared the device since. noted is true if an entry existed, so that the record names the
-// journal.
+// claimEntry assigns the device's journal entry to the row's claim. If the entry belongs to another claim, claimEntry
+// drops it, because an agent without a journal has prepared the device in the meantime. noted is true if the claim
+// already had an entry, in which case the record names the journal.
 func (r *Restorer) claimEntry(ctx context.Context, row *tables.DRAAllocation, journaled map[string]*tables.DRAAllocation) (noted bool, err error) {
 	if other := journaled[row.DeviceName]; other != nil && other.ClaimUID != row.ClaimUID {
 		r.Logger.Warn("Dropped an outdated journal entry: another agent has since prepared the device for another claim",

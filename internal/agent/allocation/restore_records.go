@@ -26,9 +26,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// rowsOf returns the claim's prepared devices that the journal or the records prove, and logs why the others are not
-// restored. It omits the journal's Releasing devices. upToDate is false if the claim's status needs to be rewritten. It
-// fails only when the context ends.
+// rowsOf returns the claim's devices that are prepared according to the journal or to a valid record, and logs why the
+// other devices are not restored. It omits the journal's Releasing devices. upToDate is false if the claim's status
+// needs to be rewritten. It fails only when the context ends.
 func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string]*tables.DRAAllocation) (rows []*tables.DRAAllocation, upToDate bool, err error) {
 	claim := c.object
 	log := r.Logger.With("claim", claiminfo.Ref(claim))
@@ -56,14 +56,14 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		noted := journaled[name]
 		if noted != nil && noted.ClaimUID == claim.UID {
 			if !noted.Releasing {
-				noted.Held = true // it is unknown whether the device was in the pod
+				noted.Held = true // the device may have been in the pod
 				rows = append(rows, noted)
 				upToDate = upToDate && r.namesJournal(entry)
 			}
 			continue
 		}
 		if entry == nil || entry.Data == nil || len(entry.Data.Raw) == 0 {
-			c.left = c.left || r.isQuarantined(name) // otherwise only Prepare restores it, and that writes its files
+			c.left = c.left || r.isQuarantined(name) // Otherwise only Prepare restores the device and writes its files.
 			log.Warn("Device is allocated to a pod of this node, but there is no record that it was prepared; if the agent was stopped "+
 				"while preparing it, the device may require manual cleanup", "device", name, "pods", podNames(c))
 			continue
@@ -129,8 +129,8 @@ func (r *Restorer) namesJournal(entry *resourceapi.AllocatedDeviceStatus) bool {
 	return err == nil && record.Journal == r.Journal.ID()
 }
 
-// proveNetwork returns an error if the record's network settings cannot be trusted. It is needed only if the journal
-// entry, which would be trusted, has been removed.
+// proveNetwork returns an error if the record's network settings cannot be trusted. The check is needed only if the
+// device's journal entry has been removed, because a journal entry is always trusted.
 func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation) error {
 	found, err := r.Networks.Resolve(ctx, []ipam.Query{{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}})
 	if err != nil {
@@ -152,7 +152,7 @@ func (otherBootError) Error() string { return "the record is from another boot" 
 // errReleased means that the journal shows the record's device as released, or as prepared for another claim.
 var errReleased = errors.New("it contradicts the node's journal")
 
-// restore returns the prepared device that the record proves, without its pool and request.
+// restore returns the prepared device that a valid record describes, without its pool and request.
 func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAllocation, error) {
 	record, err := types.DecodeRecord(data)
 	if err != nil {
@@ -198,8 +198,8 @@ func (r *Restorer) restore(c *podClaim, name string, data []byte) (*tables.DRAAl
 }
 
 // user returns the name of the pod with this UID if the claim is reserved for it. former is true if the claim is now
-// reserved for another pod on this node. The device must then be released and reassigned, which kubelet does not
-// request. If the former pod is gone, its UID serves as the name. A pod that does not use the claim is rejected,
+// reserved for another pod on this node. The device must then be released and reassigned, although kubelet does not
+// request that. If the former pod is gone, its UID serves as the name. A pod that does not use the claim is rejected,
 // because work on a claim blocks its pod.
 func (c *podClaim) user(uid kubetypes.UID) (name string, former bool, err error) {
 	uses := false

@@ -19,10 +19,11 @@ import (
 // needs only the claim's UID, because the claim object may be gone. It succeeds if nothing is prepared. A device that
 // cannot be released keeps its row, which records the error, and the call can be repeated.
 //
-// Kubelet calls Unprepare when no pod that it knows uses the claim. If it has lost its checkpoint, an earlier pod may
-// still have the devices. They then stay until that pod is gone. Once a minute, kubelet also calls for pods that were
-// deleted from the API server but whose containers it is still starting or stopping. Unprepare fails until their
-// sandbox has stopped, so that no container starts without its device, and kubelet then calls again.
+// Kubelet calls Unprepare when no pod that it knows uses the claim. If kubelet has lost its checkpoint, an earlier pod
+// may still have the devices. The devices then stay in place until that pod is gone. Once a minute, kubelet also calls
+// Unprepare for pods that were deleted from the API server but whose containers it is still starting or stopping.
+// Unprepare fails until such a pod's sandbox has stopped, so that no container starts without its device, and kubelet
+// then calls again.
 func (m *Manager) Unprepare(ctx context.Context, claim kubetypes.UID) (err error) {
 	start := time.Now()
 	defer func() { m.Metrics.done("unprepare", start, err) }()
@@ -51,7 +52,7 @@ func (m *Manager) Unprepare(ctx context.Context, claim kubetypes.UID) (err error
 			return fmt.Errorf("unprepare claim %s (uid %s): its devices are in the sandbox of pod %s, which still runs; they are released when it stops",
 				rows[0].Claim(), claim, rows[0].Pod())
 		}
-		m.Executor.MarkNeedsReprepare(rows[0].ClaimRef()) // until kubelet has the answer it takes the claim for prepared
+		m.Executor.MarkNeedsReprepare(rows[0].ClaimRef()) // kubelet assumes "prepared" until it has the answer
 		if m.Status != nil {
 			m.Status.Unpreparing(claim)
 		}

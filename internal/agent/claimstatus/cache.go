@@ -16,8 +16,8 @@ import (
 // The cache holds at most maxCached claims of at most maxCachedSize bytes each, because tenants choose a claim's size.
 const maxCached, maxCachedSize = 128, 32 << 10
 
-// Cache has the latest version that the agent has seen of each claim whose status it writes, so that a write needs no
-// read. A missing or stale claim only costs more requests. Cached claims must not be modified.
+// Cache holds the claims whose status the agent writes, each in the latest version that the agent has seen, so that a
+// write needs no read first. A missing or stale claim only costs more requests. Cached claims must not be modified.
 type Cache struct{ claims *lru.Cache }
 
 // NewCache returns an empty cache.

@@ -150,7 +150,7 @@ func (c client) replaceEntries(ctx context.Context, config *resourceapply.Resour
 			return apierrors.NewNotFound(resourceapi.Resource("resourceclaims"), *config.Name)
 		}
 		if !needsUpdate(claim) {
-			return nil // the claim may be on another node by now, and this node has no permission to write it
+			return nil // the claim may be on another node by now, and then this node may not write it
 		}
 		return update(claim)
 	})
@@ -170,7 +170,7 @@ func (o Owner) fieldManager() string {
 		return name
 	}
 	sum := sha256.Sum256([]byte(o.Node))
-	return o.Driver + "/" + hex.EncodeToString(sum[:]) // fits, as a driver's name has at most 63 characters
+	return o.Driver + "/" + hex.EncodeToString(sum[:]) // fits: driver names have at most 63 characters
 }
 
 // owns reports whether the entry belongs to the owner.

@@ -20,8 +20,8 @@ func (w *Writer) Preparing(claim *resourceapi.ResourceClaim) {
 	delete(w.ending, claim.UID)
 }
 
-// Unpreparing tells the writer that kubelet is unpreparing a claim that has devices. If the claim ends with its pod,
-// the writer leaves the removal of its last entries to Kubernetes.
+// Unpreparing tells the writer that kubelet is unpreparing a claim that has devices. If Kubernetes deallocates the
+// claim when its pod terminates, the writer leaves the removal of the claim's last entries to Kubernetes.
 func (w *Writer) Unpreparing(uid kubetypes.UID) {
 	if claim := w.Cache.get(uid); claim != nil && endsWithPod(claim) {
 		w.mu.Lock()

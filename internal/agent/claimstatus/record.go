@@ -40,7 +40,7 @@ const (
 
 // deviceStatus is the content of one entry in a claim's status.devices, without the conditions' transition times.
 type deviceStatus struct {
-	Pool   string // as published
+	Pool   string // the pool's published name
 	Device string
 	Share  kubetypes.UID // empty if the device is not shared
 	// Data is the record as JSON with sorted keys, which is how the API server returns it.

@@ -91,7 +91,7 @@ type cause struct {
 // written is what the writer knows of one claim.
 type written struct {
 	wanted []deviceStatus // the entries last computed from the prepared devices
-	known  bool           // whether the field server matches the API server
+	known  bool           // whether the field named server matches the API server
 	server []deviceStatus
 	since  transitions
 }
@@ -298,8 +298,8 @@ func (w *Writer) reconcile(ctx context.Context, claim tables.ClaimRef) error {
 	return nil
 }
 
-// update writes the status, unless the prepared devices are unchanged or the API server already has it. The caller
-// holds the claim's lock.
+// update writes the status, unless the prepared devices are unchanged or the API server already has that status. The
+// caller holds the claim's lock.
 func (w *Writer) update(ctx context.Context, claim tables.ClaimRef, rows []*tables.DRAAllocation, withdrawn bool) error {
 	statuses, err := w.statusesOf(rows)
 	if err != nil {
@@ -349,7 +349,7 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 	return statuses, nil
 }
 
-// withHealth returns a copy of statuses with each device's health copied from the parameter others.
+// withHealth returns a copy of statuses with each device's health copied from the matching entry of others.
 func withHealth(statuses, others []deviceStatus) []deviceStatus {
 	healths := map[string]deviceHealth{}
 	for _, s := range others {
@@ -415,7 +415,7 @@ func (w *Writer) owner() Owner { return Owner{Driver: w.DriverName, Node: w.Node
 // write applies the statuses; the caller holds the claim's lock.
 func (w *Writer) write(ctx context.Context, client ClaimClient, claim tables.ClaimRef, k *written, statuses []deviceStatus) error {
 	since := transitionsOf(statuses, k.since, time.Now())
-	k.known = false // after a failure it is not known what the server has
+	k.known = false // after a failure, the status on the API server is unknown
 	if err := client.ApplyClaimStatus(ctx, applyConfigOf(claim, w.DriverName, statuses, since), w.owner()); err != nil {
 		return w.explain(err)
 	}
@@ -469,7 +469,7 @@ func (w *Writer) report(claim tables.ClaimRef, err error, message string) {
 
 func equalStatuses(a, b []deviceStatus) bool {
 	return slices.EqualFunc(a, b, func(x, y deviceStatus) bool {
-		ips := slices.Equal(x.IPs, y.IPs) // no addresses may be nil or empty
+		ips := slices.Equal(x.IPs, y.IPs) // an empty list and nil both mean no addresses
 		x.IPs, y.IPs = nil, nil
 		return ips && reflect.DeepEqual(x, y)
 	})

@@ -27,7 +27,7 @@ var ClaimsResource = schema.GroupResource{Group: "resource.k8s.io", Resource: "r
 // API is an API server that holds claims and counts reads and writes.
 type API struct {
 	Mu     sync.Mutex                            // guards the fields below
-	Claims map[string]*resourceapi.ResourceClaim // by namespace/name
+	Claims map[string]*resourceapi.ResourceClaim // keyed by namespace/name
 	Writes int
 	Reads  int
 	Fail   func(call, name string) error // call is "get" or "apply"

@@ -23,10 +23,10 @@ import (
 // Host is the machine that the fake devices change. It implements most of the executor's dependencies.
 type Host struct {
 	Mu               sync.Mutex               // guards the fields below
-	VLANs            map[string]int           // by device
+	VLANs            map[string]int           // keyed by device
 	Calls            []string                 // such as "setup a", "free a" and "return a"
-	Fail             map[string]error         // by call
-	Block            map[string]chan struct{} // by call, which waits until the channel is closed
+	Fail             map[string]error         // the error to inject, keyed by call
+	Block            map[string]chan struct{} // keyed by call; the call waits until the channel is closed
 	OnDetach         func()
 	Timeout          time.Duration // replaces the executor's timeouts, if set
 	Running          []executor.Sandbox

@@ -14,12 +14,12 @@ import (
 const (
 	// foreignTime is how long the agent remembers that another host has an address.
 	foreignTime = 10 * time.Minute
-	// maxForeign is how many such addresses it remembers for one network.
+	// maxForeign is how many such addresses the agent remembers for one network.
 	maxForeign = 64
 )
 
 // foreignAddresses remembers, in memory only, the addresses that other hosts have. It is consulted only for the
-// replacement of an address, so it never keeps a pod from getting its first one.
+// replacement of an address, so it never keeps a pod from getting its first address.
 type foreignAddresses struct {
 	mu      sync.Mutex // guards expires
 	expires map[foreignAddress]time.Time
@@ -30,7 +30,8 @@ type foreignAddress struct {
 	addr    netip.Addr
 }
 
-// add remembers an address and returns all of its network. It returns false if the network has too many.
+// add remembers an address and returns all remembered addresses of its network. It returns false if the network has too
+// many of them.
 func (f *foreignAddresses) add(network string, addr netip.Addr) (all []netip.Addr, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

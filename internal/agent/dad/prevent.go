@@ -27,15 +27,16 @@ type Events interface {
 
 // Allocated replaces addresses from a network's subnets.
 type Allocated interface {
-	// Replace gives up one address of the row. It calls save with the row's network, in which another address that is
-	// not among the foreign ones has taken its place.
+	// Replace gives up one address of the row. It calls save with the row's network, in which the address is replaced
+	// by one that is not among the foreign addresses.
 	Replace(ctx context.Context, row *tables.DRAAllocation, addr netip.Addr, foreign []netip.Addr,
 		save func(*types.Network) error) error
 }
 
 // Leased replaces addresses from DHCP servers.
 type Leased interface {
-	// Replace declines the row's lease. It calls save with the row's network without the lease, and with a new one.
+	// Replace declines the row's lease. It calls save twice with the row's network: first without the lease, and then
+	// with a new lease.
 	Replace(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error
 }
 
@@ -63,7 +64,7 @@ func (p *Preventer) Run(ctx context.Context, row *tables.DRAAllocation, save fun
 	for tried, unprobed := 1, row.Config.InPod().Addresses; len(unprobed) > 0; tried++ {
 		conflicts, err := p.Probes.Probe(ctx, row.Attachment, unprobed)
 		if errors.Is(err, packet.ErrNoBroadcast) {
-			return nil // the Reporter puts that into the claim's status
+			return nil // the Reporter records that in the claim's status
 		}
 		if err != nil {
 			return fmt.Errorf("network %s: probe for duplicate addresses: %w", row.Config.Network, err)
@@ -83,7 +84,7 @@ func (p *Preventer) Run(ctx context.Context, row *tables.DRAAllocation, save fun
 	return nil
 }
 
-// replace replaces the address of a conflict. An error completes the sentence "HOST has ADDRESS, and ...".
+// replace replaces the address of a conflict. The text of an error completes the sentence "HOST has ADDRESS, and ...".
 func (p *Preventer) replace(ctx context.Context, row *tables.DRAAllocation, c Conflict, tried int,
 	save func(*types.Network) error) (err error) {
 	const fix = "exclude the addresses of other hosts from the network, or find the host that answers every probe"

@@ -3,7 +3,7 @@
 
 // Package dad detects that another host on the L2 segment has an address of a pod (duplicate address detection).
 // [Preventer] probes during the attach and replaces such an address. [Reporter] probes after the attach, so that no pod
-// waits for it. [Prober] sends the probes for both.
+// waits for the probes. [Prober] sends the probes for both.
 package dad
 
 import (
@@ -31,11 +31,11 @@ const (
 	// An address gets as many probes as RFC 5227 asks for, but at shorter intervals. Together they take less time than
 	// the container runtime waits for a plugin.
 	probeCount, probeInterval = 3, 200 * time.Millisecond
-	// Nobody could answer an interface without a carrier, so the prober waits for one.
+	// No host can answer an interface that has no carrier, so the prober waits for the carrier.
 	carrierInterval, carrierTimeout = 50 * time.Millisecond, 20 * time.Second
 )
 
-// ownNetNS is the agent's own network namespace. The main thread may be in that of a pod.
+// ownNetNS is the agent's own network namespace. The main thread may be in a pod's namespace.
 const ownNetNS = "/proc/thread-self/ns/net"
 
 var errNoCarrier = errors.New("the interface has no carrier; check the cable and the switch")
@@ -60,7 +60,7 @@ type Probes interface {
 // Prober sends ARP probes (RFC 5227) and the neighbour solicitations of IPv6 DAD (RFC 4862).
 type Prober struct {
 	Logger *slog.Logger
-	// hostNetNS is the namespace of ipvlan parents, if that is not the agent's own.
+	// hostNetNS is the namespace of ipvlan parents, if that is not the agent's own namespace.
 	hostNetNS string
 }
 
@@ -90,7 +90,7 @@ type origin struct {
 	netns string
 	index int
 	mac   net.HardwareAddr
-	// own lists the pod's interfaces. Linux answers on each of them for the addresses of all.
+	// own lists the pod's interfaces. Linux answers on each of these interfaces for the addresses of all of them.
 	own []netlink.Link
 }
 
@@ -113,7 +113,8 @@ func (p Prober) originOf(ctx context.Context, a *types.Attachment) (*origin, err
 		case packet.HasCarrier(link):
 			o := &origin{netns: a.NetNS, index: link.Attrs().Index, mac: link.Attrs().HardwareAddr}
 			if link.Type() == "ipvlan" {
-				// ipvlan delivers by IP address. The answer to an ARP probe has none, so only the parent gets it.
+				// ipvlan delivers by IP address. The answer to an ARP probe has no destination IP address, so only the
+				// parent receives the answer.
 				o.netns, o.index = cmp.Or(p.hostNetNS, ownNetNS), link.Attrs().ParentIndex
 			}
 			o.own, err = pod.List()
@@ -167,7 +168,8 @@ type question struct {
 	owner func(*packet.Frame) net.HardwareAddr
 }
 
-// arpProbe has no sender address, so it changes no host's ARP cache. Any ARP packet from the address answers it.
+// arpProbe has no sender address, so it changes no host's ARP cache. Any ARP packet from the address counts as an
+// answer.
 func arpProbe(mac net.HardwareAddr, addr netip.Addr) question {
 	const senderMAC, senderIP = 8, 14
 	return question{

@@ -20,7 +20,7 @@ import (
 // recheckInterval is the pause before the next probe, after a conflict or a failure.
 const recheckInterval = time.Minute
 
-// Devices are the prepared devices. The executor implements it, and documents the methods.
+// Devices are the prepared devices. The executor implements this interface and documents the methods.
 type Devices interface {
 	FollowInterfaces(ctx context.Context, wanted func(*tables.DRAAllocation) bool,
 		work func(context.Context, *tables.DRAAllocation))

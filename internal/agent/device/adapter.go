@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-//lint:file-ignore SA1019 This file serves the implementations of the deprecated optional interfaces.
+//lint:file-ignore SA1019 This file supports the implementations of the deprecated optional interfaces.
 
 package device
 
@@ -19,7 +19,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
-// From returns the device that a table row holds. It returns nil for nil. From(Row(d)) is d.
+// From returns the device that a table row holds. It returns nil if the argument is nil. From(Row(d)) is d.
 func From(d types.Device) Device {
 	if native, ok := unwrap(d); ok {
 		return native
@@ -27,7 +27,8 @@ func From(d types.Device) Device {
 	return adaptedDevice{d}
 }
 
-// unwrap is [From] for nil and for the agent's own devices. It returns false for a device that needs an adapter.
+// unwrap does the work of [From] for a nil argument and for the agent's own devices. It returns false for a device that
+// needs an adapter.
 func unwrap(d types.Device) (Device, bool) {
 	switch d := d.(type) {
 	case nil:
@@ -40,7 +41,7 @@ func unwrap(d types.Device) (Device, bool) {
 	return nil, false
 }
 
-// Row returns the device in the form that table rows hold. It returns nil for nil. Row(From(d)) is d.
+// Row returns the device in the form that table rows hold. It returns nil if the argument is nil. Row(From(d)) is d.
 func Row(d Device) types.Device {
 	switch d := d.(type) {
 	case nil:
@@ -55,7 +56,7 @@ func Row(d Device) types.Device {
 	return NewRowDevice(d)
 }
 
-// InfoOf describes the device that a table row holds. It returns the zero Info for nil.
+// InfoOf describes the device that a table row holds. It returns the zero Info if the argument is nil.
 func InfoOf(d types.Device) Info {
 	if d == nil {
 		return Info{}
@@ -85,8 +86,8 @@ func ShareOf(d types.Device) string {
 	return shareOf
 }
 
-// AttributesOf returns [Info.Attributes] for the device that a table row holds, or nil for nil. Like [SharingOf], it
-// calls no unrelated method.
+// AttributesOf returns [Info.Attributes] for the device that a table row holds, or nil if the argument is nil. Like
+// [SharingOf], it calls no unrelated method.
 func AttributesOf(d types.Device) map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
 	if d == nil {
 		return nil
@@ -281,8 +282,8 @@ func (a adaptedManager) Decode(data []byte, from Store) (Device, error) {
 	return fromResult(d, err)
 }
 
-// NewKind returns a kind whose managers are configured by a C. configOf returns nil if the kind is disabled, and
-// start is as [Kind.Start].
+// NewKind returns a kind whose managers are configured by a C. configOf returns nil if the kind is disabled, and start
+// implements [Kind.Start].
 func NewKind[C any](
 	manager types.DeviceManagerType,
 	configOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *C,
@@ -297,7 +298,7 @@ func NewKind[C any](
 			if c := configOf(*all); c != nil {
 				return c
 			}
-			return nil // an untyped nil, unlike c
+			return nil // return an untyped nil, because c is a typed nil
 		},
 		Start: func(node types.Node) func(any) Manager {
 			newManager := start(node)

@@ -3,9 +3,9 @@
 
 package device
 
-// Decode implements [Manager.Decode] for a kind whose journal entry is its claim status data plus more fields. decode
-// reads the data that both stores have. withJournalData adds the rest, and is never called for the untrusted claim
-// status.
+// Decode implements [Manager.Decode] for a kind whose journal entry consists of its claim status data and additional
+// fields. decode reads the data that both stores have. withJournalData adds the rest, and is never called for the
+// untrusted claim status.
 func Decode[D Device](
 	data []byte, from Store, decode func([]byte) (D, error), withJournalData func(D, []byte) (Device, error),
 ) (Device, error) {

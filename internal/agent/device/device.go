@@ -49,8 +49,8 @@ type Device interface {
 	// error if the device is gone.
 	Release(ctx context.Context, cfg types.DeviceConfig, opts ReleaseOptions) error
 
-	// WithPrepared completes this newly scanned device with what a scan cannot see while the interface of its
-	// prepared counterpart is in a pod, such as the interface name.
+	// WithPrepared completes this newly scanned device with data from its prepared counterpart. A scan cannot see that
+	// data, such as the interface name, while the interface is in a pod.
 	WithPrepared(prepared Device) Device
 
 	// Encode returns the JSON that [Manager.Decode] reads back from the same store.
@@ -82,8 +82,8 @@ const (
 	ClaimStatus Store = iota
 	// Journal is a committed journal entry. It holds everything that Release needs.
 	Journal
-	// UncommittedJournal is a journal entry whose Prepare may not have finished. A device decoded from it may be
-	// good for Release only. Encode treats it as Journal.
+	// UncommittedJournal is a journal entry whose Prepare may not have finished. A device decoded from it may be usable
+	// only for Release. Encode treats it as Journal.
 	UncommittedJournal
 )
 

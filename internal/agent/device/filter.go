@@ -11,7 +11,7 @@ import (
 )
 
 // Match reports whether a pool filter selects the device. Every field that the filter sets must match, so an empty
-// filter selects every device. A nil filter selects none, and no filter selects a share.
+// filter selects every device. A nil filter selects none, and a share is never selected.
 func (i Info) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
 	if i.adapted != nil {
 		return i.adapted.Match(f)

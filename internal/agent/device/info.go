@@ -55,8 +55,8 @@ type Info struct {
 
 	// Shares is the number of claims that can use a shared device at the same time.
 	Shares int
-	// NewShare is set for a shared device, which is never prepared itself. It returns one claim's share. Whatever
-	// must be stable when the same claim is prepared again, such as the MAC address, is derived from owner.
+	// NewShare is set for a shared device, which is never prepared itself. The function returns one claim's share.
+	// Whatever must be stable when the same claim is prepared again, such as the MAC address, is derived from owner.
 	NewShare func(name, owner string) Device
 	// ShareOf is set for a share. It is the name of the shared device.
 	ShareOf string
@@ -65,8 +65,8 @@ type Info struct {
 	// parameters. The error starts with the parameter's name.
 	CheckConfig func(types.DeviceConfig) error
 
-	// The following are functions because their results can change during the life of a device value, and some
-	// kinds read sysfs to answer. Call them through [Info.Link], [Info.HostState] and [Info.RDMADevice].
+	// The following are functions because their results can change during the life of a device value, and some kinds
+	// read the results from sysfs. Call them through [Info.Link], [Info.HostState] and [Info.RDMADevice].
 	ReadLink       func() nic.Identity
 	ReadHostState  func() nic.State
 	ReadRDMADevice func() rdma.Device
@@ -167,7 +167,7 @@ func (i Info) HostState() nic.State {
 }
 
 // IdleState returns the state for the interface of a prepared device while it is on the host. A VF stays down, so that
-// the host does not talk to the claim's VLAN. [Device.Release] sets it up after it has restored the VLAN.
+// the host does not talk to the claim's VLAN. [Device.Release] brings the VF up after restoring the VLAN.
 func (i Info) IdleState() nic.State {
 	state := i.HostState()
 	state.Up = state.Up && (i.adapted != nil || !i.isVF())

@@ -25,16 +25,16 @@ type Manager interface {
 
 	// Check reports for each prepared device how it has drifted from its configuration, or nil. It changes nothing
 	// (Prepare repairs drift) and reads little, because pod starts wait for it. A [types.WrongVLANError] means that the
-	// device is in the wrong VLAN and must leave its pod until it is repaired. A [RepairableDrift] brings its own
-	// repair.
+	// device is in the wrong VLAN and must leave its pod until it is repaired. A [RepairableDrift] includes a function
+	// that repairs the drift.
 	Check(ctx context.Context, devices []types.Prepared) []error
 
 	// ReportsHealth is true if the manager implements Examine and WatchLinks. The agent then also reports prepared
 	// devices that disappear from the node or have no carrier in their pod.
 	ReportsHealth() bool
 
-	// Examine returns the health conditions of each device, or the error that prevents it from telling. Unless
-	// fresh is true, it may reuse earlier answers that are expensive to get.
+	// Examine returns the health conditions of each device, or the error that prevented the examination. Unless fresh
+	// is true, it may reuse earlier answers that are expensive to get.
 	Examine(ctx context.Context, devices []types.Prepared, fresh bool) ([][]types.Fault, []error)
 
 	// WatchLinks calls notify once it is subscribed to link events, and for each event that may change the result
@@ -82,6 +82,7 @@ type Kind struct {
 	// Config extracts the kind's part of the configuration, which may be nil. It returns nil if the kind is disabled.
 	Config func(*v2alpha1.CiliumNetworkDriverDeviceManagerConfig) any
 	// Start is called once. It creates the state that outlives a configuration change, such as locks, and returns a
-	// constructor that takes a result of Config. A manager created from nil serves prepared devices but is not run.
+	// constructor that takes a result of Config. A manager created from nil serves prepared devices but the agent does
+	// not call its Run method.
 	Start func(types.Node) func(config any) Manager
 }

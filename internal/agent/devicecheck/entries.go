@@ -64,8 +64,8 @@ func (e *entries) write(row *tables.DRAAllocation) error {
 	return nil
 }
 
-// releaseInBackground adds the devices that still have an entry to the allocation table. That keeps claims from them,
-// and the agent retries their release.
+// releaseInBackground adds the devices that still have an entry to the allocation table. Claims then cannot get those
+// devices, and the agent retries their release.
 func (e *entries) releaseInBackground(ctx context.Context) error {
 	claim, err := e.Executor.Lock(ctx, e.owner.UID)
 	if err != nil {

@@ -55,7 +55,7 @@ type Params struct {
 	// Executor takes over the devices that a check cannot release.
 	Executor *executor.Executor
 	Journal  Journal
-	// HostIndex is the method of [executor.Links].
+	// HostIndex is the method of the same name in [executor.Links].
 	HostIndex func(context.Context, types.Device) (int, error)
 	OpenNode  func() (Node, error)
 	// NoRebind is [conformance.Suite.NoRebind].
@@ -145,7 +145,7 @@ func (t *Tester) test(ctx context.Context, r nodecheck.DeviceRequest) (nodecheck
 	return report, err
 }
 
-// hold holds a device that the suite can judge.
+// hold holds a device that the suite can test.
 func (t *Tester) hold(owner tables.ClaimRef, name string) (admission.Held, error) {
 	held, err := t.Admission.Hold(owner, name)
 	if err != nil {

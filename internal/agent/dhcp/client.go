@@ -28,7 +28,7 @@ import (
 const (
 	// requestTimeout is how long the client waits for the acknowledgement of an offer before it starts again.
 	requestTimeout = 8 * time.Second
-	// restartDelay is the pause before it starts again.
+	// restartDelay is the pause before the client starts again.
 	restartDelay = time.Second
 )
 
@@ -206,7 +206,7 @@ func (c *Client) tell(row *tables.DRAAllocation, r request) error {
 	return t.send(r)
 }
 
-// naming returns the options that name a lease in a message from a client without an address.
+// naming returns the options that identify a lease in a message from a client without an address.
 func naming(lease *types.Lease) []dhcpv4.Option {
 	return []dhcpv4.Option{
 		dhcpv4.OptServerIdentifier(lease.Server.AsSlice()),

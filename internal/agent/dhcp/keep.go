@@ -17,20 +17,21 @@ import (
 )
 
 const (
-	// acquireTimeout outlasts the 30 seconds for which a switch port with spanning tree forwards nothing, and ends
-	// before the attach has to.
+	// acquireTimeout is longer than the 30 seconds for which a switch port with spanning tree forwards nothing, and
+	// shorter than the timeout of the attach.
 	acquireTimeout = 35 * time.Second
 	// renewTimeout bounds one attempt to renew a lease.
 	renewTimeout = 5 * time.Second
-	// minRetry is the shortest pause between two attempts. maxRetry is the longest for a device without a lease.
+	// minRetry is the shortest pause between two attempts. maxRetry is the longest pause for a device without a lease.
 	minRetry, maxRetry = 2 * time.Second, 30 * time.Second
 )
 
 // Servers are the DHCP servers that a row's attachment reaches. [Client] implements it.
 type Servers interface {
-	// Acquire obtains a lease. It tries until the context ends, and then returns the reason why it has none.
+	// Acquire obtains a lease. It tries until the context ends, and then returns the reason why it got no lease.
 	Acquire(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
-	// Renew extends the row's lease in the same way. If the error wraps [ErrRefused], the lease has ended.
+	// Renew extends the row's lease and retries in the same way as Acquire. If the error wraps [ErrRefused], the lease
+	// has ended.
 	Renew(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
 	// Release returns the row's lease to its server.
 	Release(ctx context.Context, row *tables.DRAAllocation) error
@@ -44,7 +45,8 @@ type Step struct{ Servers Servers }
 // Applies reports whether the device needs a lease.
 func (Step) Applies(row *tables.DRAAllocation) bool { return row.Config.UsesDHCP() }
 
-// Run obtains a lease. It ignores one that the row has from an earlier attach, which may have been released.
+// Run obtains a lease. It ignores any lease that the row has from an earlier attach, because that lease may have been
+// released.
 func (s Step) Run(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
 	lease, err := acquire(ctx, s.Servers, row)
 	if err != nil {
@@ -71,7 +73,7 @@ func acquire(ctx context.Context, servers Servers, row *tables.DRAAllocation) (*
 	return servers.Acquire(ctx, row)
 }
 
-// Devices are the prepared devices. The executor implements it, and documents the methods.
+// Devices are the prepared devices. The executor implements this interface and documents the methods.
 type Devices interface {
 	FollowInterfaces(ctx context.Context, wanted func(*tables.DRAAllocation) bool,
 		work func(context.Context, *tables.DRAAllocation))
@@ -92,7 +94,8 @@ func (r *Renewer) Run(ctx context.Context) error {
 	return nil
 }
 
-// replace stores the successor of the row's lease: the renewed lease, none once it has ended, and after that a new one.
+// replace stores the successor of the row's lease: the renewed lease, or no lease once the lease has ended, or a new
+// lease after that.
 func (r *Renewer) replace(ctx context.Context, row *tables.DRAAllocation) {
 	log := r.Logger.With("device", row.DeviceName, "pod", row.Pod(), "network", row.Config.Network)
 	for delays, level := backoff.New(minRetry, maxRetry), slog.LevelWarn; ; level = slog.LevelDebug {
@@ -119,7 +122,7 @@ func (r *Renewer) replace(ctx context.Context, row *tables.DRAAllocation) {
 	}
 }
 
-// renew returns the renewed lease, or nil once the lease has ended. Its only error is the context's.
+// renew returns the renewed lease, or nil once the lease has ended. It fails only if the context ends.
 func (r *Renewer) renew(ctx context.Context, log *slog.Logger, row *tables.DRAAllocation) (*types.Lease, error) {
 	held := row.Config.Lease()
 	var failure error

@@ -27,8 +27,8 @@ const (
 	// minPrefixLen keeps a subnet mask from acting as a default route.
 	minPrefixLen = 8
 	maxRoutes    = 32
-	// firstMetric plus the interface's index is the metric of its routes. They then collide neither with the routes of
-	// eth0, which win, nor with those of another lease.
+	// firstMetric plus the interface's index is the metric of the lease's routes. Those routes then collide neither
+	// with the routes of eth0, which take precedence, nor with those of another lease.
 	firstMetric = 1000
 )
 
@@ -70,8 +70,8 @@ func (r *reply) lease(sent time.Time) (*types.Lease, error) {
 	}, nil
 }
 
-// routes returns the reply's routes that an interface with the address and the index can use. Classless routes replace
-// the router option (RFC 3442).
+// routes returns the reply's routes that an interface with the given address and index can use. Classless routes
+// replace the router option (RFC 3442).
 func (r *reply) routes(address netip.Prefix, index int) (routes []types.Route) {
 	sent := r.ClasslessStaticRoute()
 	if sent == nil {

@@ -45,8 +45,8 @@ type transaction struct {
 	id    dhcpv4.TransactionID
 	index int
 	mac   net.HardwareAddr
-	// client identifies the device to servers. The MAC address cannot, because ipvlan subinterfaces share theirs and
-	// that of a bond changes.
+	// client identifies the device to servers. The MAC address cannot do that, because ipvlan subinterfaces share one
+	// MAC address and a bond's MAC address changes.
 	client string
 	began  time.Time
 }
@@ -67,7 +67,7 @@ func begin(log *slog.Logger, row *tables.DRAAllocation) (*transaction, error) {
 	}
 	t := &transaction{
 		index: link.Attrs().Index, mac: link.Attrs().HardwareAddr, began: time.Now(),
-		client: fmt.Sprintf("\x00%s/%s", row.PodUID, row.DeviceName), // type 0 is not a hardware address
+		client: fmt.Sprintf("\x00%s/%s", row.PodUID, row.DeviceName), // type 0 means "not a hardware address"
 	}
 	_, _ = rand.Read(t.id[:]) // never fails
 	t.conn, err = packet.Open(row.Attachment.NetNS, t.index, unix.ETH_P_IP, packet.Filter{
@@ -116,7 +116,8 @@ func (t *transaction) send(r request) error {
 		netip.AddrPortFrom(from, dhcpv4.ClientPort), netip.AddrPortFrom(to, dhcpv4.ServerPort), message.ToBytes()))
 }
 
-// ask repeats a request until accept returns true for a reply. The error is the context's if that ends first.
+// ask repeats a request until accept returns true for a reply. If the context ends first, ask returns the context's
+// error.
 func (t *transaction) ask(ctx context.Context, r request, accept func(*reply) bool) error {
 	for delays := backoff.New(firstResend, lastResend); ctx.Err() == nil; {
 		if err := t.send(r); err != nil {

@@ -138,7 +138,7 @@ func (d *Driver) Run(ctx context.Context) error {
 		cancel(nil)
 		publishing.Wait()
 		d.writer.stop()
-		if ended != nil { // only after the writer has stopped, because its last success would clear the problem
+		if ended != nil { // wait until the writer has stopped, because its last success would clear the problem
 			d.state.setProblem(problemOf(ended))
 		}
 	}()

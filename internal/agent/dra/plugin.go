@@ -69,8 +69,8 @@ type kubeletPlugin struct {
 	reporter *reporter
 	metadata Metadata
 	runtime  Runtime
-	// The slots limit how many claims are processed at once. Unprepare has its own, because a Prepare may be waiting
-	// for what an Unprepare releases.
+	// The slots limit how many claims are processed at once. Unprepare has its own slots, because a Prepare may be
+	// waiting for what an Unprepare releases.
 	prepareSlots, unprepareSlots *semaphore.Weighted
 	// failed receives the error of a gRPC server that stopped unexpectedly.
 	failed chan error
@@ -98,7 +98,7 @@ func (p *kubeletPlugin) PrepareResourceClaims(ctx context.Context, cs []*resourc
 	return results, nil
 }
 
-// prepare prepares one claim. All of its waits are outside of a slot, so that a claim that waits delays no other.
+// prepare prepares one claim. It holds no slot while it waits, so that a waiting claim does not delay other claims.
 func (p *kubeletPlugin) prepare(ctx context.Context, claim *resourceapi.ResourceClaim) ([]kubeletplugin.Device, error) {
 	if err := p.awaitRuntime(ctx); err != nil {
 		return nil, fmt.Errorf("prepare claim %s/%s: %w", claim.Namespace, claim.Name, err)

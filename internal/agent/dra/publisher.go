@@ -67,7 +67,8 @@ type publisher struct {
 	taintTimes taintTimes
 	// taintless is closed when the API server turns out not to store device taints.
 	taintless chan struct{}
-	// pfs is from the last publication. pfsOf identifies the pool configuration that it was built from.
+	// pfs holds the pools' PFs in the last publication. pfsOf identifies the pool configuration that pfs was built
+	// from.
 	pfs   map[string][]string
 	pfsOf <-chan struct{}
 
@@ -152,8 +153,8 @@ func (p *publisher) waitForInput(ctx context.Context) error {
 	}
 }
 
-// build computes the desired slices, their summary and the rows of the pool table. It adds to watch the channels that
-// signal a change of its inputs.
+// build computes the desired slices, their summary and the rows of the pool table. It adds the channels that signal a
+// change of its inputs to the watch set.
 func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet,
 ) (resourceslice.DriverResources, *Publication, []*tables.Pool) {
 	devices, devicesChanged := p.devices.AllWatch(txn)
@@ -211,7 +212,7 @@ func (p *publisher) build(txn statedb.ReadTxn, watch *statedb.WatchSet,
 	return resources, publication, published
 }
 
-// keepMissingPFs adds to each pool its previous PFs that currently have no device in any pool.
+// keepMissingPFs keeps a pool's previous PFs listed for that pool if they currently have no device in any pool.
 func keepMissingPFs(pfs, before map[string][]string) {
 	var present []string
 	for _, names := range pfs {

@@ -27,7 +27,7 @@ import (
 
 const (
 	// syncDelay is how soon the slices are checked after someone else changes them. Kubelet deletes all of the node's
-	// slices when it starts, and administrators delete them manually. They must be back within seconds.
+	// slices when it starts, and administrators delete them manually. The slices must be back within seconds.
 	syncDelay = 2 * time.Second
 
 	// minWriteBackoff and maxWriteBackoff bound the delay between attempts to write a pool's slices. The maximum is
@@ -55,8 +55,8 @@ type sliceWriter struct {
 	controller *resourceslice.Controller
 
 	mu sync.Mutex // guards the fields below
-	// last is the controller's most recent error. The next call on the queue shows which pool it belongs to. It is nil
-	// if the request failed only because the controller was stopped.
+	// last is the controller's most recent error. The controller's next call on the queue shows which pool the error
+	// belongs to. last is nil if the request failed only because the controller was stopped.
 	last error
 	// failing has the error of each pool whose slices could not be written.
 	failing map[string]error
@@ -103,9 +103,9 @@ func (w *sliceWriter) waitForAccess(ctx context.Context) (taintTimes, error) {
 	}
 }
 
-// features probes which optional device fields the API server stores, by creating a slice in a dry run. A real slice
-// would not do: if the API server dropped the sharing fields, it would briefly publish a shared device as exclusive.
-// The only error is the context's.
+// features probes which optional device fields the API server stores, by creating a slice in a dry run. A real slice is
+// unsuitable: if the API server dropped the sharing fields, the slice would briefly publish a shared device as
+// exclusive. It fails only if the context ends.
 func (w *sliceWriter) features(ctx context.Context) (Features, error) {
 	probe := &resourceapi.ResourceSlice{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: w.node + "-"},
@@ -235,7 +235,8 @@ func (w *sliceWriter) syncDone(pool string, failed bool) {
 			w.metrics.synced(nil)
 		}
 	}
-	// A failed write takes precedence over a dropped field. Of several errors, report that of the first pool by name.
+	// A failed write takes precedence over a dropped field. If several pools have errors, report the error of the
+	// alphabetically first pool.
 	w.report(cmp.Or(first(w.failing), first(w.dropped)))
 }
 

@@ -74,7 +74,7 @@ type PublicationProblem struct {
 	Message string
 }
 
-// problemOf classifies a publication error. It returns nil for nil.
+// problemOf classifies a publication error. It returns nil for a nil error.
 func problemOf(err error) *PublicationProblem {
 	if err == nil {
 		return nil

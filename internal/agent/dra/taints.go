@@ -27,7 +27,8 @@ type taintKey struct {
 	effect                   resourceapi.DeviceTaintEffect
 }
 
-// carry records and returns the time when the taint was added: its time in before, or now if the taint is new.
+// carry records and returns the time when the taint was added: its time in the parameter before, or now if the taint is
+// new.
 func (t taintTimes) carry(before taintTimes, pool, device string, taint resourceapi.DeviceTaint, now *metav1.Time,
 ) *metav1.Time {
 	key := taintKey{pool, device, taint.Key, taint.Value, taint.Effect}

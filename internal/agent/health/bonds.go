@@ -47,9 +47,9 @@ func (k Kernel) FailOver(failed *types.Attachment, spares []*types.Attachment) (
 	return false, errors.Join(errs...)
 }
 
-// failOver moves the traffic of each bond off a member that cannot pass it. The kernel does that only when the member
-// loses its carrier, and a VF can keep its carrier while its PF has none. A needless failover costs little, so this
-// does not wait for a condition to last.
+// failOver moves the traffic of each bond off a member that cannot pass traffic. The kernel does that only when the
+// member loses its carrier, and a VF can keep its carrier while its PF has none. A needless failover costs little, so
+// failOver does not wait for a condition to last.
 func (m *Monitor) failOver(seen *observation) {
 	if m.Bonds == nil || len(seen.bondPeers) == 0 {
 		return
@@ -100,8 +100,8 @@ func bondPeers(prepared map[string]*tables.DRAAllocation) map[string][]string {
 	return peers
 }
 
-// hasWorkingPeer reports whether another member of the device's bond works. A member works until a condition that stops
-// its traffic has lasted long enough to count, and again as soon as that condition is gone.
+// hasWorkingPeer reports whether another member of the device's bond works. A member counts as failed once a condition
+// that stops its traffic has become active, and counts as working again as soon as that condition disappears.
 func (m *Monitor) hasWorkingPeer(name string, seen *observation) bool {
 	return slices.ContainsFunc(seen.bondPeers[name], func(peer string) bool {
 		for cause, e := range m.devices[peer] {

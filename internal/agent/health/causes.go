@@ -13,7 +13,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// taintDomain prefixes every taint key. It does not depend on the driver's name, so tolerations need not either.
+// taintDomain prefixes every taint key. It does not depend on the driver's name, so tolerations do not depend on that
+// name either.
 const taintDomain = "networkdriver.cilium.io/"
 
 const (
@@ -31,7 +32,8 @@ type rule struct {
 	taint string
 	// after is how long the condition must last before it counts.
 	after time.Duration
-	// hard is true if the device is unusable. It is then unpublished if the API server does not support device taints.
+	// hard is true if the device is unusable. The device is then unpublished if the API server does not support device
+	// taints.
 	hard bool
 	// evicts is true if the condition evicts pods in pools that enable eviction. It is false for conditions that
 	// another tenant could cause and for those that leave the device working.

@@ -20,7 +20,8 @@ func (s *observation) examineLease(row *tables.DRAAllocation) {
 		row.Config.Network)})
 }
 
-// lostLease reports whether the device has that condition. In a bond, no other member makes up for it.
+// lostLease reports whether the device has the condition for an ended DHCP lease. In a bond, no other member can
+// compensate for that condition.
 func (d conditions) lostLease() bool {
 	e := d[types.CauseLeaseLost]
 	return e != nil && e.active

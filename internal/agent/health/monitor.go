@@ -46,9 +46,10 @@ type Params struct {
 	Reports     statedb.Table[*inventory.Report]
 	// Examiners are the device managers that report health.
 	Examiners map[types.DeviceManagerType]types.Examiner
-	// ExamineShare returns conditions of a prepared share of a device, in addition to its manager's. It may be nil.
+	// ExamineShare returns conditions of a prepared share of a device, in addition to those that the device's manager
+	// reports. It may be nil.
 	ExamineShare func(types.Prepared) ([]types.Fault, error)
-	// Pods checks the carrier of those managers' devices inside pods.
+	// Pods checks the carrier of the examiners' devices inside pods.
 	Pods Pods
 	// Bonds changes the active members of bonds in pods. It may be nil.
 	Bonds Bonds
@@ -197,7 +198,8 @@ func (m *Monitor) update(seen *observation) (until time.Time) {
 			until = next
 		}
 	}
-	// A row depends on the conditions of the device's bond peers too, so all devices have to be stepped first.
+	// A row depends on the conditions of the device's bond peers too, so first advance the state machines of all
+	// devices.
 	for name := range seen.faults {
 		before, _, found := m.Table.Get(txn, tables.HealthByDevice(name))
 		redundant := m.hasWorkingPeer(name, seen) && !m.devices[name].lostLease()

@@ -114,7 +114,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		case left.Cause != "":
 			s.add(name, types.Fault{Cause: left.Cause, Of: left.Of, Message: left.Reason})
 		case row.Releasing: // the interface may be in the middle of being recreated
-		case isShare(row): // it keeps working when its parent leaves the configuration
+		case isShare(row): // a share keeps working when its parent leaves the configuration
 		case !isSkipped && m.Examiners[row.Manager] != nil && reported[row.Manager]:
 			s.add(name, types.Fault{Cause: types.CauseLinkMissing, Of: types.OfVF, Message: "the node does not have it any more"})
 		}
@@ -151,7 +151,8 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 
 func isShare(row *tables.DRAAllocation) bool { return row.Inventoried() != row.DeviceName }
 
-// omitInherited removes the conditions that a share has in common with its parent, which reports them to all its pods.
+// omitInherited removes the conditions that a share has in common with its parent, because the parent's conditions are
+// reported to all its pods.
 func (s *observation) omitInherited(prepared map[string]*tables.DRAAllocation) {
 	for name, row := range prepared {
 		if faults, known := s.faults[name]; known && isShare(row) {

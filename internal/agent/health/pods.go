@@ -20,8 +20,8 @@ import (
 )
 
 // carrierLossDelay is how long an interface in a pod must lack a carrier before that counts. An interface gets its
-// carrier a few seconds after it is set up. The host receives no link events from pods, so it cannot observe shorter
-// losses.
+// carrier a few seconds after it is brought up. The host receives no link events from pods, so the agent cannot observe
+// shorter losses.
 const carrierLossDelay = 5 * time.Second
 
 // Pods checks the interfaces in pods.
@@ -104,7 +104,7 @@ func (m *Monitor) examinePods(s *observation, prepared map[string]*tables.DRAAll
 	if fresh {
 		var rows []*tables.DRAAllocation
 		for _, row := range prepared {
-			// A share has the carrier of the host interface below it, which its manager examines.
+			// A share has the carrier of the host interface below it, and the share's manager examines that interface.
 			if a := row.Attachment; a != nil && !a.Moved && a.IfIndex != 0 && !row.Releasing && !isShare(row) &&
 				m.Examiners[row.Manager] != nil {
 				rows = append(rows, row)

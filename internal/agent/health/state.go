@@ -76,7 +76,7 @@ func (d conditions) step(now time.Time, seen []types.Fault) (changed bool, until
 	return changed, until
 }
 
-// row returns the device's row, nil for a healthy one.
+// row returns the device's row, or nil if the device is healthy.
 func (d conditions) row(name string) *tables.DeviceHealth {
 	row := &tables.DeviceHealth{Device: name}
 	for _, cause := range types.Causes() {

@@ -64,8 +64,8 @@ type allocation struct {
 	network *types.Network
 	addrs   []netip.Prefix
 	subnets []types.Subnet
-	// blocks caches the addresses of all networks by block. They are read after the network itself, so they include
-	// every address that was allocated before the network last changed.
+	// blocks caches the addresses of all networks by block. The addresses are read after the network itself, so they
+	// include every address that was allocated before the network last changed.
 	blocks map[string][]v2alpha1.CiliumNetworkDriverAddress
 }
 
@@ -108,8 +108,8 @@ func (a *allocation) with(addrs []netip.Prefix, subnets []types.Subnet) *tables.
 	return a.row.With(func(r *tables.DRAAllocation) { r.Config.Joined = withAddresses(a.network, addrs, subnets) })
 }
 
-// allocateInSubnet tries pseudo-random addresses by name. If they are all taken, the subnet is almost full, and it
-// lists blocks to find the last free addresses.
+// allocateInSubnet tries pseudo-random addresses by name. If they are all taken, the subnet is almost full, and
+// allocateInSubnet lists blocks to find the last free addresses.
 func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) error {
 	if subnet.Certain {
 		return a.allocateStatic(ctx, subnet, subnet.Addresses.Ranges()[0].From())
@@ -199,8 +199,8 @@ func (a *allocation) allocateStatic(ctx context.Context, subnet types.Subnet, ad
 	return takenError(a.row, present)
 }
 
-// reallocate allocates an address whose object an earlier attempt for the same device created. It returns false for any
-// other object, and an error if the address is reserved for the pod but not released yet.
+// reallocate allocates an address if an earlier attempt for the same device created the address's object. It returns
+// false for any other object, and an error if the address is reserved for the pod but not released yet.
 //
 // The old object may already be deleted, or be about to be: by reconcile, by the operator, or by a request of the
 // earlier attempt that is still in flight. reallocate therefore creates a new object, whose UID no such request
@@ -218,7 +218,7 @@ func (a *allocation) reallocate(ctx context.Context, subnet types.Subnet, addr n
 	if err := a.save(a.with(a.plus(subnet, addr))); err != nil {
 		return false, err
 	}
-	if err := a.objects.Delete(ctx, object); err != nil && !apierrors.IsConflict(err) { // on a conflict, another device owns it now
+	if err := a.objects.Delete(ctx, object); err != nil && !apierrors.IsConflict(err) { // conflict: it has another owner
 		return false, fmt.Errorf("delete the object of address %s from an earlier attempt: %w", addr, err)
 	}
 	return a.tryAddress(ctx, subnet, addr)

@@ -14,7 +14,7 @@ import (
 )
 
 // withoutUsedAddresses returns a copy of the network that offers neither the node's own addresses nor the next hops of
-// its routes, to which a claim can add.
+// the network's routes, including routes that the claim adds.
 func (k *Keeper) withoutUsedAddresses(n *types.Network) (*types.Network, error) {
 	var used []netip.Addr
 	for _, route := range n.Offer.Routes {

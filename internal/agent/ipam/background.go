@@ -19,12 +19,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
-// backgroundTimeout bounds the release of a device's addresses when no claim waits for it. It is long, because giving up
-// on a busy API server adds to its load: the retry needs a read, and then a list.
+// backgroundTimeout bounds the release of a device's addresses when no claim waits for the release. The timeout is
+// long, because giving up on a busy API server adds to that server's load: the retry needs a read, and then a list.
 const backgroundTimeout = 30 * time.Second
 
-// BackgroundKeeper is a [Keeper] whose Release does not wait for the API server, so that Unprepare does not either. If
-// the agent is killed first, its next run finds the addresses unused and releases them.
+// BackgroundKeeper is a [Keeper] whose Release does not wait for the API server, so that Unprepare does not wait
+// either. If the agent is killed first, its next run finds the addresses unused and releases them.
 type BackgroundKeeper struct {
 	*Keeper
 	created *createdObjects
@@ -64,7 +64,8 @@ func (b *BackgroundKeeper) Allocate(ctx context.Context, row *tables.DRAAllocati
 	return b.Keeper.Allocate(ctx, row, save)
 }
 
-// Run releases the queued addresses and runs [Keeper.Run]. When the context ends, it briefly works off the queue.
+// Run releases the queued addresses and runs [Keeper.Run]. When the context ends, Run continues to process the queue
+// for a short time.
 func (b *BackgroundKeeper) Run(ctx context.Context) error {
 	var releasing sync.WaitGroup
 	defer releasing.Wait()
@@ -95,8 +96,8 @@ func (b *BackgroundKeeper) flushAll(ctx context.Context) {
 	}
 }
 
-// flush makes one attempt to release the claim's queued addresses, or waits for a running one. [Keeper.Run] retries a
-// release that fails, so the only error is the context's.
+// flush makes one attempt to release the claim's queued addresses, or waits for a running attempt. [Keeper.Run] retries
+// a release that fails, so flush fails only if the context ends.
 func (b *BackgroundKeeper) flush(ctx context.Context, claim kubetypes.UID) error {
 	unlock, err := b.flushing.Lock(ctx, claim)
 	if err != nil {

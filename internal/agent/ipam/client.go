@@ -20,8 +20,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
-// getQPS and getBurst limit the reads of addresses by name. A search in a network that is 90% full takes ten of them,
-// so they must not use up the rate limit of the other claims' requests.
+// getQPS and getBurst limit the reads of addresses by name. A search in a network that is 90% full takes ten reads, so
+// these reads must not use up the rate limit of the other claims' requests.
 const getQPS, getBurst = 200, 400
 
 // Client reads networks, and reads and writes addresses.
@@ -82,8 +82,8 @@ func (c *Client) Get(ctx context.Context, name string) (*v2alpha1.CiliumNetworkD
 }
 
 // InBlock implements [Objects]. With resource version "0" the API server answers from its cache immediately. Otherwise
-// it asks etcd for the current version and waits for its cache to catch up. If that takes seconds, it reads all
-// addresses from etcd.
+// it asks etcd for the current version and waits for its cache to catch up. If that takes seconds, the API server reads
+// all addresses from etcd.
 func (c *Client) InBlock(ctx context.Context, network, block string, fresh bool) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
 	selector := labels.Set{v2alpha1.LabelBlock: block}
 	if network != "" {

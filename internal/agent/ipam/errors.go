@@ -42,7 +42,7 @@ type holderError struct {
 func (e *holderError) Error() string { return e.message }
 func (e *holderError) Unwrap() error { return e.cause }
 
-// describeHolder describes who has an address, as far as the row's tenant may know it.
+// describeHolder describes who has an address, with only the details that the row's tenant may know.
 func describeHolder(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress) string {
 	spec := &holder.Spec
 	if spec.Namespace != row.ClaimNamespace {

@@ -26,7 +26,8 @@ const (
 	// minRetry and maxRetry bound the delay between background attempts to release an address.
 	minRetry, maxRetry = time.Second, time.Minute
 	// reconcileInterval is how often the addresses of the node's devices are read by name. listInterval is how often
-	// the node's Address objects are listed without a cause, which makes the API server scan all addresses.
+	// the node's Address objects are listed when nothing else has triggered a list. Each list makes the API server scan
+	// all addresses.
 	reconcileInterval, listInterval = time.Hour, 24 * time.Hour
 	// maxDraws is how many random blocks of a subnet are searched before the blocks are searched in order. maxBlocks
 	// limits that second search.
@@ -72,7 +73,7 @@ type Keeper struct {
 	// retained lists the devices that stayed in a pod after their claim was dropped. See [Keeper.Retain].
 	retained map[claimDevice]bool
 	// pendingRelease lists the devices whose addresses could not be released. If the journal could not be written
-	// either, it may still list the address, so Run checks again until the object is gone.
+	// either, the journal may still list the address, so Run checks again until the object is gone.
 	pendingRelease map[claimDevice]bool
 
 	full fullSubnets
@@ -152,7 +153,7 @@ func (k *Keeper) CheckOwnership(ctx context.Context, row *tables.DRAAllocation) 
 	return nil
 }
 
-// sameHolder reports whether present is in use by the holder that other names.
+// sameHolder reports whether the object present is in use by the same holder that the object other names.
 func sameHolder(present, other *v2alpha1.CiliumNetworkDriverAddress) bool {
 	return present.Spec.State != v2alpha1.AddressReleased && present.Spec.Holder() == other.Spec.Holder()
 }

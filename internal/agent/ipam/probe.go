@@ -18,16 +18,16 @@ import (
 )
 
 const (
-	// maxProbes is how many candidates are read by name before blocks are listed. In a subnet that is 90% full, they
-	// are all taken in one of 850 allocations.
+	// maxProbes is how many candidates are read by name before blocks are listed. In a subnet that is 90% full, all
+	// candidates are taken in one out of 850 allocations.
 	maxProbes = 64
-	// fullMemory is how long a subnet that had no free address is searched by lists alone. Otherwise, each pod that
-	// waits for an address would repeat all probes every few seconds.
+	// fullMemory is how long a subnet that had no free address is searched only by listing blocks. Otherwise, each pod
+	// that waits for an address would repeat all probes every few seconds.
 	fullMemory = time.Minute
 )
 
-// probe tries the seed's candidates one by one, and adds those that it cannot have to taken. The API server finds an
-// object by name at a constant cost, whereas any list makes it scan all addresses of the cluster.
+// probe tries the seed's candidates one by one, and adds the unavailable ones to the set taken. The API server finds an
+// object by name at a constant cost, whereas any list makes the API server scan all addresses of the cluster.
 func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string, taken map[netip.Addr]bool) (bool, error) {
 	left := maxProbes
 	if a.full.has(a.row.Config.Network, subnet.Prefix) {
@@ -35,7 +35,7 @@ func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string
 	}
 	for addr := range draws(subnet.Addresses, seed) {
 		if !taken[addr] {
-			// The first choice is not read, so that it costs one request if it is free.
+			// The first choice is created without a prior read, so that a free address costs one request.
 			if ok, err := a.tryCandidate(ctx, subnet, addr, len(taken) > 0); ok || err != nil {
 				return ok, err
 			}

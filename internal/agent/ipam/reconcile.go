@@ -38,7 +38,7 @@ func (k *Keeper) reconcileSoon() { k.wake.Notify() }
 // run of the agent or by a failed [Keeper.Release]. Call Run only after the journal has been restored completely.
 func (k *Keeper) Run(ctx context.Context) error {
 	retry := backoff.New(minRetry, maxRetry)
-	var nextList time.Time // zero if there is a cause to list now
+	var nextList time.Time // zero if a list is due now
 	for {
 		woken := k.wake.Changed()
 		wait := reconcileInterval

@@ -29,8 +29,8 @@ func (r Replacer) Replace(ctx context.Context, row *tables.DRAAllocation, addr n
 	if err != nil {
 		return err
 	}
-	// The journal must not list an address before it is the device's, because the agent's next run would attach it.
-	// Until the journal has it, retaining it keeps the reconciliation from releasing it.
+	// The journal must not list an address before the device owns it, because the agent's next run would configure that
+	// address. Until the journal lists the address, retain it, so that the reconciliation does not release it.
 	k := r.Keeper
 	k.Retain(row.ClaimUID, row.DeviceName)
 	defer k.endRetention(row)
@@ -72,8 +72,8 @@ func (r Replacer) offer(ctx context.Context, row *tables.DRAAllocation, addr net
 	return withoutAddresses(&network, used)
 }
 
-// withFamilyOf returns a copy of the network with the only address of other instead of its own of that family. If the
-// subnet differs, the family's routes come from other too.
+// withFamilyOf returns a copy of the network in which the only address of the network other replaces the address of the
+// same IP family. If the subnet differs, that family's routes are replaced too.
 func withFamilyOf(n, other *types.Network) *types.Network {
 	merged, address := *n, other.Addresses[0]
 	merged.Addresses = slices.Clone(n.Addresses)

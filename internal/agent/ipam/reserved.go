@@ -24,7 +24,8 @@ func (a *allocation) listReserved(ctx context.Context) ([]v2alpha1.CiliumNetwork
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses that are reserved for the pod: %w", err)
 	}
-	// A subnet can have several if two nodes allocated at the same time. The one that the pod used last comes first.
+	// A subnet can have several reserved addresses if two nodes allocated at the same time. The one that the pod used
+	// last comes first.
 	slices.SortStableFunc(reserved, func(x, y v2alpha1.CiliumNetworkDriverAddress) int {
 		return y.Spec.ReleasedAt.Compare(x.Spec.ReleasedAt.Time)
 	})

@@ -101,7 +101,7 @@ func (r *Resolver) find(ctx context.Context, q Query, all []v2alpha1.CiliumNetwo
 		return nil, errors.New("there is no CiliumNetworkDriverNetwork of this name")
 	}
 	network := &all[i]
-	// The installed CRD may be older than this agent, or may have been when the network was written.
+	// The installed CRD may be older than this agent, or may have been older when the network was written.
 	if err := network.Validate(); err != nil {
 		return nil, fmt.Errorf("the CiliumNetworkDriverNetwork is not valid: %w", err)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )
 
-// offeredRoute converts a network's route for [types.Subnet.Route]. subnets are those of all nodes, so that a route
-// means the same on each node. An error starts with the field's name.
+// offeredRoute converts a network's route for [types.Subnet.Route]. subnets holds the subnets of all nodes, so that a
+// route means the same on each node. An error starts with the field's name.
 func offeredRoute(written v2alpha1.NetworkRoute, subnets []v2alpha1.NetworkSubnet) (types.Route, error) {
 	route := types.Route{Metric: int(written.Metric), Preferred: written.Preferred}
 	var err error

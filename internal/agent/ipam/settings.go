@@ -51,7 +51,7 @@ func (r *Resolver) settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (*typ
 	return n, nil
 }
 
-// linkSettings returns nil if the network sets none of them, so that older agents can read the device's record.
+// linkSettings returns nil if the network sets no link settings, so that older agents can read the device's record.
 func linkSettings(i *v2alpha1.NetworkInterface) *types.LinkSettings {
 	link := types.LinkSettings{
 		SysctlIPv4: i.SysctlIPv4.Map(), SysctlIPv6: i.SysctlIPv6.Map(),

@@ -15,8 +15,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// WithStaticIPs returns a copy of the network that provides only the requested address for each IP family that has one.
-// An error begins with the parameter's name and states what is allowed.
+// WithStaticIPs returns a copy of the network that provides only the requested address for each IP family in which the
+// claim requests an address. An error begins with the parameter's name and states what is allowed.
 func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, error) {
 	if len(asked) == 0 {
 		return n, checkDynamic(n.Offer)
@@ -54,7 +54,8 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 			return nil, fmt.Errorf("addresses[%d]: %s is not assignable in subnet %s: it is outside the ranges; "+
 				"ask an administrator to list it in the subnet's staticRanges", i, a, subnet.Prefix)
 		default:
-			// The operator checks only the ranges for addresses that pods still have from another network.
+			// When the operator looks for addresses that pods still have from another network, it checks only the
+			// ranges.
 			chosen.OutsideRanges, offer.Unjudged = true, true
 		}
 		var only netipx.IPSetBuilder

@@ -64,7 +64,7 @@ func (j *Journal) remember(name string, data []byte) {
 // loadFiles restores Dir if it was deleted, and reads its files into memory. The caller must hold j.mu.
 //
 // A restored journal gets a new ID. The backup is outdated if an older agent ran last, and only a new ID lets the
-// records in the claims correct it.
+// records in the claims correct the restored journal.
 func (j *Journal) loadFiles() error {
 	if j.needsBackup() {
 		if err := j.restoreFromBackup(); err != nil {
@@ -105,7 +105,8 @@ func (j *Journal) restoreFromBackup() error {
 	return nil
 }
 
-// needsBackup reports whether Dir was deleted and Backup can replace it. Other users must not be able to write there.
+// needsBackup reports whether Dir was deleted and Backup can replace it. Other users must not be able to write to
+// Backup.
 func (j *Journal) needsBackup() bool {
 	return j.Backup != "" && j.wasDeleted() && statedir.Make(j.Backup) == nil
 }

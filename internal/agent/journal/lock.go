@@ -31,7 +31,8 @@ const (
 // reason for the wait, and with "" when the reason is gone. A killed process that is stuck in the kernel counts as
 // gone, but is reported until it exits. The lock is held until unlock is called or the process exits.
 //
-// Lock takes the locks of both directories: older agents know only the first, and Cilium's cleanup deletes it.
+// Lock takes the locks of both directories: older agents know only the lock in Dir, and Cilium's cleanup deletes that
+// directory.
 func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock func(), err error) {
 	f, err := openLock(j.Dir)
 	if err != nil {
@@ -39,7 +40,7 @@ func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock
 	}
 	files := []*os.File{f}
 	if j.Backup != "" {
-		// The agent works without a backup. Repair reports why it has none.
+		// The agent works without a backup. Repair reports why there is no backup.
 		if f, err := openLock(j.Backup); err == nil {
 			files = append(files, f)
 		}
@@ -53,7 +54,7 @@ func (j *Journal) Lock(ctx context.Context, report func(problem string)) (unlock
 		}
 		if !held {
 			stopTrying = keepTrying(ctx, f, report)
-			break // the stuck agent holds the other lock too, which Repair takes later
+			break // the stuck agent also holds the other lock; Repair takes it later
 		}
 	}
 	j.mu.Lock()

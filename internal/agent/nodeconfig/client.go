@@ -99,7 +99,8 @@ func (c *Client) writeStatus(ctx context.Context, name string, uid types.UID, st
 	return err
 }
 
-// exists reports whether the object is known to exist. It lists, because the agent may not get NodeConfigs.
+// exists reports whether the object is known to exist. It uses a list request, because the agent has no RBAC permission
+// to get NodeConfigs.
 func (c *Client) exists(ctx context.Context, name string, uid types.UID) bool {
 	found, err := c.list(ctx, metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector("metadata.name", name).String()})
 	return err == nil && slices.ContainsFunc(found.(*v2alpha1.CiliumNetworkDriverNodeConfigList).Items,

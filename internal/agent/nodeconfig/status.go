@@ -34,8 +34,8 @@ const (
 	writeInterval = 5 * time.Second
 	writeBurst    = 10
 
-	// usageDelay is how long a change of only the numbers of allocated and free devices waits. The pods that start and
-	// stop within that time share one write.
+	// usageDelay is how long a write is delayed if only the numbers of allocated and free devices have changed. The
+	// pods that start and stop within that time share one write.
 	usageDelay = 10 * time.Second
 
 	// shutdownTimeout bounds how long the agent waits for the API server when it exits.
@@ -121,7 +121,8 @@ func Condition(conditionType string, holds bool, reason, message string) metav1.
 }
 
 // Update queues a status for config, which is the object from an [Event] that the status describes. It does not block.
-// Of several quick updates only the last is written, and an update that changes nothing is skipped.
+// If several updates arrive in quick succession, only the last is written, and an update that changes nothing is
+// skipped.
 //
 // The writer sorts the lists, truncates them to the API's limits, and sets the conditions' times.
 func (w *StatusWriter) Update(config *v2alpha1.CiliumNetworkDriverNodeConfig, status v2alpha1.CiliumNetworkDriverNodeConfigStatus) {
@@ -133,7 +134,7 @@ func (w *StatusWriter) Update(config *v2alpha1.CiliumNetworkDriverNodeConfig, st
 }
 
 // Observe tells the writer the object's current state on the API server. The writer overwrites a status that someone
-// else wrote, such as the operator when the agent seemed to be gone.
+// else wrote, as the operator does when the agent seemed to be gone.
 func (w *StatusWriter) Observe(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -267,7 +268,7 @@ func (w *StatusWriter) requeue(update *update) {
 }
 
 // known returns the status that the API server has for the object: the last one written, or else the one that the
-// object came with. A restarted agent therefore finds nothing to write. The caller must hold w.mu.
+// object had when it was read. A restarted agent therefore finds nothing to write. The caller must hold w.mu.
 func (w *StatusWriter) known(config *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	if w.written.uid == config.UID {
 		return w.written.status
@@ -325,7 +326,7 @@ func (w *StatusWriter) wakeUp() {
 }
 
 // normalize returns the status as it is written: sorted, within the API's limits, and with a generation and time in
-// each condition. A condition keeps its time from known unless its status changes.
+// each condition. A condition keeps the time that it has in the parameter known, unless its status changes.
 func normalize(status, known v2alpha1.CiliumNetworkDriverNodeConfigStatus, now metav1.Time) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	status = *status.DeepCopy()
 	slices.SortFunc(status.Conditions, func(a, b metav1.Condition) int { return cmp.Compare(a.Type, b.Type) })

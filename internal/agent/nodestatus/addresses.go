@@ -5,10 +5,10 @@ package nodestatus
 
 import "github.com/cilium/networkdriver/pkg/networkdriver/tables"
 
-// ReasonDuplicateAddress is the reason of the event about an address of a pod that another host has.
+// ReasonDuplicateAddress is the reason of the event for a pod whose address another host also uses.
 const ReasonDuplicateAddress = "DuplicateAddress"
 
-// DuplicateAddress records that event on the row's pod.
+// DuplicateAddress records a [ReasonDuplicateAddress] event on the row's pod.
 func (e *Events) DuplicateAddress(row *tables.DRAAllocation, message string) {
 	e.warn(podReference(row.ClaimNamespace, row.PodName, row.PodUID), ReasonDuplicateAddress, message)
 }

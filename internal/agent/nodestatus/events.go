@@ -28,7 +28,7 @@ import (
 )
 
 const (
-	// eventRate, per second, limits the events of one cause about one object.
+	// eventRate limits the events for one cause and one object. Its unit is events per second.
 	eventRate = 1. / 60
 	// maxEventMessage is the API's limit.
 	maxEventMessage = 1024

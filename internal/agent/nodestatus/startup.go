@@ -24,7 +24,7 @@ var startupReasons = []string{
 // startup separates the steps of a normal start from problems that have the same reasons.
 type startup struct {
 	mu sync.Mutex // guards the fields below
-	// finished is true once the agent was ready.
+	// finished is true once the agent has been ready.
 	finished bool
 	overdue  *time.Timer
 }

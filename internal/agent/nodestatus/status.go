@@ -148,7 +148,7 @@ func (v *View) ExplainPools(configs []v2alpha1.CiliumNetworkDriverDevicePoolConf
 	v.PoolMessages = pools.Explain(configs, node)
 }
 
-// KeepPFs keeps the pools' PFs from the status that the previous agent wrote until all devices are known. Otherwise,
+// KeepPFs keeps each pool's PFs as the previous agent wrote them in the status, until all devices are known. Otherwise,
 // pools that share an L2 segment would appear separate in the meantime.
 func (v *View) KeepPFs(before []v2alpha1.DevicePoolStatus) {
 	if v.PFs != nil {
@@ -212,7 +212,7 @@ func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	return s
 }
 
-// gateCondition is unknown before a container with a claim was created.
+// gateCondition returns the gate's condition, which is Unknown until a container with a claim has been created.
 func (v View) gateCondition() metav1.Condition {
 	if err := v.Gate.Problem; err != nil {
 		return nodeconfig.Condition(v2alpha1.ConditionContainerGate, false, ReasonGateFailed, err.Error())
@@ -248,8 +248,8 @@ func skippedDevices(r *inventory.Report) []v2alpha1.SkippedDevice {
 	return list
 }
 
-// degradedCondition returns a condition with the reason of the first problem and the messages of all. Work on a PF is
-// no problem, but the condition shows it if there is nothing else to report.
+// degradedCondition returns a condition with the reason of the first problem and the messages of all problems. Ongoing
+// work on a PF is not a problem, but the condition shows it if there is nothing else to report.
 func degradedCondition(problems []Problem, pfs []v2alpha1.PFStatus) metav1.Condition {
 	var progress []string
 	for _, pf := range pfs {
@@ -270,7 +270,7 @@ func degradedCondition(problems []Problem, pfs []v2alpha1.PFStatus) metav1.Condi
 	return nodeconfig.Condition(v2alpha1.ConditionDegraded, true, problems[0].Reason, strings.Join(messages, "; "))
 }
 
-// PoolStatus counts the devices of configured pools, and of former ones that still have devices.
+// PoolStatus counts the devices of configured pools, and of removed pools that still have devices.
 func (v View) PoolStatus() []v2alpha1.DevicePoolStatus {
 	counts := map[string]*v2alpha1.DevicePoolStatus{}
 	pool := func(name string) *v2alpha1.DevicePoolStatus {

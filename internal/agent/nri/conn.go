@@ -9,7 +9,8 @@ import (
 	"sync/atomic"
 )
 
-// watchedConn signals when the connection closes. The NRI stub does not report that before it is configured.
+// watchedConn signals when the connection closes. The NRI stub does not report a closed connection before the stub is
+// configured.
 type watchedConn struct {
 	net.Conn
 	once    sync.Once

@@ -149,7 +149,7 @@ func (p *Plugin) serve(ctx context.Context) error {
 		stub.WithPluginIdx(p.index),
 		stub.WithConnection(conn),
 		stub.WithOnClose(cancel),
-		// If a hook times out, the runtime must fail the pod, so that kubelet retries it, and keep the connection.
+		// If a hook times out, the runtime must keep the connection and fail the pod, so that kubelet retries the pod.
 		stub.WithFailurePolicy(&api.FailurePolicy{FailRequest: true, KeepConnected: true}),
 	)
 	if err != nil {

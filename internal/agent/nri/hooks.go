@@ -21,16 +21,17 @@ import (
 	"github.com/cilium/networkdriver/internal/util/inflight"
 )
 
-// HookTimeout is how long a hook may keep a runtime waiting that has the default plugin_request_timeout of two seconds.
+// HookTimeout is how long a hook may take if the runtime has the default plugin_request_timeout of two seconds.
 const HookTimeout = 1500 * time.Millisecond
 
 // hookShare is the part of the runtime's timeout that a hook may use. The rest is for the request and the answer.
 const hookShare = 0.75
 
-// memlock limits how much memory a process may lock. The pod's memory limit still applies without it.
+// memlock limits how much memory a process may lock. The pod's memory limit still applies without this limit.
 const memlock = "RLIMIT_MEMLOCK"
 
-// sourceAnnotation names kubelet's source of a pod. Static pods have no claims, and another UID in the API server.
+// sourceAnnotation names the source from which kubelet got a pod. Static pods have no claims, and their UID in the API
+// server differs from the one in the runtime.
 const sourceAnnotation = "kubernetes.io/config.source"
 
 var errStillAttaching = errors.New("the network driver is still attaching them, and kubelet will retry; to let pods " +
@@ -48,7 +49,8 @@ type Devices interface {
 	LocksMemory(environment []string) bool
 	// Attach puts all devices of the pod into the sandbox, or none.
 	Attach(ctx context.Context, s executor.Sandbox) error
-	// Detach returns the devices in this sandbox to the host network namespace, and cancels a running Attach to it.
+	// Detach returns the devices in this sandbox to the host network namespace, and cancels a running Attach to that
+	// sandbox.
 	Detach(ctx context.Context, s executor.Sandbox) error
 	// Synchronize reconciles the devices with the runtime's sandboxes after events were missed.
 	Synchronize(ctx context.Context, sandboxes []executor.Sandbox)
@@ -64,7 +66,7 @@ type Hooks struct {
 	pods    Devices
 	events  executor.Events
 	log     *slog.Logger
-	timeout atomic.Int64 // of a hook, in nanoseconds
+	timeout atomic.Int64 // a hook's timeout, in nanoseconds
 
 	running      inflight.Tracker
 	sandboxes    sandboxes
@@ -94,7 +96,7 @@ func (h *Hooks) setRequestTimeout(limit time.Duration) {
 func (h *Hooks) hookTimeout() time.Duration { return time.Duration(h.timeout.Load()) }
 
 // RunPodSandbox attaches the pod's devices. If that fails within the hook's time, it refuses the sandbox, and kubelet
-// creates a new one. If it takes longer, the sandbox starts and the attach continues in the background.
+// creates a new one. If the attach takes longer, the sandbox starts and the attach continues in the background.
 func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	s := sandboxOf(pod)
 	order := h.sandboxes.add(s)
@@ -109,14 +111,15 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 			"pod", s.Pod(), "sandbox", s.ID)
 	}
 	if err != nil && h.sandboxes.refuse(s.ID, order) {
-		// The runtime may not report the end of a refused sandbox, and the work queue may have attached to it.
+		// The runtime may not report the end of a refused sandbox, and the work queue may have attached devices to that
+		// sandbox.
 		h.detach(ctx, s, 0)
 	}
 	return err
 }
 
 // attach waits for the attach of the pod's devices for at most the hook's time. It reports a later failure in an event,
-// because the runtime no longer can.
+// because the runtime can no longer report it.
 func (h *Hooks) attach(ctx context.Context, s executor.Sandbox) (finished bool, err error) {
 	return h.running.Await(ctx, "attach for pod "+s.Pod(), h.hookTimeout(), func() error {
 		ctx, cancel := moveContext(ctx)
@@ -129,7 +132,7 @@ func (h *Hooks) attach(ctx context.Context, s executor.Sandbox) (finished bool, 
 	})
 }
 
-// moveContext returns the context for moving a pod's devices, which outlasts the runtime's request.
+// moveContext returns the context for moving a pod's devices. That context outlasts the runtime's request.
 func moveContext(request context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(request), executor.MoveTimeout)
 }
@@ -157,8 +160,8 @@ func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]executor.Sandbox, error) 
 }
 
 // CreateContainer refuses every container of a pod whose devices are not all attached, and a container that uses the
-// claim of another pod. It first waits briefly for an attach, and starts one if the sandbox started while the agent was
-// down. It allows a container with a userspace driver to lock its memory.
+// claim of another pod. It first waits briefly for an attach, and starts an attach if the sandbox started while the
+// agent was down. It allows a container with a userspace driver to lock its memory.
 func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *api.Container,
 ) (*api.ContainerAdjustment, []*api.ContainerUpdate, error) {
 	s := sandboxOf(pod)
@@ -218,12 +221,13 @@ func (h *Hooks) RemovePodSandbox(ctx context.Context, pod *api.PodSandbox) error
 
 func (h *Hooks) release(ctx context.Context, pod *api.PodSandbox) {
 	if s := h.sandboxes.remove(sandboxOf(pod)); h.pods.HasDevices(s.PodUID) {
-		// Nothing depends on this answer, and the runtime handles one event at a time, so leave it a wide margin.
+		// Nothing depends on this answer, and the runtime handles one event at a time, so answer well before the
+		// runtime's timeout.
 		h.detach(ctx, s, h.hookTimeout()/2)
 	}
 }
 
-// detach returns the sandbox's devices to the host, and waits for that no longer than the patience.
+// detach returns the sandbox's devices to the host, and waits for at most the duration patience.
 func (h *Hooks) detach(ctx context.Context, s executor.Sandbox, patience time.Duration) {
 	logFailure := func(err error) {
 		if err != nil {
@@ -240,8 +244,8 @@ func (h *Hooks) detach(ctx context.Context, s executor.Sandbox, patience time.Du
 	logFailure(err)
 }
 
-// Synchronize makes up for the events that the agent missed while it was down. What takes longer than the hook's time
-// continues in the background, and CreateContainer refuses the containers of those pods meanwhile.
+// Synchronize makes up for the events that the agent missed while it was down. Work that takes longer than the hook's
+// time continues in the background, and CreateContainer refuses the containers of those pods meanwhile.
 func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, containers []*api.Container,
 ) ([]*api.ContainerUpdate, error) {
 	running := map[string]bool{} // has an entry for each sandbox with containers

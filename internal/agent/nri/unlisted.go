@@ -57,8 +57,8 @@ func (h *Hooks) hasUnlisted() bool {
 	return len(h.unlisted.pods) > 0
 }
 
-// awaitRelist reports whether the plugin must connect again. It returns false as soon as this connection needs no new
-// list.
+// awaitRelist reports whether the plugin must connect again. It returns false as soon as the plugin no longer needs a
+// new list of sandboxes.
 func (s *session) awaitRelist(ctx context.Context) bool {
 	select {
 	case <-s.listed:
@@ -66,7 +66,7 @@ func (s *session) awaitRelist(ctx context.Context) bool {
 		return false
 	}
 	for s.hasUnlisted() && pause.For(ctx, s.plugin.relistDelays.Next()) {
-		// The runtime would count a request that loses its connection as a success.
+		// If the connection closed during a request, the runtime would count that request as a success.
 		if idle := s.Stuck(0) == ""; idle && s.hasUnlisted() {
 			s.log.Info("A pod has devices but no known sandbox; connecting again for a new list of sandboxes")
 			return true

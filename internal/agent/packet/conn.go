@@ -51,7 +51,7 @@ type Conn struct {
 	address unix.SockaddrLinklayer
 }
 
-// Open opens a socket on the interface with the index. With a nil filter, the socket receives nothing.
+// Open opens a socket on the interface with the given index. With a nil filter, the socket receives nothing.
 func Open(netns string, index int, etherType uint16, filter Filter) (*Conn, error) {
 	ns, err := netnamespace.Open(netns)
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 // ErrNoBroadcast is the error for an interface that cannot broadcast Ethernet frames to other hosts.
 var ErrNoBroadcast = errors.New("the interface has no Ethernet broadcast")
 
-// Find returns the current state of an attachment's interface. An attachment without an index names its interface. The
-// error wraps ENODEV if the interface has left the pod.
+// Find returns the current state of an attachment's interface. If the attachment has no index, Find uses the
+// interface's name. The error wraps ENODEV if the interface has left the pod.
 func Find(pod *rtlink.Conn, a *types.Attachment) (link netlink.Link, err error) {
 	if a.IfIndex != 0 {
 		link, err = pod.ByIndex(a.IfIndex)
@@ -31,8 +31,8 @@ func Find(pod *rtlink.Conn, a *types.Attachment) (link netlink.Link, err error) 
 	return link, err
 }
 
-// HasBroadcast reports whether the link's broadcasts reach other hosts. Those of a dummy interface and of ipvlan in
-// mode L3 do not, and InfiniBand has frames of its own.
+// HasBroadcast reports whether the link's broadcasts reach other hosts. The broadcasts of a dummy interface and of
+// ipvlan in mode L3 do not, and InfiniBand has its own frame format.
 func HasBroadcast(link netlink.Link) bool {
 	return link.Attrs().EncapType == "ether" && link.Attrs().RawFlags&unix.IFF_NOARP == 0
 }

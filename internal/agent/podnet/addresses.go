@@ -28,13 +28,14 @@ const (
 	ruleProtocol = 78
 )
 
-// configure adds the network's addresses, routes and rules to a link that is up in the pod. With resuming, an earlier
-// attempt may have added some of them already. configure undoes nothing on failure: the kernel drops the addresses and
-// routes when the link leaves, and the caller removes the rules.
+// configure adds the network's addresses, routes and rules to a link that is up in the pod. If resuming is true, an
+// earlier attempt may have added some of them already. configure undoes nothing on failure: the kernel drops the
+// addresses and routes when the link leaves, and the caller removes the rules.
 func configure(pod *nic.Place, index int, config types.DeviceConfig, resuming bool) error {
 	n := config.InPod()
 	alreadyAdded := func(err error) bool { return resuming && errors.Is(err, unix.EEXIST) }
-	// The address steps bring a link in without its configuration, so resuming alone does not mean that it had one.
+	// If address steps run, the link enters the pod without its configuration. The flag resuming alone therefore does
+	// not mean that the link was configured before.
 	wasConfigured := resuming && len(n.Addresses) == 0
 	for _, a := range n.Addresses {
 		addr := &netlink.Addr{IPNet: netipx.PrefixIPNet(a)}

@@ -177,7 +177,7 @@ func (p *announcement) checkCarrier(log *slog.Logger, ns *netnamespace.Namespace
 		return errNoCarrier
 	}
 	if link.Type() == "bond" {
-		p.mac = link.Attrs().HardwareAddr // that of whichever member is active now
+		p.mac = link.Attrs().HardwareAddr // the address of whichever member is active now
 	}
 	return nil
 }

@@ -132,7 +132,8 @@ func (m *Mover) attach(
 	if err == nil {
 		return att, nil
 	}
-	// What is left in the pod leads nowhere, so a failure to remove it does not keep the link from the host.
+	// Whatever is left in the pod carries no traffic, so a failure to remove it does not stop the link's return to the
+	// host.
 	undoErr := errors.Join(m.moveBack(host, pod, before), m.removeLeftovers(pod, dev, config))
 	if undoErr == nil {
 		undoErr = m.returnRDMA(host, pod, dev, before)

@@ -39,7 +39,7 @@ func (m *Mover) joinBond(
 	}
 	link.Attrs().MasterIndex = bond.Attrs().Index
 	if config.InPod() != nil {
-		// The bond stays configured while member 0 is away, for example while its VF is recreated.
+		// The bond stays configured while member 0 is missing, for example while its VF is recreated.
 		err = m.bringUp(pod, bond, dev, config, bond.Attrs().RawFlags&unix.IFF_UP != 0)
 	} else if config.BondMember == 0 {
 		if err = pod.Change(bond.Attrs().Index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {

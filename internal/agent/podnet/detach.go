@@ -59,7 +59,7 @@ func (m *Mover) detach(ctx context.Context, netnsPath string, dev types.Device) 
 		if err != nil || link == nil {
 			return err
 		}
-		// A link that is up already, as a CNI plugin may return it, would lose its routes if it went down.
+		// A CNI plugin may return a link that is already up. That link would lose its routes if it went down.
 		to.want.Up = to.want.Up || info.HostState().Up && nic.Read(link).Up
 		err = m.restore(host, link, to)
 		crashpoint.Here(crashpoint.DetachRestored)

@@ -43,7 +43,7 @@ func hostConfig(dev types.Device) *linkconfig.Config {
 }
 
 // copyHostSysctls gives a link in the pod the sysctls that it had on the host, except those that its configuration
-// sets. A failure is only logged, because a sysctl can depend on others that only the host has.
+// sets. A failure is only logged, because a sysctl can depend on other sysctls that only the host has.
 func (m *Mover) copyHostSysctls(ns *netnamespace.Namespace, name string, dev types.Device, config types.DeviceConfig) {
 	if !config.KeepAddresses {
 		return
@@ -82,7 +82,7 @@ func (m *Mover) copyHostAddressing(
 	if err := errors.Join(own.AddAddresses(pod.Conn, link), own.AddNeighbors(pod.Conn, index)); err != nil {
 		return err
 	}
-	if err := own.AddMACs(pod.Conn, index); err != nil { // some drivers accept them only in SR-IOV mode
+	if err := own.AddMACs(pod.Conn, index); err != nil { // some drivers accept extra MACs only in SR-IOV mode
 		m.log.Warn("Cannot copy the additional MAC addresses of a NIC into the pod",
 			"device", dev.IfName(), "error", err)
 	}

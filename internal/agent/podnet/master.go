@@ -16,10 +16,12 @@ import (
 )
 
 // Bonds and VRFs are masters: virtual links in a pod that several devices join. The first device to arrive creates the
-// master, and the last one to leave deletes it. A master needs no journal entry, because it ends with its namespace.
+// master, and the last one to leave deletes it. A master needs no journal entry, because the kernel deletes it with its
+// namespace.
 
-// joinMaster makes the link a port of the master that is named like want, and creates want if the pod has no such link.
-// module is the kernel module that provides the kind. joinMaster is idempotent and returns the master.
+// joinMaster makes the link a port of the master that has the same name as the parameter want. It creates that master
+// if the pod has no such link. module is the kernel module that provides the master's link type. joinMaster is
+// idempotent and returns the master.
 func (m *Mover) joinMaster(pod *nic.Place, link, want netlink.Link, module string) (netlink.Link, error) {
 	m.masters.Lock()
 	defer m.masters.Unlock()

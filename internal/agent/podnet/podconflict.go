@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrPodConflict matches, with [errors.Is], an error of [Mover.Attach] that the pod or its claim caused, and not the
-// node: the pod already has the interface name or a route, or the kernel refuses the next hop of a route.
-// It does not match if the link could not be returned to the host afterwards.
+// ErrPodConflict matches an error of [Mover.Attach], through [errors.Is], if the cause is the pod or its claim rather
+// than the node: the pod already has the interface name or a route, or the kernel refuses the next hop of a route. It
+// does not match if the link could not be returned to the host afterwards.
 var ErrPodConflict = errors.New("the device's configuration conflicts with the pod's network")
 
 // podConflict makes an error match [ErrPodConflict] without changing its message.

@@ -24,7 +24,8 @@ import (
 //   - destinations in the cluster, and
 //   - packets from the addresses of eth0, which are replies to traffic that arrived on eth0.
 const (
-	// preferredTable cannot be the table of a link, because no link has index 0.
+	// preferredTable is the table for preferred routes. Its number cannot collide with a link's own table, because no
+	// link has index 0.
 	preferredTable    = firstTable
 	exceptionPriority = rulePriority + 100
 	preferredPriority = exceptionPriority + 1
@@ -82,7 +83,7 @@ func (m *Mover) addPreferredRules(pod *nic.Place, family int) error {
 		}
 	}
 	add(exceptionPriority, unix.RT_TABLE_MAIN).SuppressPrefixlen = 0
-	add(preferredPriority, preferredTable) // last, so that the cluster is reachable throughout
+	add(preferredPriority, preferredTable) // added last, so that the cluster stays reachable throughout
 	for _, rule := range rules {
 		if err := pod.AddRule(rule); err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("add the rules of a preferred route: %w", err)

@@ -31,7 +31,7 @@ func (m *Mover) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
 // lease's lifetime, so that the kernel removes it in time even if the agent is down.
 func (m *Mover) ApplyLease(a *types.Attachment, config types.DeviceConfig) error {
 	lease, leased := config.Lease(), *config.Joined
-	leased.Addresses, leased.Routes = nil, nil // the pod may have changed those
+	leased.Addresses, leased.Routes = nil, nil // skip the other addresses and routes, which the pod may have changed
 	config.Joined = &leased
 	seconds := int(time.Until(lease.Expires).Seconds())
 	if seconds <= 0 {

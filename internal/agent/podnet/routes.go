@@ -43,7 +43,8 @@ func kernelRoute(r types.Route, index, table int) *netlink.Route {
 func addRoute(pod *nic.Place, route *netlink.Route) error {
 	err := pod.AddRoute(route)
 	if errors.Is(err, unix.EHOSTUNREACH) && route.Family == netlink.FAMILY_V6 {
-		// IPv6 refuses a next hop in the subnet if another route leads to a part of the subnet that contains it.
+		// IPv6 refuses a next hop in the subnet if another route leads to a part of the subnet that contains the next
+		// hop.
 		route.Flags = unix.RTNH_F_ONLINK
 		err = pod.AddRoute(route)
 	}

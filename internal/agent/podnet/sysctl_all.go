@@ -45,7 +45,7 @@ func combinationOf(family, name string) combination {
 // confSysctl is one sysctl in all directories of a family's conf directory.
 type confSysctl struct{ conf, name string }
 
-// makeEffective makes the value apply that was just written to the file, FAMILY/conf/INTERFACE/NAME.
+// makeEffective ensures that the value just written to the file FAMILY/conf/INTERFACE/NAME takes effect.
 func makeEffective(file, value string) error {
 	dir, name := filepath.Split(file)
 	own, s := filepath.Base(dir), confSysctl{filepath.Dir(filepath.Clean(dir)), name}
@@ -63,19 +63,21 @@ func makeEffective(file, value string) error {
 	case how == lowerValue && all < want:
 		return s.setAll(want, own, func(other int) int { return min(other, all) })
 	case how == switchedByAll && all == 0 && want != 0:
-		// The write sets every interface too, which would make eth0 a router that ignores router advertisements.
+		// A write to conf/all also sets every interface, which would make eth0 a router that ignores router
+		// advertisements.
 		return s.setAll(want, own, func(other int) int { return other })
 	}
 	return nil
 }
 
-// setAll writes conf/all, and gives all interfaces but one the value that keep returns for their former value.
+// setAll writes conf/all, and gives each other interface the value that the function keep returns for its former value.
+// It skips the interface that the parameter except names.
 func (s confSysctl) setAll(value int, except string, keep func(int) int) error {
 	entries, err := os.ReadDir(s.conf)
 	if err != nil {
 		return err
 	}
-	dirs := []string{"default"} // first, because the kernel copies it to the interfaces that have no value of their own
+	dirs := []string{"default"} // first, because the kernel copies "default" to interfaces without their own value
 	for _, entry := range entries {
 		if !slices.Contains([]string{"all", "default", except}, entry.Name()) {
 			dirs = append(dirs, entry.Name())

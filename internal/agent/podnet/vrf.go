@@ -19,12 +19,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// lastResortMetric loses to every metric that a route can be given, and is the value that routing daemons expect
-// (Documentation/networking/vrf.rst in the kernel).
+// lastResortMetric has a lower priority than every metric that a route can be given, and is the value that routing
+// daemons expect (Documentation/networking/vrf.rst in the kernel).
 const lastResortMetric = 4278198272
 
-// vrfTable returns the routing table of a VRF, or 0, the main table, for none. A table that the driver chooses is above
-// those that networks can name and those of single links.
+// vrfTable returns the routing table of a VRF, or 0 (the main table) if there is no VRF. The table numbers that the
+// driver chooses are higher than those that networks can name and those of single links.
 func vrfTable(vrf types.VRF) int {
 	if vrf.Name == "" {
 		return 0

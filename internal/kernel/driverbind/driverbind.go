@@ -139,9 +139,9 @@ func (b Bus) CheckLoaded(driver string) error {
 	return nil
 }
 
-// Rebind unbinds the device's driver and binds it again. With begun, Rebind resumes an interrupted rebind and does not
-// unbind a second time. bound is false if the device no longer exists, or if somebody chose another driver for the
-// device while it had none.
+// Rebind unbinds the device's driver and binds it again. If begun is true, Rebind resumes an interrupted rebind and
+// does not unbind a second time. bound is false if the device no longer exists, or if somebody chose another driver for
+// the device while the device was unbound.
 func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
 	if _, err := os.Stat(b.path(addr, "")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -180,7 +180,8 @@ func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
 	return err == nil, err
 }
 
-// AwaitInterface polls made until it reports that the newly bound driver has created an interface.
+// AwaitInterface calls the function made until that function reports that the newly bound driver has created an
+// interface.
 func AwaitInterface(ctx context.Context, driver string, made func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, InterfaceTimeout)
 	defer cancel()

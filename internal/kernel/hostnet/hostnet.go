@@ -143,5 +143,5 @@ func (v *View) Need(index int) string {
 }
 
 // Configured is like [View.Need] but also ignores learned default routes, because a link that has just returned from a
-// pod is still on its tenant's L2 segment.
+// pod is still on its tenant's L2 segment, where any host can cause such a route.
 func (v *View) Configured(index int) string { return v.reasons[index] }

@@ -105,8 +105,8 @@ func readAddresses(conn *rtlink.Conn, index int) ([]address, error) {
 	return inOrderOfAdding(addrs), err
 }
 
-// inOrderOfAdding returns the order in which to add addresses so that the kernel lists them as given. The kernel lists
-// IPv4 addresses oldest first, and IPv6 addresses newest first.
+// inOrderOfAdding returns the order in which to add addresses so that the kernel lists them in the given order. The
+// kernel lists IPv4 addresses oldest first, and IPv6 addresses newest first.
 func inOrderOfAdding(addrs []address) []address {
 	var four, six []address
 	for _, a := range addrs {
@@ -176,7 +176,8 @@ func (c *Config) relabel(a address, name string) {
 }
 
 // addAddress skips duplicate address detection in a pod, because the link had the address a moment ago. It also skips
-// it for the source of a route, which the kernel refuses until the detection has finished.
+// the detection for the source address of a route, because the kernel refuses such a route until the detection has
+// finished.
 func (c *Config) addAddress(conn *rtlink.Conn, a address, have []address) error {
 	const create = unix.NLM_F_CREATE | unix.NLM_F_EXCL
 	isSource := slices.ContainsFunc(c.Routes, func(r route) bool { return r.ip(unix.RTA_PREFSRC) == a.local() })
@@ -195,7 +196,7 @@ func (c *Config) addAddress(conn *rtlink.Conn, a address, have []address) error 
 	if err := conn.Request(unix.RTM_NEWADDR, create, immediate); err != nil || a.flags()&unix.IFA_F_NODAD != 0 {
 		return err
 	}
-	return conn.Request(unix.RTM_NEWADDR, unix.NLM_F_REPLACE, a) // this clears the flag and starts no detection
+	return conn.Request(unix.RTM_NEWADDR, unix.NLM_F_REPLACE, a) // clears IFA_F_NODAD without starting detection
 }
 
 // hasExpired reports whether the IP address is one of the recorded addresses, and its lifetime is over.

@@ -44,7 +44,7 @@ type route struct {
 	Leads bool `json:"leads,omitempty"`
 }
 
-// routeKey is equal for routes that compete for the same packets. The kernel uses the first of them.
+// routeKey is equal for routes that compete for the same packets. The kernel uses the first of those routes.
 type routeKey struct {
 	to, from      netip.Prefix
 	table, metric uint32
@@ -186,10 +186,10 @@ func routeFrom(from nic.Route) route {
 
 func (r route) setOnLink() { binary.NativeEndian.PutUint32(r.Header[routeFlags:], unix.RTNH_F_ONLINK) }
 
-// AddRoutes adds the routes that a link lacks. The link must be up and have its addresses. AddRoutes also deletes the
-// routes that the kernel has added with the addresses if the link did not have them, because administrators replace
-// those routes to give them options. It continues after a failure. The error wraps [nic.ErrRouteExists] if another
-// route is in the way.
+// AddRoutes adds the routes that a link lacks. The link must be up and have its addresses. The kernel adds routes by
+// itself along with the addresses. AddRoutes deletes those that the link did not have before, because administrators
+// replace such routes to give them options. AddRoutes continues after a failure. The error wraps [nic.ErrRouteExists]
+// if another route is in the way.
 func (c *Config) AddRoutes(conn *rtlink.Conn, index int) error {
 	all, err := dumpRoutes(conn)
 	if err != nil {
@@ -209,7 +209,8 @@ func (c *Config) AddRoutes(conn *rtlink.Conn, index int) error {
 		}
 	}
 	t.have = byKey(kept)
-	// A next hop must be reachable when its route is added, so directly connected routes come first and go last.
+	// A next hop must be reachable when its route is added, so directly connected routes are added first and deleted
+	// last.
 	for _, direct := range []bool{true, false} {
 		for _, r := range c.Routes {
 			if r.gateway().IsValid() == direct {
@@ -237,7 +238,8 @@ type routeTables struct {
 
 func (t routeTables) isRecorded(r route) bool { return slices.ContainsFunc(t.want[r.key()], r.equal) }
 
-// isUnwanted reports whether the kernel has added the route for one of the addresses although the link did not have it.
+// isUnwanted reports whether the kernel has added the route for one of the addresses although the link did not have
+// that route before.
 func (t routeTables) isUnwanted(r route) bool {
 	return t.config.HasPrefixRoutes && r.index() == t.index && r.byKernel() && r.table() == unix.RT_TABLE_MAIN &&
 		!t.isRecorded(r) && slices.ContainsFunc(t.config.Addresses, func(a address) bool { return a.subnet() == r.to() })
@@ -264,12 +266,12 @@ func (t routeTables) add(r route) error {
 		return nil
 	}
 	rivals := t.have[r.key()]
-	// The node's tools may have added the route again with other options. Their version stays.
+	// The node's tools may have added the route again with other options. Keep that version of the route.
 	i := slices.IndexFunc(rivals, func(o route) bool {
 		return o.index() == t.index && o.gateway() == r.gateway() && (o.equal(r) || !t.isRecorded(o))
 	})
 	switch {
-	case i > 0 && r.Leads && rivals[i].equal(r): // the kernel has added it, but after the routes of other links
+	case i > 0 && r.Leads && rivals[i].equal(r): // the kernel has added the route, but behind other links' routes
 		if err := t.delete(rivals[i]); err != nil {
 			return err
 		}
@@ -291,7 +293,7 @@ func (t routeTables) conflict(r, other route) bool {
 	return t.config.inPod && other.index() != t.index && !r.byKernel()
 }
 
-// create adds a route. alone means that no route with its key is known, though there may be a learned one.
+// create adds a route. alone means that no route with its key is known, though there may be a learned route.
 func (t routeTables) create(r route, alone bool) error {
 	flags := uint16(unix.NLM_F_CREATE)
 	exclusive := alone && r.family() == unix.AF_INET6 && r.gateway().IsValid()

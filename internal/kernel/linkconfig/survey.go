@@ -39,8 +39,8 @@ func (f Findings) lose(index int, format string, args ...any) {
 	}
 }
 
-// Survey examines those links of a namespace that movable selects, because a node also has a link for each pod. The
-// findings for other links are incomplete. sysctlRoot is as for [Read].
+// Survey examines only the links that the function movable selects, because a node also has a link for each pod. The
+// findings for other links are incomplete. sysctlRoot has the same meaning as in [Read].
 func Survey(
 	conn *rtlink.Conn, links []netlink.Link, movable func(netlink.Link) bool, sysctlRoot string,
 ) (Findings, error) {
@@ -82,7 +82,7 @@ func (f Findings) surveyIP(conn *rtlink.Conn) error {
 	for _, r := range routes {
 		f.Entries[r.index()]++
 		f.surveyRoute(r)
-		// The kernel deletes an IPv4 route with its source address, and clears the source of an IPv6 route.
+		// The kernel deletes an IPv4 route when its source address is removed, and clears the source of an IPv6 route.
 		if source := r.ip(unix.RTA_PREFSRC); len(owners[source]) == 1 && owners[source][0] != r.index() {
 			f.lose(owners[source][0], "has the source address %s of another interface's route %s", source, r)
 		}

@@ -44,8 +44,8 @@ var (
 	sysctlKey = regexp.MustCompile(`^(ipv[46](/neigh)?|mpls)/\w+$`)
 	// autoconfKey matches the sysctls that decide which IPv6 addresses and routes the kernel adds by itself.
 	autoconfKey = regexp.MustCompile(`^ipv6/(accept_ra.*|autoconf|addr_gen_mode|forwarding|use_tempaddr)$`)
-	// unrecorded are the secret, which bug reports would include with the journal, a read-only sysctl, and sysctls that
-	// show the value of another one in a different unit.
+	// unrecorded lists the sysctls that are not recorded: the secret (bug reports include the journal and would reveal
+	// it), a read-only sysctl, and sysctls that repeat the value of another sysctl in a different unit.
 	unrecorded = []string{"stable_secret", "mc_forwarding", "base_reachable_time", "retrans_time", "unres_qlen"}
 )
 
@@ -155,7 +155,8 @@ func (c *Config) RestoreSysctls(ctx context.Context, conn *rtlink.Conn, link net
 	if needsToken {
 		errs = append(errs, setToken(conn, attrs.Index, c.Token))
 	}
-	// This does not depend on restart, because an earlier call may have been interrupted with IPv6 disabled.
+	// Do this regardless of the variable restart, because an earlier call may have been interrupted while IPv6 was
+	// disabled.
 	disabled, known := c.Sysctls[disableIPv6]
 	if !known {
 		disabled, _ = defaultOf(root, disableIPv6)

@@ -15,7 +15,7 @@ import (
 )
 
 // A request gets maxAttempts attempts, with a delay that starts at firstDelay and doubles. The delays add up to about
-// 2.5 s. An attempt itself can block for as long (iavf_set_mac), so retryTimeout also limits the total time.
+// 2.5 s. An attempt itself can block for just as long (iavf_set_mac), so retryTimeout also limits the total time.
 const (
 	maxAttempts  = 8
 	firstDelay   = 20 * time.Millisecond
@@ -42,7 +42,8 @@ func Retry(ctx context.Context, request func() error) error {
 
 // MirrorsVFAddress reports whether a PF driver copies the MAC address that a VF chooses into its VF table. With other
 // drivers, the table holds only what was set on the PF. The kernel does not report who set an entry's address, so the
-// drivers are listed by name. It is safe for a driver to be missing: its entries are then restored as fixed addresses.
+// drivers are listed by name. A driver that is missing from the list is still safe: its VF table entries are then
+// restored as fixed addresses.
 func MirrorsVFAddress(pfDriver string) bool {
 	switch pfDriver {
 	case "igb", // igb_set_vf_mac_addr
@@ -55,7 +56,7 @@ func MirrorsVFAddress(pfDriver string) bool {
 	return false
 }
 
-// These are prefixes of the file class of a PCI device in sysfs.
+// These are prefixes of the value in a PCI device's sysfs file "class".
 const (
 	ClassNetwork    = "0x02"
 	ClassEthernet   = "0x0200"

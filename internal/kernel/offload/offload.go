@@ -26,7 +26,8 @@ const (
 	maxFeatures = 256
 )
 
-// patternOf returns the kernel's features that a name stands for. ethtool has two more names for the oldest offloads.
+// patternOf returns the kernel's features that a name stands for. ethtool has two additional names for the oldest
+// offloads.
 func patternOf(name string) string {
 	switch name {
 	case "rx", "rx-checksumming":
@@ -55,8 +56,8 @@ func patternOf(name string) string {
 	return name
 }
 
-// Set requests the features and fails unless each is in effect afterwards. A name that stands for several features is
-// on if one of them is.
+// Set requests the features and fails unless each is in effect afterwards. A name that stands for several features
+// counts as on if any of those features is on.
 func Set(e Ethtool, ifName string, features map[string]bool) error {
 	if len(features) == 0 {
 		return nil
@@ -90,7 +91,7 @@ func Set(e Ethtool, ifName string, features map[string]bool) error {
 			}
 		}
 	}
-	// Here, each block has four masks. The third is that of the active features.
+	// In this request, each block has four masks. The third mask holds the active features.
 	get := make([]uint32, 2+4*blocks)
 	get[0], get[1] = unix.ETHTOOL_GFEATURES, uint32(blocks)
 	for _, request := range [][]uint32{set, get} {

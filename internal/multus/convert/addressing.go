@@ -46,7 +46,7 @@ func (a *attachment) completeAddressing() {
 	}
 	a.selectRoutes()
 	for _, r := range a.routes {
-		if a.hasSubnet(r.to.Addr()) { // The others depend on the pod's ips, and stay claim parameters.
+		if a.hasSubnet(r.to.Addr()) { // Other routes depend on the pod's ips and stay claim parameters.
 			a.spec.Routes = append(a.spec.Routes,
 				v2alpha1.NetworkRoute{To: r.to.String(), Via: addressText(r.via), Metric: r.metric})
 		}
@@ -114,7 +114,8 @@ func (a *attachment) networkSubnet(s *subnet) v2alpha1.NetworkSubnet {
 	return result
 }
 
-// selectRoutes removes the routes that had no effect or that cannot be carried, and adds those of the plugin sbr.
+// selectRoutes removes the routes that had no effect or that cannot be converted, and adds the routes of the plugin
+// sbr.
 func (a *attachment) selectRoutes() {
 	hasOwnTable := a.spec.PolicyRouting != nil || a.hasVRF()
 	var kept []route

@@ -27,15 +27,15 @@ type attachment struct {
 	// plugin is the type of the main CNI plugin.
 	plugin string
 
-	// resourceName is the extended resource that its pods request.
+	// resourceName is the extended resource that the attachment's pods request.
 	resourceName string
-	// ownPool has its devices if no extended resource provides them.
+	// ownPool is the pool of the attachment's devices if no extended resource provides them.
 	ownPool *pool
 	// resource is set by completeAttachments, except for a bond.
 	resource  *resource
 	bondLinks []string
 
-	// spec has all settings that a network can hold, whether or not the attachment gets one.
+	// spec has all settings that a network can hold, whether or not the attachment gets a network.
 	spec       v2alpha1.CiliumNetworkDriverNetworkSpec
 	parameters parameters
 	addressing
@@ -229,7 +229,7 @@ func (c *converter) templates(attachments []*attachment) []runtime.Object {
 	return templates
 }
 
-// claimParameters returns the parameters of the template. Without a network, they hold all settings.
+// claimParameters returns the parameters of the template. Without a network, the parameters hold all settings.
 func (a *attachment) claimParameters() parameters {
 	p := a.parameters
 	for _, address := range a.static {

@@ -33,7 +33,7 @@ func (a *attachment) readChainedPlugin(f *fields) {
 // readCapabilities reads what a pod's annotation may set. The webhook always accepts ips and mac.
 func readCapabilities(f *fields) { f.ignore("ips", "mac") }
 
-// link returns the interface settings for a change.
+// link returns the spec's interface settings, and creates them if necessary, so that the caller can change them.
 func (a *attachment) link() *v2alpha1.NetworkInterface {
 	a.spec.Interface = cmp.Or(a.spec.Interface, &v2alpha1.NetworkInterface{})
 	return a.spec.Interface
@@ -54,7 +54,8 @@ func (a *attachment) readTuning(f *fields) {
 	}
 }
 
-// interfaceSysctl matches a sysctl of the plugin's own interface, of all, or of one with a default name of Multus.
+// interfaceSysctl matches a sysctl of the plugin's own interface, of "all", or of an interface with one of Multus'
+// default names.
 var interfaceSysctl = regexp.MustCompile(`^net[./](ipv[46])[./]conf[./](IFNAME|all|net[0-9]+)[./](\w+)$`)
 
 func (a *attachment) readSysctl(f *fields, key string) {

@@ -49,7 +49,8 @@ type Options struct {
 type Result struct {
 	// Objects are in an order in which they can be applied.
 	Objects []*unstructured.Unstructured
-	// Report names each object and field that was not carried or whose meaning changed. It quotes the input unescaped.
+	// Report names each object and field that was not converted or whose meaning changed. It quotes the input
+	// unescaped.
 	Report []string
 	// Failed counts the objects that could not be converted.
 	Failed int
@@ -86,7 +87,7 @@ const (
 	whereaboutsGroup = "whereabouts.cni.cncf.io"
 )
 
-// kinds are in the order in which they are read. An object can refer to those of earlier kinds.
+// kinds are in the order in which they are read. An object can refer to objects of earlier kinds.
 var kinds = []kind{
 	{schema.GroupKind{Group: operatorGroup, Kind: "SriovNetworkNodePolicy"}, (*converter).readPolicy},
 	{schema.GroupKind{Kind: "ConfigMap"}, (*converter).readConfigMap},
@@ -129,8 +130,8 @@ func (k kind) matches(o manifest.Object) bool {
 	return k.Kind != "ConfigMap" || len(devicePluginKeys(o.Content["data"])) > 0
 }
 
-// readKind reads the objects of a kind in the order of their names. Of two with one name, the later one wins, as it
-// does with kubectl apply.
+// readKind reads the objects of a kind in the order of their names. If two objects have the same name, the later one
+// wins, as it does with kubectl apply.
 func (c *converter) readKind(k kind, objects []manifest.Object) {
 	named := map[types.NamespacedName]manifest.Object{}
 	for _, o := range objects {
@@ -217,7 +218,7 @@ func (c *converter) result(objects []runtime.Object) (Result, error) {
 // names hands out distinct DNS labels.
 type names map[string]bool
 
-// take derives an unused name from text. If that name is taken or too long, a hash of identity completes it.
+// take derives an unused name from text. If that name is taken or too long, a hash of identity is appended to the name.
 func (n names) take(text, identity string) string {
 	const maxLen = 48
 	name := strings.Trim(strings.Map(func(r rune) rune {

@@ -80,7 +80,7 @@ func readPluginSelector(f *fields, resourceKey string) *pool {
 		},
 	}
 	p.mayBePhysical = len(p.filter.PfNames)+len(p.filter.PfPciAddrs) == 0
-	// Without one of these, the pool would take devices that belong elsewhere.
+	// If one of these selectors were ignored, the pool would take devices that belong elsewhere.
 	for _, key := range []string{"ddpProfiles", "pKeys", "acpiIndexes", "auxTypes", "vdpaType"} {
 		if f.has(key) {
 			f.fail(key, "the driver has no such selector; select the devices by pfNames or pciAddresses")

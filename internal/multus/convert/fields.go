@@ -77,7 +77,7 @@ func (f *fields) changed(key, format string, args ...any) {
 	f.source.notef("%s: changed: %s", f.pathOf(key), fmt.Sprintf(format, args...))
 }
 
-// dropped reports that a field is not carried.
+// dropped reports that a field is not converted.
 func (f *fields) dropped(key, format string, args ...any) {
 	f.source.notef("%s: not carried: %s", f.pathOf(key), fmt.Sprintf(format, args...))
 }
@@ -93,7 +93,7 @@ func (f *fields) fail(key, format string, args ...any) {
 	f.source.failf("%s: %s", f.pathOf(key), fmt.Sprintf(format, args...))
 }
 
-// ignore marks keys as read that configure nothing.
+// ignore marks keys as read. Use it for keys that configure nothing.
 func (f *fields) ignore(keys ...string) {
 	for _, key := range keys {
 		f.get(key)

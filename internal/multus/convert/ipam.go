@@ -95,7 +95,7 @@ func (a *addressing) subnet(address netip.Prefix) *subnet {
 	return a.subnets[len(a.subnets)-1]
 }
 
-// addRange adds allocatable addresses. An unset end stands for that end of the subnet.
+// addRange adds allocatable addresses. An unset bound defaults to the corresponding bound of the subnet.
 func (a *addressing) addRange(f *fields, key, cidr string, from, to netip.Addr) *subnet {
 	prefix := f.parsePrefix(key, cidr)
 	s := a.subnet(prefix)
@@ -146,7 +146,8 @@ func (s *subnet) setGateway(f *fields, gateway netip.Addr) {
 	s.gateway = cmp.Or(s.gateway, gateway)
 }
 
-// checkRangeSets takes a subnet for each address that a pod got from the IPAM plugin.
+// checkRangeSets checks the subnets of an IPAM section. The caller passes one subnet for each address that a pod got
+// from the IPAM plugin.
 func checkRangeSets(f *fields, key string, subnets []*subnet) {
 	if len(subnets) == 0 {
 		f.fail("", "has no range of addresses")

@@ -16,7 +16,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-// network is the attachments that share a network.
+// network groups the attachments that share a network.
 type network struct {
 	name        string
 	attachments []*attachment
@@ -31,7 +31,7 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 		if !a.needsNetwork() {
 			continue
 		}
-		spec, _ := json.Marshal(a.spec) // No field's type can fail.
+		spec, _ := json.Marshal(a.spec) // Marshaling cannot fail for these field types.
 		n := bySpec[string(spec)]
 		if n == nil || len(a.spec.Subnets) == 0 {
 			text := a.name.String()

@@ -14,7 +14,8 @@ const maxNodeGroups = 1024
 
 // nodeGroup is a set of nodes that have the same pools.
 type nodeGroup struct {
-	// equal are labels that the nodes have, and unequal the values that their other labels do not have.
+	// equal holds the labels that the nodes have. unequal holds, for other labels, the values that the nodes do not
+	// have.
 	equal   map[string]string
 	unequal map[string][]string
 	pools   []*pool
@@ -41,7 +42,8 @@ func groupNodes(pools []*pool) ([]nodeGroup, error) {
 	return done, nil
 }
 
-// undecidedLabel returns the label that the most pools need and that the group's nodes may or may not have.
+// undecidedLabel considers the labels that the group's nodes may or may not have, and returns the one that the largest
+// number of pools need.
 func (g nodeGroup) undecidedLabel() (best string, found bool) {
 	count := map[string]int{}
 	for _, p := range g.pools {

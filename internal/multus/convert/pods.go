@@ -53,7 +53,8 @@ func (c *converter) readOthers(objects []manifest.Object) {
 	}
 }
 
-// findAnnotations returns the networks annotations at any depth, so that it finds those of every kind's pod template.
+// findAnnotations returns the networks annotations at any depth, so that it finds the annotations in the pod template
+// of any kind.
 func findAnnotations(value any) (found []string) {
 	switch value := value.(type) {
 	case []any:

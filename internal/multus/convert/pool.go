@@ -50,7 +50,7 @@ type pool struct {
 	mayBePhysical bool
 }
 
-// addPools adds the pools of one source, unless the source has failed or one of them is invalid.
+// addPools adds the pools of one source, unless the source has failed or one of the pools is invalid.
 func (c *converter) addPools(pools ...*pool) {
 	for _, p := range pools {
 		alone := c.newClusterConfig(nodeGroup{equal: p.nodes})
@@ -149,7 +149,7 @@ func (c *converter) clusterConfigs() ([]runtime.Object, error) {
 	return configs, nil
 }
 
-// fill adds pools to a node's configuration. Of those with equal filters, it keeps the first.
+// fill adds pools to a node's configuration. If several pools have equal filters, it keeps the first.
 func (c *converter) fill(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, pools []*pool) {
 	count := map[*resource]int{}
 	for i, p := range pools {

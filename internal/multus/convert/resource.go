@@ -25,12 +25,13 @@ const vfioDriver = "vfio-pci"
 
 // resource is a set of interchangeable devices, and becomes a DeviceClass.
 type resource struct {
-	// name is the name of its first pool.
+	// name is the name of the resource's first pool.
 	name string
 	class
-	// poolCount is the highest number of pools that it has on a node. One filter cannot express every union.
+	// poolCount is the highest number of pools that the resource has on a node. A resource may need several pools,
+	// because one filter cannot express every union of devices.
 	poolCount int
-	// mtu is the MTU that the operator gave its VFs.
+	// mtu is the MTU that the operator gave the resource's VFs.
 	mtu int32
 }
 
@@ -70,7 +71,7 @@ type bondParameter struct {
 
 // opaque returns the parameters as a configuration for the driver, or false if none is set.
 func (c *converter) opaque(p parameters) (resourceapi.DeviceConfiguration, bool) {
-	raw, _ := json.Marshal(p) // No field's type can fail.
+	raw, _ := json.Marshal(p) // Marshaling cannot fail for these field types.
 	return resourceapi.DeviceConfiguration{Opaque: &resourceapi.OpaqueDeviceConfiguration{
 		Driver: c.DriverName, Parameters: runtime.RawExtension{Raw: raw},
 	}}, string(raw) != "{}"

@@ -58,7 +58,8 @@ func (a *attachment) readWhereaboutsRange(f *fields) *subnet {
 	return s
 }
 
-// setWhereaboutsGateway gives the section's one gateway to the subnet that has it, or else to those of its IP family.
+// setWhereaboutsGateway gives the section's one gateway to the subnet that contains the gateway, or else to all subnets
+// of the gateway's IP family.
 func (a *attachment) setWhereaboutsGateway(f *fields, gateway netip.Addr) {
 	isInside := slices.ContainsFunc(a.subnets, func(s *subnet) bool { return s.cidr.Contains(gateway) })
 	for _, s := range a.subnets {
@@ -100,7 +101,7 @@ func addOffset(base netip.Addr, offset string) netip.Addr {
 	return address
 }
 
-// joinClosest reduces sorted ranges to at most limit by closing the smallest gaps between them.
+// joinClosest reduces sorted ranges to at most limit ranges by closing the smallest gaps between them.
 func joinClosest(ranges []netipx.IPRange, limit int) []netipx.IPRange {
 	if len(ranges) <= limit {
 		return ranges

@@ -23,8 +23,8 @@ type options struct {
 	tempPath string
 }
 
-// Durable makes Write sync the file and its directory, so that the new content survives a power failure. Nothing
-// on a tmpfs does, so nothing is synced there.
+// Durable makes Write sync the file and its directory, so that the new content survives a power failure. On a tmpfs, no
+// file survives a power failure, so Write skips the sync there.
 func Durable() Option { return func(o *options) { o.durable = true } }
 
 // TempPath makes Write use a fixed temporary file, which must be in the target's directory. The caller can then find
@@ -68,7 +68,7 @@ func (o options) createTemp(path string) (*os.File, error) {
 	// Without O_NONBLOCK, package os sets and clears that flag with four more system calls.
 	f, err := os.OpenFile(o.tempPath, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0o600)
 	if err != nil {
-		// Remove whatever has the name, such as a symbolic link, so that it does not block every later write.
+		// Remove any file that has this name, such as a symbolic link, so that it does not block every later write.
 		_ = os.Remove(o.tempPath)
 	}
 	return f, err

@@ -17,7 +17,7 @@ type Tracker struct {
 	mu      sync.Mutex // guards the fields below
 	next    int
 	current map[int]operation
-	idle    chan struct{} // closed when the last one ends; nil when nobody waits
+	idle    chan struct{} // closed when the last operation ends; nil when nobody waits
 }
 
 type operation struct {
@@ -47,7 +47,7 @@ func (o *Tracker) Begin(what string) (end func()) {
 }
 
 // Await runs work as an operation in its own goroutine and returns its result. If work outlasts the patience or the
-// context, Await returns false and work continues in the background. late then gets the result.
+// context, Await returns false and work continues in the background. The function late then gets the result.
 func (o *Tracker) Await(ctx context.Context, what string, patience time.Duration, work func() error, late func(error),
 ) (finished bool, err error) {
 	result, gaveUp := make(chan error), make(chan struct{})

@@ -6,7 +6,7 @@ package stage
 
 import "errors"
 
-// [Of] returns None for nil, and Other for an error without a label.
+// [Of] returns None for a nil error, and Other for an error without a label.
 const (
 	None  = "none"
 	Other = "other"
@@ -19,8 +19,8 @@ type marked struct {
 
 func (m marked) Unwrap() error { return m.error }
 
-// In labels an error without changing its text. It returns nil for nil. An existing label is kept, because it is closer
-// to the cause.
+// In labels an error without changing its text. It returns nil for a nil error. An existing label is kept, because it
+// is closer to the cause.
 func In(stage string, err error) error {
 	var m marked
 	if err == nil || errors.As(err, &m) {

@@ -88,7 +88,7 @@ func (c *Cluster) Apply(t *testing.T, manifest []byte) {
 	}
 }
 
-// RequireEvent waits until the object has an event with the reason, whose message contains the text.
+// RequireEvent waits until the object has an event with the given reason and a message that contains the given text.
 func (c *Cluster) RequireEvent(t *testing.T, object client.Object, reason, text string) {
 	t.Helper()
 	filter := client.MatchingFields{"involvedObject.uid": string(object.GetUID()), "reason": reason}

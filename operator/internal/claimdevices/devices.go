@@ -30,15 +30,15 @@ type Device struct {
 	Interface  string
 	MAC        string
 	PCIAddress string
-	// Bond names the bond of which the device is member number BondMember, if any.
+	// Bond names the device's bond, if any. BondMember is the device's number in that bond.
 	Bond       string
 	BondMember int
 	// Addresses are the device's unicast addresses, except link-local ones.
 	Addresses []netip.Addr
 	// Attached is true while the pod has the device.
 	Attached bool
-	// Healthy is false while a health condition stops the device from passing traffic. The members of a bond
-	// count as healthy while one of them is.
+	// Healthy is false while a health condition stops the device from passing traffic. The members of a bond count as
+	// healthy while at least one member is healthy.
 	Healthy bool
 }
 

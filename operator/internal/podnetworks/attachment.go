@@ -25,7 +25,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// errUnavailable marks the errors that can end when an object is created or labeled.
+// errUnavailable marks the errors that can be resolved when an object is created or labeled.
 var errUnavailable = errors.New("is not available")
 
 // attachment is a selection together with the objects that replace its NetworkAttachmentDefinition.
@@ -35,7 +35,8 @@ type attachment struct {
 	driver   string
 	// parameters are the template's claim parameters, merged into one object.
 	parameters map[string]json.RawMessage
-	// fromClass holds the parameters of the template's DeviceClass, and config those of both objects.
+	// fromClass holds the parameters of the template's DeviceClass, and config holds the merged parameters of the class
+	// and the template.
 	fromClass, config types.DeviceConfig
 	// joined is the network that config names, or nil.
 	joined *v2alpha1.CiliumNetworkDriverNetwork
@@ -48,7 +49,7 @@ func loadAttachment(ctx context.Context, objects client.Reader, s multus.Selecti
 	if s.Network.Namespace == namespace {
 		return a, err
 	}
-	// One message for all causes, so that a tenant learns nothing about the objects of another namespace.
+	// Use one message for all causes, so that a tenant learns nothing about the objects of another namespace.
 	if err != nil || a.joined == nil && a.template.Annotations[multus.AllNamespacesAnnotation] != "true" {
 		return nil, fmt.Errorf("it %w to namespace %s; its ResourceClaimTemplate must be valid and name a network "+
 			"whose namespaceSelector selects this namespace", errUnavailable, namespace)
@@ -196,7 +197,8 @@ func (a *attachment) claimParameters() ([]byte, error) {
 	return raw, a.fromClass.Override(config).CheckTogether()
 }
 
-// addresses returns the pod's IPs. Multus needs their prefix lengths, but a static IP of a network is written without.
+// addresses returns the pod's IPs. Multus needs their prefix lengths, but a static IP of a network is written without a
+// prefix length.
 func (a *attachment) addresses() []string {
 	addresses := slices.Clone(a.IPs)
 	for i, text := range addresses {

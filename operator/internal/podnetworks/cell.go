@@ -69,7 +69,8 @@ var Cell = cell.Module(
 
 // Config holds the cell's flags.
 type Config struct {
-	// The flag cannot be network-driver-multus-port. Kubelet sets its environment variable for the webhook's Service.
+	// The flag cannot be network-driver-multus-port. Kubelet sets that flag's environment variable for the webhook's
+	// Service.
 	NetworkDriverWebhookPort int
 }
 
@@ -169,7 +170,7 @@ func (o *operator) serveAndLead(ctx context.Context, health cell.Health) error {
 	return group.Wait()
 }
 
-// newWebhookCache returns a cache of all that the webhook reads, so that an admission causes no API request.
+// newWebhookCache returns a cache of all objects that the webhook reads, so that an admission causes no API request.
 func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 	objects, err := cache.New(o.RESTConfig, cache.Options{
 		Scheme: o.scheme, DefaultTransform: cache.TransformStripManagedFields(), ReaderFailOnMissingInformer: true,

@@ -26,7 +26,8 @@ import (
 const (
 	// namePrefix starts the names of the generated templates, and of their entries in a pod's spec.resourceClaims.
 	namePrefix = "multus-"
-	// generatedLabel marks the generated templates, their claims and their pods. The operator watches no others.
+	// generatedLabel marks the generated templates, their claims and their pods. The operator watches no other
+	// templates, claims or pods.
 	generatedLabel = "networkdriver.cilium.io/multus-annotation"
 )
 
@@ -122,8 +123,9 @@ func (a *attachment) portSettings() v2alpha1.CiliumNetworkDriverNetworkSpec {
 	}
 }
 
-// generateTemplate returns a template with a request for each of devices, and with the parameters of a. Its name is a
-// hash of its spec, so pods with equal needs share a template, and a changed network never reuses an outdated one.
+// generateTemplate returns a template with a request for each of the devices, and with the parameters of the attachment
+// a. The template's name is a hash of its spec, so pods with equal needs share a template, and a changed network never
+// reuses an outdated one.
 func generateTemplate(a *attachment, devices []*attachment, namespace string) (*resourceapi.ResourceClaimTemplate, error) {
 	parameters, err := a.claimParameters()
 	if err != nil {

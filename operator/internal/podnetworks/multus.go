@@ -31,8 +31,8 @@ func refuseBesideMultus(ctx context.Context, objects client.Reader) error {
 	return nil
 }
 
-// runsMultus recognizes the DaemonSets of Multus and its distributions. It requires pods with a CNI directory of the
-// host, so that an unprivileged tenant's DaemonSet cannot block the pods of others.
+// runsMultus recognizes the DaemonSets of Multus and its distributions. It matches only DaemonSets whose pods mount a
+// CNI directory of the host, so that an unprivileged tenant's DaemonSet cannot block the pods of others.
 func runsMultus(d *appsv1.DaemonSet) bool {
 	pod := d.Spec.Template.Spec
 	return d.Status.CurrentNumberScheduled > 0 &&
@@ -44,7 +44,7 @@ func runsMultus(d *appsv1.DaemonSet) bool {
 		})
 }
 
-// stripDaemonSet is a cache transform that keeps only the name of any other DaemonSet.
+// stripDaemonSet is a cache transform that keeps only the name of a DaemonSet that does not run Multus.
 func stripDaemonSet(obj any) (any, error) {
 	if d, ok := obj.(*appsv1.DaemonSet); ok && !runsMultus(d) {
 		return &appsv1.DaemonSet{

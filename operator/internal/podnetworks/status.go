@@ -67,7 +67,8 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 			continue
 		}
 		claim := &resourceapi.ResourceClaim{}
-		// The cache lacks the pod's own claims, and Of finds no devices in the empty object.
+		// The cache holds only generated claims. For any other claim the object stays empty, and Of finds no devices in
+		// it.
 		err := r.client.Get(ctx, client.ObjectKey{Namespace: pod.Namespace, Name: *entry.ResourceClaimName}, claim)
 		if client.IgnoreNotFound(err) != nil {
 			return reconcile.Result{}, err
@@ -92,8 +93,8 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	return reconcile.Result{}, client.IgnoreNotFound(err)
 }
 
-// statusOf returns the primary network and each selected network, once all are attached. devices holds the devices of
-// each entry of the pod's spec.resourceClaims.
+// statusOf returns the primary network and each selected network, once all networks are attached. devices holds the
+// devices of each entry of the pod's spec.resourceClaims.
 func statusOf(pod *corev1.Pod, devices map[string][]claimdevices.Device) (statuses []networkStatus, complete bool) {
 	selections, err := multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace)
 	if err != nil || len(selections) == 0 {

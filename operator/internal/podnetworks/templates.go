@@ -35,7 +35,7 @@ const (
 // templateReconciler keeps a generated template while a pod names it. It derives the template from the annotation
 // again, as the webhook did, so a pod cannot obtain anything by naming a template itself.
 type templateReconciler struct {
-	// client reads the generated templates and their pods, and objects the inputs of [planClaims].
+	// client reads the generated templates and their pods, and objects reads the inputs of [planClaims].
 	client  client.Client
 	objects client.Reader
 	events  events.EventRecorder

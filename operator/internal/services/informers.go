@@ -26,7 +26,7 @@ func observe[T metav1.Object](informer cache.SharedIndexInformer, strip cache.Tr
 	return err
 }
 
-// lastState returns the object of an informer event, also if the informer missed the object's deletion.
+// lastState returns the object of an informer event, even if the informer missed the object's deletion.
 func lastState[T metav1.Object](obj any) (T, bool) {
 	if missed, ok := obj.(cache.DeletedFinalStateUnknown); ok {
 		obj = missed.Obj
@@ -37,7 +37,7 @@ func lastState[T metav1.Object](obj any) (T, bool) {
 
 // indexed returns the cached objects that have the value in an index.
 func indexed[T metav1.Object](informer cache.SharedIndexInformer, index, value string) []T {
-	found, _ := informer.GetIndexer().ByIndex(index, value) // It fails only for an index that does not exist.
+	found, _ := informer.GetIndexer().ByIndex(index, value) // ByIndex fails only for an index that does not exist.
 	objects := make([]T, len(found))
 	for i, obj := range found {
 		objects[i] = obj.(T)

@@ -73,7 +73,7 @@ func parseSelector(text string) (selector labels.Selector, err error) {
 	return selector, err
 }
 
-// stripService is an informer transform. It keeps only the name of a Service without the annotations.
+// stripService is an informer transform. It keeps only the name of a Service that lacks the annotations.
 func stripService(obj any) (any, error) {
 	service, ok := obj.(*corev1.Service)
 	if !ok {

@@ -102,7 +102,7 @@ type Params struct {
 	HolderPatience time.Duration
 }
 
-// Preparer is the side of an [allocation.Manager] that kubelet calls. It reads its Params at its first use.
+// Preparer is the side of an [allocation.Manager] that kubelet calls. It reads its Params when it is first used.
 type Preparer struct {
 	Params
 	once  sync.Once

@@ -30,7 +30,7 @@ type DRAAllocation struct {
 	Manager types.DeviceManagerType
 	// PreparedDevice is the device after Setup, with what is needed to restore it.
 	PreparedDevice types.Device
-	// Pool is the configured pool's name (without the node) that the device was allocated from.
+	// Pool is the configured name (without the node) of the pool that the device was allocated from.
 	Pool string
 	// PodUID is the pod that has or will get the device. The claim is reserved for that pod.
 	PodUID kubetypes.UID
@@ -60,13 +60,14 @@ type DRAAllocation struct {
 	// PodFault is true if the pod's own spec, claim or network namespace caused Error. Such an error is reported to the
 	// pod's owner and does not mark the node as Degraded.
 	PodFault bool `json:",omitempty"`
-	// Drifted is true if Error is about drift that the agent could not correct, so that a later correction clears it.
+	// Drifted is true if Error is about drift that the agent could not correct, in which case a later correction clears
+	// Error.
 	Drifted bool `json:",omitempty"`
-	// LostFrom is the sandbox that the link was in and, while that ran, was found to be gone from; empty once it is in a
-	// sandbox again.
+	// LostFrom is the running sandbox from which the link was found to have disappeared. It is empty once the link is
+	// in a sandbox again.
 	LostFrom string `json:",omitempty"`
 	// Returned is true if this run of the agent has returned the link to the host network namespace and restored its
-	// state, and has not changed it since. The release then skips that work. The field is not persisted.
+	// state, and has not changed the link since. The release then skips that work. The field is not persisted.
 	Returned bool `json:",omitempty"`
 	// Releasing is true once the release of the device has begun, and stays true if the release fails. The agent
 	// no longer moves such a device into a pod. The field is not persisted.

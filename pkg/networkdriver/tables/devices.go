@@ -24,7 +24,7 @@ const DeviceTableName = "networkdriver-dra-devices"
 type DRADevice struct {
 	// Name is the device's name in ResourceSlices ([types.Device.IfName]).
 	Name string
-	// Manager is the device manager that reports it.
+	// Manager is the device manager that reports the device.
 	Manager types.DeviceManagerType
 	// Dev is the device as its manager last scanned it.
 	Dev types.Device

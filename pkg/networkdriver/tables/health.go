@@ -29,7 +29,7 @@ type DeviceHealth struct {
 // DeviceFault is a health condition that has lasted long enough to count.
 type DeviceFault struct {
 	types.Fault
-	// Since is when it was first seen.
+	// Since is when the condition was first seen.
 	Since time.Time
 }
 

@@ -52,7 +52,7 @@ func (a *Address) UnmarshalText(text []byte) error {
 }
 
 // InPod returns the IP configuration of the interface in the pod, either from its network or from inline parameters. It
-// returns nil if there is none, as for all members of a bond but the first.
+// returns nil if there is no IP configuration, which includes every member of a bond except the first.
 func (c DeviceConfig) InPod() *Network {
 	if c.BondMember > 0 {
 		return nil

@@ -46,12 +46,12 @@ type DeviceConfig struct {
 	// MAC is the hardware address in the pod, in lower-case colon notation.
 	MAC string `json:"mac,omitempty"`
 	// MACIsDerived is true if MAC comes from address reuse and not from a parameter. A device that refuses such an
-	// address keeps its own. Neither field is stored in that case.
+	// address keeps its own address. Neither field is stored in that case.
 	MACIsDerived bool `json:"-"`
 	// PodMTU is the MTU of the interface in the pod, in bytes. Read it through [DeviceConfig.MTU].
 	PodMTU int `json:"mtu,omitempty"`
 	// InterfaceSysctlIPv4 and InterfaceSysctlIPv6 are sysctls of the interface in the pod, such as arp_filter. They
-	// override the network's.
+	// override the network's sysctls.
 	InterfaceSysctlIPv4 map[string]string `json:"interfaceSysctlIPv4,omitempty"`
 	InterfaceSysctlIPv6 map[string]string `json:"interfaceSysctlIPv6,omitempty"`
 	// Bond makes the device a member of a bond in the pod. The claim's devices with the same [DeviceConfig.BondName]

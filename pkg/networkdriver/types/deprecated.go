@@ -24,7 +24,7 @@ type Checker interface {
 //
 // Deprecated: The agent still supports this interface, but its own devices no longer depend on it.
 type Unfinished interface {
-	// RestoreUnfinished decodes a device that may not be prepared. The result is good for Free only.
+	// RestoreUnfinished decodes a device that may not be prepared. The result is usable only for Free.
 	RestoreUnfinished(data []byte) (Device, error)
 }
 
@@ -52,13 +52,14 @@ type Noted interface {
 // Deprecated: The agent still supports this interface, but its own devices no longer depend on it.
 type Rebindable interface {
 	// BindBack binds the original driver, waits for the interface, and returns the device with that interface. The
-	// caller restores the interface before Free. BindBack is idempotent, and returns a device whose driver never
-	// changed as it is.
+	// caller restores the interface before Free. BindBack is idempotent, and returns the device unchanged if its driver
+	// never changed.
 	BindBack(ctx context.Context) (Device, error)
 }
 
-// Renewable is a device whose interface belongs to hardware and outlives its pod. So does an interface that the pod
-// stacked on it and moved to another network namespace. Only recreating the lower interface destroys that one.
+// Renewable is a device whose interface belongs to hardware and outlives its pod. If the pod stacks an interface on it
+// and moves that upper interface to another network namespace, the upper interface outlives the pod too. Only
+// recreating the lower interface destroys the upper one.
 //
 // Deprecated: The agent still supports this interface, but its own devices no longer depend on it.
 type Renewable interface {
@@ -74,7 +75,8 @@ type Renewable interface {
 //
 // Deprecated: The agent still supports this interface, but its own devices no longer depend on it.
 type Exposed interface {
-	// Exposes reports whether the configuration lets programs open the device. They then lock the memory that it uses.
+	// Exposes reports whether the configuration lets programs open the device. Those programs then lock the memory that
+	// the device uses.
 	Exposes(cfg DeviceConfig) bool
 	// Exposure returns the device files that containers get. The error says what is missing.
 	Exposure(cfg DeviceConfig) (Exposure, error)
@@ -167,7 +169,7 @@ type Kind struct {
 }
 
 // NewKind returns a kind whose managers are configured by a C. configOf returns nil if the kind is disabled, and start
-// is as [Kind.Start].
+// implements [Kind.Start].
 //
 // Deprecated: The agent no longer uses it.
 func NewKind[C any](

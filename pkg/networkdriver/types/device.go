@@ -37,7 +37,7 @@ type Device interface {
 	// values are omitted.
 	Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute
 
-	// Match says whether the device passes the filter. All fields that are set must match; an empty filter matches.
+	// Match reports whether the device passes the filter. All fields that are set must match; an empty filter matches.
 	Match(filter *v2alpha1.CiliumNetworkDriverDeviceFilter) bool
 
 	// Link returns how to recognize the device's interface in any network namespace. It is zero for a device without an
@@ -60,8 +60,8 @@ type Device interface {
 	// gone.
 	Free(ctx context.Context, cfg DeviceConfig) error
 
-	// Merge completes this newly scanned device with what a scan cannot see while the prepared device's interface is in
-	// a pod, such as the interface name.
+	// Merge completes this newly scanned device with data from the prepared device. A scan cannot see that data, such
+	// as the interface name, while the interface is in a pod.
 	Merge(prepared Device) Device
 }
 

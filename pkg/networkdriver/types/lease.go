@@ -12,14 +12,14 @@ import (
 
 // Lease is an IPv4 address from a DHCP server. It is immutable, and only the journal stores it.
 type Lease struct {
-	// Address has the prefix length of its subnet.
+	// Address is the leased address, with the prefix length of its subnet.
 	Address netip.Prefix `json:"address"`
 	// Routes are the server's routes, if the network uses them.
 	Routes []Route `json:"routes,omitempty"`
 	// Server identifies the server. ServerMAC is the hardware address of the server or of its relay.
 	Server    netip.Addr `json:"server"`
 	ServerMAC string     `json:"serverMAC"`
-	// From Renew on, the agent asks the server to extend the lease. From Rebind on, it asks any server.
+	// Renew is when the agent starts to ask the server to extend the lease. Rebind is when it starts to ask any server.
 	Renew   time.Time `json:"renew"`
 	Rebind  time.Time `json:"rebind"`
 	Expires time.Time `json:"expires"`
@@ -32,7 +32,8 @@ func (l *Lease) check() error {
 	return nil
 }
 
-// UsesDHCP reports whether the device's interface gets its IPv4 address from a DHCP server. In a bond, member 0 does.
+// UsesDHCP reports whether the device's interface gets its IPv4 address from a DHCP server. In a bond, only member 0
+// gets the address.
 func (c DeviceConfig) UsesDHCP() bool {
 	return c.Joined != nil && c.Joined.DHCP != nil && c.BondMember == 0
 }
@@ -55,7 +56,7 @@ func (c DeviceConfig) WithLease(lease *Lease) DeviceConfig {
 	return c
 }
 
-// includingLease returns the network, which may be nil, with the address and routes of its lease among its own.
+// includingLease returns the network with its lease's address and routes added. The network may be nil.
 func (n *Network) includingLease() *Network {
 	if n == nil || n.Lease == nil {
 		return n

@@ -86,7 +86,7 @@ func (c DeviceConfig) CheckLink() error {
 	return c.checkIPv6()
 }
 
-// checkIPv6 refuses settings with which the kernel turns IPv6 off, if the device needs it.
+// checkIPv6 refuses settings with which the kernel turns IPv6 off, if the device needs IPv6.
 func (c DeviceConfig) checkIPv6() error {
 	disabled, set := c.InterfaceSysctlIPv6["disable_ipv6"]
 	if !set {
@@ -126,7 +126,7 @@ func (c DeviceConfig) getsIPv6() bool {
 }
 
 // CanonicalMAC returns a unicast Ethernet address in lower-case colon notation. It accepts colons, hyphens, dots or no
-// separator, in either case. Between colons, a byte may lack its leading zero, as BSD tools print it.
+// separator, in upper or lower case. Between colons, a byte may lack its leading zero, as BSD tools print it.
 func CanonicalMAC(text string) (string, error) {
 	groups := strings.Split(text, ":")
 	for i, group := range groups {

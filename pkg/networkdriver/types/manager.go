@@ -54,7 +54,7 @@ type Snapshot struct {
 
 // Skipped is a device that a manager found but does not publish.
 type Skipped struct {
-	// Device is the name it would have, or its address.
+	// Device is the name that the device would have, or its address.
 	Device string
 	// Reason tells the user why the device is skipped.
 	Reason string

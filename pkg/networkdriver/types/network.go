@@ -42,7 +42,8 @@ type Network struct {
 	DHCP *v2alpha1.NetworkDHCP `json:"dhcp,omitempty"`
 	// Lease is the address from that server, or nil. [DeviceConfig.InPod] lists it among the addresses.
 	Lease *Lease `json:"lease,omitempty"`
-	// Detection is the mode of duplicate address detection. It is empty for Report, so that release 0.2.0 can read it.
+	// Detection is the mode of duplicate address detection. It is empty for the mode Report, so that release 0.2.0 can
+	// read the record.
 	Detection v2alpha1.DuplicateAddressDetection `json:"duplicateAddressDetection,omitempty"`
 	// Addresses are the addresses allocated to the device, with their prefix lengths, at most one for each family.
 	Addresses []netip.Prefix `json:"addresses,omitempty"`
@@ -152,7 +153,8 @@ type VFRights struct {
 // IsZero reports whether no field is set.
 func (r VFRights) IsZero() bool { return r == VFRights{} }
 
-// Of returns only those fields of r that applying wanted would change. The two rates are always set together.
+// Of returns only those fields of r that would change if the parameter wanted were applied. The two rates are always
+// set together.
 func (r VFRights) Of(wanted VFRights) VFRights {
 	if wanted.Trust == nil {
 		r.Trust = nil
@@ -207,8 +209,8 @@ func (c DeviceConfig) MTU() int {
 	return c.Joined.MTU
 }
 
-// CheckLinkless refuses the network settings that need a network interface. The VLAN and the VF settings do not,
-// because the PF applies them.
+// CheckLinkless refuses the network settings that need a network interface. The VLAN and the VF settings need no
+// interface, because the PF applies them.
 //
 // Deprecated: Use [DeviceConfig.CheckUserspace]. The pod's program can apply addresses, routes and the MTU.
 func (c DeviceConfig) CheckLinkless() error {

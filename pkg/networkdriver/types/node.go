@@ -26,7 +26,7 @@ type Node struct {
 	Prepared func(device string) bool
 	// Shared reports whether claims have shares of the named device, even if the device is no longer published.
 	Shared func(device string) bool
-	// PreparedShares returns the shares that claims have, of all devices.
+	// PreparedShares returns the shares of all devices that are prepared for claims.
 	PreparedShares func() []Prepared
 	// Pools returns the currently configured pools.
 	Pools func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig

@@ -133,7 +133,7 @@ func (c DeviceConfig) Parameters() []string {
 	return names
 }
 
-// Override returns the configuration with every parameter that other sets taken from other.
+// Override returns the configuration with the values of the argument other, for every parameter that other sets.
 func (c DeviceConfig) Override(other DeviceConfig) DeviceConfig {
 	for _, p := range parameters {
 		if p.isSet(other) {
@@ -175,7 +175,7 @@ func ParseDeviceConfig(raw []byte) (DeviceConfig, error) {
 }
 
 // parseObject splits a JSON object into its fields. Unlike encoding/json, it refuses a field that is repeated or
-// written in another case: with two spellings of vlan, it would be unclear which one applies.
+// written in another letter case: with two spellings of vlan, it would be unclear which one applies.
 func parseObject(raw []byte, allowed ...string) (map[string]json.RawMessage, error) {
 	var object json.RawMessage
 	switch err := strictjson.Unmarshal(raw, &object); {

@@ -29,8 +29,8 @@ const (
 	// and move the device itself.
 	RecordVersionAllocateOnly = 6
 	// RecordVersionLink marks a record with a setting that release 0.2.0 does not know, such as a MAC address or a
-	// bond. That agent would attach the device without the setting and would not undo it. It also leaves the device's
-	// journal entry alone, because each of these settings is a field or a value that it refuses.
+	// bond. That agent would attach the device without the setting and would not undo it. Release 0.2.0 also leaves the
+	// device's journal entry alone, because each of these settings is a field or a value that it refuses.
 	RecordVersionLink = 7
 )
 
@@ -74,7 +74,7 @@ type Record struct {
 	Manager DeviceManagerType `json:"manager"`
 	// PodUID is the pod that the device was prepared for.
 	PodUID kubetypes.UID `json:"podUID"`
-	// BootID is the kernel's boot id at Setup (/proc/sys/kernel/random/boot_id). Kernel state does not outlive it.
+	// BootID is the kernel's boot id at Setup (/proc/sys/kernel/random/boot_id). Kernel state does not outlive a boot.
 	BootID string `json:"bootID"`
 	// Journal is the ID of the journal that has an entry for the device while it is prepared. It is empty in records
 	// from agents without a journal.

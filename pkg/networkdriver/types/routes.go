@@ -23,13 +23,13 @@ type Route struct {
 	Via netip.Addr `json:"via"`
 	// Metric is the route's priority, 0 for the kernel's default.
 	Metric int `json:"metric,omitempty"`
-	// Preferred makes a default route win over that of the pod's primary interface.
+	// Preferred makes a default route take precedence over the default route of the pod's primary interface.
 	Preferred bool `json:"preferred,omitempty"`
 	// OnLink is true if the next hop is on the link although it is outside the subnets. No parameter sets it.
 	OnLink bool `json:"onLink,omitempty"`
 }
 
-// Resolve returns the route of a device that has the addresses and no gateway.
+// Resolve returns the resolved route for a device that has the given addresses and no gateway.
 func (r Route) Resolve(addresses []netip.Prefix) Route {
 	if r.Via.IsUnspecified() {
 		r.Via = netip.Addr{}
@@ -40,9 +40,9 @@ func (r Route) Resolve(addresses []netip.Prefix) Route {
 	return r
 }
 
-// Route resolves a network's route for a device in this subnet. A route without a next hop uses the gateway, except
-// for multicast. Route returns false if the route is for the devices of other subnets: its next hop is there, or this
-// subnet has no gateway or is the destination.
+// Route resolves a network's route for a device in this subnet. A route without a next hop uses the gateway, except for
+// multicast. Route returns false if the route is for the devices of other subnets: the next hop is in another subnet,
+// this subnet has no gateway, or this subnet is the destination.
 func (s Subnet) Route(r Route) (Route, bool) {
 	switch {
 	case s.Prefix.Addr().Is4() != r.To.Addr().Is4() || ipspec.IsSubnetRoute(r.To, r.Metric, s.Prefix):
@@ -56,7 +56,7 @@ func (s Subnet) Route(r Route) (Route, bool) {
 	return r, r.OnLink || s.Prefix.Contains(r.Via)
 }
 
-// isWellFormed checks what parsing guarantees, but a stored record does not.
+// isWellFormed checks the properties that parsing guarantees but that a stored record may lack.
 func (r Route) isWellFormed() bool {
 	return r.To.IsValid() && r.To == r.To.Masked() && !r.To.Addr().Is4In6() && !r.Via.Is4In6() && r.Via.Zone() == "" &&
 		r.Metric >= 0 && r.Metric <= math.MaxInt32

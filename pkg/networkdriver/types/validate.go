@@ -98,8 +98,8 @@ func validateDriver(name string) error {
 }
 
 // ValidatePodIfName checks an interface name for use in a pod. In addition to [nic.ValidateName], it refuses lo and
-// eth0, which every pod on the pod network has, and all and default, for which the kernel creates no sysctls
-// (sysctl_dev_name_is_allowed).
+// eth0, which every pod on the pod network has. It also refuses the names "all" and "default", for which the kernel
+// creates no sysctls (sysctl_dev_name_is_allowed).
 func ValidatePodIfName(name string) error {
 	switch name {
 	case "lo", "eth0":
@@ -219,9 +219,10 @@ func (c DeviceConfig) checkInline() error {
 	return nil
 }
 
-// checkInlineRoute checks a route against the device's addresses. The caller puts its path in front of the error.
+// checkInlineRoute checks a route against the device's addresses. The caller puts the route's path in front of the
+// error.
 func checkInlineRoute(r Route, addresses []netip.Prefix) error {
-	hasSource := r.Via.Is6() && r.Via.IsLinkLocalUnicast() // the router may advertise a prefix
+	hasSource := r.Via.Is6() && r.Via.IsLinkLocalUnicast() // a router advertisement may supply the source address
 	for _, a := range addresses {
 		switch {
 		case r.Via == a.Addr():

@@ -141,7 +141,7 @@ func (g *Guard) Permit(ctx context.Context, row *tables.DRAAllocation) error {
 	return nil
 }
 
-// permitLate checks a container that was added after Permit, or whose pod gets the device by reassignment.
+// permitLate checks a container that was added after Permit, or a container whose pod gets the device by reassignment.
 func (g *Guard) permitLate(pod spec, name string, row *tables.DRAAllocation) error {
 	i := slices.IndexFunc(pod.containers, func(c container) bool { return c.name == name })
 	if i >= 0 {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package consumers reads the specs of the node's pods to learn their claims and capabilities. The spec is the only
-// source for a claim's second pod if its containers do not list the claim or the runtime has CDI disabled, because
-// kubelet does not call Prepare for that pod.
+// Package consumers reads the specs of the node's pods to learn their claims and capabilities. Kubelet does not call
+// Prepare for a claim's second pod. If that pod's containers do not list the claim, or if the runtime has CDI disabled,
+// only the spec shows that the pod uses the claim.
 package consumers
 
 import (
@@ -94,10 +94,11 @@ func (g *Guard) Review(running []executor.Sandbox) {
 	}
 }
 
-// admitUnknown decides on a pod that kubelet knows and the agent does not. That state lasts a moment, or as long as the
-// agent cannot reach the API server. Host-network pods are admitted, because they get no devices and may be needed to
-// restore connectivity. Pods that ran before, or that got devices from a previous run of the agent, are also admitted.
-// A pod that gets devices only now may list a second claim.
+// admitUnknown decides whether to admit a pod that kubelet knows but the agent does not know yet. That state lasts a
+// moment, or as long as the agent cannot reach the API server. Host-network pods are admitted, because they get no
+// devices and may be needed to restore connectivity. Pods that ran before, or that got devices from a previous run of
+// the agent, are also admitted. A pod that got its devices from this run has no such exception, because it may list a
+// second claim.
 func (g *Guard) admitUnknown(s executor.Sandbox) error {
 	if s.NetNS == "" || s.Ran {
 		return nil
@@ -133,8 +134,8 @@ func (g *Guard) permitDeleted(s executor.Sandbox, container string) error {
 	return nil
 }
 
-// rowsOf returns the prepared devices of the named claim in the sandbox's namespace. If the pod has some of them, the
-// others belong to an earlier claim of that name and are left out.
+// rowsOf returns the prepared devices of the named claim in the sandbox's namespace. If the pod has some of these
+// devices, the remaining devices belong to an earlier claim of that name and are left out.
 func (g *Guard) rowsOf(s executor.Sandbox, claim string) []*tables.DRAAllocation {
 	among := func(rows iter.Seq2[*tables.DRAAllocation, statedb.Revision]) []*tables.DRAAllocation {
 		return statedb.Collect(statedb.Filter(rows, func(row *tables.DRAAllocation) bool {

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// endedPods is the number of terminated pods whose capabilities are remembered. It is far more than a node runs.
+	// endedPods is the number of terminated pods whose capabilities are remembered. The number far exceeds the number
+	// of pods that a node runs.
 	endedPods = 1024
 	// askTimeout bounds how long the release of a device waits for the API server.
 	askTimeout = 2 * time.Second
@@ -57,9 +58,9 @@ func (s *store) administratorOf(pod kubetypes.UID) (container string, known bool
 	return container, known
 }
 
-// Administered returns the reason why the device's pod may have created links on top of it, or "". Unless the pod is
-// being deleted, it asks the API server, because the pod may have an ephemeral container that the agent has not seen
-// yet.
+// Administered returns the reason why the device's pod may have created links on top of the device, or "". Unless the
+// pod is being deleted, Administered asks the API server, because the pod may have an ephemeral container that the
+// agent has not seen yet.
 func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) string {
 	container, known := g.pods.administratorOf(row.PodUID)
 	if !known {
@@ -67,7 +68,7 @@ func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) str
 		defer cancel()
 		if pod, err := g.ask(ctx, row); err == nil {
 			container = administrator(pod)
-		} else if container, known = g.pods.administratorOf(row.PodUID); !known { // it may have been deleted just now
+		} else if container, known = g.pods.administratorOf(row.PodUID); !known { // the pod may just have been deleted
 			return "its pod's capabilities are unknown: " + err.Error()
 		}
 	}

@@ -117,8 +117,8 @@ func (g *Guard) Assume(pods []*corev1.Pod) {
 type store struct {
 	mu    sync.Mutex             // guards the fields below
 	specs map[kubetypes.UID]spec // nil until the pods were listed
-	// ended holds the [administrator] of each terminating or deleted pod with claims, by UID. It is created on first
-	// use.
+	// ended holds the [administrator] of each terminating or deleted pod with claims, by UID. The map is created on
+	// first use.
 	ended *lru.Cache
 }
 

@@ -16,13 +16,14 @@ import (
 // AddressStep checks or obtains the IP addresses of an interface on its L2 segment, as an address probe or a DHCP
 // client does. It runs after all of a pod's interfaces have moved and before the pod's containers may start.
 type AddressStep interface {
-	// Applies reports whether the step runs for the device. It is asked only about a device that has an interface and
-	// joins a network. It must not block, and its answer must not depend on what Run changes.
+	// Applies reports whether the step runs for the device. The executor calls it only for a device that has an
+	// interface and joins a network. It must not block, and its answer must not depend on what Run changes.
 	Applies(row *tables.DRAAllocation) bool
 	// Run works on the interface that row.Attachment describes. The interface is up, possibly without a carrier yet,
-	// and does not have the network's addresses and routes. The executor adds those of the last saved network
-	// afterwards. save writes a changed copy of row.Config.Joined to the journal, and stays in effect if Run fails. It
-	// first removes the addresses that the copy lacks from the interface.
+	// and does not have the network's addresses and routes. The executor adds the addresses and routes of the last
+	// saved network afterwards. The function save writes a changed copy of row.Config.Joined to the journal, and that
+	// write stays in effect if Run fails. Before writing, save removes from the interface the addresses that the copy
+	// lacks.
 	//
 	// Run may take seconds, and runs concurrently for different devices. It must return when the context ends, which
 	// happens when the sandbox stops, another device of the pod fails, or [MoveTimeout] has passed. After an error, all
@@ -48,8 +49,9 @@ func (e *Executor) addressSteps(row *tables.DRAAllocation) []AddressStep {
 	return slices.DeleteFunc(slices.Clone(e.deps.AddressSteps), func(s AddressStep) bool { return !s.Applies(row) })
 }
 
-// configForMove returns the configuration with which the row's link enters a pod. It has no addresses and routes if a
-// step has yet to confirm them, so that the pod never answers for an address that belongs to another host.
+// configForMove returns the configuration with which the row's link enters a pod. The configuration has no addresses
+// and routes if a step has yet to confirm them, so that the pod never answers for an address that belongs to another
+// host.
 func (e *Executor) configForMove(row *tables.DRAAllocation) types.DeviceConfig {
 	config := configWithMAC(row)
 	if len(e.addressSteps(row)) > 0 {

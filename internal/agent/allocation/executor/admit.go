@@ -18,7 +18,8 @@ import (
 func (e *Executor) Admit(s Sandbox, environment, devices []string) error {
 	for _, marker := range e.deps.Gate.ReadMarkers(environment, devices) {
 		rows := statedb.Collect(e.table.List(e.db.ReadTxn(), tables.AllocationsByClaim(marker.Claim)))
-		// A pod can forge a marker. Another namespace's claim gets the same error as an unknown one, which names nothing.
+		// A pod can forge a marker. A claim in another namespace therefore gets the same error as an unknown claim, and
+		// that error contains no names.
 		foreign := len(rows) > 0 && rows[0].ClaimNamespace != s.PodNamespace
 		if foreign || len(rows) == 0 && marker.Sandbox != s.ID {
 			return fmt.Errorf("the claim with uid %s is not prepared by this driver", marker.Claim)

@@ -42,8 +42,8 @@ func checkTakeable(dev types.Device) error {
 	return nil
 }
 
-// errNotReturned means that the CNI plugin still has to return the link. If the driver moved it, the plugin's DEL would
-// fail and the pod could not terminate.
+// errNotReturned means that the CNI plugin still has to return the link. If the driver moved the link, the plugin's DEL
+// would fail and the pod could not terminate.
 var errNotReturned = errors.New("its interface is not on the host, because a CNI plugin has moved it")
 
 // checkReturned returns an error if a CNI plugin has not finished with the device yet.

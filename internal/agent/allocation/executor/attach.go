@@ -25,7 +25,7 @@ func (e *Executor) Attach(ctx context.Context, s Sandbox) error {
 }
 
 // AttachLate is [Executor.Attach] for a sandbox that the runtime is not waiting on and that may have stopped. It checks
-// whether the sandbox still exists at a point when no [Executor.Detach] can be running for it.
+// whether the sandbox still exists, and does so at a point when no [Executor.Detach] can be running for that sandbox.
 func (e *Executor) AttachLate(ctx context.Context, s Sandbox, exists func() bool) error {
 	if err := e.attempts.join(ctx, s); err != nil {
 		return err
@@ -92,15 +92,15 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 	return nil
 }
 
-// enter runs the phases of an attach, up to the first that fails for any device. Within a phase, the devices proceed
-// concurrently. The caller undoes a failure.
+// enter runs the phases of an attach, and stops at the first phase that fails for any device. Within a phase, the
+// devices proceed concurrently. The caller undoes a failure.
 func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*move, s Sandbox) error {
 	if err := e.checkRuntime(moves, s); err != nil {
 		return err
 	}
 	e.verifyBeforeMove(ctx, moves)
 	for _, m := range moves {
-		e.expel(ctx, m) // it may be in a former sandbox
+		e.expel(ctx, m) // the device may be in a former sandbox
 	}
 	if err := firstError(moves); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 var errSandboxStopped = errors.New("the sandbox stopped while its devices were being attached")
 
 // attempts tracks the attaches that are running or waiting for their locks. An attach can take many seconds, so a
-// second caller shares its result instead of queueing another, and the stop of its sandbox cancels it.
+// second caller shares its result instead of queueing another attach, and stopping the sandbox cancels the attach.
 type attempts struct {
 	mu   sync.Mutex // guards list
 	list []*attempt

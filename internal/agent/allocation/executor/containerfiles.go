@@ -75,13 +75,13 @@ func gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in *types.Attachm
 	return gate, nil
 }
 
-// updateMetadata writes the claims' metadata files as if the moves were committed. It comes before the gates open. The
+// updateMetadata writes the claims' metadata files as if the moves were committed. Call it before the gates open. The
 // caller must hold the claims' locks.
 func (e *Executor) updateMetadata(claims []kubetypes.UID, moves []*move) error {
 	for _, claim := range claims {
 		rows := e.rowsOf(claim, moves)
 		if len(rows) == 0 {
-			continue // unprepared meanwhile
+			continue // the claim was unprepared in the meantime
 		}
 		if err := e.deps.Metadata.Update(rows); err != nil {
 			return err

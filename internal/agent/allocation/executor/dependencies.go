@@ -42,9 +42,9 @@ type Links interface {
 	// HostIndex returns the index of the device's link on the host, or 0 if the link is not there.
 	HostIndex(ctx context.Context, dev types.Device) (int, error)
 	// Attach moves the device's link from the host into the namespace, configures it and brings it up. It moves a
-	// physical link only if that still has the given index, and otherwise returns [podnet.ErrLinkReplaced]. A link that
-	// is already in the namespace gets the configuration that it lacks. After a failed move, the link is on the host.
-	// [podnet.ErrLinkGone] means that the link is in neither namespace.
+	// physical link only if the link still has the given index, and otherwise returns [podnet.ErrLinkReplaced]. A link
+	// that is already in the namespace gets the configuration that it lacks. After a failed move, the link is on the
+	// host. [podnet.ErrLinkGone] means that the link is in neither namespace.
 	Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig,
 	) (*types.Attachment, error)
 	// Detach returns the link to the host network namespace, from the given namespace or from wherever the kernel left
@@ -74,8 +74,8 @@ type Devices interface {
 	// nil for a device without drift. Check changes nothing.
 	Check(ctx context.Context, rows []*tables.DRAAllocation) []error
 	// Rebind runs before Free, when the link is back on the host. If the pod may have stacked interfaces on the link,
-	// it destroys them by rebinding the driver. It calls beginRebind before it changes anything, and returns the row to
-	// release.
+	// Rebind destroys those interfaces by rebinding the driver. It calls beginRebind before it changes anything, and
+	// returns the row to release.
 	Rebind(ctx context.Context, row *tables.DRAAllocation, beginRebind func(row *tables.DRAAllocation, why string) error,
 	) (*tables.DRAAllocation, error)
 	// Free undoes Setup.
@@ -100,11 +100,11 @@ type Journal interface {
 
 // StatusWriter records prepared devices in the status of their claim.
 type StatusWriter interface {
-	// Apply writes all of the claim's rows to its status, and returns when that is durable. Without rows, it is not an
-	// error if the claim is gone.
+	// Apply writes all of the claim's rows to its status, and returns when that is durable. If there are no rows, a
+	// deleted claim is not an error.
 	Apply(ctx context.Context, claim tables.ClaimRef, rows []*tables.DRAAllocation) error
 	// Withdraw removes the entries of devices that no longer have a row from the claim's status, in the background. A
-	// later Apply for the claim supersedes it.
+	// later Apply for the claim supersedes the removal.
 	Withdraw(claim tables.ClaimRef)
 }
 
@@ -139,7 +139,7 @@ type Addresses interface {
 type Gate interface {
 	// OpenGate allows the sandbox's containers that list one of the claim's requests to start.
 	OpenGate(cdi.Gate) error
-	// CloseGate blocks them again. It retries in the background if it fails.
+	// CloseGate blocks those containers again. It retries in the background if it fails.
 	CloseGate(claim kubetypes.UID)
 	// WasOpened reports whether this or a previous run of the agent has left the gate open for the sandbox.
 	WasOpened(claim kubetypes.UID, sandbox string) bool

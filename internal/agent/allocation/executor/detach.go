@@ -69,7 +69,7 @@ func (e *Executor) isIn(ctx context.Context, row *tables.DRAAllocation, s Sandbo
 	return err == nil && seen.Place == podnet.InPod
 }
 
-// closeGates closes the gates of the moves' claims. It comes before any of their devices leaves a sandbox.
+// closeGates closes the gates of the moves' claims. Call it before any of their devices leaves a sandbox.
 func (e *Executor) closeGates(moves []*move) {
 	rows := make([]*tables.DRAAllocation, len(moves))
 	for i, m := range moves {
@@ -103,7 +103,7 @@ func (e *Executor) returnLink(ctx context.Context, netns string, row *tables.DRA
 		return stage.In("move", err)
 	}
 	if err := e.deps.Links.RemoveRules(netns, dev, row.Config); err != nil {
-		// Such a rule selects an empty table, so it need not keep the device from its next pod.
+		// Such a rule selects an empty table, so a failure to remove it need not keep the device from its next pod.
 		e.log.Warn("Cannot remove a device's routing rules from the pod that it has left",
 			"device", row.DeviceName, "pod", row.Pod(), "error", err)
 	}

@@ -29,7 +29,7 @@ func (e driftError) Error() string {
 func (e driftError) Unwrap() []error { return []error{e.drift, e.cause} }
 
 // verifyBeforeMove corrects drift on links that are about to be moved. It first records their interface indexes. A VF
-// that is recreated after the check has a new index and no VLAN, so the move must refuse it.
+// that is recreated after the check has a new index and no VLAN, so the move must refuse that VF.
 func (e *Executor) verifyBeforeMove(ctx context.Context, moves []*move) {
 	for _, m := range moves {
 		if id := m.now.PreparedDevice.Link(); id.IsZero() || !id.Physical() {
@@ -42,8 +42,8 @@ func (e *Executor) verifyBeforeMove(ctx context.Context, moves []*move) {
 	e.repairDrift(ctx, moves)
 }
 
-// repairDrift compares the devices with the kernel and repeats the setup of each device that differs, unless it is
-// being released. It records a failure in the device's move.
+// repairDrift compares the devices with the kernel and repeats the setup of each device that differs, unless the device
+// is being released. It records a failure in the device's move.
 func (e *Executor) repairDrift(ctx context.Context, moves []*move) {
 	var rows []*tables.DRAAllocation
 	var of []*move
@@ -170,7 +170,8 @@ func (e *Executor) sandboxGone(ctx context.Context, row *tables.DRAAllocation) b
 }
 
 // RepairPod makes the kernel agree with the pod's rows after something else changed a device: it restores a VLAN on the
-// PF, and moves the link of a recreated VF into the pod's running sandbox. The rows record what it cannot repair.
+// PF, and moves the link of a recreated VF into the pod's running sandbox. The rows record what RepairPod cannot
+// repair.
 func (e *Executor) RepairPod(ctx context.Context, pod kubetypes.UID, sandboxesOf func(kubetypes.UID) []Sandbox) error {
 	ctx, cancel := e.deps.Clock.WithTimeout(ctx, MoveTimeout)
 	defer cancel()

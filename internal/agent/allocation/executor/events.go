@@ -7,7 +7,8 @@ package executor
 const (
 	// ReasonClaimInUse is the reason for a pod whose claim's devices are in another pod.
 	ReasonClaimInUse = "ClaimInUse"
-	// ReasonRunsWithoutDevice is the reason for such a pod whose containers started anyway while the agent was down.
+	// ReasonRunsWithoutDevice is the reason for a pod whose containers started while the agent was down, although
+	// another pod has its claim's devices.
 	ReasonRunsWithoutDevice = "RunsWithoutDevice"
 	// ReasonFailedAttach is the reason for a pod whose devices could not be attached.
 	ReasonFailedAttach = "FailedAttach"
@@ -18,7 +19,8 @@ const (
 	ReasonFailedPrepare = "FailedPrepare"
 	// ReasonExpelled is the reason for a pod whose device was removed because it could not be kept in its VLAN.
 	ReasonExpelled = "DeviceExpelled"
-	// ReasonWrongVLAN is the reason for a pod that still has a device that should have been removed for the same cause.
+	// ReasonWrongVLAN is the reason for a pod that still has a device that could be neither kept in its VLAN nor
+	// removed.
 	ReasonWrongVLAN = "DeviceAstray"
 )
 

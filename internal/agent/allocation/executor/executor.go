@@ -49,7 +49,7 @@ type Executor struct {
 	metrics *Metrics
 
 	// locks has one lock for each claim UID. Only its holder may change the claim's rows, devices and links. A caller
-	// that needs several takes them all at once, in the order of their UIDs.
+	// that needs several locks takes them all at once, in the order of their UIDs.
 	locks keylock.Locks[kubetypes.UID]
 	// attempts has the attaches that are in progress.
 	attempts attempts
@@ -208,7 +208,8 @@ func describe(row *tables.DRAAllocation) string {
 type change struct {
 	// row identifies the row by its pool, device, claim and pod.
 	row *tables.DRAAllocation
-	// next computes the new row from the table's current one. In both places, nil means that there is no row.
+	// next computes the new row from the table's current row. As the argument or the result, nil means that there is no
+	// row.
 	next func(present *tables.DRAAllocation) *tables.DRAAllocation
 }
 
@@ -223,7 +224,7 @@ func remove(row *tables.DRAAllocation) change {
 }
 
 // update is the only function that changes rows. It applies all changes in one transaction, or none after an error. It
-// treats a row that now belongs to another claim or pod as absent, and never changes it.
+// treats a row that now belongs to another claim or pod as absent, and never changes such a row.
 func (e *Executor) update(changes ...change) error {
 	txn := e.db.WriteTxn(e.table)
 	defer txn.Abort()

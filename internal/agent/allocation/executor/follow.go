@@ -13,9 +13,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// FollowInterfaces calls work, in its own goroutine, for each wanted device whose network's addresses are on an
-// interface in a pod, until the context ends. The Attachment of the row describes that interface.
-// When the interface leaves its pod, the context of work ends. When its lease changes, work starts again.
+// FollowInterfaces calls the function work for each wanted device whose network's addresses are on an interface in a
+// pod. Each call gets its own goroutine. FollowInterfaces runs until the context ends. The Attachment of the row
+// describes that interface. When the interface leaves its pod, the context of work ends. When the interface's lease
+// changes, work starts again.
 func (e *Executor) FollowInterfaces(ctx context.Context, wanted func(*tables.DRAAllocation) bool,
 	work func(context.Context, *tables.DRAAllocation)) {
 	var running sync.WaitGroup
@@ -60,7 +61,8 @@ func (e *Executor) inPods() ([]*tables.DRAAllocation, <-chan struct{}) {
 }
 
 // withInterface returns the row with the attachment of the interface that has its network's addresses, or nil if there
-// is none. A bond keeps its addresses while member 0 is missing, and is then found through one of the other rows.
+// is none. A bond keeps its addresses while member 0 is missing, and the bond is then found through one of the other
+// rows.
 func withInterface(row *tables.DRAAllocation, others []*tables.DRAAllocation) *tables.DRAAllocation {
 	inPod := func(a *types.Attachment) bool { return a != nil && !a.Moved && a.IfName != "" }
 	bond := row.Config.BondName()

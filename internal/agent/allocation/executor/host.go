@@ -17,7 +17,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// errHostNetwork refuses a pod on the host network: attaching to it would rename and move the node's own interfaces.
+// errHostNetwork refuses a pod on the host network: attaching devices to such a pod would rename and move the node's
+// own interfaces.
 var errHostNetwork = errors.New("the pod runs on the host network, where a device cannot be attached; " +
 	"remove hostNetwork or the claim from the pod")
 

@@ -21,8 +21,8 @@ const (
 	Unused Use = iota
 	// UsedByHolder means that a device is in the sandbox of a pod that the claim is reserved for.
 	UsedByHolder
-	// UsedByGone means that a device is in a running sandbox, but the claim is no longer reserved for any pod. The pod
-	// was force-deleted, and one of its containers may be about to start.
+	// UsedByDeletedPod means that a device is in a running sandbox, but the claim is no longer reserved for any pod.
+	// The pod was force-deleted, and one of its containers may be about to start.
 	UsedByDeletedPod
 )
 

@@ -23,14 +23,15 @@ type Interfaces interface {
 
 // Leases returns DHCP leases to their servers.
 type Leases interface {
-	// Release tells the server, through the row's attachment, that its lease is no longer in use.
+	// Release tells the server, through the row's attachment, that the row's lease is no longer in use.
 	Release(ctx context.Context, row *tables.DRAAllocation) error
 }
 
 // SetLease replaces the lease of a row from [Executor.FollowInterfaces]. A nil lease removes the address from the pod.
 func (e *Executor) SetLease(ctx context.Context, seen *tables.DRAAllocation, lease *types.Lease) error {
 	return e.changeInPod(ctx, seen, func(m *move) error {
-		// The kernel comes first. After a crash, the journal then never has a longer lease than the interface.
+		// Update the kernel before the journal. After a crash, the journal then never has a longer lease than the
+		// interface.
 		former := m.row.Config.Lease()
 		m.now.Config = m.row.Config.WithLease(lease)
 		err := e.removeFormerAddresses(seen.Attachment, m.row.Config, m.now.Config)
@@ -40,7 +41,8 @@ func (e *Executor) SetLease(ctx context.Context, seen *tables.DRAAllocation, lea
 		if err != nil {
 			return err
 		}
-		// The pod keeps its address even if the disk is full. The agent's next run would only ask for it earlier.
+		// The pod keeps its address even if the disk is full. The agent's next run would merely ask the server for the
+		// address earlier.
 		err = e.deps.Journal.Save(m.now, !m.now.Releasing)
 		if m.now.Attachment != nil && (former == nil || lease == nil) {
 			m.now.Attachment = withLeasedAddress(m.now.Attachment, former, lease)
@@ -55,7 +57,8 @@ func (e *Executor) SetLease(ctx context.Context, seen *tables.DRAAllocation, lea
 	})
 }
 
-// withLeasedAddress returns a copy of the attachment that lists the address of one lease instead of the former's.
+// withLeasedAddress returns a copy of the attachment that lists the new lease's address instead of the former lease's
+// address.
 func withLeasedAddress(a *types.Attachment, former, lease *types.Lease) *types.Attachment {
 	a = new(*a)
 	a.IPs = slices.DeleteFunc(slices.Clone(a.IPs), func(ip string) bool {
@@ -67,7 +70,7 @@ func withLeasedAddress(a *types.Attachment, former, lease *types.Lease) *types.A
 	return a
 }
 
-// removeFormerAddresses removes the addresses from the interface that only the former configuration has.
+// removeFormerAddresses removes from the interface those addresses that only the former configuration has.
 func (e *Executor) removeFormerAddresses(a *types.Attachment, former, config types.DeviceConfig) error {
 	for _, address := range former.InPod().Addresses {
 		if !slices.Contains(config.InPod().Addresses, address) {
@@ -79,8 +82,8 @@ func (e *Executor) removeFormerAddresses(a *types.Attachment, former, config typ
 	return nil
 }
 
-// releaseLeases releases the leases of devices that are about to leave their pod. It runs before any of them leaves,
-// because a bond needs its members to send.
+// releaseLeases releases the leases of devices that are about to leave their pod. It runs before any of those devices
+// leaves, because a bond needs its members to send.
 func (e *Executor) releaseLeases(ctx context.Context, moves []*move) {
 	concurrently(filter(moves, func(m *move) bool { return m.now.Config.Lease() != nil }), func(m *move) {
 		e.releaseLease(ctx, m.now)

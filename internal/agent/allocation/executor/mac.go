@@ -14,8 +14,8 @@ import (
 )
 
 // configWithMAC returns the row's configuration. If the network keeps addresses for the next pod of the same name and
-// the claim has no mac, it adds one that this pod would get too, on any node. That address is derived and not stored,
-// so release 0.2.0 can still read the device's record.
+// the claim sets no mac, configWithMAC adds a MAC address that the next pod would also get, on any node. That address
+// is derived and not stored, so release 0.2.0 can still read the device's record.
 func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 	config := row.Config
 	if config.MAC != "" || config.Bond != nil || config.Joined == nil || config.Joined.Reservation == nil {

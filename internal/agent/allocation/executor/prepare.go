@@ -108,7 +108,8 @@ func (c *Claim) setUp(ctx context.Context, plan Plan) error {
 }
 
 // rollBack releases the devices that this call has set up, in reverse order, and returns the error for kubelet. A
-// device that cannot be released gets a Releasing row, which keeps it from other claims until a retry succeeds.
+// device that cannot be released gets a Releasing row, which keeps other claims from taking the device until a retry
+// succeeds.
 func (c *Claim) rollBack(ctx context.Context, claim tables.ClaimRef, done []*tables.DRAAllocation, cause error) error {
 	var changes []change
 	withdraw := false
@@ -181,7 +182,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 			return nil, errors.Join(err, checkpoint(existing))
 		case existing != nil:
 		case row.Config.Driver != "", row.Config.RDMA, row.Config.MAC != "":
-			return row, err // Setup may have unbound the driver, which only Free binds again
+			return row, err // Setup may have unbound the driver, and only Free binds it again
 		default:
 			e.deps.Addresses.Release(context.WithoutCancel(ctx), row)
 			if failure := e.deps.Journal.Remove(row); failure != nil {

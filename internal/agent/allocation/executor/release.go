@@ -161,9 +161,10 @@ func (e *Executor) freeAndForget(ctx context.Context, row *tables.DRAAllocation)
 	return err
 }
 
-// RetryRelease makes one attempt to release the claim's Releasing devices. Kubelet need not repeat a failed Unprepare,
-// and never asks for what a previous run of the agent left behind. A device stays in a running sandbox (its pod was
-// force-deleted) until that sandbox ends, because a container may be about to start there.
+// RetryRelease makes one attempt to release the claim's Releasing devices. Kubelet does not always repeat a failed
+// Unprepare, and never requests the release of devices that a previous run of the agent left behind. A device stays in
+// a running sandbox (its pod was force-deleted) until that sandbox ends, because a container may be about to start
+// there.
 func (e *Executor) RetryRelease(ctx context.Context, uid kubetypes.UID, sandboxesOf SandboxesOf) error {
 	ctx, cancel := e.deps.Clock.WithTimeout(ctx, releaseTimeout)
 	defer cancel()

@@ -12,7 +12,7 @@ import (
 
 // Sandbox is one sandbox of a pod, as the runtime reports it.
 type Sandbox struct {
-	// ID is the runtime's name for it.
+	// ID is the runtime's name for the sandbox.
 	ID     string
 	PodUID kubetypes.UID
 	// PodNamespace and PodName name the pod in messages.

@@ -184,11 +184,11 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (in
 			return true, nil
 		}
 	case slices.ContainsFunc(sandboxes, func(s Sandbox) bool { return s.NetNS != "" && attachedTo(m.row, s.ID) }):
-		// It was in the pod, which still runs.
+		// The device was in the pod, which is still running.
 		m.now.Attachment, m.now.LostFrom = nil, m.row.Attachment.SandboxID
 	}
 	if looked {
-		e.deps.Gate.CloseGate(m.row.ClaimUID) // even if the device cannot be attached again
+		e.deps.Gate.CloseGate(m.row.ClaimUID) // close the gate even if the device cannot be attached again
 	}
 	if looked && seen.Place == podnet.Gone && dev.Link().Physical() {
 		return false, fmt.Errorf("the device is lost: %s", seen.Why)
@@ -205,9 +205,9 @@ func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s Sandbox) bool 
 	return workAfterMove && !(s.Populated && e.deps.Gate.WasOpened(row.ClaimUID, s.ID))
 }
 
-// movedByPod reports whether the pod has moved a link from this sandbox into another namespace. That is so if the row
-// records this sandbox. After a restart, rows record none, and a sandbox with containers counts: a link that was never
-// attached would be on the host.
+// movedByPod reports whether the pod has moved a link from this sandbox into another namespace. That is the case if the
+// row records this sandbox. After a restart, rows record no sandbox. It is then enough that the sandbox has containers,
+// because a link that was never attached would be on the host.
 func (s Sandbox) movedByPod(row *tables.DRAAllocation) bool {
 	return s.NetNS != "" && (attachedTo(row, s.ID) || row.Attachment == nil && s.Populated)
 }

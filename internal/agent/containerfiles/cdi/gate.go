@@ -50,7 +50,8 @@ type Files struct {
 	files *containerfiles.Set
 	// hookErr is why containers start without the gate hook.
 	hookErr error
-	// resolved means that the runtime was seen to resolve CDI devices. unresolved is set if it was seen not to.
+	// resolved means that the runtime was seen to resolve CDI devices. unresolved is set if the runtime was seen to
+	// ignore them.
 	resolved   bool
 	unresolved error
 	// changed is notified when the result of State changes.

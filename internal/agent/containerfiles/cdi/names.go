@@ -58,8 +58,8 @@ func (m Marker) variable() string {
 }
 
 // addressVariable returns the name of the environment variable that lists the PCI addresses of a request's devices. For
-// an extended resource, recognized by the slash in its name, it is the name that the SR-IOV network device plugin uses.
-// For a claim, the prefix is followed by the pod's claim name and the request.
+// an extended resource, recognized by the slash in its name, the variable has the name that the SR-IOV network device
+// plugin uses. For a claim, the prefix is followed by the pod's claim name and the request.
 func addressVariable(podClaim, request string) string {
 	name := podClaim
 	if !strings.Contains(podClaim, "/") {

@@ -20,7 +20,7 @@ func checkExecutable(hook string, info fs.FileInfo) error {
 	if !info.Mode().IsRegular() || info.Mode()&0o100 == 0 {
 		return fmt.Errorf("%s is not an executable file (%s)", hook, info.Mode())
 	}
-	// The node's mount decides. The container's mount of the same directory can have other options.
+	// Check the node's mount, because the container's mount of the same directory can have other options.
 	path := filepath.Join(nodeRoot, hook)
 	if onNode, err := os.Stat(path); err != nil || !os.SameFile(info, onNode) {
 		path = hook

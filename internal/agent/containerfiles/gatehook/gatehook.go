@@ -32,7 +32,7 @@ import (
 const (
 	// waitTimeout is how long the hook waits for an attach in progress or for a restarting agent, because kubelet
 	// counts a rejection as a container failure. The runtime may block the pod's other containers during the wait, so
-	// it is shorter than the usual period of a probe.
+	// the timeout is shorter than the usual period of a probe.
 	waitTimeout = 8 * time.Second
 	// runTimeout bounds the whole hook, even if the runtime never sends the container's state.
 	runTimeout = waitTimeout + time.Second
@@ -45,7 +45,7 @@ const (
 	// sysfsRoot shows the host network namespace, in which the runtime runs its hooks.
 	sysfsRoot = "/sys"
 
-	// maxState is much larger than a container's state can get, even with many annotations.
+	// maxState limits the size of a container's state. A real state is much smaller, even with many annotations.
 	maxState = 8 << 20
 	maxPlace = 64 << 10
 )
@@ -59,8 +59,8 @@ var sandboxAnnotations = []string{
 // Suffix is the file name suffix of a [Place] file.
 const Suffix = ".json"
 
-// Place records where a claim's devices are. The agent writes it to a file, and the hook reads it. The two can have
-// different versions, so fields may be added but never changed.
+// Place records where a claim's devices are. The agent writes it to a file, and the hook reads it. The agent and the
+// hook can have different versions, so fields may be added but never changed.
 type Place struct {
 	// NetNS is the network namespace that the devices were moved into.
 	NetNS netnamespace.ID `json:"netns"`
@@ -100,8 +100,8 @@ type container struct {
 }
 
 // Run reads a container's OCI state and returns an error if the container must not start. That is the case if the
-// container is not where the [Place] file locates the claim's devices, even after a wait for an attach in progress. It
-// is also the case if one of groups, each formatted by [Group.String], no longer belongs to its device.
+// container is not in the sandbox that the [Place] file names, even after a wait for an attach in progress. It is also
+// the case if one of groups, each formatted by [Group.String], no longer belongs to its device.
 func Run(state io.Reader, file string, groups []string) error {
 	result := make(chan error, 1)
 	go func() { result <- run(state, file, groups, sysfsRoot, waitTimeout, time.Sleep) }()
@@ -150,12 +150,13 @@ func read(state io.Reader) (*container, error) {
 	return c, nil
 }
 
-// check returns an error if the container, which is in netns, is not where the file locates the devices, or if a device
-// is no longer there.
+// check returns an error if the container, which is in netns, is not in the sandbox that the file names, or if a device
+// has left that sandbox.
 func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 	data, err := statedir.Read(file, maxPlace)
 	if errors.Is(err, fs.ErrNotExist) {
-		// The file is written before the spec that names the hook, so the devices have left the sandbox since.
+		// The agent writes this file before the CDI spec that runs the hook. A missing file therefore means that the
+		// devices have left the sandbox.
 		return fmt.Errorf("the devices of the claim with uid %s are in no pod, or are being moved", strings.TrimSuffix(filepath.Base(file), Suffix))
 	}
 	p := &Place{}

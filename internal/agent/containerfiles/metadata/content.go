@@ -69,7 +69,7 @@ func (f *Files) metadataOf(row *tables.DRAAllocation) *kubeletplugin.DeviceMetad
 }
 
 // published returns the ResourceSlice attributes of the row's device. If the device is currently missing from the
-// inventory, they come from the claim's existing file.
+// inventory, the attributes come from the claim's existing file.
 func (f *Files) published(row *tables.DRAAllocation) map[string]resourceapi.DeviceAttribute {
 	described := map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{}
 	if entry, _, found := f.Devices.Get(f.DB.ReadTxn(), tables.DeviceByName(row.Inventoried())); found {
@@ -115,9 +115,9 @@ func (f *Files) read(claim tables.ClaimRef, request string) ([]metadataapi.Devic
 	return devices, nil
 }
 
-// Update rewrites a claim's files from rows, which must be all rows of that claim. Call it before a container starts,
-// because a container keeps seeing the file as it was at its start. A claim that an older agent prepared without
-// metadata gets no files, because kubelet would not mount them.
+// Update rewrites a claim's files from rows, which must be all rows of that claim. Call Update before a container
+// starts, because a container keeps seeing the file as it was at its start. A claim that an older agent prepared
+// without metadata gets no files, because kubelet would not mount them.
 func (f *Files) Update(rows []*tables.DRAAllocation) error {
 	if f.Disabled() != nil {
 		return nil

@@ -51,7 +51,7 @@ const (
 )
 
 // backupDir, in the plugin directory, holds a copy of each CDI spec file. If someone deletes a spec while the agent is
-// down, kubelet does not ask for it again, so the agent restores it from the copy.
+// down, kubelet does not ask for the spec again, so the agent restores the spec from the copy.
 const backupDir = "dra-device-metadata-specs"
 
 // versions lists the API versions in which the files are written, newest first.
@@ -125,8 +125,8 @@ func (f *Files) recordResult(path string, err error) error {
 }
 
 // Check returns an error if a claim that is about to be reported as prepared lacks its metadata files. ids are the CDI
-// devices in the answer to kubelet. kubeletplugin does not fail when it cannot write a file; it only omits its own CDI
-// device.
+// devices in the answer to kubelet. kubeletplugin does not fail when it cannot write a file; it merely omits its own
+// CDI device.
 func (f *Files) Check(claim tables.ClaimRef, ids []string) error {
 	kind := parser.QualifiedName(f.Driver, deviceClass, "")
 	if f.Disabled() != nil || slices.ContainsFunc(ids, func(id string) bool { return strings.HasPrefix(id, kind) }) {

@@ -56,7 +56,8 @@ func (f *Files) removeAll(dirs func(string) bool, specs func(kubetypes.UID) bool
 }
 
 // removeDir removes a claim's directory, unless a claim with that name has devices or needs to be prepared again.
-// Kubelet can unprepare a claim that a pod still uses, or unprepare an earlier claim of the same name late.
+// Kubelet can unprepare a claim that a pod still uses, and its call for an earlier claim of the same name can arrive
+// late.
 func (f *Files) removeDir(path string) error {
 	for row := range f.Allocations.All(f.DB.ReadTxn()) {
 		if f.dirOf(row.ClaimRef()) == path {

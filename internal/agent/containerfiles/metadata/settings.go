@@ -13,7 +13,7 @@ import (
 )
 
 // settingsOf returns the string attributes that describe the device's configuration. An empty value means none. Lists
-// are comma-separated, because older readers of the file know no list attributes.
+// are comma-separated, because older readers of the file do not support list attributes.
 func settingsOf(config types.DeviceConfig) map[string]string {
 	return map[string]string{
 		"podBond": config.BondName(), "podRoutes": routesOf(config), "podSysctls": sysctlsOf(config),

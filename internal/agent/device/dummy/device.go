@@ -74,7 +74,7 @@ func (d *dummyDevice) Snapshot(context.Context, types.DeviceConfig) (device.Devi
 	return d, nil
 }
 
-// Prepare implements [device.Device]. It creates the interface, also when the earlier one was destroyed with a pod's
+// Prepare implements [device.Device]. It creates the interface, even if an earlier one was destroyed with a pod's
 // network namespace. It replaces an interface that an interrupted Prepare left behind.
 func (d *dummyDevice) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
 	if err := ctx.Err(); err != nil {

@@ -34,7 +34,7 @@ func aliasOf(name string) string { return aliasPrefix + name }
 // link is a network interface on the host.
 type link struct {
 	name  string
-	ours  bool // this manager created the interface for the device called name
+	ours  bool // true if this manager created the interface for the named device
 	index int
 	mtu   int
 	mac   string
@@ -42,7 +42,8 @@ type link struct {
 
 // links creates and deletes interfaces on the host.
 type links interface {
-	// list returns the host's interfaces. Ours are listed under the name of their device, even if they were renamed.
+	// list returns the host's interfaces. Those that this manager created are listed under the name of their device,
+	// even if they were renamed.
 	list() ([]link, error)
 	// create creates the device's interface. An existing interface stays only if its index equals keep. Otherwise it is
 	// replaced, so that no earlier changes remain.
@@ -57,7 +58,7 @@ type links interface {
 // kernelLinks implements [links] for one network namespace.
 type kernelLinks struct {
 	log *slog.Logger
-	// netns is the path of the network namespace, or empty for that of this process.
+	// netns is the path of the network namespace, or empty for this process's namespace.
 	netns string
 	// kind is the link type of the interfaces to create.
 	kind string

@@ -38,8 +38,8 @@ type Inventory struct {
 	// managers holds the last snapshot of each manager. rejected holds the rejected devices that were already logged.
 	managers map[types.DeviceManagerType]*snapshot
 	rejected map[types.DeviceManagerType]*logonce.Problems[types.Skipped]
-	// waiting holds the function that completes the table initializer of each expected manager that has not published
-	// yet.
+	// waiting has an entry for each expected manager that has not published yet. The entry is the function that
+	// completes the manager's table initializer.
 	waiting map[types.DeviceManagerType]func(statedb.WriteTxn)
 	// expected completes the initializer that blocks the table until the managers are known.
 	expected func(statedb.WriteTxn)
@@ -89,7 +89,7 @@ func (i *Inventory) Expect(managers ...types.DeviceManagerType) {
 	txn.Commit()
 }
 
-// Publish replaces the manager's inventory with the snapshot. It writes the rows that changed and deletes those of
+// Publish replaces the manager's inventory with the snapshot. It writes the rows that changed and deletes the rows of
 // missing devices, except for devices that are skipped because of a health condition. It does not touch other managers'
 // rows.
 func (i *Inventory) Publish(manager types.DeviceManagerType, s types.Snapshot) {
@@ -267,8 +267,8 @@ func (i *Inventory) merge(names map[string]struct{}) {
 		}
 		info := device.InfoOf(dev)
 		if !prepared && !info.Link().IsZero() && info.KernelIfName == "" && device.InfoOf(row.Dev).KernelIfName != "" {
-			// The snapshot was taken while the interface was in the pod, and a new one will follow. Keep the row until
-			// then, or every pod that exits would cause two writes of the ResourceSlice.
+			// The snapshot was taken while the interface was in the pod, and a new snapshot will follow. Keep the row
+			// until then, or every pod that exits would cause two writes of the ResourceSlice.
 			continue
 		}
 		i.write(txn, row, &tables.DRADevice{Name: name, Manager: row.Manager, Dev: dev})

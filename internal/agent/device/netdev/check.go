@@ -20,7 +20,7 @@ import (
 // first sandbox or between two sandboxes.
 func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
 	errs := make([]error, len(devices))
-	view := sync.OnceValues(m.quickView) // once for all NICs of a pod, because the runtime is waiting
+	view := sync.OnceValues(m.quickView) // read once for all NICs of a pod, because the runtime is waiting
 	for i, p := range devices {
 		if d, ok := device.As[*Device](device.From(p.Device)); ok {
 			errs[i] = d.checkUnusedByNode(ctx, view)
@@ -50,7 +50,7 @@ func (m *Manager) view() (*hostnet.View, error) {
 }
 
 // quickView considers only default routes, the Node's addresses and upper devices. Listing the connections of a busy
-// node takes longer than the runtime waits, and Prepare has just done that.
+// node takes longer than the runtime waits, and Prepare has just checked the connections.
 func (m *Manager) quickView() (*hostnet.View, error) {
 	host, err := m.open()
 	if err != nil {

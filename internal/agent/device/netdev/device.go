@@ -49,7 +49,7 @@ type Device struct {
 	id      nic.Identity
 	rdma    rdma.Device
 	manager *Manager
-	// linkType and rdmaOnly are as in [card].
+	// linkType and rdmaOnly have the same meaning as in [card].
 	linkType device.LinkType
 	rdmaOnly bool
 }
@@ -61,8 +61,9 @@ type Original struct {
 	RDMAOnly bool `json:"rdmaOnly,omitempty"`
 	// PermMAC is the permanent MAC address. It distinguishes the NIC from a replacement in the same slot.
 	PermMAC string `json:"permanentMAC,omitempty"`
-	// Own is nil if unknown. Only the journal stores it: a writer of the claim's status must not be able to choose the
-	// node's addresses, and after a reboot the NIC is configured again anyway.
+	// Own is the NIC's host configuration, or nil if that is unknown. Only the journal stores it: a writer of the
+	// claim's status must not be able to choose the node's addresses, and after a reboot the NIC is configured again
+	// anyway.
 	Own *Own `json:"-"`
 }
 
@@ -105,7 +106,7 @@ func (d *Device) name() string { return device.PCIName(d.Addr) }
 
 func (d *Device) ownerKey() string { return d.id.Key() }
 
-// Link implements [device.Device].
+// identity returns how to recognize the NIC's interface in any network namespace.
 func (d *Device) identity() nic.Identity {
 	if d.rdmaOnly {
 		return nic.Identity{}
@@ -125,7 +126,7 @@ func (d *Device) currentIdentity() nic.Identity {
 	return d.id
 }
 
-// HostState implements [device.Device].
+// hostState returns the state that the NIC's interface is restored to on the host.
 func (d *Device) hostState() nic.State {
 	if d.Original == nil {
 		return nic.State{}

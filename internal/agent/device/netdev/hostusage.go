@@ -24,8 +24,8 @@ const (
 )
 
 // addConnections marks the interfaces that carry a TCP connection that the node opened, such as kubelet's connection to
-// the API server or one to storage. Inbound connections do not count, or anyone who can reach the node could keep its
-// NICs from pods. proc is the procfs directory of a process or thread.
+// the API server or to a storage server. Inbound connections do not count. Otherwise, anyone who can reach the node
+// could prevent pods from getting its NICs. proc is the procfs directory of a process or thread.
 func addConnections(view *hostnet.View, src hostnet.Source, proc string) error {
 	far, err := connections(proc)
 	if err != nil {
@@ -49,12 +49,12 @@ func connections(proc string) (map[netip.Addr]netip.AddrPort, error) {
 	if err != nil {
 		return nil, err
 	}
-	//lint:ignore SA1019 sock_diag, which is to be used instead, is a kernel module that not every node has
+	//lint:ignore SA1019 The replacement, sock_diag, needs a kernel module that not every node has.
 	sockets, err := dir.NetTCP()
 	if err != nil {
 		return nil, err
 	}
-	//lint:ignore SA1019 the same
+	//lint:ignore SA1019 The reason is the same as for NetTCP.
 	six, err := dir.NetTCP6()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
 		return nil, err

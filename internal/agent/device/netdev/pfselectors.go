@@ -12,8 +12,8 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 )
 
-// selectedForVFs reports whether a selector of the SR-IOV manager creates VFs on the card, whose interface has the
-// names. Such a card must stay on the host even while it has no VFs, as during a resize.
+// selectedForVFs reports whether a selector of the SR-IOV manager creates VFs on the card. names are the names of the
+// card's interface. Such a card must stay on the host even while it has no VFs, as during a resize.
 func (m *Manager) selectedForVFs(c card, names []string) bool {
 	sriov := m.config.sriov
 	isNamed := func(iface v2alpha1.SRIOVDeviceConfig) bool { return slices.Contains(names, iface.IfName) }

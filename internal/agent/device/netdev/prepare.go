@@ -18,7 +18,7 @@ import (
 
 // Snapshot implements [device.Device].
 func (d *Device) Snapshot(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
-	if d.Original == nil { // the scan may be older than the end of the NIC's last pod
+	if d.Original == nil { // the scan may have run before the NIC's last pod terminated
 		now := *d
 		now.id = d.currentIdentity()
 		d = &now
@@ -80,7 +80,7 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 	}
 	prepared, original := *d, Original{Link: nic.Read(link), PermMAC: host.Identify(link).PermMAC}
 	if d.Original != nil {
-		original = *d.Original // from before a reboot; the NIC has been on the host since
+		original = *d.Original // recorded before a reboot; the NIC has been on the host since then
 	} else {
 		d.manager.describe(&prepared, link)
 	}
@@ -104,7 +104,7 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 	return &prepared, nil
 }
 
-// snapshotRDMAOnly returns a NIC without an interface as prepared. It has no state that a pod could change.
+// snapshotRDMAOnly returns a NIC without an interface as prepared. Such a NIC has no state that a pod could change.
 func (d *Device) snapshotRDMAOnly() (*Device, error) {
 	c, err := d.manager.sysfs.card(d.Addr)
 	if err != nil {

@@ -58,7 +58,7 @@ func (d *Device) rebind(ctx context.Context, resume bool) error {
 }
 
 // checkCanRebind returns why the NIC's driver must not be rebound now. It ignores connections, because anyone on the L2
-// segment can cause one.
+// segment can cause a connection.
 func (d *Device) checkCanRebind() error {
 	host, link, err := d.onHost()
 	if err != nil {

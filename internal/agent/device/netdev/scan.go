@@ -66,7 +66,7 @@ func (m *Manager) skipReason(c card, dev *Device, links []netlink.Link, view *ho
 	}
 	if prepared {
 		// A NIC that has returned from a pod lacks its routes until it is released, and the release causes no link
-		// event. Keep the attributes that it had when it was allocated.
+		// event. Keep the attributes that the NIC had when it was allocated.
 		return ""
 	}
 	if m.inSwitchdevMode(c.addr) {
@@ -103,7 +103,7 @@ func (m *Manager) refuse(c card, link *netlink.LinkAttrs, need func(index int) s
 		case m.config.needed[name] != "":
 			return fmt.Sprintf("its interface %s %s", name, m.config.needed[name])
 		case m.node.Shared != nil && slices.ContainsFunc(subinterface.DevicesOn(name), m.node.Shared):
-			return fmt.Sprintf("pods have links on its interface %s", name) // the host cannot see them
+			return fmt.Sprintf("pods have links on its interface %s", name) // the host cannot see those links
 		}
 	}
 	return ""
@@ -139,7 +139,7 @@ func (m *Manager) devlinkSwitchdev(addr string) bool {
 	return err == nil && card.Attrs.Eswitch.Mode == "switchdev"
 }
 
-// virtual returns a reason for skipping each virtual interface that is named by a pool of physical NICs.
+// virtual returns a skip reason for each virtual interface that a pool of physical NICs names.
 func (m *Manager) virtual(links []netlink.Link) (skipped []types.Skipped) {
 	for _, l := range links {
 		name, kind := l.Attrs().Name, l.Type()

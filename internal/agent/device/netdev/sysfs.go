@@ -31,7 +31,7 @@ type card struct {
 	id               nic.Identity
 	vendor, deviceID string
 	driver           string
-	// vfs is the number of VFs that it has.
+	// vfs is the number of VFs that the card has.
 	vfs int
 	// linkType is derived from the PCI class. rdmaOnly is true for a card that has an RDMA device and no interface.
 	linkType device.LinkType
@@ -50,7 +50,7 @@ var (
 // manages them.
 func (s sysfs) cards() (found []card, skipped []types.Skipped, _ error) {
 	entries, err := os.ReadDir(filepath.Join(string(s), "bus/pci/devices"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a machine without a PCI bus has none
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a machine without a PCI bus has no such directory
 		return nil, nil, fmt.Errorf("list PCI devices: %w", err)
 	}
 	for _, e := range entries {
@@ -81,7 +81,8 @@ func (s sysfs) whyNoCard(addr string) string {
 	return cmp.Or(nicsysfs.Linkless(nicsysfs.DeviceDir(string(s), "pci", addr)), "the device has no interface")
 }
 
-// card reads one card. A device has a net directory as long as it has an interface, even while that is in a pod.
+// card reads one card. A device has a net directory as long as it has an interface, even while the interface is in a
+// pod.
 func (s sysfs) card(addr string) (card, error) {
 	dir := filepath.Join(string(s), "bus/pci/devices", addr)
 	if _, err := os.Lstat(filepath.Join(dir, "physfn")); err == nil {

@@ -44,7 +44,7 @@ func (n NICs) CheckFree(key string) error {
 func (n NICs) GiveUp(key string) error { return n.Release(key, Program) }
 
 // Reclaim takes ownership of the NICs of prepared devices again, and deletes the owner files that a crashed agent left
-// behind. It keeps the files of quarantined devices. No device may be prepared or released while it runs.
+// behind. It keeps the files of quarantined devices. No device may be prepared or released while Reclaim runs.
 func (n NICs) Reclaim(log *slog.Logger, prepared []types.Device, quarantined []string) {
 	keep := map[string]bool{}
 	for _, dev := range prepared {

@@ -16,7 +16,7 @@ type Loop[T any] struct {
 	Logger *slog.Logger
 	// What names the devices in messages, in the plural.
 	What string
-	// Watch subscribes to link events, as in [Run].
+	// Watch subscribes to link events, like the watch argument of [Run].
 	Watch func(ctx context.Context, notify func()) error
 	// Scan returns the complete inventory. last is the previous result, or nil if there is none yet.
 	Scan func(last *T) (T, error)

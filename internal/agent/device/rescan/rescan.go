@@ -18,8 +18,8 @@ const (
 	// PollInterval limits how long a change without a link event goes unnoticed, such as a VF being bound to vfio-pci
 	// or a name becoming free after a rename.
 	PollInterval = 10 * time.Second
-	// QuietPeriod is how long no interface must change before names count as final. udev renames an interface shortly
-	// after the kernel creates it.
+	// QuietPeriod is how long all interfaces must stay unchanged before their names count as final. udev renames an
+	// interface shortly after the kernel creates it.
 	QuietPeriod = 200 * time.Millisecond
 	// MaxSettle limits the wait for a quiet period on a node where interfaces never stop changing.
 	MaxSettle = 2 * time.Second
@@ -31,7 +31,7 @@ const (
 // context ends, or the first error of scan.
 //
 // watch must call notify once it is subscribed and for every relevant event, and return when the context ends or events
-// were lost. Run then calls it again.
+// were lost. Run then calls watch again.
 func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, notify func()) error, scan func() error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	changed := make(chan struct{}, 1)
@@ -74,7 +74,7 @@ func Run(ctx context.Context, log *slog.Logger, watch func(ctx context.Context, 
 }
 
 // Follow signals changed for every notification until the context ends. It never blocks, so a pending signal also
-// stands for later ones. watch is as in [Run].
+// stands for later ones. watch has the same meaning as in [Run].
 func Follow(ctx context.Context, log *slog.Logger, watch func(context.Context, func()) error, changed chan<- struct{}) {
 	notify := func() {
 		select {
@@ -94,8 +94,8 @@ func Follow(ctx context.Context, log *slog.Logger, watch func(context.Context, f
 	}
 }
 
-// AwaitName waits for udev to finish naming an interface. It returns once look reports the known name, or the same
-// other name twice in a row.
+// AwaitName waits for udev to finish naming an interface. It returns once the function look reports the known name, or
+// reports any other name twice in a row.
 func AwaitName(ctx context.Context, known string, look func() (string, error)) error {
 	name, err := look()
 	if err != nil || name == known {

@@ -16,9 +16,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// The administrative MAC address is the address in a VF's entry in the VF table. A VF's driver reads it when it is
-// bound, so the agent changes it while the VF has no driver. The exception is the spoof check, for which the entry only
-// has to match the address that the interface already has.
+// The administrative MAC address is the address in a VF's entry in the VF table. A VF's driver reads the address when
+// the driver is bound, so the agent changes the address while the VF has no driver. The exception is the spoof check,
+// for which the entry only has to match the address that the interface already has.
 
 // macToAssign returns the value for [Original.AssignedMAC] of a device whose interface has just been read. found is the
 // VF's entry.
@@ -28,8 +28,8 @@ func (m *Manager) macToAssign(vf *virtFn, d *Device, cfg types.DeviceConfig, fou
 		// mlx5 derives the node GUID, without which rdma_cm finds no device, from the administrative MAC address.
 		return cmp.Or(cfg.MAC, d.Original.Link.MAC)
 	case cfg.MACIsDerived && cfg.Driver == "" && (vf.pf.mirrorsMAC() || found.MAC == "" && !checksSpoofing(cfg, found)):
-		// The interface can take the address when it enters the pod. Release 0.2.0 undoes that after a rollback, but it
-		// cannot release a VF whose PF has fixed its address.
+		// The interface can take the address when the interface enters the pod. Release 0.2.0 undoes that after a
+		// rollback, but it cannot release a VF whose PF has fixed its address.
 		return ""
 	}
 	return cfg.MAC
@@ -53,7 +53,7 @@ func (d *Device) adminMAC(cfg types.DeviceConfig, pf *physFn, now VFSettings) st
 	case cfg.Driver != "":
 		return cmp.Or(was.VF.MAC, was.LentMAC)
 	case checksSpoofing(cfg, now) && !pf.mirrorsMAC():
-		// The check compares frames with the entry, even with an empty one (esw_acl_ingress_lgcy_setup).
+		// The spoof check compares frames with the entry, even if the entry is empty (esw_acl_ingress_lgcy_setup).
 		return was.Link.MAC
 	}
 	return ""
@@ -104,7 +104,8 @@ func (m *Manager) macBeforeRebind(ctx context.Context, vf *virtFn, d *Device) (m
 }
 
 // restoreAdminMAC restores the administrative MAC address of a VF whose interface is already restored. If the PF
-// mirrors the interface, an empty entry and a copy stay: setting an address would stop the VF from choosing its own.
+// mirrors the interface's address, an entry that is empty or is a copy of that address stays unchanged, because setting
+// an address would stop the VF from choosing its own.
 func (m *Manager) restoreAdminMAC(ctx context.Context, vf *virtFn, now string, was *Original) error {
 	if now == was.VF.MAC || vf.pf.mirrorsMAC() && (now == "" || now == was.Link.MAC) {
 		return nil

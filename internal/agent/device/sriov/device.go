@@ -53,14 +53,14 @@ type Device struct {
 
 	manager *Manager
 	// rdma is the interface's RDMA device. A hardware RDMA device is read from the kernel and not stored. The journal
-	// stores the name of a software one (Soft-RoCE), because the kernel destroys that when the interface moves into a
-	// pod.
+	// stores the name of a software one (Soft-RoCE), because the kernel destroys that device when the interface moves
+	// into a pod.
 	rdma rdma.Device
 	// linkMoved is true if the record says that the VF had no interface at Prepare, but the VF now has one outside the
 	// host network namespace.
 	linkMoved bool
-	// infiniBand and rdmaOnly are as in [physFn]. representor is empty unless the PF is in switchdev mode. These fields
-	// are read from the kernel and not stored.
+	// infiniBand and rdmaOnly have the same meaning as in [physFn]. representor is empty unless the PF is in switchdev
+	// mode. These fields are read from the kernel and not stored.
 	infiniBand, rdmaOnly bool
 	representor          string
 	// checked is set only between Snapshot and Prepare.
@@ -205,7 +205,7 @@ func (d *Device) hostState() nic.State {
 	return state
 }
 
-// checkConfig refuses what does not fit the driver that the VF has or is going to get.
+// checkConfig refuses a configuration that does not fit the driver that the VF has or is going to get.
 func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 	switch {
 	case d.infiniBand && cfg.VLAN() != 0:

@@ -68,7 +68,8 @@ func (m *Manager) checkCanBind(vf *virtFn, driver string) error {
 	return err
 }
 
-// checkOverride returns the VF's driver_override, and an error if that is set to anything but the allowed driver.
+// checkOverride returns the VF's driver_override, and an error if the override is set to anything but the allowed
+// driver.
 func (m *Manager) checkOverride(addr, allowed string) (override string, err error) {
 	if override, err = m.sysfs.bus().Override(addr); err == nil && override != "" && override != allowed {
 		err = fmt.Errorf("driver: driver_override of the VF is %.64q, which somebody else has set: "+
@@ -85,7 +86,7 @@ func (m *Manager) mustBind(vf *virtFn, d *Device, cfg types.DeviceConfig) bool {
 		return vf.driver != cfg.Driver
 	case !d.Original.unbinds():
 		return false
-	case vf.netdev == nil: // with a driver, the interface is in the pod
+	case vf.netdev == nil: // the VF has a driver, so its interface is in the pod
 		return vf.driver == ""
 	}
 	return vf.netdev.mac != d.Original.AssignedMAC || cfg.RDMA && m.sysfs.lacksNodeGUID(vf.addr)
@@ -171,7 +172,7 @@ func (m *Manager) bindRequestedDriver(ctx context.Context, vf *virtFn, d *Device
 		}
 		crashpoint.Here(crashpoint.DriverBound)
 		m.log.Info("Driver bound to a VF for its claim", "device", d.name(), "driver", driver, "before", d.Driver)
-		if d.Driver == "mlx5_core" { // a virtual machine needs vfio-pci on these cards too, so this is no error
+		if d.Driver == "mlx5_core" { // not an error: VMs need vfio-pci on these cards too
 			m.log.Warn("DPDK finds no port on a ConnectX VF that is bound to vfio-pci; for DPDK, set rdma: true instead",
 				"device", d.name())
 		}
@@ -183,8 +184,8 @@ func (m *Manager) bindRequestedDriver(ctx context.Context, vf *virtFn, d *Device
 }
 
 // restoreDriver binds the original driver again, waits for its interface, and returns the device with that interface.
-// It returns d itself if that was never unbound. The administrative MAC address is restored while no driver is bound,
-// because a running driver would not notice the change.
+// It returns d itself if the original driver was never unbound. The administrative MAC address is restored while no
+// driver is bound, because a running driver would not notice the change.
 func (d *Device) restoreDriver(ctx context.Context) (*Device, error) {
 	d.manager.drivers.dropMinors(d.Addr) // the claim's containers have exited
 	if d.Original == nil || !d.Original.unbinds() {

@@ -65,7 +65,7 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 	return json.Marshal(n)
 }
 
-// withJournalData returns the device with what only the journal stores.
+// withJournalData returns the device with the data that only the journal stores.
 func (d *Device) withJournalData(data []byte) (device.Device, error) {
 	var n journalData
 	if err := json.Unmarshal(data, &n); err != nil {

@@ -31,7 +31,7 @@ type port struct {
 // because that can involve the card's firmware.
 func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh bool) ([][]types.Fault, []error) {
 	faults, errs := make([][]types.Fault, len(devices)), make([]error, len(devices))
-	ports, pfErrors := map[string]*port{}, map[string]error{} // by PF name
+	ports, pfErrors := map[string]*port{}, map[string]error{} // keyed by PF name
 	bound := bindings{sysfs: m.sysfs, byDriver: map[string]map[string]bool{}}
 	for i, p := range devices {
 		d, ok := device.As[*Device](device.From(p.Device))
@@ -155,7 +155,7 @@ func (m *Manager) faultsOn(pf *port, d *Device, cfg types.DeviceConfig) (faults 
 	}
 	switch {
 	case inReset(pf.vfs, d.VFID):
-		// This cause counts only after half a minute and evicts no pod, so an ordinary reset has no effect.
+		// This health condition counts only after half a minute and evicts no pod, so an ordinary reset has no effect.
 		add(types.CauseFailing, "its physical function %s does not report it, as during a reset: see dmesg on the node", pf.ifName)
 	case pf.switchdev():
 		// The representor controls the link, whatever the VF table shows (esw_offloads_enable). A free VF is healthy

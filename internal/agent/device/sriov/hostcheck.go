@@ -5,7 +5,8 @@ package sriov
 
 import "time"
 
-// hostCheckTTL covers the journal write between Snapshot and Prepare, but not a wait for the API server.
+// hostCheckTTL is how long a hostCheck stays valid. It covers the journal write between Snapshot and Prepare, but not a
+// wait for the API server.
 const hostCheckTTL = 250 * time.Millisecond
 
 // hostCheck records that the node was found not to use an interface. It spares Prepare a repeat of Snapshot's check,

@@ -83,8 +83,8 @@ func (s sysfs) groupOthers(addr string, group int64) ([]string, error) {
 	return others, nil
 }
 
-// checkGroup returns why a userspace driver must not get the VF. It would also get every other device in the IOMMU
-// group and, without an IOMMU, access to all of the node's memory.
+// checkGroup returns why a userspace driver must not get the VF. Such a driver would also get every other device in the
+// IOMMU group and, without an IOMMU, access to all of the node's memory.
 func (m *Manager) checkGroup(vf *virtFn) error {
 	group, err := m.sysfs.iommuGroup(vf.addr)
 	if err != nil {

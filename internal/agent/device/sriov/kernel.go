@@ -74,7 +74,7 @@ type kernel interface {
 	CiliumProgram(index int) (string, error)
 	// Namespaces is [netnamespace.NamedIDs].
 	Namespaces() ([]netnamespace.ID, error)
-	// CheckUnshared is [nic.Place.CheckUnshared]. It leaves out the namespaces that were searched.
+	// CheckUnshared is [nic.Place.CheckUnshared]. It skips the namespaces that were already searched.
 	CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error
 	// Shared is [nic.Place.Shared] for the same namespaces that CheckUnshared searches.
 	Shared(ctx context.Context, searched []netnamespace.ID) (map[int]string, error)
@@ -86,14 +86,14 @@ type kernel interface {
 	// Addressing reads the addresses of an interface, and RestoreAddresses adds those that it lacks.
 	Addressing(index int) (nic.Addressing, error)
 	RestoreAddresses(index int, want nic.Addressing) error
-	// Restore gives an interface the state, as far as its names are free.
+	// Restore gives an interface the given state, except for names that other interfaces use.
 	Restore(index int, want nic.State) error
 	SetUp(index int) error
 	SetMTU(index, mtu int) error
 	// PortState reads whether an interface is up and has a carrier.
 	PortState(index int) (PortState, error)
-	// VFs reads a PF's VF table, by VF index. The table is nil if the PF's driver has none, and it lacks VFs that are in
-	// a reset. parent is as in [link].
+	// VFs reads a PF's VF table, by VF index. The table is nil if the PF's driver has none, and it lacks VFs that are
+	// in a reset. parent has the same meaning as in [link].
 	VFs(pfIndex int) (vfs map[int]VFSettings, parent string, _ error)
 	SetVFVLAN(pfIndex, vf int, vlan VFSettings) error
 	// SetVFMAC sets the administrative MAC address, or clears it if mac is empty.
@@ -384,7 +384,8 @@ func setting(value []byte) *bool {
 	}
 }
 
-// vlanProto returns the tag's EtherType, 0 for 802.1Q. struct ifla_vf_vlan_info ends with it in network byte order.
+// vlanProto returns the tag's EtherType, 0 for 802.1Q. struct ifla_vf_vlan_info ends with the EtherType, in network
+// byte order.
 func vlanProto(list []byte) int {
 	attrs, err := rtlink.Attributes(list)
 	if err != nil {

@@ -42,7 +42,7 @@ type Params struct {
 	// Shared reports whether claims have subinterfaces of the named device. It may be nil.
 	Shared func(name string) bool
 	// Selected reports whether any pool selects the device. A VF that carries a default route of a policy routing table
-	// is published only then. Nil selects nothing.
+	// is published only if a pool selects it. A nil function selects nothing.
 	Selected func(types.Device) bool
 	// PFs holds the locks of the node's PFs. Successive managers must share them, because a device keeps using the
 	// manager that found or decoded it. If PFs is nil, the manager creates its own.
@@ -155,8 +155,9 @@ func (m *Manager) watch(ctx context.Context, notify func()) error {
 		func(index int) { m.stackedLinks.forget(index); notify() })
 }
 
-// scanAndProvision scans, and then starts the creation of missing VFs. A later scan finds those, because creating them
-// can take long. If the scan fails, the previous devices stay, but the provisioning problems are still updated.
+// scanAndProvision scans, and then starts the creation of missing VFs. A later scan finds the new VFs, because creating
+// them can take a long time. If the scan fails, the previous devices stay, but the provisioning problems are still
+// updated.
 func (m *Manager) scanAndProvision(ctx context.Context, last *types.Snapshot) (types.Snapshot, error) {
 	next, err := m.scan()
 	pfs, problems := m.provisioner.provision(ctx)

@@ -22,7 +22,7 @@ type PFWork struct {
 	changed chan struct{}
 
 	mu  sync.Mutex          // guards pfs and, unless noted otherwise, the fields of each pfState
-	pfs map[string]*pfState // by PCI address
+	pfs map[string]*pfState // keyed by PCI address
 }
 
 // NewPFWork returns an empty PFWork.
@@ -32,14 +32,15 @@ func NewPFWork() *PFWork {
 
 // pfState is the provisioning state of one configured PF.
 type pfState struct {
-	// running is true while the PF has a goroutine. want is what the last goroutine was started for.
+	// running is true while the PF has a goroutine. want is the configuration that the last goroutine was started for.
 	running bool
 	want    pfConfig
-	// found is what the last goroutine found for want. It is nil until one has finished.
+	// found is the last goroutine's result for want. It is nil until a goroutine has finished.
 	found []finding
 	// step describes the write to sriov_numvfs that is in progress, if any.
 	step string
-	// vfs is the number of VFs at the last scan. progressAt is when it changed, or when a goroutine or step began.
+	// vfs is the number of VFs at the last scan. progressAt is when that number changed, or when a goroutine or step
+	// began.
 	vfs        int
 	progressAt time.Time
 	// withdrawnAt is when a resize unpublished the PF's free VFs. It is zero unless a resize is pending.
@@ -68,8 +69,8 @@ func (w *PFWork) notify() {
 	}
 }
 
-// begin returns what is known about a PF that has the number of VFs, or nil if nothing is known yet. Unless the PF has
-// a goroutine, it starts one for apply.
+// begin returns what is known about a PF that has the given number of VFs, or nil if nothing is known yet. Unless the
+// PF already has a goroutine, begin starts one that runs apply.
 func (w *PFWork) begin(t target, vfs int, apply func(*pfState) result) []finding {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -103,7 +104,7 @@ func (w *PFWork) begin(t target, vfs int, apply func(*pfState) result) []finding
 
 // result is the outcome of one goroutine.
 type result struct {
-	// found is not empty.
+	// found always has at least one entry.
 	found []finding
 	// withdraw is true if the PF's free VFs must be unpublished.
 	withdraw bool

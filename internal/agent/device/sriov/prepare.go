@@ -42,7 +42,7 @@ func (d *Device) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.De
 	return prepared, nil
 }
 
-// settingsFor returns the VF table entry for the prepared VF, whose entry is now.
+// settingsFor returns the VF table entry that the prepared VF needs. now is the VF's current entry.
 func (d *Device) settingsFor(cfg types.DeviceConfig, pf *physFn, now VFSettings) VFSettings {
 	s := settingsFor(cfg)
 	s.MAC = d.adminMAC(cfg, pf, now)
@@ -50,7 +50,7 @@ func (d *Device) settingsFor(cfg types.DeviceConfig, pf *physFn, now VFSettings)
 }
 
 // prepare applies the whole configuration, including "no VLAN": the users of a leftover VLAN must not receive this
-// pod's frames. Release restores the earlier state whoever set it, because an administrator's VLAN cannot be
+// pod's frames. Release restores the earlier state regardless of who set it, because an administrator's VLAN cannot be
 // distinguished from one that an earlier agent left behind.
 //
 // The node is changed last, first the VF table and then the driver, so that a failure of an earlier step needs no undo.
@@ -65,7 +65,7 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 		return nil, err
 	}
 	prepared = new(*prepared)
-	prepared.checked = hostCheck{} // a repeated call checks for itself
+	prepared.checked = hostCheck{} // a repeated Prepare runs its own check
 	prepared, recreated, err := m.adoptRecreated(ctx, vf, prepared)
 	if err != nil {
 		return nil, err
@@ -116,14 +116,14 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	return m.withRates(ctx, vf, prepared, want, func(now VFSettings) error { return m.changeAll(ctx, vf, now, found) })
 }
 
-// whileDown runs change. If that changes the VLAN, it first sets the VF's interface down, so that the host does not talk
-// to the claim's VLAN. The interface stays down unless the change fails.
+// whileDown runs the function change. If the VLAN is going to change, whileDown first sets the VF's interface down, so
+// that the host does not talk to the claim's VLAN. The interface stays down unless the change fails.
 func (m *Manager) whileDown(ctx context.Context, vf *virtFn, d *Device, changesVLAN bool, change func() error) error {
 	if !changesVLAN || vf.netdev == nil || !d.Original.Link.Up {
 		return change()
 	}
 	l, err := m.hostLink(ctx, vf.addr)
-	if err != nil || !l.Up { // the interface may just have moved into its pod, which must not keep it out of its VLAN
+	if err != nil || !l.Up { // if the interface just moved into its pod, the VLAN must still be set
 		return change()
 	}
 	l.Up = false
@@ -199,10 +199,11 @@ func (m *Manager) findUsable(d *Device, rebound bool) (*virtFn, error) {
 	return vf, nil
 }
 
-// adoptRecreated updates the snapshot of a prepared device whose VF was recreated, and reports whether it was. VFs are
-// recreated when their number changes or the PF's driver restarts. The new VF keeps its own MAC address; its name and
-// other state are restored from the old VF at this PCI address. If the interface is already in a pod, the caller takes
-// the address from the VF table instead, so that an unreadable interface does not keep the VF out of its VLAN.
+// adoptRecreated updates the snapshot of a prepared device whose VF was recreated, and reports whether the VF was
+// recreated. VFs are recreated when their number changes or the PF's driver restarts. The new VF keeps its own MAC
+// address; its name and other state are restored from the old VF at this PCI address. If the interface is already in a
+// pod, the caller takes the address from the VF table instead, so that an unreadable interface does not keep the VF out
+// of its VLAN.
 func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (prepared *Device, recreated bool, err error) {
 	now, err := m.sysfs.incarnation(vf.addr)
 	if err != nil || !d.predates(now) {
@@ -227,7 +228,7 @@ func (m *Manager) adoptRecreated(ctx context.Context, vf *virtFn, d *Device) (pr
 	return &another, true, nil
 }
 
-// predates reports whether the device was prepared for an earlier incarnation of the VF than now.
+// predates reports whether the device was prepared for an earlier incarnation of the VF than the current one.
 func (d *Device) predates(now string) bool {
 	return d.Original.Incarnation != "" && now != d.Original.Incarnation
 }

@@ -30,7 +30,7 @@ type application struct {
 	index int
 }
 
-// attempt is a change that must not be repeated at every scan, with what to report in the meantime.
+// attempt is a change that must not be repeated at every scan, together with the finding to report in the meantime.
 type attempt struct {
 	of application
 	at time.Time
@@ -125,15 +125,15 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) findi
 	return finding{}
 }
 
-// hasSubinterfaces reports whether pods have subinterfaces of the PF. The kernel would copy a new MTU into those of
-// ipvlan (ipvlan_device_event).
+// hasSubinterfaces reports whether pods have subinterfaces of the PF. The kernel would copy a new MTU into the ipvlan
+// subinterfaces (ipvlan_device_event).
 func (p *provisioner) hasSubinterfaces(pf link) bool {
 	return p.shared != nil && slices.ContainsFunc(append([]string{pf.Name}, pf.AltNames...), func(name string) bool {
 		return slices.ContainsFunc(subinterface.DevicesOn(name), p.shared)
 	})
 }
 
-// applyVFCount creates or recreates the PF's VFs if that is allowed. withdraw is as in [result].
+// applyVFCount creates or recreates the PF's VFs if that is allowed. withdraw has the same meaning as in [result].
 func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (_ finding, withdraw bool) {
 	want := t.want.vfCount
 	switch {
@@ -174,7 +174,8 @@ func (p *provisioner) create(ctx context.Context, pf *pfState, t target, limit i
 	if pf.created.isRecent(present) {
 		return pf.created.finding
 	}
-	// An entry that names the PF may create VFs on the node's own NIC, which is the only way on a node with one NIC.
+	// An entry that names the PF may create VFs on the node's own NIC, because a node with one NIC has no other way to
+	// get VFs.
 	refusal := t.replaced(ctx)
 	if t.want.bySelector {
 		refusal = p.protect(ctx, t, "vfCount")
@@ -226,7 +227,7 @@ func (p *provisioner) protect(ctx context.Context, t target, field string) findi
 	return t.replaced(ctx)
 }
 
-// makeVFs sets the PF up first and leaves it up. With some drivers, a VF that is created while its PF is down never
+// makeVFs brings the PF up first and leaves it up. With some drivers, a VF that is created while its PF is down never
 // works.
 func (p *provisioner) makeVFs(pf *pfState, t target, count int) error {
 	if t.index != 0 {

@@ -53,7 +53,7 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	return nil
 }
 
-// setUp sets the VF's interface up, if it has one on the host.
+// setUp brings the VF's interface up, if the VF has one on the host.
 func (m *Manager) setUp(ctx context.Context, addr string) error {
 	dev, err := m.sysfs.netdev(addr)
 	if dev == nil || err != nil {

@@ -15,16 +15,18 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// withdrawDelay is the minimum time between unpublishing free VFs and removing them, for the scheduler to notice.
+// withdrawDelay is the minimum time between unpublishing free VFs and removing them, so that the scheduler can notice.
 const withdrawDelay = 2 * time.Second
 
-// resize takes the next step in changing the number of a PF's existing VFs. withdraw is as in [result].
+// resize takes the next step in changing the number of a PF's existing VFs. withdraw has the same meaning as in
+// [result].
 //
 // No claim can get a VF between the search for users and the removal. The VFs are withdrawn before the search, and
-// [Device.Prepare] checks for that after it has recorded its ownership, which the search would find.
+// [Device.Prepare] checks for a withdrawal after it has recorded its ownership of the VF. The search would find that
+// ownership.
 func (p *provisioner) resize(ctx context.Context, pf *pfState, t target, have int) (_ finding, withdraw bool) {
 	present := application{p, t.index}
-	if pf.resized.of == present { // each attempt takes all VFs out of service, so there is only one
+	if pf.resized.of == present { // try only once: each attempt takes all VFs out of service
 		return pf.resized.finding, false
 	}
 	if refusal := p.protect(ctx, t, "resize"); refusal != (finding{}) {
@@ -72,8 +74,8 @@ func (p *provisioner) recreate(pf *pfState, t target, have int) error {
 	return err
 }
 
-// usersOf describes each VF of the PF that a pod or a program uses. It returns an error if the node itself uses a VF,
-// because waiting would not help, or if it cannot tell.
+// usersOf describes each VF of the PF that a pod or a program uses. It returns an error if the users cannot be
+// determined. It also returns an error if the node itself uses a VF, because waiting would not help.
 func (p *provisioner) usersOf(ctx context.Context, addr string) (users []string, _ error) {
 	ids, err := p.sysfs.vfIDs(addr)
 	if err != nil {

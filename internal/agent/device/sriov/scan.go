@@ -17,8 +17,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-// scan finds all VFs. It skips a VF that is unreadable or unusable, with the reason. An error means that the whole scan
-// failed.
+// scan finds all VFs. It skips a VF that is unreadable or unusable, and records the reason. An error means that the
+// whole scan failed.
 func (m *Manager) scan() (types.Snapshot, error) {
 	m.stackedLinks.begin()
 	nodeIPs, _ := m.nodeIPs()

@@ -35,7 +35,7 @@ var macSetting = pfSetting{
 	set:      func(k kernel, pf, vf int, _, want VFSettings) error { return k.SetVFMAC(pf, vf, want.MAC) },
 }
 
-// pfSettings lists all settings. The VLAN is first, so that no other setting can let a frame leave it.
+// pfSettings lists all settings. The VLAN is first, so that no other setting can let a frame leave the VLAN.
 var pfSettings = []pfSetting{
 	{
 		describe: func(s VFSettings) string {
@@ -157,7 +157,7 @@ func differences(now, want VFSettings) []pfSetting {
 	return differ
 }
 
-// changeAll applies all settings that differ. If one fails, it undoes the others.
+// changeAll applies all settings that differ. If one setting fails, changeAll undoes the others.
 func (m *Manager) changeAll(ctx context.Context, vf *virtFn, found, want VFSettings) error {
 	differ := differences(found, want)
 	for i, s := range differ {
@@ -165,7 +165,7 @@ func (m *Manager) changeAll(ctx context.Context, vf *virtFn, found, want VFSetti
 		if err == nil {
 			continue
 		}
-		// The undo includes the failed change if that may have been partly applied.
+		// The undo includes the failed change if that change may have been partly applied.
 		if !nicdriver.IsTransient(err) && !errors.Is(err, unix.EOPNOTSUPP) {
 			i++
 		}

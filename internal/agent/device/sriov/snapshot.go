@@ -155,8 +155,8 @@ func (m *Manager) snapshotLink(ctx context.Context, vf *virtFn, scanned *Device)
 	return prepared, nil
 }
 
-// warnOfSharedMAC logs a warning if another VF of the PF has the same MAC address, because this VF may then receive its
-// frames.
+// warnOfSharedMAC logs a warning if another VF of the PF has the same MAC address, because this VF may then receive the
+// other VF's frames.
 func (m *Manager) warnOfSharedMAC(vf *virtFn, mac string, settings map[int]VFSettings) {
 	for id, s := range settings {
 		if id != vf.id && mac != "" && s.MAC == mac {

@@ -48,8 +48,8 @@ func (s *stackedLinks) reset(receiving bool) {
 	}
 }
 
-// begin must be called before the scan, not just before the search. One of the two then sees an interface that is
-// moving out of the host network namespace.
+// begin must be called before the scan, not just before the search. Either the scan or the search then sees an
+// interface that is moving out of the host network namespace.
 func (s *stackedLinks) begin() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,7 +97,7 @@ func (s *stackedLinks) unknown() (indexes []int, searched []netnamespace.ID) {
 	return nil, s.searched
 }
 
-// knowsAny reports whether the cache would save any claim a search.
+// knowsAny reports whether the cache would let any claim skip a search.
 func (s *stackedLinks) knowsAny() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,7 +105,7 @@ func (s *stackedLinks) knowsAny() bool {
 }
 
 // learn stores the result of a search, for the cached interfaces and for those in indexes that have had no event. After
-// an incomplete search, each claim must search for itself until [searchTTL] expires.
+// an incomplete search, each claim must run its own search until [searchTTL] expires.
 func (s *stackedLinks) learn(indexes []int, searched []netnamespace.ID, found map[int]string, whole bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

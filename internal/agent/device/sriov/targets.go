@@ -47,7 +47,7 @@ func (t target) failed(field, format string, args ...any) finding {
 	return finding{v2alpha1.PFFailed, field, t.String() + ": " + fmt.Sprintf(format, args...)}
 }
 
-// in returns a finding that is no failure.
+// in returns a finding that is not a failure.
 func (t target) in(state v2alpha1.PFState, format string, args ...any) finding {
 	return finding{state: state, message: t.String() + ": " + fmt.Sprintf(format, args...)}
 }
@@ -55,7 +55,7 @@ func (t target) in(state v2alpha1.PFState, format string, args ...any) finding {
 // targets resolves the configuration to the node's PFs. It reads nothing that blocks while a PF's driver is busy.
 func (p *provisioner) targets() []target {
 	var targets []target
-	entryOf := map[string]string{} // by PCI address
+	entryOf := map[string]string{} // keyed by PCI address
 	for i, iface := range p.config.Ifaces {
 		t := target{entry: fmt.Sprintf("sriov.ifaces[%d]", i), name: iface.IfName, want: pfConfig{
 			vfCount: int(iface.VfCount), mtu: int(iface.MTU), resize: iface.Resize == v2alpha1.ResizeWhenFree,

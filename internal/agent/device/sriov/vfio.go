@@ -19,7 +19,7 @@ import (
 )
 
 // A container can open a VFIO group by its device number for as long as it runs, and a process can keep an open group
-// for even longer. The code in this file stops both from reaching the VF of another claim.
+// for even longer. The code in this file stops such containers and processes from reaching the VF of another claim.
 
 // minorsKey is locked in [Drivers.changes] from the prediction of a minor number until the VF has that number.
 const minorsKey = "minors"
@@ -85,8 +85,8 @@ func (d *Drivers) withMinor(minor int) (addrs []string) {
 	return addrs
 }
 
-// checkMinor refuses a VF that containers of another claim could open. That happens when their VF was recreated and its
-// minor number became free.
+// checkMinor refuses a VF that containers of another claim could open. That happens when those containers' VF was
+// recreated and its minor number became free.
 func (m *Manager) checkMinor(addr string) error {
 	minor, err := m.sysfs.vfioMinor(addr)
 	if err != nil {

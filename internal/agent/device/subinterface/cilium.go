@@ -12,7 +12,7 @@ import (
 )
 
 // CiliumVLANFilter returns a health condition for a subinterface in a VLAN whose parent has Cilium's program. By
-// default, that program passes only the VLANs whose interfaces are Cilium's devices too. Other devices have no such
+// default, that program passes only the VLANs whose VLAN interfaces Cilium also manages. Other devices have no such
 // condition.
 func CiliumVLANFilter(prepared types.Prepared) ([]types.Fault, error) {
 	l, ok := device.From(prepared.Device).(*link)

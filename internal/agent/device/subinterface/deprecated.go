@@ -47,7 +47,7 @@ func (r linkRow) RestoreNote(data []byte) (types.Device, error) {
 	return device.RowResult(r.link.withJournalData(data))
 }
 
-// parentRow is the same for a parent.
+// parentRow is the equivalent of [linkRow] for a parent.
 type parentRow struct {
 	device.RowDevice
 	parent *parent

@@ -17,9 +17,11 @@ import (
 )
 
 // Check implements [device.Manager]. For a subinterface that waits for its pod, it reports everything that Prepare
-// repairs or refuses. For one in a pod, it reports only what the driver may repair, and leaves the rest to Examine.
+// repairs or refuses. For a subinterface in a pod, it reports only what the driver may repair, and leaves the rest to
+// Examine.
 func (m *Manager) Check(ctx context.Context, devices []types.Prepared) []error {
-	// An error is not drift: Prepare would create a second subinterface beside the one in the pod. Examine reports it.
+	// Do not report an error as drift, because Prepare would then create a second subinterface beside the one in the
+	// pod. Examine reports the error.
 	seen, _ := m.observeAll(devices)
 	drift := make([]error, len(devices))
 	for i, o := range seen {
@@ -54,7 +56,7 @@ func (o *observed) driftInPod(ctx context.Context) error {
 	return drift
 }
 
-// repair repairs the path from the bottom up, as far as it is the driver's.
+// repair repairs the path from the bottom up. It changes only interfaces that belong to the driver.
 func (s share) repair(ctx context.Context) error {
 	unlock, err := s.kernel.state.locks.Lock(ctx, s.config.VLAN())
 	if err != nil {
@@ -94,7 +96,7 @@ func (s share) repair(ctx context.Context) error {
 	return nil
 }
 
-// mayRepairVLAN reports whether the VLAN interface is the cause of a problem, and is the driver's to change.
+// mayRepairVLAN reports whether the VLAN interface is the cause of a problem, and the driver may change it.
 func (o *observed) mayRepairVLAN(ctx context.Context) bool {
 	if o.vlan == nil || !isOurVLAN(o.vlan) || (path{parent: o.parent}).check(o.config) != nil {
 		return false
@@ -102,7 +104,7 @@ func (o *observed) mayRepairVLAN(ctx context.Context) bool {
 	return o.isExclusive(ctx, func(u users) bool { return u.foreign == "" })
 }
 
-// mayRestoreMode reports whether all interfaces that share the subinterface's ipvlan mode are the driver's and were
+// mayRestoreMode reports whether all interfaces that share the subinterface's ipvlan mode belong to the driver and were
 // prepared for the same mode.
 func (o *observed) mayRestoreMode(ctx context.Context) bool {
 	if slices.ContainsFunc(o.kernel.sharesOf(o.parent.Attrs()), func(s share) bool {
@@ -129,8 +131,8 @@ func (o *observed) isExclusive(ctx context.Context, test func(users) bool) bool 
 }
 
 // noteForcedMTU remembers an MTU that the kernel has copied from the lower interface. The kernel lowers the MTU of a
-// macvlan interface with that of the lower interface, and never raises it again. An ipvlan interface follows in both
-// directions. Any other MTU is the pod's own choice.
+// macvlan interface when the lower interface's MTU drops, but never raises it again. An ipvlan interface follows in
+// both directions. Any other MTU is the pod's own choice.
 func (o *observed) noteForcedMTU() {
 	mtu, wanted := o.own.Attrs().MTU, o.config.MTU()
 	_, follows := o.own.(*netlink.IPVlan)
@@ -143,7 +145,8 @@ func (o *observed) noteForcedMTU() {
 	}
 }
 
-// hasForcedMTU reports whether the subinterface still has such an MTU, although the claim's MTU fits again.
+// hasForcedMTU reports whether the subinterface still has an MTU that the kernel forced on it, although the claim's MTU
+// fits again.
 func (o *observed) hasForcedMTU() bool {
 	forced, found := o.kernel.state.forcedMTUs.Load(o.name)
 	return found && o.own != nil && forced == o.own.Attrs().MTU && o.lower().Attrs().MTU >= o.config.MTU()

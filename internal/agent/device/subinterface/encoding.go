@@ -47,7 +47,7 @@ func (l *link) Encode(to device.Store) ([]byte, error) {
 func (m *Manager) Decode(data []byte, from device.Store) (device.Device, error) {
 	return device.Decode(data, from, func(data []byte) (*link, error) {
 		l, err := m.decode(data)
-		if err == nil && from != device.UncommittedJournal { // otherwise, Release finds the subinterface by its name
+		if err == nil && from != device.UncommittedJournal { // for an uncommitted entry, Release searches by name
 			err = l.checkCreated()
 		}
 		return l, err

@@ -19,7 +19,8 @@ import (
 
 // hardware describes the PCI devices below a parent.
 type hardware struct {
-	// topology has only the PCIe root and the NUMA node, each only if all ports of a bond or bridge share it.
+	// topology holds only the PCIe root and the NUMA node. For a bond or bridge, each value is set only if all ports
+	// share it.
 	topology device.PCI
 	// rdma is zero unless the parent shares its RDMA device.
 	rdma sharedRDMA
@@ -34,8 +35,8 @@ type sharedRDMA struct {
 
 var pciAddress = regexp.MustCompile(`^[0-9a-f]{4,8}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]$`)
 
-// hardwareOf reads what sysfs shows about the parent, or about its ports if it has some. What cannot be read stays
-// unknown, as for a NIC that is not a PCI device.
+// hardwareOf reads what sysfs shows about the parent, or about its ports if it has any. Values that cannot be read stay
+// unknown, for example for a NIC that is not a PCI device.
 func (k kernel) hardwareOf(p Parent, ports []string) (found hardware) {
 	if len(ports) == 0 {
 		ports = []string{p.IfName}
@@ -52,7 +53,7 @@ func (k kernel) hardwareOf(p Parent, ports []string) (found hardware) {
 		if !ptr.Equal(topology.NUMANode, found.topology.NUMANode) {
 			found.topology.NUMANode = nil
 		}
-		// The ports of a bond that supports RoCE have one RDMA device, which belongs to the first of them.
+		// The ports of a bond that supports RoCE have one RDMA device, which belongs to the first port.
 		if p.RDMA && addr != "" && found.rdma.Name == "" {
 			if d, err := rdma.Sysfs(k.sysfs).Of(addr, p.IfName); err == nil && d.Name != "" {
 				found.rdma = sharedRDMA{d, addr}

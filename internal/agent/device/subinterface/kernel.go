@@ -49,7 +49,7 @@ func hash(device string) string {
 // kernel creates subinterfaces of one type in a network namespace.
 type kernel struct {
 	log *slog.Logger
-	// netns is the path of the network namespace, or empty for that of this process.
+	// netns is the path of the network namespace, or empty for this process's namespace.
 	netns string
 	kind  string
 	// sysfs and sysctls are the namespace's mounts of /sys and /proc/sys/net. The latter is writable.
@@ -64,7 +64,7 @@ type kernel struct {
 type state struct {
 	// namespaces finds the network namespaces that may have interfaces on a parent.
 	namespaces netnamespace.Search
-	// locks serializes the changes in one VLAN, by its ID. The ID 0 stands for the parents themselves.
+	// locks serializes the changes in each VLAN, and is keyed by VLAN ID. The ID 0 stands for the parents themselves.
 	locks keylock.Locks[int]
 	// forcedMTUs maps the name of a subinterface to its MTU. See [observed.noteForcedMTU].
 	forcedMTUs sync.Map

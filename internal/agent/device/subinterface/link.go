@@ -98,7 +98,7 @@ func (l *link) parentName() string {
 // WithPrepared implements [device.Device]. A scan never returns a subinterface.
 func (l *link) WithPrepared(device.Device) device.Device { return l }
 
-// Prepare implements [device.Device]. It creates the subinterface, also when the earlier one was destroyed with a pod's
+// Prepare implements [device.Device]. It creates the subinterface, even if an earlier one was destroyed with a pod's
 // network namespace. It replaces a subinterface that an interrupted Prepare left behind.
 func (l *link) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
 	if err := l.Info().Validate(cfg); err != nil {

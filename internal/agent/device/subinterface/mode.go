@@ -23,13 +23,14 @@ var (
 	ipvlanModes = map[string]netlink.IPVlanMode{"L2": netlink.IPVLAN_MODE_L2, "L3": netlink.IPVLAN_MODE_L3}
 )
 
-// passthru is the macvlan mode in which one interface has its lower interface to itself.
+// passthru is the macvlan mode in which one interface has exclusive use of its lower interface.
 const passthru = "passthru"
 
 // mode is how a macvlan or ipvlan interface uses its lower interface. It is zero for other interfaces.
 type mode struct {
 	kind types.DeviceManagerType
-	// name is the name in the API, or a similar one for a mode that the API lacks. It includes the flags of ipvlan.
+	// name is the name in the API, or a name in the same style for a mode that the API lacks. It includes the flags of
+	// ipvlan.
 	name string
 }
 
@@ -61,8 +62,8 @@ func modeOf(l netlink.Link) mode {
 }
 
 // excludes reports whether an interface in this mode rules out a second one in the wanted mode on the same lower
-// interface. The kernel refuses to mix the kinds. It accepts another ipvlan mode, but switches all existing interfaces
-// to that mode (ipvlan_link_new in drivers/net/ipvlan/ipvlan_main.c).
+// interface. The kernel refuses to mix macvlan and ipvlan. It accepts another ipvlan mode, but switches all existing
+// interfaces to that mode (ipvlan_link_new in drivers/net/ipvlan/ipvlan_main.c).
 func (m mode) excludes(wanted mode) bool {
 	if m.kind == types.DeviceManagerTypeMacvlan {
 		return wanted.kind != m.kind || m.name == passthru
@@ -91,7 +92,7 @@ func (k kernel) checkMode(ctx context.Context, h *nic.Place, lower netlink.Link,
 	return nil
 }
 
-// describe names an interface for a tenant, who must not learn the names in other pods.
+// describe names an interface in a message for a tenant, who must not learn the interface names in other pods.
 func describe(upper nic.Upper) string {
 	switch {
 	case isSubinterface(upper):

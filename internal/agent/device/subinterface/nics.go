@@ -24,7 +24,7 @@ import (
 // nicInfo describes a NIC that may become a parent.
 type nicInfo struct {
 	attrs *netlink.LinkAttrs
-	// uppers are the host's interfaces on top of it.
+	// uppers are the host's interfaces on top of the NIC.
 	uppers []netlink.Link
 	// ports are the physical NICs below a bond or bridge.
 	ports []string
@@ -32,7 +32,8 @@ type nicInfo struct {
 	unsuitable string
 }
 
-// hasName reports whether the name is the interface's name or one of its alternative names, as for ip-link(8).
+// hasName reports whether the name is the interface's name or one of its alternative names, because ip-link(8) accepts
+// both.
 func hasName(attrs *netlink.LinkAttrs, name string) bool {
 	return attrs.Name == name || slices.Contains(attrs.AltNames, name)
 }

@@ -42,7 +42,8 @@ func (p path) faults(mtu int) []types.Fault {
 		}
 		attrs := hop.link.Attrs()
 		fault, found := stateFault(hop.role, attrs)
-		// A parent without a carrier does not explain why the VLAN interface is down.
+		// If the VLAN interface is down, report that interface even if its parent has no carrier, because a missing
+		// carrier does not take an interface down.
 		if found && (!isUp(attrs) || isUp(p.lower().Attrs())) {
 			state = []types.Fault{fault}
 		}
@@ -89,7 +90,7 @@ type share struct {
 	attachment *types.Attachment
 }
 
-// observed is a share as the kernel has it.
+// observed is a share together with its current state in the kernel.
 type observed struct {
 	share
 	path

@@ -18,15 +18,16 @@ import (
 
 // users describes who depends on a host interface.
 type users struct {
-	// subinterfaces are the driver's interfaces on top of it.
+	// subinterfaces are the driver's interfaces on top of the host interface.
 	subinterfaces []nic.Upper
 	// foreign describes one other use, or is "" if there is none.
 	foreign string
-	// foreignIPvlan is true if an ipvlan interface on top of it is not the driver's.
+	// foreignIPvlan is true if an ipvlan interface on top of the host interface does not belong to the driver.
 	foreignIPvlan bool
 }
 
-// usersOf enters all network namespaces, so it is for rare steps: a repair, or the release of a VLAN's last pod.
+// usersOf returns the users of a host interface. It enters all network namespaces, so call it only in rare steps: a
+// repair, or the release of a VLAN's last subinterface.
 func (k kernel) usersOf(ctx context.Context, h *nic.Place, lower netlink.Link) (u users, err error) {
 	if u.foreign, err = hostUseOf(h.Conn, lower); err != nil {
 		return users{}, err

@@ -22,12 +22,12 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// The host cannot see which subinterfaces use a VLAN interface, because they are in pods. The VLAN interface therefore
-// has a mark for each subinterface, in the form of an alternative name, and is deleted with its last mark. The marks
-// live in the kernel, so they survive restarts of the agent.
+// The host cannot see which subinterfaces use a VLAN interface, because the subinterfaces are in pods. The VLAN
+// interface therefore has a mark for each subinterface, in the form of an alternative name, and is deleted with its
+// last mark. The marks live in the kernel, so they survive restarts of the agent.
 //
-// Others may start to use a VLAN interface that the driver created. While they do, the driver neither deletes it nor
-// changes its state or MTU.
+// Other programs may start to use a VLAN interface that the driver created. While they do, the driver neither deletes
+// it nor changes its state or MTU.
 
 // markPrefix starts the alternative names that mark the users of a VLAN interface.
 const markPrefix = "ndv"
@@ -94,7 +94,7 @@ func (k kernel) joinVLAN(
 			return nil, fmt.Errorf("VLAN link %s: %w", attrs.Name, err)
 		}
 	}
-	if attrs.Alias != "" { // it existed before
+	if attrs.Alias != "" { // the interface existed before
 		if err := k.repairVLAN(ctx, h, path{parent, l}); err != nil {
 			return nil, err
 		}
@@ -112,7 +112,7 @@ func createVLAN(h *rtlink.Conn, parent netlink.Link, vlan int) (netlink.Link, er
 	attrs.ParentIndex, attrs.Group = parent.Attrs().Index, unfinishedGroup
 	if taken, err := h.ByName(attrs.Name); err != nil {
 		return nil, err
-	} else if taken != nil { // for example by an 802.1ad interface
+	} else if taken != nil { // the name is taken, for example by an 802.1ad interface
 		attrs.Name = hashedVLANName(attrs.Name)
 	}
 	err := h.AddLink(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan, VlanProtocol: netlink.VLAN_PROTOCOL_8021Q})
@@ -151,7 +151,7 @@ func (k kernel) configureVLAN(h *rtlink.Conn, l netlink.Link) error {
 }
 
 // repairVLAN brings our VLAN interface up and raises its MTU to that of the parent, which the kernel does not do. It
-// leaves an interface that others created or use. The caller must hold the VLAN's lock.
+// does not change an interface that other programs created or use. The caller must hold the VLAN's lock.
 func (k kernel) repairVLAN(ctx context.Context, h *nic.Place, p path) error {
 	attrs, parent := p.vlan.Attrs(), p.parent.Attrs()
 	down, small := !isUp(attrs) && isUp(parent), attrs.MTU < parent.MTU
@@ -212,8 +212,8 @@ func (k kernel) isolateHost(vlanLink string) error {
 	return nil
 }
 
-// leaveVLAN removes the alternative name that marks the device as a user of the VLAN interface. If no user is left, it
-// deletes the VLAN interface, unless the driver did not create it. The caller must hold the VLAN's lock.
+// leaveVLAN removes the alternative name that marks the device as a user of the VLAN interface. If no user is left and
+// the driver created the VLAN interface, leaveVLAN deletes that interface. The caller must hold the VLAN's lock.
 func (k kernel) leaveVLAN(ctx context.Context, h *nic.Place, l *link, vlan int) error {
 	mark := markOf(l.name)
 	v, err := h.ByName(mark)
@@ -237,7 +237,8 @@ func (k kernel) leaveVLAN(ctx context.Context, h *nic.Place, l *link, vlan int) 
 	return h.RemoveAltName(v.Attrs().Index, mark)
 }
 
-// deleteUnused deletes a VLAN interface, or describes a user that the kernel would disconnect.
+// deleteUnused deletes a VLAN interface, unless that would disconnect a user of the interface. In that case, it
+// describes the user.
 func (k kernel) deleteUnused(ctx context.Context, h *nic.Place, v netlink.Link) (user string, err error) {
 	u, err := k.usersOf(ctx, h, v)
 	if err != nil || u.foreign != "" {
@@ -252,7 +253,8 @@ func (k kernel) deleteUnused(ctx context.Context, h *nic.Place, v netlink.Link) 
 	return "", nil
 }
 
-// sweepVLANs deletes the parents' VLAN interfaces that [kernel.leaveVLAN] kept for other users, once those are gone.
+// sweepVLANs deletes the parents' VLAN interfaces that [kernel.leaveVLAN] kept for other users, once those users are
+// gone.
 func (k kernel) sweepVLANs(ctx context.Context, parents []Parent) error {
 	h, err := k.openHost()
 	if err != nil {

@@ -45,7 +45,7 @@ func IsPod(consumer resourceapi.ResourceClaimConsumerReference) bool {
 	return consumer.APIGroup == "" && consumer.Resource == "pods"
 }
 
-// IsAllocatedOn reports whether the claim is allocated any device of the driver on the node.
+// IsAllocatedOn reports whether any device of the driver on the node is allocated to the claim.
 func IsAllocatedOn(claim *resourceapi.ResourceClaim, driver, node string) bool {
 	return slices.ContainsFunc(Results(claim, driver), func(result resourceapi.DeviceRequestAllocationResult) bool {
 		_, ours := pools.Configured(node, result.Pool)
@@ -59,8 +59,8 @@ type Device struct {
 	Driver, Node, Pool, Name string
 }
 
-// Holds reports whether the claim, which may be nil, is the device's claim, is still allocated the device, and is
-// reserved for a pod. That may be another pod than before: the devices are then reassigned together with the claim.
+// Holds reports whether the claim, which may be nil, is the device's claim, still has the device in its allocation, and
+// is reserved for a pod. The pod may have changed: the devices are then reassigned together with the claim.
 func Holds(claim *resourceapi.ResourceClaim, d Device) bool {
 	if claim == nil || claim.UID != d.Claim {
 		return false

@@ -45,8 +45,8 @@ type Conflict struct {
 	Pools []string
 	// Pool is the pool in which the device is published. It is empty if Prepared is true.
 	Pool string
-	// Prepared is true if the device was prepared from each of Pools; it is then not published. Otherwise, the filters
-	// of the pools overlap.
+	// Prepared is true if the device was prepared from each of Pools; the device is then not published. Otherwise, the
+	// filters of the pools overlap.
 	Prepared bool
 }
 

@@ -112,7 +112,7 @@ func mentions(f *filter, s types.Skipped) bool {
 }
 
 // unusedValues names the filter's names and addresses that select none of the pool's devices. IDs and drivers are left
-// out, because one filter often lists those of several kinds of nodes.
+// out, because one filter often lists the IDs and drivers of several kinds of nodes.
 func unusedValues(f *filter, members []device.Info) (notes []string) {
 	for _, field := range filterFields() {
 		if !field.identifies {

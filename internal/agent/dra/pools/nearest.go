@@ -23,7 +23,7 @@ type filterField struct {
 	list func(*filter) *[]string
 	// value returns what the list would have to contain to match the device.
 	value func(device.Info) string
-	// identifies is true if a value stands for particular hardware, not for a type of it.
+	// identifies is true if a value identifies a particular device rather than a type of hardware.
 	identifies bool
 }
 

@@ -35,7 +35,7 @@ const (
 // CapacityLinks is the capacity of a shared device. Each claim consumes one unit.
 const CapacityLinks resourceapi.QualifiedName = "links"
 
-// maxSliceDevices is the maximum number of devices in a slice that has a taint.
+// maxSliceDevices is the maximum number of devices that a slice may hold if any of them has a taint.
 const maxSliceDevices = resourceapi.ResourceSliceMaxDevicesWithAdvancedFeatures
 
 // Attributes are the attributes that the administrator configures for the devices of a pool.

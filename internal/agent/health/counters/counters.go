@@ -26,7 +26,8 @@ import (
 const (
 	// cacheTTL is how long counters are reused for later scrapes.
 	cacheTTL = 5 * time.Second
-	// scrapeTimeout is how long a scrape waits for a NIC with slow firmware. After that, it gets the previous counters.
+	// scrapeTimeout is how long a scrape waits for a NIC with slow firmware. After that, the scrape gets the previous
+	// counters.
 	scrapeTimeout = 2 * time.Second
 )
 

@@ -63,7 +63,7 @@ type Publisher struct {
 
 // followed is the last known state of a watched object.
 type followed struct {
-	object *metav1.PartialObjectMetadata // nil for none
+	object *metav1.PartialObjectMetadata // nil if the object does not exist
 	events uint64                        // number of watch events so far
 }
 
@@ -166,7 +166,7 @@ func (p *Publisher) publish(ctx context.Context, node *metav1.PartialObjectMetad
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.published.events == published.events {
-		p.published.object = answer // newer than the last watch event
+		p.published.object = answer // the answer is newer than the last watch event
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ import (
 // Device describes a VF.
 type Device struct {
 	Request, Network, Interface, MAC string
-	// Allocated are the addresses from the network, and OnInterface those that the interface has besides.
+	// Allocated are the addresses from the network, and OnInterface are the interface's additional addresses.
 	Allocated, OnInterface []string
 	// Bond, if set, makes all devices members of a bond with that name.
 	Bond string

@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package agents sets a node config's Ready condition to Unknown when the node has no running agent. An agent that
-// exits cleanly reports that itself, but one that was killed, or whose node failed, cannot.
+// exits cleanly reports its exit itself. An agent that was killed, or whose node failed, cannot do that.
 package agents
 
 import (

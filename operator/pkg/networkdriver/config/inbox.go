@@ -85,7 +85,7 @@ func (i *inbox) take() *batch {
 }
 
 // handler returns an informer event handler that stores events in one of the batch's maps. It drops updates for which
-// matters returns false.
+// the function matters returns false.
 func handler[T client.Object](i *inbox, events func(*batch) map[string]event[T], matters func(old, new T) bool) cache.ResourceEventHandler {
 	put := func(object T) {
 		i.add(func(b *batch) { events(b)[object.GetName()] = event[T]{object: object} })

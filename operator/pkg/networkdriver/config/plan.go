@@ -67,7 +67,7 @@ func (l *tracker) diff(node string) change {
 // frozenBy decides whether to keep the node config of a node that no cluster config manages. It returns the cluster
 // config from which the node config was created, or "" if the node config must be deleted. A cluster config that
 // becomes conflicting or invalid keeps its node configs on the nodes that it still selects. Node configs are also kept
-// if their cluster config or CiliumNode disappeared only because its CRD was deleted.
+// if their cluster config or CiliumNode disappeared only because the corresponding CRD was deleted.
 func (l *tracker) frozenBy(node string, actual *nodeConfig) string {
 	origin := actual.clusterConfig()
 	g := l.configs[origin]

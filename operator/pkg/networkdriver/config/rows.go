@@ -94,7 +94,7 @@ func (l *tracker) put(txn statedb.WriteTxn, old, row *NodeConfig, w *work) {
 	}
 }
 
-// mark adds a node to the set if by is positive, and removes it otherwise.
+// mark adds a node to the set if the parameter by is positive, and removes it otherwise.
 func mark(set *btree.BTreeG[string], node string, by int) {
 	if by > 0 {
 		set.ReplaceOrInsert(node)

@@ -67,7 +67,7 @@ type ClusterConfig struct {
 	Selector string
 	// Spec is the digest of the spec for nodes.
 	Spec string
-	// Matched, Governed, InSync, Failed and Frozen count nodes. Governed counts the managed ones, and is 0 in a
+	// Matched, Governed, InSync, Failed and Frozen count nodes. Governed counts the managed nodes, and is 0 in a
 	// conflict.
 	Matched, Governed, InSync, Failed, Frozen int
 	// Winner is the config that takes precedence in a conflict.

@@ -17,7 +17,8 @@ import (
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
-// throttle rate-limits all writes. While the API server is unavailable, it also blocks them with exponential back-off.
+// throttle rate-limits all writes. While the API server is unavailable, it also blocks the writes with exponential
+// back-off.
 type throttle struct {
 	log     *slog.Logger
 	limiter *rate.Limiter

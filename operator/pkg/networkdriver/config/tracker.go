@@ -33,9 +33,9 @@ type tracker struct {
 	// definitions holds the creation times of the CRDs. A node config that is older than a CRD may have lost its
 	// CiliumNode or cluster config only because that CRD was recreated.
 	definitions definitions
-	// nodeDeleted and configDeleted tell a real deletion from such a loss. nodeDeleted is the set of nodes whose
-	// CiliumNode was deleted during this term. configDeleted maps a node to the deleted cluster config from which its
-	// node config was created. An entry is dropped as soon as the node has no node config.
+	// nodeDeleted and configDeleted distinguish a real deletion from a loss through a recreated CRD. nodeDeleted is the
+	// set of nodes whose CiliumNode was deleted during this term. configDeleted maps a node to the deleted cluster
+	// config from which its node config was created. An entry is dropped as soon as the node has no node config.
 	nodeDeleted   map[string]struct{}
 	configDeleted map[string]string
 	// pending counts the node configs that must be written, and frozen counts those that are no longer reconciled.

@@ -153,14 +153,15 @@ type patchOperation struct {
 }
 
 // updatePatch returns a JSON patch that replaces the spec and sets the operator's label and annotation, keeping all
-// others. The patch fails unless the object has the UID and generation that the change was planned for.
+// other labels and annotations. The patch fails unless the object has the UID and generation that the change was
+// planned for.
 func updatePatch(c change) ([]byte, error) {
 	patch := []patchOperation{
 		{"test", "/metadata/uid", c.actual.UID},
 		{"test", "/metadata/generation", c.actual.Generation},
 	}
 	if c.actual.Labels == nil || c.actual.Annotations == nil {
-		// The patch creates a map, which must not replace one that was added in the meantime. Metadata changes do not
+		// The patch creates a map, which must not replace a map that was added in the meantime. Metadata changes do not
 		// increment the generation, so test the resource version.
 		patch = append(patch, patchOperation{"test", "/metadata/resourceVersion", c.actual.ResourceVersion})
 	}

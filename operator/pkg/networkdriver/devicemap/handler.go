@@ -115,7 +115,7 @@ func (m *Map) events(w http.ResponseWriter, r *http.Request) {
 	out := &stream{response: http.NewResponseController(w), plain: w}
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		w.Header().Set("Content-Encoding", "gzip")
-		out.packed, _ = gzip.NewWriterLevel(w, gzip.BestSpeed) // The level is valid.
+		out.packed, _ = gzip.NewWriterLevel(w, gzip.BestSpeed) // The compression level is valid.
 	}
 	beat := time.NewTicker(heartbeat)
 	defer beat.Stop()

@@ -54,7 +54,8 @@ func newModel() *model {
 	}
 }
 
-// change runs put under the lock and wakes the viewers if the model changed. The put methods must be called inside it.
+// change runs the function put under the lock and wakes the viewers if the model changed. The put methods must be
+// called inside that function.
 func (m *model) change(put func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

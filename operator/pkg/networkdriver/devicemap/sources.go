@@ -28,7 +28,7 @@ import (
 
 // Sources list and watch the objects that the map shows.
 type Sources struct {
-	// Slices selects the ResourceSlices of one driver, because a cluster may have as many again for GPUs.
+	// Slices selects the ResourceSlices of one driver, because a cluster may have just as many slices for GPUs.
 	Slices                        func(driver string) cache.ListerWatcher
 	Claims, NodeConfigs, Networks cache.ListerWatcher
 	// Nodes provides only the metadata of Nodes.
@@ -102,7 +102,7 @@ func newReflector[T, V any](m *model, kind string, from cache.ListerWatcher, kee
 	m.unsynced[kind] = true
 	note := func(ctx context.Context, err error) {
 		// The reflector recovers from these errors: it lists again after an expiry, and falls back to a plain list if
-		// the API server cannot stream one.
+		// the API server cannot stream the list.
 		if ctx.Err() == nil && !apierrors.IsResourceExpired(err) && !apierrors.IsGone(err) && !apierrors.IsInvalid(err) {
 			m.change(func() { m.putUnread(kind, err) })
 		}

@@ -50,7 +50,7 @@ type address struct {
 func summary(o *v2alpha1.CiliumNetworkDriverAddress) *address {
 	common := func(s string) string { return unique.Make(s).Value() }
 	spec := &o.Spec
-	addr, _ := netip.ParseAddr(spec.Address) // The schema validates it, and the zero value matches no subnet.
+	addr, _ := netip.ParseAddr(spec.Address) // The schema validates the address, and the zero value matches no subnet.
 	a := &address{
 		name: o.Name, uid: o.UID, version: o.ResourceVersion, addr: addr, network: common(spec.Network), pool: common(spec.Pool), node: common(spec.Node),
 		vlan: spec.Vlan, namespace: common(spec.Namespace), pod: spec.Pod.Name, claim: spec.Claim.Name, claimUID: common(spec.Claim.UID), reserved: spec.IsReserved(),
@@ -262,7 +262,7 @@ func (l *addressIndex) Replace(list []any, _ string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range l.byName {
-		l.notify(a) // The new list may no longer contain it.
+		l.notify(a) // The new list may lack the address.
 	}
 	l.clear()
 	for _, obj := range list {

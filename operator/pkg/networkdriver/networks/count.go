@@ -24,11 +24,12 @@ type subnetCount struct {
 	// dynamic holds the addresses that can be free.
 	dynamic        *netipx.IPSet
 	used, reserved int64
-	// taken counts the used and reserved addresses in dynamic. The others are static IPs, or from a former range.
+	// taken counts the used and reserved addresses in dynamic. The other addresses are static IPs, or come from a
+	// former range.
 	taken int64
 }
 
-// subnetCounts returns a count for each valid subnet. The Ready condition reports the others.
+// subnetCounts returns a count for each valid subnet. The Ready condition reports the invalid subnets.
 func subnetCounts(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (counts []*subnetCount) {
 	for i := range spec.Subnets {
 		prefix, prefixErr := netip.ParsePrefix(spec.Subnets[i].CIDR)
@@ -66,7 +67,7 @@ func count(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*add
 			subnets[i].add(a)
 		}
 	}
-	left := map[string]*big.Int{} // by family
+	left := map[string]*big.Int{} // keyed by IP family
 	for _, c := range subnets {
 		free := v2alpha1.CountAddresses(c.dynamic) - c.taken
 		status.Subnets = append(status.Subnets,

@@ -80,7 +80,7 @@ func (r *orphanReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	return reconcile.Result{}, errors.Join(errs...)
 }
 
-// seen records whether the node is gone, and returns the time since which it has been.
+// seen records whether the node is gone, and returns the time since which the node has been gone.
 func (r *orphanReconciler) seen(node string, gone bool) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()

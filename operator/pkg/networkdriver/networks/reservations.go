@@ -69,8 +69,8 @@ func (r *reservationReconciler) Reconcile(ctx context.Context, request reconcile
 	return reconcile.Result{RequeueAfter: next}, nil
 }
 
-// overdue returns the addresses that were released at or before until, or that exceed their namespace's limit (0 means
-// no limit). next is the time until the next reservation expires, or 0 if none remains.
+// overdue returns the addresses that were released at or before the time until, or that exceed their namespace's limit
+// (0 means no limit). next is the time until the next reservation expires, or 0 if none remains.
 func overdue(all iter.Seq[*address], until time.Time, limit int) (over []*address, next time.Duration) {
 	var released []*address
 	for a := range all {

@@ -126,7 +126,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	r.metrics.set(network)
 	var result reconcile.Result
 	if meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
-		result.RequeueAfter = conflictDelay // No event arrives when another network's address is released.
+		result.RequeueAfter = conflictDelay // No event reports the release of another network's address.
 	}
 	if reflect.DeepEqual(before.Status, network.Status) {
 		return result, nil
@@ -192,7 +192,7 @@ func stillUsed(
 	network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address], segments v2alpha1.SharedSegment,
 ) string {
 	managed := network.Spec.ManagedAddresses()
-	reaches := map[string]string{} // by pool
+	reaches := map[string]string{} // keyed by pool
 	for a := range addresses {
 		if !a.inUse() || a.vlan != network.Spec.Vlan || !managed.Contains(a.addr) {
 			continue

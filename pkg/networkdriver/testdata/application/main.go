@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command application is a Hive application that has the network driver in it and brings what the driver takes from it.
+// Command application is a Hive application that includes the network driver and provides the driver's dependencies.
 package main
 
 import (
@@ -40,7 +40,7 @@ func main() {
 		),
 		networkdriver.Cell,
 	)
-	// A program would call Run.
+	// A real program would call Run.
 	if err := h.Populate(slog.Default()); err != nil {
 		fmt.Fprintln(os.Stderr, "application:", err)
 		os.Exit(1)

@@ -4,14 +4,14 @@
 // Package assignment decides which cluster config manages which node. It has no dependency on Kubernetes clients.
 //
 // Configs are ordered by creation time, then by name. In that order, each config gets all nodes that its selector
-// matches. If an earlier config already has one of them, the config is in conflict and gets none. A conflicting config
-// holds no nodes, so it never blocks a later config.
+// matches. If an earlier config already has one of those nodes, the later config is in conflict and gets no nodes. A
+// conflicting config holds no nodes, so it never blocks a later config.
 //
 // Nodes that match the same set of configs form a class. Conflicts depend only on classes, and the number of classes
 // depends on how the selectors overlap, not on the number of nodes. The costs are:
 //
-//   - a node event: one evaluation of each selector, and a move between two classes. Only when that adds the first
-//     node of a class or removes the last one are the owners recomputed, in time linear in configs and classes.
+//   - a node event: one evaluation of each selector, and a move between two classes. The owners are recomputed only
+//     when that move adds the first node of a class or removes the last one, in time linear in configs and classes.
 //   - a config event: one evaluation of its selector for each node.
 package assignment
 
@@ -167,7 +167,8 @@ func (a *Assignment) freeSlot() int {
 	return len(a.slots) - 1
 }
 
-// rematch moves each node to the right class after the selector of c has changed to matches.
+// rematch moves each node to the right class after the selector of c has changed. The parameter matches is the new
+// selector.
 func (a *Assignment) rematch(c *config, matches func(labels.Labels) bool) {
 	// Cache the target classes, because many nodes make the same move.
 	moves := map[*class]*class{}
@@ -188,7 +189,7 @@ func (a *Assignment) rematch(c *config, matches func(labels.Labels) bool) {
 	}
 }
 
-// keyWord is the unit of a key's length in bytes. Rounding up to it means that the length rarely changes.
+// keyWord is the unit of a key's length in bytes. Rounding up to this unit means that the length rarely changes.
 const keyWord = 8
 
 // key returns a key with all bits cleared. It is valid until the next call.
@@ -307,7 +308,7 @@ func (a *Assignment) Resolve() Changes {
 	return changes
 }
 
-// occupy assigns all classes of a config to that config, or none if an earlier config holds one of them.
+// occupy assigns all classes of a config to that config. It assigns no class if an earlier config holds one of them.
 func (a *Assignment) occupy(c *config) {
 	var winner *config
 	for class := range c.classes {
