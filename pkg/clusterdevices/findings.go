@@ -80,7 +80,7 @@ func (t *diagnoser) findInClaim(state *ClaimState) bool {
 			"claim %s: there is no claim template %s", state.PodClaim, state.Template)
 		return false
 	case claim == nil && state.Name == "":
-		t.missing(seePending, "if this persists, check the events and whether an admission policy refuses the claim",
+		t.missing(seePending, "if this persists, check the events and whether a quota or an admission policy refuses the claim",
 			"claim %s: Kubernetes has not created it from template %s yet", state.PodClaim, state.Template)
 		return false
 	case claim == nil:
@@ -322,7 +322,7 @@ func (t *diagnoser) findMayJoin(n *v2alpha1.CiliumNetworkDriverNetwork) {
 	if t.namespace != nil && n.Spec.NamespaceSelector != nil {
 		selector, err := metav1.LabelSelectorAsSelector(n.Spec.NamespaceSelector.AsLabelSelector())
 		if err == nil && !selector.Matches(labels.Set(t.namespace.Labels)) {
-			t.missing(seePrepare, "ask an administrator to label the namespace",
+			t.missing(seePrepare, "use another network, or ask an administrator for access to this one",
 				"network %s: claims in namespace %s may not join it; its namespaceSelector requires %s", n.Name,
 				t.namespace.Name, selector)
 		}

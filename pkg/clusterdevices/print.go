@@ -170,7 +170,7 @@ func (p page) missing(s *Diagnosis) {
 	}
 	if len(s.Missing) == 0 {
 		if len(s.Unread) == 0 {
-			p.line("\nNothing is missing.")
+			p.line("\nNothing is missing. This diagnosis covers only the pod's claims and devices.")
 		}
 		return
 	}
