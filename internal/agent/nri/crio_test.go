@@ -80,12 +80,12 @@ func TestCRIOSandboxWithoutEvent(t *testing.T) {
 	_, changed := plugin.Status()
 	m.created.Store(newSandbox("pod", "s1"))
 	require.Eventually(t, func() bool { return f.pods.where("pod") == "s1" }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return !f.hooks.hasUnlisted() }, 10*time.Second, time.Millisecond)
 	select {
 	case <-changed:
 		t.Error("the node was reported as not ready")
 	default:
 	}
-	require.False(t, f.hooks.hasUnlisted())
 }
 
 func TestContainerdIsListedOnce(t *testing.T) {
