@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -22,7 +23,6 @@ import (
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 const (
@@ -43,21 +43,14 @@ var (
 // Client implements [Servers] on the real kernel.
 type Client struct {
 	begin         func(*tables.DRAAllocation) (*transaction, error)
-	nodeAddresses func() ([]hostnet.Address, error)
+	nodeAddresses func() ([]netip.Addr, error)
 }
 
 // NewClient returns a Client.
 func NewClient(log *slog.Logger) *Client {
 	return &Client{
-		begin: func(row *tables.DRAAllocation) (*transaction, error) { return begin(log, row) },
-		nodeAddresses: func() ([]hostnet.Address, error) {
-			host, err := rtlink.DialPath(log, "")
-			if err != nil {
-				return nil, err
-			}
-			defer host.Close()
-			return hostnet.Kernel{Conn: host}.Addresses()
-		},
+		begin:         func(row *tables.DRAAllocation) (*transaction, error) { return begin(log, row) },
+		nodeAddresses: hostnet.OwnAddresses(log),
 	}
 }
 
@@ -90,7 +83,7 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 type acquisition struct {
 	*transaction
 	useRoutes bool
-	own       []hostnet.Address
+	own       []netip.Addr
 	// problem is the latest reason why there is no lease.
 	problem error
 }
@@ -133,8 +126,7 @@ func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
 func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 	lease, err := r.lease(sent)
 	// A pod with an address of the node could intercept the node's traffic.
-	if err == nil &&
-		slices.ContainsFunc(a.own, func(o hostnet.Address) bool { return o.Addr == lease.Address.Addr() }) {
+	if err == nil && slices.Contains(a.own, lease.Address.Addr()) {
 		err = fmt.Errorf("server %s offered %s, which is an address of the node", lease.Server, lease.Address)
 	}
 	if err != nil {

@@ -18,7 +18,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/packet"
-	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -91,7 +90,7 @@ func (s *server) client() *Client {
 		begin: func(*tables.DRAAllocation) (*transaction, error) {
 			return &transaction{conn: s, index: 3, began: time.Now()}, nil
 		},
-		nodeAddresses: func() ([]hostnet.Address, error) { return []hostnet.Address{{Addr: nodeAddress}}, nil },
+		nodeAddresses: func() ([]netip.Addr, error) { return []netip.Addr{nodeAddress}, nil },
 	}
 }
 
