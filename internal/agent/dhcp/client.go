@@ -84,7 +84,7 @@ type acquisition struct {
 	*transaction
 	useRoutes bool
 	own       []netip.Addr
-	// problem is the latest reason why there is no lease.
+	// problem is the best known reason why there is no lease.
 	problem error
 }
 
@@ -100,8 +100,11 @@ func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
 	if err != nil {
 		return nil, err
 	}
-	a.problem = fmt.Errorf("DHCP server %s offered %s but did not confirm it; check the server's log",
-		offer.Server, offer.Address)
+	// An earlier reply explains more than this attempt, which the deadline may cut short.
+	if errors.Is(a.problem, errNoAnswer) {
+		a.problem = fmt.Errorf("DHCP server %s offered %s but did not confirm it; check the server's log",
+			offer.Server, offer.Address)
+	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	sent := time.Now()
