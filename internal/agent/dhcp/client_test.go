@@ -224,7 +224,8 @@ func TestRenewer(t *testing.T) {
 				s := &server{answer: func(r *dhcpv4.DHCPv4) bool {
 					return len(d.changes) == 0 || c.answer(time.Since(d.start), r)
 				}}
-				ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
+				// The client retries on whole seconds. A deadline at the same instant could cut an exchange in half.
+				ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second+time.Second/2)
 				defer cancel()
 				require.NoError(t, (&Renewer{slog.New(slog.DiscardHandler), s.client(), d}).Run(ctx))
 				require.Equal(t, c.changes, d.changes)
