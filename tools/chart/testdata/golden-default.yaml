@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 ---
 apiVersion: v1
@@ -43,9 +43,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 ---
 # The agent's flags, one key per flag.
@@ -58,9 +58,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 data:
   cdi-spec-dir: /var/run/cdi
@@ -87,9 +87,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "false"
@@ -115,9 +115,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -177,9 +177,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -226,9 +226,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -258,9 +258,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -292,9 +292,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -313,9 +313,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -334,9 +334,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -357,9 +357,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -376,9 +376,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -405,9 +405,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -427,9 +427,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -449,9 +449,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -502,7 +502,7 @@ spec:
           type: spc_t
       initContainers:
       - name: install-gate-hook
-        image: "localhost/cilium/network-driver-agent:0.3.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.4.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/install-cni]
         terminationMessagePolicy: FallbackToLogsOnError
@@ -521,7 +521,7 @@ spec:
           mountPath: /host/gate-hook
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.3.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.4.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -711,9 +711,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 2
@@ -768,7 +768,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-operator
-        image: "localhost/cilium/network-driver-operator:0.3.0-dev"
+        image: "localhost/cilium/network-driver-operator:0.4.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-operator]
         args: [--config-dir=/etc/cilium-network-driver]
@@ -856,9 +856,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -897,9 +897,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -935,9 +935,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -970,9 +970,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -1026,9 +1026,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -1361,9 +1361,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -1377,9 +1377,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -1393,9 +1393,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -1409,9 +1409,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -1425,9 +1425,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
   annotations:
     example.com/owner: net
@@ -45,9 +45,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
   annotations:
     example.com/owner: net
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 type: Opaque
 ---
@@ -78,9 +78,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "true"
@@ -107,9 +107,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     grafana_dashboard: "1"
   annotations:
     grafana_folder: Network
@@ -854,9 +854,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "true"
@@ -885,9 +885,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -951,9 +951,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [resource.k8s.io]
@@ -968,9 +968,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1007,9 +1007,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -1056,9 +1056,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1088,9 +1088,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -1122,9 +1122,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1144,9 +1144,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1165,9 +1165,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1186,9 +1186,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1207,9 +1207,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1228,9 +1228,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1250,9 +1250,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1274,9 +1274,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -1293,9 +1293,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -1322,9 +1322,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1344,9 +1344,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1366,9 +1366,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1388,9 +1388,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   clusterIP: None
@@ -1413,9 +1413,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 spec:
   clusterIP: None
@@ -1438,9 +1438,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 spec:
   selector:
@@ -1461,9 +1461,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -1760,9 +1760,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 3
@@ -1907,9 +1907,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
 webhooks:
 - name: multus-annotations.networkdriver.cilium.io
@@ -1945,9 +1945,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -1973,9 +1973,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2001,9 +2001,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     release: prometheus
 spec:
   groups:
@@ -2147,9 +2147,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2175,9 +2175,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2204,9 +2204,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2245,9 +2245,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2283,9 +2283,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2318,9 +2318,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2374,9 +2374,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2709,9 +2709,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -2725,9 +2725,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -2741,9 +2741,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -2757,9 +2757,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -2773,9 +2773,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]

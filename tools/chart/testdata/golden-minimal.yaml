@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 data:
   cdi-spec-dir: /var/run/cdi
@@ -36,9 +36,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -99,9 +99,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -133,9 +133,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -155,9 +155,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.3.0-dev"
+    app.kubernetes.io/version: "0.4.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.3.0-dev
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -201,7 +201,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: cilium-agent
-        image: "localhost/cilium/network-driver-agent:0.3.0-dev"
+        image: "localhost/cilium/network-driver-agent:0.4.0-dev"
         imagePullPolicy: IfNotPresent
         command: [/usr/bin/cilium-agent]
         args: [--config-dir=/etc/cilium-network-driver]
