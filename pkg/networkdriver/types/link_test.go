@@ -5,6 +5,7 @@ package types
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -12,17 +13,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Each line of the golden file has one setting that release 0.2.0 does not know, so each must have version 7.
-func TestRecordVersionLink(t *testing.T) {
-	golden, err := os.ReadFile("testdata/records-version7.jsonl")
-	require.NoError(t, err)
-	for line := range strings.Lines(string(golden)) {
-		record, err := DecodeRecord([]byte(line))
-		require.NoError(t, err, line)
-		require.Equal(t, RecordVersionLink, record.Version)
-		written, err := json.Marshal(record)
+// Each line of a golden file has a setting that the version before does not know.
+func TestGoldenRecords(t *testing.T) {
+	for _, version := range []int{RecordVersionLink, RecordVersionExtended} {
+		golden, err := os.ReadFile(fmt.Sprintf("testdata/records-version%d.jsonl", version))
 		require.NoError(t, err)
-		require.JSONEq(t, line, string(written))
+		for line := range strings.Lines(string(golden)) {
+			record, err := DecodeRecord([]byte(line))
+			require.NoError(t, err, line)
+			require.Equal(t, version, record.Version)
+			written, err := json.Marshal(record)
+			require.NoError(t, err)
+			require.JSONEq(t, line, string(written))
+		}
 	}
 }
 

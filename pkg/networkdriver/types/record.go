@@ -32,11 +32,16 @@ const (
 	// bond. That agent would attach the device without the setting and would not undo it. Release 0.2.0 also leaves the
 	// device's journal entry alone, because each of these settings is a field or a value that it refuses.
 	RecordVersionLink = 7
+	// RecordVersionExtended marks a record whose configuration has any field that release 0.3.0 lacks. That release
+	// refuses the record for its version and the journal entry for the field, and so leaves the device alone.
+	RecordVersionExtended = 8
 )
 
 // RecordVersionOf returns the version in which a device with the configuration is recorded.
 func RecordVersionOf(cfg DeviceConfig) int {
 	switch {
+	case !cfg.fitsVersion7():
+		return RecordVersionExtended
 	case cfg.needsVersionLink():
 		return RecordVersionLink
 	case cfg.AllocateOnly:
