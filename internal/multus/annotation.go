@@ -78,11 +78,16 @@ func (s Selection) check(earlier []Selection) error {
 		switch {
 		case other.Interface == s.Interface:
 			return fmt.Errorf("network %s already has the interface %.64q; choose another name", other.Network, s.Interface)
-		case other.DefaultRoute && s.DefaultRoute:
+		case other.takesDefaultRoute(netip.Addr.Is4) && s.takesDefaultRoute(netip.Addr.Is4),
+			other.takesDefaultRoute(netip.Addr.Is6) && s.takesDefaultRoute(netip.Addr.Is6):
 			return fmt.Errorf("network %s already has the default route; keep one default-route", other.Network)
 		}
 	}
 	return nil
+}
+
+func (s Selection) takesDefaultRoute(inFamily func(netip.Addr) bool) bool {
+	return s.DefaultRoute && (len(s.Gateways) == 0 || slices.ContainsFunc(s.Gateways, inFamily))
 }
 
 // parseShortForm parses a comma-separated list of [NAMESPACE/]NAME[@INTERFACE].
@@ -116,7 +121,7 @@ func parseJSONForm(text string) ([]Selection, error) {
 	}
 	selections := make([]Selection, len(elements))
 	for i, element := range elements {
-		// The order makes "name" precede "namespace", and "default-route" precede "gateway".
+		// The order makes "name" precede "namespace".
 		for _, key := range slices.Sorted(maps.Keys(element)) {
 			if err := selections[i].set(key, element[key]); err != nil {
 				return nil, fmt.Errorf("element %d: %.64s: %w", i+1, key, err)
@@ -152,7 +157,7 @@ func (s *Selection) set(key string, value json.RawMessage) error {
 		var err error
 		s.IPs, err = decodeStrings(value)
 		return err
-	case "default-route", "gateway":
+	case "default-route":
 		return s.setGateways(value)
 	case "portmappings", "bandwidth", "cni-args", "infiniband-guid", "deviceid", "ipam-claim-reference":
 		if !slices.Contains([]string{`""`, "[]", "{}"}, strings.Join(strings.Fields(string(value)), "")) {

@@ -33,7 +33,7 @@ func TestAnnotationSpellings(t *testing.T) {
 	}
 	for _, text := range []string{
 		`[{"name": "a", "ips": ["192.0.2.2/24", "2001:db8::2/64"], "default-route": ["192.0.2.1"]}]`,
-		`{"name": "a", "ips": "192.0.2.2/24, 2001:db8::2/64", "gateway": "192.0.2.1"}`,
+		`{"name": "a", "ips": "192.0.2.2/24, 2001:db8::2/64", "default-route": "192.0.2.1"}`,
 	} {
 		got, err := ParseNetworks(text, "own")
 		require.NoError(t, err, text)
@@ -44,20 +44,20 @@ func TestAnnotationSpellings(t *testing.T) {
 
 func TestInvalidAnnotations(t *testing.T) {
 	for text, want := range map[string]string{
-		"a/b/c":                                 `"b/c" is not the name of a network`,
-		"A_/b":                                  "is not the name of a namespace",
-		"a@net2,b":                              `element 2: network own/a already has the interface "net2"`,
-		`[{"name": "a"}`:                        "not a JSON list",
-		`["a"]`:                                 "not a JSON list",
-		`[null]`:                                `"" is not the name of a network`,
-		`[{"name": 1}]`:                         "name: must be a string",
-		`[{"name": "x/a", "namespace": "y"}]`:   "two namespaces",
-		`[{"name": "a", "ips": [1]}]`:           "ips: must be a list of strings",
-		`[{"name": "a", "gateway": ["here"]}]`:  `"here" is not an IP address`,
-		`[{"name": "a", "cni-args": {"k": 1}}]`: "cni-args: the network driver does not support this key",
-		`[{"name": "a", "gateway": []}, {"name": "b", "default-route": []}]`: "already has the default route",
-		strings.Repeat("a,", maxSelections+1):                                "more than 32 networks",
-		strings.Repeat("a", maxAnnotationLen+1):                              "longer than 32768 bytes",
+		"a/b/c":                               `"b/c" is not the name of a network`,
+		"A_/b":                                "is not the name of a namespace",
+		"a@net2,b":                            `element 2: network own/a already has the interface "net2"`,
+		`[{"name": "a"}`:                      "not a JSON list",
+		`["a"]`:                               "not a JSON list",
+		`[null]`:                              `"" is not the name of a network`,
+		`[{"name": 1}]`:                       "name: must be a string",
+		`[{"name": "x/a", "namespace": "y"}]`: "two namespaces",
+		`[{"name": "a", "ips": [1]}]`:         "ips: must be a list of strings",
+		`[{"name": "a", "default-route": ["here"]}]`:                               `"here" is not an IP address`,
+		`[{"name": "a", "cni-args": {"k": 1}}]`:                                    "cni-args: the network driver does not support this key",
+		`[{"name": "a", "default-route": []}, {"name": "b", "default-route": []}]`: "already has the default route",
+		strings.Repeat("a,", maxSelections+1):                                      "more than 32 networks",
+		strings.Repeat("a", maxAnnotationLen+1):                                    "longer than 32768 bytes",
 	} {
 		_, err := ParseNetworks(text, "own")
 		require.ErrorContains(t, err, want)
@@ -88,4 +88,13 @@ func FuzzParseNetworks(f *testing.F) {
 			require.Equal(t, s.Interface, again[i].Interface)
 		}
 	})
+}
+
+func TestGatewayKeyHasNoEffect(t *testing.T) {
+	got, err := ParseNetworks(`[{"name": "a", "gateway": ["192.0.2.1"]}, {"name": "b", "gateway": [""]}]`, "own")
+	require.NoError(t, err)
+	for _, s := range got {
+		require.False(t, s.DefaultRoute)
+		require.Equal(t, []string{"gateway"}, s.UnknownKeys)
+	}
 }

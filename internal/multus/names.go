@@ -17,7 +17,7 @@ const (
 	// ResourceNameAnnotation names the device plugin's extended resource that a template replaces.
 	ResourceNameAnnotation = "k8s.v1.cni.cncf.io/resourceName"
 	// AllNamespacesAnnotation, with the value "true", lets pods of every namespace use a template that names no
-	// network. For a template that names a network, the network's namespaceSelector decides.
+	// network or has a static IP or MAC address. A network's namespaceSelector applies in any case.
 	AllNamespacesAnnotation = "networkdriver.cilium.io/all-namespaces"
 	// BondLinksAnnotation marks the template of a bond. It lists the interface names of the members, separated by
 	// commas.

@@ -214,7 +214,7 @@ func (c *converter) templates(attachments []*attachment) []runtime.Object {
 		if a.resourceName != "" {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.ResourceNameAnnotation, a.resourceName)
 		}
-		if a.parameters.Network == "" && c.isGlobal(a) {
+		if (a.parameters.Network == "" || len(a.static) > 0 || a.parameters.MAC != "") && c.isGlobal(a) {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.AllNamespacesAnnotation, "true")
 		}
 		if config, isSet := c.opaque(a.claimParameters()); isSet {

@@ -23,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
 	"github.com/cilium/networkdriver/operator/internal/claimdevices/claimtest"
 )
@@ -94,7 +95,7 @@ func (c cluster) awaitTemplates(t *testing.T, pods ...*corev1.Pod) []resourceapi
 	}
 	list := &resourceapi.ResourceClaimTemplateList{}
 	apitest.Eventually(t, func(collect *assert.CollectT) {
-		require.NoError(collect, c.List(t.Context(), list, client.HasLabels{generatedLabel}))
+		require.NoError(collect, c.List(t.Context(), list, client.HasLabels{plan.GeneratedLabel}))
 		var got []string
 		for _, template := range list.Items {
 			got = append(got, template.Name)
@@ -157,7 +158,7 @@ func TestAPIMultusAnnotations(t *testing.T) {
 		Request: "net1", Network: "storage", Interface: "data0", MAC: "02:00:00:00:00:01", Allocated: []string{"192.0.2.2/24"},
 	})
 	c.requireStatus(t, first, `{"name": "red/storage", "interface": "data0", "ips": ["192.0.2.2"],
-		"mac": "02:00:00:00:00:01", "gateway": ["192.0.2.1"],
+		"mac": "02:00:00:00:00:01", "default-route": ["192.0.2.1"],
 		"device-info": {"type": "pci", "version": "1.1.0", "pci": {"pci-address": "0000:03:00.0"}}}`)
 	require.NoError(t, c.Delete(ctx, first))
 	c.awaitTemplates(t)

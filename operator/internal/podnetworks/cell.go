@@ -43,6 +43,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/internal/webhookcert"
@@ -184,7 +185,7 @@ func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 	}
 	for _, kind := range []client.Object{
 		&resourceapi.ResourceClaimTemplate{}, &resourceapi.DeviceClass{}, &v2alpha1.CiliumNetworkDriverNetwork{},
-		namespaceMetadata(), &appsv1.DaemonSet{},
+		plan.NamespaceMetadata(), &appsv1.DaemonSet{},
 	} {
 		if _, err := objects.GetInformer(ctx, kind); err != nil {
 			return nil, err
@@ -208,7 +209,7 @@ func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 // term waits for the lease and runs the controllers until the lease is lost.
 func (o *operator) term(ctx context.Context, objects client.Reader) error {
 	mgr, err := o.runner.NewManager(o.scheme, cache.Options{
-		DefaultLabelSelector: labels.Set{generatedLabel: "true"}.AsSelector(),
+		DefaultLabelSelector: labels.Set{plan.GeneratedLabel: "true"}.AsSelector(),
 		DefaultTransform:     cache.TransformStripManagedFields(),
 	})
 	if err != nil {

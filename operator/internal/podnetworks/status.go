@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/operator/internal/claimdevices"
 )
 
@@ -118,7 +119,7 @@ func statusOf(pod *corev1.Pod, devices map[string][]claimdevices.Device) (status
 
 func selectionStatus(s multus.Selection, devices map[string][]claimdevices.Device) (networkStatus, bool) {
 	status := networkStatus{Name: s.Network.String()}
-	own, hasClaim := devices[namePrefix+s.ID]
+	own, hasClaim := devices[plan.NamePrefix+s.ID]
 	if !hasClaim {
 		return memberStatus(s, devices)
 	}

@@ -20,6 +20,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 )
 
@@ -35,7 +36,7 @@ const (
 // templateReconciler keeps a generated template while a pod names it. It derives the template from the annotation
 // again, as the webhook did, so a pod cannot obtain anything by naming a template itself.
 type templateReconciler struct {
-	// client reads the generated templates and their pods, and objects reads the inputs of [planClaims].
+	// client reads the generated templates and their pods, and objects reads the inputs of [plan.Claims].
 	client  client.Client
 	objects client.Reader
 	events  events.EventRecorder
@@ -60,7 +61,7 @@ func addTemplateReconciler(ctx context.Context, mgr manager.Manager, objects cli
 
 func generatedTemplates(pod client.Object) (names []string) {
 	for _, entry := range pod.(*corev1.Pod).Spec.ResourceClaims {
-		if isGenerated(entry) {
+		if plan.IsGenerated(entry) {
 			names = append(names, *entry.ResourceClaimTemplateName)
 		}
 	}
@@ -106,13 +107,13 @@ func (r *templateReconciler) create(ctx context.Context, name string, pod *corev
 	if err != nil {
 		return fmt.Errorf("annotation %s: %w", multus.NetworksAnnotation, err)
 	}
-	p, err := planClaims(ctx, r.objects, selections, pod.Namespace)
+	p, err := plan.Claims(ctx, r.objects, selections, pod.Namespace)
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(p.claims, func(c plannedClaim) bool { return c.template.Name == name })
+	i := slices.IndexFunc(p.Claims, func(c plan.Claim) bool { return c.Template.Name == name })
 	if i < 0 {
 		return errors.New("the pod's annotation or one of its networks changed after the pod was created; recreate the pod")
 	}
-	return client.IgnoreAlreadyExists(r.client.Create(ctx, p.claims[i].template))
+	return client.IgnoreAlreadyExists(r.client.Create(ctx, p.Claims[i].Template))
 }

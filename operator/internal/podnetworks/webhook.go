@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
@@ -66,19 +67,19 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	if pod.Annotations[defaultNetworkAnnotation] != "" {
 		return nil, fmt.Errorf("the network driver cannot replace the primary network; remove %s", defaultNetworkAnnotation)
 	}
-	p, err := planClaims(ctx, m.objects, selections, namespace)
-	for i := 0; i < cacheRetries && errors.Is(err, errUnavailable) && pause.For(ctx, cacheRetryDelay); i++ {
-		p, err = planClaims(ctx, m.objects, selections, namespace)
+	p, err := plan.Claims(ctx, m.objects, selections, namespace)
+	for i := 0; i < cacheRetries && errors.Is(err, plan.ErrUnavailable) && pause.For(ctx, cacheRetryDelay); i++ {
+		p, err = plan.Claims(ctx, m.objects, selections, namespace)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := removeResources(pod, p.replaced); err != nil {
+	if err := removeResources(pod, p.Replaced); err != nil {
 		return nil, err
 	}
-	setClaims(pod, p.claims)
+	setClaims(pod, p.Claims)
 	scheduleToNamedNode(pod)
-	metav1.SetMetaDataLabel(&pod.ObjectMeta, generatedLabel, "true")
+	metav1.SetMetaDataLabel(&pod.ObjectMeta, plan.GeneratedLabel, "true")
 	delete(pod.Annotations, multus.NetworkStatusAnnotation)
 	for _, s := range selections {
 		for _, key := range s.UnknownKeys {
@@ -115,20 +116,20 @@ func removeResources(pod *corev1.Pod, replaced map[corev1.ResourceName]int64) er
 }
 
 // setClaims replaces the generated claims. Every container lists them, so that none starts without the devices.
-func setClaims(pod *corev1.Pod, claims []plannedClaim) {
+func setClaims(pod *corev1.Pod, claims []plan.Claim) {
 	outdated := map[string]bool{}
 	for _, entry := range pod.Spec.ResourceClaims {
-		outdated[entry.Name] = isGenerated(entry)
+		outdated[entry.Name] = plan.IsGenerated(entry)
 	}
-	pod.Spec.ResourceClaims = slices.DeleteFunc(pod.Spec.ResourceClaims, isGenerated)
+	pod.Spec.ResourceClaims = slices.DeleteFunc(pod.Spec.ResourceClaims, plan.IsGenerated)
 	for _, claim := range claims {
 		pod.Spec.ResourceClaims = append(pod.Spec.ResourceClaims,
-			corev1.PodResourceClaim{Name: claim.entry, ResourceClaimTemplateName: &claim.template.Name})
+			corev1.PodResourceClaim{Name: claim.Entry, ResourceClaimTemplateName: &claim.Template.Name})
 	}
 	for _, c := range containers(pod) {
 		listed := slices.DeleteFunc(c.Resources.Claims, func(r corev1.ResourceClaim) bool { return outdated[r.Name] })
 		for _, claim := range claims {
-			listed = append(listed, corev1.ResourceClaim{Name: claim.entry})
+			listed = append(listed, corev1.ResourceClaim{Name: claim.Entry})
 		}
 		c.Resources.Claims = listed
 	}

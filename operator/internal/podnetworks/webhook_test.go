@@ -23,6 +23,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/plan"
 )
 
 const vfResource = "example.com/vf"
@@ -64,10 +65,10 @@ func newPod(name, networks string, vfs int64) *corev1.Pod {
 	return pod
 }
 
-func planFor(t *testing.T, objects client.Reader, namespace, networks string) (plan, error) {
+func planFor(t *testing.T, objects client.Reader, namespace, networks string) (plan.Plan, error) {
 	selections, err := multus.ParseNetworks(networks, namespace)
 	require.NoError(t, err)
-	return planClaims(t.Context(), objects, selections, namespace)
+	return plan.Claims(t.Context(), objects, selections, namespace)
 }
 
 func TestPlannedClaims(t *testing.T) {
@@ -83,7 +84,7 @@ func TestPlannedClaims(t *testing.T) {
 		`[{"name": "storage", "ips": ["192.0.2.9/24"]}]`: {
 			`multus-net1 [net1] {"addresses":["192.0.2.9"],"network":"storage","podIfName":"net1"}`,
 		},
-		`[{"name": "static", "ips": ["198.51.100.2/24"], "mac": "02:00:00:00:00:07", "gateway": ["198.51.100.1"]}]`: {
+		`[{"name": "static", "ips": ["198.51.100.2/24"], "mac": "02:00:00:00:00:07", "default-route": ["198.51.100.1"]}]`: {
 			`multus-net1 [net1] {"addresses":["198.51.100.2/24"],"mac":"02:00:00:00:00:07","podIfName":"net1","routes":[` +
 				`{"to":"10.0.0.0/8","via":"198.51.100.9"},{"to":"0.0.0.0/0","via":"198.51.100.1","preferred":true}]}`,
 		},
@@ -95,8 +96,8 @@ func TestPlannedClaims(t *testing.T) {
 		p, err := planFor(t, objects, "red", networks)
 		require.NoError(t, err, networks)
 		var got []string
-		for _, c := range p.claims {
-			devices := c.template.Spec.Spec.Devices
+		for _, c := range p.Claims {
+			devices := c.Template.Spec.Spec.Devices
 			var requests []string
 			for _, r := range devices.Requests {
 				requests = append(requests, r.Name)
@@ -104,7 +105,7 @@ func TestPlannedClaims(t *testing.T) {
 			require.Len(t, devices.Config, 1)
 			require.Equal(t, len(requests) > 1, len(devices.Constraints) > 0, "only the bond has a constraint")
 			require.Equal(t, networks == "dpdk", devices.Config[0].Opaque.Driver == "nics.example.com")
-			got = append(got, fmt.Sprintf("%s %s %s", c.entry, requests, devices.Config[0].Opaque.Parameters.Raw))
+			got = append(got, fmt.Sprintf("%s %s %s", c.Entry, requests, devices.Config[0].Opaque.Parameters.Raw))
 		}
 		require.Equal(t, want, got)
 	}
@@ -135,10 +136,10 @@ func TestNetworksOfAnotherNamespace(t *testing.T) {
 	for _, networks := range []string{"red/storage", `{"name": "red/static", "ips": ["198.51.100.2/24"]}`} {
 		p, err := planFor(t, objects, "blue", networks)
 		require.NoError(t, err)
-		require.Equal(t, "blue", p.claims[0].template.Namespace)
+		require.Equal(t, "blue", p.Claims[0].Template.Namespace)
 	}
 	messages := map[string]bool{}
-	for _, name := range []string{"private", "plain", "two", "unlabeled", "missing"} {
+	for _, name := range []string{"private", "fixed", "plain", "two", "unlabeled", "missing"} {
 		_, err := planFor(t, objects, "blue", "red/"+name)
 		require.ErrorContains(t, err, "is not available to namespace blue")
 		messages[strings.TrimPrefix(err.Error(), "network red/"+name)] = true

@@ -99,3 +99,12 @@ spec:
     devices:
       constraints: [{matchAttribute: example.com/rail}]
       config: [{opaque: {driver: networkdriver.cilium.io, parameters: {network: storage, bond: {mode: ActiveBackup}}}}]
+---
+apiVersion: resource.k8s.io/v1
+kind: ResourceClaimTemplate
+metadata: {namespace: red, name: fixed, labels: {networkdriver.cilium.io/network-attachment: "true"}}
+spec:
+  spec:
+    devices:
+      requests: [{name: net, exactly: {deviceClassName: vf}}]
+      config: [{opaque: {driver: networkdriver.cilium.io, parameters: {network: storage, ipv4Addr: 192.0.2.9}}}]

@@ -39,7 +39,7 @@ metadata:
   name: routed
   annotations:
     k8s.v1.cni.cncf.io/networks: |
-      [{"name": "office", "ips": ["10.77.41.7/24"], "mac": "02:00:5e:10:00:29", "gateway": ["10.77.41.1"]}]
+      [{"name": "office", "ips": ["10.77.41.7/24"], "mac": "02:00:5e:10:00:29", "default-route": ["10.77.41.1"]}]
 spec:
   nodeSelector: {kubernetes.io/hostname: node1}
   terminationGracePeriodSeconds: 0

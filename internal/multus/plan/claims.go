@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package podnetworks
+// Package plan turns the networks annotation of a pod into claim templates. The operator's webhook runs it on the
+// cluster's objects, and the converter on its own output.
+package plan
 
 import (
 	"context"
@@ -24,43 +26,49 @@ import (
 )
 
 const (
-	// namePrefix starts the names of the generated templates, and of their entries in a pod's spec.resourceClaims.
-	namePrefix = "multus-"
-	// generatedLabel marks the generated templates, their claims and their pods. The operator watches no other
+	// NamePrefix starts the names of the generated templates, and of their entries in a pod's spec.resourceClaims.
+	NamePrefix = "multus-"
+	// GeneratedLabel marks the generated templates, their claims and their pods. The operator watches no other
 	// templates, claims or pods.
-	generatedLabel = "networkdriver.cilium.io/multus-annotation"
+	GeneratedLabel = "networkdriver.cilium.io/multus-annotation"
 )
 
-// plan is what a pod's annotation turns into.
-type plan struct {
-	claims []plannedClaim
-	// replaced counts the devices that stand in for each extended resource.
-	replaced map[corev1.ResourceName]int64
+// Objects reads templates, DeviceClasses, networks and the metadata of namespaces.
+type Objects interface {
+	Get(ctx context.Context, key client.ObjectKey, into client.Object, options ...client.GetOption) error
 }
 
-type plannedClaim struct {
-	// entry is the claim's name in the pod.
-	entry    string
-	template *resourceapi.ResourceClaimTemplate
+// Plan is what a pod's annotation turns into.
+type Plan struct {
+	Claims []Claim
+	// Replaced counts the devices that stand in for each extended resource.
+	Replaced map[corev1.ResourceName]int64
 }
 
-// planClaims returns one claim for each selection, except that a bond's claim includes its members.
-func planClaims(ctx context.Context, objects client.Reader, selections []multus.Selection, namespace string) (plan, error) {
-	p := plan{replaced: map[corev1.ResourceName]int64{}}
+// Claim is one claim of a pod.
+type Claim struct {
+	// Entry is the claim's name in the pod.
+	Entry    string
+	Template *resourceapi.ResourceClaimTemplate
+}
+
+// Claims returns one claim for each selection, except that a bond's claim includes its members.
+func Claims(ctx context.Context, objects Objects, selections []multus.Selection, namespace string) (Plan, error) {
+	p := Plan{Replaced: map[corev1.ResourceName]int64{}}
 	var attachments []*attachment
 	for _, s := range selections {
 		a, err := loadAttachment(ctx, objects, s, namespace)
 		if err != nil {
-			return plan{}, fmt.Errorf("network %s: %w", s.Network, err)
+			return Plan{}, fmt.Errorf("network %s: %w", s.Network, err)
 		}
 		attachments = append(attachments, a)
 		if name := a.template.Annotations[multus.ResourceNameAnnotation]; name != "" && !a.isBond() {
-			p.replaced[corev1.ResourceName(name)]++
+			p.Replaced[corev1.ResourceName(name)]++
 		}
 	}
 	bondOf, err := assignMembers(attachments)
 	if err != nil {
-		return plan{}, err
+		return Plan{}, err
 	}
 	for _, a := range attachments {
 		if bondOf[a] != nil {
@@ -72,9 +80,9 @@ func planClaims(ctx context.Context, objects client.Reader, selections []multus.
 		}
 		template, err := generateTemplate(a, devices, namespace)
 		if err != nil {
-			return plan{}, fmt.Errorf("network %s: %w", a.Network, err)
+			return Plan{}, fmt.Errorf("network %s: %w", a.Network, err)
 		}
-		p.claims = append(p.claims, plannedClaim{entry: namePrefix + a.ID, template: template})
+		p.Claims = append(p.Claims, Claim{Entry: NamePrefix + a.ID, Template: template})
 	}
 	return p, nil
 }
@@ -150,17 +158,17 @@ func generateTemplate(a *attachment, devices []*attachment, namespace string) (*
 		return nil, err
 	}
 	hash := sha256.Sum256(encoded)
-	marked := map[string]string{generatedLabel: "true"}
+	marked := map[string]string{GeneratedLabel: "true"}
 	return &resourceapi.ResourceClaimTemplate{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("%s%x", namePrefix, hash[:8]), Labels: marked},
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("%s%x", NamePrefix, hash[:8]), Labels: marked},
 		Spec: resourceapi.ResourceClaimTemplateSpec{
 			ObjectMeta: metav1.ObjectMeta{Labels: marked}, Spec: resourceapi.ResourceClaimSpec{Devices: claim},
 		},
 	}, nil
 }
 
-// isGenerated reports whether the webhook added the entry to its pod.
-func isGenerated(entry corev1.PodResourceClaim) bool {
-	return strings.HasPrefix(entry.Name, namePrefix+"net") &&
-		strings.HasPrefix(ptr.Deref(entry.ResourceClaimTemplateName, ""), namePrefix)
+// IsGenerated reports whether the webhook added the entry to its pod.
+func IsGenerated(entry corev1.PodResourceClaim) bool {
+	return strings.HasPrefix(entry.Name, NamePrefix+"net") &&
+		strings.HasPrefix(ptr.Deref(entry.ResourceClaimTemplateName, ""), NamePrefix)
 }

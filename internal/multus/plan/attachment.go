@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package podnetworks
+package plan
 
 import (
 	"cmp"
@@ -25,8 +25,8 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// errUnavailable marks the errors that can be resolved when an object is created or labeled.
-var errUnavailable = errors.New("is not available")
+// ErrUnavailable marks the errors that can be resolved when an object is created or labeled.
+var ErrUnavailable = errors.New("is not available")
 
 // attachment is a selection together with the objects that replace its NetworkAttachmentDefinition.
 type attachment struct {
@@ -43,25 +43,33 @@ type attachment struct {
 }
 
 // loadAttachment reads the objects of a selection, and checks that pods of the namespace may use them.
-func loadAttachment(ctx context.Context, objects client.Reader, s multus.Selection, namespace string) (*attachment, error) {
+func loadAttachment(ctx context.Context, objects Objects, s multus.Selection, namespace string) (*attachment, error) {
 	a := &attachment{Selection: s, template: &resourceapi.ResourceClaimTemplate{}}
 	err := a.load(ctx, objects, namespace)
 	if s.Network.Namespace == namespace {
 		return a, err
 	}
 	// Use one message for all causes, so that a tenant learns nothing about the objects of another namespace.
-	if err != nil || a.joined == nil && a.template.Annotations[multus.AllNamespacesAnnotation] != "true" {
-		return nil, fmt.Errorf("it %w to namespace %s; its ResourceClaimTemplate must be valid and name a network "+
-			"whose namespaceSelector selects this namespace", errUnavailable, namespace)
+	if err != nil || !a.isShared() {
+		return nil, fmt.Errorf("it %w to namespace %s; its ResourceClaimTemplate must be valid, its network's "+
+			"namespaceSelector must select this namespace, and a template with a static address or without a network "+
+			"needs the annotation %s=true", ErrUnavailable, namespace, multus.AllNamespacesAnnotation)
 	}
 	return a, nil
 }
 
-func (a *attachment) load(ctx context.Context, objects client.Reader, namespace string) error {
+// isShared reports whether another namespace that may join the template's network may also use the template. Static
+// addresses belong to the template's owner.
+func (a *attachment) isShared() bool {
+	return a.template.Annotations[multus.AllNamespacesAnnotation] == "true" ||
+		a.joined != nil && len(a.config.WithAllAddresses().Addresses) == 0 && a.config.MAC == ""
+}
+
+func (a *attachment) load(ctx context.Context, objects Objects, namespace string) error {
 	err := objects.Get(ctx, a.Network, a.template)
 	if apierrors.IsNotFound(err) || err == nil && a.template.Labels[multus.AttachmentLabel] != "true" {
 		return fmt.Errorf("a ResourceClaimTemplate with that name and the label %s=true %w; create it from the "+
-			"NetworkAttachmentDefinition with kubectl ndev convert", multus.AttachmentLabel, errUnavailable)
+			"NetworkAttachmentDefinition with kubectl ndev convert", multus.AttachmentLabel, ErrUnavailable)
 	}
 	if err != nil {
 		return err
@@ -88,10 +96,10 @@ func (a *attachment) load(ctx context.Context, objects client.Reader, namespace 
 }
 
 // get reads a cluster-scoped object.
-func get(ctx context.Context, objects client.Reader, kind, name string, into client.Object) error {
+func get(ctx context.Context, objects Objects, kind, name string, into client.Object) error {
 	err := objects.Get(ctx, client.ObjectKey{Name: name}, into)
 	if apierrors.IsNotFound(err) {
-		return fmt.Errorf("%s %s %w; create it", kind, name, errUnavailable)
+		return fmt.Errorf("%s %s %w; create it", kind, name, ErrUnavailable)
 	}
 	return err
 }
@@ -135,24 +143,25 @@ func (a *attachment) parse(opaque *resourceapi.OpaqueDeviceConfiguration) (types
 }
 
 func checkNamespace(
-	ctx context.Context, objects client.Reader, network *v2alpha1.CiliumNetworkDriverNetwork, name string,
+	ctx context.Context, objects Objects, network *v2alpha1.CiliumNetworkDriverNetwork, name string,
 ) error {
 	selector, err := metav1.LabelSelectorAsSelector(network.Spec.NamespaceSelector.AsLabelSelector())
 	if err != nil {
 		return fmt.Errorf("namespaceSelector of network %s: %w", network.Name, err)
 	}
-	namespace := namespaceMetadata()
+	namespace := NamespaceMetadata()
 	if err := get(ctx, objects, "Namespace", name, namespace); err != nil {
 		return err
 	}
 	if !selector.Matches(labels.Set(namespace.Labels)) {
 		return fmt.Errorf("%s %s %w to namespace %s; ask an administrator to extend its namespaceSelector",
-			v2alpha1.NetworkKind, network.Name, errUnavailable, name)
+			v2alpha1.NetworkKind, network.Name, ErrUnavailable, name)
 	}
 	return nil
 }
 
-func namespaceMetadata() *metav1.PartialObjectMetadata {
+// NamespaceMetadata returns an empty object of the type in which [Claims] reads namespaces.
+func NamespaceMetadata() *metav1.PartialObjectMetadata {
 	return &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}}
 }
 
