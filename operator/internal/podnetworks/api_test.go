@@ -22,10 +22,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/crds"
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
+	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
-	"github.com/cilium/networkdriver/operator/internal/claimdevices/claimtest"
 )
 
 // cluster is a real API server that calls the webhook on the loopback interface.

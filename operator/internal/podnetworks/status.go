@@ -17,9 +17,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
+	"github.com/cilium/networkdriver/internal/claimdevices"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
-	"github.com/cilium/networkdriver/operator/internal/claimdevices"
 )
 
 // networkStatus is an element of the network-status annotation, as the Network Plumbing Working Group specifies it.

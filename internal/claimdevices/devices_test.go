@@ -13,7 +13,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/operator/internal/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
