@@ -32,6 +32,8 @@ BASE ?= origin/main
 SHARD ?= 1/1
 CHART := install/helm/cilium-network-driver
 CILIUMNODE := install/kubernetes/ciliumnode-crd.yaml
+# CRD_LABEL keeps Cilium's operator from replacing the CRDs; see internal/crdschema.
+CRD_LABEL := io.cilium.k8s.crd.schema.version: 999.0.0
 # GENERATED are the paths that make generate writes to.
 GENERATED := api $(CHART)/files Documentation/api.md
 # The image tag defaults to the chart's appVersion.
@@ -174,6 +176,7 @@ lint: bin/lint bin/words ## Check formatting, licence headers and wording, and r
 generate: bin/controller-gen bin/crd-ref-docs ## Generate deepcopy functions, CRDs, the API page and the chart's copies of the CRDs.
 	bin/controller-gen object:headerFile=api/boilerplate.go.txt paths=./api/v2alpha1
 	bin/controller-gen crd paths=./api/v2alpha1 output:crd:dir=./api/crds
+	sed -i 's/^  name: .*/  labels:\n    $(CRD_LABEL)\n&/' api/crds/*.yaml
 	cp api/crds/*.yaml $(CHART)/files/crds/
 	bin/crd-ref-docs --config api/docs/config.yaml --templates-dir api/docs/templates --renderer markdown \
 		--source-path api/v2alpha1 --output-path Documentation/api.md --log-level ERROR

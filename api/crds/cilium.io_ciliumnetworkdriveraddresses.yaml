@@ -4,6 +4,8 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.22.0
+  labels:
+    io.cilium.k8s.crd.schema.version: 999.0.0
   name: ciliumnetworkdriveraddresses.cilium.io
 spec:
   group: cilium.io

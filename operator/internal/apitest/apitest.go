@@ -9,14 +9,19 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/cilium/hive"
+	"github.com/cilium/hive/cell"
+	"github.com/cilium/hive/job"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
+	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/yaml"
@@ -24,6 +29,7 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
@@ -37,7 +43,7 @@ type Cluster struct {
 	server     *lab.ControlPlane
 }
 
-// Start starts a cluster that stops with the test.
+// Start starts a cluster that has the driver's CRDs and stops with the test.
 func Start(t *testing.T) *Cluster {
 	t.Helper()
 	options := lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}}
@@ -47,6 +53,7 @@ func Start(t *testing.T) *Cluster {
 	c := &Cluster{server: server}
 	c.RESTConfig, err = server.RESTConfig()
 	require.NoError(t, err)
+	require.NoError(t, crds.Install(t.Context(), apiextensionsclient.NewForConfigOrDie(c.RESTConfig)))
 	scheme := runtime.NewScheme()
 	require.NoError(t, errors.Join(clientscheme.AddToScheme(scheme), v2alpha1.AddToScheme(scheme)))
 	c.Client, err = client.New(c.RESTConfig, client.Options{Scheme: scheme})
@@ -109,15 +116,15 @@ func Eventually(t *testing.T, check func(*assert.CollectT)) {
 	require.EventuallyWithT(t, check, time.Minute, 100*time.Millisecond)
 }
 
-// Run runs a component until stop is called or the test ends.
-func Run(t *testing.T, run func(context.Context) error) (stop func()) {
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- run(ctx) }()
-	stop = sync.OnceFunc(func() {
-		cancel()
-		require.NoError(t, <-done)
-	})
+// RunJobs runs the jobs that register adds, until stop is called or the test ends.
+func RunJobs(t *testing.T, register func(job.Group)) (stop func()) {
+	t.Helper()
+	h := hive.New(job.Cell, cell.SimpleHealthCell, cell.Invoke(func(jobs job.Registry, health cell.Health) {
+		register(jobs.NewGroup(health))
+	}))
+	log := slog.New(slog.DiscardHandler)
+	require.NoError(t, h.Start(log, t.Context()))
+	stop = sync.OnceFunc(func() { require.NoError(t, h.Stop(log, context.Background())) })
 	t.Cleanup(stop)
 	return stop
 }

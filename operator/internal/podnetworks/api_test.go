@@ -4,23 +4,20 @@
 package podnetworks
 
 import (
-	"context"
 	"log/slog"
 	"net"
 	"os"
 	"testing"
 
-	"github.com/cilium/hive/cell"
+	"github.com/cilium/hive/job"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
-	"github.com/cilium/networkdriver/api/crds"
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/internal/multus"
@@ -36,7 +33,6 @@ type cluster struct {
 
 func startCluster(t *testing.T) cluster {
 	c := cluster{Cluster: apitest.Start(t)}
-	require.NoError(t, crds.Install(t.Context(), apiextensionsclient.NewForConfigOrDie(c.RESTConfig)))
 	webhookManifest, err := os.ReadFile("../../../install/kubernetes/multus-annotations.yaml")
 	require.NoError(t, err)
 	for _, manifest := range [][]byte{manifests.OperatorRBAC, webhookManifest, networksManifest(t)} {
@@ -60,15 +56,17 @@ func startCluster(t *testing.T) cluster {
 
 // startOperator runs the cell with the RBAC permissions of the manifests.
 func (c cluster) startOperator(t *testing.T) (stop func()) {
-	o, err := newOperator(params{
-		Config: Config{c.port}, Operator: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler),
-		RESTConfig: c.AsOperator(t),
+	var o *operator
+	stop = apitest.RunJobs(t, func(jobs job.Group) {
+		var err error
+		o, err = newOperator(params{
+			Config: Config{c.port}, Operator: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler),
+			RESTConfig: c.AsOperator(t), Jobs: jobs,
+		})
+		require.NoError(t, err)
+		o.host = "127.0.0.1"
+		require.Error(t, o.ready())
 	})
-	require.NoError(t, err)
-	o.host = "127.0.0.1"
-	require.Error(t, o.ready())
-	health, _ := cell.NewSimpleHealth()
-	stop = apitest.Run(t, func(ctx context.Context) error { return o.run(ctx, health) })
 	c.awaitAdmission(t, "storage", "")
 	require.NoError(t, o.ready())
 	return stop

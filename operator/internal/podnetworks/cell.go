@@ -19,7 +19,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"github.com/cilium/hive/cell"
@@ -37,6 +36,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 	"sigs.k8s.io/controller-runtime/pkg/webhook"
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
@@ -84,12 +84,13 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 type params struct {
 	cell.In
 
-	Config     Config
-	Operator   config.Config
-	Logger     *slog.Logger
-	Jobs       job.Group
-	RESTConfig *rest.Config
-	Health     *health.Checks
+	Config      Config
+	Operator    config.Config
+	Logger      *slog.Logger
+	Jobs        job.Group
+	RESTConfig  *rest.Config
+	Health      *health.Checks
+	Controllers *runner.Manager `optional:"true"`
 }
 
 func register(p params) error {
@@ -104,37 +105,39 @@ func register(p params) error {
 		return fmt.Errorf("set up the webhook for Multus annotations: %w", err)
 	}
 	p.Health.AddReadiness("multus-webhook", o.ready)
-	p.Jobs.Add(job.OneShot("multus-annotations", o.run))
 	return nil
 }
 
 type operator struct {
 	params
 	scheme      *runtime.Scheme
-	runner      runner.Runner
 	certificate *webhookcert.Keeper
 	// host is the address on which the webhook listens; empty means all.
-	host    string
-	serving atomic.Bool
+	host   string
+	inputs inputs
 }
 
+// newOperator adds the webhook to the jobs, and the controllers to the manager.
 func newOperator(p params) (*operator, error) {
 	clientset, err := kubernetes.NewForConfig(p.RESTConfig)
 	if err != nil {
 		return nil, err
 	}
 	o := &operator{
-		params: p, scheme: runtime.NewScheme(), runner: election.NewRunner(p.Operator, p.Logger, p.RESTConfig, objectName),
+		params: p, scheme: runtime.NewScheme(),
 		certificate: &webhookcert.Keeper{
 			Logger: p.Logger, Client: clientset, Namespace: p.Operator.K8sNamespace, Name: objectName,
 		},
 	}
+	o.Controllers = election.Manager(p.Controllers, p.Operator, p.Logger, p.Jobs, p.RESTConfig)
+	o.Controllers.Add(runner.Component{Name: "multus", Lease: objectName, Setup: o.setup})
+	p.Jobs.Add(job.OneShot("multus-annotations", o.run))
 	return o, errors.Join(clientscheme.AddToScheme(o.scheme), v2alpha1.AddToScheme(o.scheme))
 }
 
 // ready keeps a replica out of the webhook's Service until it can answer.
 func (o *operator) ready() error {
-	if !o.serving.Load() {
+	if !o.inputs.filled() {
 		return errors.New("the webhook's caches are not filled yet; see the operator's log")
 	}
 	_, err := o.certificate.GetCertificate(nil)
@@ -143,12 +146,14 @@ func (o *operator) ready() error {
 
 // run is the Hive job. It starts over after a failure, such as an unreachable API server at startup.
 func (o *operator) run(ctx context.Context, health cell.Health) error {
-	o.runner.Run(ctx, health, o.serveAndLead)
-	return nil
+	return o.Controllers.CRDs.WhileUsable(ctx, func(ctx context.Context) error {
+		runner.Restart(ctx, o.Logger, health, o.runWebhook)
+		return nil
+	})
 }
 
-// serveAndLead serves the webhook and runs the controllers. The webhook and its cache do not depend on the lease.
-func (o *operator) serveAndLead(ctx context.Context, health cell.Health) error {
+// runWebhook serves the webhook. The webhook and its cache outlive the terms of the controller manager.
+func (o *operator) runWebhook(ctx context.Context, health cell.Health) error {
 	objects, err := o.newWebhookCache(ctx)
 	if err != nil {
 		return fmt.Errorf("watch the objects that the webhook needs: %w", err)
@@ -157,16 +162,13 @@ func (o *operator) serveAndLead(ctx context.Context, health cell.Health) error {
 	group.Go(func() error { return objects.Start(ctx) })
 	group.Go(func() error { o.certificate.Run(ctx); return nil })
 	if objects.WaitForCacheSync(ctx) {
-		o.serving.Store(true)
-		defer o.serving.Store(false)
+		o.inputs.current.Set(objects)
+		defer o.inputs.current.Set(nil)
 		group.Go(func() error { return o.serve(ctx, objects) })
 		if err := refuseBesideMultus(ctx, objects); err != nil {
 			o.Logger.Error("Refusing pods with the annotation "+multus.NetworksAnnotation, "error", err)
 		}
-		o.runner.Run(ctx, health, func(ctx context.Context, health cell.Health) error {
-			health.OK("Running")
-			return o.term(ctx, objects)
-		})
+		health.OK("Running")
 	}
 	return group.Wait()
 }
@@ -206,19 +208,16 @@ func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 	return nil
 }
 
-// term waits for the lease and runs the controllers until the lease is lost.
-func (o *operator) term(ctx context.Context, objects client.Reader) error {
-	mgr, err := o.runner.NewManager(o.scheme, cache.Options{
+// setup adds the controllers of one term.
+func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
+	mgr, err := runner.Selecting(mgr, cache.Options{
 		DefaultLabelSelector: labels.Set{plan.GeneratedLabel: "true"}.AsSelector(),
 		DefaultTransform:     cache.TransformStripManagedFields(),
 	})
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(addTemplateReconciler(ctx, mgr, objects), addStatusReconciler(mgr)); err != nil {
-		return err
-	}
-	return mgr.Start(ctx)
+	return errors.Join(addTemplateReconciler(ctx, mgr, &o.inputs), addStatusReconciler(mgr))
 }
 
 // controllerOptions limits the back-off, so that a waiting pod starts soon after the cause of a failure is gone.

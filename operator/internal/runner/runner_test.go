@@ -16,17 +16,16 @@ import (
 )
 
 // TestRestartDelays checks that the pause between terms doubles up to the limit, starts again after a long term, and
-// that Run returns when its context is canceled.
+// that Restart returns when its context is canceled.
 func TestRestartDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		health, _ := cell.NewSimpleHealth()
-		r := Runner{Logger: slog.New(slog.DiscardHandler), MaxRestartDelay: 3 * time.Second}
 
 		var pauses []float64
 		ended := time.Now()
-		r.Run(ctx, health, func(context.Context, cell.Health) error {
+		Restart(ctx, slog.New(slog.DiscardHandler), health, func(context.Context, cell.Health) error {
 			pauses = append(pauses, time.Since(ended).Seconds())
 			switch len(pauses) {
 			case 5:
@@ -37,6 +36,6 @@ func TestRestartDelays(t *testing.T) {
 			ended = time.Now()
 			return errors.New("leader election lost")
 		})
-		require.Equal(t, []float64{0, 1, 2, 3, 3, 1, 2}, pauses)
+		require.Equal(t, []float64{0, 1, 2, 4, 5, 1, 2}, pauses)
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cilium/hive/cell"
+	"github.com/cilium/hive/job"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
@@ -51,8 +51,10 @@ func TestAPIServices(t *testing.T) {
 	var podWatches atomic.Int32
 	p.RESTConfig.Wrap(func(next http.RoundTripper) http.RoundTripper { return podWatchCounter{next, &podWatches} })
 	start := func() (stop func()) {
-		health, _ := cell.NewSimpleHealth()
-		return apitest.Run(t, func(ctx context.Context) error { return p.run(ctx, health) })
+		return apitest.RunJobs(t, func(jobs job.Group) {
+			p.Jobs, p.Config = jobs, Config{NetworkDriverServices: true}
+			register(p)
+		})
 	}
 	stop := start()
 

@@ -17,12 +17,11 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
-	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"github.com/cilium/networkdriver/operator/internal/election"
+	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 )
 
@@ -51,38 +50,27 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 type params struct {
 	cell.In
 
-	Config     Config
-	Operator   config.Config
-	Logger     *slog.Logger
-	Jobs       job.Group
-	RESTConfig *rest.Config
+	Config      Config
+	Operator    config.Config
+	Logger      *slog.Logger
+	Jobs        job.Group
+	RESTConfig  *rest.Config
+	Controllers *runner.Manager `optional:"true"`
 }
 
 func register(p params) {
 	if p.Operator.Enabled() && p.Config.NetworkDriverServices {
-		p.Jobs.Add(job.OneShot("services", p.run))
+		election.Manager(p.Controllers, p.Operator, p.Logger, p.Jobs, p.RESTConfig).
+			Add(runner.Component{Name: "services", Lease: leaseName, Setup: p.setup})
 	}
 }
 
-func (p params) run(ctx context.Context, health cell.Health) error {
-	r := election.NewRunner(p.Operator, p.Logger, p.RESTConfig, leaseName)
-	restConfig := rest.CopyConfig(r.RESTConfig)
+func (p params) setup(_ context.Context, mgr manager.Manager) error {
+	restConfig := rest.CopyConfig(mgr.GetConfig())
 	restConfig.ContentType = runtime.ContentTypeProtobuf
 	client, err := kubernetes.NewForConfig(restConfig)
 	if err != nil {
 		return err
 	}
-	r.Run(ctx, health, func(ctx context.Context, health cell.Health) error {
-		health.OK("Running")
-		mgr, err := r.NewManager(scheme.Scheme, cache.Options{})
-		if err != nil {
-			return err
-		}
-		lead := func(ctx context.Context) error { return runController(ctx, p.Logger, client) }
-		if err := mgr.Add(manager.RunnableFunc(lead)); err != nil {
-			return err
-		}
-		return mgr.Start(ctx)
-	})
-	return nil
+	return mgr.Add(manager.RunnableFunc(func(ctx context.Context) error { return runController(ctx, p.Logger, client) }))
 }

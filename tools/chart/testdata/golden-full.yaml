@@ -926,6 +926,10 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [list, watch]
+# The agent checks that the driver's CRDs have all fields. It selects them by label, which RBAC cannot express.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [list, watch]
 # The agent lists networks to find the one that a claim names and to detect conflicts.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]
@@ -1046,6 +1050,10 @@ rules:
   resources: [customresourcedefinitions]
   resourceNames: [ciliumnodes.cilium.io, ciliumnetworkdriverclusterconfigs.cilium.io]
   verbs: [get]
+# The operator checks that the driver's CRDs have all fields. It selects them by label, which RBAC cannot express.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [list, watch]
 ---
 # The operator's permissions for Services on a second network.
 apiVersion: rbac.authorization.k8s.io/v1

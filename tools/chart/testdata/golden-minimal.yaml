@@ -73,6 +73,10 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [list, watch]
+# The agent checks that the driver's CRDs have all fields. It selects them by label, which RBAC cannot express.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [list, watch]
 # The agent lists networks to find the one that a claim names and to detect conflicts.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]

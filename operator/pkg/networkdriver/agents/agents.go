@@ -15,14 +15,18 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
 
 const (
@@ -55,21 +59,40 @@ func StripPod(obj any) (any, error) {
 
 // Add adds the controller to the manager. The manager's cache must contain the agents' pods and no other pods.
 func Add(ctx context.Context, mgr manager.Manager, log *slog.Logger) error {
-	err := mgr.GetFieldIndexer().IndexField(ctx, &corev1.Pod{}, nodeField, func(o client.Object) []string { return []string{o.(*corev1.Pod).Spec.NodeName} })
-	if err != nil {
+	return AddWithPods(ctx, mgr, mgr.GetCache(), log)
+}
+
+// AddWithPods is like [Add], but reads the agents' pods from a separate cache.
+func AddWithPods(ctx context.Context, mgr manager.Manager, pods cache.Cache, log *slog.Logger) error {
+	nodeName := func(o client.Object) []string { return []string{o.(*corev1.Pod).Spec.NodeName} }
+	if err := pods.IndexField(ctx, &corev1.Pod{}, nodeField, nodeName); err != nil {
 		return fmt.Errorf("index pods by node: %w", err)
 	}
+	nodeOf := func(_ context.Context, pod *corev1.Pod) []reconcile.Request {
+		return []reconcile.Request{{NamespacedName: types.NamespacedName{Name: pod.Spec.NodeName}}}
+	}
+	config, _ := newNodeConfig(mgr.GetScheme())
 	return builder.ControllerManagedBy(mgr).Named("agents").
-		For(&v2alpha1.CiliumNetworkDriverNodeConfig{}).
-		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(func(_ context.Context, o client.Object) []reconcile.Request {
-			return []reconcile.Request{{NamespacedName: types.NamespacedName{Name: o.(*corev1.Pod).Spec.NodeName}}}
-		})).
-		Complete(newReconciler(log, mgr.GetClient(), time.Now))
+		For(config).
+		WatchesRawSource(source.Kind(pods, &corev1.Pod{}, handler.TypedEnqueueRequestsFromMapFunc(nodeOf))).
+		Complete(newReconciler(log, mgr.GetClient(), pods, time.Now))
+}
+
+// newNodeConfig returns an empty node config and its conditions. The operator's manager has its own Go type for node
+// configs, and the manager of another application has the public one.
+func newNodeConfig(scheme *runtime.Scheme) (client.Object, *[]metav1.Condition) {
+	own := &nodeconfigs.NodeConfig{}
+	if _, _, err := scheme.ObjectKinds(own); err == nil {
+		return own, &own.Status.Conditions
+	}
+	public := &v2alpha1.CiliumNetworkDriverNodeConfig{}
+	return public, &public.Status.Conditions
 }
 
 type reconciler struct {
 	log    *slog.Logger
 	client client.Client
+	pods   client.Reader
 	now    func() time.Time
 
 	mu sync.Mutex // guards since
@@ -77,23 +100,23 @@ type reconciler struct {
 	since map[string]time.Time
 }
 
-func newReconciler(log *slog.Logger, c client.Client, now func() time.Time) *reconciler {
-	return &reconciler{log: log, client: c, now: now, since: map[string]time.Time{}}
+func newReconciler(log *slog.Logger, c client.Client, pods client.Reader, now func() time.Time) *reconciler {
+	return &reconciler{log: log, client: c, pods: pods, now: now, since: map[string]time.Time{}}
 }
 
 // Reconcile implements [reconcile.Reconciler]. The request names a node and thus its node config.
 func (r *reconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
 	node := request.Name
-	config := &v2alpha1.CiliumNetworkDriverNodeConfig{}
+	config, conditions := newNodeConfig(r.client.Scheme())
 	if err := r.client.Get(ctx, request.NamespacedName, config); err != nil {
 		r.forget(node)
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
 	pods := &corev1.PodList{}
-	if err := r.client.List(ctx, pods, client.MatchingFields{nodeField: node}); err != nil {
+	if err := r.pods.List(ctx, pods, client.MatchingFields{nodeField: node}); err != nil {
 		return reconcile.Result{}, fmt.Errorf("list the agent's pods on node %s: %w", node, err)
 	}
-	ready := meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionReady)
+	ready := meta.FindStatusCondition(*conditions, v2alpha1.ConditionReady)
 	// Keep any other Ready=False reason. The agent reported a real problem, which also makes its pod not ready.
 	if isReady(pods.Items) || ready == nil || ready.Status != metav1.ConditionTrue && ready.Reason != reasonAgentStopped {
 		r.forget(node)
@@ -102,8 +125,8 @@ func (r *reconciler) Reconcile(ctx context.Context, request reconcile.Request) (
 	if wait := r.wait(node); wait > 0 {
 		return reconcile.Result{RequeueAfter: wait}, nil
 	}
-	before := config.DeepCopy()
-	meta.SetStatusCondition(&config.Status.Conditions, metav1.Condition{
+	before := config.DeepCopyObject().(client.Object)
+	meta.SetStatusCondition(conditions, metav1.Condition{
 		Type: v2alpha1.ConditionReady, Status: metav1.ConditionUnknown, Reason: reasonAgentGone, ObservedGeneration: ready.ObservedGeneration,
 		Message: fmt.Sprintf("no agent pod on the node has been ready for %v; the rest of this status may be out of "+
 			"date", gracePeriod),

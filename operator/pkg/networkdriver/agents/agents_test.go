@@ -68,7 +68,7 @@ func TestAgents(t *testing.T) {
 			}
 			api := b.Build()
 			now := time.Unix(1_000_000, 0)
-			r := newReconciler(slog.New(slog.DiscardHandler), api, func() time.Time { return now })
+			r := newReconciler(slog.New(slog.DiscardHandler), api, api, func() time.Time { return now })
 			ready := func() string {
 				now := &v2alpha1.CiliumNetworkDriverNodeConfig{}
 				require.NoError(t, api.Get(t.Context(), request.NamespacedName, now))
@@ -104,7 +104,7 @@ func TestAgentThatComesBack(t *testing.T) {
 	api := fake.NewClientBuilder().WithScheme(scheme).WithObjects(config(metav1.ConditionTrue, "Serving")).
 		WithIndex(&corev1.Pod{}, nodeField, func(o client.Object) []string { return []string{o.(*corev1.Pod).Spec.NodeName} }).Build()
 	now := time.Unix(1_000_000, 0)
-	r := newReconciler(slog.New(slog.DiscardHandler), api, func() time.Time { return now })
+	r := newReconciler(slog.New(slog.DiscardHandler), api, api, func() time.Time { return now })
 	look := func() time.Duration {
 		result, err := r.Reconcile(t.Context(), reconcile.Request{NamespacedName: types.NamespacedName{Name: "n"}})
 		require.NoError(t, err)

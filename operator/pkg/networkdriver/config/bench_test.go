@@ -56,7 +56,7 @@ func serve(l *tracker, c change, version int) work {
 			Labels:      map[string]string{v2alpha1.LabelManagedBy: v2alpha1.ManagedByOperator},
 			Annotations: map[string]string{v2alpha1.AnnotationClusterConfig: c.clusterConfig},
 		},
-		digest: c.digest,
+		Digest: c.digest,
 	}
 	return l.wrote(c, answer)
 }

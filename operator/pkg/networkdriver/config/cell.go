@@ -25,6 +25,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/rest"
 
+	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/pkg/health"
 )
 
@@ -34,6 +35,7 @@ var Cell = cell.Module(
 	"Makes node configs from cluster configs",
 
 	cell.Config(defaultConfig),
+	cell.Provide(Config.ManagerSettings, runner.NewManager),
 	cell.ProvidePrivate(newTables),
 	cell.Invoke(register),
 )
@@ -96,6 +98,15 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 // Enabled reports whether either spelling of the flag is set.
 func (c Config) Enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
 
+// ManagerSettings returns the flags of the controller manager that the operator's cells share.
+func (c Config) ManagerSettings() runner.Settings {
+	return runner.Settings{
+		Namespace: c.K8sNamespace, LeaseDuration: c.LeaderElectionLeaseDuration,
+		RenewDeadline: c.LeaderElectionRenewDeadline, RetryPeriod: c.LeaderElectionRetryPeriod,
+		QPS: c.NetworkDriverWriteQPS, Burst: c.NetworkDriverWriteBurst,
+	}
+}
+
 func isSelector(s string) bool {
 	_, err := labels.Parse(s)
 	return err == nil
@@ -136,6 +147,8 @@ type Params struct {
 	Metrics    prometheus.Registerer
 	Health     *health.Checks
 	Tables     *tables
+	// Controllers comes from [Cell] itself.
+	Controllers *runner.Manager
 }
 
 func register(p Params) error {
@@ -149,6 +162,6 @@ func register(p Params) error {
 	if err != nil {
 		return fmt.Errorf("network driver: %w", err)
 	}
-	p.Jobs.Add(job.OneShot("node-configs", o.run))
+	p.Controllers.Add(o.component())
 	return nil
 }

@@ -8,32 +8,26 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
-	"time"
 
-	"github.com/cilium/hive/cell"
-	"github.com/go-logr/logr"
 	"k8s.io/client-go/rest"
-	ctrllog "sigs.k8s.io/controller-runtime/pkg/log"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"github.com/cilium/networkdriver/operator/internal/runner"
-)
-
-const (
-	// servedInterval is the polling interval while a required resource is not served.
-	servedInterval = time.Second
-	// restartDelay limits the pause before a new term.
-	restartDelay = time.Second
 )
 
 // operator holds the state that outlives a term. A term ends when the lease is lost or the program exits.
 type operator struct {
 	Params
 	metrics *metrics
-	runner  runner.Runner
 	// client is the API client's configuration. Its rate limit is disabled, because the throttle limits the writes.
 	client *rest.Config
 	// notReady is the reason that the readiness check reports, or nil when the operator is ready.
 	notReady atomic.Pointer[string]
+	// definitions is what needs found, and term is the current term. The manager does not use them concurrently.
+	definitions definitions
+	term        *term
 }
 
 func newOperator(p Params) (*operator, error) {
@@ -43,15 +37,11 @@ func newOperator(p Params) (*operator, error) {
 	}
 	o := &operator{Params: p, metrics: m, client: rest.CopyConfig(p.RESTConfig)}
 	o.client.QPS = -1
-	o.runner = runner.Runner{
-		Logger: p.Logger, RESTConfig: o.client, MaxRestartDelay: restartDelay,
-		Lease: runner.Lease{
-			Namespace: p.Config.K8sNamespace, Name: leaseName, Duration: p.Config.LeaderElectionLeaseDuration,
-			RenewDeadline: p.Config.LeaderElectionRenewDeadline, RetryPeriod: p.Config.LeaderElectionRetryPeriod,
-		},
-	}
 	o.setNotReady("waiting for the Kubernetes API")
 	p.Health.AddReadiness("network-driver-config", func() error {
+		if state, _ := p.Controllers.CRDs.State(); state.Problem != "" {
+			return errors.New(state.Problem)
+		}
 		if reason := o.notReady.Load(); reason != nil {
 			return errors.New(*reason)
 		}
@@ -62,33 +52,28 @@ func newOperator(p Params) (*operator, error) {
 
 func (o *operator) setNotReady(reason string) { o.notReady.Store(&reason) }
 
-// run is the operator's Hive job.
-func (o *operator) run(ctx context.Context, health cell.Health) error {
-	// controller-runtime uses its global logger for work outside a manager.
-	ctrllog.SetLogger(logr.FromSlogHandler(o.Logger.Handler()))
-	o.runner.Run(ctx, health, o.term)
-	return nil
+func (o *operator) component() runner.Component {
+	return runner.Component{
+		Name: "node-configs", Needs: o.needs, AddToScheme: addToScheme, Setup: o.setup, Stopped: o.stopped,
+		Cache: map[client.Object]cache.ByObject{
+			&clusterConfig{}:     {Transform: transformClusterConfig},
+			ciliumNodeMetadata(): {Transform: transformCiliumNode},
+		},
+	}
 }
 
-// term waits for the required resources, and then reconciles node configs until the lease is lost.
-func (o *operator) term(ctx context.Context, health cell.Health) (err error) {
-	defer func() {
-		o.metrics.leader.Set(0)
-		if ctx.Err() == nil {
-			o.setNotReady(fmt.Sprintf("starting over: %v", err))
-		}
-	}()
-	definitions, err := o.waitServed(ctx, health)
-	if err != nil {
+func (o *operator) setup(ctx context.Context, mgr manager.Manager) (err error) {
+	if o.term, err = newTerm(o, mgr, o.definitions); err != nil {
 		return err
 	}
-	t, err := newTerm(o, definitions)
-	if err != nil {
-		return err
+	return o.term.setup(ctx, func() { o.notReady.Store(nil) })
+}
+
+func (o *operator) stopped(reason error) {
+	if o.term != nil {
+		o.term.end()
+		o.term = nil
 	}
-	defer t.end()
-	return t.run(ctx, func() {
-		o.notReady.Store(nil)
-		health.OK("Synchronized")
-	})
+	o.metrics.leader.Set(0)
+	o.setNotReady(fmt.Sprintf("starting over: %v", reason))
 }

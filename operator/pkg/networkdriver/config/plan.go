@@ -44,7 +44,7 @@ func (l *tracker) plan(node string) change {
 func (l *tracker) diff(node string) change {
 	c := change{node: node, clusterConfig: l.assignment.Owner(node), actual: l.actual[node]}
 	if c.clusterConfig == "" {
-		if c.actual != nil && c.actual.generated() && c.actual.DeletionTimestamp == nil {
+		if c.actual != nil && c.actual.Generated() && c.actual.DeletionTimestamp == nil {
 			if c.frozenBy = l.frozenBy(node, c.actual); c.frozenBy == "" {
 				c.operation = opDelete
 			}
@@ -58,7 +58,7 @@ func (l *tracker) diff(node string) change {
 		c.operation = opCreate
 	case c.actual.DeletionTimestamp != nil:
 		// The node config is recreated once the deletion has finished.
-	case !c.actual.is(c.clusterConfig, g.digest):
+	case !c.actual.Is(c.clusterConfig, g.digest):
 		c.operation = opUpdate
 	}
 	return c
@@ -69,7 +69,7 @@ func (l *tracker) diff(node string) change {
 // becomes conflicting or invalid keeps its node configs on the nodes that it still selects. Node configs are also kept
 // if their cluster config or CiliumNode disappeared only because the corresponding CRD was deleted.
 func (l *tracker) frozenBy(node string, actual *nodeConfig) string {
-	origin := actual.clusterConfig()
+	origin := actual.ClusterConfig()
 	g := l.configs[origin]
 	if g == nil {
 		if deleted, ok := l.configDeleted[node]; (!ok || deleted != origin) &&

@@ -20,7 +20,7 @@ func (l *tracker) updateNodeRow(txn statedb.WriteTxn, node string, drift bool, w
 		old = nil
 	}
 	if c.frozenBy != "" {
-		if row := (NodeConfig{Node: node, ClusterConfig: c.frozenBy, Spec: c.actual.digest.String(), State: StateFrozen}); !had || *old != row {
+		if row := (NodeConfig{Node: node, ClusterConfig: c.frozenBy, Spec: c.actual.Digest.String(), State: StateFrozen}); !had || *old != row {
 			l.put(txn, old, &row, w)
 		}
 		return

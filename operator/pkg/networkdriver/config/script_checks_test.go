@@ -196,7 +196,8 @@ func (s *scripted) logged(_ *script.State, args []string) (string, error) {
 func (s *scripted) ready(*script.State, []string) (string, error) {
 	out := ""
 	for _, f := range s.replicas["a"].checks.Status().Failures {
-		out += f.Reason + "\n"
+		cause, _, _ := strings.Cut(f.Reason, "; repair it")
+		out += cause + "\n"
 	}
 	return out, nil
 }

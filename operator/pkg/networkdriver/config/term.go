@@ -25,10 +25,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
 
 const (
-	leaseName = "cilium-network-driver-operator"
 	// burstTime is how long events are collected after the first one.
 	burstTime = 20 * time.Millisecond
 	// writers is the number of node configs that are written concurrently.
@@ -69,25 +69,14 @@ type term struct {
 	writes sync.WaitGroup
 }
 
-func newTerm(o *operator, definitions definitions) (*term, error) {
+func newTerm(o *operator, mgr manager.Manager, definitions definitions) (*term, error) {
 	log := o.Logger
 	tracker, err := newTracker(log, o.Tables, definitions)
 	if err != nil {
 		return nil, err
 	}
-	t := &term{o: o, log: log, tracker: tracker, inbox: newInbox(), definitions: definitions,
-		planned: make(chan struct{})}
-	t.manager, err = o.runner.NewManager(newScheme(), cache.Options{
-		ByObject: map[client.Object]cache.ByObject{
-			&clusterConfig{}:     {Transform: transformClusterConfig},
-			&nodeConfig{}:        {Transform: transformNodeConfig},
-			ciliumNodeMetadata(): {Transform: transformCiliumNode},
-		},
-	})
-	if err != nil {
-		return nil, err
-	}
-	return t, nil
+	return &term{o: o, log: log, manager: mgr, tracker: tracker, inbox: newInbox(), definitions: definitions,
+		planned: make(chan struct{})}, nil
 }
 
 func ciliumNodeMetadata() *metav1.PartialObjectMetadata {
@@ -96,20 +85,25 @@ func ciliumNodeMetadata() *metav1.PartialObjectMetadata {
 	return object
 }
 
-// run runs until the lease is lost or ctx is canceled. It calls ready once the initial lists have been applied.
-func (t *term) run(ctx context.Context, ready func()) error {
+// setup adds the term's work to the manager. The term calls ready once the initial lists have been applied.
+func (t *term) setup(ctx context.Context, ready func()) error {
 	if err := t.watch(ctx); err != nil {
+		return err
+	}
+	unlimited, err := client.New(t.o.client, client.Options{
+		Scheme: t.manager.GetScheme(), Mapper: t.manager.GetRESTMapper(), HTTPClient: t.manager.GetHTTPClient(),
+	})
+	if err != nil {
 		return err
 	}
 	throttle := newThrottle(t.log, t.o.Config.NetworkDriverWriteQPS, t.o.Config.NetworkDriverWriteBurst)
 	recorder := t.manager.GetEventRecorder("cilium-operator")
 	nodes := &writer{
-		log: t.log, tracker: t.tracker, throttle: throttle, client: t.manager.GetClient(),
-		live:   t.manager.GetAPIReader(),
+		log: t.log, tracker: t.tracker, throttle: throttle, client: unlimited, live: unlimited,
 		events: recorder, metrics: t.o.metrics, enqueue: t.enqueue,
 	}
 	statuses := &statusWriter{
-		log: t.log, tracker: t.tracker, throttle: throttle, client: t.manager.GetClient().Status(),
+		log: t.log, tracker: t.tracker, throttle: throttle, client: unlimited.Status(),
 		events: recorder, metrics: t.o.metrics, waitingSince: map[string]time.Time{},
 	}
 	if err := t.control("node-configs", nodes, writers, &t.nodeQueue); err != nil {
@@ -127,7 +121,7 @@ func (t *term) run(ctx context.Context, ready func()) error {
 			return err
 		}
 	}
-	return t.manager.Start(ctx)
+	return nil
 }
 
 // onEveryReplica is a runnable that also runs on replicas that are not the leader.
@@ -328,12 +322,12 @@ func (t *term) list(ctx context.Context) (*listing, error) {
 	list := &listing{newestKnown: t.tracker.newest()}
 	next := ""
 	for {
-		page := &nodeConfigList{}
+		page := &nodeconfigs.List{}
 		if err := t.manager.GetAPIReader().List(ctx, page, client.Limit(pageSize), client.Continue(next)); err != nil {
 			return nil, fmt.Errorf("list %s: %w", v2alpha1.NodeConfigResource, err)
 		}
 		for i := range page.Items {
-			if err := page.Items[i].trim(); err != nil {
+			if err := page.Items[i].Trim(); err != nil {
 				return nil, err
 			}
 			list.items = append(list.items, &page.Items[i])

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 
+	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config/assignment"
 )
 
@@ -104,7 +105,7 @@ func (l *tracker) apply(b *batch) work {
 	if len(changed) > 0 {
 		// The node configs created from these cluster configs may start or stop being frozen.
 		for node, actual := range l.actual {
-			origin := actual.clusterConfig()
+			origin := actual.ClusterConfig()
 			if _, ok := changed[origin]; ok {
 				recheck[node] = false
 				if l.configs[origin] == nil {
@@ -169,7 +170,7 @@ func (l *tracker) observe(name string, object *nodeConfig, gone bool) bool {
 		return true
 	}
 	if known != nil && known.UID == object.UID && known.Generation == object.Generation {
-		object.writtenDigest = known.writtenDigest
+		object.WrittenDigest = known.WrittenDigest
 	}
 	l.actual[name] = object
 	return true
@@ -253,7 +254,7 @@ func (l *tracker) observeConfig(name string, object *clusterConfig, gone bool) b
 		err = invalid
 	}
 	if err == nil {
-		g.digest, err = digestOf(object.Spec.Spec)
+		g.digest, err = nodeconfigs.DigestOf(object.Spec.Spec)
 	}
 	if err != nil {
 		l.log.Error("Cluster config is invalid; its existing node configs are no longer updated", "clusterConfig", name,
@@ -277,7 +278,7 @@ func (l *tracker) wrote(c change, answer *nodeConfig) work {
 			l.deleted[c.node] = c.actual.UID
 		}
 	} else {
-		answer.writtenDigest = c.digest
+		answer.WrittenDigest = c.digest
 		// The node or the cluster config may have been deleted while the request was in flight.
 		if _, exists := l.assignment.Labels(c.node); !exists {
 			l.nodeDeleted[c.node] = struct{}{}
@@ -290,7 +291,7 @@ func (l *tracker) wrote(c change, answer *nodeConfig) work {
 		if known == nil || older(known.ResourceVersion, answer.ResourceVersion) {
 			l.actual[c.node] = answer
 		} else if known.UID == answer.UID && known.Generation == answer.Generation {
-			known.writtenDigest = answer.writtenDigest
+			known.WrittenDigest = answer.WrittenDigest
 		}
 	}
 	return l.recheck(c.node)

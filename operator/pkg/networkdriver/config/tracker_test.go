@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
 
 // oneNode returns a tracker with node n, labeled a=1, and config a, which selects it. The node config does not exist
@@ -46,7 +47,7 @@ func state(name, uid string, version int, digest digest) *nodeConfig {
 			Labels:      map[string]string{v2alpha1.LabelManagedBy: v2alpha1.ManagedByOperator},
 			Annotations: map[string]string{v2alpha1.AnnotationClusterConfig: "a"},
 		},
-		digest: digest,
+		Digest: digest,
 	}
 }
 
@@ -233,10 +234,10 @@ func TestVerbatim(t *testing.T) {
 	b.nodes["n"] = labelled("n", "1")
 	l.apply(b)
 	require.JSONEq(t, string(config.object.Spec.Spec), string(l.plan("n").spec))
-	same, err := digestOf(json.RawMessage(`{"driverName":"x","future":{"half":0.5,"big":12345678901234567890}}`))
+	same, err := nodeconfigs.DigestOf(json.RawMessage(`{"driverName":"x","future":{"half":0.5,"big":12345678901234567890}}`))
 	require.NoError(t, err)
 	require.Equal(t, same, l.plan("n").digest, "the order of fields does not matter")
-	other, err := digestOf(json.RawMessage(`{"driverName":"x","future":{"half":0.5,"big":12345678901234567891}}`))
+	other, err := nodeconfigs.DigestOf(json.RawMessage(`{"driverName":"x","future":{"half":0.5,"big":12345678901234567891}}`))
 	require.NoError(t, err)
 	require.NotEqual(t, other, same)
 }

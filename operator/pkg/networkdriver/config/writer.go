@@ -58,7 +58,7 @@ func (w *writer) Reconcile(ctx context.Context, node string) (reconcile.Result, 
 		return reconcile.Result{}, nil
 	case err == nil, c.operation == opDelete && apierrors.IsNotFound(err):
 		w.log.Debug("Node config is written", "nodeConfig", node, "operation", c.operation, "clusterConfig", c.clusterConfig)
-		if c.operation == opUpdate && !c.actual.generated() {
+		if c.operation == opUpdate && !c.actual.Generated() {
 			w.reportTakeover(c)
 		}
 		w.enqueue(w.tracker.wrote(c, answer))
@@ -96,7 +96,7 @@ func (w *writer) reread(ctx context.Context, c change, cause error) error {
 		w.throttle.report(ctx, err)
 		return fmt.Errorf("read %s %s after %q: %w", v2alpha1.NodeConfigKind, c.node, cause, err)
 	default:
-		if err := object.trim(); err != nil {
+		if err := object.Trim(); err != nil {
 			return err
 		}
 	}
@@ -125,7 +125,7 @@ func (w *writer) write(ctx context.Context, c change) (*nodeConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	return object, object.trim()
+	return object, object.Trim()
 }
 
 // reportTakeover records an event on both objects when a cluster config takes over a manually created node config. The

@@ -4,14 +4,13 @@
 package networks
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/cilium/hive/cell"
+	"github.com/cilium/hive/job"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
@@ -26,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/operator/internal/apitest"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -52,13 +52,9 @@ func TestAPINetworks(t *testing.T) {
 	p.Logger, p.RESTConfig = slog.New(slog.DiscardHandler), restConfig
 	p.Config = config.Config{K8sNamespace: "kube-system", LeaderElectionLeaseDuration: 3 * time.Second, LeaderElectionRenewDeadline: 2 * time.Second, LeaderElectionRetryPeriod: 500 * time.Millisecond,
 		NetworkDriverAddressGracePeriod: 2 * time.Second}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	health, _ := cell.NewSimpleHealth()
-	go func() { done <- newOperator(p, m).term(ctx, health) }()
-	t.Cleanup(func() {
-		cancel()
-		require.NoError(t, <-done)
+	apitest.RunJobs(t, func(jobs job.Group) {
+		p.Jobs = jobs
+		addComponent(p, m)
 	})
 
 	one := network("storage", 0, 7, nil, "192.0.2.0/24")

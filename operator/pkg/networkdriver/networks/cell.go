@@ -21,7 +21,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/cache"
@@ -32,16 +31,14 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/operator/internal/election"
+	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/agents"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 )
 
-const (
-	leaseName = "cilium-network-driver-networks"
-	// maxRestartDelay limits the pause before a new term, after the lease was lost or a resource was not served.
-	maxRestartDelay = time.Minute
-)
+const leaseName = "cilium-network-driver-networks"
 
 // Cell maintains networks and their addresses.
 var Cell = cell.Module(
@@ -60,6 +57,8 @@ type Params struct {
 	Jobs       job.Group
 	RESTConfig *rest.Config
 	Metrics    prometheus.Registerer
+	// Controllers comes from [config.Cell]. Without it, this cell runs its own controller manager.
+	Controllers *runner.Manager `optional:"true"`
 }
 
 func register(p Params) error {
@@ -70,7 +69,7 @@ func register(p Params) error {
 	if err != nil {
 		return fmt.Errorf("networks: register metrics: %w", err)
 	}
-	p.Jobs.Add(job.OneShot("networks", newOperator(p, m).run))
+	addComponent(p, m)
 	return nil
 }
 
@@ -78,54 +77,22 @@ func register(p Params) error {
 type operator struct {
 	Params
 	metrics *metrics
-	runner  runner.Runner
 }
 
-func newOperator(p Params, m *metrics) *operator {
+func addComponent(p Params, m *metrics) {
 	o := &operator{Params: p, metrics: m}
-	o.runner = runner.Runner{
-		Logger: p.Logger, RESTConfig: p.RESTConfig, MaxRestartDelay: maxRestartDelay,
-		Lease: runner.Lease{
-			Namespace: p.Config.K8sNamespace, Name: leaseName, Duration: p.Config.LeaderElectionLeaseDuration,
-			RenewDeadline: p.Config.LeaderElectionRenewDeadline, RetryPeriod: p.Config.LeaderElectionRetryPeriod,
-		},
-	}
-	return o
+	election.Manager(p.Controllers, p.Config, p.Logger, p.Jobs, p.RESTConfig).Add(runner.Component{
+		Name: "networks", Lease: leaseName, Setup: o.setup,
+		Cache: map[client.Object]cache.ByObject{&corev1.Node{}: {Transform: stripNode}},
+	})
 }
 
-// run is the Hive job.
-func (o *operator) run(ctx context.Context, health cell.Health) error {
-	o.runner.Run(ctx, health, o.term)
-	return nil
-}
-
-// term waits for the lease and runs the reconcilers until the lease is lost.
-func (o *operator) term(ctx context.Context, health cell.Health) error {
-	health.OK("Running")
-	scheme := runtime.NewScheme()
-	for _, add := range []func(*runtime.Scheme) error{v2alpha1.AddToScheme, corev1.AddToScheme} {
-		if err := add(scheme); err != nil {
-			return err
-		}
-	}
+// setup adds the reconcilers of one term.
+func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	c := o.Config
 	agentPods, err := labels.Parse(c.NetworkDriverAgentSelector)
 	if err != nil {
 		return fmt.Errorf("--network-driver-agent-selector: %w", err)
-	}
-	mgr, err := o.runner.NewManager(scheme, cache.Options{
-		DefaultTransform: cache.TransformStripManagedFields(),
-		ByObject: map[client.Object]cache.ByObject{
-			&corev1.Node{}: {Transform: stripNode},
-			&v2alpha1.CiliumNetworkDriverNodeConfig{}: {Transform: stripNodeConfig},
-			&corev1.Pod{}: {
-				Namespaces: map[string]cache.Config{c.K8sNamespace: {LabelSelector: agentPods}},
-				Transform:  agents.StripPod,
-			},
-		},
-	})
-	if err != nil {
-		return err
 	}
 	// Only the leader watches the addresses.
 	addresses := newAddressIndex()
@@ -138,7 +105,7 @@ func (o *operator) term(ctx context.Context, health cell.Health) error {
 		events: mgr.GetEventRecorder("cilium-operator")}
 	err = builder.ControllerManagedBy(mgr).Named("network-status").
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.all)).
-		Watches(&v2alpha1.CiliumNetworkDriverNodeConfig{}, statuses.nodeConfigs()).
+		Watches(&nodeconfigs.NodeConfig{}, statuses.nodeConfigs()).
 		WatchesRawSource(addresses.source(network)).
 		Complete(statuses)
 	if err != nil {
@@ -165,10 +132,15 @@ func (o *operator) term(ctx context.Context, health cell.Health) error {
 	if err != nil {
 		return err
 	}
-	if !agentPods.Empty() {
-		if err := agents.Add(ctx, mgr, o.Logger); err != nil {
-			return err
-		}
+	if agentPods.Empty() {
+		return nil
 	}
-	return mgr.Start(ctx)
+	pods, err := runner.Selecting(mgr, cache.Options{
+		DefaultNamespaces: map[string]cache.Config{c.K8sNamespace: {}}, DefaultLabelSelector: agentPods,
+		DefaultTransform: agents.StripPod,
+	})
+	if err != nil {
+		return err
+	}
+	return agents.AddWithPods(ctx, mgr, pods.GetCache(), o.Logger)
 }

@@ -17,13 +17,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/util/workqueue"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
 
 func network(name string, age int, vlan int32, pools []string, cidrs ...string) v2alpha1.CiliumNetworkDriverNetwork {
@@ -144,24 +144,22 @@ func TestNodeConfigEvents(t *testing.T) {
 		slices.Sort(names)
 		return names
 	}
-	config := func(devices int32, pfs ...string) *v2alpha1.CiliumNetworkDriverNodeConfig {
-		c := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
+	config := func(generation int64, pfs ...string) *nodeconfigs.NodeConfig {
+		c := &nodeconfigs.NodeConfig{ObjectMeta: metav1.ObjectMeta{Name: "n1", Generation: generation}}
 		for i, pf := range pfs {
-			c.Status.Pools = append(c.Status.Pools, v2alpha1.DevicePoolStatus{Name: string(rune('a' + i)), Devices: devices, PFs: []string{pf}})
+			c.Status.Pools = append(c.Status.Pools, nodeconfigs.Pool{Name: string(rune('a' + i)), PFs: []string{pf}})
 		}
 		return c
 	}
-	update := func(c *v2alpha1.CiliumNetworkDriverNodeConfig) []string {
-		stripped, err := stripNodeConfig(c)
-		require.NoError(t, err)
-		h.Update(t.Context(), event.UpdateEvent{ObjectNew: stripped.(client.Object)}, q)
+	update := func(c *nodeconfigs.NodeConfig) []string {
+		h.Update(t.Context(), event.UpdateEvent{ObjectNew: c}, q)
 		return notified()
 	}
 	both := []string{"one", "two"}
 	h.Create(t.Context(), event.CreateEvent{Object: config(1, "eth0", "eth1")}, q)
 	require.Empty(t, notified(), "nothing is shared")
 	require.Equal(t, both, update(config(1, "eth0", "eth0")))
-	require.Empty(t, update(config(2, "eth0", "eth0")), "only the device counts changed")
+	require.Empty(t, update(config(2, "eth0", "eth0")), "only the spec changed")
 	require.Equal(t, both, update(config(2, "eth0", "eth1")))
 	h.Delete(t.Context(), event.DeleteEvent{Object: config(2, "eth0", "eth1")}, q)
 	require.Empty(t, notified())

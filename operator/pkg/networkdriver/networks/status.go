@@ -26,6 +26,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
 
 // conflictDelay is the interval at which a conflicting network is reevaluated.
@@ -50,22 +51,10 @@ type statusReconciler struct {
 	events   events.EventRecorder
 }
 
-// stripNodeConfig is a cache transform that keeps only the fields that this package and package agents read.
-func stripNodeConfig(obj any) (any, error) {
-	c, ok := obj.(*v2alpha1.CiliumNetworkDriverNodeConfig)
-	if !ok {
-		return obj, nil
-	}
-	return &v2alpha1.CiliumNetworkDriverNodeConfig{
-		ObjectMeta: metav1.ObjectMeta{Name: c.Name, UID: c.UID, ResourceVersion: c.ResourceVersion},
-		Status:     v2alpha1.CiliumNetworkDriverNodeConfigStatus{Conditions: c.Status.Conditions, Pools: c.Status.Pools},
-	}, nil
-}
-
 // nodeConfigs returns a handler that tracks which pools share PFs, and enqueues all networks when that changes. It
 // ignores the many other updates to node configs.
 func (r *statusReconciler) nodeConfigs() handler.EventHandler {
-	set := func(ctx context.Context, node client.Object, pools []v2alpha1.DevicePoolStatus, q queue) {
+	set := func(ctx context.Context, node client.Object, pools []nodeconfigs.Pool, q queue) {
 		pfs := map[string][]string{}
 		for i := range pools {
 			pfs[pools[i].Name] = pools[i].PFs
@@ -78,7 +67,7 @@ func (r *statusReconciler) nodeConfigs() handler.EventHandler {
 		}
 	}
 	present := func(ctx context.Context, o client.Object, q queue) {
-		if c, ok := o.(*v2alpha1.CiliumNetworkDriverNodeConfig); ok {
+		if c, ok := o.(*nodeconfigs.NodeConfig); ok {
 			set(ctx, c, c.Status.Pools, q)
 		}
 	}

@@ -43,6 +43,10 @@ rules:
   resources: [customresourcedefinitions]
   resourceNames: [ciliumnodes.cilium.io, ciliumnetworkdriverclusterconfigs.cilium.io]
   verbs: [get]
+# The operator checks that the driver's CRDs have all fields. It selects them by label, which RBAC cannot express.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

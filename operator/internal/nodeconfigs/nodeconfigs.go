@@ -1,0 +1,159 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package nodeconfigs has the Go type in which the operator's controllers share node configs. Unlike the type in
+// package v2alpha1, it covers spec fields that the operator does not know, and it is small enough to cache for each node.
+package nodeconfigs
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+// NodeConfig is a CiliumNetworkDriverNodeConfig.
+type NodeConfig struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata,omitempty"`
+	// Spec is empty after Trim.
+	Spec   json.RawMessage `json:"spec,omitempty"`
+	Status Status          `json:"status,omitzero"`
+
+	// Digest is the digest of the spec. Trim sets it.
+	Digest Digest `json:"-"`
+	// WrittenDigest is the digest of the spec that the operator sent when the API server returned this object. It
+	// differs from Digest if the server added or dropped fields.
+	WrittenDigest Digest `json:"-"`
+}
+
+// List is a list of node configs.
+type List struct {
+	metav1.TypeMeta `json:",inline"`
+	metav1.ListMeta `json:"metadata"`
+	Items           []NodeConfig `json:"items"`
+}
+
+// Status is the part of a node config's status that the operator reads.
+type Status struct {
+	Conditions []metav1.Condition `json:"conditions,omitempty"`
+	Pools      []Pool             `json:"pools,omitempty"`
+}
+
+// Pool names the PFs of a pool's devices.
+type Pool struct {
+	Name string   `json:"name"`
+	PFs  []string `json:"pfs,omitempty"`
+}
+
+// AddToScheme registers this package's type for node configs.
+func AddToScheme(scheme *runtime.Scheme) error {
+	scheme.AddKnownTypeWithName(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind), &NodeConfig{})
+	scheme.AddKnownTypeWithName(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind+"List"), &List{})
+	return nil
+}
+
+// DeepCopyObject implements [runtime.Object].
+func (n *NodeConfig) DeepCopyObject() runtime.Object {
+	out := &NodeConfig{TypeMeta: n.TypeMeta, Spec: slices.Clone(n.Spec), Digest: n.Digest,
+		WrittenDigest: n.WrittenDigest}
+	n.ObjectMeta.DeepCopyInto(&out.ObjectMeta)
+	out.Status.Conditions = slices.Clone(n.Status.Conditions)
+	for _, pool := range n.Status.Pools {
+		out.Status.Pools = append(out.Status.Pools, Pool{Name: pool.Name, PFs: slices.Clone(pool.PFs)})
+	}
+	return out
+}
+
+// DeepCopyObject implements [runtime.Object].
+func (l *List) DeepCopyObject() runtime.Object {
+	out := &List{TypeMeta: l.TypeMeta, ListMeta: *l.ListMeta.DeepCopy()}
+	for i := range l.Items {
+		out.Items = append(out.Items, *l.Items[i].DeepCopyObject().(*NodeConfig))
+	}
+	return out
+}
+
+// Digest is a hash of a spec's content.
+type Digest [16]byte
+
+func (d Digest) String() string { return hex.EncodeToString(d[:]) }
+
+// DigestOf returns the digest of a spec. The order of the fields does not matter.
+func DigestOf(spec json.RawMessage) (Digest, error) {
+	var value any
+	if len(spec) > 0 {
+		decoder := json.NewDecoder(bytes.NewReader(spec))
+		decoder.UseNumber()
+		if err := decoder.Decode(&value); err != nil {
+			return Digest{}, err
+		}
+	}
+	canonical, err := json.Marshal(value)
+	if err != nil {
+		return Digest{}, err
+	}
+	sum := sha256.Sum256(canonical)
+	return Digest(sum[:len(Digest{})]), nil
+}
+
+// Trim drops the fields that the operator does not compare, and replaces the spec with its digest. It is idempotent,
+// because an informer may transform an object twice.
+func (n *NodeConfig) Trim() error {
+	if n.Digest != (Digest{}) {
+		return nil
+	}
+	var err error
+	if n.Digest, err = DigestOf(n.Spec); err != nil {
+		return fmt.Errorf("spec of %s %s: %w", v2alpha1.NodeConfigKind, n.Name, err)
+	}
+	n.Spec = nil
+	n.ObjectMeta = metav1.ObjectMeta{
+		Name: n.Name, UID: n.UID, ResourceVersion: n.ResourceVersion, Generation: n.Generation,
+		CreationTimestamp: n.CreationTimestamp, DeletionTimestamp: n.DeletionTimestamp,
+		Labels:      only(n.Labels, v2alpha1.LabelManagedBy),
+		Annotations: only(n.Annotations, v2alpha1.AnnotationClusterConfig),
+	}
+	return nil
+}
+
+// only returns a copy of m that contains at most the given key. The result is nil only if m is nil.
+func only(m map[string]string, key string) map[string]string {
+	if m == nil {
+		return nil
+	}
+	if value, ok := m[key]; ok {
+		return map[string]string{key: value}
+	}
+	return map[string]string{}
+}
+
+// Generated reports whether the operator created or took over the node config.
+func (n *NodeConfig) Generated() bool {
+	return n.Labels[v2alpha1.LabelManagedBy] == v2alpha1.ManagedByOperator
+}
+
+// ClusterConfig returns the name of the cluster config from which the node config was created.
+func (n *NodeConfig) ClusterConfig() string { return n.Annotations[v2alpha1.AnnotationClusterConfig] }
+
+// Is reports whether the node config matches the given cluster config and spec.
+func (n *NodeConfig) Is(clusterConfig string, spec Digest) bool {
+	return n.Generated() && n.ClusterConfig() == clusterConfig && (n.Digest == spec || n.WrittenDigest == spec)
+}
+
+// Transform trims a node config before it enters the cache.
+func Transform(object any) (any, error) {
+	if n, ok := object.(*NodeConfig); ok {
+		if err := n.Trim(); err != nil {
+			return nil, err
+		}
+	}
+	return object, nil
+}
