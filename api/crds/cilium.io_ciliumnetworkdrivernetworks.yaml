@@ -424,6 +424,18 @@ spec:
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: set
+              rdma:
+                description: rdma holds the settings of devices whose claims request
+                  RDMA.
+                properties:
+                  trafficClass:
+                    description: 'trafficClass is the RoCE traffic class: four times
+                      the DSCP, plus the ECN bits. Programs can choose another.'
+                    format: int32
+                    maximum: 255
+                    minimum: 0
+                    type: integer
+                type: object
               routes:
                 description: |-
                   routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of

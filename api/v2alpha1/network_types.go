@@ -163,6 +163,11 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	VF *NetworkVF `json:"vf,omitempty"`
 
+	// rdma holds the settings of devices whose claims request RDMA.
+	//
+	// +optional
+	RDMA *NetworkRDMA `json:"rdma,omitempty"`
+
 	// interface holds settings of the interface in the pod. Unset fields keep the pod's values, except acceptRA.
 	//
 	// +optional

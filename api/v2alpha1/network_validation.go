@@ -87,6 +87,7 @@ func (s *CiliumNetworkDriverNetworkSpec) validate(path *field.Path) field.ErrorL
 	if s.VF != nil {
 		errs = append(errs, s.VF.validate(path.Child("vf"))...)
 	}
+	errs = append(errs, s.validateRDMA(path)...)
 	if s.Interface != nil {
 		errs = append(errs, s.Interface.validate(path.Child("interface"))...)
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/nri"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -98,7 +99,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Logger: log, Driver: driver, Node: node,
 		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
-		Owed: book.ClaimsToReprepare, Attributes: state.pools.attributes,
+		Owed: book.ClaimsToReprepare, Attributes: state.pools.attributes, RDMADevices: rdmaport.In,
 	})
 	keeper := ipam.NewBackgroundKeeper(ipam.Params{
 		Logger: log, Objects: a.networks, Node: node, Held: state.held, Metrics: a.metrics.ipam,
@@ -143,6 +144,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 	})
+	lifecycle.Hooks.Environment = files.Environment
 	monitor := health.New(health.Params{
 		Logger: log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
 		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: log}, Quarantine: state.quarantine,

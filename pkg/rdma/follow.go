@@ -39,7 +39,7 @@ func NewFollowerOn(dial func(*netnamespace.Namespace) (Socket, error)) *Follower
 	return &Follower{dial}
 }
 
-// Leave must be called before the device's interface leaves the host's namespace. It removes a Soft-RoCE device, which
+// Leave must be called before the device's interface leaves the given namespace. It removes a Soft-RoCE device, which
 // the kernel would otherwise remove at an unpredictable time after the move.
 func (f *Follower) Leave(d Device, host *netnamespace.Namespace) error {
 	if !d.Soft {
@@ -56,19 +56,24 @@ func (f *Follower) Leave(d Device, host *netnamespace.Namespace) error {
 // Enter makes the device available in a pod's namespace. It is idempotent.
 //
 // For a NIC's device, call Enter before the interface moves, because the move recreates an IPoIB interface. For
-// Soft-RoCE, call it after the interface has moved under the name ifName. Soft-RoCE does not work in exclusive mode,
-// because the kernel creates such a device in the initial namespace and does not move it.
+// Soft-RoCE, call it after the interface has moved under the name ifName. The kernel creates a Soft-RoCE device in the
+// initial namespace, so in exclusive mode it must then move like any other.
 func (f *Follower) Enter(d Device, host, pod *netnamespace.Namespace, ifName string) error {
 	return f.in(pod, func(inPod Socket) error {
-		found, err := inPod.Find(d.Name)
-		switch {
-		case found != nil || err != nil:
+		if found, err := inPod.Find(d.Name); found != nil || err != nil {
 			return err // in shared mode, every namespace sees the device
-		case d.Soft:
-			return inPod.MakeSoft(d.Name, ifName)
 		}
 		return f.in(host, func(onHost Socket) error {
 			found, err := onHost.Find(d.Name)
+			if d.Soft && found == nil && err == nil {
+				if err := inPod.MakeSoft(d.Name, ifName); err != nil {
+					return err
+				}
+				if visible, err := inPod.Find(d.Name); visible != nil || err != nil {
+					return err
+				}
+				found, err = onHost.Find(d.Name)
+			}
 			switch {
 			case err != nil:
 				return err

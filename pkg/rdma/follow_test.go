@@ -65,7 +65,7 @@ func (s fakeSocket) Move(d *netlink.RdmaLink, to *netnamespace.Namespace) error 
 
 func (s fakeSocket) MakeSoft(name, ifName string) error {
 	s.changes = append(s.changes, fmt.Sprintf("make %s of %s in %s", name, ifName, s.in.Path))
-	s.devices[name] = s.in
+	s.devices[name] = host
 	return nil
 }
 
@@ -135,6 +135,19 @@ func TestSoftRoCEIsRecreated(t *testing.T) {
 	delete(k.devices, "rxe0") // the interface has left
 	for _, want := range [][]string{{"make rxe0 of ens1f0v0 in host"}, nil} {
 		require.NoError(t, f.Return(d, host, nil, "ens1f0v0"))
+		require.Equal(t, want, k.took())
+	}
+}
+
+// In exclusive mode, a new Soft-RoCE device appears on the host, where an interrupted Enter can also leave it.
+func TestSoftRoCEInExclusiveMode(t *testing.T) {
+	k := &fakeKernel{exclusive: true, devices: map[string]*netnamespace.Namespace{}, refuse: errors.New("interrupted")}
+	f, d := k.follower(), Device{Name: "rxe0", Soft: true}
+	require.ErrorIs(t, f.Enter(d, host, pod, "net1"), k.refuse)
+	require.Equal(t, []string{"make rxe0 of net1 in pod", "rxe0 from host to pod"}, k.took())
+	k.refuse = nil
+	for _, want := range [][]string{{"rxe0 from host to pod"}, nil} {
+		require.NoError(t, f.Enter(d, host, pod, "net1"))
 		require.Equal(t, want, k.took())
 	}
 }

@@ -5,6 +5,7 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,11 +17,14 @@ import (
 )
 
 // metric returns the value of the agent's metric for a pod, and whether the series exists.
-func (e *T) metric(n *lab.Node, name, pod string) (float64, bool) {
+func (e *T) metric(n *lab.Node, name, pod string, labels ...string) (float64, bool) {
 	e.Helper()
 	metrics, err := e.Metrics(e.ctx, n)
 	require.NoError(e, err)
 	for line := range strings.Lines(metrics) {
+		if slices.ContainsFunc(labels, func(label string) bool { return !strings.Contains(line, label) }) {
+			continue
+		}
 		if strings.HasPrefix(line, name+"{") && strings.Contains(line, `namespace="`+e.ns+`"`) && strings.Contains(line, `pod="`+pod+`"`) {
 			value, err := strconv.ParseFloat(strings.Fields(line)[1], 64)
 			require.NoError(e, err, line)

@@ -35,10 +35,11 @@ const (
 	ArchEnv       = "NETWORKDRIVER_LAB_ARCH"
 )
 
-// The kernels that nodes can have. They come from the Debian suites of this machine.
+// The kernels that nodes can have. They come from the Debian mirror of this machine.
 const (
 	KernelNewest  = "newest"  // from backports if necessary: 6.12 on Debian 12
 	KernelRelease = "release" // 6.1 on Debian 12
+	KernelRDMA    = "rdma"    // 7.3 from the backports of Debian 13, whose Soft-RoCE works in all network namespaces
 )
 
 // ErrNotBuilt means that Build has not built the requested artifacts. Tests then skip.
@@ -54,7 +55,7 @@ type BuildOptions struct {
 	// $NETWORKDRIVER_LAB_CONTAINERD, or else DefaultContainerd.
 	Containerd string
 
-	// Kernel is KernelNewest or KernelRelease. Empty means $NETWORKDRIVER_LAB_KERNEL, or else KernelNewest.
+	// Kernel is one of the Kernel constants. Empty means $NETWORKDRIVER_LAB_KERNEL, or else KernelNewest.
 	Kernel string
 
 	// Arch is AMD64 or ARM64. Empty means $NETWORKDRIVER_LAB_ARCH, or else AMD64.
@@ -97,8 +98,9 @@ func newBuilder(opts BuildOptions) (*builder, error) {
 	if opts.Containerd, err = pinned(root, containerdPins, cmp.Or(opts.Containerd, os.Getenv(ContainerdEnv), DefaultContainerd)); err != nil {
 		return nil, err
 	}
-	if opts.Kernel = cmp.Or(opts.Kernel, os.Getenv(KernelEnv), KernelNewest); opts.Kernel != KernelNewest && opts.Kernel != KernelRelease {
-		return nil, fmt.Errorf("kernel %q: want %s or %s", opts.Kernel, KernelNewest, KernelRelease)
+	opts.Kernel = cmp.Or(opts.Kernel, os.Getenv(KernelEnv), KernelNewest)
+	if opts.Kernel != KernelNewest && opts.Kernel != KernelRelease && opts.Kernel != KernelRDMA {
+		return nil, fmt.Errorf("kernel %q: want %s, %s or %s", opts.Kernel, KernelNewest, KernelRelease, KernelRDMA)
 	}
 	if opts.Arch = cmp.Or(opts.Arch, os.Getenv(ArchEnv), AMD64); opts.Arch != AMD64 && opts.Arch != ARM64 {
 		return nil, fmt.Errorf("architecture %q: want %s or %s", opts.Arch, AMD64, ARM64)

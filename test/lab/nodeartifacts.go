@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cilium/networkdriver/test/lab/internal/cache"
@@ -72,9 +73,9 @@ func (b *builder) nodeArtifacts(ctx context.Context) (*NodeArtifacts, error) {
 	if err != nil {
 		return nil, err
 	}
-	vmlinuz, err := filepath.Glob(filepath.Join(t.kernel, "boot", "vmlinuz-*"))
-	if err != nil || len(vmlinuz) != 1 {
-		return nil, fmt.Errorf("the kernel package has no kernel: %v %v", vmlinuz, err)
+	vmlinuz, err := kernelImage(t.kernel)
+	if err != nil {
+		return nil, err
 	}
 	initrd, err := b.initrd(ctx, t.kernel, filepath.Join(t.qemu, busyboxPath))
 	if err != nil {
@@ -85,7 +86,7 @@ func (b *builder) nodeArtifacts(ctx context.Context) (*NodeArtifacts, error) {
 		return nil, err
 	}
 	return &NodeArtifacts{
-		Kernel: vmlinuz[0], Initrd: initrd, Disk: disk, QEMU: t.qemu, Cache: b.cache.Dir,
+		Kernel: vmlinuz, Initrd: initrd, Disk: disk, QEMU: t.qemu, Cache: b.cache.Dir,
 		Containerd: b.opts.Containerd, KernelChoice: b.opts.Kernel, Arch: b.opts.Arch,
 	}, nil
 }
@@ -121,8 +122,8 @@ func (b *builder) trees(ctx context.Context) (t trees, _ error) {
 	return t, err
 }
 
-func (b *builder) packages(arch string) (*packages, error) {
-	archive, err := debian.Open(filepath.Join(b.cache.Dir, "apt"), arch)
+func (b *builder) packages(arch string, only ...string) (*packages, error) {
+	archive, err := debian.Open(filepath.Join(b.cache.Dir, "apt"), arch, only...)
 	return &packages{builder: b, archive: archive}, err
 }
 
@@ -137,19 +138,6 @@ type packages struct {
 func (p *packages) tree(ctx context.Context, name, suite string, names ...string) (string, error) {
 	return p.fetch(ctx, name, append([]string{suite}, names...), func() ([]string, error) {
 		return p.archive.Closure(ctx, suite, names...)
-	})
-}
-
-// kernel unpacks the kernel package without its dependencies.
-func (p *packages) kernel(ctx context.Context) (string, error) {
-	meta := "linux-image-" + p.archive.Arch
-	suite := p.archive.Newer
-	if p.opts.Kernel == KernelRelease {
-		suite = p.archive.Release
-	}
-	return p.fetch(ctx, "kernel", []string{suite, meta}, func() ([]string, error) {
-		name, err := p.archive.Dependency(ctx, suite, meta)
-		return []string{name}, err
 	})
 }
 
@@ -213,7 +201,7 @@ func (b *builder) initrd(ctx context.Context, kernel, busybox string) (string, e
 		if err != nil {
 			return err
 		}
-		modules, err := tree.Closure(ctx, bootModules...)
+		modules, err := tree.Closure(ctx, b.available(bootModules)...)
 		if err != nil {
 			return err
 		}
@@ -252,7 +240,7 @@ func (b *builder) disk(ctx context.Context, t trees) (string, error) {
 	}
 	a := cache.Artifact{Name: "disk", Inputs: []string{
 		diskLayout, t.base, t.kernel, t.busybox, programs["kube"], programs["containerd"], programs["cni"],
-		strings.Join(nodeModules, " "), strings.Join(extraModules, " "),
+		strings.Join(nodeModules, " "), strings.Join(b.onDemandModules(), " "),
 	}}
 	dir, err := b.cache.Ensure(ctx, a, func(ctx context.Context, dir string) error {
 		b.progress.step("making the nodes' disk image")
@@ -264,7 +252,7 @@ func (b *builder) disk(ctx context.Context, t trees) (string, error) {
 		for _, part := range []func() error{
 			func() error { return trim(root) },
 			func() error { return addPrograms(ctx, root, programs) },
-			func() error { return addModules(ctx, root, t) },
+			func() error { return b.addModules(ctx, root, t) },
 			func() error { return addImages(root, filepath.Join(t.busybox, busyboxPath), b.opts.Arch) },
 			func() error { return addSettings(root) },
 		} {
@@ -308,7 +296,7 @@ func addPrograms(ctx context.Context, root string, programs map[string]string) e
 }
 
 // addModules copies modules, decompressed, and indexes them.
-func addModules(ctx context.Context, root string, t trees) error {
+func (b *builder) addModules(ctx context.Context, root string, t trees) error {
 	from, err := modulesDir(t.kernel)
 	if err != nil {
 		return err
@@ -317,7 +305,7 @@ func addModules(ctx context.Context, root string, t trees) error {
 	if err != nil {
 		return err
 	}
-	modules, err := tree.Closure(ctx, append(append([]string{}, nodeModules...), extraModules...)...)
+	modules, err := tree.Closure(ctx, slices.Concat(nodeModules, b.onDemandModules())...)
 	if err != nil {
 		return err
 	}

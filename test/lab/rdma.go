@@ -11,11 +11,11 @@ import (
 	"github.com/cilium/networkdriver/test/lab/internal/image"
 )
 
-// RDMAImage is a container image with ibv_devices and ibv_devinfo, the
+// RDMAImage is a container image with ibv_devices, ibv_devinfo, ib_write_bw, rping, jq, the
 // driver of Soft-RoCE, and a shell. Nodes have it after [Lab.ImportRDMA].
 const RDMAImage = "networkdriver.test/rdma:1"
 
-var rdmaPackages = []string{"ibverbs-utils", "ibverbs-providers"}
+var rdmaPackages = []string{"ibverbs-utils", "ibverbs-providers", "perftest", "rdmacm-utils", "jq"}
 
 // ImportRDMA imports [RDMAImage] on all nodes. The first call builds it from Debian packages.
 func (l *Lab) ImportRDMA(ctx context.Context) error {
@@ -34,7 +34,10 @@ func rdmaFiles(root string) (files []string, links map[string]string, err error)
 	if err != nil {
 		return nil, nil, err
 	}
-	loaded := []string{"usr/bin/ibv_devices", "usr/bin/ibv_devinfo", driver}
+	loaded := []string{
+		"usr/bin/ibv_devices", "usr/bin/ibv_devinfo", "usr/bin/ib_write_bw", "usr/bin/rping", "usr/bin/jq", driver,
+		"usr/lib/x86_64-linux-gnu/libgcc_s.so.1", // the C library loads it when a thread exits
+	}
 	libs, err := image.Libraries(root, loaded...)
 	return append(append(loaded, libs...), config), map[string]string{}, err
 }

@@ -23,6 +23,8 @@ const (
 	long tier = "long"
 	// longLikeMain is the cluster of a long area that is likeMain: that of the main job, with a second PF.
 	longLikeMain tier = "long-like-main"
+	// onRDMAKernel is the cluster of an area that needsRDMA.
+	onRDMAKernel tier = "rdma-kernel"
 	// upgrade needs the images of the last release, which "make test-upgrade" builds.
 	upgrade tier = "upgrade"
 )
@@ -37,11 +39,15 @@ type area struct {
 	paths []string
 	// likeMain gives an area of another tier the cluster of the main job.
 	likeMain bool
+	// needsRDMA gives the nodes a kernel whose Soft-RoCE carries traffic in pods.
+	needsRDMA bool
 }
 
 // cluster returns the tier whose cluster the area runs in.
 func (a area) cluster() tier {
 	switch {
+	case a.needsRDMA:
+		return onRDMAKernel
 	case !a.likeMain:
 		return a.tier
 	case a.tier == long:
@@ -108,6 +114,10 @@ var areas = []area{
 		name: "userspace", tier: regular,
 		tests: []string{"TestDPDK", "TestDriverRounds", "TestForeignGroup", "TestDriverOfVF", "TestRDMA", "TestNoCounters"},
 		paths: []string{devices + "sriov/", "internal/kernel/driverbind/", "pkg/rdma/"},
+	},
+	{
+		name: "rdma", tier: long, needsRDMA: true, tests: []string{"TestLongRDMATraffic", "TestLongRDMAInChart"},
+		paths: []string{"pkg/rdma/", "internal/kernel/rdmaport/"},
 	},
 	{
 		name: "kinds", tier: regular,
@@ -185,6 +195,8 @@ func (t tier) env() []string {
 	case always:
 		// One node leaves a CPU for the control plane.
 		return []string{"NETWORKDRIVER_E2E_NODES=1", lab.DefaultNRITimeoutEnv + "=1"}
+	case onRDMAKernel:
+		return []string{lab.KernelEnv + "=" + lab.KernelRDMA}
 	case longLikeMain:
 		return append(always.env(), lab.PFsEnv+"=2")
 	case long:

@@ -69,7 +69,7 @@ spec: {%s}`, config(driver, parameters)), metav1.CreateOptions{DryRun: dryRun})
 		`{"bond": {"mode": "ActiveBackup", "allowSamePF": 1}}`, `{"bond": {"mode": "ActiveBackup"}, "mac": "02:00:00:00:00:01"}`,
 		`{"bond": {"mode": "ActiveBackup"}, "podIfName": "0123456789abcd"}`,
 		`{"routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1", "preferred": true}]}`, `{"routes": [{"to": "::/0", "preferred": 1}]}`,
-		`{"vhost": 1}`, `{"vhost": "true"}`, `{"vhost": null}`, `{"vhost": []}`, `{"vhost": {}}`,
+		`{"vhost": 1}`, `{"vhost": "true"}`, `{"vhost": null}`, `{"vhost": []}`, `{"vhost": {}}`, `{"rdmaEnv": "true"}`,
 		`{"rdma": 1}`, `{"rdma": "true"}`, `{"rdma": null}`, `{"rdma": []}`, `{"driver": "vfio-pci", "rdma": true}`,
 		`{"keepAddresses": 1}`, `{"keepAddresses": null}`, `{"keepAddresses": true, "vlan": 5}`, `{"keepAddresses": true, "driver": "vfio-pci"}`,
 		`{"keepAddresses": true, "addresses": ["192.0.2.10/24"]}`, `{"keepAddresses": true, "routes": [{"to": "10.0.0.0/8", "via": "192.0.2.1"}]}`,

@@ -47,6 +47,8 @@ type Info struct {
 	VF VF
 	// RDMAName is the name of the device's RDMA device at the time of the scan.
 	RDMAName string
+	// ReadRDMAPort returns the number of the port that the interface uses. If it is nil, that is the first port.
+	ReadRDMAPort func() int
 	// OwnerKey identifies the NIC to other programs on the node that move NICs into pods ([nic.Identity.Key]).
 	OwnerKey string
 	// Ports are the host interfaces that carry the device's frames. Devices with a common port are on the same L2

@@ -4,8 +4,13 @@
 package device
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
@@ -30,4 +35,33 @@ func CurrentRDMADevice(sysfs rdma.Sysfs, pciAddr string, scanned rdma.Device) rd
 	}
 	now, _ := sysfs.Of(pciAddr, "")
 	return now
+}
+
+// RDMAPort returns the port that programs use if the claim requests RDMA.
+func (i Info) RDMAPort() rdmaport.Port {
+	return rdmaport.Port{Device: cmp.Or(i.RDMADevice().Name, i.RDMAName), Number: max(read(i.ReadRDMAPort), 1)}
+}
+
+// ReadTrafficClass returns the RoCE traffic class to restore after a claim that sets one, and otherwise 0.
+func (i Info) ReadTrafficClass(cfg types.DeviceConfig) (uint8, error) {
+	if _, set := cfg.TrafficClass(); !set {
+		return 0, nil
+	}
+	class, err := i.RDMAPort().TrafficClass()
+	if err != nil {
+		return 0, fmt.Errorf("network: %s sets rdma.trafficClass, which needs a kernel with "+
+			"CONFIG_INFINIBAND_ADDR_TRANS_CONFIGFS: %w", cfg.Network, err)
+	}
+	return class, nil
+}
+
+// RestoreTrafficClass restores the result of [Info.ReadTrafficClass], unless the RDMA device or its module is gone.
+func (i Info) RestoreTrafficClass(cfg types.DeviceConfig, class uint8) error {
+	if _, set := cfg.TrafficClass(); !set || i.RDMADevice().Name == "" {
+		return nil
+	}
+	if err := i.RDMAPort().SetTrafficClass(class); !errors.Is(err, unix.ENODEV) && !errors.Is(err, unix.ENOENT) {
+		return err
+	}
+	return nil
 }

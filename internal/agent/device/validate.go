@@ -25,7 +25,12 @@ func InterfaceParameters(more ...string) []string {
 }
 
 // Supports reports whether the kind lists the claim parameter.
-func (t Traits) Supports(parameter string) bool { return slices.Contains(t.Parameters, parameter) }
+func (t Traits) Supports(parameter string) bool {
+	if parameter == "rdmaEnv" { // it needs nothing more from the kind
+		parameter = "rdma"
+	}
+	return slices.Contains(t.Parameters, parameter)
+}
 
 // Validate refuses a configuration that the device cannot apply. It changes nothing. The error starts with the name
 // of the parameter.
@@ -52,6 +57,10 @@ func (i Info) Validate(cfg types.DeviceConfig) error {
 	if cfg.RDMA && cfg.Driver == "" && i.RDMAName == "" {
 		return fmt.Errorf("rdma: %s has no RDMA device; load the NIC's RDMA kernel module on the node, "+
 			"or select devices whose rdma attribute is true", i.Name)
+	}
+	if _, set := cfg.TrafficClass(); set && i.LinkType == LinkInfiniBand {
+		return fmt.Errorf("network: %s sets rdma.trafficClass, which is for RoCE, but %s is an InfiniBand device; "+
+			"use a network without it", cfg.Network, i.Name)
 	}
 	if i.CheckConfig != nil {
 		if err := i.CheckConfig(cfg); err != nil {

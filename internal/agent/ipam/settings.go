@@ -28,6 +28,9 @@ func (r *Resolver) settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (*typ
 	if vf := spec.VF; vf != nil {
 		n.VF = types.VFRights{Trust: vf.Trust, SpoofCheck: vf.SpoofCheck, LinkState: vf.LinkState, MinTxRate: toInt(vf.MinTxRate), MaxTxRate: toInt(vf.MaxTxRate)}
 	}
+	if spec.RDMA != nil && spec.RDMA.TrafficClass != nil {
+		n.TrafficClass = new(uint8(*spec.RDMA.TrafficClass))
+	}
 	if i := spec.Interface; i != nil {
 		n.Interface = types.InterfaceSettings{
 			ARPIgnore: toInt(i.ARPIgnore), ARPAnnounce: toInt(i.ARPAnnounce), RPFilter: toInt(i.RPFilter), Forwarding: i.Forwarding, AcceptRA: toInt(i.AcceptRA),

@@ -62,6 +62,9 @@ type Hooks struct {
 	AdmitBySpec AdmitBySpec
 	// PreparedPods returns the pods with devices. It may be nil, and must be set before the runtime connects.
 	PreparedPods func() []kubetypes.UID
+	// Environment returns the variables for a container that opens these CDI devices directly. It may be nil, and must
+	// be set before the runtime connects.
+	Environment func(pod kubetypes.UID, cdiDevices []string) map[string]string
 
 	pods    Devices
 	events  executor.Events
@@ -176,8 +179,9 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 			err = errStillAttaching
 		}
 	}
+	var devices []string
 	if err == nil {
-		err = h.admit(pod, s, ctr)
+		devices, err = h.admit(pod, s, ctr)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("container %s cannot start until its pod has its devices: %w", ctr.GetName(), err)
@@ -187,12 +191,14 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 	}
 	adjustment := &api.ContainerAdjustment{}
 	adjustment.AddRlimit(memlock, unix.RLIM_INFINITY, unix.RLIM_INFINITY)
+	if h.Environment != nil {
+		addDefaults(adjustment, ctr, h.Environment(s.PodUID, devices))
+	}
 	return adjustment, nil, nil
 }
 
-// admit checks a container against its pod's spec and against its CDI devices.
-func (h *Hooks) admit(pod *api.PodSandbox, s executor.Sandbox, ctr *api.Container) (err error) {
-	var devices []string
+// admit checks a container against its pod's spec and against its CDI devices, which it returns.
+func (h *Hooks) admit(pod *api.PodSandbox, s executor.Sandbox, ctr *api.Container) (devices []string, err error) {
 	if h.AdmitBySpec != nil && pod.GetAnnotations()[sourceAnnotation] == "api" {
 		s.Ran = h.sandboxes.ran(s.ID)
 		devices, err = h.AdmitBySpec(s, ctr.GetName(), ctr.GetEnv())
@@ -201,7 +207,7 @@ func (h *Hooks) admit(pod *api.PodSandbox, s executor.Sandbox, ctr *api.Containe
 		devices = append(devices, device.GetName())
 	}
 	// Admit also runs for a refused container, because it detects a runtime that has CDI disabled.
-	return cmp.Or(err, h.pods.Admit(s, ctr.GetEnv(), devices))
+	return devices, cmp.Or(err, h.pods.Admit(s, ctr.GetEnv(), devices))
 }
 
 // StopPodSandbox returns the devices in this sandbox to the host network namespace, but not those in a newer sandbox of

@@ -53,6 +53,9 @@ func (m *Mover) detach(ctx context.Context, netnsPath string, dev types.Device) 
 	}
 	to := m.targetFor(dev.IfName(), dev.Link(), want)
 	if !to.id.IsZero() {
+		if err := m.removeSoftRDMA(host, netnsPath, dev); err != nil {
+			return err
+		}
 		crashpoint.Here(crashpoint.DetachBefore)
 		link, err := host.Fetch(ctx, nic.Search{ID: to.id, Want: to.want, Named: []string{netnsPath}})
 		crashpoint.Here(crashpoint.DetachMoved)

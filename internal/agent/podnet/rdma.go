@@ -4,6 +4,8 @@
 package podnet
 
 import (
+	"errors"
+
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
@@ -34,7 +36,32 @@ func (m *Mover) enterRDMA(host, pod *nic.Place, dev types.Device, ifName string,
 	if !config.RDMA || device.ShareOf(dev) != "" {
 		return nil
 	}
-	return m.cfg.RDMA.Enter(device.InfoOf(dev).RDMADevice(), host.NS, pod.NS, ifName)
+	info := device.InfoOf(dev)
+	if err := m.cfg.RDMA.Enter(info.RDMADevice(), host.NS, pod.NS, ifName); err != nil {
+		return err
+	}
+	if class, set := config.TrafficClass(); set { // a move resets the class
+		return info.RDMAPort().SetTrafficClass(class)
+	}
+	return nil
+}
+
+// removeSoftRDMA removes the Soft-RoCE device of a link that is about to leave the pod at netnsPath. The kernel would
+// remove it a moment after the move, and until then it would pass for the host's device.
+func (m *Mover) removeSoftRDMA(host *nic.Place, netnsPath string, dev types.Device) error {
+	d := device.InfoOf(dev).RDMADevice()
+	if !d.Soft {
+		return nil
+	}
+	pod, err := m.openPod(netnsPath, host.NS.ID)
+	if err != nil {
+		return nil // the device went with the namespace
+	}
+	defer pod.Close()
+	if link, err := pod.Find(dev.Link(), nil); link == nil || err != nil {
+		return err
+	}
+	return errors.Join(m.cfg.RDMA.Leave(d, pod.NS), m.cfg.RDMA.Leave(d, host.NS))
 }
 
 // moveWithRDMA moves a link on the host and its RDMA device into the pod. A hardware RDMA device moves first, because
@@ -68,9 +95,11 @@ func (m *Mover) moveWithRDMA(
 		return nil, blameParameters(err, config)
 	}
 	if soft {
-		err = m.enterRDMA(host, pod, dev, name, config)
+		if err := m.enterRDMA(host, pod, dev, name, config); err != nil {
+			return nil, errors.Join(err, m.removeSoftRDMA(host, pod.NS.Path, dev))
+		}
 	}
-	return att, err
+	return att, nil
 }
 
 func isIPoIB(link netlink.Link) bool { return link.Type() == "ipoib" }

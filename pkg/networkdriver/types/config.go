@@ -32,6 +32,8 @@ type DeviceConfig struct {
 	Vhost bool `json:"vhost,omitempty"`
 	// RDMA gives containers the RDMA device that belongs to the interface.
 	RDMA bool `json:"rdma,omitempty"`
+	// RDMAEnv names that RDMA device in the environment variables of NCCL and UCX.
+	RDMAEnv bool `json:"rdmaEnv,omitempty"`
 	// Addresses are static IPs in the network, at most one for each family. Without a network, they are the device's
 	// inline addresses.
 	Addresses []Address `json:"addresses,omitempty"`

@@ -211,4 +211,4 @@ func FuzzParseDeviceConfig(f *testing.F) {
 }
 
 const allParameters = "addresses, bond, driver, interfaceSysctlIPv4, interfaceSysctlIPv6, ipv4Addr, ipv6Addr, " +
-	"keepAddresses, mac, mtu, network, podIfName, rdma, routes, vhost and vlan"
+	"keepAddresses, mac, mtu, network, podIfName, rdma, rdmaEnv, routes, vhost and vlan"

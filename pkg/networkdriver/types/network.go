@@ -34,6 +34,8 @@ type Network struct {
 	MTU int `json:"mtu,omitempty"`
 	// VF holds the settings that the PF applies to a VF.
 	VF VFRights `json:"vf,omitzero"`
+	// TrafficClass is the RoCE traffic class, or nil. Read it through [DeviceConfig.TrafficClass].
+	TrafficClass *uint8 `json:"trafficClass,omitempty"`
 	// Interface holds the sysctls of the interface in the pod.
 	Interface InterfaceSettings `json:"interface,omitzero"`
 	// Link holds the other settings of the interface in the pod, or is nil.
@@ -199,6 +201,14 @@ func (c DeviceConfig) Rights() VFRights {
 		return VFRights{}
 	}
 	return c.Joined.VF
+}
+
+// TrafficClass returns the RoCE traffic class, if the claim requests RDMA and its network sets one.
+func (c DeviceConfig) TrafficClass() (class uint8, set bool) {
+	if !c.RDMA || c.Joined == nil || c.Joined.TrafficClass == nil {
+		return 0, false
+	}
+	return *c.Joined.TrafficClass, true
 }
 
 // MTU returns the MTU for the interface in the pod in bytes, or 0 to keep the device's MTU.

@@ -54,6 +54,7 @@ var parameters = []parameter{
 	newParameter("driver", func(c *DeviceConfig) *string { return &c.Driver }, checkedString(validateDriver), useAttachMode),
 	newParameter("vhost", func(c *DeviceConfig) *bool { return &c.Vhost }, parseValue[bool], useAttachMode),
 	newParameter("rdma", func(c *DeviceConfig) *bool { return &c.RDMA }, parseValue[bool], useAttachMode),
+	newParameter("rdmaEnv", func(c *DeviceConfig) *bool { return &c.RDMAEnv }, parseValue[bool], useAttachMode),
 	newParameter("ipv4Addr", func(c *DeviceConfig) *Address { return &c.IPv4Addr }, addressOf(IPv4), useIPAM),
 	newParameter("ipv6Addr", func(c *DeviceConfig) *Address { return &c.IPv6Addr }, addressOf(IPv6), useIPAM),
 	newParameter("mac", func(c *DeviceConfig) *string { return &c.MAC }, parseMAC,

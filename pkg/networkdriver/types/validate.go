@@ -52,6 +52,9 @@ func (c DeviceConfig) CheckTogether() error {
 	if err := c.checkConflicts(); err != nil {
 		return err
 	}
+	if c.RDMAEnv && !c.RDMA {
+		return errors.New("rdmaEnv: needs an RDMA device; also set rdma: true")
+	}
 	return c.WithAllAddresses().checkInline()
 }
 

@@ -840,6 +840,142 @@ data:
          }
         }
        ]
+      },
+      {
+       "id": 18,
+       "type": "timeseries",
+       "title": "RDMA received by pod",
+       "description": "port_rcv_data counts four-byte words. On a shared NIC, the values cover the whole port",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 0,
+        "y": 56
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(20, max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"rx_bytes|rcvd_bytes\"}[$__rate_interval])) or 4 * max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"port_rcv_data\"}[$__rate_interval])))",
+         "legendFormat": "{{namespace}}/{{pod}} {{device}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         }
+        }
+       ]
+      },
+      {
+       "id": 19,
+       "type": "timeseries",
+       "title": "RDMA sent by pod",
+       "description": "port_xmit_data counts four-byte words. On a shared NIC, the values cover the whole port",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 12,
+        "y": 56
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(20, max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"tx_bytes|sent_bytes\"}[$__rate_interval])) or 4 * max by (namespace, pod, device) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"port_xmit_data\"}[$__rate_interval])))",
+         "legendFormat": "{{namespace}}/{{pod}} {{device}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         }
+        }
+       ]
+      },
+      {
+       "id": 20,
+       "type": "timeseries",
+       "title": "RDMA congestion by pod",
+       "description": "ECN marks, congestion notifications, and ticks without credits to send",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 0,
+        "y": 64
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "cps",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(20, sum by (namespace, pod, device, counter) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"(?i).*(cnp|ecn).*|port_xmit_wait\"}[$__rate_interval])) > 0)",
+         "legendFormat": "{{namespace}}/{{pod}} {{device}} {{counter}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         }
+        }
+       ]
+      },
+      {
+       "id": 21,
+       "type": "timeseries",
+       "title": "RDMA errors by pod",
+       "description": "Errors, drops and retransmissions, under the names of the kernel driver",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 12,
+        "x": 12,
+        "y": 64
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "cps",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(20, sum by (namespace, pod, device, counter) (rate(cilium_networkdriver_device_rdma_port_total{node=~\"$node\",namespace=~\"$namespace\",counter=~\"(?i).*(err|discard|drop|retrans|exceeded|out_of_|duplicate).*\"}[$__rate_interval])) > 0)",
+         "legendFormat": "{{namespace}}/{{pod}} {{device}} {{counter}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         }
+        }
+       ]
       }
      ]
     }
@@ -2406,7 +2542,7 @@ spec:
   - name: known
     expression: >-
       ['addresses', 'bond', 'driver', 'interfaceSysctlIPv4', 'interfaceSysctlIPv6', 'ipv4Addr', 'ipv6Addr',
-      'keepAddresses', 'mac', 'mtu', 'network', 'podIfName', 'rdma', 'routes', 'vhost', 'vlan']
+      'keepAddresses', 'mac', 'mtu', 'network', 'podIfName', 'rdma', 'rdmaEnv', 'routes', 'vhost', 'vlan']
   - name: sysctlNames
     expression: >-
       {'interfaceSysctlIPv4':
@@ -2458,6 +2594,11 @@ spec:
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.rdma)).map(c, c.opaque.parameters.rdma).filter(v, v != null && type(v) != bool).map(v,
         'rdma: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool' +
+        (type(v) == string && v.matches('^(0|[1-9][0-9]{0,9}|true|false)$') ? '; remove the quotes and write ' + v : ''))
+  - name: rdmaEnvTypes
+    expression: >-
+      variables.objects.filter(c, has(c.opaque.parameters.rdmaEnv)).map(c, c.opaque.parameters.rdmaEnv).filter(v, v != null && type(v) != bool).map(v,
+        'rdmaEnv: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool' +
         (type(v) == string && v.matches('^(0|[1-9][0-9]{0,9}|true|false)$') ? '; remove the quotes and write ' + v : ''))
   - name: keepTypes
     expression: >-
@@ -2700,7 +2841,7 @@ spec:
           'routes: cannot be combined with keepAddresses, which keeps the NIC\'s own; leave one of them out' : '').filter(m, m != '')
   - name: problems
     expression: >-
-      variables.kind + variables.field + variables.nulls + variables.nameTypes + variables.networkTypes + variables.driverTypes + variables.vhostTypes + variables.rdmaTypes + variables.keepTypes + variables.vlanTypes + variables.vlanRanges + variables.badNames + variables.networks + variables.drivers +
+      variables.kind + variables.field + variables.nulls + variables.nameTypes + variables.networkTypes + variables.driverTypes + variables.vhostTypes + variables.rdmaTypes + variables.rdmaEnvTypes + variables.keepTypes + variables.vlanTypes + variables.vlanRanges + variables.badNames + variables.networks + variables.drivers +
       variables.listForms + variables.badAddresses + variables.badHosts + variables.badFamilies + variables.severalDevices + variables.badRoutes + variables.together + variables.linkless + variables.driven + variables.macs + variables.mtus +
       variables.familyAddresses + variables.sysctls + variables.bonds + variables.verbs + variables.kept +
       variables.badNextHops + variables.routesTwice + variables.subnetRoutes + variables.withoutIPv6

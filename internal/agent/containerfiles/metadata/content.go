@@ -43,6 +43,7 @@ func (f *Files) Complete(claim kubetypes.UID, devices []kubeletplugin.Device) {
 // metadataOf returns the metadata of a row's device.
 func (f *Files) metadataOf(row *tables.DRAAllocation) *kubeletplugin.DeviceMetadata {
 	m := &kubeletplugin.DeviceMetadata{Attributes: f.published(row)}
+	f.addRDMA(m.Attributes, row)
 	a := row.Attachment
 	if a == nil {
 		return m

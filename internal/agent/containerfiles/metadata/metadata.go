@@ -29,6 +29,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/containerfiles"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/internal/util/atomicfile"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -77,6 +78,8 @@ type Params struct {
 	Owed func() []tables.ClaimRef
 	// Attributes returns the attributes that the administrator configured for a pool's devices.
 	Attributes func(pool string) pools.Attributes
+	// RDMADevices is [rdmaport.In]. If it is nil, the files have no GID index.
+	RDMADevices func(netns string, read func(rdmaport.Devices) error) error
 }
 
 // Files manages the metadata files of a driver's claims on the node.

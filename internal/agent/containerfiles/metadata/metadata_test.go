@@ -36,15 +36,15 @@ const (
 	testNode   = "node1"
 )
 
-// device is a fake device with fixed attributes.
-type device struct {
+// fakeDevice is a fake device with fixed attributes.
+type fakeDevice struct {
 	types.Device // nil: no other method is called
 	attrs        map[resourceapi.QualifiedName]resourceapi.DeviceAttribute
 }
 
-func (d device) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute { return d.attrs }
-func (d device) HostState() nic.State                                             { return nic.State{MTU: 1500} }
-func (d device) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool             { return true }
+func (d fakeDevice) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute { return d.attrs }
+func (d fakeDevice) HostState() nic.State                                             { return nic.State{MTU: 1500} }
+func (d fakeDevice) Match(*v2alpha1.CiliumNetworkDriverDeviceFilter) bool             { return true }
 
 type fixture struct {
 	*Files
@@ -78,7 +78,7 @@ func number(n int64) resourceapi.DeviceAttribute { return resourceapi.DeviceAttr
 
 func (f *fixture) publish(name string) {
 	txn := f.DB.WriteTxn(f.devices)
-	_, _, err := f.devices.Insert(txn, &tables.DRADevice{Name: name, Manager: types.DeviceManagerTypeSRIOV, Dev: device{
+	_, _, err := f.devices.Insert(txn, &tables.DRADevice{Name: name, Manager: types.DeviceManagerTypeSRIOV, Dev: fakeDevice{
 		attrs: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{"ifName": text(name), "mtu": number(1500)},
 	}})
 	require.NoError(f.t, err)
@@ -103,7 +103,7 @@ func published(name string) map[resourceapi.QualifiedName]resourceapi.DeviceAttr
 func (f *fixture) row(claim, uid, request, name string) *tables.DRAAllocation {
 	vlan := 100
 	return f.set(&tables.DRAAllocation{
-		DeviceName: name, Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: device{}, Pool: "fast", PodUID: "pod",
+		DeviceName: name, Manager: types.DeviceManagerTypeSRIOV, PreparedDevice: fakeDevice{}, Pool: "fast", PodUID: "pod",
 		ClaimUID: kubetypes.UID(uid), ClaimNamespace: "default", ClaimName: claim, Request: request, Config: types.DeviceConfig{Vlan: &vlan},
 	})
 }

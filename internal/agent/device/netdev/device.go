@@ -61,6 +61,8 @@ type Original struct {
 	RDMAOnly bool `json:"rdmaOnly,omitempty"`
 	// PermMAC is the permanent MAC address. It distinguishes the NIC from a replacement in the same slot.
 	PermMAC string `json:"permanentMAC,omitempty"`
+	// TrafficClass is the result of [device.Info.ReadTrafficClass].
+	TrafficClass uint8 `json:"trafficClass,omitempty"`
 	// Own is the NIC's host configuration, or nil if that is unknown. Only the journal stores it: a writer of the
 	// claim's status must not be able to choose the node's addresses, and after a reboot the NIC is configured again
 	// anyway.

@@ -101,6 +101,9 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 			return nil, fmt.Errorf("rdma: %w", err)
 		}
 	}
+	if prepared.Original.TrafficClass, err = prepared.Info().ReadTrafficClass(cfg); err != nil {
+		return nil, err
+	}
 	return &prepared, nil
 }
 

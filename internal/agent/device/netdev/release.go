@@ -13,13 +13,16 @@ import (
 )
 
 // Release implements [device.Device]. It restores the configuration of a NIC that has returned to the host.
-func (d *Device) Release(ctx context.Context, _ types.DeviceConfig, _ device.ReleaseOptions) error {
+func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, _ device.ReleaseOptions) error {
 	if d.Original == nil {
 		return nil
 	}
 	err := ctx.Err()
 	if err == nil && !d.rdmaOnly {
 		err = d.restore(ctx)
+	}
+	if err == nil {
+		err = d.Info().RestoreTrafficClass(cfg, d.Original.TrafficClass)
 	}
 	if err == nil {
 		err = d.manager.owners.GiveUp(d.ownerKey())

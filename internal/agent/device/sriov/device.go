@@ -94,6 +94,8 @@ type Original struct {
 	AssignedMAC string `json:"assignedMAC,omitempty"`
 	// VF is the VF's entry in the PF's VF table.
 	VF VFSettings `json:"vf"`
+	// TrafficClass is the result of [device.Info.ReadTrafficClass].
+	TrafficClass uint8 `json:"trafficClass,omitempty"`
 	// Settings are the interface's ethtool settings, or nil if unknown. Only the journal stores them.
 	Settings nic.Settings `json:"-"`
 	// Addresses are the addresses to restore after [Device.Rebind] has recreated the interface. Only the journal stores

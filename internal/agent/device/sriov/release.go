@@ -44,6 +44,9 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 		err = d.manager.setUp(ctx, d.Addr)
 	}
 	if err == nil {
+		err = d.Info().RestoreTrafficClass(cfg, d.Original.TrafficClass)
+	}
+	if err == nil {
 		err = d.manager.owners.GiveUp(d.ownerKey())
 	}
 	if err != nil {

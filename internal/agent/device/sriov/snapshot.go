@@ -61,6 +61,9 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 			return nil, fmt.Errorf("rdma: %w", err)
 		}
 	}
+	if prepared.Original.TrafficClass, err = prepared.Info().ReadTrafficClass(cfg); err != nil {
+		return nil, err
+	}
 	prepared.Original.Rebound = cfg.Driver != "" && cfg.Driver != vf.driver
 	if cfg.Driver == vf.driver {
 		override, err := m.sysfs.bus().Override(vf.addr)

@@ -6,14 +6,17 @@ package subinterface
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 
 	"k8s.io/dynamic-resource-allocation/deviceattribute"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
@@ -104,4 +107,16 @@ func (l *link) Snapshot(_ context.Context, cfg types.DeviceConfig) (device.Devic
 func (l *link) Exposure(types.DeviceConfig) (types.Exposure, error) {
 	nodes, err := rdma.Sysfs(l.kernel.sysfs).DeviceFiles(l.rdma.Device, l.rdma.PCIAddr)
 	return types.Exposure{Address: l.rdma.PCIAddr, Nodes: nodes}, err
+}
+
+// rdmaPort returns the parent's port of the RDMA device. Most cards have a separate device for each port, and some of
+// those still number their interfaces across the card.
+func (l *link) rdmaPort() int {
+	text, _ := sysfs.Attribute(filepath.Join(l.kernel.sysfs, "class/net", l.parentName(), "dev_port"))
+	index, _ := strconv.Atoi(text)
+	ports := filepath.Join(l.kernel.sysfs, "bus/pci/devices", l.rdma.PCIAddr, "infiniband", l.rdma.Name, "ports")
+	if _, err := os.Stat(filepath.Join(ports, strconv.Itoa(index+1))); err != nil {
+		return 1
+	}
+	return index + 1
 }

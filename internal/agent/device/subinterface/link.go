@@ -55,7 +55,7 @@ var (
 func (l *link) Info() device.Info {
 	return device.Info{
 		Traits: traitsOf(l.manager), Name: l.name, KernelIfName: hostName(l.name), ShareOf: l.of, RDMAName: l.rdma.Name,
-		CheckConfig: l.checkConfig, ReadLink: l.identity, ReadHostState: l.hostState,
+		CheckConfig: l.checkConfig, ReadLink: l.identity, ReadHostState: l.hostState, ReadRDMAPort: l.rdmaPort,
 	}
 }
 

@@ -4,18 +4,16 @@
 package counters
 
 import (
-	"cmp"
 	"fmt"
-	"path/filepath"
+	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
-	"github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
@@ -30,8 +28,7 @@ func (c *Collector) collectRDMA(row *tables.DRAAllocation, values []string) (met
 	if c.RDMA == nil || !row.Config.RDMA || row.Attachment == nil {
 		return nil, nil
 	}
-	info := device.InfoOf(row.PreparedDevice)
-	counters, err := c.RDMA(row.Attachment.NetNS, cmp.Or(info.RDMADevice().Name, info.RDMAName))
+	counters, err := c.RDMA(row.Attachment.NetNS, device.InfoOf(row.PreparedDevice).RDMAPort().Device)
 	if err != nil {
 		return nil, fmt.Errorf("RDMA counters of device %s in pod %s: %w", row.DeviceName, row.Pod(), err)
 	}
@@ -55,19 +52,16 @@ func ReadRDMA(netns, name string) (map[string]uint64, error) {
 	}
 	defer socket.Close()
 	counters, err := socket.Counters(name)
-	if err == nil {
-		addTrafficCounters(counters, filepath.Join("/sys/class/infiniband", name))
+	if err != nil {
+		return nil, err
 	}
+	traffic := rdmaport.Own.Counters(name)
+	if len(traffic) == 0 { // the device may be exclusive to the pod
+		err = rdmaport.In(netns, func(devices rdmaport.Devices) error {
+			traffic = devices.Counters(name)
+			return nil
+		})
+	}
+	maps.Copy(counters, traffic)
 	return counters, err
-}
-
-// addTrafficCounters adds the counters that only sysfs has. The host's sysfs omits devices that are exclusive to a pod.
-func addTrafficCounters(counters map[string]uint64, dir string) {
-	files, _ := filepath.Glob(filepath.Join(dir, "ports/*/counters/port_*"))
-	for _, file := range files {
-		text, _ := sysfs.Attribute(file)
-		if value, err := strconv.ParseUint(text, 10, 64); err == nil {
-			counters[filepath.Base(file)] += value
-		}
-	}
 }

@@ -56,7 +56,7 @@ func newCommand() *cobra.Command {
 	flags.StringVar(&opts.Arch, "arch", "",
 		"CPU architecture of the nodes, "+lab.AMD64+" or "+lab.ARM64+" (default $"+lab.ArchEnv+", or "+lab.AMD64+")")
 	flags.StringVar(&opts.Kernel, "kernel", "",
-		"Debian kernel for the nodes, "+lab.KernelNewest+" or "+lab.KernelRelease+
+		"Debian kernel for the nodes, "+lab.KernelNewest+", "+lab.KernelRelease+" or "+lab.KernelRDMA+
 			" (default $"+lab.KernelEnv+", or "+lab.KernelNewest+")")
 	root.AddCommand(
 		buildCommand(&opts), binDirCommand(&opts), upCommand(&opts), downCommand(&opts), execCommand(&opts),

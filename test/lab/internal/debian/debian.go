@@ -14,6 +14,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -32,9 +34,10 @@ type Archive struct {
 	dir string // holds apt's private files
 }
 
-// Open prepares apt for the release of this machine. Its files are below dir.
-func Open(dir, arch string) (*Archive, error) {
-	dir = filepath.Join(dir, arch)
+// Open prepares apt for the release of this machine. Its files are below dir. If suites are given, the archive has
+// only those, from the same mirror.
+func Open(dir, arch string, only ...string) (*Archive, error) {
+	dir = filepath.Join(dir, strings.Join(append([]string{arch}, only...), "_"))
 	release, err := os.ReadFile("/etc/os-release")
 	if err != nil {
 		return nil, err
@@ -57,6 +60,9 @@ func Open(dir, arch string) (*Archive, error) {
 	if codename == "bookworm" { // its QEMU 7.2 has no igb
 		a.Newer = codename + "-backports"
 		suites = append(suites, a.Newer)
+	}
+	if len(only) > 0 {
+		suites = only
 	}
 	for _, d := range []string{"lists/partial", "cache/archives/partial"} {
 		if err := os.MkdirAll(filepath.Join(dir, d), 0o755); err != nil {
@@ -99,26 +105,31 @@ func parseSimulation(out string) []string {
 	return packages
 }
 
-// Dependency returns the first package that a metapackage depends on, as
-// name=version.
-func (a *Archive) Dependency(ctx context.Context, suite, meta string) (string, error) {
-	out, err := a.apt(ctx, a.dir, "apt-cache", "show", "--no-all-versions", "--target-release="+suite, meta)
-	if err != nil {
-		return "", err
-	}
-	for line := range strings.Lines(out) {
-		if deps, ok := strings.CutPrefix(line, "Depends: "); ok {
-			// "linux-image-6.12.1-amd64 (= 6.12.1-1), other"
-			first, _, _ := strings.Cut(strings.TrimSpace(deps), ",")
-			name, version, _ := strings.Cut(first, " (= ")
-			if version == "" {
-				return name, nil
+// Parts returns the packages of which a metapackage consists, as name=version: those that it needs in one exact
+// version, directly or not.
+func (a *Archive) Parts(ctx context.Context, suite, meta string) ([]string, error) {
+	found := []string{meta}
+	for i := 0; i < len(found); i++ {
+		out, err := a.apt(ctx, a.dir, "apt-cache", "show", "--no-all-versions", "--target-release="+suite, found[i])
+		if err != nil {
+			return nil, err
+		}
+		for _, match := range exactDependency.FindAllStringSubmatch(dependsField.FindString(out), -1) {
+			if part := match[1] + "=" + match[2]; !slices.Contains(found, part) {
+				found = append(found, part)
 			}
-			return name + "=" + strings.TrimSuffix(version, ")"), nil
 		}
 	}
-	return "", fmt.Errorf("package %s in %s has no dependencies", meta, suite)
+	if len(found) == 1 {
+		return nil, fmt.Errorf("package %s in %s has no dependencies", meta, suite)
+	}
+	return found[1:], nil
 }
+
+var (
+	dependsField    = regexp.MustCompile(`(?m)^Depends: .*`)
+	exactDependency = regexp.MustCompile(`(\S+) \(= ([^)]+)\)`)
+)
 
 // Fetch downloads packages, named with their versions, to a directory.
 func (a *Archive) Fetch(ctx context.Context, dir string, packages ...string) error {

@@ -37,7 +37,7 @@ spec:
   - name: known
     expression: >-
       ['addresses', 'bond', 'driver', 'interfaceSysctlIPv4', 'interfaceSysctlIPv6', 'ipv4Addr', 'ipv6Addr',
-      'keepAddresses', 'mac', 'mtu', 'network', 'podIfName', 'rdma', 'routes', 'vhost', 'vlan']
+      'keepAddresses', 'mac', 'mtu', 'network', 'podIfName', 'rdma', 'rdmaEnv', 'routes', 'vhost', 'vlan']
   - name: sysctlNames
     expression: >-
       {'interfaceSysctlIPv4':
@@ -89,6 +89,11 @@ spec:
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.rdma)).map(c, c.opaque.parameters.rdma).filter(v, v != null && type(v) != bool).map(v,
         'rdma: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool' +
+        {{ $unquote }})
+  - name: rdmaEnvTypes
+    expression: >-
+      variables.objects.filter(c, has(c.opaque.parameters.rdmaEnv)).map(c, c.opaque.parameters.rdmaEnv).filter(v, v != null && type(v) != bool).map(v,
+        'rdmaEnv: a JSON ' + (type(v) == string ? 'string' : type(v) == list ? 'array' : type(v) == map ? 'object' : 'number') + ' is not a bool' +
         {{ $unquote }})
   - name: keepTypes
     expression: >-
@@ -331,7 +336,7 @@ spec:
           'routes: cannot be combined with keepAddresses, which keeps the NIC\'s own; leave one of them out' : '').filter(m, m != '')
   - name: problems
     expression: >-
-      variables.kind + variables.field + variables.nulls + variables.nameTypes + variables.networkTypes + variables.driverTypes + variables.vhostTypes + variables.rdmaTypes + variables.keepTypes + variables.vlanTypes + variables.vlanRanges + variables.badNames + variables.networks + variables.drivers +
+      variables.kind + variables.field + variables.nulls + variables.nameTypes + variables.networkTypes + variables.driverTypes + variables.vhostTypes + variables.rdmaTypes + variables.rdmaEnvTypes + variables.keepTypes + variables.vlanTypes + variables.vlanRanges + variables.badNames + variables.networks + variables.drivers +
       variables.listForms + variables.badAddresses + variables.badHosts + variables.badFamilies + variables.severalDevices + variables.badRoutes + variables.together + variables.linkless + variables.driven + variables.macs + variables.mtus +
       variables.familyAddresses + variables.sysctls + variables.bonds + variables.verbs + variables.kept +
       variables.badNextHops + variables.routesTwice + variables.subnetRoutes + variables.withoutIPv6

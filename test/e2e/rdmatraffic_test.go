@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+const (
+	// The class of the network, and the one that the administrator has set on the host.
+	podTrafficClass, hostTrafficClass = 106, "32"
+	trafficClassDir                   = "/sys/kernel/config/rdma_cm/rxe0"
+	trafficClassFile                  = trafficClassDir + "/ports/1/default_roce_tos"
+
+	// rdmaPrelude makes the options of perftest from the device metadata alone.
+	rdmaPrelude = `set -e
+options=$(jq -r '.requests[0].devices[0].attributes |
+  "-d \(.rdmaDevice.string) -i \(.rdmaPort.int) -x \(.rdmaGIDIndex.int) --tclass=\(.rdmaTrafficClass.int)"' \
+  ` + attributesDir + `*/*/*/*.json)
+echo "options $options"; env | grep -e NCCL -e UCX
+write="ib_write_bw $options -F -s 4096 -n 50 -t 4 -u 20"
+`
+	rdmaEpilogue = "\necho finished; exec sleep 1000000"
+)
+
+// TestLongRDMATraffic sends RDMA traffic between unprivileged pods on two nodes, in both RDMA modes.
+func TestLongRDMATraffic(t *testing.T) {
+	for _, mode := range []string{"shared", "exclusive"} {
+		t.Run(mode, func(t *testing.T) {
+			e := startOnAllNodes(t)
+			e.ensureVFs()
+			e.checkRestoredAtEnd()
+			e.publishSoftRoCE(mode, e.Nodes()...)
+			e.sendRDMA(mode)
+			e.releaseRDMAAfterCrash()
+		})
+	}
+}
+
+// TestLongRDMAInChart checks that the agent's container has the privileges for the GID index and the traffic class.
+func TestLongRDMAInChart(t *testing.T) {
+	e := startChart(t)
+	e.publishSoftRoCE("exclusive", e.node)
+	e.rdmaPod("alone", e.node, "10.77.50.1", "")
+	require.Regexp(e, `options -d rxe0 -i 1 -x \d+ `, e.waitRDMAPod("alone"))
+	require.Equal(e, fmt.Sprint(podTrafficClass), e.onNode(e.node, withTrafficClass("cat")))
+	e.deletePodsAndWaitForRelease("alone")
+	require.Equal(e, hostTrafficClass, e.onNode(e.node, withTrafficClass("cat")))
+}
+
+// withTrafficClass fails if the agent has left the device's directory behind.
+func withTrafficClass(command string) string {
+	return fmt.Sprintf("mkdir %[1]s && %s %s && rmdir %[1]s", trafficClassDir, command, trafficClassFile)
+}
+
+// publishSoftRoCE publishes one VF with an RDMA device on each node, and creates a class and a network for them.
+func (e *T) publishSoftRoCE(mode string, nodes ...*lab.Node) {
+	require.NoError(e, e.ImportRDMA(e.ctx))
+	for _, n := range nodes {
+		e.configure(n.Name(), sriovPools(vfPool("roce", 0)))
+		e.waitDevices(n.Name(), "roce", 1)
+		e.waitVFNames(n)
+		e.onNode(n, "modprobe -a rdma_rxe rdma_ucm; "+
+			"mountpoint -q /sys/kernel/config || mount -t configfs none /sys/kernel/config")
+		// The kernel refuses until the namespaces of earlier pods are gone.
+		e.eventually("RDMA mode", func() string { return e.onNode(n, "rdma system set netns "+mode+" 2>&1 || true") })
+		e.onNode(n, "rdma link add rxe0 type rxe netdev "+lab.Uplink+"v0 && "+withTrafficClass("echo "+hostTrafficClass+" >"))
+		e.atEnd(func() { e.onNode(n, "rdma link delete rxe0 || true") })
+	}
+	for _, n := range nodes {
+		e.waitPublished(n.Name(), deviceOf(e, n.Name(), 0).Name, func(d resourceapi.Device) bool {
+			return attribute(d, "rdmaDevice") == "rxe0"
+		})
+	}
+	e.class("roce", "roce", `{"rdma": true, "rdmaEnv": true}`)
+	e.network("roce", fmt.Sprintf(
+		`{namespaceSelector: {}, vlan: 1050, subnets: [{cidr: 10.77.50.0/24}], rdma: {trafficClass: %d}}`, podTrafficClass))
+}
+
+func (e *T) rdmaPod(name string, n *lab.Node, address, script string, env ...corev1.EnvVar) {
+	e.template(name, []resourceapi.DeviceRequest{e.request("vf", "roce")},
+		config(fmt.Sprintf(`{"network": %q, "addresses": [%q], "podIfName": "rail0"}`, e.networkName("roce"), address)))
+	e.unprivilegedPod(name, n.Name(), name, lab.RDMAImage, rdmaPrelude+script+rdmaEpilogue,
+		func(pod *corev1.Pod) { pod.Spec.Containers[0].Env = env })
+}
+
+// waitRDMAPod returns the pod's output once its script has succeeded.
+func (e *T) waitRDMAPod(name string) (output string) {
+	e.waitRunning(name)
+	e.eventually("script of pod "+name, func() string {
+		if output = e.containerLog(name); !strings.Contains(output, "finished") {
+			return "has not finished: " + output
+		}
+		return ""
+	})
+	e.Logf("pod %s printed:\n%s", name, output)
+	return output
+}
+
+func (e *T) sendRDMA(mode string) {
+	capture, err := e.CaptureUplinks()
+	require.NoError(e, err)
+	defer capture.Close()
+	server, client := "$write", "until $write 10.77.50.1; do sleep 1; done"
+	if mode == "shared" { // a Soft-RoCE device loses the connection manager's queue pair when it moves
+		server += "; rping -s -a 10.77.50.1 -C 3"
+		client += "; until rping -c -a 10.77.50.1 -C 3 -vV; do sleep 1; done"
+	}
+	e.rdmaPod("server", e.Node("node1"), "10.77.50.1", server, corev1.EnvVar{Name: "UCX_NET_DEVICES", Value: "own"})
+	e.rdmaPod("client", e.Node("node2"), "10.77.50.2", client)
+	output := e.waitRDMAPod("client")
+	require.Regexp(e, ` 4096 +50 `, output)
+	for _, variable := range []string{"NCCL_IB_HCA==rxe0:1", "UCX_NET_DEVICES=rxe0:1", "NCCL_IB_TC=106"} {
+		require.Contains(e, output, variable)
+	}
+	require.NotContains(e, output, "GID_INDEX")
+	require.Contains(e, e.waitRDMAPod("server"), "UCX_NET_DEVICES=own")
+
+	// These are opcodes of the InfiniBand transport. Only rping reads, and it has no option for a traffic class.
+	const writeFirst, readRequest, datagram, rocePort = 0x06, 0x0c, 0x64, 4791
+	opcodes := map[byte]int{}
+	for _, f := range capture.Frames() {
+		p := f.Payload
+		if f.EtherType != 0x0800 || len(p) < 29 || p[9] != 17 || binary.BigEndian.Uint16(p[22:]) != rocePort ||
+			p[28] == datagram || !f.FromNode {
+			continue
+		}
+		opcodes[p[28]]++
+		require.Equal(e, []int{1050, podTrafficClass}, []int{f.VLAN, int(p[1])}, "VLAN and class, opcode %#x", p[28])
+	}
+	e.Logf("RoCE packets by opcode: %v", opcodes)
+	require.NotZero(e, opcodes[writeFirst])
+	if mode == "shared" {
+		require.Contains(e, output, "rdma-ping-2")
+		require.NotZero(e, opcodes[readRequest])
+	} else {
+		require.Empty(e, e.onNode(e.Node("node1"), "ls /sys/class/infiniband"), "only the pod may see its device")
+	}
+	for pod, counter := range map[string]string{"client": "sent_bytes", "server": "rcvd_bytes"} {
+		bytes, _ := e.metric(e.podNode(pod), "cilium_networkdriver_device_rdma_port_total", pod, `counter="`+counter+`"`)
+		require.GreaterOrEqual(e, bytes, 50*4096.0, counter)
+	}
+}
+
+// releaseRDMAAfterCrash deletes one pod after its agent has restarted, and the other while its agent is down.
+func (e *T) releaseRDMAAfterCrash() {
+	restarted, down := e.podNode("server"), e.podNode("client")
+	e.killAgent(restarted)
+	e.killAgent(down)
+	e.startAgent(restarted)
+	e.deletePods("server", "client")
+	e.eventually("namespace of the pod", func() string { return e.onNode(down, "ls /run/netns") })
+	e.startAgent(down)
+	for _, n := range e.Nodes() {
+		e.waitNoAllocations(n)
+		require.Equal(e, lab.Uplink+"v0", e.onNode(n, "cat /sys/class/infiniband/rxe0/parent"))
+		require.Equal(e, hostTrafficClass, e.onNode(n, withTrafficClass("cat")))
+	}
+}
