@@ -111,6 +111,9 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 		Settings: settings,
 	}
 	rec.setNIC(id, link)
+	if rec.Config, err = c.linkConfigs(host).Read(link); err != nil {
+		return nil, errorf(types.ErrIOFailure, "%w", err)
+	}
 	if rec.Rebind, err = c.rebindAfter(host, pod); err != nil {
 		return nil, err
 	}
@@ -127,6 +130,9 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 	}
 	if err := c.store.save(rec); err != nil {
 		return nil, errors.Join(errorf(types.ErrIOFailure, "%w", err), c.disown(key))
+	}
+	if err := c.linkConfigs(host).RemoveHops(link, rec.Config); err != nil {
+		c.log.Warn("The host may lose a multipath route when the NIC moves", "nic", rec.NIC.String(), "error", err)
 	}
 	delegated := time.Now()
 	result, err := c.delegateAdd(ctx, state.Name, ipam, lock)

@@ -16,6 +16,7 @@ import (
 	"github.com/containernetworking/cni/pkg/utils"
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/internal/kernel/linkconfig"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -52,6 +53,9 @@ type record struct {
 	// file, because earlier versions compare the address and would otherwise not find the NIC after a downgrade.
 	VFPermMAC string    `json:"vfPermanentMAC,omitempty"`
 	State     hostState `json:"state"`
+	// Config is the NIC's configuration on the host. It is nil in a reconstructed record, and in those of earlier
+	// versions, which restore only the addresses in State.
+	Config *linkconfig.Config `json:"config,omitempty"`
 	// Settings are the NIC's ethtool(8) settings. Earlier versions did not record them.
 	Settings nic.Settings `json:"settings,omitzero"`
 	// Routes are the policy routes that were requested.
@@ -121,9 +125,12 @@ func (r *record) encode() ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// elapsed returns how many seconds ago the NIC's state was read.
-func (r *record) elapsed(now int64) uint32 {
-	return nic.Elapsed(r.Recorded, now)
+// config returns the configuration to restore.
+func (r *record) config() *linkconfig.Config {
+	if r.Config != nil {
+		return r.Config
+	}
+	return linkconfig.FromAddressing(nic.Addressing{Addresses: r.State.Addresses, Read: r.Recorded}, nil)
 }
 
 // decodeRecord decodes and validates a record, which may be truncated or written by somebody else.

@@ -288,7 +288,7 @@ func requireRecordSound(t *testing.T, data []byte) {
 	}
 	require.NotContains(t, r.attachment().file(), "/")
 	for _, a := range r.State.Addresses {
-		if out, alive := a.ToKernel(r.elapsed(100)); alive {
+		if out, alive := a.ToKernel(nic.Elapsed(r.Recorded, 100)); alive {
 			back, ok := nic.AddressOf(out)
 			require.True(t, ok)
 			require.Equal(t, a.Local, back.Local)

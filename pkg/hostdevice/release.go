@@ -11,6 +11,7 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/internal/kernel/linkconfig"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -38,10 +39,9 @@ func (c *call) release(ctx context.Context, host *nic.Place, r *record) error {
 	}
 	index := link.Attrs().Index
 	_, problem := host.Restore(link, r.State.State)
-	problem = errors.Join(problem, host.RestoreAddresses(index, r.State.Addresses, r.elapsed(nic.SinceBoot())))
 	// Read the link again, so that success depends on what the kernel reports and not on what was requested.
 	if link, err = host.ByIndex(index); err == nil && link != nil {
-		problem = errors.Join(problem, host.RestoreSettings(link, r.Settings))
+		problem = errors.Join(problem, c.linkConfigs(host).Restore(ctx, link, r.config(), r.Settings))
 	}
 	if err != nil {
 		return err
@@ -64,6 +64,10 @@ func (c *call) release(ctx context.Context, host *nic.Place, r *record) error {
 	}
 	c.log.Info("The NIC is back on the host", "nic", r.NIC.String())
 	return c.forget(r)
+}
+
+func (c *call) linkConfigs(host *nic.Place) linkconfig.Host {
+	return linkconfig.Host{Place: host, Log: c.log, Sysctls: "/proc/sys/net", Owners: c.owners}
 }
 
 // fetch moves an attachment's NIC to the host and returns its link there, or nil if the link no longer exists.

@@ -30,7 +30,7 @@ var foreignNames = strings.Fields(`
 	--reuse-values --shell-sock-path
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox CreateContainerError
 	addSourceHints bpf.vlanBypass cleanState
-	bnxt_re fail_over_mac max_bonds ib_umad mlx5_ib spc_t
+	bnxt_re fail_over_mac max_bonds ib_umad ib_write_bw mlx5_ib spc_t
 `)
 
 // uncheckedPages are generated from the code, describe earlier releases, or describe the test cluster.

@@ -167,3 +167,12 @@ func (e *T) releaseRDMAAfterCrash() {
 		require.Equal(e, hostTrafficClass, e.onNode(n, withTrafficClass("cat")))
 	}
 }
+
+// TestLongRailQdiscs restores the qdiscs that only the kernel for RDMA has among the lab's kernels.
+func TestLongRailQdiscs(t *testing.T) {
+	needsLab(t)
+	output, status := runOnNode(t, cluster.Nodes()[0], deviceManagers+"netdev",
+		"-test.v -test.run=TestQdiscsReturn -rail-qdiscs")
+	require.Zero(t, status, "%s", output)
+	require.Regexp(t, "--- PASS.*mqprio", output)
+}

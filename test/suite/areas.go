@@ -116,7 +116,8 @@ var areas = []area{
 		paths: []string{devices + "sriov/", "internal/kernel/driverbind/", "pkg/rdma/"},
 	},
 	{
-		name: "rdma", tier: long, needsRDMA: true, tests: []string{"TestLongRDMATraffic", "TestLongRDMAInChart"},
+		name: "rdma", tier: long, needsRDMA: true,
+		tests: []string{"TestLongRDMATraffic", "TestLongRDMAInChart", "TestLongRailQdiscs"},
 		paths: []string{"pkg/rdma/", "internal/kernel/rdmaport/"},
 	},
 	{

@@ -40,6 +40,9 @@ type Info struct {
 	Addressing nic.Addressing
 	// HostConfig is everything that a prepared device had on the host. It is nil if only Addressing was recorded.
 	HostConfig *linkconfig.Config
+	// RemoveHops is the part of Prepare that a device also needs before a CNI plugin moves it, or nil. See
+	// [linkconfig.Host.RemoveHops].
+	RemoveHops func() error
 
 	// PCI is set for a PCI function.
 	PCI PCI

@@ -19,11 +19,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // maxDecodedSize limits the decompressed form of a stored configuration, in bytes.
@@ -53,25 +52,19 @@ type record struct {
 	// Token is the interface identifier for IPv6 autoconfiguration (ip-token(8)).
 	Token   netip.Addr `json:"token,omitzero"`
 	Sysctls Sysctls    `json:"sysctls,omitempty"`
+
+	// The following exist only on the host.
+
+	Multipath []hopSet `json:"multipath,omitempty"`
+	// Nexthops are the link's nexthop objects, Groups contain them, and NexthopRoutes use either.
+	Nexthops      []message `json:"nexthops,omitempty"`
+	Groups        []hopSet  `json:"groups,omitempty"`
+	NexthopRoutes []route   `json:"nexthopRoutes,omitempty"`
+	Qdiscs        []qdisc   `json:"qdiscs,omitempty"`
 }
 
-// Read returns the configuration of a link. sysctlRoot is a mount of /proc/sys/net. The calling thread must be in the
-// namespace of conn.
-func Read(conn *rtlink.Conn, link netlink.Link, sysctlRoot string) (*Config, error) {
-	attrs := link.Attrs()
-	r := record{Name: attrs.Name, Time: nic.SinceBoot(), HasPrefixRoutes: attrs.RawFlags&unix.IFF_UP != 0}
-	var errs [6]error
-	r.Addresses, errs[0] = readAddresses(conn, attrs.Index)
-	r.Routes, errs[1] = readRoutes(conn, attrs.Index)
-	r.Neighbors, errs[2] = readNeighbors(conn, attrs)
-	r.MACs, errs[3] = readMACs(conn, attrs)
-	r.Token, errs[4] = readToken(conn, attrs.Index)
-	r.Sysctls, errs[5] = readSysctls(sysctlRoot, attrs.Name)
-	if err := errors.Join(errs[:]...); err != nil {
-		return nil, fmt.Errorf("read the configuration of interface %s: %w", attrs.Name, err)
-	}
-	return &Config{record: r}, nil
-}
+// HasHops reports whether the link is a next hop of a multipath route, or has a nexthop object.
+func (c *Config) HasHops() bool { return len(c.Multipath)+len(c.Nexthops) > 0 }
 
 // FromAddressing converts the addresses, routes and sysctls of a record that has no [Config].
 func FromAddressing(a nic.Addressing, sysctls Sysctls) *Config {
@@ -162,9 +155,14 @@ func (r record) validate() error {
 		return len(a.Header) != unix.SizeofIfAddrmsg || len(a.Attrs[unix.IFA_CACHEINFO]) != unix.SizeofIfaCacheinfo
 	}):
 		return errors.New("an address is incomplete")
-	case slices.ContainsFunc(r.Routes, func(r route) bool { return len(r.Header) != unix.SizeofRtMsg }):
+	case !haveHeaders(r.Routes, unix.SizeofRtMsg), !haveHeaders(r.NexthopRoutes, unix.SizeofRtMsg),
+		!haveHeaders(r.Multipath, unix.SizeofRtMsg):
 		return errors.New("a route is incomplete")
-	case slices.ContainsFunc(r.Neighbors, func(n neighbor) bool { return len(n.Header) != unix.SizeofNdMsg }):
+	case slices.ContainsFunc(slices.Concat(r.Multipath, r.Groups), hopSet.hasDamagedHop):
+		return errors.New("a next hop is incomplete")
+	case !haveHeaders(r.Qdiscs, nl.SizeofTcMsg):
+		return errors.New("a qdisc is incomplete")
+	case !haveHeaders(r.Neighbors, unix.SizeofNdMsg):
 		return errors.New("a neighbor is incomplete")
 	}
 	return r.Sysctls.validate()

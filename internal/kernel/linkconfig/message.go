@@ -67,6 +67,18 @@ func (m message) clone() message {
 	return out
 }
 
+// only returns a copy without the attributes that are not listed.
+func (m message) only(attrs ...uint16) message {
+	m = m.clone()
+	maps.DeleteFunc(m.Attrs, func(attr uint16, _ []byte) bool { return !slices.Contains(attrs, attr) })
+	return m
+}
+
+// nested returns the attributes inside an attribute.
+func (m message) nested(attr uint16) message {
+	return message{Attrs: maps.Collect(rtlink.Walk(m.Attrs[attr]))}
+}
+
 // onLink returns a copy of a message whose header has an interface index, with that index replaced.
 func (m message) onLink(index int) message {
 	m = m.clone()
@@ -75,6 +87,12 @@ func (m message) onLink(index int) message {
 }
 
 func indexIn(header []byte) int { return int(binary.NativeEndian.Uint32(header[indexOffset:])) }
+
+func (m message) headerSize() int { return len(m.Header) }
+
+func haveHeaders[M interface{ headerSize() int }](messages []M, size int) bool {
+	return !slices.ContainsFunc(messages, func(m M) bool { return m.headerSize() != size })
+}
 
 func (m message) family() uint8 { return m.Header[0] }
 

@@ -42,6 +42,9 @@ type route struct {
 	message
 	// Leads is true for an IPv4 route that the kernel preferred to other routes with the same [routeKey].
 	Leads bool `json:"leads,omitempty"`
+	// IsBranch is true if the route stands for the link's part of a multipath route, or of a route with a nexthop object.
+	// Only a pod gets it in this form, as does the host after a rollback to a release that knows neither.
+	IsBranch bool `json:"isBranch,omitempty"`
 }
 
 // routeKey is equal for routes that compete for the same packets. The kernel uses the first of those routes.
@@ -150,21 +153,6 @@ func byKey(routes []route) map[routeKey][]route {
 	return groups
 }
 
-func readRoutes(conn *rtlink.Conn, index int) ([]route, error) {
-	all, err := dumpRoutes(conn)
-	groups := byKey(all)
-	var routes []route
-	for _, r := range all {
-		if !isIP(r.family()) || r.index() != index {
-			continue
-		}
-		group := groups[r.key()]
-		r.Leads = r.family() == unix.AF_INET && len(group) > 1 && group[0].index() == index && group[0].equal(r)
-		routes = append(routes, r)
-	}
-	return routes, err
-}
-
 func routeFrom(from nic.Route) route {
 	r := route{message: newMessage(unix.SizeofRtMsg)}
 	r.Header[0], r.Header[routeDstLen] = familyOf(from.To.Addr()), uint8(from.To.Bits())
@@ -213,7 +201,7 @@ func (c *Config) AddRoutes(conn *rtlink.Conn, index int) error {
 	// last.
 	for _, direct := range []bool{true, false} {
 		for _, r := range c.Routes {
-			if r.gateway().IsValid() == direct {
+			if r.gateway().IsValid() == direct || r.IsBranch && !c.inPod {
 				continue
 			}
 			if err := t.add(r); err != nil {
@@ -277,11 +265,11 @@ func (t routeTables) add(r route) error {
 		}
 	case i >= 0:
 		return nil
-	case slices.ContainsFunc(rivals, func(o route) bool { return t.conflict(r, o) }):
+	case !r.IsBranch && slices.ContainsFunc(rivals, func(o route) bool { return t.conflict(r, o) }):
 		return errRouteExists(r)
 	}
 	t.have[r.key()] = append(rivals, r)
-	return t.create(r, len(rivals) == 0)
+	return t.create(r, len(rivals) == 0 && !r.IsBranch)
 }
 
 // conflict reports whether a route cannot be added beside another one with the same key.

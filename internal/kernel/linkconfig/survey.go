@@ -7,20 +7,16 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
+	"path/filepath"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/rtlink"
-)
-
-const (
-	// rtaNexthopID is RTA_NH_ID of linux/rtnetlink.h.
-	rtaNexthopID = 30
-	// nexthopProtocol is a position in struct nhmsg. tcHandle and tcParent are positions in struct tcmsg.
-	nexthopProtocol, tcHandle, tcParent = 2, 8, 12
 )
 
 // Findings is the result of [Survey].
@@ -40,7 +36,7 @@ func (f Findings) lose(index int, format string, args ...any) {
 }
 
 // Survey examines only the links that the function movable selects, because a node also has a link for each pod. The
-// findings for other links are incomplete. sysctlRoot has the same meaning as in [Read].
+// findings for other links are incomplete. sysctlRoot is a mount of /proc/sys/net.
 func Survey(
 	conn *rtlink.Conn, links []netlink.Link, movable func(netlink.Link) bool, sysctlRoot string,
 ) (Findings, error) {
@@ -62,12 +58,13 @@ func Survey(
 			f.lose(attrs.Index, "has its own value of the IPv6 sysctl stable_secret")
 		}
 	}
-	return f, errors.Join(f.surveyIP(conn), f.surveyNexthops(conn), f.surveyQdiscs(conn, selected), f.surveyNftables(conn, links))
+	t, err := newRouting(conn, links, 0)
+	f.surveyNexthops(t.nexthops, sysctlRoot)
+	return f, errors.Join(err, f.surveyIP(conn, t), f.surveyQdiscs(conn, selected), f.surveyNftables(conn, links))
 }
 
-func (f Findings) surveyIP(conn *rtlink.Conn) error {
+func (f Findings) surveyIP(conn *rtlink.Conn, t routing) error {
 	addrs, addrErr := dumpAddresses(conn, 0)
-	routes, routeErr := dumpRoutes(conn)
 	neighbors, neighborErr := dumpNeighbors(conn)
 	owners := map[netip.Addr][]int{}
 	for _, a := range addrs {
@@ -79,9 +76,8 @@ func (f Findings) surveyIP(conn *rtlink.Conn) error {
 			f.lose(index, "has the address %s with autojoin", a)
 		}
 	}
-	for _, r := range routes {
-		f.Entries[r.index()]++
-		f.surveyRoute(r)
+	for _, r := range t.routes {
+		f.surveyRoute(r, t)
 		// The kernel deletes an IPv4 route when its source address is removed, and clears the source of an IPv6 route.
 		if source := r.ip(unix.RTA_PREFSRC); len(owners[source]) == 1 && owners[source][0] != r.index() {
 			f.lose(owners[source][0], "has the source address %s of another interface's route %s", source, r)
@@ -92,64 +88,64 @@ func (f Findings) surveyIP(conn *rtlink.Conn) error {
 			f.Entries[indexIn(n.Header)]++
 		}
 	}
-	return errors.Join(addrErr, routeErr, neighborErr)
+	return errors.Join(addrErr, neighborErr)
 }
 
-func (f Findings) surveyRoute(r route) {
-	for _, index := range append(multipathLinks(r.Attrs[unix.RTA_MULTIPATH]), r.index()) {
-		switch {
+func (f Findings) surveyRoute(r route, t routing) {
+	hops := r.hops()
+	isShared := len(hops) > 1 || r.has(rtaNexthopID)
+	for _, h := range hops {
+		index := indexIn(h.Header)
+		switch f.Entries[index] += len(hops); {
 		case r.family() == unix.AF_MPLS:
 			f.lose(index, "carries an MPLS route")
 		case !isIP(r.family()):
-		case r.has(rtaNexthopID):
-			f.lose(index, "carries the route to %s, which uses a nexthop object", r.to())
-		case r.has(unix.RTA_MULTIPATH):
-			f.lose(index, "is a next hop of the multipath route to %s", r.to())
-		case r.has(unix.RTA_ENCAP):
+		case slices.ContainsFunc(hops, func(h message) bool { return h.has(unix.RTA_ENCAP) }):
 			f.lose(index, "carries the route to %s, which has an encapsulation", r.to())
+		case !isShared:
+		case r.has(rtaNexthopID) && !t.nexthops.reaches(r.number(rtaNexthopID), index):
+			f.lose(index, "carries the static route to %s, which uses a routing daemon's nexthop object", r.to())
+		case len(t.byKey[r.key()]) > 1:
+			f.lose(index, "is a next hop of the route to %s, which has the same metric as another route there", r.to())
+		case r.has(unix.RTA_EXPIRES):
+			f.lose(index, "is a next hop of the route to %s, which expires", r.to())
+		case slices.ContainsFunc(hops, t.isDown):
+			f.lose(index, "is a next hop of the route to %s, which has a next hop on an interface that is down", r.to())
 		}
 	}
 }
 
-// multipathLinks returns the interface indexes in a list of struct rtnexthop.
-func multipathLinks(hops []byte) (indexes []int) {
-	for _, hop := range rtlink.Walk(hops) { // a hop starts with its length and two more bytes, as an attribute does
-		if len(hop) >= 4 {
-			indexes = append(indexes, int(binary.NativeEndian.Uint32(hop)))
+func (f Findings) surveyNexthops(all nexthops, sysctlRoot string) {
+	// Without this mode, routes do not show their links, so even the node's default route would go unnoticed.
+	compatible, _ := readValue(filepath.Join(sysctlRoot, "ipv4/nexthop_compat_mode"))
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		switch f.Entries[all.linkOf(id)]++; {
+		case compatible == "0":
+			f.lose(all.linkOf(id), "has the nexthop object %d while the sysctl nexthop_compat_mode is 0", id)
+		case all[id].has(unix.NHA_ENCAP):
+			f.lose(all.linkOf(id), "has the nexthop object %d, which has an encapsulation", id)
 		}
 	}
-	return indexes
 }
 
-func (f Findings) surveyNexthops(conn *rtlink.Conn) error {
-	nexthops, err := dump(conn, unix.RTM_GETNEXTHOP, newMessage(unix.SizeofNhmsg), func(header []byte) bool {
-		return !isLearned(header[nexthopProtocol])
-	})
-	if err != nil {
-		return fmt.Errorf("list nexthop objects: %w", err)
-	}
-	for _, n := range nexthops {
-		f.lose(int(n.number(unix.NHA_OIF)), "has the nexthop object %d", n.number(unix.NHA_ID))
-	}
-	return nil
-}
-
-// surveyQdiscs ignores the qdiscs that the kernel attaches by default, which have the handle 0. It also ignores an
-// ingress or clsact qdisc without filters, which has no effect and which Cilium leaves behind.
+// surveyQdiscs ignores an ingress or clsact qdisc without filters, which has no effect and which Cilium leaves behind.
 func (f Findings) surveyQdiscs(conn *rtlink.Conn, selected map[int]bool) error {
-	qdiscs, err := dump(conn, unix.RTM_GETQDISC, newMessage(nl.SizeofTcMsg), func(header []byte) bool {
-		return selected[indexIn(header)] && binary.NativeEndian.Uint32(header[tcHandle:]) != 0
-	})
-	if err != nil && !errors.Is(err, unix.EOPNOTSUPP) { // the kernel may lack traffic control
-		return fmt.Errorf("list qdiscs: %w", err)
+	qdiscs, err := dumpQdiscs(conn, selected)
+	if err != nil {
+		return err
 	}
 	for _, q := range qdiscs {
-		index, kind := indexIn(q.Header), unix.ByteSliceToString(q.Attrs[unix.TCA_KIND])
-		if kind != "ingress" && kind != "clsact" {
-			f.lose(index, "has the qdisc %s", kind)
-			continue
+		index := indexIn(q.Header)
+		var filterParents []uint32
+		switch {
+		case q.kind() == "ingress" || q.kind() == "clsact":
+			filterParents = []uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS}
+		case !q.isRecordable():
+			f.lose(index, "has the qdisc %s", q.kind())
+		case q.kind() == "fq_codel":
+			filterParents = []uint32{q.handle()}
 		}
-		for _, parent := range []uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS} {
+		for _, parent := range filterParents {
 			query := newMessage(nl.SizeofTcMsg).onLink(index)
 			binary.NativeEndian.PutUint32(query.Header[tcParent:], parent)
 			filters, err := dump(conn, unix.RTM_GETTFILTER, query, nil)

@@ -126,10 +126,10 @@ func hasOwnSecret(root, ifName string) bool {
 	return mode == stablePrivacy && secret != usual
 }
 
-// RestoreSysctls restores the sysctls and the IPv6 token of a link that is back on the host. It continues after a
-// failure. Call it before adding addresses: the link has come up with the default sysctls, so RestoreSysctls may
+// restoreSysctls restores the sysctls and the IPv6 token of a link that is back on the host. It continues after a
+// failure. Call it before adding addresses: the link has come up with the default sysctls, so restoreSysctls may
 // have to restart IPv6 on the link to remove what the kernel has configured since then.
-func (c *Config) RestoreSysctls(ctx context.Context, conn *rtlink.Conn, link netlink.Link, root string) error {
+func (c *Config) restoreSysctls(ctx context.Context, conn *rtlink.Conn, link netlink.Link, root string) error {
 	attrs := link.Attrs()
 	file := func(key string) string { return sysctlPath(root, attrs.Name, key) }
 	token, err := readToken(conn, attrs.Index)
@@ -166,7 +166,7 @@ func (c *Config) RestoreSysctls(ctx context.Context, conn *rtlink.Conn, link net
 	}
 	if mtu, known := c.Sysctls[ipv6MTU]; known {
 		if mtu != strconv.Itoa(attrs.MTU) {
-			awaitCarrier(ctx, conn, attrs.Index) // the kernel resets the IPv6 MTU when the carrier comes
+			awaitCarrier(ctx, conn, attrs.Index, carrierTimeout) // the kernel resets the IPv6 MTU when the carrier comes
 		}
 		errs = append(errs, SetSysctl(file(ipv6MTU), mtu))
 	}
@@ -174,8 +174,8 @@ func (c *Config) RestoreSysctls(ctx context.Context, conn *rtlink.Conn, link net
 }
 
 // awaitCarrier waits for a limited time while a link is up and not yet operational.
-func awaitCarrier(ctx context.Context, conn *rtlink.Conn, index int) {
-	ctx, cancel := context.WithTimeout(ctx, carrierTimeout)
+func awaitCarrier(ctx context.Context, conn *rtlink.Conn, index int, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		link, _ := conn.ByIndex(index)
@@ -197,7 +197,7 @@ func readToken(conn *rtlink.Conn, index int) (netip.Addr, error) {
 		return netip.Addr{}, fmt.Errorf("read the IPv6 token: %w", err)
 	}
 	for _, link := range links {
-		info := message{Attrs: maps.Collect(rtlink.Walk(link.Attrs[unix.IFLA_PROTINFO]))}
+		info := link.nested(unix.IFLA_PROTINFO)
 		if token := info.ip(unix.IFLA_INET6_TOKEN); !token.IsUnspecified() {
 			return token, nil
 		}

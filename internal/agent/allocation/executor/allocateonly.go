@@ -60,6 +60,15 @@ func (h *Host) checkReturned(ctx context.Context, dev types.Device) error {
 	return err
 }
 
+// setUpForPlugin changes only the host's multipath routes, which the plugin's move would delete.
+func (h *Host) setUpForPlugin(ctx context.Context, dev types.Device) error {
+	err := h.checkReturned(ctx, dev)
+	if removeHops := device.InfoOf(dev).RemoveHops; err == nil && removeHops != nil {
+		return removeHops()
+	}
+	return err
+}
+
 // takeOver makes the driver the owner of a device that its CNI plugin has finished with, and restores the link. If the
 // plugin was killed or lost its record of the device, the kernel returns the link to the host network namespace when
 // the pod's namespace is deleted, and the link keeps the name that it had in the pod.

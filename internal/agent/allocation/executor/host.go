@@ -92,7 +92,7 @@ func (h *Host) Snapshot(ctx context.Context, dev types.Device, config types.Devi
 // Setup implements [Devices].
 func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	if config.AllocateOnly {
-		return dev, h.checkReturned(ctx, dev)
+		return dev, h.setUpForPlugin(ctx, dev)
 	}
 	prepared, err := device.RowResult(device.From(dev).Prepare(ctx, config))
 	if err == nil && goesDownAtSetup(prepared) {

@@ -86,7 +86,7 @@ func (d *Device) Info() device.Info {
 			Address: d.Addr, Vendor: d.Vendor, DeviceID: d.DeviceID, Driver: d.Driver, Root: d.PCIeRoot, NUMANode: d.NUMANode,
 		},
 		ReadLink: d.identity, ReadHostState: d.hostState, ReadRDMADevice: d.currentRDMADevice,
-		LinkType: d.linkType, AltNames: strings.Fields(d.altNames),
+		LinkType: d.linkType, AltNames: strings.Fields(d.altNames), RemoveHops: d.removeHops,
 	}
 	if d.rdmaOnly {
 		info.CheckConfig = func(cfg types.DeviceConfig) error { return device.CheckRDMAOnly(d.name(), cfg) }

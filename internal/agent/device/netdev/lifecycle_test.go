@@ -269,22 +269,6 @@ func TestExamine(t *testing.T) {
 	require.Empty(t, skipReason(n.nic))
 }
 
-// Moving the NIC would permanently remove a multipath route from the node's other NICs too.
-func TestRouteOfSeveralWays(t *testing.T) {
-	n := newNode(t)
-	n.nic.PolicyRouted = true
-	route := &netlink.Route{Dst: netipx.PrefixIPNet(netip.MustParsePrefix("10.9.0.0/16")), Protocol: unix.RTPROT_BGP, MultiPath: []*netlink.NexthopInfo{
-		{LinkIndex: n.link(t, "rail0").Attrs().Index}, {LinkIndex: n.link(t, "leaf").Attrs().Index},
-	}}
-	require.NoError(t, n.RouteAdd(route))
-	_, err := n.nic.Remember(t.Context(), types.DeviceConfig{})
-	require.NoError(t, err, "a routing daemon follows the links")
-	route.Protocol = unix.RTPROT_STATIC
-	require.NoError(t, n.RouteReplace(route))
-	_, err = n.nic.Remember(t.Context(), types.DeviceConfig{})
-	require.ErrorContains(t, err, "it is a next hop of the multipath route to 10.9.0.0/16")
-}
-
 func TestSysctlsOfOtherFiles(t *testing.T) {
 	require.NoError(t, Sysctls{"ipv6/accept_ra": "0"}.validate())
 	require.Error(t, Sysctls{"ipv4/../all/forwarding": "0"}.validate())

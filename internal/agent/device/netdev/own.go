@@ -59,13 +59,33 @@ func (o *Own) config() *linkconfig.Config {
 	return linkconfig.FromAddressing(o.Addressing, linkconfig.Sysctls(o.Sysctls))
 }
 
+func (m *Manager) linkConfigs(host *nic.Place) linkconfig.Host {
+	return linkconfig.Host{Place: host, Log: m.log, Sysctls: m.node.NetSysctls, Owners: m.owners.Dir}
+}
+
+// removeHops implements [device.Info.RemoveHops].
+func (d *Device) removeHops() error {
+	if d.Original == nil || d.Original.Own == nil || !d.Original.Own.config().HasHops() {
+		return nil
+	}
+	host, link, err := d.onHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	if link == nil {
+		return nil // the NIC is in its pod already
+	}
+	return d.manager.linkConfigs(host).RemoveHops(link, d.Original.Own.Config)
+}
+
 // readOwn reads everything but the ethtool settings. The error wraps errTooLarge if the result cannot be stored.
 func (m *Manager) readOwn(host *nic.Place, link netlink.Link) (own *Own, err error) {
 	own = &Own{Sysctls: Sysctls{}}
 	if own.Addressing, err = host.Addressing(link.Attrs().Index); err != nil {
 		return nil, err
 	}
-	if own.Config, err = linkconfig.Read(host.Conn, link, m.node.NetSysctls); err != nil {
+	if own.Config, err = m.linkConfigs(host).Read(link); err != nil {
 		return nil, err
 	}
 	for key, value := range own.Config.Sysctls {

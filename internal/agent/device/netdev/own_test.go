@@ -76,10 +76,14 @@ func (h *realHost) enter(path string) {
 }
 
 // ip runs commands of ip(8) in the thread's namespace and returns their output.
-func (h *realHost) ip(commands ...string) string {
+func (h *realHost) ip(commands ...string) string { return h.batch("ip", commands) }
+
+func (h *realHost) tc(commands ...string) string { return h.batch("tc", commands) }
+
+func (h *realHost) batch(program string, commands []string) string {
 	h.t.Helper()
 	script := strings.Join(commands, "\n") + "\n"
-	cmd := exec.CommandContext(h.t.Context(), "ip", "-details", "-oneline", "-batch", "-")
+	cmd := exec.CommandContext(h.t.Context(), program, "-details", "-oneline", "-batch", "-")
 	cmd.Stdin = strings.NewReader(script)
 	out, err := cmd.CombinedOutput()
 	require.NoError(h.t, err, "%s\n%s", script, out)
@@ -137,8 +141,20 @@ func (h *realHost) nic() *Device {
 // lend gives the NIC to a pod and calls inPod in the pod's namespace. It then releases the NIC twice, with only the
 // journal's record as edited by edit.
 func (h *realHost) lend(cfg types.DeviceConfig, edit func(*Own), inPod func()) {
-	t, ctx, found := h.t, h.t.Context(), h.nic()
-	prepared, err := found.Prepare(ctx, cfg)
+	stored, pod := h.prepareAndStore(h.nic(), cfg, edit), testenv.NetNS(h.t)
+	for range 2 { // the second time, the link is in the pod already
+		_, err := h.mover.Attach(h.t.Context(), pod, device.Row(stored), 0, cfg)
+		require.NoError(h.t, err)
+	}
+	h.enter(pod)
+	inPod()
+	h.enter(h.path)
+	h.release(stored, pod, cfg)
+}
+
+func (h *realHost) prepareAndStore(found *Device, cfg types.DeviceConfig, edit func(*Own)) device.Device {
+	t := h.t
+	prepared, err := found.Prepare(t.Context(), cfg)
 	require.NoError(t, err)
 	if edit != nil {
 		edit(prepared.(*Device).Original.Own)
@@ -148,16 +164,13 @@ func (h *realHost) lend(cfg types.DeviceConfig, edit func(*Own), inPod func()) {
 	stored, err := h.Decode(data, device.Journal)
 	require.NoError(t, err)
 	stored.(*Device).id = found.id
+	return stored
+}
 
-	pod := testenv.NetNS(t)
-	for range 2 { // the second time, the link is in the pod already
-		_, err = h.mover.Attach(ctx, pod, device.Row(stored), 0, cfg)
-		require.NoError(t, err)
-	}
-	h.enter(pod)
-	inPod()
-	h.enter(h.path)
+func (h *realHost) release(stored device.Device, pod string, cfg types.DeviceConfig) {
+	t, ctx := h.t, h.t.Context()
 	require.NoError(t, h.mover.Detach(ctx, pod, device.Row(stored)))
+	require.NoError(t, h.mover.RemoveRules(pod, device.Row(stored), cfg))
 	for range 2 {
 		require.NoError(t, stored.Release(ctx, cfg, device.ReleaseOptions{}))
 	}
@@ -451,6 +464,7 @@ func TestDamagedConfig(t *testing.T) {
 
 // A NIC with configuration that cannot be restored is neither published nor prepared.
 func TestLossKeepsNICOnHost(t *testing.T) {
+	const multipath = "route add 10.9.0.0/16 nexthop dev other0 nexthop via 10.0.0.1 dev rail0"
 	ip := func(commands ...string) func(*realHost) { return func(h *realHost) { h.ip(commands...) } }
 	clsact := func(h *realHost) {
 		require.NoError(h.t, netlink.QdiscAdd(&netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{
@@ -467,14 +481,18 @@ func TestLossKeepsNICOnHost(t *testing.T) {
 		configure func(*realHost)
 		want      string
 	}{
-		"multipath": {ip("route add 10.9.0.0/16 nexthop dev other0 nexthop via 10.0.0.1 dev rail0"),
-			"is a next hop of the multipath route to 10.9.0.0/16"},
-		"IPv6 multipath": {ip("route add fd09::/48 via fe80::1 dev other0",
-			"route append fd09::/48 via fe80::1 dev rail0"),
-			"is a next hop of the multipath route to fd09::/48"},
-		"nexthop route": {ip("nexthop add id 7 dev rail0", "route add 10.9.0.0/16 nhid 7"),
-			"carries the route to 10.9.0.0/16, which uses a nexthop object"},
-		"nexthop object": {ip("nexthop add id 7 dev rail0"), "has the nexthop object 7"},
+		"multipath": {ip(multipath), ""},
+		"multipath with a rival": {ip(multipath, "route append 10.9.0.0/16 dev other0"),
+			"is a next hop of the route to 10.9.0.0/16, which has the same metric as another route there"},
+		"multipath with a dead hop": {ip(multipath, "link set other0 down"),
+			"is a next hop of the route to 10.9.0.0/16, which has a next hop on an interface that is down"},
+		"nexthop route": {ip("nexthop add id 7 dev rail0", "route add 10.9.0.0/16 nhid 7"), ""},
+		"learned nexthop": {ip("nexthop add id 7 dev rail0 proto zebra", "route add 10.9.0.0/16 nhid 7"),
+			"carries the static route to 10.9.0.0/16, which uses a routing daemon's nexthop object"},
+		"hidden default route": {func(h *realHost) {
+			h.sysctl("ipv4/nexthop_compat_mode=0")
+			h.ip("nexthop add id 7 dev rail0", "route add default nhid 7")
+		}, "has the nexthop object 7 while the sysctl nexthop_compat_mode is 0"},
 		"encapsulation": {ip("route add 10.9.0.0/16 encap ip id 1 dst 192.0.2.1 dev rail0"),
 			"carries the route to 10.9.0.0/16, which has an encapsulation"},
 		"source": {ip("route add 10.9.0.0/16 dev other0 src 10.0.0.5"),
@@ -485,10 +503,7 @@ func TestLossKeepsNICOnHost(t *testing.T) {
 			"has its own value of the IPv6 sysctl stable_secret"},
 		"XDP": {func(h *realHost) { require.NoError(h.t, netlink.LinkSetXdpFd(h.rail(), testenv.XDP(h.t))) },
 			"has an XDP program"},
-		"qdisc": {func(h *realHost) {
-			attrs := netlink.QdiscAttrs{LinkIndex: h.rail().Attrs().Index, Parent: netlink.HANDLE_ROOT}
-			require.NoError(h.t, netlink.QdiscAdd(&netlink.GenericQdisc{QdiscAttrs: attrs, QdiscType: "pfifo"}))
-		}, "has the qdisc pfifo"},
+		"qdisc": {func(h *realHost) { h.tc("qdisc add dev rail0 root pfifo_head_drop") }, "has the qdisc pfifo_head_drop"},
 		"filter": {func(h *realHost) {
 			clsact(h)
 			program, err := ebpf.NewProgram(&ebpf.ProgramSpec{

@@ -33,7 +33,7 @@ func (d *Device) Snapshot(ctx context.Context, cfg types.DeviceConfig) (device.D
 	return nil, fmt.Errorf("set up NIC %s: %w", d.Addr, err)
 }
 
-// Prepare implements [device.Device]. It only takes ownership of the NIC, which needs no configuration before it moves.
+// Prepare implements [device.Device]. It takes ownership of the NIC, and takes it out of the host's multipath routes.
 func (d *Device) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
 	if err := d.Info().Validate(cfg); err != nil {
 		return nil, err
@@ -42,6 +42,9 @@ func (d *Device) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.De
 	if err == nil {
 		var prepared *Device
 		if prepared, err = d.snapshot(ctx, cfg); err == nil {
+			err = prepared.removeHops()
+		}
+		if err == nil {
 			return prepared, nil
 		}
 		if first {

@@ -5,7 +5,6 @@ package netdev
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
@@ -49,20 +48,5 @@ func (d *Device) restore(ctx context.Context) error {
 		log.Warn("The original addresses, routes and settings of a NIC are unknown; if they are missing, reconfigure the NIC on the node")
 		return nil
 	}
-	config, index := own.config(), link.Attrs().Index
-	if err := config.RestoreSysctls(ctx, host.Conn, link, d.manager.node.NetSysctls); err != nil {
-		// The kernel manages some sysctls itself, and some depend on others.
-		log.Warn("Cannot restore the settings of a NIC that returned from a pod", "error", err)
-	}
-	if err := config.AddAddresses(host.Conn, link); err != nil {
-		return err
-	}
-	if err := config.AddRoutes(host.Conn, index); err != nil {
-		// Another interface may have taken over the routes, or the link may be down. Neither must block the release.
-		log.Warn("Cannot restore the routes of a NIC that returned from a pod", "error", err)
-	}
-	if err := errors.Join(config.AddNeighbors(host.Conn, index), config.AddMACs(host.Conn, index)); err != nil {
-		log.Warn("Cannot restore the neighbors or MAC addresses of a NIC that returned from a pod", "error", err)
-	}
-	return host.RestoreSettings(link, own.Settings)
+	return d.manager.linkConfigs(host).Restore(ctx, link, own.config(), own.Settings)
 }
