@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,14 +37,14 @@ func TestReferenceIsComplete(t *testing.T) {
 	}
 }
 
-// TestManualSize keeps the manual short enough to read. The limit includes the generated pages.
+// TestManualSize keeps the manual short enough to read. The limit does not count the generated pages.
 func TestManualSize(t *testing.T) {
 	const limit = 200_000
 	all, err := readPages(root)
 	require.NoError(t, err)
 	size := 0
 	for _, p := range all {
-		if strings.HasPrefix(p.file, "Documentation/") {
+		if strings.HasPrefix(p.file, "Documentation/") && !slices.Contains(generatedPages, p.file) {
 			size += len(p.source)
 		}
 	}

@@ -33,10 +33,10 @@ var foreignNames = strings.Fields(`
 	bnxt_re fail_over_mac max_bonds ib_umad ib_write_bw mlx5_ib spc_t
 `)
 
+var generatedPages = []string{"Documentation/api.md", "Documentation/helm-values.md"}
+
 // uncheckedPages are generated from the code, describe earlier releases, or describe the test cluster.
-var uncheckedPages = []string{
-	"Documentation/api.md", "Documentation/helm-values.md", "CHANGELOG.md", "test/lab/README.md",
-}
+var uncheckedPages = append([]string{"CHANGELOG.md", "test/lab/README.md"}, generatedPages...)
 
 // fieldTree maps the name of a field to the fields below it.
 type fieldTree map[string]fieldTree
