@@ -205,6 +205,14 @@ test-compat: ## Check that the API, flags, Helm values, metrics, CRDs and stored
 	$(GOTEST) ./test/compat/...
 	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice
 	cd tools && $(GOTEST) -count=1 $(COMPAT_TOOLS)
+	@$(MAKE) --no-print-directory test-released-simulation
+
+# The archive is the output of "git archive COMMIT test/simulation", so the test needs no Git history. That simulation
+# imports only public packages and brings its own devices, as a program written for the release does.
+.PHONY: test-released-simulation
+test-released-simulation: ## Run the unchanged simulation of release 0.2.0 against the current code.
+	@mkdir -p _out/v0.2.0 && tar -xzf api/released/v0.2.0/simulation.tar.gz -C _out/v0.2.0
+	NETWORKDRIVER_SIMULATION_STEPS=20000 $(GOTEST) -run '^TestSimulation$$' ./_out/v0.2.0/test/simulation
 
 # Many packages wait more than they compute, so more of them run at a time than there are CPUs.
 .PHONY: test-unit

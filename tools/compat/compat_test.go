@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/Masterminds/semver/v3"
 	"github.com/stretchr/testify/require"
@@ -68,20 +69,35 @@ func TestNames(t *testing.T) {
 		"helm-value":   "Keep the value in values.schema.json and in the templates.",
 		"metric":       "Keep exporting the metric, because dashboards and alerts query it.",
 		"metric-label": "Keep the label, because dashboards and alerts select by it.",
-		"reason":       "Keep the string. You can rename the Go constant and reword the message.",
+		"reason":       "Keep the string, in a constant with \"reason\" in its name. You can reword the message.",
 		"route":        "Keep serving the route, because probes and older clients call it.",
 		"table":        "Keep the table's name, because cilium-dbg users query it.",
 	}
-	names, candidates, err := findNames(t.Context(), repository)
+	names, err := findNames(t.Context(), repository)
 	require.NoError(t, err)
 	for version, released := range baselines(t, namesFile) {
 		for name := range strings.SplitSeq(strings.TrimSpace(released), "\n") {
-			if !slices.Contains(names, name) && !slices.Contains(candidates, name) {
+			if !slices.Contains(names, name) {
 				kind, rest, _ := strings.Cut(name, " ")
 				t.Errorf("The %s %q of %s no longer exists. %s", kind, rest, version, fixes[kind])
 			}
 		}
 	}
+}
+
+// A string that the product no longer reports must not count as a reason.
+func TestScanFindsOnlyReportedReasons(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, fstest.MapFS{
+		"go.mod":                         {Data: []byte("module example.com/m")},
+		"internal/fake/fake.go":          {Data: []byte(`package fake; const reason = "InFixture"`)},
+		"cmd/cilium-agent/main.go":       {Data: []byte(`package main; const reasonA = "Kept"; const title = "Heading"`)},
+		"cmd/cilium-agent/deprecated.go": {Data: []byte(`package main; const reasonB = "Deprecated"`)},
+		"cmd/cilium-operator/main.go":    {Data: []byte(`package main; var _ = meta.FindStatusCondition(nil, "Read")`)},
+	}))
+	names, err := scanPrograms(t.Context(), dir)
+	require.NoError(t, err)
+	require.Equal(t, []string{"reason Kept", "reason Kept in cilium-agent"}, names)
 }
 
 // The changelog, api/released and the chart must agree on which versions are released and which one is next.

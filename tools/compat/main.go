@@ -83,7 +83,7 @@ func writeBaseline(ctx context.Context, repository, dir, previous string) error 
 	if err != nil {
 		return err
 	}
-	names, _, err := findNames(ctx, repository)
+	names, err := findNames(ctx, repository)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,29 +21,26 @@ import (
 const chartDir = "install/helm/cilium-network-driver"
 
 // findNames returns the sorted names that users depend on, each as "KIND NAME".
-//
-// No registry lists the reasons of conditions and events, so a scan of the source finds them by the code around them.
-// That code may be refactored, so candidates has every string of the product that has the form of a reason.
-func findNames(ctx context.Context, repository string) (names, candidates []string, err error) {
+func findNames(ctx context.Context, repository string) ([]string, error) {
 	commands, err := commandNames(ctx, repository)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	values, err := helmValueNames(repository)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	metrics, err := metricNames()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	scanned, candidates, err := scanSource(repository)
+	scanned, err := scanPrograms(ctx, repository)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	names = slices.Concat(commands, values, metrics, scanned)
+	names := slices.Concat(commands, values, metrics, scanned)
 	slices.Sort(names)
-	return slices.Compact(names), candidates, nil
+	return slices.Compact(names), nil
 }
 
 // withoutFlags are the programs that a container runtime calls with a fixed protocol.
@@ -161,44 +157,55 @@ var (
 	reasonPattern = regexp.MustCompile(`^[A-Za-z]+$`)
 	// reasonContext matches the names of the constants and functions that define or use condition types and reasons.
 	reasonContext = regexp.MustCompile(`(?i)reason|condition|^cause|^state$|^eventf?$`)
+	// conditionReader matches the functions that only look a condition up.
+	conditionReader = regexp.MustCompile(`^(Find|Is)`)
 )
 
-// scanSource returns the HTTP routes and reasons in the product's Go files, and all strings that could be reasons.
-func scanSource(repository string) (names, candidates []string, err error) {
-	scan := func(path string, _ fs.DirEntry, err error) error {
-		// A name that is left only in a test or in a deprecated.go no longer reaches users.
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") ||
-			filepath.Base(path) == "deprecated.go" || strings.Contains(path, "/testdata/") {
-			return err
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+// ownFiles is a template for "go list" that prints the Go files of the main module's packages.
+const ownFiles = `{{if and .Module .Module.Main}}{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}{{end}}`
+
+// scanPrograms returns the HTTP routes and the reasons of conditions and events. No registry lists them, so it scans
+// the files that the agent and the operator are built from. It also returns each reason with its program, because both
+// may use the same word.
+func scanPrograms(ctx context.Context, repository string) ([]string, error) {
+	var names []string
+	for _, program := range []string{"cilium-agent", "cilium-operator"} {
+		files, err := output(ctx, repository, "go", "list", "-deps", "-f", ownFiles, "./cmd/"+program)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		ast.PreorderStack(file, nil, func(node ast.Node, parents []ast.Node) bool {
-			literal, ok := node.(*ast.BasicLit)
-			if !ok || literal.Kind != token.STRING {
-				return true
+		for path := range strings.SplitSeq(strings.TrimSpace(files), "\n") {
+			// A name in a deprecated.go no longer reaches users, and package clusterdevices only reads reasons.
+			if filepath.Base(path) == "deprecated.go" || filepath.Base(filepath.Dir(path)) == "clusterdevices" {
+				continue
 			}
-			switch text, _ := strconv.Unquote(literal.Value); {
-			case routePattern.MatchString(text):
-				names = append(names, "route "+text)
-			case reasonPattern.MatchString(text):
-				candidates = append(candidates, "reason "+text)
-				if text != strings.ToLower(text) && reasonContext.MatchString(contextName(parents)) {
-					names = append(names, "reason "+text)
-				}
+			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			if err != nil {
+				return nil, err
 			}
+			names = append(names, namesInFile(file, program)...)
+		}
+	}
+	return names, nil
+}
+
+// namesInFile recognizes a reason by the code around it.
+func namesInFile(file *ast.File, program string) (names []string) {
+	ast.PreorderStack(file, nil, func(node ast.Node, parents []ast.Node) bool {
+		literal, ok := node.(*ast.BasicLit)
+		if !ok || literal.Kind != token.STRING {
 			return true
-		})
-		return nil
-	}
-	for _, dir := range []string{"api", "cmd", "internal", "operator", "pkg"} {
-		if err := filepath.WalkDir(filepath.Join(repository, dir), scan); err != nil {
-			return nil, nil, err
 		}
-	}
-	return names, candidates, nil
+		switch text, _ := strconv.Unquote(literal.Value); {
+		case routePattern.MatchString(text):
+			names = append(names, "route "+text)
+		case reasonPattern.MatchString(text) && text != strings.ToLower(text) &&
+			reasonContext.MatchString(contextName(parents)):
+			names = append(names, "reason "+text, "reason "+text+" in "+program)
+		}
+		return true
+	})
+	return names
 }
 
 // contextName returns the name of the constant or field that a literal is the value of, of the method that it is
@@ -212,7 +219,7 @@ func contextName(parents []ast.Node) string {
 			return key.Name
 		}
 	case *ast.CallExpr:
-		if method, ok := parent.Fun.(*ast.SelectorExpr); ok {
+		if method, ok := parent.Fun.(*ast.SelectorExpr); ok && !conditionReader.MatchString(method.Sel.Name) {
 			return method.Sel.Name
 		}
 	case *ast.ReturnStmt:
