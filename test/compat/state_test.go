@@ -143,3 +143,16 @@ func TestClaimParameters(t *testing.T) {
 		s.requireSame(t, written)
 	})
 }
+
+// The backup has the same files as the journal.
+func TestJournalBackup(t *testing.T) {
+	eachSample(t, "journal/*.json", func(t *testing.T, s sample) {
+		params := openJournal(t).Params
+		params.Dir = filepath.Join(t.TempDir(), "deleted")
+		params.Backup = filepath.Dir(write(t, s.data, t.TempDir(), "backup", s.name()))
+		j := journal.New(params)
+		require.NoError(t, j.Open(), unreadable)
+		require.Len(t, j.Entries(), 1, unreadable)
+		require.Empty(t, j.Entries()[0].Quarantine, unreadable)
+	})
+}

@@ -36,10 +36,20 @@ func unwrap(d types.Device) (Device, bool) {
 	case interface{ wrapped() Device }:
 		return d.wrapped(), true
 	case Device:
-		return d, true
+		return d, !embedsBuiltin(d)
 	}
 	return nil, false
 }
+
+// embedsBuiltin reports whether a program's type embeds one of the agent's devices or managers. Such a type
+// inherits this package's interface, but overrides the methods of package types. Only an adapter calls those.
+func embedsBuiltin[T comparable](v T) bool {
+	b, ok := any(v).(embeddable[T])
+	return ok && b.Builtin() != v
+}
+
+// embeddable is a device or manager whose type has a public name. Builtin returns its receiver.
+type embeddable[T any] interface{ Builtin() T }
 
 // Row returns the device in the form that table rows hold. It returns nil if the argument is nil. Row(From(d)) is d.
 func Row(d Device) types.Device {
@@ -105,7 +115,11 @@ func As[T Device](d Device) (T, bool) {
 type adaptedDevice struct{ device types.Device }
 
 func (a adaptedDevice) Info() Info {
-	i := Info{Name: a.device.IfName(), KernelIfName: a.device.KernelIfName(), adapted: a.device}
+	var i Info
+	if d, ok := a.device.(embeddable[Device]); ok {
+		i = d.Builtin().Info()
+	}
+	i.Name, i.KernelIfName, i.adapted = a.device.IfName(), a.device.KernelIfName(), a.device
 	_, i.Rebindable = a.device.(types.Renewable)
 	if d, ok := a.device.(types.Owned); ok {
 		i.OwnerKey = d.NIC()
@@ -175,6 +189,9 @@ func (a adaptedDevice) Release(ctx context.Context, cfg types.DeviceConfig, opts
 		return a.device.Free(ctx, cfg)
 	}
 	restored, err := d.BindBack(ctx)
+	if b, ok := d.(embeddable[Device]); ok && err == nil && restored == Row(b.Builtin()) {
+		return a.device.Free(ctx, cfg) // the embedded device has not changed
+	}
 	if err == nil && restored != a.device && opts.RestoreLink != nil {
 		err = opts.RestoreLink(From(restored))
 	}
@@ -248,7 +265,8 @@ func (r RowDevice) Merge(prepared types.Device) types.Device {
 
 // FromManager returns a [types.DeviceManager] as a [Manager].
 func FromManager(m types.DeviceManager) Manager {
-	if native, ok := m.(Manager); ok {
+	native, isNative := m.(Manager)
+	if isNative && !embedsBuiltin(native) {
 		return native
 	}
 	a := adaptedManager{DeviceManager: m, Checker: ManagerDefaults{}, Examiner: ManagerDefaults{}}
@@ -256,7 +274,7 @@ func FromManager(m types.DeviceManager) Manager {
 		a.Checker = checker
 	}
 	if examiner, ok := m.(types.Examiner); ok {
-		a.Examiner, a.reportsHealth = examiner, true
+		a.Examiner, a.reportsHealth = examiner, !isNative || native.ReportsHealth()
 	}
 	return a
 }
@@ -308,14 +326,6 @@ func NewKind[C any](
 			}
 		},
 	}
-}
-
-// FromKind returns a [types.Kind] as a [Kind].
-func FromKind(k types.Kind) Kind {
-	return Kind{Type: k.Type, Config: k.Config, Start: func(node types.Node) func(any) Manager {
-		newManager := k.Start(node)
-		return func(config any) Manager { return FromManager(newManager(config)) }
-	}}
 }
 
 // ToKind returns a [Kind] as a [types.Kind]. The kind's managers must also implement [types.DeviceManager], as

@@ -21,3 +21,6 @@ func (m *Manager) RestoreDevice(data []byte) (types.Device, error) {
 func (m *Manager) RestoreUnfinished(data []byte) (types.Device, error) {
 	return device.RowResult(m.Decode(data, device.UncommittedJournal))
 }
+
+// Builtin lets package device distinguish the manager from a program's type that embeds it.
+func (m *Manager) Builtin() device.Manager { return m }

@@ -148,3 +148,9 @@ func (d *Device) Addressing() nic.Addressing { return d.Info().Addressing }
 //
 // Deprecated: Use Rebind.
 func (d *Device) Spend(context.Context) (types.Renewable, error) { return d.beforeRebind(), nil }
+
+// Builtin lets package device distinguish the manager from a program's type that embeds it.
+func (m *Manager) Builtin() device.Manager { return m }
+
+// Builtin lets package device distinguish the device from a program's type that embeds it.
+func (d *Device) Builtin() device.Device { return d }

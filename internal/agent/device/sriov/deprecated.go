@@ -161,3 +161,9 @@ func (d *Device) Spend(ctx context.Context) (types.Renewable, error) {
 	}
 	return next, nil
 }
+
+// Builtin lets package device distinguish the manager from a program's type that embeds it.
+func (m *Manager) Builtin() device.Manager { return m }
+
+// Builtin lets package device distinguish the device from a program's type that embeds it.
+func (d *Device) Builtin() device.Device { return d }

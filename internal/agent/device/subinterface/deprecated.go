@@ -62,3 +62,6 @@ func (r parentRow) Ports() []string { return r.parent.Info().Ports }
 func (r parentRow) Share(name, owner string) types.Device {
 	return device.Row(r.parent.newShare(name, owner))
 }
+
+// Builtin lets package device distinguish the manager from a program's type that embeds it.
+func (m *Manager) Builtin() device.Manager { return m }
