@@ -61,6 +61,7 @@ type function struct {
 	representor      *Link
 	rdma             *rdmaDevice
 	entry            Entry
+	macWasSet        bool
 	// The VF is missing from the VF table until resetUntil, and its interface is busy until busyUntil.
 	resetUntil, busyUntil time.Time
 }

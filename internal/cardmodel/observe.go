@@ -61,7 +61,11 @@ func (n *Node) State(vf int) map[string]string {
 		state["interface"] = fmt.Sprintf("%s in %q, %s, MTU %d, up %t", l.Name, l.Namespace, mac, l.MTU, l.Up)
 	}
 	if f.rdma != nil {
-		state["RDMA device"] = fmt.Sprintf("%+v", *f.rdma)
+		device := *f.rdma
+		if device.guid == clearedGUID { // both mean no GUID, and no MAC address leads back to zero
+			device.guid = zeroGUID
+		}
+		state["RDMA device"] = fmt.Sprintf("%+v", device)
 	}
 	return state
 }

@@ -9,7 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const zeroGUID = "0000:0000:0000:0000"
+const (
+	zeroGUID = "0000:0000:0000:0000"
+	// clearedGUID is what node_guid_gen_from_mac derives from a cleared MAC address, for every VF alike.
+	clearedGUID = "0000:00ff:fe00:0000"
+)
 
 type rdmaDevice struct{ name, namespace, guid string }
 
@@ -20,6 +24,9 @@ func (n *Node) addRDMA(f *function) {
 	f.rdma = &rdmaDevice{name: fmt.Sprint(n.Card.RDMAPrefix, f.id+1), guid: fmt.Sprintf("0200:0000:0000:%04x", f.id+2)}
 	if n.Card.GUIDFromMAC && f != n.pf && f.entry.MAC == "" {
 		f.rdma.guid = zeroGUID
+		if f.macWasSet {
+			f.rdma.guid = clearedGUID
+		}
 	}
 	n.write(f.path("infiniband_verbs", fmt.Sprint("uverbs", f.id+1), "ibdev"), f.rdma.name)
 	n.showRDMA(f)
@@ -76,8 +83,8 @@ func (n *Node) CheckRDMACM(vf int, namespace string) error {
 		switch {
 		case f.rdma == nil || f.rdma.namespace != namespace:
 			return fmt.Errorf("VF %d has no RDMA device in namespace %q", vf, namespace)
-		case f.rdma.guid == zeroGUID:
-			return fmt.Errorf("RDMA device %s has no node GUID", f.rdma.name)
+		case f.rdma.guid == zeroGUID || f.rdma.guid == clearedGUID:
+			return fmt.Errorf("RDMA device %s has no node GUID of its own", f.rdma.name)
 		}
 		return nil
 	})

@@ -51,6 +51,7 @@ func (n *Node) set(vf int, kind Setting, uses map[Setting]bool, change func(*Ent
 		if time.Now().Before(f.resetUntil) {
 			return cmp.Or(n.Card.ResetError, unix.EBUSY)
 		}
+		f.macWasSet = f.macWasSet || kind == MAC
 		before := f.entry
 		if change(&f.entry); f.entry != before && slices.Contains(n.Card.Restarts, kind) {
 			f.busyUntil = time.Now().Add(n.Card.RestartTime)

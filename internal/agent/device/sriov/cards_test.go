@@ -369,3 +369,35 @@ func TestVLANIsSetWithoutVFTable(t *testing.T) {
 		require.Zero(t, node.kernel.vfs[pf][0].VLAN)
 	}
 }
+
+func TestForcedLinkDoesNotHideAPulledCable(t *testing.T) {
+	const noCarrier = "ens1f0 has no carrier"
+	switchdev := cardmodel.ICE()
+	switchdev.Switchdev = true
+	onCard(t, switchdev, func(t *testing.T, m *model) {
+		var none types.DeviceConfig
+		d := m.claim(t, 0, none)
+		require.NoError(t, m.kernel.SetVFLinkState(0, 0, v2alpha1.LinkStateEnable)) // as ice_repr_open does
+		require.Empty(t, m.faults(t, d, none))
+		m.PullCable()
+		require.Contains(t, fmt.Sprint(m.faults(t, d, none)), noCarrier)
+	})
+	onCard(t, cardmodel.MLX5(), func(t *testing.T, m *model) {
+		member := inNetwork(types.Network{VF: types.VFRights{LinkState: v2alpha1.LinkStateEnable}})
+		d := m.claim(t, 0, member)
+		member.Bond = &types.Bond{}
+		m.PullCable()
+		require.Contains(t, fmt.Sprint(m.faults(t, d, member)), noCarrier)
+	})
+}
+
+func TestUsedVFGetsNodeGUID(t *testing.T) {
+	cfg := types.DeviceConfig{RDMA: true}
+	onCard(t, cardmodel.MLX5(), func(t *testing.T, m *model) {
+		for range 2 {
+			d := m.claim(t, 0, cfg)
+			require.NoError(t, m.CheckRDMACM(0, m.pod.Path))
+			require.NoError(t, m.release(t.Context(), d, cfg))
+		}
+	})
+}

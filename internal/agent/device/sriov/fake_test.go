@@ -220,10 +220,11 @@ func (t *tree) indexOf(addr string) int {
 // fakeKernel simulates rtnetlink, with injected failures.
 type fakeKernel struct {
 	// mu guards the fields below.
-	mu     sync.Mutex
-	links  map[int]link
-	vfs    map[int]map[int]VFSettings
-	routes []int
+	mu        sync.Mutex
+	links     map[int]link
+	vfs       map[int]map[int]VFSettings
+	routes    []int
+	rdmaUsers map[string]uint64
 	// noTable hides the VF tables, as a driver without ndo_get_vf_config does.
 	noTable bool
 	// policyRoutes is true if the routes are in a policy routing table.

@@ -148,8 +148,9 @@ func (m *Manager) faultsOn(pf *port, d *Device, cfg types.DeviceConfig) (faults 
 		faults = append(faults, types.Fault{Cause: cause, Of: types.OfVF, Message: fmt.Sprintf(format, args...)})
 	}
 	entry := pf.vfs[d.VFID]
-	// A VF whose link is forced up is meant to reach the other VFs without a cable.
-	forcedUp := entry.Rights.LinkState == v2alpha1.LinkStateEnable
+	// A VF whose link is forced up is meant to reach the other VFs without a cable. But a bond must still fail
+	// over, and in switchdev mode it is the PF's driver that forces the link up (ice_repr_open).
+	forcedUp := entry.Rights.LinkState == v2alpha1.LinkStateEnable && cfg.Bond == nil && !pf.switchdev()
 	if pf.fault != nil && !(forcedUp && pf.fault.Cause == types.CauseNoCarrier) {
 		faults = append(faults, *pf.fault)
 	}

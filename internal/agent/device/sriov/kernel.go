@@ -78,6 +78,8 @@ type kernel interface {
 	CheckUnshared(ctx context.Context, index int, searched []netnamespace.ID) error
 	// Shared is [nic.Place.Shared] for the same namespaces that CheckUnshared searches.
 	Shared(ctx context.Context, searched []netnamespace.ID) (map[int]string, error)
+	// RDMAUsers returns how many times programs have opened each RDMA device, by its name.
+	RDMAUsers() (map[string]uint64, error)
 	// Link reads one interface.
 	Link(index int) (link, error)
 	// Settings reads the ethtool settings of an interface, and RestoreSettings sets those that differ.
@@ -148,6 +150,15 @@ func (k rtnetlink) CheckUnshared(ctx context.Context, index int, searched []netn
 	return k.withLink(index, func(host *nic.Place, found netlink.Link) error {
 		return host.CheckUnshared(ctx, found, searchAfter(searched))
 	})
+}
+
+func (rtnetlink) RDMAUsers() (map[string]uint64, error) {
+	devices, err := netlink.RdmaResourceList()
+	users := map[string]uint64{}
+	for _, d := range devices {
+		users[d.Name] = d.RdmaResourceSummaryEntries["ctx"]
+	}
+	return users, err
 }
 
 func (k rtnetlink) Shared(ctx context.Context, searched []netnamespace.ID) (shared map[int]string, err error) {

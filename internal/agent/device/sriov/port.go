@@ -118,6 +118,9 @@ func (s sysfs) rdmaAttribute(addr, name string) string {
 	return value
 }
 
+// lacksNodeGUID reports whether the RDMA device has no node GUID of its own. The second value is what mlx5 derives from
+// a cleared MAC address (node_guid_gen_from_mac).
 func (s sysfs) lacksNodeGUID(addr string) bool {
-	return s.rdmaAttribute(addr, "node_guid") == "0000:0000:0000:0000"
+	guid := s.rdmaAttribute(addr, "node_guid")
+	return guid == "0000:0000:0000:0000" || guid == "0000:00ff:fe00:0000"
 }

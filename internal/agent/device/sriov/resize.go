@@ -4,15 +4,18 @@
 package sriov
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/rdma"
 )
 
 // withdrawDelay is the minimum time between unpublishing free VFs and removing them, so that the scheduler can notice.
@@ -87,13 +90,14 @@ func (p *provisioner) usersOf(ctx context.Context, addr string) (users []string,
 		return nil, fmt.Errorf("read the node's own network: %w", err)
 	}
 	var onHost []*virtFn
+	rdmaUsers := sync.OnceValues(p.kernel.RDMAUsers)
 	pfs := map[string]*physFn{}
 	for _, vfAddr := range slices.Sorted(maps.Keys(ids)) {
 		vf, err := p.sysfs.virtFnLikely(vfAddr, ids[vfAddr], pfs)
 		if err != nil {
 			return nil, fmt.Errorf("read VF %d: %w", ids[vfAddr], err)
 		}
-		if user := p.userOf(vf); user != "" {
+		if user := cmp.Or(p.userOf(vf), p.rdmaUserOf(vf, rdmaUsers)); user != "" {
 			users = append(users, fmt.Sprintf("VF %d: %s", vf.id, user))
 		} else if vf.netdev != nil {
 			if err := p.checkUnusedByNode(vf, view); err != nil {
@@ -130,6 +134,26 @@ func (p *provisioner) userOf(vf *virtFn) string {
 		if enabled, err := readInt(p.sysfs.path(vf.addr, "enable")); err != nil || enabled != 0 {
 			return "a program uses it through " + vf.driver
 		}
+	}
+	return ""
+}
+
+// rdmaUserOf returns what uses the VF's RDMA device, or "". Such a program needs neither an IP address nor vfio-pci.
+func (p *provisioner) rdmaUserOf(vf *virtFn, rdmaUsers func() (map[string]uint64, error)) string {
+	d, err := rdma.Sysfs(p.sysfs.root).Of(vf.addr, "")
+	switch {
+	case err != nil:
+		return err.Error()
+	case d.Name == "":
+		return ""
+	case !p.sysfs.has(vf.addr, "infiniband", d.Name):
+		return fmt.Sprintf("its RDMA device %s is not in the host's network namespace", d.Name)
+	}
+	switch users, err := rdmaUsers(); {
+	case err != nil:
+		return fmt.Sprintf("the users of its RDMA device %s are unknown: %v", d.Name, err)
+	case users[d.Name] > 0:
+		return "a program uses its RDMA device " + d.Name
 	}
 	return ""
 }

@@ -90,6 +90,8 @@ func resizing(node *tree, work *PFWork, answer func(string) (string, error)) (*M
 
 func accept(value string) (string, error) { return value, nil }
 
+func (k *fakeKernel) RDMAUsers() (map[string]uint64, error) { return k.rdmaUsers, nil }
+
 func TestResizeSparesOtherUsers(t *testing.T) {
 	const vf, index = "0000:03:10.0", 3
 	onVFIO := func(enable string) func(*tree) {
@@ -99,11 +101,24 @@ func TestResizeSparesOtherUsers(t *testing.T) {
 			n.write(filepath.Join(bus, vf, "enable"), enable)
 		}
 	}
+	withRDMA := func(onHost bool, users uint64) func(*tree) {
+		return func(n *tree) {
+			n.mkdir(filepath.Join(bus, vf, "infiniband_verbs/uverbs2"))
+			n.write(filepath.Join(bus, vf, "infiniband_verbs/uverbs2/ibdev"), "mlx5_2")
+			if onHost {
+				n.mkdir(filepath.Join(bus, vf, "infiniband/mlx5_2"))
+				n.kernel.rdmaUsers = map[string]uint64{"mlx5_0": 1, "mlx5_2": users}
+			}
+		}
+	}
 	for name, test := range map[string]struct {
 		arrange func(*tree)
 		state   v2alpha1.PFState
 		message string
 	}{
+		"idle RDMA device":  {withRDMA(true, 0), v2alpha1.PFConfigured, ""},
+		"open RDMA device":  {withRDMA(true, 1), v2alpha1.PFWaiting, "a program uses its RDMA device mlx5_2"},
+		"moved RDMA device": {withRDMA(false, 0), v2alpha1.PFWaiting, "RDMA device mlx5_2 is not in the host's"},
 		"idle on vfio-pci":  {onVFIO("0"), v2alpha1.PFConfigured, ""},
 		"open on vfio-pci":  {onVFIO("1"), v2alpha1.PFWaiting, "a program uses it through vfio-pci"},
 		"another namespace": {func(n *tree) { n.hideNetdev(vf, pfName+"v0") }, v2alpha1.PFWaiting, "not in the host's"},
