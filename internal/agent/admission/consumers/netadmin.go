@@ -6,6 +6,7 @@ package consumers
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -35,6 +36,16 @@ func administrator(pod *corev1.Pod) string {
 	return ""
 }
 
+// isTerminating reports whether the pod will start no more containers. Kubelet reports a terminal phase only after
+// Unprepare, but it sets the reason of the condition as soon as the last container has exited.
+func isTerminating(pod *corev1.Pod) bool {
+	return pod.DeletionTimestamp != nil ||
+		pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed ||
+		slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+			return c.Type == corev1.ContainersReady && (c.Reason == "PodCompleted" || c.Reason == "PodFailed")
+		})
+}
+
 // end records the capabilities of a pod that will start no more containers. The caller holds the store's lock.
 func (s *store) end(pod *corev1.Pod) {
 	if len(pod.Spec.ResourceClaims) == 0 && pod.Status.ExtendedResourceClaimStatus == nil {
@@ -59,7 +70,7 @@ func (s *store) administratorOf(pod kubetypes.UID) (container string, known bool
 }
 
 // Administered returns the reason why the device's pod may have created links on top of the device, or "". Unless the
-// pod is being deleted, Administered asks the API server, because the pod may have an ephemeral container that the
+// pod is terminating, Administered asks the API server, because the pod may have an ephemeral container that the
 // agent has not seen yet.
 func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) string {
 	container, known := g.pods.administratorOf(row.PodUID)

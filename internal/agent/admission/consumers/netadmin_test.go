@@ -49,6 +49,12 @@ func TestAdministered(t *testing.T) {
 	debugged.Spec.EphemeralContainers = ephemeral(adding("NET_ADMIN"))
 	ending, successor := plain.DeepCopy(), plain.DeepCopy()
 	ending.DeletionTimestamp, successor.UID = new(metav1.Now()), "another"
+	notReady := func(pod *corev1.Pod, phase corev1.PodPhase, reason string) func(*store) error {
+		pod = pod.DeepCopy()
+		pod.Status.Phase = phase
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.ContainersReady, Reason: reason}}
+		return func(s *store) error { return s.Update(pod) }
+	}
 	const had, unknown = "container debug of its pod had NET_ADMIN", "its pod's capabilities are unknown: "
 
 	for name, c := range map[string]struct {
@@ -60,6 +66,10 @@ func TestAdministered(t *testing.T) {
 		"completed":                   {func(s *store) error { return s.Update(plain) }, plain, ""},
 		"the watch is behind":         {func(s *store) error { return s.Update(plain) }, debugged, had},
 		"the watch may be behind":     {func(s *store) error { return s.Update(plain) }, nil, unknown + "get the pod: away"},
+		"succeeded":                   {notReady(plain, corev1.PodSucceeded, ""), nil, ""},
+		"about to succeed":            {notReady(plain, corev1.PodRunning, "PodCompleted"), nil, ""},
+		"about to fail, and it had":   {notReady(debugged, corev1.PodRunning, "PodFailed"), nil, had},
+		"restarting":                  {notReady(plain, corev1.PodRunning, "ContainersNotReady"), debugged, had},
 		"being deleted":               {func(s *store) error { return s.Update(ending) }, nil, ""},
 		"being deleted at the start":  {func(s *store) error { return s.Replace([]any{ending}, "") }, nil, ""},
 		"deleted at once":             {func(s *store) error { return s.Delete(plain) }, nil, ""},

@@ -146,7 +146,7 @@ func (s *store) Update(object any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.specs[pod.UID] = kept
-	if pod.DeletionTimestamp != nil {
+	if isTerminating(pod) {
 		s.end(pod)
 	}
 	return nil
@@ -171,7 +171,7 @@ func (s *store) Replace(objects []any, _ string) error {
 	defer s.mu.Unlock()
 	s.specs = specs
 	for _, object := range objects {
-		if pod := object.(*corev1.Pod); pod.DeletionTimestamp != nil {
+		if pod := object.(*corev1.Pod); isTerminating(pod) {
 			s.end(pod)
 		}
 	}
