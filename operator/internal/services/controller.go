@@ -26,6 +26,8 @@ import (
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/endpointslice"
 	sliceutil "k8s.io/endpointslice/util"
+
+	"github.com/cilium/networkdriver/operator/internal/fairqueue"
 )
 
 const (
@@ -44,6 +46,7 @@ const (
 
 	reasonInvalidService = "InvalidNetworkService"
 	reasonNotOnNetwork   = "NoPodOnNetwork"
+	reasonForeignSlices  = "ForeignEndpointSlices"
 	reasonWriteFailed    = "FailedToUpdateEndpointSlices"
 )
 
@@ -78,13 +81,10 @@ func runController(ctx context.Context, log *slog.Logger, client kubernetes.Inte
 		log: log, client: client, namespaces: map[string]runningWatch{},
 		events:   broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "cilium-operator"}),
 		services: coreinformers.NewServiceInformer(client, metav1.NamespaceAll, 0, nil),
-		slices: discoveryinformers.NewFilteredEndpointSliceInformer(client, metav1.NamespaceAll, 0,
-			cache.Indexers{byService: func(obj any) ([]string, error) {
-				return []string{serviceOf(obj.(*discoveryv1.EndpointSlice)).String()}, nil
-			}},
-			func(o *metav1.ListOptions) { o.LabelSelector = discoveryv1.LabelManagedBy + "=" + managedBy }),
-		queue: workqueue.NewTypedRateLimitingQueue(
-			workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](firstRetry, lastRetry)),
+		slices:   newSliceInformer(client, metav1.NamespaceAll, discoveryv1.LabelManagedBy+"="+managedBy),
+		queue: fairqueue.New(
+			workqueue.NewTypedItemExponentialFailureRateLimiter[cache.ObjectName](firstRetry, lastRetry),
+			func(name cache.ObjectName) string { return name.Namespace }),
 		tracker: sliceutil.NewEndpointSliceTracker(),
 	}
 	c.reconciler = endpointslice.NewReconciler(
@@ -103,6 +103,14 @@ func runController(ctx context.Context, log *slog.Logger, client kubernetes.Inte
 	}
 	<-ctx.Done()
 	return nil
+}
+
+func newSliceInformer(client kubernetes.Interface, namespace, selector string) cache.SharedIndexInformer {
+	return discoveryinformers.NewFilteredEndpointSliceInformer(client, namespace, 0,
+		cache.Indexers{byService: func(obj any) ([]string, error) {
+			return []string{serviceOf(obj.(*discoveryv1.EndpointSlice)).String()}, nil
+		}},
+		func(o *metav1.ListOptions) { o.LabelSelector = selector })
 }
 
 func serviceOf(slice *discoveryv1.EndpointSlice) cache.ObjectName {
@@ -181,6 +189,10 @@ func (c *controller) sync(ctx context.Context, name cache.ObjectName) error {
 	}
 	if c.tracker.StaleSlices(service, slices) {
 		return errStaleCache
+	}
+	if foreign := watch.foreignSliceOf(name); foreign != "" {
+		c.events.Eventf(service, corev1.EventTypeWarning, reasonForeignSlices, "DNS also returns the addresses in "+
+			"EndpointSlice %s, which the driver does not manage; if a removed selector left it, recreate the Service", foreign)
 	}
 	err = c.reconciler.Reconcile(logr.Discard(), service, c.endpoints(service, t, watch), slices, time.Time{})
 	if err != nil {

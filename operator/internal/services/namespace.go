@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -27,7 +28,9 @@ const byPodUID = "podUID"
 // namespaceWatch watches the pods and claims of one namespace, and queues the Services that a change affects.
 type namespaceWatch struct {
 	pods, claims cache.SharedIndexInformer
-	enqueue      func(service string)
+	// foreign holds the EndpointSlices of other managers. Kubernetes keeps its own when a selector is removed.
+	foreign cache.SharedIndexInformer
+	enqueue func(service string)
 
 	mu        sync.RWMutex // guards selectors
 	selectors map[string]labels.Selector
@@ -47,10 +50,12 @@ func newNamespaceWatch(client kubernetes.Interface, namespace string, enqueue fu
 		claims: resourceinformers.NewResourceClaimInformer(client, namespace, 0, cache.Indexers{
 			byPodUID: func(obj any) ([]string, error) { return obj.(*claim).pods(), nil },
 		}),
+		foreign:   newSliceInformer(client, namespace, discoveryv1.LabelManagedBy+"!="+managedBy),
 		enqueue:   enqueue,
 		selectors: map[string]labels.Selector{},
 	}
-	return w, errors.Join(observe(w.pods, stripPod, w.podChanged), observe(w.claims, stripClaim, w.claimChanged))
+	return w, errors.Join(observe(w.pods, stripPod, w.podChanged), observe(w.claims, stripClaim, w.claimChanged),
+		observe(w.foreign, stripSlice, w.foreignChanged))
 }
 
 // run watches until ctx is canceled. It queues all Services once the caches are filled.
@@ -59,6 +64,7 @@ func (w *namespaceWatch) run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { w.pods.RunWithContext(ctx) })
 	running.Go(func() { w.claims.RunWithContext(ctx) })
+	running.Go(func() { w.foreign.RunWithContext(ctx) })
 	if !cache.WaitForCacheSync(ctx.Done(), w.synced) {
 		return
 	}
@@ -101,6 +107,35 @@ func (w *namespaceWatch) claimChanged(c *claim) {
 			w.podChanged(pod)
 		}
 	}
+}
+
+func (w *namespaceWatch) foreignChanged(slice *discoveryv1.EndpointSlice) {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	if service := serviceOf(slice).Name; w.selectors[service] != nil && len(slice.Endpoints) > 0 {
+		w.enqueue(service)
+	}
+}
+
+// foreignSliceOf returns the name of an EndpointSlice with which another manager adds endpoints to the Service, or "".
+func (w *namespaceWatch) foreignSliceOf(service cache.ObjectName) (name string) {
+	for _, slice := range indexed[*discoveryv1.EndpointSlice](w.foreign, byService, service.String()) {
+		if len(slice.Endpoints) > 0 {
+			name = max(name, slice.Name) // a stable choice, so that repeated events are merged
+		}
+	}
+	return name
+}
+
+// stripSlice is an informer transform that keeps a slice's labels, and whether the slice has endpoints.
+func stripSlice(obj any) (any, error) {
+	slice, ok := obj.(*discoveryv1.EndpointSlice)
+	if !ok {
+		return obj, nil
+	}
+	stripped := &discoveryv1.EndpointSlice{ObjectMeta: identity(slice)}
+	stripped.Labels, stripped.Endpoints = slice.Labels, make([]discoveryv1.Endpoint, min(len(slice.Endpoints), 1))
+	return stripped, nil
 }
 
 // selected returns the pods that match the selector.

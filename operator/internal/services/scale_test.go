@@ -52,7 +52,9 @@ func startScaleCluster(tb testing.TB, services, pods int) *scaleCluster {
 	c.client = fake.NewSimpleClientset(objects...)
 	// The fake's watches panic when 100 events are pending, so slices take a path without that limit.
 	events := make(chan watch.Event, pods)
-	c.client.PrependWatchReactor("endpointslices", clienttesting.DefaultWatchReactor(watch.NewProxyWatcher(events), nil))
+	c.client.PrependWatchReactor("endpointslices", func(action clienttesting.Action) (bool, watch.Interface, error) {
+		return action.GetNamespace() == metav1.NamespaceAll, watch.NewProxyWatcher(events), nil
+	})
 	created := 0
 	c.client.PrependReactor("*", "endpointslices", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		if action.GetVerb() == "list" {

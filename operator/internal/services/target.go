@@ -40,8 +40,8 @@ func targetOf(service *corev1.Service) (target, error) {
 		return target{}, errors.New("a second network has no virtual IPs; recreate the Service with clusterIP: None")
 	}
 	if len(service.Spec.Selector) > 0 {
-		return target{}, fmt.Errorf("spec.selector makes Kubernetes publish the pods' primary addresses; move it to "+
-			"the annotation %s", selectorAnnotation)
+		return target{}, fmt.Errorf("spec.selector makes Kubernetes publish the pods' primary addresses; recreate "+
+			"the Service with the selector in the annotation %s instead", selectorAnnotation)
 	}
 	network := strings.TrimSpace(service.Annotations[networkAnnotation])
 	if err := types.ValidateNetworkName(network); err != nil {
