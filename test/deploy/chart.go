@@ -60,6 +60,8 @@ func (c *Cluster) Shell(ctx context.Context, repository, script string, w io.Wri
 	// Keep Helm's caches with the lab's data, not in the user's home directory.
 	cmd.Env = append(os.Environ(), "HELM_CACHE_HOME="+filepath.Join(c.StateDir(), "helm"),
 		"HELM_CONFIG_HOME="+filepath.Join(c.StateDir(), "helm"), "HELM_DATA_HOME="+filepath.Join(c.StateDir(), "helm"))
+	// The manual's Helm commands read these variables. The nodes have imported their images.
+	cmd.Env = append(cmd.Env, "CHART=./install/helm/cilium-network-driver", "IMAGE_REGISTRY=")
 	cmd.Stdout = &out
 	if w != nil {
 		cmd.Stdout = io.MultiWriter(&out, w)

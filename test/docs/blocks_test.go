@@ -143,3 +143,25 @@ func TestNetworks(t *testing.T) {
 	}
 	require.Equal(t, 5, seen)
 }
+
+// TestHelmCommands checks that each Helm command works for an installation from "make push". The end-to-end tests cannot
+// show that, because their nodes import the images that the repository's chart names.
+func TestHelmCommands(t *testing.T) {
+	blocks, err := Blocks(root)
+	require.NoError(t, err)
+	helm, seen := regexp.MustCompile(`helm (upgrade|install) .*`), 0
+	for _, b := range blocks {
+		for _, command := range helm.FindAllString(strings.ReplaceAll(b.Text, "\\\n", ""), -1) {
+			if !strings.Contains(command, " network-driver ") {
+				continue
+			}
+			seen++
+			require.Contains(t, command, ` "$CHART" `, "%s: the repository's chart names images that were not pushed", b)
+			require.Contains(t, command, "--reset-then-reuse-values", "%s: keep the user's values", b)
+			if strings.Contains(command, "install ") {
+				require.Contains(t, command, `image.registry="${IMAGE_REGISTRY:-}"`, "%s: name the user's registry", b)
+			}
+		}
+	}
+	require.NotZero(t, seen)
+}

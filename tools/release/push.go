@@ -130,7 +130,14 @@ func push(ctx context.Context, out io.Writer, dir, to string) error {
 	if r.plainHTTP {
 		command += " --plain-http"
 	}
-	fmt.Fprintf(out, "Pushed %s:%s\n\nInstall or upgrade the driver with:\n\n%s\n", name, version, command)
+	// Unlike the reference, the file needs no flags for its version or for a registry without TLS.
+	file, err := filepath.Abs(charts[0])
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "Pushed %s:%s\n\nFor the Helm commands of the manual, set:\n\nexport CHART='%s' IMAGE_REGISTRY=%s\n",
+		name, version, strings.ReplaceAll(file, "'", `'\''`), r.prefix)
+	fmt.Fprintf(out, "\nInstall or upgrade the driver with:\n\n%s\n", command)
 	return nil
 }
 

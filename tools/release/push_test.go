@@ -11,7 +11,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -83,6 +85,11 @@ func TestPush(t *testing.T) {
 	pulled, err := client.Pull(chart + ":1.2.3-rc.1")
 	require.NoError(t, err)
 	require.Equal(t, "1.2.3-rc.1", pulled.Chart.Meta.AppVersion)
+
+	export := regexp.MustCompile(`(?m)^export .*`).FindString(out.String())
+	exported, err := exec.CommandContext(t.Context(), "sh", "-c", export+`; echo "$IMAGE_REGISTRY"; cat "$CHART"`).Output()
+	require.NoError(t, err)
+	require.Equal(t, host+"/team\n"+string(pulled.Chart.Data), string(exported), "the manual's commands use what was pushed")
 }
 
 func TestPushLogsIn(t *testing.T) {
