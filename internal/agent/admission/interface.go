@@ -71,7 +71,7 @@ func (c *Checker) checkInterface(w *wanted) error {
 		return permanentError{fmt.Errorf("request %q: parameters: %w", w.request, err)}
 	}
 	n := w.config.InPod()
-	if n == nil || w.config.Userspace || c.KnowsClusterCIDRs {
+	if n == nil || w.config.Userspace || c.KnowsClusterCIDRs || w.config.CNISettings().ReplaceDefaultRoutes {
 		return nil
 	}
 	routes := n.Routes

@@ -18,7 +18,7 @@ import (
 func InterfaceParameters(more ...string) []string {
 	names := append([]string{
 		"addresses", "interfaceSysctlIPv4", "interfaceSysctlIPv6", "ipv4Addr", "ipv6Addr", "mtu", "network", "podIfName",
-		"routes",
+		"routes", "cni",
 	}, more...)
 	slices.Sort(names)
 	return names

@@ -4,6 +4,7 @@
 package podnet
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -23,6 +24,8 @@ const (
 	// rulePriority is the priority of the rules that select those tables. It comes after the kernel's rule for local
 	// addresses and before the rule for the main table.
 	rulePriority = 1000
+	// boundPriority is the priority of the rules for sockets that are bound to an interface instead of an address.
+	boundPriority = rulePriority + 1
 	// ruleProtocol marks these rules (FRA_PROTOCOL), so that cleanup removes no other rules. The kernel assigns no
 	// meaning to the number.
 	ruleProtocol = 78
@@ -31,21 +34,20 @@ const (
 // configure adds the network's addresses, routes and rules to a link that is up in the pod. If resuming is true, an
 // earlier attempt may have added some of them already. configure undoes nothing on failure: the kernel drops the
 // addresses and routes when the link leaves, and the caller removes the rules.
-func configure(pod *nic.Place, index int, config types.DeviceConfig, resuming bool) error {
+func (m *Mover) configure(pod *nic.Place, index int, config types.DeviceConfig, resuming bool) error {
+	if config.CNI != nil {
+		return m.configureLikeCNI(pod, index, config)
+	}
 	n := config.InPod()
 	alreadyAdded := func(err error) bool { return resuming && errors.Is(err, unix.EEXIST) }
 	// If address steps run, the link enters the pod without its configuration. The flag resuming alone therefore does
 	// not mean that the link was configured before.
 	wasConfigured := resuming && len(n.Addresses) == 0
 	for _, a := range n.Addresses {
-		addr := &netlink.Addr{IPNet: netipx.PrefixIPNet(a)}
-		if a.Addr().Is6() {
-			addr.Flags = unix.IFA_F_NODAD // the address is unique to the pod, so it can be used at once
-		}
-		if err := pod.AddAddr(index, addr); alreadyAdded(err) {
+		if err := addAddress(pod, index, a); alreadyAdded(err) {
 			wasConfigured = true
 		} else if err != nil {
-			return fmt.Errorf("add address %s: %w", a, err)
+			return err
 		}
 	}
 	table := vrfTable(config.LinkSettings().VRF)
@@ -67,33 +69,70 @@ func configure(pod *nic.Place, index int, config types.DeviceConfig, resuming bo
 	return nil
 }
 
-// policyRoute adds a rule that selects the table for traffic from the address, and adds the route to the address's
-// subnet to that table.
-func policyRoute(pod *nic.Place, index, table int, from netip.Addr, subnet netip.Prefix) error {
-	route := &netlink.Route{LinkIndex: index, Dst: netipx.PrefixIPNet(subnet), Scope: netlink.SCOPE_LINK, Table: table}
-	if from.Is4() {
-		route.Src = from.AsSlice()
+func addAddress(pod *nic.Place, index int, a netip.Prefix) error {
+	addr := &netlink.Addr{IPNet: netipx.PrefixIPNet(a)}
+	if a.Addr().Is6() {
+		addr.Flags = unix.IFA_F_NODAD // the address is unique to the pod, so it can be used at once
 	}
-	if err := pod.AddRoute(route); err != nil && !errors.Is(err, unix.EEXIST) {
-		return fmt.Errorf("add route to %s to table %d: %w", subnet, table, err)
-	}
-	if err := pod.AddRule(ruleFrom(from, table)); err != nil {
-		return fmt.Errorf("add rule from %s to table %d: %w", from, table, err)
+	if err := pod.AddAddr(index, addr); err != nil {
+		return fmt.Errorf("add address %s: %w", a, err)
 	}
 	return nil
 }
 
-func ruleFrom(a netip.Addr, table int) *netlink.Rule {
+// policyRoute selects the table for the address, and adds the route to the address's subnet to that table.
+func policyRoute(pod *nic.Place, index, table int, from netip.Addr, subnet netip.Prefix) error {
+	if err := ignoreExisting(pod.AddRoute(subnetRoute(index, table, from, subnet))); err != nil {
+		return fmt.Errorf("add route to %s to table %d: %w", subnet, table, err)
+	}
+	return selectTable(pod, index, table, from)
+}
+
+func subnetRoute(index, table int, from netip.Addr, subnet netip.Prefix) *netlink.Route {
+	route := &netlink.Route{LinkIndex: index, Dst: netipx.PrefixIPNet(subnet), Scope: netlink.SCOPE_LINK, Table: table}
+	if from.Is4() {
+		route.Src = from.AsSlice()
+	}
+	return route
+}
+
+// selectTable adds the rules that select a table for traffic from an address, and for sockets that are bound to its
+// link. It is idempotent.
+func selectTable(pod *nic.Place, index, table int, from netip.Addr) error {
+	link, err := pod.ByIndex(index)
+	if err != nil || link == nil {
+		return cmp.Or(err, ErrLinkGone)
+	}
+	bound := newRule(familyOf(from), boundPriority, table)
+	bound.OifName = link.Attrs().Name
+	return addRules(pod, []*netlink.Rule{ruleFrom(from, table), bound})
+}
+
+func newRule(family, priority, table int) *netlink.Rule {
 	rule := netlink.NewRule()
-	rule.Family = familyOf(a)
-	rule.Src = netipx.AddrIPNet(a)
-	rule.Table, rule.Priority, rule.Protocol = table, rulePriority, ruleProtocol
+	rule.Family, rule.Priority, rule.Table, rule.Protocol = family, priority, table, ruleProtocol
 	return rule
+}
+
+func ruleFrom(a netip.Addr, table int) *netlink.Rule {
+	rule := newRule(familyOf(a), rulePriority, table)
+	rule.Src = netipx.AddrIPNet(a)
+	return rule
+}
+
+// addRules adds those of the rules that the pod lacks.
+func addRules(pod *nic.Place, rules []*netlink.Rule) error {
+	for _, rule := range rules {
+		if err := ignoreExisting(pod.AddRule(rule)); err != nil {
+			return fmt.Errorf("add a routing rule for table %d: %w", rule.Table, err)
+		}
+	}
+	return nil
 }
 
 // ruleSources returns the addresses of a device's link that may be the source of a routing rule in the pod.
 func ruleSources(dev types.Device, config types.DeviceConfig) (addrs []netip.Addr) {
-	if n := config.InPod(); n != nil && n.PolicyRouting {
+	if n := config.InPod(); n != nil && (n.PolicyRouting || config.CNISettings().SourceRouting != nil) {
 		for _, a := range n.Addresses {
 			addrs = append(addrs, a.Addr())
 		}
@@ -121,7 +160,8 @@ func removeRules(pod *nic.Place, from []netip.Addr) error {
 				continue
 			}
 			want.Table = rule.Table
-			if err := pod.DeleteRule(want); err != nil {
+			bound := newRule(want.Family, boundPriority, rule.Table)
+			if err := errors.Join(pod.DeleteRule(bound), pod.DeleteRule(want)); err != nil {
 				return fmt.Errorf("remove the rule from %s to table %d: %w", a, rule.Table, err)
 			}
 		}

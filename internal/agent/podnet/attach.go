@@ -172,7 +172,7 @@ func (m *Mover) moveAndConfigure(
 	return m.describeAttachment(pod, link)
 }
 
-// bringUp brings a link up in the pod and configures it. See [configure] for resuming.
+// bringUp brings a link up in the pod and configures it. See [Mover.configure] for resuming.
 func (m *Mover) bringUp(
 	pod *nic.Place, link netlink.Link, dev types.Device, config types.DeviceConfig, resuming bool,
 ) error {
@@ -180,6 +180,7 @@ func (m *Mover) bringUp(
 	if err := m.applyLinkSettings(pod, link, config.LinkSettings()); err != nil {
 		return err
 	}
+	config = m.withKeptAddresses(dev, config)
 	m.copyHostSysctls(pod.NS, attrs.Name, dev, config)
 	if err := m.writeSysctls(pod.NS, attrs.Name, config); err != nil {
 		return err
@@ -187,7 +188,7 @@ func (m *Mover) bringUp(
 	if err := pod.ChangeInPlace(attrs.Index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
 		return fmt.Errorf("bring link %q up in %s: %w", attrs.Name, pod.NS.Path, err)
 	}
-	if err := configure(pod, attrs.Index, config, resuming); err != nil {
+	if err := m.configure(pod, attrs.Index, config, resuming); err != nil {
 		return err
 	}
 	for _, family := range preferredFamilies(config) {

@@ -81,8 +81,8 @@ type Mover struct {
 
 	// masters serializes the changes of bonds and VRFs, which the kernel serializes anyway.
 	masters sync.Mutex
-	// sysctlLocks serializes the writes of sysctls in each pod.
-	sysctlLocks keylock.Locks[netnamespace.ID]
+	// podLocks serializes the changes that affect several interfaces of a pod.
+	podLocks keylock.Locks[netnamespace.ID]
 	// mu guards renames.
 	mu sync.Mutex
 	// renames tracks the links that returned to the host while other links were using their names.

@@ -4,6 +4,7 @@
 package podnet
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -36,9 +37,9 @@ const (
 var ErrNoClusterCIDRs = errors.New("a preferred route would cut the pod off from the cluster: " +
 	"ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs (--cluster-cidrs)")
 
-// preferredFamilies returns the netlink address families of the device's preferred routes.
+// preferredFamilies returns the netlink address families of the device's routes in the preferred table.
 func preferredFamilies(config types.DeviceConfig) (families []int) {
-	if n := config.InPod(); n != nil {
+	if n := config.InPod(); n != nil && !config.CNISettings().ReplaceDefaultRoutes {
 		for _, r := range n.Routes {
 			if r.Preferred {
 				families = append(families, familyOf(r.To.Addr()))
@@ -61,35 +62,34 @@ func (m *Mover) addPreferredRules(pod *nic.Place, family int) error {
 	if m.cfg.ClusterCIDRs == nil {
 		return podConflict{ErrNoClusterCIDRs}
 	}
-	primary, err := primaryAddresses(pod)
+	rules, err := m.clusterRules(pod, family, exceptionPriority, unix.RT_TABLE_MAIN)
 	if err != nil {
 		return err
 	}
-	var rules []*netlink.Rule
-	add := func(priority, table int) *netlink.Rule {
-		rule := netlink.NewRule()
-		rule.Family, rule.Priority, rule.Table, rule.Protocol = family, priority, table, ruleProtocol
-		rules = append(rules, rule)
-		return rule
+	specific := newRule(family, exceptionPriority, unix.RT_TABLE_MAIN)
+	specific.SuppressPrefixlen = 0
+	// The rule for the preferred table comes last, so that the cluster stays reachable throughout.
+	return addRules(pod, append(rules, specific, newRule(family, preferredPriority, preferredTable)))
+}
+
+// clusterRules returns the rules that select a table for the cluster's ranges and for packets from eth0's addresses.
+func (m *Mover) clusterRules(pod *nic.Place, family, priority, table int) (rules []*netlink.Rule, err error) {
+	add := func() *netlink.Rule {
+		rules = append(rules, newRule(family, priority, table))
+		return rules[len(rules)-1]
 	}
-	for _, cidr := range m.cfg.ClusterCIDRs.Prefixes() {
+	for _, cidr := range cmp.Or(m.cfg.ClusterCIDRs, &netipx.IPSet{}).Prefixes() {
 		if familyOf(cidr.Addr()) == family {
-			add(exceptionPriority, unix.RT_TABLE_MAIN).Dst = netipx.PrefixIPNet(cidr)
+			add().Dst = netipx.PrefixIPNet(cidr)
 		}
 	}
+	primary, err := primaryAddresses(pod)
 	for _, a := range primary {
 		if familyOf(a) == family {
-			add(exceptionPriority, unix.RT_TABLE_MAIN).Src = netipx.AddrIPNet(a)
+			add().Src = netipx.AddrIPNet(a)
 		}
 	}
-	add(exceptionPriority, unix.RT_TABLE_MAIN).SuppressPrefixlen = 0
-	add(preferredPriority, preferredTable) // added last, so that the cluster stays reachable throughout
-	for _, rule := range rules {
-		if err := pod.AddRule(rule); err != nil && !errors.Is(err, unix.EEXIST) {
-			return fmt.Errorf("add the rules of a preferred route: %w", err)
-		}
-	}
-	return nil
+	return rules, err
 }
 
 // primaryAddresses returns the addresses of the interface that the pod's CNI plugin has created.

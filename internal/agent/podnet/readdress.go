@@ -42,7 +42,7 @@ func (m *Mover) ApplyLease(a *types.Attachment, config types.DeviceConfig) error
 		if err := pod.ReplaceAddr(index, address); err != nil {
 			return fmt.Errorf("add address %s: %w", lease.Address, err)
 		}
-		return configure(pod, index, config, true)
+		return m.configure(pod, index, config, true)
 	})
 }
 

@@ -27,6 +27,9 @@ import (
 func sysctls(name string, config types.DeviceConfig) map[string]string {
 	s, link := config.InPod().Interface, config.LinkSettings()
 	files := map[string]string{"ipv6/conf/" + name + "/accept_ra": "0"}
+	if config.CNISettings().Plugin != "" {
+		files = pluginSysctls(name, config)
+	}
 	set := func(file string, value *int) {
 		if value != nil {
 			files[file] = strconv.Itoa(*value)
@@ -60,7 +63,7 @@ func sysctls(name string, config types.DeviceConfig) map[string]string {
 func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, config types.DeviceConfig) error {
 	files := sysctls(name, config)
 	// Some sysctls need changes to the pod's other interfaces, which may be arriving at the same time.
-	unlock, err := m.sysctlLocks.Lock(context.Background(), ns.ID)
+	unlock, err := m.podLocks.Lock(context.Background(), ns.ID)
 	if err != nil {
 		return err
 	}

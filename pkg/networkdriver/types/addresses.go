@@ -57,10 +57,21 @@ func (c DeviceConfig) InPod() *Network {
 	if c.BondMember > 0 {
 		return nil
 	}
-	if c.Joined != nil || len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses && !c.hasSysctls() {
+	if c.CNI != nil {
+		return c.CNI.withRoutes(c.addressing())
+	}
+	return c.addressing()
+}
+
+func (c DeviceConfig) addressing() *Network {
+	n := &Network{}
+	switch {
+	case c.Joined != nil && c.BringsAddresses():
+		*n = *c.Joined
+		n.Addresses, n.Routes = nil, nil
+	case c.Joined != nil || len(c.Addresses) == 0 && len(c.Routes) == 0 && !c.KeepAddresses && !c.hasSysctls():
 		return c.Joined.includingLease()
 	}
-	n := &Network{}
 	for _, a := range c.Addresses {
 		n.Addresses = append(n.Addresses, a.Prefix())
 	}
@@ -83,6 +94,8 @@ func (c DeviceConfig) InlineParameter() string {
 		return "routes"
 	case c.KeepAddresses:
 		return "keepAddresses"
+	case c.CNISettings().overridesNetwork():
+		return "cni"
 	case c.MAC != "":
 		return "mac"
 	case c.PodMTU != 0:

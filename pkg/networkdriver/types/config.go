@@ -42,6 +42,8 @@ type DeviceConfig struct {
 	// Routes are the inline routes of a device, in addition to the routes to the addresses' subnets. In a network, only
 	// preferred routes are allowed.
 	Routes []Route `json:"routes,omitempty"`
+	// CNI is set for a device that replaces an attachment of Multus.
+	CNI *CNIConfig `json:"cni,omitempty"`
 	// IPv4Addr and IPv6Addr are upstream Cilium's way to write Addresses. See [DeviceConfig.WithAllAddresses].
 	IPv4Addr Address `json:"ipv4Addr,omitzero"`
 	IPv6Addr Address `json:"ipv6Addr,omitzero"`

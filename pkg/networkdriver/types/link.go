@@ -83,6 +83,9 @@ func (c DeviceConfig) CheckLink() error {
 		return fmt.Errorf("network: %s uses VRF %s, which has its own routing table; remove keepAddresses and routes",
 			c.Network, vrf)
 	}
+	if vrf := c.LinkSettings().VRF.Name; vrf != "" && c.CNISettings().SourceRouting != nil {
+		return fmt.Errorf("cni.sourceRouting: network %s uses VRF %s, which has its own table; remove it", c.Network, vrf)
+	}
 	return c.checkIPv6()
 }
 

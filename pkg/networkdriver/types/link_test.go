@@ -42,6 +42,12 @@ func TestUpstreamParameters(t *testing.T) {
 func TestLinkParametersRefused(t *testing.T) {
 	for parameters, words := range map[string]string{
 		`{"mac":"01:00:5e:00:00:01"}`:                                            "is a multicast address",
+		`{"cni":{"plugin":"ovs"}}`:                                               "cni.plugin:",
+		`{"cni":{"before":["eth0"]}}`:                                            "cni.before:",
+		`{"cni":{"gateways":["224.0.0.1"]}}`:                                     "cni.gateways:",
+		`{"cni":{"routes":[{"to":"10.0.0.0/8","table":255}]}}`:                   "cni.routes[0]:",
+		`{"cni":{"sourceRouting":{"tabel":1}}}`:                                  "unknown field",
+		`{"cni":{"txQueueLength":1},"driver":"vfio-pci"}`:                        "leaves no interface",
 		`{"mac":"00:00:00:00:00:00"}`:                                            "is all zero",
 		`{"mac":"02:00:00:00:00:00:00:01"}`:                                      "is not a MAC address",
 		`{"mac":"02:00:00:00:00:01","bond":{"mode":"ActiveBackup"}}`:             "mac: cannot be combined with bond",

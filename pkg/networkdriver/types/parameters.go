@@ -59,6 +59,7 @@ var parameters = []parameter{
 	newParameter("ipv6Addr", func(c *DeviceConfig) *Address { return &c.IPv6Addr }, addressOf(IPv6), useIPAM),
 	newParameter("mac", func(c *DeviceConfig) *string { return &c.MAC }, parseMAC,
 		"set mac in the pod's annotation k8s.v1.cni.cncf.io/networks"),
+	newParameter("cni", func(c *DeviceConfig) **CNIConfig { return &c.CNI }, parseCNI, useAttachMode),
 	newParameter("mtu", func(c *DeviceConfig) *int { return &c.PodMTU }, parseMTU, useTuning),
 	newSysctlParameter("interfaceSysctlIPv4", func(c *DeviceConfig) *map[string]string { return &c.InterfaceSysctlIPv4 },
 		ifsysctl.IPv4()),

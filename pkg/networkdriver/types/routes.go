@@ -27,6 +27,8 @@ type Route struct {
 	Preferred bool `json:"preferred,omitempty"`
 	// OnLink is true if the next hop is on the link although it is outside the subnets. No parameter sets it.
 	OnLink bool `json:"onLink,omitempty"`
+	// Table is the routing table, or 0 for the device's usual one. Only [CNIConfig.Routes] can set it.
+	Table int `json:"table,omitempty"`
 }
 
 // Resolve returns the resolved route for a device that has the given addresses and no gateway.
@@ -59,7 +61,7 @@ func (s Subnet) Route(r Route) (Route, bool) {
 // isWellFormed checks the properties that parsing guarantees but that a stored record may lack.
 func (r Route) isWellFormed() bool {
 	return r.To.IsValid() && r.To == r.To.Masked() && !r.To.Addr().Is4In6() && !r.Via.Is4In6() && r.Via.Zone() == "" &&
-		r.Metric >= 0 && r.Metric <= math.MaxInt32
+		r.Metric >= 0 && r.Metric <= math.MaxInt32 && isCNITable(r.Table)
 }
 
 // RouteKey identifies a route. A routing table has at most one route for each key.
@@ -79,7 +81,7 @@ func (r Route) Key() RouteKey {
 
 // MainRoutes returns the routes that the device adds to the pod's main routing table, as far as they are known before
 // its addresses are allocated. It omits routes to the addresses' own subnets, because the kernel accepts duplicates of
-// those.
+// those, and the routes of a device with the parameter cni, which may repeat others.
 func (c DeviceConfig) MainRoutes() []RouteKey { return c.routesIn("") }
 
 // VRFRoutes is like [DeviceConfig.MainRoutes] for the table of the device's VRF, which other devices may share.
@@ -92,7 +94,7 @@ func (c DeviceConfig) VRFRoutes() []RouteKey {
 
 func (c DeviceConfig) routesIn(vrf string) []RouteKey {
 	n := c.InPod()
-	if n == nil || c.LinkSettings().VRF.Name != vrf {
+	if n == nil || c.CNI != nil || c.LinkSettings().VRF.Name != vrf {
 		return nil
 	}
 	routes := n.Routes

@@ -80,6 +80,9 @@ func (c DeviceConfig) checkConflicts() error {
 	if err := c.checkKeepAddresses(); err != nil {
 		return err
 	}
+	if err := c.checkCNI(); err != nil {
+		return err
+	}
 	if err := c.checkAddressing(); err != nil {
 		return err
 	}
@@ -158,7 +161,7 @@ func (c DeviceConfig) checkAddressing() error {
 		switch {
 		case !a.Addr.IsGlobalUnicast():
 			return fmt.Errorf("addresses[%d]: %s cannot be assigned: it must be a unicast address, and not loopback or link-local", i, a)
-		case a.IsInline() && c.Network != "":
+		case a.IsInline() && c.Network != "" && c.CNI == nil:
 			return fmt.Errorf("addresses[%d]: %s has a prefix length, which network %s sets; write the address alone: %s",
 				i, a, c.Network, a.Addr)
 		case a.IsInline() && (a.Bits == 0 || !ipspec.IsHost(a.Addr, a.Prefix())):
@@ -202,7 +205,7 @@ func (c DeviceConfig) checkRoutes() error {
 
 // checkInline checks that the inline addresses and routes of a merged configuration are consistent.
 func (c DeviceConfig) checkInline() error {
-	if c.Network != "" {
+	if c.Network != "" && !c.BringsAddresses() {
 		return nil
 	}
 	for i, a := range c.Addresses {

@@ -38,6 +38,9 @@ func routesOf(config types.DeviceConfig) string {
 		if r.Metric != 0 {
 			text += fmt.Sprint(" metric ", r.Metric)
 		}
+		if r.Table != 0 {
+			text += fmt.Sprint(" table ", r.Table)
+		}
 		if r.Preferred {
 			text += " preferred"
 		}

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// The table of an address is firstSourceTable, plus tablesPerLink times its link's index, plus the address's position
+// in its family. These numbers are below those of VRFs.
+const firstSourceTable, tablesPerLink = 1 << 29, 1 << 6
+
+// sourceRouting returns how a link with the parameter cni routes by source address, or nil.
+func sourceRouting(config types.DeviceConfig) *types.SourceRouting {
+	if config.CNI.SourceRouting == nil && config.InPod().PolicyRouting {
+		return &types.SourceRouting{KeepSubnetRoutes: true}
+	}
+	return config.CNI.SourceRouting
+}
+
+// routeBySource gives each address of a link a rule and a table with those of the routes that the address can use.
+func routeBySource(pod *nic.Place, index int, config types.DeviceConfig, routes []types.Route) error {
+	sbr, addresses := sourceRouting(config), config.InPod().Addresses
+	for _, gateway := range config.CNI.Gateways {
+		routes = append(routes, types.Route{To: netip.PrefixFrom(gateway, 0).Masked(), Via: gateway}.Resolve(addresses))
+	}
+	positions := map[int]int{}
+	for _, a := range addresses {
+		family := familyOf(a.Addr())
+		table := cmp.Or(sbr.Table, firstSourceTable+(index*tablesPerLink+positions[family])%firstSourceTable)
+		positions[family]++
+		if sbr.Table == 0 {
+			if err := fillSourceTable(pod, index, table, a, addresses, routes); err != nil {
+				return err
+			}
+		}
+		if err := selectTable(pod, index, table, a.Addr()); err != nil {
+			return err
+		}
+	}
+	if sbr.Table != 0 || sbr.KeepSubnetRoutes {
+		return nil
+	}
+	for _, a := range addresses {
+		if err := pod.DeleteRoute(subnetRoute(index, unix.RT_TABLE_MAIN, a.Addr(), a.Masked())); err != nil {
+			return fmt.Errorf("remove the route to %s from the main table: %w", a.Masked(), err)
+		}
+	}
+	return nil
+}
+
+// fillSourceTable adds the routes for one of a link's addresses. Of two routes with the same key, the first one wins.
+func fillSourceTable(pod *nic.Place, index, table int, own netip.Prefix, all []netip.Prefix, routes []types.Route) error {
+	for _, a := range all {
+		// In IPv6, the route to a subnet belongs to no particular address.
+		if a == own || a.Addr().Is6() && own.Addr().Is6() {
+			route := subnetRoute(index, table, a.Addr(), a.Masked())
+			if a.Addr().Is6() {
+				route.Priority = ipspec.SubnetMetricIPv6
+			}
+			if err := ignoreExisting(pod.AddRoute(route)); err != nil {
+				return fmt.Errorf("add route to %s to table %d: %w", a.Masked(), table, err)
+			}
+		}
+	}
+	for _, r := range routes {
+		hasNextHop := func(a netip.Prefix) bool { return a.Contains(r.Via) }
+		if r.To.Addr().Is4() != own.Addr().Is4() || !hasNextHop(own) && slices.ContainsFunc(all, hasNextHop) {
+			continue
+		}
+		if err := ignoreExisting(addRoute(pod, kernelRoute(r, index, table))); err != nil {
+			return routeError(r, err)
+		}
+	}
+	return nil
+}
