@@ -103,6 +103,15 @@ type SRIOVPFSelector struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('(?i)^(pci[@/_-])?([0-9a-f]{1,8}[:_-])?[0-9a-f]{1,2}[:_-][01]?[0-9a-f][._-][0-7]$')",message="must be a PCI address, [domain:]bus:device.function in hexadecimal, for example 0000:03:00.1 or 03:00.1"
 	PciAddrs []string `json:"pciAddrs,omitempty"`
 
+	// ifNames narrows the other lists to PFs with these names. As in ifaces, such a PF may carry the node's network.
+	//
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=127
+	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name or alternative name: printable ASCII characters without space, '/' and ':', not '.' or '..'"
+	IfNames []string `json:"ifNames,omitempty"`
+
 	// vfCount is as in ifaces.
 	//
 	// +optional

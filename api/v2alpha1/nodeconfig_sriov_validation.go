@@ -38,6 +38,7 @@ func (c *SRIOVDeviceManagerConfig) validate(path *field.Path) field.ErrorList {
 		if len(s.PciAddrs)+len(s.VendorIDs)+len(s.DeviceIDs)+len(s.Drivers) == 0 {
 			errs = append(errs, field.Required(selectors.Index(i), pfSelectorMessage))
 		}
+		errs = append(errs, altNameFormat.validateSet(selectors.Index(i).Child("ifNames"), s.IfNames, maxIfaces)...)
 		errs = append(errs, validateHardware(selectors.Index(i), s.PciAddrs, s.VendorIDs, s.DeviceIDs, s.Drivers)...)
 		errs = append(errs, validatePFSettings(selectors.Index(i), s.VfCount, s.MTU, s.Resize)...)
 	}

@@ -32,6 +32,14 @@ type Object struct {
 	File string
 	// Content is nil for a document that is not a mapping.
 	Content map[string]any
+	// Invalid is set for a document that cannot be decoded.
+	Invalid *InvalidDocument
+}
+
+// InvalidDocument is a part of a file that is neither YAML nor JSON.
+type InvalidDocument struct {
+	Text string
+	Err  error
 }
 
 // Text returns the string at a path of keys, or "".
@@ -45,7 +53,8 @@ func (o Object) Text(path ...string) string {
 	return text
 }
 
-// Read returns the objects in files and directories. The path "-" stands for stdin.
+// Read returns the objects in files and directories. The path "-" stands for stdin. An invalid document is no
+// error, because a repository has templates and other files beside its manifests.
 func Read(paths []string, stdin io.Reader) ([]Object, error) {
 	r := reader{remaining: MaxMiB << 20}
 	for _, path := range paths {
@@ -123,6 +132,7 @@ func (r *reader) add(file string, value any, inherited map[string]any) {
 		return
 	}
 	object := Object{File: file}
+	object.Invalid, _ = value.(*InvalidDocument)
 	object.Content, _ = value.(map[string]any)
 	if object.Content != nil && object.Text("kind") == "" {
 		maps.Copy(object.Content, inherited)
@@ -146,7 +156,7 @@ func decode(data []byte) ([]any, error) {
 	if documents, err := DecodeJSON(data); err == nil {
 		return documents, nil
 	}
-	return decodeYAML(data)
+	return decodeYAML(data), nil
 }
 
 // DecodeJSON returns the values of a JSON stream. Numbers keep their text.

@@ -41,8 +41,8 @@ func TestWaysToSaveObjects(t *testing.T) {
 		objects, err := parse(text)
 		require.NoError(t, err, name)
 		require.Equal(t, []Object{
-			{"standard input", map[string]any{"apiVersion": "v1", "kind": "A", "id": "15e3"}},
-			{"standard input", map[string]any{"apiVersion": "v1", "kind": "A", "id": "0x10"}},
+			{File: "standard input", Content: map[string]any{"apiVersion": "v1", "kind": "A", "id": "15e3"}},
+			{File: "standard input", Content: map[string]any{"apiVersion": "v1", "kind": "A", "id": "0x10"}},
 		}, objects, name)
 	}
 }
@@ -53,14 +53,18 @@ func TestBadInput(t *testing.T) {
 		bomb += fmt.Sprintf("a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
 	}
 	for text, want := range map[string]string{
-		"kind: A\nkind: B\n":       `standard input: line 2: the key "kind" is repeated`,
+		"kind: A\nkind: B\n":       `line 2: the key "kind" is repeated`,
 		"a: 1\n---\nb: 1\n c: 2":   "line 4",
 		"name: {{ .Values.name }}": "render it first",
+		"a: 1\n---\nb:\n\tc: 2":    "line 4 is indented with a tab",
+		"```yaml\na: 1\n```":       "Markdown fence",
 		"a: &a [*a]":               "nested too deeply",
 		bomb:                       "aliases expand too far",
 	} {
-		_, err := parse(text)
-		require.ErrorContains(t, err, want)
+		objects, err := parse(text + "\n---\nkind: Next")
+		require.NoError(t, err)
+		require.ErrorContains(t, objects[len(objects)-2].Invalid.Err, want)
+		require.Equal(t, "Next", objects[len(objects)-1].Text("kind"))
 	}
 }
 

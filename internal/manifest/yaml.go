@@ -8,6 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
+	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -19,10 +22,62 @@ const (
 	maxAliasGrowth = 1 << 20
 )
 
-func decodeYAML(data []byte) ([]any, error) {
+var (
+	documentStart = regexp.MustCompile(`(?m)^---(\s|$)`)
+	lineNumber    = regexp.MustCompile(`line [0-9]+`)
+)
+
+// decodeYAML returns the documents of a stream, with an [*InvalidDocument] for each that cannot be decoded.
+func decodeYAML(data []byte) []any {
+	e := expander{budget: maxAliasGrowth}
+	documents, err := e.decode(data)
+	if err == nil {
+		return documents
+	}
+	// The parser cannot continue after an error, so it gets the documents one by one.
+	e.budget = maxAliasGrowth
+	start, linesBefore := 0, 0
+	for _, next := range append(documentStart.FindAllIndex(data, -1), []int{len(data)}) {
+		part := data[start:next[0]]
+		decoded, err := e.decode(part)
+		if err != nil {
+			decoded = []any{&InvalidDocument{string(part), explain(err, string(part), linesBefore)}}
+		}
+		documents = append(documents, decoded...)
+		start, linesBefore = next[0], linesBefore+bytes.Count(part, []byte("\n"))
+	}
+	return documents
+}
+
+// explain makes the line number of a document's error relative to its file, and names a likely cause.
+func explain(err error, text string, linesBefore int) error {
+	message := lineNumber.ReplaceAllStringFunc(err.Error(), func(match string) string {
+		number, _ := strconv.Atoi(strings.TrimPrefix(match, "line "))
+		return fmt.Sprint("line ", linesBefore+number)
+	})
+	for i, line := range strings.Split(text, "\n") {
+		var cause string
+		switch line = strings.TrimLeft(line, " "); {
+		case strings.HasPrefix(line, "\t"):
+			cause = "is indented with a tab; use spaces"
+		case strings.Contains(line, "\u00a0"):
+			cause = "has a no-break space (U+00A0); use a plain space"
+		case strings.HasPrefix(line, "```"):
+			cause = "is a Markdown fence; remove it"
+		case strings.HasPrefix(line, "{{"):
+			cause = "belongs to a template; render it first"
+		default:
+			continue
+		}
+		return fmt.Errorf("%s; line %d %s", message, linesBefore+i+1, cause)
+	}
+	return errors.New(message)
+}
+
+func (e *expander) decode(data []byte) ([]any, error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	// A node counts as its text and one more byte, so a file without aliases costs at most twice its size.
-	e := expander{budget: 2*len(data) + maxAliasGrowth}
+	e.budget = max(e.budget, 0) + 2*len(data)
 	var documents []any
 	for {
 		var node yaml.Node

@@ -37,6 +37,8 @@ type Selection struct {
 	Gateways     []netip.Addr
 	// UnknownKeys are keys that the specification does not define. Multus ignores them.
 	UnknownKeys []string
+	// Sysctls are the pod's sysctls of the interface, by their full names. They do not come from the annotation.
+	Sysctls map[string]string
 }
 
 // ParseNetworks parses the short or the JSON form of the networks annotation of a pod in the given namespace. It
@@ -159,12 +161,32 @@ func (s *Selection) set(key string, value json.RawMessage) error {
 		return err
 	case "default-route":
 		return s.setGateways(value)
-	case "portmappings", "bandwidth", "cni-args", "infiniband-guid", "deviceid", "ipam-claim-reference":
+	case "cni-args":
+		return s.setArguments(value)
+	case "portmappings", "bandwidth", "infiniband-guid", "deviceid", "ipam-claim-reference":
 		if !slices.Contains([]string{`""`, "[]", "{}"}, strings.Join(strings.Fields(string(value)), "")) {
 			return errors.New("the network driver does not support this key; remove it")
 		}
 	default:
 		s.UnknownKeys = append(s.UnknownKeys, key)
+	}
+	return nil
+}
+
+// setArguments refuses the CNI arguments that a supported plugin reads. The others have no effect.
+func (s *Selection) setArguments(value json.RawMessage) error {
+	var arguments map[string]json.RawMessage
+	if json.Unmarshal(value, &arguments) != nil && string(value) != `""` && string(value) != "[]" {
+		return errors.New("must be an object")
+	}
+	for _, key := range slices.Sorted(maps.Keys(arguments)) {
+		switch strings.ToLower(key) {
+		case "ips", "mac":
+			return fmt.Errorf("move %s out of cni-args, next to name", key)
+		case "mtu", "promisc", "allmulti", "txqlen", "sysctl", "guid", "poolnames", "pooltype", "allocatedefaultgateway":
+			return fmt.Errorf("the network driver does not support %s here; set it in the network", key)
+		}
+		s.UnknownKeys = append(s.UnknownKeys, "cni-args."+key)
 	}
 	return nil
 }

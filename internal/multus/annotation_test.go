@@ -54,7 +54,7 @@ func TestInvalidAnnotations(t *testing.T) {
 		`[{"name": "x/a", "namespace": "y"}]`: "two namespaces",
 		`[{"name": "a", "ips": [1]}]`:         "ips: must be a list of strings",
 		`[{"name": "a", "default-route": ["here"]}]`:                               `"here" is not an IP address`,
-		`[{"name": "a", "cni-args": {"k": 1}}]`:                                    "cni-args: the network driver does not support this key",
+		`[{"name": "a", "cni-args": {"mtu": 1}}]`:                                  "cni-args: the network driver does not support mtu",
 		`[{"name": "a", "default-route": []}, {"name": "b", "default-route": []}]`: "already has the default route",
 		strings.Repeat("a,", maxSelections+1):                                      "more than 32 networks",
 		strings.Repeat("a", maxAnnotationLen+1):                                    "longer than 32768 bytes",

@@ -9,6 +9,8 @@ package multus
 const (
 	// NetworksAnnotation lists the networks that a pod requests.
 	NetworksAnnotation = "k8s.v1.cni.cncf.io/networks"
+	// DefaultNetworkAnnotation replaces the primary network of a pod.
+	DefaultNetworkAnnotation = "v1.multus-cni.io/default-network"
 	// NetworkStatusAnnotation reports the networks that a pod has.
 	NetworkStatusAnnotation = "k8s.v1.cni.cncf.io/network-status"
 
@@ -19,6 +21,12 @@ const (
 	// AllNamespacesAnnotation, with the value "true", lets pods of every namespace use a template that names no
 	// network or has a static IP or MAC address. A network's namespaceSelector applies in any case.
 	AllNamespacesAnnotation = "networkdriver.cilium.io/all-namespaces"
+	// IgnoredKeysAnnotation lists the keys of a pod's annotation that a template's CNI plugins ignored: "ips", "mac" or
+	// "ips,mac".
+	IgnoredKeysAnnotation = "networkdriver.cilium.io/ignored-keys"
+	// AddIPsAnnotation, with the value "true", adds a pod's ips to a template's addresses instead of replacing them, as
+	// the plugin static does without the capability ips.
+	AddIPsAnnotation = "networkdriver.cilium.io/add-ips"
 	// BondLinksAnnotation marks the template of a bond. It lists the interface names of the members, separated by
 	// commas.
 	BondLinksAnnotation = "networkdriver.cilium.io/bond-links"

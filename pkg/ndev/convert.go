@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -32,17 +33,16 @@ type conversion struct {
 
 func convertCommand(config *genericclioptions.ConfigFlags, print *printing, streams genericiooptions.IOStreams,
 ) *cobra.Command {
-	c := &conversion{config: config}
+	c := &conversion{config: config, Options: convert.Options{NewChecker: newPodChecker}}
 	cmd := &cobra.Command{
 		Use:   "convert",
 		Short: "Print the objects that replace those of Multus and the SR-IOV Network Operator",
-		Long: fmt.Sprintf(`Reads SriovNetworkNodePolicies, SriovNetworks, NetworkAttachmentDefinitions and the SR-IOV
-device plugin's ConfigMap from files or from all namespaces of the cluster. Prints ClusterConfigs, DeviceClasses,
-networks and claim templates, and changes nothing in the cluster. Pods in the input supply the members of bonds and the
-subnets of static addresses. Files may have %d MiB together.
+		Long: fmt.Sprintf(`Reads the objects of Multus, the SR-IOV and NVIDIA Network Operators and their device plugins
+from files or from all namespaces of the cluster. Prints ClusterConfigs, DeviceClasses, networks and claim templates,
+and changes nothing in the cluster. Include your workloads and Nodes. Files may have %d MiB together.
 
-Standard error names every field that is not carried or whose meaning changes. If an object cannot be converted, the
-command prints the others and exits with status 1.`, manifest.MaxMiB),
+Standard error names every field that is not carried or whose meaning changes, and ends with a summary of the workloads.
+If an object cannot be converted or a workload will not start, the command prints the rest and exits with status 1.`, manifest.MaxMiB),
 		Example: `  kubectl ndev convert > converted.yaml    # from the cluster
   kubectl ndev convert -f manifests/       # from the YAML and JSON files below a directory
   helm template . | kubectl ndev convert -f -`,
@@ -113,11 +113,14 @@ func (p *printing) conversion(streams genericiooptions.IOStreams, result convert
 	if err != nil {
 		return err
 	}
-	for _, line := range result.Report {
+	for _, line := range slices.Concat(result.Report, result.Summary) {
 		fmt.Fprintln(streams.ErrOut, clusterdevices.Safe(line))
 	}
 	if result.Failed > 0 {
 		return fmt.Errorf(`the output is incomplete; see the %d lines with "not converted"`, result.Failed)
+	}
+	if result.Stopped > 0 {
+		return fmt.Errorf("%d of the workloads will not start; see the summary", result.Stopped)
 	}
 	if len(result.Objects) == 0 {
 		fmt.Fprintln(streams.ErrOut, "The input has nothing to convert.")

@@ -39,7 +39,7 @@ apiVersion: k8s.cni.cncf.io/v1
 kind: NetworkAttachmentDefinitionList
 items:
 - {metadata: {name: good}, spec: {config: '{"type": "macvlan", "\u001b[2J": 1}'}}
-- {metadata: {name: bad}, spec: {config: '{"type": "bridge"}'}}`
+- {metadata: {name: bad}, spec: {config: '{"type": "ovs"}'}}`
 	out, report, err := runConvert(t, input, "-f", "-", "-n", "red", "--default-master", "eth1",
 		"--driver", "nics.example.com", "-o", "jsonpath={.items[*].metadata.name} {..namespace} {..driverName}")
 	require.ErrorContains(t, err, "the output is incomplete")

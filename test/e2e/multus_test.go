@@ -86,7 +86,8 @@ func (e *T) testAnnotatedPods() {
 	address := e.reportedAddress("single", "default/data")
 	require.Regexp(e, `^10\.77\.40\.5\d$`, address)
 	require.Contains(e, e.mustInPod("single", "ip -4 address show net1"), address+"/24")
-	require.Contains(e, e.mustInPod("single", "ip route get "+outsideAddress), "dev eth0")
+	require.Contains(e, e.mustInPod("single", "ip route get "+outsideAddress), "dev net1")
+	require.Contains(e, e.mustInPod("single", "ip route get 10.96.0.10"), "dev eth0")
 
 	require.Equal(e, "10.77.40.60", e.reportedAddress("bonded", "default/pair"))
 	for _, pf := range []string{lab.Uplink, lab.Uplink2} {

@@ -225,14 +225,8 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 		if rule, _ := c.Pools.ClaimParameters(w.pool); network.Offer != nil {
 			network.Offer.AllowSpare = rule == v2alpha1.ClaimsAny
 		}
-		if w.config.Joined, err = ipam.WithStaticIPs(network, w.config.Addresses); err != nil {
-			return permanentError{fmt.Errorf("request %q: network %s: parameters: %w", w.request, w.config.Network, err)}
-		}
-		if w.config.Joined, err = withPreferredRoutes(w.config.Joined, w.config.Routes); err != nil {
-			return permanentError{fmt.Errorf("request %q: network %s: parameters: %w", w.request, w.config.Network, err)}
-		}
-		if err := w.config.CheckKept(); err != nil {
-			return permanentError{fmt.Errorf("request %q: parameters: %w", w.request, err)}
+		if w.config, err = Join(w.config, network); err != nil {
+			return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@
 package podnet
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"net/netip"
@@ -78,7 +79,7 @@ func (ns *testNS) rules() []string {
 		require.NoError(ns.tb, err)
 		for _, r := range rules {
 			if r.Protocol == ruleProtocol {
-				found = append(found, r.Src.String())
+				found = append(found, cmp.Or(r.OifName, r.Src.String()))
 			}
 		}
 	}
@@ -184,13 +185,16 @@ func TestPolicyRouting(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, index, found[0].LinkIndex, "from %s to %s", from, to)
 		}
+		bound, err := f.pod.RouteGetWithOptions(net.ParseIP("203.0.113.9"), &netlink.RouteGetOptions{OifIndex: index})
+		require.NoError(t, err)
+		require.Equal(t, "192.0.2.1", bound[0].Gw.String(), "a socket that is bound to %s uses its router", name)
 		require.Contains(t, f.pod.routesOf(index, firstTable+index), "0.0.0.0/0 via 192.0.2.1")
 	}
-	require.Len(t, f.pod.rules(), 4)
+	require.Len(t, f.pod.rules(), 8)
 
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, one))
 	require.NoError(t, f.RemoveRules(f.pod.path, one, first))
-	require.ElementsMatch(t, []string{"192.0.2.11/32",
+	require.ElementsMatch(t, []string{"192.0.2.11/32", "net2", "net2",
 		"2001:db8::11/128"}, f.pod.rules(), "the other link's rules stay")
 	for _, path := range []string{"", f.pod.path, "/no/such/path"} {
 		require.NoError(t, f.RemoveRules(path, one, first))

@@ -73,7 +73,7 @@ func (m *Mover) configureLikeCNI(pod *nic.Place, index int, config types.DeviceC
 	defer unlock()
 	n, cni := config.InPod(), config.CNI
 	if cni.TxQueueLength != nil {
-		if err := pod.Change(index, rtlink.Change{TxQLen: cni.TxQueueLength}); err != nil {
+		if err := pod.Change(index, rtlink.Change{TxQLen: new(uint32(*cni.TxQueueLength))}); err != nil {
 			return podConflict{fmt.Errorf("set cni.txQueueLength: %w", err)}
 		}
 	}

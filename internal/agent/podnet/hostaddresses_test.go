@@ -85,7 +85,7 @@ func TestKeepAddresses(t *testing.T) {
 		require.Equal(t, []string{"192.0.2.0/24 via 10.1.2.4"}, f.pod.viaOf(att.IfIndex, unix.RT_TABLE_MAIN))
 		require.Equal(t, []string{"0.0.0.0/0 via 10.1.2.4",
 			"10.1.0.0/16 via 10.1.2.4"}, f.pod.viaOf(att.IfIndex, firstTable+att.IfIndex))
-		require.Equal(t, []string{"10.1.2.5/32", "2001:db8::5/128"}, f.pod.rules())
+		require.Equal(t, []string{"10.1.2.5/32", config.PodIfName, "2001:db8::5/128", config.PodIfName}, f.pod.rules())
 	}
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 	require.NoError(t, f.RemoveRules(f.pod.path, dev, config))

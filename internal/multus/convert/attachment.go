@@ -29,6 +29,8 @@ type attachment struct {
 
 	// resourceName is the extended resource that the attachment's pods request.
 	resourceName string
+	// otherResource is an extended resource that the pods request although it does not provide their interface.
+	otherResource string
 	// ownPool is the pool of the attachment's devices if no extended resource provides them.
 	ownPool *pool
 	// resource is set by completeAttachments, except for a bond.
@@ -38,7 +40,15 @@ type attachment struct {
 	// spec has all settings that a network can hold, whether or not the attachment gets a network.
 	spec       v2alpha1.CiliumNetworkDriverNetworkSpec
 	parameters parameters
+	cni        cniParameter
 	addressing
+	// sharesSubnets is true if another attachment has one of its subnets. The claim then holds all that it can, so that
+	// both can have one network.
+	sharesSubnets bool
+	// replacesIPs is true if a pod's ips replace the static addresses, and ignoresMAC if no plugin reads a pod's mac.
+	replacesIPs, ignoresMAC bool
+	// prefixIsGuessed is true if the input does not say which prefix resourceName has.
+	prefixIsGuessed bool
 }
 
 // readDefinition reads a NetworkAttachmentDefinition.
@@ -56,44 +66,22 @@ func (c *converter) readDefinition(root *fields, name types.NamespacedName) {
 		plugins = []*fields{config}
 	}
 	for _, f := range append(plugins, config) {
+		f.ignore("logLevel", "logFile", "description", "disableCheck", "disableGC", "cniVersions")
 		if hasName, hasVersion := f.has("name"), f.has("cniVersion"); hasName || hasVersion {
 			c.general["The fields name and cniVersion of CNI configurations are not needed and not carried."] = true
 		}
 	}
 	c.readMainPlugin(a, plugins[0])
-	readCapabilities(plugins[0].child("capabilities"))
+	a.readMainCapabilities(plugins[0].child("capabilities"))
 	c.readIPAM(a, plugins[0].child("ipam"))
 	for _, f := range plugins[1:] {
 		a.readChainedPlugin(f)
 	}
 }
 
-// readSriovNetwork reads a SriovNetwork, unless the input has the definition that the operator generated from it.
-func (c *converter) readSriovNetwork(root *fields, name types.NamespacedName) {
-	spec := root.child("spec")
-	name.Namespace = cmp.Or(spec.text("networkNamespace"), name.Namespace)
-	if other := c.attachments[name]; other != nil {
-		spec.ignore(spec.keys()...)
-		root.source.notef("ignored: %s defines the same network", other.source.name)
-		return
-	}
-	a := c.newAttachment(root.source, name)
-	a.plugin = pluginSRIOV
-	if !spec.has("resourceName") {
-		spec.fail("resourceName", "is missing")
-	}
-	a.resourceName = c.ResourcePrefix + "/" + spec.text("resourceName")
-	a.resourceName = cmp.Or(c.findResource(a.resourceName), a.resourceName)
-	spec.changed("resourceName", "a claim replaces the pods' limit %s; if they use another prefix, "+
-		"pass --resource-prefix", a.resourceName)
-	a.readVF(spec, vfKeys{"spoofChk", "linkState", "minTxRate", "maxTxRate"})
-	readCapabilities(spec.embedded("capabilities"))
-	c.readIPAM(a, spec.embedded("ipam"))
-	// The operator pastes this text into a JSON list.
-	chain, _ := spec.parseJSON("metaPlugins", "["+spec.text("metaPlugins")+"]").([]any)
-	for _, f := range spec.mappings("metaPlugins", chain, true) {
-		a.readChainedPlugin(f)
-	}
+func (a *attachment) readMainCapabilities(f *fields) {
+	a.replacesIPs = f.flag("ips")
+	readCapabilities(f)
 }
 
 func (c *converter) newAttachment(s *source, name types.NamespacedName) *attachment {
@@ -118,21 +106,24 @@ func (c *converter) isGlobal(a *attachment) bool {
 
 // completeAttachments applies what depends on other objects, and returns the attachments that can be converted.
 func (c *converter) completeAttachments() []*attachment {
+	hasFailed := func(a *attachment) bool { return a.source.failed() }
 	var all []*attachment
 	for _, name := range sortedNames(c.attachments) {
-		a := c.attachments[name]
-		if a.source.failed() {
-			continue
-		}
+		all = append(all, c.attachments[name])
+	}
+	all = slices.DeleteFunc(all, hasFailed)
+	c.shareRDMA(all)
+	separateParents(all)
+	markSharedSubnets(all)
+	for _, a := range all {
 		if r := c.resources[c.findResource(a.resourceName)]; r != nil {
 			a.adaptTo(r)
 		}
 		a.completeAddressing()
-		if c.assignResource(a); !a.source.failed() {
-			all = append(all, a)
-		}
+		c.assignResource(a)
 	}
-	return all
+	c.serveLimits()
+	return slices.DeleteFunc(all, hasFailed)
 }
 
 // adaptTo applies the MTU of a resource, and removes the settings that its devices cannot have.
@@ -141,11 +132,12 @@ func (a *attachment) adaptTo(r *resource) {
 	if r.driver == "" {
 		return
 	}
+	a.parameters.KeepAddresses, a.spec.PolicyRouting = false, nil
 	if a.spec.DHCP != nil {
 		a.source.failf("DHCP needs an interface, which a VF on vfio-pci does not have")
 	}
-	if a.spec.Interface != nil || a.spec.PolicyRouting != nil || a.parameters.RDMA {
-		a.spec.Interface, a.spec.PolicyRouting, a.parameters.RDMA = nil, nil, false
+	if a.spec.Interface != nil || a.cni.SourceRouting != nil || a.cni.TxQueueLength != nil || a.parameters.RDMA {
+		a.spec.Interface, a.cni.SourceRouting, a.cni.TxQueueLength, a.parameters.RDMA = nil, nil, nil, false
 		a.source.notef("not carried: its sysctls, link flags, vrf, sbr and rdma; a VF on vfio-pci has no interface")
 	}
 }
@@ -155,34 +147,37 @@ func (c *converter) assignResource(a *attachment) {
 	switch {
 	case a.source.failed(), a.plugin == pluginBond:
 	case a.ownPool != nil:
-		c.addOwnPool(a.ownPool)
+		c.addOwnPool(a)
 		a.resource = c.resources[a.ownPool.resourceKey]
 	default:
 		key := c.findResource(a.resourceName)
 		a.resource, _ = c.resource(cmp.Or(key, a.resourceName))
+		a.resource.hasNetwork = true
 		isKnown := false
 		for _, p := range c.pools {
 			isKnown = isKnown || p.resourceKey == key
-			if p.resourceKey == key && p.mayBePhysical && a.plugin == pluginHostDevice {
-				p.filter.DeviceManagers = []string{managerSRIOV, managerNetdev}
+			if p.resourceKey == key && a.takesAnyNIC() {
+				p.includePhysicalNICs()
 			}
 		}
 		if !isKnown {
-			a.source.notef("no policy or device plugin configuration of the input defines %s; convert that too, "+
+			a.source.remarkf("no policy or device plugin configuration of the input defines %s; convert that too, "+
 				"or configure a pool named %s", a.resourceName, a.resource.name)
 		}
 	}
 }
 
 // addOwnPool adds the pool of a parent or a named device, unless another attachment has added it.
-func (c *converter) addOwnPool(p *pool) {
+func (c *converter) addOwnPool(a *attachment) {
+	p := a.ownPool
 	for _, other := range c.ownPools {
-		sameParent := p.mode != "" && slices.Equal(other.filter.ParentIfNames, p.filter.ParentIfNames)
+		sameParent := p.mode != "" && other.mode != "" && slices.Equal(other.filter.ParentIfNames, p.filter.ParentIfNames)
 		if sameParent && other.mode != p.mode {
 			p.source.failf("a parent has one kind and mode, and %s uses %s as %s in mode %s", other.source.name,
 				p.filter.ParentIfNames[0], other.filter.DeviceManagers[0], other.mode)
 		}
 		if other.resourceKey == p.resourceKey {
+			other.sharesRDMA = other.sharesRDMA || p.sharesRDMA
 			return
 		}
 	}
@@ -214,7 +209,8 @@ func (c *converter) templates(attachments []*attachment) []runtime.Object {
 		if a.resourceName != "" {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.ResourceNameAnnotation, a.resourceName)
 		}
-		if (a.parameters.Network == "" || len(a.static) > 0 || a.parameters.MAC != "") && c.isGlobal(a) {
+		a.annotatePodKeys(&t.ObjectMeta)
+		if c.isGlobal(a) {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.AllNamespacesAnnotation, "true")
 		}
 		if config, isSet := c.opaque(a.claimParameters()); isSet {
@@ -229,26 +225,29 @@ func (c *converter) templates(attachments []*attachment) []runtime.Object {
 	return templates
 }
 
-// claimParameters returns the parameters of the template. Without a network, the parameters hold all settings.
+// annotatePodKeys tells the webhook what the plugins did with a pod's ips and mac.
+func (a *attachment) annotatePodKeys(template *metav1.ObjectMeta) {
+	var ignored []string
+	if a.ipam == "" || a.ipam == ipamDHCP {
+		ignored = append(ignored, "ips")
+	}
+	if a.ignoresMAC {
+		ignored = append(ignored, "mac")
+	}
+	if len(ignored) > 0 {
+		metav1.SetMetaDataAnnotation(template, multus.IgnoredKeysAnnotation, strings.Join(ignored, ","))
+	}
+	if len(a.static) > 0 && !a.replacesIPs {
+		metav1.SetMetaDataAnnotation(template, multus.AddIPsAnnotation, "true")
+	}
+}
+
+// claimParameters returns the parameters of the template.
 func (a *attachment) claimParameters() parameters {
 	p := a.parameters
-	for _, address := range a.static {
-		text := address.String()
-		if p.Network != "" {
-			text = address.Addr().String()
-		}
-		p.Addresses = append(p.Addresses, text)
-	}
-	if p.Network != "" {
-		return p
-	}
-	p.Vlan, p.MTU = a.spec.Vlan, a.spec.MTU
-	if link := a.spec.Interface; link != nil {
-		p.SysctlIPv4, p.SysctlIPv6 = link.SysctlIPv4.Map(), link.SysctlIPv6.Map()
-	}
-	for _, r := range a.routes {
-		via := cmp.Or(r.via, a.gateway(r.to.Addr()))
-		p.Routes = append(p.Routes, routeParameter{To: r.to, Via: via, Metric: r.metric})
+	p.Addresses, p.CNI = a.static, a.cni
+	if p.CNI.Plugin = a.plugin; p.Network == "" {
+		p.Vlan = a.spec.Vlan
 	}
 	return p
 }

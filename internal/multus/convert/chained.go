@@ -6,6 +6,9 @@ package convert
 import (
 	"cmp"
 	"regexp"
+	"slices"
+
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ifsysctl"
@@ -14,13 +17,13 @@ import (
 // readChainedPlugin reads a CNI plugin that changes the interface of the main plugin.
 func (a *attachment) readChainedPlugin(f *fields) {
 	switch plugin := f.text("type"); {
-	case plugin == "tuning":
+	case plugin == "tuning" || plugin == "cnv-tuning":
 		a.readTuning(f)
 	case plugin == "sbr":
-		a.spec.PolicyRouting = &v2alpha1.NetworkPolicyRouting{}
+		a.readSourceRouting(f)
 	case plugin == "vrf":
 		a.link().VRF = &v2alpha1.NetworkVRF{Name: f.text("vrfname"), Table: f.number("table")}
-	case plugin == "rdma" && (a.plugin == pluginSRIOV || a.plugin == pluginHostDevice):
+	case plugin == "rdma" && a.movesHardware():
 		a.parameters.RDMA = true
 	default:
 		f.ignore(f.keys()...)
@@ -30,8 +33,8 @@ func (a *attachment) readChainedPlugin(f *fields) {
 	readCapabilities(f.child("capabilities"))
 }
 
-// readCapabilities reads what a pod's annotation may set. The webhook always accepts ips and mac.
-func readCapabilities(f *fields) { f.ignore("ips", "mac") }
+// readCapabilities reads what a pod's annotation may set. Multus passes ips and mac even without a capability.
+func readCapabilities(f *fields) { f.ignore("ips", "mac", "deviceID", "CNIDeviceInfoFile") }
 
 // link returns the spec's interface settings, and creates them if necessary, so that the caller can change them.
 func (a *attachment) link() *v2alpha1.NetworkInterface {
@@ -42,7 +45,16 @@ func (a *attachment) link() *v2alpha1.NetworkInterface {
 func (a *attachment) readTuning(f *fields) {
 	a.spec.MTU = cmp.Or(f.number("mtu"), a.spec.MTU)
 	a.readMAC(f)
-	if f.flag("promisc") {
+	a.ignoresMAC = a.plugin == pluginIPvlan || a.plugin == pluginIPoIB || a.plugin == pluginIBSRIOV
+	if f.number("txQLen") > maxTxQueueLength {
+		f.fail("txQLen", "is more than %d", maxTxQueueLength)
+	}
+	a.cni.TxQueueLength = cmp.Or(f.optionalNumber("txQLen"), a.cni.TxQueueLength)
+	f.ignore("dataDir")
+	isTrusted := a.plugin != pluginSRIOV || a.spec.VF != nil && ptr.Deref(a.spec.VF.Trust, false)
+	if f.flag("promisc") && !isTrusted {
+		f.dropped("promisc", "a PF ignores it for an untrusted VF; set trust")
+	} else if f.flag("promisc") {
 		a.link().Promiscuous = true
 	}
 	if f.flag("allmulti") {
@@ -54,14 +66,14 @@ func (a *attachment) readTuning(f *fields) {
 	}
 }
 
-// interfaceSysctl matches a sysctl of the plugin's own interface, of "all", or of an interface with one of Multus'
-// default names.
-var interfaceSysctl = regexp.MustCompile(`^net[./](ipv[46])[./]conf[./](IFNAME|all|net[0-9]+)[./](\w+)$`)
+// interfaceSysctl matches a sysctl of an interface or of "all".
+var interfaceSysctl = regexp.MustCompile(`^net[./](ipv[46])[./]conf[./]([\w-]+)[./](\w+)$`)
 
 func (a *attachment) readSysctl(f *fields, key string) {
 	value, match := f.text(key), interfaceSysctl.FindStringSubmatch(key)
-	if match == nil {
-		f.dropped(key, "the driver sets only sysctls of its own interface; use the pod's securityContext.sysctls")
+	if match == nil || slices.Contains([]string{"default", "lo", "eth0"}, match[2]) {
+		f.dropped(key, "the driver sets only sysctls in the conf directory of IFNAME; "+
+			"set others in the pod's securityContext.sysctls, or in an init container if they name the interface")
 		return
 	}
 	isIPv4, ifName, name := match[1] == "ipv4", match[2], match[3]

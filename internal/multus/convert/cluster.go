@@ -7,48 +7,52 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
-	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/pager"
 
 	"github.com/cilium/networkdriver/internal/manifest"
-	"github.com/cilium/networkdriver/internal/multus"
 )
 
 // Cluster lists the input of a conversion in all namespaces. It sends no other requests.
 type Cluster struct {
-	objects  dynamic.Interface
-	metadata metadata.Interface
+	objects dynamic.Interface
 }
 
 // Connect returns a client. It does not modify config.
 func Connect(config *rest.Config) (*Cluster, error) {
 	config = rest.CopyConfig(config)
 	config.QPS = -1 // Pages are requested one after another.
-	objects, objectsErr := dynamic.NewForConfig(config)
-	metadata, metadataErr := metadata.NewForConfig(config)
-	return &Cluster{objects, metadata}, errors.Join(objectsErr, metadataErr)
+	objects, err := dynamic.NewForConfig(config)
+	return &Cluster{objects}, err
 }
 
-// Objects returns the objects to convert, and one pod for each distinct networks annotation of a namespace.
+// Objects returns the objects to convert, the nodes, the quotas, and one pod of each workload.
 func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 	var all []manifest.Object
-	for _, query := range []struct{ group, version, resource, fields string }{
-		{operatorGroup, "v1", "sriovnetworknodepolicies", ""},
-		{operatorGroup, "v1", "sriovnetworks", ""},
-		{multusGroup, "v1", "network-attachment-definitions", ""},
-		{nvIPAMGroup, "v1alpha1", "ippools", ""},
-		{"", "v1", "configmaps", "metadata.name=sriovdp-config"},
+	for _, query := range []struct{ group, version, resource string }{
+		{operatorGroup, "v1", "sriovnetworknodepolicies"},
+		{operatorGroup, "v1", "sriovnetworks"},
+		{multusGroup, "v1", "network-attachment-definitions"},
+		{nvIPAMGroup, "v1alpha1", "ippools"},
+		{operatorGroup, "v1", "sriovibnetworks"},
+		{operatorGroup, "v1", "ovsnetworks"},
+		{nvidiaGroup, "v1alpha1", "nicclusterpolicies"},
+		{nvidiaGroup, "v1alpha1", "macvlannetworks"},
+		{nvidiaGroup, "v1alpha1", "hostdevicenetworks"},
+		{nvidiaGroup, "v1alpha1", "ipoibnetworks"},
+		{"", "v1", "configmaps"},
 	} {
 		resource := schema.GroupVersionResource{Group: query.group, Version: query.version, Resource: query.resource}
-		objects, err := c.list(ctx, resource, query.fields)
+		objects, err := c.list(ctx, resource, isInput)
 		if err != nil {
 			return nil, err
 		}
@@ -57,23 +61,40 @@ func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 	if len(all) == 0 {
 		return nil, errors.New("the cluster has no objects of Multus, the SR-IOV Network Operator or its device plugin")
 	}
-	pods, err := c.pods(ctx)
-	return append(all, pods...), err
+	core := corev1.SchemeGroupVersion
+	pods, podsErr := c.list(ctx, core.WithResource("pods"), distinctPods{}.keep)
+	nodes, nodesErr := c.list(ctx, core.WithResource("nodes"), isInput)
+	quotas, quotasErr := c.list(ctx, core.WithResource("resourcequotas"), isInput)
+	return slices.Concat(all, pods, nodes, quotas), errors.Join(podsErr, nodesErr, quotasErr)
+}
+
+// isInput omits the ConfigMaps that configure no device plugin, and those that repeat a NicClusterPolicy.
+func isInput(o *unstructured.Unstructured) bool {
+	isPolicy := func(owner metav1.OwnerReference) bool { return owner.Kind == "NicClusterPolicy" }
+	return o.GetKind() != "ConfigMap" ||
+		len(devicePluginKeys(o.Object["data"])) > 0 && !slices.ContainsFunc(o.GetOwnerReferences(), isPolicy)
 }
 
 // IPPools returns the objects in which whereabouts records its addresses.
 func (c *Cluster) IPPools(ctx context.Context) ([]manifest.Object, error) {
 	pools := schema.GroupVersionResource{Group: whereaboutsGroup, Version: "v1alpha1", Resource: "ippools"}
-	return c.list(ctx, pools, "")
+	return c.list(ctx, pools, isInput)
 }
 
 // list returns no error if the cluster lacks the resource.
-func (c *Cluster) list(ctx context.Context, r schema.GroupVersionResource, fields string) ([]manifest.Object, error) {
+func (c *Cluster) list(ctx context.Context, r schema.GroupVersionResource, keep func(*unstructured.Unstructured) bool,
+) ([]manifest.Object, error) {
 	var objects []manifest.Object
-	err := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+	pages := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		return c.objects.Resource(r).List(ctx, options)
-	}).EachListItem(ctx, metav1.ListOptions{FieldSelector: fields}, func(object runtime.Object) error {
-		objects = append(objects, manifest.Object{Content: object.(*unstructured.Unstructured).Object})
+	})
+	pages.PageSize, pages.PageBufferSize = 200, 0 // Most pods and ConfigMaps are discarded.
+	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(object runtime.Object) error {
+		if o := object.(*unstructured.Unstructured); keep(o) {
+			delete(o.Object, "status")
+			o.SetManagedFields(nil)
+			objects = append(objects, manifest.Object{Content: o.Object})
+		}
 		return nil
 	})
 	if err != nil && !apierrors.IsNotFound(err) {
@@ -82,25 +103,22 @@ func (c *Cluster) list(ctx context.Context, r schema.GroupVersionResource, field
 	return objects, nil
 }
 
-func (c *Cluster) pods(ctx context.Context) ([]manifest.Object, error) {
-	var pods []manifest.Object
-	seen := map[[2]string]bool{}
-	err := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-		return c.metadata.Resource(schema.GroupVersionResource{Version: "v1", Resource: "pods"}).List(ctx, options)
-	}).EachListItem(ctx, metav1.ListOptions{}, func(object runtime.Object) error {
-		pod := object.(*metav1.PartialObjectMetadata)
-		networks := pod.Annotations[multus.NetworksAnnotation]
-		if key := [2]string{pod.Namespace, networks}; networks != "" && !seen[key] {
-			seen[key] = true
-			pods = append(pods, manifest.Object{Content: map[string]any{"kind": "Pod", "metadata": map[string]any{
-				"namespace": pod.Namespace, "name": pod.Name,
-				"annotations": map[string]any{multus.NetworksAnnotation: networks},
-			}}})
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("list pods: %w", err)
+// distinctPods remembers the pods that were kept.
+type distinctPods map[string]bool
+
+// keep accepts an unfinished pod with a network or an extended resource, unless an equal pod of its owner came first.
+func (seen distinctPods) keep(o *unstructured.Unstructured) bool {
+	pods, phase := findPods(o.Object), corev1.PodPhase(textsAt(o.Object, "status")["phase"])
+	if len(pods) == 0 || len(pods[0].Annotations)+len(limitsOf(pods[0])) == 0 ||
+		phase == corev1.PodSucceeded || phase == corev1.PodFailed {
+		return false
 	}
-	return pods, nil
+	owner := o.GetUID()
+	if controller := metav1.GetControllerOf(o); controller != nil {
+		owner = controller.UID
+	}
+	key := fmt.Sprint(owner, pods[0].Annotations, limitsOf(pods[0]))
+	isNew := !seen[key]
+	seen[key] = true
+	return isNew
 }

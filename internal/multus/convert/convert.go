@@ -17,12 +17,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
-	"go4.org/netipx"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
@@ -43,6 +44,8 @@ type Options struct {
 	DefaultMaster string
 	// NamespaceIsolation restricts networks to their own namespace, like the Multus option of that name.
 	NamespaceIsolation bool
+	// NewChecker gets the converted objects. If it is nil or returns nil, workloads get only the converter's own checks.
+	NewChecker func([]runtime.Object) PodChecker
 }
 
 // Result is the outcome of a conversion.
@@ -54,6 +57,9 @@ type Result struct {
 	Report []string
 	// Failed counts the objects that could not be converted.
 	Failed int
+	// Summary says which workloads will start, and Stopped counts those that will not.
+	Summary []string
+	Stopped int
 }
 
 type converter struct {
@@ -66,8 +72,15 @@ type converter struct {
 	// ownPools are the pools of parents and named devices.
 	ownPools    []*pool
 	attachments map[types.NamespacedName]*attachment
-	// allocated has the addresses that whereabouts has given out.
-	allocated netipx.IPSetBuilder
+	// allocated has the addresses that whereabouts has given out, sorted.
+	allocated []netip.Addr
+	// workloads, quotas and nodes are those of the input.
+	workloads []*workload
+	quotas    []manifest.Object
+	nodes     []labels.Set
+	// definedBy maps each extended resource of the input to an object that defines it, converted or not.
+	definedBy  map[string]*source
+	sharedRDMA []sharedRDMA
 	// nvPools are the IPPools of nv-ipam, by name.
 	nvPools map[string]*addressing
 	// general holds the lines of the report that concern no single object.
@@ -83,6 +96,7 @@ type kind struct {
 const (
 	operatorGroup    = "sriovnetwork.openshift.io"
 	multusGroup      = "k8s.cni.cncf.io"
+	nvidiaGroup      = "mellanox.com"
 	nvIPAMGroup      = "nv-ipam.nvidia.com"
 	whereaboutsGroup = "whereabouts.cni.cncf.io"
 )
@@ -91,10 +105,14 @@ const (
 var kinds = []kind{
 	{schema.GroupKind{Group: operatorGroup, Kind: "SriovNetworkNodePolicy"}, (*converter).readPolicy},
 	{schema.GroupKind{Kind: "ConfigMap"}, (*converter).readConfigMap},
+	{schema.GroupKind{Group: nvidiaGroup, Kind: "NicClusterPolicy"}, (*converter).readNICPolicy},
 	{schema.GroupKind{Group: whereaboutsGroup, Kind: "IPPool"}, (*converter).readIPPool},
 	{schema.GroupKind{Group: nvIPAMGroup, Kind: "IPPool"}, (*converter).readNVPool},
 	{schema.GroupKind{Group: multusGroup, Kind: "NetworkAttachmentDefinition"}, (*converter).readDefinition},
 	{schema.GroupKind{Group: operatorGroup, Kind: "SriovNetwork"}, (*converter).readSriovNetwork},
+	{schema.GroupKind{Group: operatorGroup, Kind: "SriovIBNetwork"}, (*converter).readSriovIBNetwork},
+	{schema.GroupKind{Group: nvidiaGroup, Kind: "MacvlanNetwork"}, (*converter).readMacvlanNetwork},
+	{schema.GroupKind{Group: nvidiaGroup, Kind: "HostDeviceNetwork"}, (*converter).readHostDeviceNetwork},
 }
 
 // Convert converts what it can and reports the rest. It returns an error only if it can produce nothing.
@@ -102,7 +120,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	c := &converter{
 		Options: options, resources: map[string]*resource{}, resourceNames: names{},
 		attachments: map[types.NamespacedName]*attachment{}, nvPools: map[string]*addressing{},
-		general: map[string]bool{},
+		general: map[string]bool{}, definedBy: map[string]*source{},
 	}
 	for _, k := range kinds {
 		c.readKind(k, objects)
@@ -110,7 +128,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	c.readOthers(slices.DeleteFunc(slices.Clone(objects), func(o manifest.Object) bool {
 		return slices.ContainsFunc(kinds, func(k kind) bool { return k.matches(o) })
 	}))
-	if len(c.sources) == 0 {
+	if len(c.sources)+len(c.workloads) == 0 {
 		return Result{}, errors.New("the input has no objects of Multus, the SR-IOV Network Operator or its device " +
 			"plugin; check their apiVersion and kind")
 	}
@@ -119,6 +137,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	c.noteQuotas(attachments)
 	networks := c.networks(attachments)
 	return c.result(slices.Concat(configs, c.deviceClasses(), networks, c.templates(attachments)))
 }
@@ -184,7 +203,7 @@ func noteMetadata(root *fields) {
 			return key == multus.ResourceNameAnnotation || key == corev1.LastAppliedConfigAnnotation
 		})
 		if len(keys) > 0 {
-			root.dropped("metadata."+section, "%s", strings.Join(keys, ", "))
+			root.source.remarkf("metadata.%s: not carried: %s", section, strings.Join(keys, ", "))
 		}
 	}
 }
@@ -209,9 +228,14 @@ func (c *converter) result(objects []runtime.Object) (Result, error) {
 		result.Report = append(result.Report, s.report()...)
 		if s.failed() {
 			result.Failed++
+			continue
+		}
+		for _, advice := range s.advice {
+			c.general[advice] = true
 		}
 	}
 	result.Report = append(result.Report, slices.Sorted(maps.Keys(c.general))...)
+	c.summarize(&result, objects)
 	return result, nil
 }
 

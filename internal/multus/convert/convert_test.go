@@ -23,13 +23,17 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/manifest"
+	"github.com/cilium/networkdriver/internal/multus/dryrun"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 var update = flag.Bool("update", false, "Rewrite the golden file")
 
 func defaults() Options {
-	return Options{DriverName: v2alpha1.DefaultDriverName, ResourcePrefix: "openshift.io"}
+	return Options{
+		DriverName: v2alpha1.DefaultDriverName, ResourcePrefix: "openshift.io",
+		NewChecker: func(objects []runtime.Object) PodChecker { return dryrun.New(objects) },
+	}
 }
 
 func read(t testing.TB, text string) []manifest.Object {
@@ -148,6 +152,15 @@ func deployment(networks string) string {
 		"{k8s.v1.cni.cncf.io/networks: '" + networks + "'}}}}}\n"
 }
 
+// object returns the object red/a. Its type is an API version and a kind.
+func object(objectType, spec string) string {
+	version, kind, _ := strings.Cut(objectType, " ")
+	return fmt.Sprintf("---\n{apiVersion: %s, kind: %s, metadata: {namespace: red, name: a}, spec: {%s}}\n", version, kind, spec)
+}
+
+var sharedRDMAPolicy = object("mellanox.com/v1alpha1 NicClusterPolicy",
+	`rdmaSharedDevicePlugin: {config: '{"configList": [{"resourceName": "r", "selectors": {"ifNames": ["eth1"]}}]}'}`)
+
 const bondConfig = "{type: bond, mode: active-backup, linksInContainer: true, links: [{name: net1}, {name: net2}]}"
 
 // conversions maps a name to an input and to parts of the JSON output or the report. "!" marks what must be absent.
@@ -199,11 +212,11 @@ var conversions = map[string][]string{
 	},
 	"route without a gateway": {
 		macvlan("{type: whereabouts, range: 10.0.0.0/24, routes: [{dst: 10.1.0.0/24, mtu: 1300}, {dst: 10.0.0.0/24}]}"),
-		`"routes":[{"metric":0,"to":"10.1.0.0/24"}]`, "routes[0].mtu: not carried", "routes[1]: not carried",
+		`"routes":[{"to":"10.1.0.0/24"},{"to":"10.0.0.0/24"}]`, "routes[0].mtu: not carried",
 	},
 	"default route": {
 		macvlan("{type: host-local, subnet: 10.0.0.0/24, routes: [{dst: 0.0.0.0/0}]}"),
-		`!"routes"`, "ipam.routes[0]: not carried: the default route stays on eth0",
+		`"routes":[{"metric":0,"to":"0.0.0.0/0"}]`, "competes with the default route of eth0",
 	},
 	"sbr": {
 		macvlan("{type: host-local, subnet: 10.0.0.0/24}", "{type: sbr}", "{type: portmap, snat: true}"),
@@ -211,19 +224,12 @@ var conversions = map[string][]string{
 	},
 	"vrf": {
 		macvlan("{type: static, addresses: [{address: 10.0.0.5/24}]}", "{type: vrf, vrfname: blue, table: 7}"),
-		`"vrf":{"name":"blue","table":7}`, `{"addresses":["10.0.0.5"],"network":"red-a"}`,
+		`"vrf":{"name":"blue","table":7}`, `{"addresses":["10.0.0.5/24"],"cni":{"plugin":"macvlan"},"network":"red-a"}`,
 	},
 	"static address": {
 		macvlan("{type: static, addresses: [{address: 10.0.0.5/24, gateway: 10.0.0.1}], routes: [{dst: 10.9.0.0/16}]}",
 			"{type: tuning, mac: '02:00:00:00:00:0A'}"),
-		`{"addresses":["10.0.0.5/24"],"mac":"02:00:00:00:00:0a","routes":[{"to":"10.9.0.0/16","via":"10.0.0.1"}]}`,
-	},
-	"subnets from pods": {
-		definition("red/a", "x/r", "{type: sriov, trust: 'on', ipam: {type: static}}") +
-			deployment(`[{"name": "a", "ips": ["10.0.0.5/24"]}]`), `"subnets":[{"cidr":"10.0.0.0/24"}]`,
-	},
-	"no subnets from pods": {
-		definition("red/a", "x/r", "{type: sriov, trust: 'on', ipam: {type: static}}"), "refuses the pods' ips",
+		`{"gateways":["10.0.0.1"],"plugin":"macvlan","routes":[{"to":"10.9.0.0/16"}]},"mac":"02:00:00:00:00:0a"`,
 	},
 	"one range in two namespaces": {
 		macvlan("{type: whereabouts, range: 10.0.0.0/24}") +
@@ -237,8 +243,8 @@ var conversions = map[string][]string{
 	},
 	"tuning of a userspace VF": {
 		policy("p", "resourceName: r, deviceType: vfio-pci, nicSelector: {vendor: 8086}") +
-			definition("red/a", "x/r", "{plugins: [{type: sriov}, {type: tuning, promisc: true}]}"),
-		"!promiscuous", "has no interface",
+			definition("red/a", "x/r", "{plugins: [{type: sriov}, {type: tuning, allmulti: true}]}"),
+		"!allMulticast", "has no interface",
 	},
 	"nv-ipam": {
 		macvlan("{type: nv-ipam, poolName: p}", "{type: tuning, sysctl: {net.ipv4.conf.all.arp_filter: '1'}}") +
@@ -250,7 +256,28 @@ var conversions = map[string][]string{
 		policy("p", "resourceName: r, nicSelector: {deviceID: 159B}"),
 		`"pfSelectors":[{"deviceIDs":["159B"]`, `"pfDeviceIDs":["159B"]`,
 	},
-	"refused annotation": {deployment(`[{"name": "a", "cni-args": {"x": 1}}]`), "the webhook will refuse"},
+	"all selectors of a PF": {
+		policy("p", "resourceName: r, nicSelector: {pfNames: ['eth1#0-1'], vendor: 15b3}"), "!ifaces",
+		`"pfSelectors":[{"ifNames":["eth1"],"resize":"WhenFree","vendorIDs":["15b3"],"vfCount":4}]`,
+	},
+	"two kinds on the VLANs of a NIC": {
+		definition("red/a", "", "{type: ipvlan, master: eth1.20}") + definition("red/b", "", "{type: macvlan, master: eth1}"),
+		`"ipvlan":{"enabled":true,"parents":[{"ifName":"eth1.20"`, `!"vlan":20`,
+	},
+	"one range with different routes": {
+		macvlan("{type: whereabouts, range: 10.0.0.0/24, routes: [{dst: 10.9.0.0/16}]}", "{type: sbr}") +
+			definition("blue/b", "", "{type: macvlan, master: eth1, mtu: 1400, ipam: {type: whereabouts, range: 10.0.0.0/24}}"),
+		"shares the network blue-b", `"mtu":1400,"network":"blue-b"`, `"routes":[{"to":"10.9.0.0/16"}]`,
+	},
+	"InfiniBand VF": {
+		object("sriovnetwork.openshift.io/v1 SriovIBNetwork", "resourceName: r, linkState: enable"),
+		`"vf":{"linkState":"Enable"}`, `"plugin":"ib-sriov"`,
+	},
+	"quota": {
+		definition("red/a", "x/r", "{type: sriov}") + object("v1 ResourceQuota", "hard: {requests.x/r: 4}"),
+		"add r.networkdriver.cilium.io.deviceclass.resource.k8s.io/devices: 4",
+	},
+	"unrelated template": {macvlan("{}") + "---\nx: {{ y }}", "ignored: a document that mentions no network is invalid: line 4"},
 }
 
 func TestConversions(t *testing.T) {
@@ -274,7 +301,7 @@ func TestConversions(t *testing.T) {
 
 // failures maps an input to why one of its objects is not converted.
 var failures = map[string]string{
-	definition("red/a", "", "{type: bridge}"):                                `type: "bridge" is not sriov`,
+	definition("red/a", "", "{type: ovs}"):                                   `no equivalent of "ovs"`,
 	definition("red/a", "", "{type: macvlan}"):                               "--default-master",
 	definition("red/a", "", "{type: macvlan, master: eth1, mode: passthru}"): `"passthru"`,
 	definition("red/a", "", "{type: sriov}"):                                 "names no single device",
@@ -289,6 +316,12 @@ var failures = map[string]string{
 	policy("p", "resourceName: r"):                                           "selects no PF",
 	policy("p", "resourceName: r, nicSelector: {vendor: intel}"):             "vendorIDs",
 	pluginConfig(`{"resourceName": "r", "selectors": {"pKeys": ["0x1"]}}`):   "no such selector",
+	object("sriovnetwork.openshift.io/v1 OVSNetwork", ""):                    "no equivalent of this kind",
+	object("v1 Policy", "items: [{kind: SriovNetwork, spec: {vlan: 1}}]"):    "inside another kind",
+	strings.ToLower(policy("p", "")):                                         "check its apiVersion and kind",
+	policy("p", "numVfs: 5"):                                                 "is repeated",
+	sharedRDMAPolicy:                                                         "only with an interface",
+
 	pluginConfig(`{,}`): "is not valid JSON",
 	definition("red/l", "x/r", "{type: sriov, vlan: 1}") + definition("red/m", "x/r", "{type: sriov, vlan: 2}") +
 		definition("red/b", "", bondConfig) + deployment("l,m,b"): "differ in their VLAN",
@@ -304,8 +337,8 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-func TestMisspelledKind(t *testing.T) {
-	_, err := Convert(read(t, strings.ToLower(policy("p", ""))), defaults())
+func TestUnrelatedInput(t *testing.T) {
+	_, err := Convert(read(t, object("v1 Service", "")), defaults())
 	require.ErrorContains(t, err, "check their apiVersion and kind")
 }
 
@@ -359,13 +392,39 @@ func TestEachNodeHasOneConfig(t *testing.T) {
 		}
 		require.Equal(t, want, got, node)
 	}
+}
 
-	for i := range 12 {
-		input += policy(fmt.Sprint("q", i),
-			fmt.Sprintf("resourceName: r, nicSelector: {vendor: 8086}, nodeSelector: {k%d: x}", i))
+func TestManyNodeSelectors(t *testing.T) {
+	policies := func(count int, selector string) (input string) {
+		for i := range count {
+			input += policy(fmt.Sprint("p", i),
+				fmt.Sprintf("resourceName: r, nicSelector: {pfNames: [eth%d]}, nodeSelector: {"+selector+"}", i, i))
+		}
+		return input
 	}
-	_, err := Convert(read(t, input), defaults())
-	require.ErrorContains(t, err, "more than 1024 ways")
+	const node = "---\n{apiVersion: v1, kind: Node, metadata: {labels: {k3: x, k17: x}}}"
+	for _, c := range []struct {
+		input          string
+		node           labels.Set
+		configs, pools int
+	}{
+		{policies(10, "k%d: x"), labels.Set{"k3": "x"}, 10, 1},
+		{policies(20, "k%d: x") + node, labels.Set{"k3": "x", "k17": "x"}, 19, 2},
+		{policies(1100, "host: n%d") + macvlan("{}"), labels.Set{"host": "n999"}, 1101, 2},
+	} {
+		result := mustConvert(t, defaults(), c.input)
+		configs := objectsOf[v2alpha1.CiliumNetworkDriverClusterConfig](t, result, v2alpha1.ClusterConfigKind)
+		require.Equal(t, c.configs, len(configs))
+		var pools []int
+		for _, config := range configs {
+			selector, err := metav1.LabelSelectorAsSelector(config.Spec.NodeSelector.AsLabelSelector())
+			require.NoError(t, err)
+			if selector.Matches(c.node) {
+				pools = append(pools, len(config.Spec.Spec.Pools))
+			}
+		}
+		require.Equal(t, []int{c.pools}, pools)
+	}
 }
 
 func TestScatteredAllocationsAreAllExcluded(t *testing.T) {

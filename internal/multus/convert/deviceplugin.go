@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -22,16 +23,18 @@ const (
 	generatedConfigMap = "device-plugin-config"
 )
 
+var pluginConfigKey = regexp.MustCompile(`(?is)^\s*\{.*"(resourceList"|configList".*"resourceName")`)
+
 // devicePluginKeys returns the keys of a ConfigMap's data that configure the device plugin.
 func devicePluginKeys(data any) []string {
 	values, _ := data.(map[string]any)
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(values)), func(key string) bool {
 		text, _ := values[key].(string)
-		return !strings.Contains(text, `"resourceList"`)
+		return !pluginConfigKey.MatchString(text)
 	})
 }
 
-// readConfigMap reads the ConfigMap of the SR-IOV device plugin. Each resource succeeds or fails by itself.
+// readConfigMap reads the ConfigMap of the SR-IOV device plugin or of the shared RDMA device plugin.
 func (c *converter) readConfigMap(root *fields, name types.NamespacedName) {
 	keys, data := devicePluginKeys(root.values["data"]), root.child("data")
 	switch {
@@ -43,11 +46,20 @@ func (c *converter) readConfigMap(root *fields, name types.NamespacedName) {
 		data.fail("", "has %d configurations and does not say which nodes use each; keep one", len(keys))
 		return
 	}
-	config := data.embedded(keys[0])
-	for i, item := range config.list("resourceList") {
-		s := c.newSource(fmt.Sprintf("%s: resourceList[%d]", root.source.name, i))
-		c.readPluginResource(s.open("", nil, true).mapping("", item, true))
+	c.readPluginConfig(data.embedded(keys[0]))
+}
+
+// readPluginConfig reads the resources of a device plugin. Each succeeds or fails by itself.
+func (c *converter) readPluginConfig(config *fields) {
+	config.ignore("periodicUpdateInterval")
+	readEach := func(key string, read func(*fields)) {
+		for i, item := range config.list(key) {
+			s := c.newSource(fmt.Sprintf("%s: %s[%d]", config.source.name, key, i))
+			read(s.open("", nil, true).mapping("", item, true))
+		}
 	}
+	readEach("resourceList", c.readPluginResource)
+	readEach("configList", c.readSharedRDMA)
 }
 
 func (c *converter) readPluginResource(f *fields) {
@@ -61,12 +73,13 @@ func (c *converter) readPluginResource(f *fields) {
 		f.fail("selectors", "is missing")
 	}
 	key := cmp.Or(f.text("resourcePrefix"), devicePluginPrefix) + "/" + name
+	c.definedBy[key] = f.source
 	var pools []*pool
 	for _, selector := range selectors {
 		pools = append(pools, readPluginSelector(selector, key))
 	}
-	f.source.notef("changed: its pool has only VFs, unless a host-device network uses it; " +
-		"a device that several pools match goes to the first by name")
+	f.source.advise("A resource of the device plugin has only VFs if all its networks are of type sriov. " +
+		"A device that several pools match goes to the first by name.")
 	c.addPools(pools...)
 }
 
@@ -93,10 +106,14 @@ func readPluginSelector(f *fields, resourceKey string) *pool {
 	if hasUserspace && len(kernelDrivers) > 0 {
 		f.changed("drivers", "claims expect a kernel interface; give the VFs for DPDK their own resource")
 	}
+	if len(p.filter.Drivers) == 0 && !f.flag("isRdma") {
+		f.source.notef("%s: changed: without drivers, a kernel interface is assumed; for DPDK, add drivers: [vfio-pci], "+
+			"which needs VFs whose PF is on the node", f.path)
+	}
 	if slices.Contains(kernelDrivers, "mlx5_ib") {
 		f.source.notef("%s: mlx5_ib is not a PCI driver and matches no VF; write mlx5_core", f.pathOf("drivers"))
 	}
-	p.class = readClass(f, "drivers", hasUserspace && len(kernelDrivers) == 0)
+	p.class = readClass(f, hasUserspace && len(kernelDrivers) == 0)
 	for _, linkType := range f.texts("linkTypes") {
 		attribute, isKnown := map[string]string{"ether": "ethernet", "infiniband": "infiniband"}[linkType]
 		if !isKnown {

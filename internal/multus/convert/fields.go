@@ -19,12 +19,25 @@ import (
 type source struct {
 	name  string
 	notes []string
+	// changesPods is true if a note concerns what the object's pods get.
+	changesPods bool
+	// advice applies to every object of this sort, so the report has it once.
+	advice []string
 	// failure is the first reason why the object cannot be converted.
 	failure string
 	opened  []*fields
 }
 
+// notef reports a change that pods can notice.
 func (s *source) notef(format string, args ...any) {
+	s.changesPods = true
+	s.remarkf(format, args...)
+}
+
+func (s *source) advise(sentence string) { s.advice = append(s.advice, sentence) }
+
+// remarkf reports something that does not change what a pod gets.
+func (s *source) remarkf(format string, args ...any) {
 	s.notes = append(s.notes, fmt.Sprintf(format, args...))
 }
 
@@ -152,6 +165,13 @@ func (f *fields) get(key string) any {
 func (f *fields) has(key string) bool { return f.get(key) != nil }
 
 func (f *fields) text(key string) string { return f.scalar(key, f.get(key)) }
+
+func (f *fields) required(key string) string {
+	if !f.has(key) {
+		f.fail(key, "is missing")
+	}
+	return f.text(key)
+}
 
 func (f *fields) scalar(key string, value any) string {
 	switch value.(type) {

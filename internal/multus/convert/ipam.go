@@ -12,6 +12,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ipspec"
 )
 
 // addressing is an IPAM section.
@@ -19,8 +20,8 @@ type addressing struct {
 	ipam    string
 	subnets []*subnet
 	routes  []route
-	// static are the addresses that every pod gets, and podIPs those that pods of the input request.
-	static, podIPs []netip.Prefix
+	// static are the addresses that every pod gets.
+	static []netip.Prefix
 }
 
 // Types of IPAM plugins.
@@ -36,14 +37,6 @@ type subnet struct {
 	cidr             netip.Prefix
 	gateway          netip.Addr
 	ranges, excluded netipx.IPSetBuilder
-}
-
-type route struct {
-	to     netip.Prefix
-	via    netip.Addr
-	metric int32
-	// at is the place of the route in the input.
-	at *fields
 }
 
 func (c *converter) readIPAM(a *attachment, f *fields) {
@@ -63,26 +56,14 @@ func (c *converter) readIPAM(a *attachment, f *fields) {
 		a.readStatic(f)
 	case ipamDHCP:
 		a.spec.DHCP = &v2alpha1.NetworkDHCP{UseRoutes: true}
-		f.changed("type", "the agent is the DHCP client, so the server sees other client IDs")
+		f.changed("type", "the agent is the DHCP client, so the server sees other client IDs; "+
+			"its default route wins only if the pod's annotation has default-route")
 		return
 	default:
 		f.fail("type", "%.64q is not whereabouts, host-local, nv-ipam, static or dhcp; use one of them", a.ipam)
 	}
 	f.drop("dns", "use the pod's dnsConfig")
 	a.readRoutes(f)
-}
-
-func (a *addressing) readRoutes(f *fields) {
-	for _, item := range f.children("routes") {
-		r := route{
-			to: item.parsePrefix("dst", item.text("dst")).Masked(), via: item.address("gw"),
-			metric: item.number("priority"), at: item,
-		}
-		if r.via.IsValid() && r.via.Is4() != r.to.Addr().Is4() {
-			item.fail("gw", "is not in the IP family of dst")
-		}
-		a.routes = append(a.routes, r)
-	}
 }
 
 // subnet returns the subnet of an address, and adds it if it is new.
@@ -135,8 +116,9 @@ func (a *attachment) readHostLocal(f *fields) {
 		}
 	}
 	checkRangeSets(f, "ranges", firsts)
-	f.changed("type", "all nodes allocate from the same ranges, where each node had its own copy; "+
-		"check that they are large enough, and that no pod of Multus has one of the addresses")
+	f.ignore("dataDir")
+	a.source.advise("All nodes now allocate from the same host-local ranges, where each node had its own copy. " +
+		"Check that they are large enough, and that no pod of Multus has one of the addresses.")
 }
 
 func (s *subnet) setGateway(f *fields, gateway netip.Addr) {
@@ -172,6 +154,11 @@ func (a *attachment) readStatic(f *fields) {
 			f.fail("addresses", "has more than %d items", maxAddresses)
 			return
 		}
-		a.subnet(address).setGateway(item, item.address("gateway"))
+		if address.Bits() == 0 || !address.Addr().IsGlobalUnicast() || !ipspec.IsHost(address.Addr(), address) {
+			item.fail("address", "%s is not a host of its subnet", address)
+		}
+		if gateway := item.router("gateway"); ipspec.IsUnicast(gateway) {
+			a.cni.Gateways = append(a.cni.Gateways, gateway)
+		}
 	}
 }

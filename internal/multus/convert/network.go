@@ -41,7 +41,7 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 			n = &network{name: taken.take(text, a.name.String())}
 			all, bySpec[string(spec)] = append(all, n), n
 		} else {
-			a.source.notef("changed: it shares the network %s, which has the same subnets and settings", n.name)
+			a.source.remarkf("changed: it shares the network %s, which has the same subnets and settings", n.name)
 		}
 		n.attachments, a.parameters.Network = append(n.attachments, a), n.name
 	}
@@ -49,7 +49,6 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 	objects := make([]runtime.Object, len(all))
 	for i, n := range all {
 		objects[i] = c.networkObject(n)
-		c.general["Interfaces on a network ignore IPv6 router advertisements, unless it sets acceptRA."] = true
 	}
 	return objects
 }

@@ -4,13 +4,15 @@
 package convert
 
 import (
-	"fmt"
 	"maps"
+	"math"
 	"slices"
+
+	"k8s.io/apimachinery/pkg/labels"
 )
 
-// maxNodeGroups bounds the output, which doubles with each independent label in the node selectors.
-const maxNodeGroups = 1024
+// Limits of a label selector in the API.
+const maxExpressions, maxLabelValues = 16, 1024
 
 // nodeGroup is a set of nodes that have the same pools.
 type nodeGroup struct {
@@ -19,27 +21,78 @@ type nodeGroup struct {
 	equal   map[string]string
 	unequal map[string][]string
 	pools   []*pool
+	// nodes are the labels of the known nodes in the group.
+	nodes []labels.Set
 }
 
-// groupNodes divides all possible nodes into disjoint groups, and omits those without pools. Any number of policies can
-// select a node, but only one ClusterConfig may.
-func groupNodes(pools []*pool) ([]nodeGroup, error) {
-	var done []nodeGroup
-	pending := []nodeGroup{{equal: map[string]string{}, unequal: map[string][]string{}, pools: pools}}
-	for len(pending) > 0 {
-		if len(done)+len(pending) > maxNodeGroups {
-			return nil, fmt.Errorf("the policies' node selectors can combine in more than %d ways; "+
-				"select nodes by the values of fewer labels", maxNodeGroups)
+// nodeGroups divides the nodes into disjoint groups with pools. Any number of policies can select a node, but only one
+// ClusterConfig may. The possible groups double with each independent label, so it prefers those that nodes have.
+func (c *converter) nodeGroups() []nodeGroup {
+	if len(c.nodes) == 0 {
+		if groups, isComplete := divide(c.pools, nil, 32+4*len(c.pools)); isComplete {
+			if len(groups) > 1 {
+				c.general["Each combination of node selectors has a ClusterConfig. "+
+					"To get only those that your nodes have, include the Nodes."] = true
+			}
+			return groups
 		}
+		c.general["The node selectors have too many combinations, so a node with the labels of several policies may "+
+			"get no pools. To get the combinations that your nodes have, include the Nodes."] = true
+	}
+	// A policy that selects no known node stands for nodes that will join.
+	nodes := slices.Clone(c.nodes)
+	for _, p := range c.pools {
+		if !slices.ContainsFunc(c.nodes, func(node labels.Set) bool { return hasLabels(node, p.nodes) }) {
+			nodes = append(nodes, p.nodes)
+		}
+	}
+	groups, _ := divide(c.pools, nodes, math.MaxInt)
+	for i := range groups {
+		if len(groups[i].unequal) > 0 && len(c.nodes) > 0 {
+			c.general["The ClusterConfigs cover the combinations of labels that the input's Nodes have. "+
+				"Convert again before a node gets another combination."] = true
+		}
+		groups[i].shortenSelector(nodes)
+	}
+	return groups
+}
+
+func hasLabels(node, wanted labels.Set) bool {
+	return labels.ValidatedSetSelector(wanted).Matches(node)
+}
+
+// divide returns the groups that have one of the nodes, or all groups if there are no nodes. It gives up if there are
+// more than limit.
+func divide(pools []*pool, nodes []labels.Set, limit int) (done []nodeGroup, isComplete bool) {
+	pending := []nodeGroup{{equal: map[string]string{}, unequal: map[string][]string{}, pools: pools, nodes: nodes}}
+	for len(pending) > 0 && len(done)+len(pending) <= limit {
 		group := pending[0]
-		pending = pending[1:]
+		if pending = pending[1:]; len(group.pools) == 0 || len(nodes) > 0 && len(group.nodes) == 0 {
+			continue
+		}
 		if key, found := group.undecidedLabel(); found {
 			pending = append(pending, group.split(key)...)
-		} else if len(group.pools) > 0 {
+		} else {
 			done = append(done, group)
 		}
 	}
-	return done, nil
+	return done, len(pending) == 0
+}
+
+// shortenSelector drops the conditions that exclude none of the nodes, if a selector cannot hold them all.
+func (g *nodeGroup) shortenSelector(nodes []labels.Set) {
+	if len(g.unequal) <= maxExpressions {
+		return
+	}
+	needed := map[string][]string{}
+	for _, node := range nodes {
+		for key, value := range node {
+			if slices.Contains(g.unequal[key], value) && hasLabels(node, g.equal) {
+				needed[key] = g.unequal[key]
+			}
+		}
+	}
+	g.unequal = needed
 }
 
 // undecidedLabel considers the labels that the group's nodes may or may not have, and returns the one that the largest
@@ -84,5 +137,13 @@ func (g nodeGroup) split(key string) []nodeGroup {
 		}
 		groups = append(groups, group)
 	}
-	return append(groups, rest)
+	groups = append(groups, rest)
+	for _, node := range g.nodes {
+		i, isNeeded := slices.BinarySearch(rest.unequal[key], node[key])
+		if !isNeeded || !node.Has(key) {
+			i = len(groups) - 1
+		}
+		groups[i].nodes = append(groups[i].nodes, node)
+	}
+	return groups
 }

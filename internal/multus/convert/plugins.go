@@ -4,11 +4,8 @@
 package convert
 
 import (
-	"cmp"
 	"net"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -20,31 +17,118 @@ const (
 	pluginMacvlan    = "macvlan"
 	pluginIPvlan     = "ipvlan"
 	pluginHostDevice = "host-device"
+	pluginAMD        = "amd-host-device"
+	pluginVLAN       = "vlan"
+	pluginBridge     = "bridge"
+	pluginIBSRIOV    = "ib-sriov"
+	pluginIPoIB      = "ipoib"
 	pluginBond       = "bond"
 )
 
 // readMainPlugin reads the CNI plugin that provides the interface.
 func (c *converter) readMainPlugin(a *attachment, f *fields) {
-	a.plugin, a.spec.MTU = f.text("type"), f.number("mtu")
+	a.setPlugin(f.text("type"))
+	if a.takesAnyNIC() {
+		f.drop("mtu", "the plugin ignores it; chain tuning")
+	} else {
+		a.spec.MTU = f.number("mtu")
+	}
 	switch a.plugin {
 	case pluginSRIOV:
 		a.readVF(f, vfKeys{"spoofchk", "link_state", "min_tx_rate", "max_tx_rate"})
 		a.readDevice(f, "deviceID")
-	case pluginHostDevice:
-		a.readDevice(f, "pciBusID")
-	case pluginMacvlan, pluginIPvlan:
+	case pluginIBSRIOV:
+		a.readInfiniBandVF(f, "link_state")
+		a.readDevice(f, "deviceID")
+	case pluginHostDevice, pluginAMD:
+		a.readHostDevice(f)
+	case pluginMacvlan, pluginIPvlan, pluginVLAN:
 		a.readSubinterface(f, c.DefaultMaster)
 	case pluginBond:
 		a.readBond(f)
 	default:
-		f.fail("type", "%.64q is not sriov, macvlan, ipvlan, host-device or bond", a.plugin)
+		f.fail("type", "the driver has no equivalent of %.64q; it converts sriov, ib-sriov, macvlan, ipvlan, vlan, "+
+			"bridge, ipoib, host-device, amd-host-device and bond", a.plugin)
 	}
-	if a.resourceName != "" && (a.ownPool != nil || a.plugin == pluginBond) {
-		a.source.notef("metadata.annotations: not carried: pods keep their limit %s, which needs its device plugin",
-			a.resourceName)
-		a.resourceName = ""
+	if a.resourceName != "" && (a.ownPool != nil || a.plugin == pluginBond) && a.plugin != pluginBridge {
+		a.otherResource, a.resourceName = a.resourceName, ""
 	}
-	a.readMAC(f)
+	if a.ignoresMAC || a.plugin == pluginBridge {
+		f.drop("mac", "the plugin ignores it")
+	} else {
+		a.readMAC(f)
+	}
+	for _, key := range []string{"args", "runtimeConfig"} {
+		f.drop(key, "write its settings in the plugin's own fields, or in the pod's annotation")
+	}
+}
+
+func (a *attachment) setPlugin(plugin string) {
+	a.plugin = strings.TrimPrefix(plugin, "cnv-") // OpenShift Virtualization installs the plugins with this prefix.
+	a.ignoresMAC = !slices.Contains([]string{pluginSRIOV, pluginMacvlan, pluginBridge, pluginBond}, a.plugin)
+}
+
+// takesAnyNIC reports whether the plugin moves physical NICs as well as VFs.
+func (a *attachment) takesAnyNIC() bool { return a.plugin == pluginHostDevice || a.plugin == pluginAMD }
+
+func (a *attachment) movesHardware() bool {
+	return a.takesAnyNIC() || a.plugin == pluginSRIOV || a.plugin == pluginIBSRIOV
+}
+
+func (a *attachment) readHostDevice(f *fields) {
+	addressKey := "pciBusID"
+	if a.plugin == pluginAMD && f.has("deviceID") {
+		addressKey = "deviceID"
+	}
+	a.readDevice(f, addressKey)
+	ipam, _ := f.get("ipam").(map[string]any)
+	hasIPAM, keepsAll := !isEmpty(ipam["type"]), f.flag("useInterfaceNetwork")
+	if hasIPAM && keepsAll {
+		f.fail("useInterfaceNetwork", "a NIC cannot have both its own addresses and those of ipam; remove one")
+	}
+	if hasIPAM || !keepsAll && a.plugin != pluginAMD {
+		return
+	}
+	a.parameters.KeepAddresses = true
+	a.source.advise("Only a physical NIC, or a VF that is passed to a virtual machine, can keep its addresses.")
+	if a.plugin != pluginAMD {
+		return
+	}
+	f.ignore("stateDir")
+	switch offset, length := f.optionalNumber("nexthopNetAddrOffset"), f.optionalNumber("routeDstPrefixLen"); {
+	case offset != nil && length != nil:
+		a.spec.PolicyRouting = &v2alpha1.NetworkPolicyRouting{
+			Derive: &v2alpha1.DerivedRoutes{NexthopNetAddrOffset: int64(*offset), RouteDstPrefixLen: *length},
+		}
+	case offset != nil || length != nil:
+		f.fail("", "set both nexthopNetAddrOffset and routeDstPrefixLen, or neither")
+	default:
+		a.source.notef("changed: unlike with AMD's original plugin, a /31 has no implicit gateway; " +
+			"to get it, set nexthopNetAddrOffset and routeDstPrefixLen to 0")
+	}
+	if keepsAll {
+		a.plugin = pluginHostDevice
+	}
+}
+
+func (a *attachment) readInfiniBandVF(f *fields, linkStateKey string) {
+	if state := linkState(f.text(linkStateKey)); state != "" {
+		a.spec.VF = &v2alpha1.NetworkVF{LinkState: state}
+	}
+	a.parameters.RDMA = f.flag("rdmaIsolation")
+	const fix = "set sriov.guidRange, and add those GUIDs to the partition in the subnet manager"
+	if f.flag("ibKubernetesEnabled") {
+		f.dropped("ibKubernetesEnabled", "pods get no GUID of their own; %s", fix)
+	}
+	f.drop("pkey", "the driver does not assign a VF to a partition; "+fix)
+}
+
+// linkState returns the API's spelling of a VF's link state.
+func linkState(text string) string {
+	if text == "" {
+		return ""
+	}
+	return strings.ToUpper(text[:1]) + strings.ToLower(text[1:])
 }
 
 // vfKeys are the keys that sriov-cni and SriovNetwork spell differently.
@@ -58,9 +142,7 @@ func (a *attachment) readVF(f *fields, keys vfKeys) {
 	vf := v2alpha1.NetworkVF{
 		Trust: f.optionalFlag("trust"), SpoofCheck: f.optionalFlag(keys.spoofCheck),
 		MinTxRate: f.optionalNumber(keys.minTxRate), MaxTxRate: f.optionalNumber(keys.maxTxRate),
-	}
-	if state := f.text(keys.linkState); state != "" {
-		vf.LinkState = strings.ToUpper(state[:1]) + strings.ToLower(state[1:])
+		LinkState: linkState(f.text(keys.linkState)),
 	}
 	if vf != (v2alpha1.NetworkVF{}) {
 		a.spec.VF = &vf
@@ -74,7 +156,7 @@ func (a *attachment) readDevice(f *fields, addressKey string) {
 	}
 	filter := v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{managerSRIOV}}
 	fix := "add the annotation k8s.v1.cni.cncf.io/resourceName or set " + addressKey
-	if a.plugin == pluginHostDevice {
+	if a.takesAnyNIC() {
 		filter.DeviceManagers, filter.IfNames = []string{managerSRIOV, managerNetdev}, f.texts("device")
 		fix += " or device"
 	}
@@ -87,80 +169,7 @@ func (a *attachment) readDevice(f *fields, addressKey string) {
 		return
 	}
 	a.ownPool = &pool{source: a.source, resourceKey: "device " + device[0], filter: filter}
-	a.source.notef("changed: every node publishes its device %s, unless the node's own network uses it", device[0])
-}
-
-// vlanInterface matches the usual name of a VLAN interface.
-var vlanInterface = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,3})$`)
-
-func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
-	parent := cmp.Or(f.text("master"), defaultMaster)
-	if parent == "" {
-		f.fail("master", "is missing; pass the interface of the nodes' default route as --default-master")
-	}
-	if f.flag("linkInContainer") {
-		f.fail("linkInContainer", "the parent must be an interface of the node")
-	}
-	if match := vlanInterface.FindStringSubmatch(parent); match != nil {
-		vlan, _ := strconv.ParseInt(match[2], 10, 32) // The pattern admits only numbers.
-		parent, a.spec.Vlan = match[1], int32(vlan)
-		f.changed("master", "it is taken as VLAN %d of %s; the agent creates the VLAN interface if it is missing",
-			vlan, parent)
-	}
-	mode := cmp.Or(f.text("mode"), "bridge")
-	if a.plugin == pluginIPvlan {
-		mode = a.readIPvlanMode(f)
-	}
-	a.ownPool = &pool{
-		source: a.source, resourceKey: a.plugin + " " + parent, mode: mode,
-		filter: v2alpha1.CiliumNetworkDriverDeviceFilter{
-			DeviceManagers: []string{a.plugin}, ParentIfNames: []string{parent},
-		},
-	}
-	f.changed("master", "%s serves at most %d pods of a node, and a node without it reports Degraded",
-		parent, linksPerParent)
-}
-
-func (a *attachment) readIPvlanMode(f *fields) string {
-	f.changed("type", "the agent refuses an ipvlan parent that has the node's address or default route")
-	mode := strings.ToUpper(cmp.Or(f.text("mode"), "l2"))
-	if mode == "L3S" {
-		mode = "L3"
-		f.changed("mode", "l3s becomes L3, whose packets bypass the node's connection tracking")
-	}
-	if mode == "L3" && a.spec.Vlan != 0 {
-		f.fail("mode", "the driver supports a VLAN only in mode l2")
-	}
-	return mode
-}
-
-func (a *attachment) readBond(f *fields) {
-	if mode := f.text("mode"); mode != "active-backup" {
-		f.fail("mode", "%.64q is not active-backup, the only mode that the driver supports", mode)
-	}
-	if !f.flag("linksInContainer") {
-		f.fail("linksInContainer", "must be true; give each member its own network and list it in the pod's annotation")
-	}
-	for _, link := range f.children("links") {
-		name := link.text("name")
-		if name == "" || strings.ContainsAny(name, ", ") || slices.Contains(a.bondLinks, name) {
-			link.fail("name", "%.64q is not a distinct interface name", name)
-		}
-		a.bondLinks = append(a.bondLinks, name)
-	}
-	if len(a.bondLinks) < 2 {
-		f.fail("links", "a bond needs at least two members")
-	}
-	if f.text("miimon") != "100" {
-		f.changed("miimon", "the bond checks its members every 100 ms")
-	}
-	if f.text("failOverMac") != "1" {
-		f.changed("failOverMac", "the bond has the MAC address of its active member, as with the value 1")
-	}
-	f.drop("ifname", "the interface in the pod's annotation names the bond")
-	f.changed("links", "the members are named after the bond, such as bond0_0, and may still be on one PF; "+
-		"to separate them, add a distinctAttribute constraint on pfName to the template")
-	a.parameters.Bond = &bondParameter{Mode: "ActiveBackup", AllowSamePF: true}
+	a.source.remarkf("changed: every node publishes its device %s, unless the node's own network uses it", device[0])
 }
 
 func (a *attachment) readMAC(f *fields) {

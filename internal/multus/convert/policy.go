@@ -47,27 +47,29 @@ func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 	if !slices.Contains([]string{"", "netdevice", vfioDriver}, deviceType) {
 		spec.fail("deviceType", "%.64q is not netdevice or vfio-pci", deviceType)
 	}
-	p.class = readClass(spec, "deviceType", deviceType == vfioDriver)
+	p.class = readClass(spec, deviceType == vfioDriver)
 	if !spec.flag("externallyManaged") {
 		p.declarePFs(count)
-		spec.changed("numVfs", "the agent drains no node; it changes the number when no VF of the PF is in use")
+		root.source.advise("The agent drains no node. It changes the number of VFs when no VF of the PF is in use.")
 	}
 	notePolicy(spec)
+	c.definedBy[p.resourceKey] = root.source
 	c.addPools(p)
 }
 
-// declarePFs makes the agent create the VFs and set the MTU.
+// declarePFs makes the agent create the VFs and set the MTU, on the PFs that match all selectors.
 func (p *pool) declarePFs(count int32) {
-	for _, name := range withoutVFRanges(p.filter.PfNames) {
+	f, names := p.filter, withoutVFRanges(p.filter.PfNames)
+	if len(f.VendorIDs)+len(f.PfDeviceIDs)+len(f.PfPciAddrs) > 0 {
+		p.pfs = &v2alpha1.SRIOVPFSelector{
+			VendorIDs: f.VendorIDs, DeviceIDs: f.PfDeviceIDs, PciAddrs: withoutVFRanges(f.PfPciAddrs), IfNames: names,
+			VfCount: count, MTU: p.mtu, Resize: v2alpha1.ResizeWhenFree,
+		}
+		return
+	}
+	for _, name := range names {
 		p.ifaces = append(p.ifaces,
 			v2alpha1.SRIOVDeviceConfig{IfName: name, VfCount: count, MTU: p.mtu, Resize: v2alpha1.ResizeWhenFree})
-	}
-	if len(p.ifaces) == 0 {
-		p.pfs = &v2alpha1.SRIOVPFSelector{
-			VendorIDs: p.filter.VendorIDs, DeviceIDs: p.filter.PfDeviceIDs,
-			PciAddrs: withoutVFRanges(p.filter.PfPciAddrs),
-			VfCount:  count, MTU: p.mtu, Resize: v2alpha1.ResizeWhenFree,
-		}
 	}
 }
 
@@ -84,11 +86,11 @@ func withoutVFRanges(pfs []string) []string {
 // notePolicy reports the fields of a policy that have no exact equivalent.
 func notePolicy(spec *fields) {
 	if spec.has("mtu") {
-		spec.changed("mtu", "VFs get the MTU only through the networks that are converted in the same run")
+		spec.source.advise("VFs get a policy's MTU only through the networks that are converted in the same run.")
 	}
 	if spec.has("priority") {
-		spec.changed("priority", "it decides only between equal nicSelectors; "+
-			"if others overlap, the first pool by name gets the VF and the node reports PoolConflict")
+		spec.source.advise("A policy's priority decides only between equal nicSelectors. " +
+			"If others overlap, the first pool by name gets the VF and the node reports PoolConflict.")
 	}
 	if mode := spec.text("eSwitchMode"); mode != "" && mode != "legacy" {
 		spec.dropped("eSwitchMode", "the agent does not change the mode; set it with devlink when the node boots")

@@ -42,12 +42,20 @@ type pool struct {
 	priority int32
 	filter   v2alpha1.CiliumNetworkDriverDeviceFilter
 	ifaces   []v2alpha1.SRIOVDeviceConfig
-	// pfs selects the PFs to configure if their names are unknown.
+	// pfs selects the PFs to configure by more than their names.
 	pfs *v2alpha1.SRIOVPFSelector
 	// mode is the mode of a macvlan or ipvlan parent.
 	mode string
 	// mayBePhysical is true if the device plugin's selector also matched physical NICs.
 	mayBePhysical bool
+	// sharesRDMA lets claims use the parent's RDMA device.
+	sharesRDMA bool
+}
+
+func (p *pool) includePhysicalNICs() {
+	if p.mayBePhysical && p.class.driver == "" {
+		p.filter.DeviceManagers = []string{managerSRIOV, managerNetdev}
+	}
 }
 
 // addPools adds the pools of one source, unless the source has failed or one of the pools is invalid.
@@ -77,7 +85,7 @@ func validate(config *v2alpha1.CiliumNetworkDriverClusterConfig) error {
 // addTo adds the pool to a node's configuration, and enables its device managers.
 func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name string) {
 	config := v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: name, Filter: &p.filter}
-	m := spec.DeviceManagerConfigs
+	m, parents := spec.DeviceManagerConfigs, p.filter.ParentIfNames
 	for _, manager := range p.filter.DeviceManagers {
 		switch manager {
 		case managerSRIOV:
@@ -88,14 +96,14 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 		case managerMacvlan:
 			m.Macvlan = cmp.Or(m.Macvlan, &v2alpha1.MacvlanDeviceManagerConfig{Enabled: true})
 			m.Macvlan.Parents = append(m.Macvlan.Parents,
-				v2alpha1.MacvlanParent{IfName: p.filter.ParentIfNames[0], Mode: p.mode, Links: linksPerParent})
+				v2alpha1.MacvlanParent{IfName: parents[0], Mode: p.mode, Links: linksPerParent, RDMA: p.sharesRDMA})
 		case managerIPvlan:
 			m.IPvlan = cmp.Or(m.IPvlan, &v2alpha1.IPvlanDeviceManagerConfig{Enabled: true})
 			m.IPvlan.Parents = append(m.IPvlan.Parents,
-				v2alpha1.IPvlanParent{IfName: p.filter.ParentIfNames[0], Mode: p.mode, Links: linksPerParent})
+				v2alpha1.IPvlanParent{IfName: parents[0], Mode: p.mode, Links: linksPerParent, RDMA: p.sharesRDMA})
 		}
 	}
-	if p.mode != "" {
+	if len(parents) > 0 {
 		config.PodCapabilities = v2alpha1.CapabilitiesNetAdmin // The default would refuse pods that Multus starts.
 	}
 	spec.Pools = append(spec.Pools, config)
@@ -117,7 +125,8 @@ func (p *pool) addPFs(sriov *v2alpha1.SRIOVDeviceManagerConfig) {
 	}
 	for i := range sriov.PFSelectors {
 		if known := &sriov.PFSelectors[i]; slices.Equal(known.VendorIDs, p.pfs.VendorIDs) &&
-			slices.Equal(known.DeviceIDs, p.pfs.DeviceIDs) && slices.Equal(known.PciAddrs, p.pfs.PciAddrs) {
+			slices.Equal(known.DeviceIDs, p.pfs.DeviceIDs) && slices.Equal(known.PciAddrs, p.pfs.PciAddrs) &&
+			slices.Equal(known.IfNames, p.pfs.IfNames) {
 			known.VfCount, known.MTU = max(known.VfCount, p.pfs.VfCount), max(known.MTU, p.pfs.MTU)
 			return
 		}
@@ -128,12 +137,8 @@ func (p *pool) addPFs(sriov *v2alpha1.SRIOVDeviceManagerConfig) {
 // clusterConfigs returns one ClusterConfig for each group of nodes that have the same pools.
 func (c *converter) clusterConfigs() ([]runtime.Object, error) {
 	slices.SortStableFunc(c.pools, func(a, b *pool) int { return cmp.Compare(a.priority, b.priority) })
-	groups, err := groupNodes(c.pools)
-	if err != nil {
-		return nil, err
-	}
 	var configs []runtime.Object
-	for _, group := range groups {
+	for _, group := range c.nodeGroups() {
 		config := c.newClusterConfig(group)
 		c.fill(&config.Spec.Spec, group.pools)
 		if err := validate(config); err != nil {
@@ -142,9 +147,6 @@ func (c *converter) clusterConfigs() ([]runtime.Object, error) {
 		configs = append(configs, config)
 		c.general["Only one ClusterConfig can manage a node. Convert all objects in one run, and merge the result "+
 			"with the ClusterConfigs that you have."] = true
-	}
-	if len(groups) > 1 {
-		c.general["Each combination of node selectors has a ClusterConfig. Delete those that match no node."] = true
 	}
 	return configs, nil
 }
@@ -190,11 +192,13 @@ func (c *converter) newClusterConfig(group nodeGroup) *v2alpha1.CiliumNetworkDri
 		selector.MatchLabels[key] = v2alpha1.LabelValue(value)
 	}
 	for _, key := range slices.Sorted(maps.Keys(group.unequal)) {
-		requirement := v2alpha1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpNotIn}
-		for _, value := range group.unequal[key] {
-			requirement.Values = append(requirement.Values, v2alpha1.LabelValue(value))
+		for values := range slices.Chunk(group.unequal[key], maxLabelValues) {
+			requirement := v2alpha1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpNotIn}
+			for _, value := range values {
+				requirement.Values = append(requirement.Values, v2alpha1.LabelValue(value))
+			}
+			selector.MatchExpressions = append(selector.MatchExpressions, requirement)
 		}
-		selector.MatchExpressions = append(selector.MatchExpressions, requirement)
 	}
 	config.Spec.NodeSelector = selector
 	return config

@@ -33,6 +33,10 @@ type resource struct {
 	poolCount int
 	// mtu is the MTU that the operator gave the resource's VFs.
 	mtu int32
+	// hasNetwork is true if an attachment uses the resource.
+	hasNetwork bool
+	// extendedName is the limit by which pods without a network request the resource, or "".
+	extendedName string
 }
 
 // class is what a DeviceClass adds to its pools.
@@ -44,24 +48,39 @@ type class struct {
 
 // parameters are claim parameters. The agent's type for them builds only on Linux.
 type parameters struct {
-	Network    string            `json:"network,omitempty"`
-	Vlan       int32             `json:"vlan,omitempty"`
-	MTU        int32             `json:"mtu,omitempty"`
-	MAC        string            `json:"mac,omitempty"`
-	Addresses  []string          `json:"addresses,omitempty"`
-	Routes     []routeParameter  `json:"routes,omitempty"`
-	SysctlIPv4 map[string]string `json:"interfaceSysctlIPv4,omitempty"`
-	SysctlIPv6 map[string]string `json:"interfaceSysctlIPv6,omitempty"`
-	Bond       *bondParameter    `json:"bond,omitempty"`
-	Driver     string            `json:"driver,omitempty"`
-	RDMA       bool              `json:"rdma,omitempty"`
-	Vhost      bool              `json:"vhost,omitempty"`
+	Network       string            `json:"network,omitempty"`
+	Vlan          int32             `json:"vlan,omitempty"`
+	MTU           int32             `json:"mtu,omitempty"`
+	MAC           string            `json:"mac,omitempty"`
+	Addresses     []netip.Prefix    `json:"addresses,omitempty"`
+	KeepAddresses bool              `json:"keepAddresses,omitempty"`
+	CNI           cniParameter      `json:"cni,omitzero"`
+	SysctlIPv4    map[string]string `json:"interfaceSysctlIPv4,omitempty"`
+	SysctlIPv6    map[string]string `json:"interfaceSysctlIPv6,omitempty"`
+	Bond          *bondParameter    `json:"bond,omitempty"`
+	Driver        string            `json:"driver,omitempty"`
+	RDMA          bool              `json:"rdma,omitempty"`
+	Vhost         bool              `json:"vhost,omitempty"`
 }
 
 type routeParameter struct {
 	To     netip.Prefix `json:"to"`
 	Via    netip.Addr   `json:"via,omitzero"`
 	Metric int32        `json:"metric,omitempty"`
+	Table  int32        `json:"table,omitempty"`
+}
+
+type cniParameter struct {
+	Plugin        string           `json:"plugin"`
+	Gateways      []netip.Addr     `json:"gateways,omitempty"`
+	Routes        []routeParameter `json:"routes,omitempty"`
+	SourceRouting *sourceRouting   `json:"sourceRouting,omitempty"`
+	TxQueueLength *int32           `json:"txQueueLength,omitempty"`
+}
+
+type sourceRouting struct {
+	Table            int32 `json:"table,omitempty"`
+	KeepSubnetRoutes bool  `json:"keepSubnetRoutes,omitempty"`
 }
 
 type bondParameter struct {
@@ -89,7 +108,7 @@ func (c *converter) resource(key string) (r *resource, isNew bool) {
 // findResource returns the key of the input's extended resource that a name refers to, or "". A flag of the device
 // plugin can change the prefix, so a resource with another prefix matches unless that is ambiguous.
 func (c *converter) findResource(name string) string {
-	if c.resources[name] != nil {
+	if name == "" || c.resources[name] != nil {
 		return name
 	}
 	var found []string
@@ -105,19 +124,18 @@ func (c *converter) findResource(name string) string {
 }
 
 // readClass reads the settings that a policy and a selector of the device plugin have in common.
-func readClass(f *fields, driverKey string, vfio bool) class {
+func readClass(f *fields, vfio bool) class {
 	k := class{rdma: f.flag("isRdma"), vhost: f.flag("needVhostNet")}
 	if vfio {
 		k.driver = vfioDriver
-		f.changed(driverKey, "a claim binds its VF to vfio-pci, and the variable with the PCI address becomes "+
-			"PCIDEVICE_MULTUS_NET1_NET1 for a pod's first network; a pod without a network needs a claim")
+		f.source.advise("A VF is bound to vfio-pci only while a claim has it.")
 	}
 	switch {
 	case k.rdma && vfio:
 		k.rdma = false
 		f.dropped("isRdma", "a VF on vfio-pci has no RDMA device")
 	case k.rdma:
-		f.changed("isRdma", "nodes need the exclusive RDMA namespace mode, or the agent flag --allow-shared-rdma")
+		f.source.advise("For isRdma, nodes need the exclusive RDMA namespace mode, or the agent flag --allow-shared-rdma.")
 	case k.vhost && !vfio:
 		k.vhost = false
 		f.dropped("needVhostNet", "the driver adds /dev/vhost-net only with vfio-pci or RDMA")
@@ -174,6 +192,9 @@ func (c *converter) deviceClasses() []runtime.Object {
 			Spec: resourceapi.DeviceClassSpec{Selectors: []resourceapi.DeviceSelector{{
 				CEL: &resourceapi.CELDeviceSelector{Expression: strings.Join(conditions, " &&\n")},
 			}}},
+		}
+		if r.extendedName != "" {
+			class.Spec.ExtendedResourceName = &r.extendedName
 		}
 		if config, isSet := c.opaque(parameters{Driver: r.driver, RDMA: r.rdma, Vhost: r.vhost}); isSet {
 			class.Spec.Config = []resourceapi.DeviceClassConfiguration{{DeviceConfiguration: config}}

@@ -28,17 +28,31 @@ func (c *converter) readWhereabouts(a *attachment, f *fields) {
 	if gateway := f.address("gateway"); gateway.IsValid() {
 		a.setWhereaboutsGateway(f, gateway)
 	}
-	allocated, _ := c.allocated.IPSet() // readIPPool adds only valid addresses.
-	if !slices.ContainsFunc(subnets, func(s *subnet) bool { return allocated.OverlapsPrefix(s.cidr) }) {
-		f.changed("type", "the driver does not know the addresses that whereabouts has given out; "+
-			"to exclude them, pass --exclude-allocated or include the IPPools")
-		return
-	}
+	f.ignore("datastore", "kubernetes", "configuration_path", "log_file", "log_level")
+	advice := "The driver does not know the addresses that whereabouts has given out. " +
+		"To exclude them, pass --exclude-allocated or include the IPPools."
 	for _, s := range subnets {
-		s.excluded.AddSet(allocated)
+		i, _ := slices.BinarySearchFunc(c.allocated, s.cidr.Addr(), netip.Addr.Compare)
+		var inUse netipx.IPSetBuilder
+		for ; i < len(c.allocated) && s.cidr.Contains(c.allocated[i]); i++ {
+			inUse.Add(c.allocated[i])
+			advice = "The addresses that whereabouts has given out are excluded. Stop it from allocating more, " +
+				"and convert again when its pods are gone."
+		}
+		for _, r := range a.limitExclusions(s, rangesOf(&inUse)) {
+			s.excluded.AddRange(r)
+		}
 	}
-	f.changed("type", "the addresses that whereabouts has given out are excluded; stop it from allocating more, "+
-		"and convert again when its pods are gone")
+	a.source.advise(advice)
+}
+
+// limitExclusions reduces sorted ranges to as many as a subnet can exclude.
+func (a *attachment) limitExclusions(s *subnet, ranges []netipx.IPRange) []netipx.IPRange {
+	if len(ranges) > maxExcluded {
+		a.source.remarkf("changed: a subnet has at most %d exclusions, so those of %s also cover free addresses",
+			maxExcluded, s.cidr)
+	}
+	return joinClosest(ranges, maxExcluded)
 }
 
 // readWhereaboutsRange reads a range, which is SUBNET or FIRST-LAST/LENGTH.
@@ -76,6 +90,7 @@ func (a *attachment) setWhereaboutsGateway(f *fields, gateway netip.Addr) {
 func (c *converter) readIPPool(root *fields, _ types.NamespacedName) {
 	spec := root.child("spec")
 	cidr, allocations := spec.parsePrefix("range", spec.text("range")), spec.child("allocations")
+	defer func() { slices.SortFunc(c.allocated, netip.Addr.Compare) }()
 	for _, key := range allocations.keys() {
 		allocations.ignore(key)
 		address := addOffset(cidr.Addr(), key)
@@ -83,7 +98,7 @@ func (c *converter) readIPPool(root *fields, _ types.NamespacedName) {
 			allocations.fail("", "%.64q is not the offset of an address in %s", key, cidr)
 			return
 		}
-		c.allocated.Add(address)
+		c.allocated = append(c.allocated, address)
 	}
 }
 

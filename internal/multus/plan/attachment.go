@@ -40,6 +40,10 @@ type attachment struct {
 	fromClass, config types.DeviceConfig
 	// joined is the network that config names, or nil.
 	joined *v2alpha1.CiliumNetworkDriverNetwork
+	// later are the selections that follow this one in the pod's annotation.
+	later []multus.Selection
+	// podReplacesDefault is true if any selection of the pod has a default-route.
+	podReplacesDefault bool
 }
 
 // loadAttachment reads the objects of a selection, and checks that pods of the namespace may use them.
@@ -195,6 +199,16 @@ func (a *attachment) claimParameters() ([]byte, error) {
 		set("routes", routes)
 		errs = append(errs, err)
 	}
+	if a.config.CNI != nil || a.DefaultRoute {
+		set("cni", a.cni())
+	}
+	sysctls, err := a.sysctlParameters()
+	if err != nil {
+		return nil, err
+	}
+	for name, values := range sysctls {
+		set(name, values)
+	}
 	raw, err := json.Marshal(parameters)
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return nil, err
@@ -209,12 +223,18 @@ func (a *attachment) claimParameters() ([]byte, error) {
 // addresses returns the pod's IPs. Multus needs their prefix lengths, but a static IP of a network is written without a
 // prefix length.
 func (a *attachment) addresses() []string {
-	addresses := slices.Clone(a.IPs)
+	var addresses []string
+	if a.addsIPs() {
+		for _, own := range a.config.Addresses {
+			addresses = append(addresses, own.String())
+		}
+	}
+	addresses = append(addresses, a.IPs...)
 	for i, text := range addresses {
 		prefix, err := netip.ParsePrefix(text)
 		isSubnet := func(s v2alpha1.NetworkSubnet) bool {
 			subnet, err := netip.ParsePrefix(s.CIDR)
-			return err == nil && subnet == prefix.Masked()
+			return err == nil && subnet.Contains(prefix.Addr())
 		}
 		if err == nil && a.joined != nil && slices.ContainsFunc(a.joined.Spec.Subnets, isSubnet) {
 			addresses[i] = prefix.Addr().String()

@@ -10,6 +10,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -43,6 +44,10 @@ type Plan struct {
 	Claims []Claim
 	// Replaced counts the devices that stand in for each extended resource.
 	Replaced map[corev1.ResourceName]int64
+	// Warnings name the keys of the annotation that have no effect.
+	Warnings []string
+	// sysctls are the pod's sysctls that the claims set.
+	sysctls map[string]string
 }
 
 // Claim is one claim of a pod.
@@ -54,14 +59,17 @@ type Claim struct {
 
 // Claims returns one claim for each selection, except that a bond's claim includes its members.
 func Claims(ctx context.Context, objects Objects, selections []multus.Selection, namespace string) (Plan, error) {
-	p := Plan{Replaced: map[corev1.ResourceName]int64{}}
+	p := Plan{Replaced: map[corev1.ResourceName]int64{}, sysctls: map[string]string{}}
 	var attachments []*attachment
-	for _, s := range selections {
+	replacesDefault := slices.ContainsFunc(selections, func(s multus.Selection) bool { return s.DefaultRoute })
+	for i, s := range selections {
 		a, err := loadAttachment(ctx, objects, s, namespace)
 		if err != nil {
 			return Plan{}, fmt.Errorf("network %s: %w", s.Network, err)
 		}
-		attachments = append(attachments, a)
+		a.later, a.podReplacesDefault = selections[i+1:], replacesDefault
+		attachments, p.Warnings = append(attachments, a), append(p.Warnings, a.dropIgnoredKeys()...)
+		maps.Copy(p.sysctls, s.Sysctls)
 		if name := a.template.Annotations[multus.ResourceNameAnnotation]; name != "" && !a.isBond() {
 			p.Replaced[corev1.ResourceName(name)]++
 		}
@@ -110,8 +118,9 @@ func assignMembers(attachments []*attachment) (map[*attachment]*attachment, erro
 
 // checkMember refuses the settings that a member would lose, because the bond's parameters apply to all its members.
 func checkMember(bond, member *attachment) error {
-	if len(member.IPs) > 0 || member.MAC != "" || member.DefaultRoute {
-		return fmt.Errorf("a member cannot have ips, mac or default-route; remove them from network %s", member.Network)
+	if len(member.IPs) > 0 || member.MAC != "" || member.DefaultRoute || len(member.Sysctls) > 0 {
+		return fmt.Errorf("a member cannot have ips, mac, default-route or sysctls; remove them from network %s",
+			member.Network)
 	}
 	if own := member.portSettings(); !reflect.ValueOf(own).IsZero() && !reflect.DeepEqual(own, bond.portSettings()) {
 		return fmt.Errorf("network %s has other VLAN or VF settings than the bond; copy them to the bond's network",

@@ -4,10 +4,12 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"slices"
 
+	"github.com/cilium/networkdriver/internal/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -38,32 +40,60 @@ func inlineRoute(r types.Route) route {
 	return route{To: r.To, Via: r.Via, Metric: r.Metric, Preferred: r.Preferred}
 }
 
-// requestedDefaultRoutes uses the pod's gateways. An empty list stands for the gateways that the network defines.
+// requestedDefaultRoutes returns at most one route for each family. An empty list of gateways stands for the
+// attachment's own default routes, or else for its gateways.
 func (a *attachment) requestedDefaultRoutes() []route {
 	var routes []route
-	add := func(family, via netip.Addr) {
-		r := route{To: netip.PrefixFrom(family, 0).Masked(), Via: via, Preferred: true}
-		if !slices.Contains(routes, r) {
-			routes = append(routes, r)
+	for _, gateway := range a.Gateways {
+		routes = append(routes, defaultRoute(gateway, gateway))
+	}
+	if len(routes) > 0 {
+		return routes
+	}
+	if routes = a.ownDefaultRoutes(); len(routes) == 0 {
+		routes = a.gatewayRoutes()
+	}
+	slices.SortStableFunc(routes, func(x, y route) int { return x.To.Compare(y.To) })
+	return slices.CompactFunc(routes, func(x, y route) bool { return x.To == y.To })
+}
+
+func defaultRoute(family, via netip.Addr) route {
+	return route{To: netip.PrefixFrom(family, 0).Masked(), Via: via, Preferred: true}
+}
+
+func (a *attachment) ownDefaultRoutes() (routes []route) {
+	cni := a.cni()
+	for _, r := range slices.Concat(a.config.Routes, cni.Routes) {
+		if r.To.Bits() == 0 && r.Table == 0 {
+			routes = append(routes, defaultRoute(r.To.Addr(), cmp.Or(r.Via, cni.Gateway(r.To.Addr()))))
 		}
 	}
-	switch {
-	case len(a.Gateways) > 0:
-		for _, gateway := range a.Gateways {
-			add(gateway, gateway)
+	if a.joined == nil {
+		return routes
+	}
+	for _, r := range a.joined.Spec.Routes {
+		if to, err := ipspec.ParseDestination(r.To); err == nil && to.Bits() == 0 {
+			via, _ := ipspec.ParseAddress(r.Via) // Without a next hop, the agent uses the gateway.
+			routes = append(routes, defaultRoute(to.Addr(), via))
 		}
-	case a.joined != nil:
-		for _, subnet := range a.joined.Spec.Subnets {
-			// The route has no next hop, because the gateway depends on the subnet that the pod's node uses.
-			if gateway, err := netip.ParseAddr(subnet.Gateway); err == nil {
-				add(gateway, netip.Addr{})
-			}
-		}
-	default:
-		for _, r := range a.config.Routes {
-			if r.To.Bits() == 0 {
-				add(r.To.Addr(), r.Via)
-			}
+	}
+	return routes
+}
+
+// gatewayRoutes leaves a network's next hop open, because it depends on the node's subnet or on the lease.
+func (a *attachment) gatewayRoutes() (routes []route) {
+	for _, gateway := range a.config.CNISettings().Gateways {
+		routes = append(routes, defaultRoute(gateway, gateway))
+	}
+	if a.joined == nil {
+		return routes
+	}
+	if a.joined.Spec.DHCP != nil {
+		routes = append(routes, defaultRoute(netip.IPv4Unspecified(), netip.Addr{}))
+	}
+	for _, subnet := range a.joined.Spec.Subnets {
+		if gateway, err := netip.ParseAddr(subnet.Gateway); err == nil {
+			routes = append(routes, defaultRoute(gateway, netip.Addr{}))
 		}
 	}
 	return routes

@@ -37,9 +37,12 @@ func TestConvertedObjects(t *testing.T) {
 		parameters = append(parameters, string(c.Template.Spec.Spec.Devices.Config[0].Opaque.Parameters.Raw))
 	}
 	require.Equal(t, []string{
-		`{"bond":{"allowSamePF":true,"mode":"ActiveBackup"},"network":"red-pair","podIfName":"bond0"}`,
-		`{"addresses":["192.0.2.20"],"network":"red-storage","podIfName":"net4"}`,
-		`{"addresses":["203.0.113.7/24"],"mac":"02:00:00:00:00:07","mtu":1400,"podIfName":"net5","routes":[` +
-			`{"to":"10.8.0.0/16","via":"203.0.113.1"},{"to":"0.0.0.0/0","via":"203.0.113.1","preferred":true}],"vlan":300}`,
+		`{"bond":{"allowSamePF":true,"mode":"ActiveBackup"},"cni":{"plugin":"bond","replaceDefaultRoutes":true,` +
+			`"before":["net4","net5"]},"network":"red-pair","podIfName":"bond0"}`,
+		`{"addresses":["192.0.2.20"],"cni":{"plugin":"sriov","replaceDefaultRoutes":true,"before":["net5"]},` +
+			`"network":"red-storage","podIfName":"net4"}`,
+		`{"addresses":["203.0.113.7/24"],"cni":{"plugin":"macvlan","routes":[{"to":"10.8.0.0/16","via":"203.0.113.1"}],` +
+			`"replaceDefaultRoutes":true},"mac":"02:00:00:00:00:07","mtu":1400,"podIfName":"net5",` +
+			`"routes":[{"to":"0.0.0.0/0","via":"203.0.113.1","preferred":true}],"vlan":300}`,
 	}, parameters)
 }

@@ -103,7 +103,7 @@ func (r *templateReconciler) createForAny(ctx context.Context, name string, pods
 }
 
 func (r *templateReconciler) create(ctx context.Context, name string, pod *corev1.Pod) error {
-	selections, err := multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace)
+	selections, err := plan.Selections(pod, pod.Namespace)
 	if err != nil {
 		return fmt.Errorf("annotation %s: %w", multus.NetworksAnnotation, err)
 	}

@@ -23,7 +23,6 @@ import (
 )
 
 const (
-	defaultNetworkAnnotation = "v1.multus-cni.io/default-network"
 	// A pod is often applied together with its network, so the webhook gives its cache up to a second to catch up.
 	cacheRetries, cacheRetryDelay = 10, 100 * time.Millisecond
 )
@@ -57,15 +56,12 @@ func (m mutator) Handle(ctx context.Context, request admission.Request) admissio
 
 // mutate is idempotent. The API server calls it again after another webhook has added a sidecar, and users copy pods.
 func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) (warnings []string, err error) {
-	selections, err := multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], namespace)
+	selections, err := plan.Selections(pod, namespace)
 	if err != nil || len(selections) == 0 {
 		return nil, err
 	}
 	if err := refuseBesideMultus(ctx, m.objects); err != nil {
 		return nil, err
-	}
-	if pod.Annotations[defaultNetworkAnnotation] != "" {
-		return nil, fmt.Errorf("the network driver cannot replace the primary network; remove %s", defaultNetworkAnnotation)
 	}
 	p, err := plan.Claims(ctx, m.objects, selections, namespace)
 	for i := 0; i < cacheRetries && errors.Is(err, plan.ErrUnavailable) && pause.For(ctx, cacheRetryDelay); i++ {
@@ -74,45 +70,14 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	if err != nil {
 		return nil, err
 	}
-	if err := removeResources(pod, p.Replaced); err != nil {
+	if err := p.RemoveReplaced(pod); err != nil {
 		return nil, err
 	}
 	setClaims(pod, p.Claims)
 	scheduleToNamedNode(pod)
 	metav1.SetMetaDataLabel(&pod.ObjectMeta, plan.GeneratedLabel, "true")
 	delete(pod.Annotations, multus.NetworkStatusAnnotation)
-	for _, s := range selections {
-		for _, key := range s.UnknownKeys {
-			warnings = append(warnings, fmt.Sprintf("network %s: the unknown key %.64q has no effect", s.Network, key))
-		}
-	}
-	return warnings, nil
-}
-
-func containers(pod *corev1.Pod) []*corev1.Container {
-	var all []*corev1.Container
-	for _, list := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
-		for i := range list {
-			all = append(all, &list[i])
-		}
-	}
-	return all
-}
-
-// removeResources removes the extended resources that claims replace, because no device plugin serves them.
-func removeResources(pod *corev1.Pod, replaced map[corev1.ResourceName]int64) error {
-	for _, c := range containers(pod) {
-		for name, devices := range replaced {
-			for _, list := range []corev1.ResourceList{c.Resources.Limits, c.Resources.Requests} {
-				if quantity := list[name]; quantity.CmpInt64(devices) > 0 {
-					return fmt.Errorf("container %s requests %s of %s, but the networks provide %d; list a network once "+
-						"for each device", c.Name, quantity.String(), name, devices)
-				}
-				delete(list, name)
-			}
-		}
-	}
-	return nil
+	return p.Warnings, nil
 }
 
 // setClaims replaces the generated claims. Every container lists them, so that none starts without the devices.
@@ -126,7 +91,7 @@ func setClaims(pod *corev1.Pod, claims []plan.Claim) {
 		pod.Spec.ResourceClaims = append(pod.Spec.ResourceClaims,
 			corev1.PodResourceClaim{Name: claim.Entry, ResourceClaimTemplateName: &claim.Template.Name})
 	}
-	for _, c := range containers(pod) {
+	for _, c := range plan.Containers(pod) {
 		listed := slices.DeleteFunc(c.Resources.Claims, func(r corev1.ResourceClaim) bool { return outdated[r.Name] })
 		for _, claim := range claims {
 			listed = append(listed, corev1.ResourceClaim{Name: claim.Entry})

@@ -79,13 +79,15 @@ func TestPlannedClaims(t *testing.T) {
 		},
 		"dpdk": {`multus-net1 [net1] {}`},
 		`[{"name": "storage", "default-route": []}]`: {
-			`multus-net1 [net1] {"network":"storage","podIfName":"net1","routes":[{"to":"0.0.0.0/0","preferred":true}]}`,
+			`multus-net1 [net1] {"cni":{"replaceDefaultRoutes":true},` +
+				`"network":"storage","podIfName":"net1","routes":[{"to":"0.0.0.0/0","preferred":true}]}`,
 		},
 		`[{"name": "storage", "ips": ["192.0.2.9/24"]}]`: {
 			`multus-net1 [net1] {"addresses":["192.0.2.9"],"network":"storage","podIfName":"net1"}`,
 		},
 		`[{"name": "static", "ips": ["198.51.100.2/24"], "mac": "02:00:00:00:00:07", "default-route": ["198.51.100.1"]}]`: {
-			`multus-net1 [net1] {"addresses":["198.51.100.2/24"],"mac":"02:00:00:00:00:07","podIfName":"net1","routes":[` +
+			`multus-net1 [net1] {"addresses":["198.51.100.2/24"],"cni":{"replaceDefaultRoutes":true},` +
+				`"mac":"02:00:00:00:00:07","podIfName":"net1","routes":[` +
 				`{"to":"10.0.0.0/8","via":"198.51.100.9"},{"to":"0.0.0.0/0","via":"198.51.100.1","preferred":true}]}`,
 		},
 		"plain, storage, bond@bond0, private": {

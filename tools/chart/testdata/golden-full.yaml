@@ -2541,7 +2541,7 @@ spec:
       object.?spec.?spec.?devices.?config.orValue([])).filter(c, has(c.opaque) && c.opaque.driver in ['networkdriver.cilium.io', 'nics.example.com'])
   - name: known
     expression: >-
-      ['addresses', 'bond', 'driver', 'interfaceSysctlIPv4', 'interfaceSysctlIPv6', 'ipv4Addr', 'ipv6Addr',
+      ['addresses', 'bond', 'cni', 'driver', 'interfaceSysctlIPv4', 'interfaceSysctlIPv6', 'ipv4Addr', 'ipv6Addr',
       'keepAddresses', 'mac', 'mtu', 'network', 'podIfName', 'rdma', 'rdmaEnv', 'routes', 'vhost', 'vlan']
   - name: sysctlNames
     expression: >-
@@ -2551,7 +2551,8 @@ spec:
       'ignore_routes_with_linkdown', 'promote_secondaries', 'proxy_arp', 'route_localnet', 'rp_filter',
       'secure_redirects', 'send_redirects', 'src_valid_mark'],
       'interfaceSysctlIPv6':
-      ['accept_dad', 'accept_ra', 'accept_ra_defrtr', 'accept_ra_pinfo', 'accept_redirects',
+      ['accept_dad', 'accept_ra', 'accept_ra_defrtr', 'accept_ra_pinfo',
+      'accept_ra_rt_info_max_plen', 'accept_ra_rt_info_min_plen', 'accept_ra_rtr_pref', 'accept_redirects',
       'accept_source_route', 'addr_gen_mode', 'autoconf', 'dad_transmits', 'disable_ipv6', 'forwarding',
       'hop_limit', 'ignore_routes_with_linkdown', 'keep_addr_on_down', 'ndisc_notify', 'proxy_ndp',
       'router_solicitations', 'use_tempaddr']}
@@ -2675,7 +2676,7 @@ spec:
     expression: >-
       variables.parameters.transformList(c, p, variables.addresses[c].transformList(i, a, [variables.hosts[c][i]].map(host, 'addresses[' + string(i) + ']: ' + (
         !ip(host).isGlobalUnicast() ? a + ' cannot be assigned: it must be a unicast address, and not loopback or link-local' :
-        a != host && has(p.network) && type(p.network) == string ? a +
+        a != host && !has(p.cni) && has(p.network) && type(p.network) == string ? a +
           ' has a prefix length, which network ' + p.network + ' sets; write the address alone: ' + host :
         a.endsWith('/0') || host in variables.edges[c][i] ? a + ' is not a host of its subnet: the prefix length must be at least 1, ' +
           "and the address must not be the subnet's first address or its IPv4 broadcast address" :
@@ -2784,6 +2785,10 @@ spec:
           strings.quote(v.size() > 64 ? v.substring(0, 64) : v) + ' is not a MAC address such as 02:00:5e:10:00:01' :
         v.matches('^([^:][13579bdfBDF]|[13579bdfBDF]:)') ? v + ' is a multicast address; the first byte must be even, such as 02' :
         v.matches('^[0:.-]+$') ? v + ' is all zero; choose another address or leave the field out' : '')).filter(m, m != 'mac: ')
+  # The converter and the webhook write this parameter, and the webhook and the agent check its content.
+  - name: cnis
+    expression: >-
+      variables.parameters.filter(p, has(p.cni) && type(p.cni) != map).map(p, 'cni: must be an object such as {plugin: macvlan}')
   - name: mtus
     expression: >-
       variables.objects.filter(c, has(c.opaque.parameters.mtu)).map(c, c.opaque.parameters.mtu).filter(v,
@@ -2841,7 +2846,7 @@ spec:
           'routes: cannot be combined with keepAddresses, which keeps the NIC\'s own; leave one of them out' : '').filter(m, m != '')
   - name: problems
     expression: >-
-      variables.kind + variables.field + variables.nulls + variables.nameTypes + variables.networkTypes + variables.driverTypes + variables.vhostTypes + variables.rdmaTypes + variables.rdmaEnvTypes + variables.keepTypes + variables.vlanTypes + variables.vlanRanges + variables.badNames + variables.networks + variables.drivers +
+      variables.kind + variables.field + variables.nulls + variables.cnis + variables.nameTypes + variables.networkTypes + variables.driverTypes + variables.vhostTypes + variables.rdmaTypes + variables.rdmaEnvTypes + variables.keepTypes + variables.vlanTypes + variables.vlanRanges + variables.badNames + variables.networks + variables.drivers +
       variables.listForms + variables.badAddresses + variables.badHosts + variables.badFamilies + variables.severalDevices + variables.badRoutes + variables.together + variables.linkless + variables.driven + variables.macs + variables.mtus +
       variables.familyAddresses + variables.sysctls + variables.bonds + variables.verbs + variables.kept +
       variables.badNextHops + variables.routesTwice + variables.subnetRoutes + variables.withoutIPv6

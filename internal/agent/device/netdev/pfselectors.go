@@ -21,7 +21,10 @@ func (m *Manager) selectedForVFs(c card, names []string) bool {
 		return false
 	}
 	pci := device.PCI{Address: c.addr, Vendor: c.vendor, DeviceID: c.deviceID, Driver: c.driver}
-	first := slices.IndexFunc(sriov.PFSelectors, pci.SelectedBy)
+	first := slices.IndexFunc(sriov.PFSelectors, func(s v2alpha1.SRIOVPFSelector) bool {
+		isListed := func(name string) bool { return slices.Contains(s.IfNames, name) }
+		return pci.SelectedBy(s) && (len(s.IfNames) == 0 || slices.ContainsFunc(names, isListed))
+	})
 	return first >= 0 && sriov.PFSelectors[first].VfCount > 0 && m.sysfs.isPF(c.addr)
 }
 

@@ -69,6 +69,21 @@ func TestSlowCreationShowsProgress(t *testing.T) {
 	}
 }
 
+func TestPFSelectorWithNames(t *testing.T) {
+	node := newTree(t)
+	const otherName, otherDriver = "0000:0a:00.0", "0000:0b:00.0"
+	node.pf(pfAddr, pfName, 7)
+	node.pf(otherName, "ens2f0", 7)
+	node.pf(otherDriver, "ens3f0", 7)
+	node.bind(otherDriver, "ice")
+	config := sriovConfig()
+	config.PFSelectors = []v2alpha1.SRIOVPFSelector{{Drivers: []string{"igb"}, IfNames: []string{pfName, "ens3f0"}, VfCount: 2}}
+	provision(t, node.manager(Params{Config: config}))
+	for addr, want := range map[string]string{pfAddr: "2", otherName: "0", otherDriver: "0"} {
+		require.Equal(t, want, node.read(filepath.Join(bus, addr, "sriov_numvfs")), addr)
+	}
+}
+
 func TestPFSelectors(t *testing.T) {
 	node := newTree(t)
 	const uplink, other, named, passed = "0000:01:00.0", "0000:0a:00.0", "0000:0b:00.0", "0000:0c:00.0"

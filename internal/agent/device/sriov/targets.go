@@ -23,7 +23,7 @@ import (
 type pfConfig struct {
 	vfCount, mtu int
 	resize       bool
-	// bySelector is true for an entry of pfSelectors.
+	// bySelector is true for an entry of pfSelectors that names no PF.
 	bySelector bool
 }
 
@@ -77,11 +77,11 @@ func (p *provisioner) targets() []target {
 	for i, selector := range p.config.PFSelectors {
 		t := target{entry: fmt.Sprintf("sriov.pfSelectors[%d]", i), want: pfConfig{
 			vfCount: int(selector.VfCount), mtu: int(selector.MTU), resize: selector.Resize == v2alpha1.ResizeWhenFree,
-			bySelector: true,
+			bySelector: len(selector.IfNames) == 0,
 		}}
 		before := len(targets)
 		for _, pf := range pfs {
-			if entryOf[pf.Address] == "" && pf.SelectedBy(selector) {
+			if entryOf[pf.Address] == "" && pf.SelectedBy(selector) && p.isAmong(pf.Address, selector.IfNames) {
 				entryOf[pf.Address] = t.entry
 				targets = append(targets, p.selectedTarget(t, pf.Address))
 			}
@@ -96,6 +96,14 @@ func (p *provisioner) targets() []target {
 		targets = append(targets, t)
 	}
 	return targets
+}
+
+// isAmong reports whether the PF at the address has one of the names, or whether there are no names.
+func (p *provisioner) isAmong(addr string, names []string) bool {
+	return len(names) == 0 || slices.ContainsFunc(names, func(name string) bool {
+		t := target{name: name}
+		return p.findByName(&t) == nil && t.addr == addr
+	})
 }
 
 // findByName completes a target whose name is a PF's interface name or alternative name.

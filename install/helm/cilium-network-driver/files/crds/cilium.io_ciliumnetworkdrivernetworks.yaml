@@ -254,12 +254,15 @@ spec:
                     type: object
                     x-kubernetes-validations:
                     - message: 'only these sysctls are allowed: accept_dad, accept_ra,
-                        accept_ra_defrtr, accept_ra_pinfo, accept_redirects, accept_source_route,
-                        addr_gen_mode, autoconf, dad_transmits, disable_ipv6, forwarding,
-                        hop_limit, ignore_routes_with_linkdown, keep_addr_on_down,
-                        ndisc_notify, proxy_ndp, router_solicitations, use_tempaddr'
+                        accept_ra_defrtr, accept_ra_pinfo, accept_ra_rt_info_max_plen,
+                        accept_ra_rt_info_min_plen, accept_ra_rtr_pref, accept_redirects,
+                        accept_source_route, addr_gen_mode, autoconf, dad_transmits,
+                        disable_ipv6, forwarding, hop_limit, ignore_routes_with_linkdown,
+                        keep_addr_on_down, ndisc_notify, proxy_ndp, router_solicitations,
+                        use_tempaddr'
                       rule: self.all(k, k in ['accept_dad', 'accept_ra', 'accept_ra_defrtr',
-                        'accept_ra_pinfo', 'accept_redirects', 'accept_source_route',
+                        'accept_ra_pinfo', 'accept_ra_rt_info_max_plen', 'accept_ra_rt_info_min_plen',
+                        'accept_ra_rtr_pref', 'accept_redirects', 'accept_source_route',
                         'addr_gen_mode', 'autoconf', 'dad_transmits', 'disable_ipv6',
                         'forwarding', 'hop_limit', 'ignore_routes_with_linkdown',
                         'keep_addr_on_down', 'ndisc_notify', 'proxy_ndp', 'router_solicitations',

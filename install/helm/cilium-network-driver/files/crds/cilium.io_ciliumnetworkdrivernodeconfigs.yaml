@@ -312,6 +312,22 @@ spec:
                               maxItems: 64
                               type: array
                               x-kubernetes-list-type: set
+                            ifNames:
+                              description: ifNames narrows the other lists to PFs
+                                with these names. As in ifaces, such a PF may carry
+                                the node's network.
+                              items:
+                                maxLength: 127
+                                type: string
+                                x-kubernetes-validations:
+                                - message: 'must be an interface name or alternative
+                                    name: printable ASCII characters without space,
+                                    ''/'' and '':'', not ''.'' or ''..'''
+                                  rule: self.matches('^[!-.0-9;-~]+$') && self !=
+                                    '.' && self != '..'
+                              maxItems: 64
+                              type: array
+                              x-kubernetes-list-type: set
                             mtu:
                               description: mtu is as in ifaces.
                               format: int32

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+func (a *attachment) readBond(f *fields) {
+	if mode := f.text("mode"); mode != "active-backup" {
+		f.fail("mode", "%.64q is not active-backup, the only mode that the driver supports", mode)
+	}
+	if !f.flag("linksInContainer") {
+		f.fail("linksInContainer", "must be true; give each member its own network and list it in the pod's annotation")
+	}
+	for _, link := range f.children("links") {
+		name := link.text("name")
+		if name == "" || strings.ContainsAny(name, ", ") || slices.Contains(a.bondLinks, name) {
+			link.fail("name", "%.64q is not a distinct interface name", name)
+		}
+		a.bondLinks = append(a.bondLinks, name)
+	}
+	if len(a.bondLinks) < 2 {
+		f.fail("links", "a bond needs at least two members")
+	}
+	if f.text("miimon") != "100" {
+		f.changed("miimon", "the bond checks its members every 100 ms")
+	}
+	if f.text("failOverMac") != "1" {
+		f.changed("failOverMac", "the bond has the MAC address of its active member, as with the value 1")
+	}
+	f.drop("ifname", "the interface in the pod's annotation names the bond")
+	f.changed("links", "the members are named after the bond, such as bond0_0, and may still be on one PF; "+
+		"to separate them, add a distinctAttribute constraint on pfName to the template")
+	a.parameters.Bond = &bondParameter{Mode: "ActiveBackup", AllowSamePF: true}
+}
+
+// adoptMembers gives a bond the VLAN and the VF settings of its members, because its claim configures them all.
+func (c *converter) adoptMembers(bond *attachment, members []*attachment) {
+	if len(members) == 0 {
+		bond.source.notef("changed: the bond needs the VLAN and the VF settings of its members; " +
+			"to have them copied, include a pod and the members' networks in the input")
+		return
+	}
+	first := members[0].spec
+	bond.spec.Vlan, bond.spec.VlanPriority, bond.spec.VlanProtocol = first.Vlan, first.VlanPriority, first.VlanProtocol
+	bond.spec.VF = first.VF
+	port := func(s v2alpha1.CiliumNetworkDriverNetworkSpec) []any {
+		return []any{s.Vlan, s.VlanPriority, s.VlanProtocol, s.VF}
+	}
+	for _, m := range members {
+		r := c.resources[c.findResource(m.resourceName)]
+		switch {
+		case !reflect.DeepEqual(port(m.spec), port(first)):
+			bond.source.failf("its members %s and %s differ in their VLAN or VF settings; make them equal",
+				members[0].name.Name, m.name.Name)
+		case m.plugin != pluginSRIOV && m.plugin != pluginHostDevice || r != nil && (r.rdma || r.driver != ""):
+			bond.source.failf("its member %s must be a VF or a NIC, without isRdma or vfio-pci", m.name.Name)
+		case m.ipam != "" || m.spec.MTU != 0 || m.spec.Interface != nil || m.parameters.MAC != "":
+			bond.source.notef("changed: the addresses, MTU and tuning of its member %s do not apply in the bond",
+				m.name.Name)
+		}
+	}
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"cmp"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// This file reads the kinds from which the SR-IOV Network Operator and NVIDIA's Network Operator generate
+// NetworkAttachmentDefinitions.
+
+// readGenerator reads what those kinds have in common. The function read gets the spec, unless the input has the
+// generated definition too.
+func (c *converter) readGenerator(root *fields, name types.NamespacedName, plugin string, read func(*attachment, *fields)) {
+	spec := root.child("spec")
+	name.Namespace = cmp.Or(spec.text("networkNamespace"), name.Namespace)
+	if other := c.attachments[name]; other != nil {
+		spec.ignore(spec.keys()...)
+		root.source.notef("ignored: %s defines the same network", other.source.name)
+		return
+	}
+	a := c.newAttachment(root.source, name)
+	a.setPlugin(plugin)
+	c.readIPAM(a, spec.embedded("ipam"))
+	read(a, spec)
+}
+
+func (c *converter) readSriovNetwork(root *fields, name types.NamespacedName) {
+	c.readGenerator(root, name, pluginSRIOV, func(a *attachment, spec *fields) {
+		a.readVF(spec, vfKeys{"spoofChk", "linkState", "minTxRate", "maxTxRate"})
+		c.readVFNetwork(a, spec)
+	})
+}
+
+func (c *converter) readSriovIBNetwork(root *fields, name types.NamespacedName) {
+	c.readGenerator(root, name, pluginIBSRIOV, func(a *attachment, spec *fields) {
+		a.readInfiniBandVF(spec, "linkState")
+		c.readVFNetwork(a, spec)
+	})
+}
+
+func (c *converter) readVFNetwork(a *attachment, spec *fields) {
+	a.resourceName, a.prefixIsGuessed = c.ResourcePrefix+"/"+spec.required("resourceName"), true
+	a.resourceName = cmp.Or(c.findResource(a.resourceName), a.resourceName)
+	a.readMainCapabilities(spec.embedded("capabilities"))
+	spec.ignore("logLevel", "logFile")
+	// The operator pastes this text into a JSON list.
+	chain, _ := spec.parseJSON("metaPlugins", "["+spec.text("metaPlugins")+"]").([]any)
+	for _, f := range spec.mappings("metaPlugins", chain, true) {
+		a.readChainedPlugin(f)
+	}
+}
+
+// inDefaultNamespace returns the name of the definition for one of NVIDIA's kinds, which have no namespace.
+func inDefaultNamespace(name types.NamespacedName) types.NamespacedName {
+	return types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: name.Name}
+}
+
+func (c *converter) readMacvlanNetwork(root *fields, name types.NamespacedName) {
+	c.readGenerator(root, inDefaultNamespace(name), pluginMacvlan, func(a *attachment, spec *fields) {
+		a.spec.MTU = spec.number("mtu")
+		a.readSubinterface(spec, c.DefaultMaster)
+	})
+}
+
+func (c *converter) readHostDeviceNetwork(root *fields, name types.NamespacedName) {
+	c.readGenerator(root, inDefaultNamespace(name), pluginHostDevice, func(a *attachment, spec *fields) {
+		if a.resourceName = spec.required("resourceName"); !strings.Contains(a.resourceName, "/") {
+			a.resourceName = "nvidia.com/" + a.resourceName
+		}
+	})
+}
+
+// readNICPolicy reads the configurations of the device plugins in a NicClusterPolicy.
+func (c *converter) readNICPolicy(root *fields, _ types.NamespacedName) {
+	spec := root.child("spec")
+	for _, key := range []string{"sriovDevicePlugin", "rdmaSharedDevicePlugin"} {
+		plugin := spec.child(key)
+		plugin.ignore(plugin.keys()...)
+		c.readPluginConfig(plugin.embedded("config"))
+	}
+	spec.drop("nodeAffinity", "every node gets the pools; add a nodeSelector to the ClusterConfig")
+	spec.drop("ibKubernetes", "the driver does not configure the subnet manager")
+	spec.ignore(spec.keys()...)
+	root.source.remarkf("its device plugins are converted; keep the operator for what else it installs, such as drivers")
+}

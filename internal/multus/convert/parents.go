@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+// vlanInterface matches the usual name of a VLAN interface on an interface that is not in a VLAN itself.
+var vlanInterface = regexp.MustCompile(`^([^.]+)\.([1-9][0-9]{0,3})$`)
+
+// readSubinterface reads the plugins macvlan, ipvlan and vlan.
+func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
+	parent := cmp.Or(f.text("master"), defaultMaster)
+	if parent == "" {
+		f.fail("master", "is missing; pass the interface of the nodes' default route as --default-master")
+	}
+	if f.flag("linkInContainer") {
+		f.fail("linkInContainer", "the parent must be an interface of the node")
+	}
+	manager, mode := managerMacvlan, "bridge"
+	switch a.plugin {
+	case pluginMacvlan:
+		mode = cmp.Or(f.text("mode"), mode)
+	case pluginIPvlan:
+		manager, mode = managerIPvlan, readIPvlanMode(f)
+	case pluginVLAN:
+		a.spec.Vlan = f.number("vlanId")
+		f.changed("type", "the pod gets a macvlan interface in the VLAN, with its own MAC address")
+	}
+	if match := vlanInterface.FindStringSubmatch(parent); match != nil && a.plugin != pluginVLAN && mode != "L3" {
+		vlan, _ := strconv.ParseInt(match[2], 10, 32) // The pattern admits only numbers.
+		parent, a.spec.Vlan = match[1], int32(vlan)
+		a.source.advise("A master such as eth1.10 is taken as VLAN 10 of eth1. " +
+			"The agent creates the VLAN interface if it is missing.")
+	}
+	a.setParent(manager, parent, mode)
+}
+
+func readIPvlanMode(f *fields) string {
+	f.changed("type", "the agent refuses an ipvlan parent that has the node's address or default route")
+	mode := strings.ToUpper(cmp.Or(f.text("mode"), "l2"))
+	if mode == "L3S" {
+		mode = "L3"
+		f.changed("mode", "l3s becomes L3, whose packets bypass the node's connection tracking")
+	}
+	return mode
+}
+
+func (a *attachment) setParent(manager, parent, mode string) {
+	a.ownPool = &pool{
+		source: a.source, resourceKey: manager + " " + parent, mode: mode, sharesRDMA: a.parameters.RDMA,
+		filter: v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{manager}, ParentIfNames: []string{parent}},
+	}
+	a.source.advise(fmt.Sprintf("A parent serves at most %d pods of a node, and a node without it reports Degraded.",
+		linksPerParent))
+}
+
+// parent returns the name of the attachment's parent, or "".
+func (a *attachment) parent() string {
+	if a.ownPool == nil || len(a.ownPool.filter.ParentIfNames) == 0 {
+		return ""
+	}
+	return a.ownPool.filter.ParentIfNames[0]
+}
+
+// separateParents makes the node's VLAN interface the parent of each attachment that needs another kind or mode than the
+// NIC below has. The attachments that have no such interface choose first.
+func separateParents(attachments []*attachment) {
+	modes := map[string]string{}
+	for _, canMove := range []bool{false, true} {
+		for _, a := range attachments {
+			p, parent := a.ownPool, a.parent()
+			if parent == "" || p.mode == "" || canMove != (a.spec.Vlan != 0 && a.plugin != pluginVLAN) {
+				continue
+			}
+			if modes[parent] = cmp.Or(modes[parent], p.mode); modes[parent] != p.mode && canMove {
+				a.setParent(p.filter.DeviceManagers[0], fmt.Sprintf("%s.%d", parent, a.spec.Vlan), p.mode)
+				a.spec.Vlan = 0
+				a.source.remarkf("its parent is %s, which must stay on the nodes, because %s has another kind or mode",
+					a.parent(), parent)
+			}
+		}
+	}
+}

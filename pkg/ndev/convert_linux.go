@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/internal/multus/convert"
+	"github.com/cilium/networkdriver/internal/multus/dryrun"
+)
+
+func newPodChecker(objects []runtime.Object) convert.PodChecker { return dryrun.New(objects) }
