@@ -15,6 +15,7 @@ need mke2fs e2fsprogs
 need cpio cpio
 need dnsmasq dnsmasq-base
 need nft nftables
+need vtysh frr
 [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
 # Chromium without windows, 64 MB. A whole one serves as well.
 if [ "${1:-}" = browser ] && ! command -v chromium >/dev/null; then need chromium-headless-shell chromium-headless-shell; fi

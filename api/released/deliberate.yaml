@@ -265,3 +265,71 @@
     "!has(self.resize) || self.resize != 'WhenFree' || has(self.vfCount) && self.vfCount > 0"
     is new or changed
   reason: The rule applies only to entries with resize, which 0.2.0 does not have. No object becomes invalid.
+- from: v0.3.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.subnets) || self.subnets.size() > 64 || self.subnets.all(i, a, self.subnets.all(j,
+    b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr) || !cidr(a.cidr).containsCIDR(b.cidr)))" is new or changed
+  reason: The rule accepts more, so that it fits the cost budget with 256 subnets. The operator checks the rest.
+- from: v0.3.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.routes) || !has(self.subnets) || self.subnets.size() > 64 || self.routes.all(r,
+    !isCIDR(r.to) || r.metric != (r.to.contains(':') ? 256 : 0) || self.subnets.map(s, isCIDR(s.cidr) &&
+    s.cidr.contains(':') == r.to.contains(':'), cidr(s.cidr) == cidr(r.to)) != [true])" is new or changed
+  reason: The rule accepts more, so that it fits the cost budget with 256 subnets. The operator checks the rest.
+- from: v0.3.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.routes) || !has(self.subnets) || self.subnets.size() > 64 || self.routes.all(r,
+    !has(r.via) || self.subnets.all(s, r.via.contains(':') || !isIP(r.via) || !isCIDR(s.cidr) ||
+    cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via) || !(cidr(s.cidr).ip() == ip(r.via)) &&
+    !r.via.split('.', 4).all(i, n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16,
+    8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))" is new or changed
+  reason: The rule accepts more, so that it fits the cost budget with 256 subnets. The operator checks the rest.
+- from: v0.3.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.rails) || !has(self.pools)" is new or changed
+  reason: The rule applies only to fields that 0.3.0 does not have.
+- from: v0.3.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.subnets) || self.subnets.all(s, !has(s.pool) || has(self.rails) &&
+    self.rails.exists(r, r.pool == s.pool))" is new or changed
+  reason: The rule applies only to fields that 0.3.0 does not have.
+- from: v0.3.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[]
+  what: >-
+    the validation rule "!has(self.perNode) || !has(self.gateway) && !has(self.ranges) && !has(self.staticRanges)" is
+    new or changed
+  reason: The rule applies only to fields that 0.3.0 does not have.
+- from: v0.3.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[]
+  what: >-
+    the validation rule "!has(self.perNode) || !has(self.perNode.prefixLength) || !isCIDR(self.cidr) ||
+    self.perNode.prefixLength >= cidr(self.cidr).prefixLength() && (self.cidr.contains(':') ||
+    self.perNode.prefixLength <= 31)" is new or changed
+  reason: The rule applies only to fields that 0.3.0 does not have.
+- from: v0.3.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.subnets[].exclude[]
+  what: >-
+    the validation rule "isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked() || self.matches('^[^ -]+ *-
+    *[^ -]+$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^ -]+$'))" is new or changed
+  reason: The rule accepts more, so that it fits the cost budget with 256 subnets. The operator checks the rest.

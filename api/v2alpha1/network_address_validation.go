@@ -59,6 +59,7 @@ func (s *NetworkSubnet) validate(path *field.Path) field.ErrorList {
 	if problem := gatewayProblem(s.Gateway, cidr); problem != "" {
 		errs = append(errs, field.Invalid(path.Child("gateway"), s.Gateway, problem))
 	}
+	errs = append(errs, s.validatePerNode(path, cidr)...)
 	errs = append(errs, validateRanges(path.Child("ranges"), s.Ranges, cidr, "a range")...)
 	return append(errs, validateRanges(path.Child("staticRanges"), s.StaticRanges, cidr, "a static range")...)
 }
@@ -113,7 +114,7 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRoutes(path *field.Path) field.
 		to     netip.Prefix
 		metric int
 	}
-	seen := map[key]bool{}
+	seen, prefixes := map[key]bool{}, s.prefixes()
 	for i, r := range s.Routes {
 		errs = append(errs, validateRange(path.Index(i).Child("metric"), r.Metric, 0, math.MaxInt32)...)
 		to, err := ipspec.ParseDestination(r.To)
@@ -121,7 +122,9 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRoutes(path *field.Path) field.
 			errs = append(errs, field.Invalid(path.Index(i).Child("to"), r.To, err.Error()))
 			continue
 		}
-		subnets := slices.DeleteFunc(s.prefixes(), func(p netip.Prefix) bool { return p.Addr().Is4() != to.Addr().Is4() })
+		subnets := slices.DeleteFunc(slices.Clone(prefixes), func(p netip.Prefix) bool {
+			return p.Addr().Is4() != to.Addr().Is4()
+		})
 		k := key{to, ipspec.Metric(to, int(r.Metric))}
 		switch {
 		case seen[k]:

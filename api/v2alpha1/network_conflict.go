@@ -47,26 +47,54 @@ func (n *CiliumNetworkDriverNetwork) overlapping(all []CiliumNetworkDriverNetwor
 	return func(yield func(*CiliumNetworkDriverNetwork, string) bool) {
 		for i := range all {
 			other := &all[i]
-			if other.Name == n.Name || other.Spec.Vlan != n.Spec.Vlan {
+			if other.Name == n.Name {
 				continue
 			}
-			cidr := n.Spec.overlap(&other.Spec)
-			if cidr == "" {
-				continue
-			}
-			if how := n.Spec.Reaches(other.Spec.Vlan, other.Spec.Pools, segment); how != "" && !yield(other, cidr+" too, "+how) {
-				return
+			for pair := range n.Spec.neighbors(&other.Spec, segment) {
+				if cidr := pair.own.overlap(pair.other); cidr != "" && !yield(other, cidr+" too, "+pair.how) {
+					return
+				}
 			}
 		}
 	}
 }
 
+// neighborPair is a segment of each of two networks, and the reason why both are one L2 segment.
+type neighborPair struct {
+	own, other *CiliumNetworkDriverNetworkSpec
+	how        string
+}
+
+// neighbors yields the segments of two networks that have overlapping subnets on one L2 segment.
+func (s *CiliumNetworkDriverNetworkSpec) neighbors(
+	other *CiliumNetworkDriverNetworkSpec, segment SharedSegment,
+) iter.Seq[neighborPair] {
+	return func(yield func(neighborPair) bool) {
+		others := other.Segments()
+		for _, own := range s.Segments() {
+			for _, theirs := range others {
+				if own.Vlan != theirs.Vlan || !own.sharesSubnet(theirs) {
+					continue
+				}
+				how := own.Reaches(theirs.Vlan, theirs.Pools, segment)
+				if how != "" && !yield(neighborPair{own, theirs, how}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// IsDisjoint reports whether the networks in all make no difference to this valid network, whichever pools share an L2
+// segment. A network with spare addresses is never disjoint, because a new network can take them without a conflict.
+func (n *CiliumNetworkDriverNetwork) IsDisjoint(all []CiliumNetworkDriverNetwork) bool {
+	assumed := func(_, _ []string) string { return "assumed" }
+	return len(n.SpareAddresses(nil, assumed).Ranges()) == 0 && !n.HasOverlap(all, assumed)
+}
+
 // overlap returns the first subnet in which one network could allocate an address that the other allocates too or uses
 // as a router. It returns "" if there is none.
 func (s *CiliumNetworkDriverNetworkSpec) overlap(other *CiliumNetworkDriverNetworkSpec) string {
-	if !s.sharesSubnet(other) {
-		return ""
-	}
 	own, theirs := s.ManagedAddresses(), other.ManagedAddresses()
 	var common netipx.IPSetBuilder
 	common.AddSet(without(own, without(own, theirs, other.routers())))
@@ -93,15 +121,16 @@ func (n *CiliumNetworkDriverNetwork) SpareAddresses(
 	spare.AddSet(n.Spec.collect(func(sets subnetSets) *netipx.IPSet { return without(sets.hosts, sets.managed) }))
 	for i := range all {
 		other := &all[i]
-		if other.Name == n.Name || !n.Spec.sharesSubnet(&other.Spec) ||
-			n.Spec.Reaches(other.Spec.Vlan, other.Spec.Pools, segment) == "" {
+		if other.Name == n.Name {
 			continue
 		}
-		spare.RemoveSet(other.Spec.ManagedAddresses())
-		spare.RemoveSet(other.Spec.routers())
-		if other.OlderThan(n) {
-			for _, cidr := range other.Spec.prefixes() {
-				spare.RemovePrefix(cidr)
+		for pair := range n.Spec.neighbors(&other.Spec, segment) {
+			spare.RemoveSet(pair.other.ManagedAddresses())
+			spare.RemoveSet(pair.other.routers())
+			if other.OlderThan(n) {
+				for _, cidr := range pair.other.prefixes() {
+					spare.RemovePrefix(cidr)
+				}
 			}
 		}
 	}
@@ -114,7 +143,7 @@ func (n *CiliumNetworkDriverNetwork) OlderThan(other *CiliumNetworkDriverNetwork
 }
 
 // Reaches describes why this network's devices share an L2 segment with devices in the given VLAN and pools, or returns
-// "" if they do not. An empty list of pools means all pools.
+// "" if they do not. An empty list of pools means all pools. With rails, call it on each of the network's segments.
 func (s *CiliumNetworkDriverNetworkSpec) Reaches(vlan int32, pools []string, segment SharedSegment) string {
 	if s.Vlan != vlan {
 		return ""

@@ -29,7 +29,7 @@ const (
 
 var (
 	featureName = regexp.MustCompile(`^[a-z0-9_-]{1,32}$`)
-	vrfName     = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,14}$`)
+	linkName    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,14}$`)
 )
 
 // Map returns the sysctls as plain strings, or nil if there are none.
@@ -103,12 +103,17 @@ func (i *NetworkInterface) validateSysctls(path *field.Path) field.ErrorList {
 	return errs
 }
 
+// isPodLinkName reports whether a network can give the name to an interface in a pod.
+func isPodLinkName(name string) bool {
+	return linkName.MatchString(name) && !slices.Contains([]string{"lo", "eth0", "all", "default"}, name)
+}
+
 func (v *NetworkVRF) validate(path *field.Path) field.ErrorList {
 	errs := validateRange(path.Child("table"), v.Table, 0, maxVRFTable)
 	if v.Table >= 253 && v.Table <= 255 {
 		errs = append(errs, field.Invalid(path.Child("table"), v.Table, "tables 253 to 255 belong to the kernel"))
 	}
-	if !vrfName.MatchString(v.Name) || slices.Contains([]string{"lo", "eth0", "all", "default"}, v.Name) {
+	if !isPodLinkName(v.Name) {
 		errs = append(errs, field.Invalid(path.Child("name"), v.Name,
 			"must be 1 to 15 letters, digits, '_', '.' and '-', and not lo, eth0, all or default"))
 	}

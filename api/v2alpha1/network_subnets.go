@@ -4,7 +4,6 @@
 package v2alpha1
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
 	"math/big"
@@ -102,9 +101,7 @@ func (d *DerivedRoutes) nextHop(cidr netip.Prefix) (netip.Addr, bool) {
 	if d.NexthopNetAddrOffset < 1 || d.NexthopNetAddrOffset > last {
 		return netip.Addr{}, false
 	}
-	bytes := cidr.Addr().As4()
-	binary.BigEndian.PutUint32(bytes[:], binary.BigEndian.Uint32(bytes[:])+uint32(d.NexthopNetAddrOffset))
-	return netip.AddrFrom4(bytes), true
+	return ipspec.AddressAt(cidr, d.NexthopNetAddrOffset)
 }
 
 // Addresses returns the addresses of a valid subnet that are allocated dynamically, without considering the network's
@@ -151,7 +148,7 @@ func (s *NetworkSubnet) hosts(cidr netip.Prefix) (*netipx.IPSet, error) {
 	var set netipx.IPSetBuilder
 	set.AddPrefix(cidr)
 	for _, edge := range []netip.Addr{cidr.Addr(), netipx.PrefixLastIP(cidr)} {
-		if !ipspec.IsHost(edge, cidr) {
+		if s.PerNode == nil && !ipspec.IsHost(edge, cidr) { // the edges can be hosts of a node's /31
 			set.Remove(edge)
 		}
 	}

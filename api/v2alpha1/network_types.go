@@ -57,10 +57,10 @@ type CiliumNetworkDriverNetworkList struct {
 // CiliumNetworkDriverNetworkSpec describes a network.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.vlanPriority) || self.vlanPriority == 0 || (has(self.vlan) && self.vlan > 0)",message="vlanPriority requires a VLAN: set vlan or remove vlanPriority",fieldPath=".vlanPriority"
-// +kubebuilder:validation:XValidation:rule="!has(self.subnets) || self.subnets.all(i, a, self.subnets.all(j, b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr) || !cidr(a.cidr).containsCIDR(b.cidr)))",message="two subnets of a network must not overlap",fieldPath=".subnets"
+// +kubebuilder:validation:XValidation:rule="!has(self.subnets) || self.subnets.size() > 64 || self.subnets.all(i, a, self.subnets.all(j, b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr) || !cidr(a.cidr).containsCIDR(b.cidr)))",message="two subnets of a network must not overlap",fieldPath=".subnets"
 // +kubebuilder:validation:XValidation:rule="!has(self.routes) || has(self.subnets) && self.routes.all(r, self.subnets.exists(s, s.cidr.contains(':') == r.to.contains(':')))",message="a route needs a subnet of its IP family",fieldPath=".routes"
-// +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.routes.all(r, !isCIDR(r.to) || r.metric != (r.to.contains(':') ? 256 : 0) || self.subnets.map(s, isCIDR(s.cidr) && s.cidr.contains(':') == r.to.contains(':'), cidr(s.cidr) == cidr(r.to)) != [true])",message="the subnet has a route already: remove the route to it",fieldPath=".routes"
-// +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.routes.all(r, !has(r.via) || self.subnets.all(s, r.via.contains(':') || !isIP(r.via) || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via) || !(cidr(s.cidr).ip() == ip(r.via)) && !r.via.split('.', 4).all(i, n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))",message="via must not be a network or broadcast address",fieldPath=".routes"
+// +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.subnets.size() > 64 || self.routes.all(r, !isCIDR(r.to) || r.metric != (r.to.contains(':') ? 256 : 0) || self.subnets.map(s, isCIDR(s.cidr) && s.cidr.contains(':') == r.to.contains(':'), cidr(s.cidr) == cidr(r.to)) != [true])",message="the subnet has a route already: remove the route to it",fieldPath=".routes"
+// +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.subnets.size() > 64 || self.routes.all(r, !has(r.via) || self.subnets.all(s, r.via.contains(':') || !isIP(r.via) || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via) || !(cidr(s.cidr).ip() == ip(r.via)) && !r.via.split('.', 4).all(i, n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))",message="via must not be a network or broadcast address",fieldPath=".routes"
 // +kubebuilder:validation:XValidation:rule="self.?interface.?sysctlIPv6.?disable_ipv6.orValue('0') == '0' || !has(self.subnets) || !self.subnets.exists(s, s.cidr.contains(':'))",message="disable_ipv6 excludes IPv6 subnets: remove one of them",fieldPath=".interface.sysctlIPv6"
 // +kubebuilder:validation:XValidation:rule="!has(self.policyRouting) || has(self.policyRouting.derive) || has(self.subnets)",message="policyRouting requires subnets or derive",fieldPath=".policyRouting"
 // +kubebuilder:validation:XValidation:rule="!has(self.addressReuse) || self.addressReuse.mode == 'None' || has(self.subnets)",message="addressReuse requires subnets",fieldPath=".addressReuse"
@@ -68,6 +68,8 @@ type CiliumNetworkDriverNetworkList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.vlanProtocol) || self.vlanProtocol == '802.1Q' || (has(self.vlan) && self.vlan > 0)",message="vlanProtocol requires a VLAN: set vlan or remove vlanProtocol",fieldPath=".vlanProtocol"
 // +kubebuilder:validation:XValidation:rule="!has(self.dhcp) || !has(self.subnets) || self.subnets.all(s, s.cidr.contains(':'))",message="dhcp replaces IPv4 subnets: remove one of them",fieldPath=".dhcp"
 // +kubebuilder:validation:XValidation:rule="!has(self.interface) || !has(self.interface.vrf) || !has(self.policyRouting) && (!has(self.routes) || !self.routes.exists(r, has(r.preferred) && r.preferred))",message="a VRF has its own routing table: remove policyRouting and preferred routes",fieldPath=".interface.vrf"
+// +kubebuilder:validation:XValidation:rule="!has(self.rails) || !has(self.pools)",message="rails lists the pools already: remove pools",fieldPath=".pools"
+// +kubebuilder:validation:XValidation:rule="!has(self.subnets) || self.subnets.all(s, !has(s.pool) || has(self.rails) && self.rails.exists(r, r.pool == s.pool))",message="the pool of a subnet must be listed in rails",fieldPath=".subnets"
 type CiliumNetworkDriverNetworkSpec struct {
 	// namespaceSelector selects the namespaces whose claims may join. An empty selector matches all. Anyone who can
 	// label a namespace can grant it access.
@@ -84,6 +86,15 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +kubebuilder:validation:items:MaxLength=63
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",message="must be a DNS subdomain: lower case letters, digits, '-' and '.', each part beginning and ending with a letter or digit"
 	Pools []string `json:"pools,omitempty"`
+
+	// rails replaces pools in a network whose settings follow the device. A device gets the subnets, VLAN and interface
+	// name of its pool's rail. With subnets and without a VRF, it also gets its own routing table.
+	//
+	// +optional
+	// +listType=map
+	// +listMapKey=pool
+	// +kubebuilder:validation:MaxItems=32
+	Rails []NetworkRail `json:"rails,omitempty"`
 
 	// vlan is the VLAN ID that the PF enforces for a VF. Devices that cannot enforce a VLAN are refused. With 0, a VF
 	// sends the pod's frames unchanged, even tagged ones.
@@ -115,12 +126,12 @@ type CiliumNetworkDriverNetworkSpec struct {
 	MTU int32 `json:"mtu,omitempty"`
 
 	// subnets provide the addresses. A device gets one address per IP family, from the first subnet that selects its
-	// node and has a free address. Without subnets it gets none.
+	// node and pool and has a free address. Without subnets it gets none.
 	//
 	// +optional
 	// +listType=map
 	// +listMapKey=cidr
-	// +kubebuilder:validation:MaxItems=8
+	// +kubebuilder:validation:MaxItems=256
 	// +kubebuilder:validation:MinItems=1
 	Subnets []NetworkSubnet `json:"subnets,omitempty"`
 
@@ -216,6 +227,8 @@ type NetworkAddressReuse struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.gateway) || !isIP(self.gateway) || !isCIDR(self.cidr) || !cidr(self.cidr).containsIP(self.gateway) || cidr(self.cidr).prefixLength() < (self.cidr.contains(':') ? 128 : 32)",message="the gateway must not be the subnet's only address",fieldPath=".gateway"
 // +kubebuilder:validation:XValidation:rule="!has(self.ranges) || !isCIDR(self.cidr) || self.ranges.all(r, (!isIP(r.from) || cidr(self.cidr).containsIP(r.from)) && (!isIP(r.to) || cidr(self.cidr).containsIP(r.to)))",message="a range must be in the subnet",fieldPath=".ranges"
 // +kubebuilder:validation:XValidation:rule="!has(self.staticRanges) || !isCIDR(self.cidr) || self.staticRanges.all(r, (!isIP(r.from) || cidr(self.cidr).containsIP(r.from)) && (!isIP(r.to) || cidr(self.cidr).containsIP(r.to)))",message="a static range must be in the subnet",fieldPath=".staticRanges"
+// +kubebuilder:validation:XValidation:rule="!has(self.perNode) || !has(self.gateway) && !has(self.ranges) && !has(self.staticRanges)",message="excludes gateway, ranges and staticRanges: use gatewayOffset and exclude",fieldPath=".perNode"
+// +kubebuilder:validation:XValidation:rule="!has(self.perNode) || !has(self.perNode.prefixLength) || !isCIDR(self.cidr) || self.perNode.prefixLength >= cidr(self.cidr).prefixLength() && (self.cidr.contains(':') || self.perNode.prefixLength <= 31)",message="must be at least the subnet's prefix length, and at most 31 for IPv4",fieldPath=".perNode.prefixLength"
 type NetworkSubnet struct {
 	// cidr is the subnet, for example 192.0.2.0/24 or 2001:db8::/64.
 	//
@@ -246,7 +259,7 @@ type NetworkSubnet struct {
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=81
-	// +kubebuilder:validation:items:XValidation:rule="isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked() || self.matches('^([0-9.]+ *- *[0-9.]+|[^ -]*:[^ -]* *- *[^ -]*:[^ -]*)$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^ -]+$'))",message="must be an address, FIRST-LAST or a CIDR without host bits",messageExpression="'must be an address, FIRST-LAST or a CIDR without host bits; write %s'.format([self.matches('^[0-9.]+[ /](255[.]){1,3}(255|254|252|248|240|224|192|128|0)([.]0){0,2}$') ? '%s/%d'.format([self.find('[0-9.]+'), self.find('[0-9.]+$').split('.', 4).map(n, [0, 128, 192, 224, 240, 248, 252, 254, 255].indexOf(int(n))).sum()]) : string(cidr(self.find('[0-9A-Fa-f:./]+')).masked())])"
+	// +kubebuilder:validation:items:XValidation:rule="isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked() || self.matches('^[^ -]+ *- *[^ -]+$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^ -]+$'))",message="must be an address, FIRST-LAST or a CIDR without host bits",messageExpression="'must be an address, FIRST-LAST or a CIDR without host bits; write %s'.format([self.matches('^[0-9.]+[ /](255[.]){1,3}(255|254|252|248|240|224|192|128|0)([.]0){0,2}$') ? '%s/%d'.format([self.find('[0-9.]+'), self.find('[0-9.]+$').split('.', 4).map(n, [0, 128, 192, 224, 240, 248, 252, 254, 255].indexOf(int(n))).sum()]) : string(cidr(self.find('[0-9A-Fa-f:./]+')).masked())])"
 	Exclude []string `json:"exclude,omitempty"`
 
 	// gateway is the subnet's router and the next hop of routes without via. It does not add a default route.
@@ -261,6 +274,18 @@ type NetworkSubnet struct {
 	//
 	// +optional
 	NodeSelector *SubnetNodeSelector `json:"nodeSelector,omitempty"`
+
+	// pool limits the subnet to the rail with this pool. If unset, all rails use it.
+	//
+	// +optional
+	// +kubebuilder:validation:MaxLength=63
+	Pool string `json:"pool,omitempty"`
+
+	// perNode gives each node its own prefix of the subnet, for a routed fabric. It excludes gateway, ranges and
+	// staticRanges.
+	//
+	// +optional
+	PerNode *SubnetPerNode `json:"perNode,omitempty"`
 }
 
 // SubnetNodeSelector selects the nodes of a subnet.
@@ -372,7 +397,12 @@ type CiliumNetworkDriverNetworkStatus struct {
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
 
-	// conditions are Ready, Conflicting and Untagged.
+	// disjointGeneration equals the generation while no other network affects this one. Agents then read no others.
+	//
+	// +optional
+	DisjointGeneration int64 `json:"disjointGeneration,omitempty"`
+
+	// conditions are Ready, Conflicting, Untagged and, with perNode subnets, PrefixesAssigned.
 	//
 	// +optional
 	// +listType=map
@@ -411,7 +441,7 @@ type CiliumNetworkDriverNetworkStatus struct {
 	// +optional
 	// +listType=map
 	// +listMapKey=cidr
-	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:MaxItems=256
 	Subnets []NetworkSubnetStatus `json:"subnets,omitempty"`
 }
 

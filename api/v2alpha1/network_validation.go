@@ -21,7 +21,7 @@ const (
 	maxVLANPriority  = 7
 	minMTU, maxMTU   = 68, 65535
 	minMTUWithIPv6   = 1280
-	maxSubnets       = 8
+	maxSubnets       = 256
 	maxRanges        = 16
 	maxExcluded      = 64
 	maxRoutes        = 32
@@ -50,7 +50,7 @@ var (
 )
 
 // Validate returns an error that names every invalid field of the network and its allowed values, or nil. It also
-// checks what the CRD schema cannot: reversed IPv6 and excluded ranges, and subnets without allocatable addresses.
+// checks what the CRD schema cannot, such as overlapping subnets and subnets without allocatable addresses.
 func (n *CiliumNetworkDriverNetwork) Validate() error {
 	var errs field.ErrorList
 	if utf8.RuneCountInString(n.Name) > maxDomainLength || strings.Contains(n.Name, ".") {
@@ -111,7 +111,7 @@ func (v *NetworkVF) validate(path *field.Path) field.ErrorList {
 
 // validateAddressing validates the subnets, address reuse, routes and policy routing.
 func (s *CiliumNetworkDriverNetworkSpec) validateAddressing(path *field.Path) field.ErrorList {
-	errs := s.validateSubnets(path)
+	errs := append(s.validateSubnets(path), s.validateRails(path)...)
 	if r := s.AddressReuse; r != nil {
 		reuse := path.Child("addressReuse")
 		if !slices.Contains(reuseModes, r.Mode) {

@@ -59,6 +59,8 @@ func addKnownTypes(scheme *runtime.Scheme) error {
 		&CiliumNetworkDriverClusterConfigList{},
 		&CiliumNetworkDriverNetwork{},
 		&CiliumNetworkDriverNetworkList{},
+		&CiliumNetworkDriverPrefixSet{},
+		&CiliumNetworkDriverPrefixSetList{},
 		&CiliumNetworkDriverAddress{},
 		&CiliumNetworkDriverAddressList{},
 	)

@@ -212,7 +212,8 @@ func TestNextHopsAreNotAllocated(t *testing.T) {
 // lets a new rule use only the CEL features of 1.33.
 func TestRulesOnOldestServer(t *testing.T) {
 	env := environment.MustBaseEnvSet(version.MajorMinor(1, 33))
-	for _, kind := range []string{v2alpha1.NodeConfigKind, v2alpha1.ClusterConfigKind, v2alpha1.NetworkKind, v2alpha1.AddressKind} {
+	for _, kind := range []string{v2alpha1.NodeConfigKind, v2alpha1.ClusterConfigKind, v2alpha1.NetworkKind,
+		v2alpha1.AddressKind, v2alpha1.PrefixSetKind} {
 		requireRulesCompile(t, env, newServer(t, kind).structural, kind, true)
 	}
 }

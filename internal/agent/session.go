@@ -124,6 +124,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		RebindReason: a.Config.rebindReason(guard.Administered),
 	})
 	resolver := ipam.NewResolver(a.networks, a.node.labels, state.sharedSegment)
+	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: node, AddressesOf: hostnet.InterfaceAddresses(log)}
 	servers, prober := dhcp.NewClient(log), dad.Prober{Logger: log}
 	preventer := &dad.Preventer{
 		Probes: prober, Allocated: ipam.Replacer{Keeper: keeper.Keeper, Resolver: resolver},

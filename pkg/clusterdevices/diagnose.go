@@ -325,7 +325,7 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		state := NetworkState{Name: name, Addresses: held[name]}
 		if n := t.networks[name]; n != nil {
-			state.Found, state.VLAN, state.Pools = true, n.Spec.Vlan, n.Spec.Pools
+			state.Found, state.VLAN, state.Pools = true, n.Spec.Vlan, n.Spec.AllowedPools()
 			state.Used, state.Free, state.Conditions = n.Status.UsedAddresses, n.Status.FreeAddresses, n.Status.Conditions
 			state.FreeByFamily = n.Status.Free
 		}

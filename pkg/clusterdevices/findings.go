@@ -327,13 +327,14 @@ func (t *diagnoser) findMayJoin(n *v2alpha1.CiliumNetworkDriverNetwork) {
 				t.namespace.Name, selector)
 		}
 	}
-	if len(n.Spec.Pools) == 0 {
+	pools := n.Spec.AllowedPools()
+	if len(pools) == 0 {
 		return
 	}
 	for _, claim := range t.Claims {
 		for _, d := range claim.Devices {
-			if t.isOurs(d.Driver) && claim.asksFor(n.Name, d.Use.Request) && !slices.Contains(n.Spec.Pools, d.Pool) {
-				t.missing(seePrepare, "use a class that selects devices from "+strings.Join(n.Spec.Pools,
+			if t.isOurs(d.Driver) && claim.asksFor(n.Name, d.Use.Request) && !slices.Contains(pools, d.Pool) {
+				t.missing(seePrepare, "use a class that selects devices from "+strings.Join(pools,
 					", ")+", or add the pool to the network",
 					"network %s: device %s is in pool %s, which is not one of the network's pools", n.Name, d.Device,
 					d.Pool)

@@ -37,7 +37,7 @@ func BenchmarkAddresses(b *testing.B) {
 			c, requests := startCluster(b), newRequests()
 			require.NoError(b, c.create("/api/v1/nodes", `{metadata: {name: `+otherNode+`}}`))
 			used := c.fill(rand.New(rand.NewPCG(1, 2)).Perm(size)[:size*9/10])
-			c.install(fmt.Sprintf(`{cidr: 10.0.0.0/14, ranges: [{from: %s, to: %s}]}`, nth(0), nth(size-1)))
+			c.install(fmt.Sprintf(`subnets: [{cidr: 10.0.0.0/14, ranges: [{from: %s, to: %s}]}]`, nth(0), nth(size-1)))
 			c.awaitUsed(len(used))
 			agents := c.newAgents(nodes, requests)
 			c.start(agents, requests)

@@ -53,6 +53,7 @@ type agent struct {
 	node     *claimtest.Node
 	kubelet  *kubelet
 	exec     *executor.Executor
+	manager  *allocation.Manager
 	driver   *dra.Driver
 	networks *ipam.Client
 	configs  *nodeconfig.Watcher
@@ -108,13 +109,15 @@ func (c *cluster) newAgent(name string, requests *requests) *agent {
 	a.node.Dependencies.StatusWriter, a.node.Dependencies.Addresses = writer, keeper
 	exec, checker := a.node.NewComponents(log)
 	checker.NodeName = name
-	checker.Networks = ipam.NewResolver(a.networks, func() labels.Set { return nil }, l2segment.NewTable().Between)
+	resolver := ipam.NewResolver(a.networks, func() labels.Set { return nil }, l2segment.NewTable().Between)
+	resolver.Prefixes, checker.Networks = &ipam.Prefixes{Sets: a.networks, Node: name}, resolver
 	manager := allocation.New(allocation.Params{
 		Logger: log, Executor: exec, Admission: checker, Claims: claims, Status: writer,
 		Sandboxes: a.node.Host, SandboxesOf: a.node.Host.SandboxesOf, Events: a.node.Host,
 		MayUse: func(s executor.Sandbox, claim string) bool { return s.PodName == "pod-"+claim },
 	})
 	manager.Enable(allocation.StepRelease, allocation.StepReassign, allocation.StepReleaseOrphan, allocation.StepForget)
+	a.manager = manager
 	a.exec, a.driver = exec, dra.New(dra.Params{
 		Logger: log, DB: a.node.DB, Devices: a.node.Devices, Allocations: a.node.Allocations,
 		Client: background, Prompt: priority, Claims: manager, Metadata: noFiles{}, Runtime: connectedRuntime{},

@@ -75,7 +75,7 @@ func newClientset(tb testing.TB, config *rest.Config, qps float32, burst int) *k
 
 // install installs the driver with one pool on every node and one network, and waits until the operator has checked
 // that network.
-func (c *cluster) install(subnet string) {
+func (c *cluster) install(networkFields string) {
 	installer, err := apiextensionsclient.NewForConfig(c.adminConfig)
 	require.NoError(c.tb, err)
 	ciliumNodes, err := os.ReadFile("../../install/kubernetes/ciliumnode-crd.yaml")
@@ -90,7 +90,7 @@ func (c *cluster) install(subnet string) {
 		v2alpha1.ClusterConfigKind, "all",
 		`{spec: {deviceManagerConfigs: {sriov: {enabled: true}}, pools: [{name: pool, filter: {deviceManagers: [sr-iov]}}]}}`)))
 	require.NoError(c.tb, c.create(customAPI+"/v2alpha1/"+v2alpha1.NetworkResource, fmt.Sprintf(object,
-		v2alpha1.NetworkKind, network, `{namespaceSelector: {}, subnets: [`+subnet+`]}`)))
+		v2alpha1.NetworkKind, network, `{namespaceSelector: {}, `+networkFields+`}`)))
 	c.startOperator()
 	c.awaitNetwork(func(n *v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Status.ObservedGeneration == n.Generation })
 }

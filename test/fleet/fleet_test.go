@@ -18,7 +18,7 @@ func BenchmarkFleet(b *testing.B) {
 	for _, size := range []int{100, 300, 1000} {
 		b.Run(fmt.Sprintf("agents=%d", size), func(b *testing.B) {
 			c, requests := startCluster(b), newRequests()
-			c.install(`{cidr: 10.0.0.0/14}`)
+			c.install(`subnets: [{cidr: 10.0.0.0/14}]`)
 			b.ReportMetric(c.operatorMiB(), "empty-operator-MiB")
 			agents := c.newAgents(size, requests)
 			measure := func(phase string, work func()) {

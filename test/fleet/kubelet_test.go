@@ -85,6 +85,11 @@ func (c *cluster) schedule(agents []*agent, perNode int, prefix string) (pods []
 			pods = append(pods, &pod{agent: a, device: deviceName(i), claim: claim})
 		}
 	}
+	c.createClaims(pods)
+	return pods
+}
+
+func (c *cluster) createClaims(pods []*pod) {
 	claims := c.admin.ResourceV1().ResourceClaims(metav1.NamespaceDefault)
 	each(c.tb, pods, 8, func(p *pod) error {
 		created, err := claims.Create(c.tb.Context(), p.claim, metav1.CreateOptions{})
@@ -95,7 +100,6 @@ func (c *cluster) schedule(agents []*agent, perNode int, prefix string) (pods []
 		p.claim, err = claims.UpdateStatus(c.tb.Context(), created, metav1.UpdateOptions{})
 		return err
 	})
-	return pods
 }
 
 func (p *pod) claims() []*drapb.Claim {

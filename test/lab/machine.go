@@ -85,8 +85,14 @@ func (n *Node) startMachine(ctx context.Context) error {
 		args = append(args, "-device", "pcie-root-port,id=front,chassis=100,slot=100", "-device", "igb,id=infront,bus=front")
 	}
 	for _, u := range n.uplinks() {
+		root := "pcie.0"
+		if u.name == Uplink2 && n.lab.nodeOptions.SecondPCIeRoot {
+			root = "root2"
+			args = append(args, "-device", "pxb-pcie,id=root2,bus=pcie.0,bus_nr=128")
+		}
 		args = append(args,
-			"-device", fmt.Sprintf("pcie-root-port,id=%s,chassis=%d,slot=%[2]d,disable-acs=%t", u.port(), u.number, n.noACS),
+			"-device", fmt.Sprintf("pcie-root-port,id=%s,bus=%s,chassis=%d,slot=%[3]d,disable-acs=%t",
+				u.port(), root, u.number, n.noACS),
 			"-netdev", "tap,id="+u.netdev()+",ifname="+u.tap+",script=no,downscript=no",
 			"-device", u.nic().String(),
 		)

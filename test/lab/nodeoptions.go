@@ -20,6 +20,7 @@ const (
 	CPUsEnv   = "NETWORKDRIVER_LAB_CPUS"
 	VirtioEnv = "NETWORKDRIVER_LAB_VIRTIO"
 
+	SecondPCIeRootEnv    = "NETWORKDRIVER_LAB_SECOND_PCIE_ROOT"
 	DefaultNRITimeoutEnv = "NETWORKDRIVER_LAB_DEFAULT_NRI_TIMEOUT"
 )
 
@@ -39,6 +40,9 @@ type NodeOptions struct {
 	// PFs is how many SR-IOV NICs a node has, 1 or 2. By default 1.
 	PFs int
 
+	// SecondPCIeRoot puts the second PF below its own PCIe root, pci0000:80. In the environment, any value means true.
+	SecondPCIeRoot bool
+
 	// Virtio adds a virtio NIC on the PFs' switch to each node. In the environment, any value means true.
 	Virtio bool
 
@@ -56,6 +60,7 @@ type NodeOptions struct {
 // default.
 func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 	o.CDI = cmp.Or(o.CDI, os.Getenv(CDIEnv))
+	o.SecondPCIeRoot = o.SecondPCIeRoot || os.Getenv(SecondPCIeRootEnv) != ""
 	o.Virtio = o.Virtio || os.Getenv(VirtioEnv) != ""
 	o.DefaultNRITimeout = o.DefaultNRITimeout || os.Getenv(DefaultNRITimeoutEnv) != ""
 	var err error

@@ -19,6 +19,8 @@ const (
 	always tier = "always"
 	// regular areas run in CI by rotation, and when a change touches them.
 	regular tier = "regular"
+	// withTwoRoots is the cluster of an area that needsTwoRoots.
+	withTwoRoots tier = "two-roots"
 	// long areas run in "make test-long" and "make test-all", on nodes with two more NICs.
 	long tier = "long"
 	// longLikeMain is the cluster of a long area that is likeMain: that of the main job, with a second PF.
@@ -37,6 +39,8 @@ type area struct {
 	// paths are prefixes or glob patterns of the files whose changes the area tests. They are listed explicitly because
 	// the import graph would select every area: each package ends up in the agent.
 	paths []string
+	// needsTwoRoots gives the nodes two PFs below different PCIe roots.
+	needsTwoRoots bool
 	// likeMain gives an area of another tier the cluster of the main job.
 	likeMain bool
 	// needsRDMA gives the nodes a kernel whose Soft-RoCE carries traffic in pods.
@@ -48,6 +52,8 @@ func (a area) cluster() tier {
 	switch {
 	case a.needsRDMA:
 		return onRDMAKernel
+	case a.needsTwoRoots:
+		return withTwoRoots
 	case !a.likeMain:
 		return a.tier
 	case a.tier == long:
@@ -171,6 +177,10 @@ var areas = []area{
 		paths: []string{agent + "claimstatus/", agent + "nodeconfig/", agent + "allocation/"},
 	},
 	{name: "long-causes", tier: long, tests: []string{"TestLongCauses", "TestLongVanishedVF", "TestLongAligned"}},
+	{
+		name: "rails", tier: long, needsTwoRoots: true, tests: []string{"TestLongRails"},
+		paths: []string{agent + "ipam/prefixes.go", "operator/internal/prefixes/", "examples/rails.yaml"},
+	},
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
 	{name: "long-resize", tier: long, likeMain: true, tests: []string{"TestLongResize"}},
@@ -200,6 +210,8 @@ func (t tier) env() []string {
 		return []string{lab.KernelEnv + "=" + lab.KernelRDMA}
 	case longLikeMain:
 		return append(always.env(), lab.PFsEnv+"=2")
+	case withTwoRoots:
+		return []string{lab.PFsEnv + "=2", lab.SecondPCIeRootEnv + "=1"}
 	case long:
 		return []string{lab.PFsEnv + "=2", lab.VirtioEnv + "=1"}
 	}

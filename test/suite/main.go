@@ -104,7 +104,7 @@ func runAreas(names string, flags []string) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range []tier{always, regular, long, longLikeMain, onRDMAKernel, upgrade} {
+	for _, t := range []tier{always, regular, long, longLikeMain, onRDMAKernel, withTwoRoots, upgrade} {
 		var tests []string
 		for _, a := range chosen {
 			if a.cluster() == t {

@@ -34,7 +34,7 @@ debug: false
 logFormat: text
 
 crds:
-  # Install the four CRDs (NodeConfig, ClusterConfig, Network and Address): true, false, or auto, which skips CRDs that
+  # Install the CRDs of the network driver: true, false, or auto, which skips CRDs that
   # something else installed. Uninstalling the release keeps them.
   networkDriver: auto
 

@@ -202,7 +202,8 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 			}
 		}
 		if w.config.Network != "" {
-			queries = append(queries, ipam.Query{Network: w.config.Network, Namespace: claim.Namespace, Pool: w.pool})
+			queries = append(queries,
+				ipam.Query{Network: w.config.Network, Namespace: claim.Namespace, Pool: w.pool, Parent: c.parentOf(w)})
 			places = append(places, w)
 		}
 	}
@@ -229,7 +230,8 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 			return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
 		}
 	}
-	return nil
+	numberRailDevices(devices)
+	return checkBondRails(devices)
 }
 
 // checkAllocateOnly returns an error if a CNI plugin could not take a device of the claim as requested. Multus reads a

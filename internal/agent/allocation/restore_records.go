@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -138,6 +139,9 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation) 
 	}
 	now, recorded := *found[0], *row.Config.Joined
 	now.Offer, recorded.Addresses, recorded.Routes, recorded.Reservation = nil, nil, nil, nil
+	if strings.HasPrefix(recorded.RailIfName, now.RailIfName+"-") {
+		recorded.RailIfName = now.RailIfName // a further device on the rail
+	}
 	if !reflect.DeepEqual(now, recorded) {
 		return fmt.Errorf("the record differs from network %s as it is now", row.Config.Network)
 	}

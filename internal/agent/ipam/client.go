@@ -33,8 +33,9 @@ type Client struct {
 }
 
 var (
-	_ Reader  = (*Client)(nil)
-	_ Objects = (*Client)(nil)
+	_ Reader      = (*Client)(nil)
+	_ namedReader = (*Client)(nil)
+	_ Objects     = (*Client)(nil)
 )
 
 // NewClient returns a client for the API server in config. Except for Get, it shares the rate limiter of core.
@@ -54,6 +55,30 @@ func (c *Client) ListNetworks(ctx context.Context) ([]v2alpha1.CiliumNetworkDriv
 	list := &v2alpha1.CiliumNetworkDriverNetworkList{}
 	err := c.custom.Get().Resource(v2alpha1.NetworkResource).Do(ctx).Into(list)
 	return list.Items, err
+}
+
+// ListNetwork returns the network with the name, or an empty list. The API server looks the name up without a scan, and
+// the agent needs no other permission than for [Client.ListNetworks].
+func (c *Client) ListNetwork(ctx context.Context, name string) ([]v2alpha1.CiliumNetworkDriverNetwork, error) {
+	list := &v2alpha1.CiliumNetworkDriverNetworkList{}
+	options := metav1.SingleObject(metav1.ObjectMeta{Name: name})
+	err := c.custom.Get().Resource(v2alpha1.NetworkResource).VersionedParams(&options, c.params).Do(ctx).Into(list)
+	return list.Items, err
+}
+
+// GetPrefixSet implements [PrefixSets].
+func (c *Client) GetPrefixSet(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverPrefixSet, error) {
+	set := &v2alpha1.CiliumNetworkDriverPrefixSet{}
+	return set, c.custom.Get().Resource(v2alpha1.PrefixSetResource).Name(name).Do(ctx).Into(set)
+}
+
+// SavePrefixSet implements [PrefixSets].
+func (c *Client) SavePrefixSet(ctx context.Context, set *v2alpha1.CiliumNetworkDriverPrefixSet) error {
+	request := c.custom.Post()
+	if set.ResourceVersion != "" {
+		request = c.custom.Put().Name(set.Name)
+	}
+	return request.Resource(v2alpha1.PrefixSetResource).Body(set).Do(ctx).Error()
 }
 
 // NamespaceLabels implements [Reader].

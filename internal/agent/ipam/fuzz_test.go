@@ -36,7 +36,7 @@ func requireSound(t *testing.T, spec *v2alpha1.CiliumNetworkDriverNetworkSpec, c
 	if len(spec.Pools) > 0 {
 		pool = spec.Pools[0]
 	}
-	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"storage", claim, pool}})
+	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"storage", claim, pool, ""}})
 	if err != nil {
 		require.True(t, strings.Contains(err.Error(), "may not join it") || strings.Contains(err.Error(), "no subnet selects this node"), err)
 		return

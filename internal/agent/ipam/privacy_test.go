@@ -65,7 +65,7 @@ func (r conflictReader) ListNetworks(ctx context.Context) ([]v2alpha1.CiliumNetw
 // The operator's Conflicting condition can name a pod of any namespace.
 func TestResolveDoesNotRepeatOperatorMessage(t *testing.T) {
 	reader := conflictReader{newReader(), "pod secret/secret still has address 192.0.2.7"}
-	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"open", "team-a", "fast"}})
+	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"open", "team-a", "fast", ""}})
 	require.ErrorContains(t, err, "conflict")
 	require.NotContains(t, err.Error(), "secret")
 }

@@ -57,9 +57,11 @@ func (r Replacer) offer(ctx context.Context, row *tables.DRAAllocation, addr net
 	network := *row.Config.Joined
 	network.Offer, network.Addresses, network.Routes = found[0].Offer, nil, nil
 	if network.Offer != nil {
-		// The claim's own routes were checked against the subnet that the device is in.
+		// The claim's own routes were checked against the subnet that the device is in. Another prefix of the node
+		// may belong to another parent.
+		stays := len(row.Config.Routes) > 0 || network.Offer.PerNode
 		network.Offer.Subnets = slices.DeleteFunc(network.Offer.Subnets, func(s types.Subnet) bool {
-			return s.Prefix.Addr().Is4() != addr.Is4() || len(row.Config.Routes) > 0 && !s.Prefix.Contains(addr)
+			return s.Prefix.Addr().Is4() != addr.Is4() || stays && !s.Prefix.Contains(addr)
 		})
 	}
 	if network.Offer == nil || len(network.Offer.Subnets) == 0 || found[0].VLAN != network.VLAN {

@@ -92,8 +92,7 @@ func TestReplace(t *testing.T) {
 func TestModeReportIsNotStored(t *testing.T) {
 	modes := map[v2alpha1.DuplicateAddressDetection]string{"Report": "", "Prevent": "Prevent", "Off": "Off"}
 	for mode, stored := range modes {
-		n, err := new(Resolver).settings(&v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: mode})
-		require.NoError(t, err)
+		n := settings(&v2alpha1.CiliumNetworkDriverNetworkSpec{DuplicateAddressDetection: mode})
 		require.EqualValues(t, stored, n.Detection)
 	}
 }

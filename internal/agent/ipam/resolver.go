@@ -7,11 +7,11 @@
 package ipam
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -38,11 +38,16 @@ type Query struct {
 	Namespace string
 	// Pool is the configured name of the pool that the device was allocated from.
 	Pool string
+	// Parent is the name of the device's PF or parent on the host. It is empty for a device that is already prepared.
+	Parent string
 }
 
 // Resolver looks up networks and checks who may join them.
 type Resolver struct {
-	reader Reader
+	// Prefixes is needed for networks with perNode subnets.
+	Prefixes *Prefixes
+
+	reader *networkReader
 	// node returns the Node's labels, which select the subnets for this node.
 	node func() labels.Set
 	// sharedSegment reports which of this node's pools share an L2 segment.
@@ -52,45 +57,62 @@ type Resolver struct {
 // NewResolver returns a Resolver for one node. node returns the Node's labels, and sharedSegment reports which of the
 // node's pools share an L2 segment.
 func NewResolver(reader Reader, node func() labels.Set, sharedSegment v2alpha1.SharedSegment) *Resolver {
-	return &Resolver{reader, node, sharedSegment}
+	return &Resolver{reader: &networkReader{Reader: reader}, node: node, sharedSegment: sharedSegment}
 }
 
-// Resolve returns the current network for each query. It lists all networks once, because any two may conflict. It
+// Resolve returns the current network for each query. It reads each network and its prefix set once. It
 // reads a namespace at most once, and only if a selector needs its labels. An error names the network and what is
 // allowed. If the API server did not answer, the error satisfies [client.IsUnanswered].
 func (r *Resolver) Resolve(ctx context.Context, queries []Query) ([]*types.Network, error) {
 	if len(queries) == 0 {
 		return nil, nil
 	}
-	all, err := r.reader.ListNetworks(ctx)
+	all, err := r.reader.read(ctx, queries)
 	if err != nil {
 		return nil, fmt.Errorf("network %s: read the CiliumNetworkDriverNetworks: %w", queries[0].Network, client.Unanswered(err))
 	}
-	read := map[string]*v2alpha1.CiliumNetworkDriverNetwork{}
 	namespaces := map[string]labels.Set{}
 	found := make([]*types.Network, len(queries))
 	for i, q := range queries {
-		if read[q.Network] == nil {
-			network, err := r.find(ctx, q, all, namespaces)
-			if err != nil {
-				return nil, fmt.Errorf("network %s: %w", q.Network, err)
-			}
-			read[q.Network] = network
+		if found[i] != nil {
+			continue
 		}
-		spec := &read[q.Network].Spec
-		if len(spec.Pools) > 0 && !slices.Contains(spec.Pools, q.Pool) {
-			return nil, fmt.Errorf("network %s: the device is from pool %s, but spec.pools allows only %s",
-				q.Network, q.Pool, strings.Join(spec.Pools, ", "))
+		network, err := r.find(ctx, q, all, namespaces)
+		if err == nil {
+			err = r.answer(ctx, network, all, queries, found)
 		}
-		if found[i], err = r.settings(spec); err != nil {
+		if err != nil {
 			return nil, fmt.Errorf("network %s: %w", q.Network, err)
-		}
-		if network := read[q.Network]; found[i].Offer != nil {
-			found[i].Offer.Unjudged = network.Status.ObservedGeneration != network.Generation || network.HasOverlap(all, r.sharedSegment)
-			found[i].Offer.Spare = network.SpareAddresses(all, r.sharedSegment)
 		}
 	}
 	return found, nil
+}
+
+// answer sets found[i] for each query that names the network. It goes on after an error, so that one attempt requests
+// the prefixes of all parents.
+func (r *Resolver) answer(ctx context.Context, network *v2alpha1.CiliumNetworkDriverNetwork,
+	all []v2alpha1.CiliumNetworkDriverNetwork, queries []Query, found []*types.Network,
+) (err error) {
+	var prefixes *ownPrefixes
+	if network.Spec.HasPerNodeSubnets() {
+		if prefixes, err = r.Prefixes.read(ctx, network.Name); err != nil {
+			return err
+		}
+	}
+	needsCheck := network.Status.ObservedGeneration != network.Generation || network.HasOverlap(all, r.sharedSegment)
+	spare := network.SpareAddresses(all, r.sharedSegment)
+	var first error
+	for i, q := range queries {
+		if q.Network != network.Name {
+			continue
+		}
+		if found[i], err = r.deviceSettings(&network.Spec, q, prefixes); err != nil {
+			first = cmp.Or(first, err)
+		} else if offer := found[i].Offer; offer != nil {
+			offer.Unjudged, offer.Spare = needsCheck, spare
+		}
+	}
+	return cmp.Or(prefixes.save(ctx), first)
 }
 
 // find returns the network that the query names, and checks that the claim may join it.
@@ -108,6 +130,10 @@ func (r *Resolver) find(ctx context.Context, q Query, all []v2alpha1.CiliumNetwo
 	// Check locally first, because the operator may be down.
 	if conflict := network.Conflict(all, r.sharedSegment); conflict != "" {
 		return nil, fmt.Errorf("cannot join the network because of a conflict: %s", conflict)
+	}
+	if network.HasOverlap(markedDisjoint(all), r.sharedSegment) {
+		return nil, errors.New("cannot join the network because of a conflict: it overlaps a network that the " +
+			"operator has not checked again yet")
 	}
 	// Only the operator sees other nodes' L2 segments, and addresses of deleted networks that are still in use. Its
 	// message can name another tenant's pod, so it is not repeated here.

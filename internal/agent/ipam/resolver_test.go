@@ -74,7 +74,7 @@ func newResolverOf(r Reader, table *l2segment.Table) *Resolver {
 func TestResolve(t *testing.T) {
 	reader := newReader()
 	found, err := newResolver(reader).Resolve(t.Context(), []Query{
-		{"storage", "team-a", "fast"}, {"plain", "team-a", "slow"}, {"storage", "team-a", "faster"}, {"open", "team-a", "fast"},
+		{"storage", "team-a", "fast", ""}, {"plain", "team-a", "slow", ""}, {"storage", "team-a", "faster", ""}, {"open", "team-a", "fast", ""},
 	})
 	require.NoError(t, err)
 	storage := &types.Network{VLAN: 7, VLANPriority: 3, VLANProtocol: "802.1ad", MTU: 9000,
@@ -87,7 +87,7 @@ func TestResolve(t *testing.T) {
 	require.Equal(t, []string{"networks", "namespace team-a"}, reader.reads, "each is read once")
 
 	reader.reads = nil
-	_, err = newResolver(reader).Resolve(t.Context(), []Query{{"open", "elsewhere", "fast"}})
+	_, err = newResolver(reader).Resolve(t.Context(), []Query{{"open", "elsewhere", "fast", ""}})
 	require.NoError(t, err)
 	require.Equal(t, []string{"networks"}, reader.reads, "a network for all namespaces asks for no labels")
 }
@@ -117,7 +117,7 @@ func TestResolveForTheNode(t *testing.T) {
 		}
 		reader.networks["racks"] = &v2alpha1.CiliumNetworkDriverNetworkSpec{NamespaceSelector: &v2alpha1.LabelSelector{},
 			Subnets: []v2alpha1.NetworkSubnet{subnet("192.0.2.0/24", tt.v4), subnet("2001:db8::/64", tt.v6)}}
-		found, err := newResolver(reader).Resolve(t.Context(), []Query{{"racks", "team-a", "fast"}})
+		found, err := newResolver(reader).Resolve(t.Context(), []Query{{"racks", "team-a", "fast", ""}})
 		if tt.err != "" {
 			require.EqualError(t, err, tt.err)
 			continue
@@ -141,19 +141,19 @@ func TestResolveForTheNode(t *testing.T) {
 
 func TestResolveRefuses(t *testing.T) {
 	for want, q := range map[string]Query{
-		"network gone: there is no CiliumNetworkDriverNetwork of this name":                                           {"gone", "team-a", "fast"},
-		"network storage: claims of namespace team-b may not join it: spec.namespaceSelector requires team=a":         {"storage", "team-b", "fast"},
-		"network storage: read the labels of namespace x to check spec.namespaceSelector: unreachable":                {"storage", "x", "fast"},
-		"network storage: the device is from pool slow, but spec.pools allows only fast, faster":                      {"storage", "team-a", "slow"},
-		"network bad: the CiliumNetworkDriverNetwork is not valid: spec.vlan: Invalid value: 4095: must be 0 to 4094": {"bad", "team-a", "fast"},
-		"network none: the CiliumNetworkDriverNetwork is not valid: spec.namespaceSelector: Required value":           {"none", "team-a", "fast"},
+		"network gone: there is no CiliumNetworkDriverNetwork of this name":                                           {"gone", "team-a", "fast", ""},
+		"network storage: claims of namespace team-b may not join it: spec.namespaceSelector requires team=a":         {"storage", "team-b", "fast", ""},
+		"network storage: read the labels of namespace x to check spec.namespaceSelector: unreachable":                {"storage", "x", "fast", ""},
+		"network storage: the device is from pool slow, but spec.pools allows only fast, faster":                      {"storage", "team-a", "slow", ""},
+		"network bad: the CiliumNetworkDriverNetwork is not valid: spec.vlan: Invalid value: 4095: must be 0 to 4094": {"bad", "team-a", "fast", ""},
+		"network none: the CiliumNetworkDriverNetwork is not valid: spec.namespaceSelector: Required value":           {"none", "team-a", "fast", ""},
 	} {
 		_, err := newResolver(newReader()).Resolve(t.Context(), []Query{q})
 		require.EqualError(t, err, want)
 	}
 	reader := newReader()
 	reader.err = errors.New("unreachable")
-	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"storage", "team-a", "fast"}})
+	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"storage", "team-a", "fast", ""}})
 	require.EqualError(t, err, "network storage: read the CiliumNetworkDriverNetworks: unreachable")
 }
 
@@ -166,7 +166,7 @@ func TestResolveReuse(t *testing.T) {
 			spec.AddressReuse = &v2alpha1.NetworkAddressReuse{Mode: mode}
 		}
 		reader.networks["db"] = spec
-		found, err := newResolver(reader).Resolve(t.Context(), []Query{{"db", "team-a", "fast"}})
+		found, err := newResolver(reader).Resolve(t.Context(), []Query{{"db", "team-a", "fast", ""}})
 		require.NoError(t, err)
 		require.Equal(t, want, found[0].Offer.Reserve, mode)
 	}
@@ -178,9 +178,9 @@ func TestResolveConflict(t *testing.T) {
 	subnets := []v2alpha1.NetworkSubnet{{CIDR: "192.0.2.0/24"}}
 	reader.networks["one"] = &v2alpha1.CiliumNetworkDriverNetworkSpec{NamespaceSelector: &v2alpha1.LabelSelector{}, Subnets: subnets}
 	reader.networks["two"] = &v2alpha1.CiliumNetworkDriverNetworkSpec{NamespaceSelector: &v2alpha1.LabelSelector{}, Subnets: subnets}
-	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast"}})
+	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast", ""}})
 	require.NoError(t, err)
-	_, err = newResolver(reader).Resolve(t.Context(), []Query{{"two", "team-a", "fast"}})
+	_, err = newResolver(reader).Resolve(t.Context(), []Query{{"two", "team-a", "fast", ""}})
 	require.EqualError(t, err, "network two: cannot join the network because of a conflict: the older network one has addresses of 192.0.2.0/24 too, in the same VLAN and on a common pool")
 }
 
@@ -194,10 +194,10 @@ func TestResolveConflictOnSharedPF(t *testing.T) {
 	table := l2segment.NewTable()
 	for _, shared := range []bool{false, true} {
 		table.Set("n1", map[string][]string{"fast": {"eth0"}, "slow": {map[bool]string{false: "eth1", true: "eth0"}[shared]}})
-		found, err := newResolverOf(reader, table).Resolve(t.Context(), []Query{{"one", "team-a", "fast"}})
+		found, err := newResolverOf(reader, table).Resolve(t.Context(), []Query{{"one", "team-a", "fast", ""}})
 		require.NoError(t, err)
 		require.Equal(t, shared, found[0].Offer.Unjudged)
-		_, err = newResolverOf(reader, table).Resolve(t.Context(), []Query{{"two", "team-a", "slow"}})
+		_, err = newResolverOf(reader, table).Resolve(t.Context(), []Query{{"two", "team-a", "slow", ""}})
 		if !shared {
 			require.NoError(t, err, "pools of their own")
 			continue
@@ -215,15 +215,15 @@ func TestResolveChangedIntoConflict(t *testing.T) {
 	reader.networks["one"] = &v2alpha1.CiliumNetworkDriverNetworkSpec{NamespaceSelector: &v2alpha1.LabelSelector{}, Subnets: subnets}
 	reader.networks["two"] = &v2alpha1.CiliumNetworkDriverNetworkSpec{NamespaceSelector: &v2alpha1.LabelSelector{}, Subnets: subnets}
 	reader.generation = 2
-	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast"}})
+	_, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast", ""}})
 	require.EqualError(t, err, "network one: cannot join the network because of a conflict: network two has addresses of 192.0.2.0/24 too, in the same VLAN and on a common pool, "+
 		"and the operator has not said yet whether pods use any of them")
 	delete(reader.networks, "two")
-	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast"}})
+	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast", ""}})
 	require.NoError(t, err, "a single network does not need the operator")
 	require.True(t, found[0].Offer.Unjudged, "devices may have addresses from a deleted network")
 	reader.generation = 0
-	found, err = newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast"}})
+	found, err = newResolver(reader).Resolve(t.Context(), []Query{{"one", "team-a", "fast", ""}})
 	require.NoError(t, err)
 	require.False(t, found[0].Offer.Unjudged)
 }

@@ -42,6 +42,20 @@ func offeredRoute(written v2alpha1.NetworkRoute, subnets []v2alpha1.NetworkSubne
 	return route, nil
 }
 
+// withPerNodeRoutes adds the routes through the gateway to the other nodes' prefixes. A route that the network lists
+// takes precedence.
+func withPerNodeRoutes(routes []types.Route, spec *v2alpha1.CiliumNetworkDriverNetworkSpec) []types.Route {
+	for _, to := range spec.PerNodeRoutes() {
+		route := types.Route{To: to}
+		i := slices.IndexFunc(routes, func(listed types.Route) bool { return listed.Key() == route.Key() })
+		if i < 0 {
+			i, routes = len(routes), append(routes, route)
+		}
+		routes[i].AlsoInMain = spec.PolicyRouting != nil
+	}
+	return routes
+}
+
 // withAddresses returns a copy of the network with the allocated addresses and the routes that follow from them.
 // subnets[i] is the subnet of addrs[i].
 func withAddresses(n *types.Network, addrs []netip.Prefix, subnets []types.Subnet) *types.Network {

@@ -21,7 +21,7 @@ func resolveSubnet(t *testing.T, subnet string) *types.Network {
 	reader, spec := newReader(), &v2alpha1.CiliumNetworkDriverNetworkSpec{}
 	require.NoError(t, yaml.UnmarshalStrict([]byte("{namespaceSelector: {}, subnets: [{"+subnet+"}]}"), spec))
 	reader.networks["n"] = spec
-	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"n", "team-a", "fast"}})
+	found, err := newResolver(reader).Resolve(t.Context(), []Query{{"n", "team-a", "fast", ""}})
 	require.NoError(t, err)
 	return found[0]
 }

@@ -9,8 +9,9 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 
-	"k8s.io/apimachinery/pkg/labels"
+	"go4.org/netipx"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -19,8 +20,54 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// settings converts a network's spec to the settings of a device's interface.
-func (r *Resolver) settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (*types.Network, error) {
+// deviceSettings returns what the network gives the query's device. prefixes is nil without perNode subnets.
+func (r *Resolver) deviceSettings(network *v2alpha1.CiliumNetworkDriverNetworkSpec, q Query, prefixes *ownPrefixes,
+) (*types.Network, error) {
+	spec, ifName, err := onPool(network, q.Pool)
+	if err != nil {
+		return nil, err
+	}
+	n := settings(spec)
+	n.RailIfName = ifName
+	if len(spec.Subnets) == 0 {
+		return n, nil
+	}
+	node := r.node()
+	own := slices.DeleteFunc(slices.Clone(spec.Subnets), func(s v2alpha1.NetworkSubnet) bool { return !s.Selects(node) })
+	if len(own) == 0 {
+		return nil, errors.New("no subnet selects this node; check spec.subnets[].nodeSelector")
+	}
+	if prefixes != nil {
+		if own, err = prefixes.resolve(own, q.Parent); err != nil {
+			return nil, err
+		}
+	}
+	if n.Offer, err = offerOf(network, own); err != nil {
+		return nil, err
+	}
+	n.Offer.Routes = withPerNodeRoutes(n.Offer.Routes, spec)
+	n.Lacks = missingFamily(spec, n.Offer)
+	return n, nil
+}
+
+// onPool returns the network as it is for a pool's devices, and their interface name if the pool is a rail.
+func onPool(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string,
+) (_ *v2alpha1.CiliumNetworkDriverNetworkSpec, ifName string, _ error) {
+	field := "pools"
+	for _, rail := range spec.Rails {
+		if field = "rails"; rail.Pool == pool {
+			return spec.OnRail(rail), rail.IfName(), nil
+		}
+	}
+	if allowed := spec.AllowedPools(); len(allowed) > 0 && !slices.Contains(allowed, pool) {
+		return nil, "", fmt.Errorf("the device is from pool %s, but spec.%s allows only %s",
+			pool, field, strings.Join(allowed, ", "))
+	}
+	return spec, "", nil
+}
+
+// settings converts a network's spec to the settings that are the same on every node.
+func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 	n := &types.Network{VLAN: int(spec.Vlan), VLANPriority: int(spec.VlanPriority), MTU: int(spec.MTU)}
 	if spec.VlanProtocol != v2alpha1.VlanProtocol8021Q {
 		n.VLANProtocol = spec.VlanProtocol
@@ -43,15 +90,10 @@ func (r *Resolver) settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (*typ
 	}
 	if len(spec.Subnets) == 0 {
 		n.Derive = deriveConfig(spec)
-		return n, nil
+	} else {
+		n.PolicyRouting = spec.PolicyRouting != nil
 	}
-	n.PolicyRouting = spec.PolicyRouting != nil
-	var err error
-	if n.Offer, err = r.nodeSubnets(spec); err != nil {
-		return nil, err
-	}
-	n.Lacks = missingFamily(spec, n.Offer)
-	return n, nil
+	return n
 }
 
 // linkSettings returns nil if the network sets no link settings, so that older agents can read the device's record.
@@ -88,34 +130,32 @@ func missingFamily(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, offer *types.O
 	return ""
 }
 
-// nodeSubnets returns the network's subnets that select this node, together with the network's routes.
-func (r *Resolver) nodeSubnets(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (*types.Offer, error) {
-	offer := &types.Offer{Reserve: spec.KeepFor() > 0, Static: spec.ManagedAddresses()}
-	node := r.node()
-	for i, s := range spec.Subnets {
-		if s.NodeSelector != nil && !labelsMatch(s.NodeSelector.MatchLabels, node) {
-			continue
+// offerOf returns the addresses of a device's own subnets, together with the network's routes.
+func offerOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, own []v2alpha1.NetworkSubnet) (*types.Offer, error) {
+	// The subnets of other nodes and rails count too: their gateways are never allocated, and routes may be for them.
+	local, known := *spec, slices.Concat(own, spec.Subnets)
+	local.Subnets = own
+	var managed netipx.IPSetBuilder
+	managed.AddSet(local.ManagedAddresses())
+	for _, s := range spec.Subnets {
+		if gateway, err := netip.ParseAddr(s.Gateway); err == nil {
+			managed.Remove(gateway)
 		}
-		set, err := spec.Addresses(i)
+	}
+	static, err := managed.IPSet()
+	if err != nil {
+		return nil, err
+	}
+	offer := &types.Offer{Reserve: spec.KeepFor() > 0, Static: static, PerNode: spec.HasPerNodeSubnets()}
+	for _, s := range own {
+		subnet, err := offeredSubnet(s, static)
 		if err != nil {
-			return nil, fmt.Errorf("spec.subnets[%d].%w", i, err)
-		}
-		subnet := types.Subnet{Addresses: set}
-		if subnet.Prefix, err = netip.ParsePrefix(s.CIDR); err != nil {
-			return nil, fmt.Errorf("spec.subnets[%d].cidr: %w", i, err)
-		}
-		if s.Gateway != "" {
-			if subnet.Gateway, err = netip.ParseAddr(s.Gateway); err != nil {
-				return nil, fmt.Errorf("spec.subnets[%d].gateway: %w", i, err)
-			}
+			return nil, fmt.Errorf("subnet %s: %w", s.CIDR, err)
 		}
 		offer.Subnets = append(offer.Subnets, subnet)
 	}
-	if len(offer.Subnets) == 0 {
-		return nil, errors.New("no subnet selects this node; check spec.subnets[].nodeSelector")
-	}
 	for i, written := range spec.Routes {
-		route, err := offeredRoute(written, spec.Subnets)
+		route, err := offeredRoute(written, known)
 		if err != nil {
 			return nil, fmt.Errorf("spec.routes[%d].%w", i, err)
 		}
@@ -134,13 +174,19 @@ func deriveConfig(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *policyroute.Co
 	return &policyroute.Config{NexthopOffset: p.Derive.NexthopNetAddrOffset, DstPrefixLen: int(p.Derive.RouteDstPrefixLen)}
 }
 
-func labelsMatch(wanted map[string]v2alpha1.LabelValue, node labels.Set) bool {
-	for key, value := range wanted {
-		if has, ok := node[key]; !ok || has != string(value) {
-			return false
-		}
+// offeredSubnet converts a valid subnet. managed holds the addresses that no router has.
+func offeredSubnet(s v2alpha1.NetworkSubnet, managed *netipx.IPSet) (types.Subnet, error) {
+	subnet := types.Subnet{Prefix: s.Prefix()}
+	subnet.Gateway, _ = netip.ParseAddr(s.Gateway) // zero without a gateway
+	all, err := s.Addresses()
+	if err != nil {
+		return subnet, err
 	}
-	return true
+	var dynamic netipx.IPSetBuilder
+	dynamic.AddSet(all)
+	dynamic.Intersect(managed)
+	subnet.Addresses, err = dynamic.IPSet()
+	return subnet, err
 }
 
 func toInt(n *int32) *int {

@@ -66,7 +66,7 @@ func (m *Mover) configure(pod *nic.Place, index int, config types.DeviceConfig, 
 			return routeError(r, err)
 		}
 	}
-	return nil
+	return addRailRoutes(pod, index, n.Routes)
 }
 
 func addAddress(pod *nic.Place, index int, a netip.Prefix) error {

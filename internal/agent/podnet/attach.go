@@ -316,7 +316,7 @@ func (m *Mover) moveBack(host, pod *nic.Place, to restoreTarget) error {
 
 // configureInPod names a link that is already in the pod, brings it up and adds the configuration that it lacks.
 func (m *Mover) configureInPod(pod *nic.Place, dev types.Device, config types.DeviceConfig) (*types.Attachment, error) {
-	name := config.PodIfName
+	name := config.LinkName()
 	link, err := pod.Find(dev.Link(), nil)
 	if err != nil {
 		return nil, err

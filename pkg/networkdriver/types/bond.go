@@ -36,10 +36,13 @@ func (c DeviceConfig) BondName() string {
 // LinkName returns the name that the device's own interface gets in the pod, or "" if it keeps its name. The members of
 // bond0 are bond0_0, bond0_1 and so on.
 func (c DeviceConfig) LinkName() string {
-	if c.Bond == nil {
-		return c.PodIfName
+	switch {
+	case c.Bond != nil:
+		return fmt.Sprintf("%s_%d", c.BondName(), c.BondMember)
+	case c.PodIfName == "" && c.Joined != nil && c.Driver == "" && !c.Userspace:
+		return c.Joined.RailIfName
 	}
-	return fmt.Sprintf("%s_%d", c.BondName(), c.BondMember)
+	return c.PodIfName
 }
 
 // checkBond refuses a bond that is invalid or that conflicts with other parameters.

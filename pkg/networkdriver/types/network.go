@@ -59,6 +59,8 @@ type Network struct {
 	// PolicyRouting puts the routes into a separate table for the device, which is used for packets from the device's
 	// addresses.
 	PolicyRouting bool `json:"policyRouting,omitempty"`
+	// RailIfName is the default name of the interface in the pod. It is set only in a network with rails.
+	RailIfName string `json:"railIfName,omitempty"`
 	// Derive specifies the routes to derive from the addresses that a NIC keeps, or is nil.
 	Derive *policyroute.Config `json:"derive,omitempty"`
 	// Reservation identifies the device within its pod, if the network reserves addresses for the next pod with the
@@ -99,6 +101,8 @@ type Offer struct {
 	Routes []Route
 	// Derive specifies the routes to derive from IPv4 addresses, or is nil.
 	Derive *policyroute.Config
+	// PerNode is true if the network gives nodes their own prefixes.
+	PerNode bool
 	// Reserve keeps the addresses for the next pod with the same name.
 	Reserve bool
 	// Unjudged means that the agent must check each address for overlap itself. It is true if the operator has not
@@ -287,8 +291,8 @@ func (n *Network) check() error {
 }
 
 // A network gives a device at most one address for each family, and the API's maximum of routes plus one derived route.
-// The claim can add preferred routes.
-const maxAddresses, maxRoutes = 2, 33 + MaxRoutes
+// The claim can add preferred routes, and perNode subnets add theirs.
+const maxAddresses, maxRoutes = 2, 33 + MaxRoutes + v2alpha1.MaxPerNodeRoutes
 
 func (n *Network) checkAddresses() error {
 	if len(n.Addresses) > maxAddresses {

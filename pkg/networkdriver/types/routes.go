@@ -25,6 +25,8 @@ type Route struct {
 	Metric int `json:"metric,omitempty"`
 	// Preferred makes a default route take precedence over the default route of the pod's primary interface.
 	Preferred bool `json:"preferred,omitempty"`
+	// AlsoInMain copies a route of the device's own table to the main table. No parameter sets it.
+	AlsoInMain bool `json:"alsoInMain,omitempty"`
 	// OnLink is true if the next hop is on the link although it is outside the subnets. No parameter sets it.
 	OnLink bool `json:"onLink,omitempty"`
 	// Table is the routing table, or 0 for the device's usual one. Only [CNIConfig.Routes] can set it.

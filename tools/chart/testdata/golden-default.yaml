@@ -164,6 +164,10 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriveraddresses]
   verbs: [get, list, create, update, delete]
+# The agent reads its node's prefixes, and requests those of its PFs and parents. Only the operator assigns them.
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverprefixsets]
+  verbs: [get, create, update]
 # A namespace's labels decide which networks its claims may join.
 - apiGroups: [""]
   resources: [namespaces]
@@ -212,6 +216,12 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriveraddresses]
   verbs: [list, watch, patch, delete]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverprefixsets]
+  verbs: [list, watch, create, update, delete]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverprefixsets/status]
+  verbs: [update]
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
@@ -954,7 +964,7 @@ spec:
     - apiGroups: [cilium.io]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE, DELETE]
-      resources: [ciliumnetworkdriveraddresses]
+      resources: [ciliumnetworkdriveraddresses, ciliumnetworkdriverprefixsets]
   matchConditions:
   - name: is-agent
     expression: request.userInfo.username == 'system:serviceaccount:kube-system:cilium-network-driver'
@@ -968,7 +978,7 @@ spec:
     message: the network driver's agent has to use a token that is bound to its node
   # An update may move an address from another node to this one. The CRD allows that only for a Released address.
   - expression: variables.node == '' || variables.present.spec.node == variables.node
-    messageExpression: '"spec.node: the agent of node " + variables.node + " may not write an address of node " + variables.present.spec.node'
+    messageExpression: '"spec.node: the agent of node " + variables.node + " may not write " + (request.kind.kind.endsWith("Address") ? "an address" : "the prefixes") + " of node " + variables.present.spec.node'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -186,6 +186,17 @@ func (l *addressIndex) usedOn(node string) (used []*address) {
 	return used
 }
 
+// usedByNode returns a network's addresses in use on each node, or false until the initial list has been loaded.
+func (l *addressIndex) usedByNode(network string) (map[string][]netip.Addr, bool) {
+	ready, used := l.ready(), map[string][]netip.Addr{}
+	for a := range l.ofNetwork(network) {
+		if a.inUse() {
+			used[a.node] = append(used[a.node], a.addr)
+		}
+	}
+	return used, ready
+}
+
 // put stores the named address, or removes it if a is nil. The caller holds the lock.
 func (l *addressIndex) put(name string, a *address) {
 	if before := l.byName[name]; before != nil {

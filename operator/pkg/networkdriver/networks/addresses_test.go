@@ -99,7 +99,7 @@ func BenchmarkAddressIndex(b *testing.B) {
 	runtime.ReadMemStats(&after)
 	n := network("storage", 0, 7, nil, "10.0.0.0/8")
 	for b.Loop() {
-		count(&n, l.ofNetwork("storage"), l.claimsOf("storage"))
+		count(&n, l.ofNetwork("storage"), l.claimsOf("storage"), nil)
 		setConditions(&n, nil, l.ofNetworks(func(name string) bool { return name != "storage" }), apart)
 	}
 	if n.Status.UsedAddresses != hosts {

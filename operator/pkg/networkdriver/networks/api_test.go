@@ -194,4 +194,7 @@ func TestAPINetworks(t *testing.T) {
 	eventually("the pools no longer share a PF", func() bool {
 		return meta.IsStatusConditionTrue(status("right").Conditions, v2alpha1.ConditionReady)
 	})
+	require.Zero(t, status("left").DisjointGeneration, "a node that the operator has not heard from may join the pools")
+
+	t.Run("prefixes", func(t *testing.T) { testPrefixes(t, c) })
 }

@@ -33,6 +33,7 @@ import (
 	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
+	"github.com/cilium/networkdriver/operator/internal/prefixes"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/agents"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
@@ -99,14 +100,20 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err := mgr.Add(manager.RunnableFunc(func(ctx context.Context) error { return addresses.run(ctx, mgr.GetLogger(), o.RESTConfig) })); err != nil {
 		return err
 	}
+	nodePrefixes, err := prefixes.Add(mgr,
+		prefixes.Params{Logger: o.Logger, Used: addresses.usedByNode, GracePeriod: c.NetworkDriverAddressGracePeriod})
+	if err != nil {
+		return err
+	}
 	network := func(a *address) string { return a.network }
 	statuses := &statusReconciler{log: o.Logger, client: mgr.GetClient(), index: addresses,
-		segments: l2segment.NewTable(), metrics: o.metrics,
+		segments: l2segment.NewTable(), metrics: o.metrics, prefixes: nodePrefixes,
 		events: mgr.GetEventRecorder("cilium-operator")}
 	err = builder.ControllerManagedBy(mgr).Named("network-status").
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.all)).
 		Watches(&nodeconfigs.NodeConfig{}, statuses.nodeConfigs()).
 		WatchesRawSource(addresses.source(network)).
+		WatchesRawSource(nodePrefixes.Reported()).
 		Complete(statuses)
 	if err != nil {
 		return err

@@ -30,14 +30,25 @@ type subnetCount struct {
 }
 
 // subnetCounts returns a count for each valid subnet. The Ready condition reports the invalid subnets.
-func subnetCounts(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (counts []*subnetCount) {
+func subnetCounts(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, assigned *netipx.IPSet) (counts []*subnetCount) {
 	for i := range spec.Subnets {
 		prefix, prefixErr := netip.ParsePrefix(spec.Subnets[i].CIDR)
 		if set, err := spec.Addresses(i); err == nil && prefixErr == nil {
+			if spec.Subnets[i].PerNode != nil {
+				set = intersection(set, assigned)
+			}
 			counts = append(counts, &subnetCount{prefix: prefix, dynamic: set})
 		}
 	}
 	return counts
+}
+
+func intersection(a, b *netipx.IPSet) *netipx.IPSet {
+	var both netipx.IPSetBuilder
+	both.AddSet(b)
+	both.Intersect(a)
+	set, _ := both.IPSet() // it got only valid sets
+	return set
 }
 
 func (c *subnetCount) add(a *address) {
@@ -51,12 +62,14 @@ func (c *subnetCount) add(a *address) {
 	}
 }
 
-// count counts the network's addresses.
-func count(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address], claims int) {
+// count counts the network's addresses. In a perNode subnet, only those in assigned can be free. It may be nil.
+func count(network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address], claims int,
+	assigned *netipx.IPSet,
+) {
 	status := &network.Status
 	status.UsedAddresses, status.ReservedAddresses, status.FreeAddresses, status.Subnets = 0, 0, 0, nil
 	status.Claims = int32(min(claims, math.MaxInt32))
-	subnets := subnetCounts(&network.Spec)
+	subnets := subnetCounts(&network.Spec, assigned)
 	for a := range addresses {
 		if a.inUse() {
 			status.UsedAddresses++

@@ -20,6 +20,9 @@ import (
 
 // stripNode is a cache transform that keeps only the Node fields that this package reads.
 func stripNode(obj any) (any, error) {
+	if node, ok := obj.(*metav1.PartialObjectMetadata); ok { // package prefixes reads the labels
+		node.Annotations, node.ManagedFields = nil, nil
+	}
 	node, ok := obj.(*corev1.Node)
 	if !ok {
 		return obj, nil

@@ -30,7 +30,7 @@ func TestCountAfterRangeHasMoved(t *testing.T) {
 	former := []*address{
 		{addr: netip.MustParseAddr("10.67.0.10"), vlan: 400}, {addr: netip.MustParseAddr("10.67.0.11"), vlan: 400},
 	}
-	count(&n, slices.Values(former), 2)
+	count(&n, slices.Values(former), 2, nil)
 	require.Equal(t, []v2alpha1.NetworkSubnetStatus{{CIDR: "10.67.0.0/24", Used: 2, Free: 2}}, n.Status.Subnets)
 	require.Equal(t, "2 IPv4", n.Status.Free)
 	require.Empty(t, stillUsed(&n, slices.Values(former), apart), "another network's addresses outside the ranges")
@@ -83,7 +83,7 @@ func TestCountsAddUp(t *testing.T) {
 				outside++
 			}
 		}
-		count(&n, slices.Values(addresses), 0)
+		count(&n, slices.Values(addresses), 0, nil)
 		s := n.Status
 		require.Equal(t, size, s.UsedAddresses+s.ReservedAddresses-outside+s.FreeAddresses, "seed %d: %+v", seed, *subnet)
 		require.Equal(t, netip.MustParsePrefix(subnet.CIDR).String(), s.Subnets[0].CIDR, "the status is canonical")

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"go4.org/netipx"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -27,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
+	"github.com/cilium/networkdriver/operator/internal/prefixes"
 )
 
 // conflictDelay is the interval at which a conflicting network is reevaluated.
@@ -47,6 +49,7 @@ type statusReconciler struct {
 	client   client.Client
 	index    *addressIndex
 	segments *l2segment.Table
+	prefixes *prefixes.Controller
 	metrics  *metrics
 	events   events.EventRecorder
 }
@@ -109,7 +112,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	network := &networks.Items[i]
 	before := network.DeepCopy()
 	network.Status.ObservedGeneration = network.Generation
-	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name))
+	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
 	setConditions(network, networks.Items, r.index.ofNetworks(func(name string) bool { return name != network.Name }),
 		r.segments.Between)
 	r.metrics.set(network)
@@ -139,6 +142,19 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	return result, nil
 }
 
+// reportPrefixes sets the condition PrefixesAssigned, and returns the addresses of the nodes' prefixes or nil.
+func (r *statusReconciler) reportPrefixes(network *v2alpha1.CiliumNetworkDriverNetwork) *netipx.IPSet {
+	if !network.Spec.HasPerNodeSubnets() {
+		meta.RemoveStatusCondition(&network.Status.Conditions, v2alpha1.ConditionPrefixesAssigned)
+		return nil
+	}
+	report, isCurrent := r.prefixes.Report(network)
+	if isCurrent {
+		meta.SetStatusCondition(&network.Status.Conditions, report.Condition)
+	}
+	return report.Addresses
+}
+
 func readyOf(n *v2alpha1.CiliumNetworkDriverNetwork) string {
 	if c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady); c != nil {
 		return c.Reason
@@ -163,8 +179,13 @@ func setConditions(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.
 	} else if notes := withoutEffect(&network.Spec); len(notes) > 0 {
 		ready.Message = truncated(ready.Message + ", but " + strings.Join(notes, "; "))
 	}
+	network.Status.DisjointGeneration = 0
+	if ready.Status == metav1.ConditionTrue && network.IsDisjoint(all) {
+		network.Status.DisjointGeneration = network.Generation
+	}
 	untagged := metav1.Condition{Type: v2alpha1.ConditionNetworkUntagged, Status: metav1.ConditionFalse, Reason: reasonVLAN}
-	if network.Spec.Vlan == 0 {
+	isUntagged := func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool { return s.Vlan == 0 }
+	if slices.ContainsFunc(network.Spec.Segments(), isUntagged) {
 		untagged.Status, untagged.Reason = metav1.ConditionTrue, reasonNoVLAN
 		untagged.Message = "VFs send the pod's frames unchanged, so a pod can add VLAN tags and reach every VLAN " +
 			"that the PF's switch port carries"
@@ -180,15 +201,26 @@ func setConditions(network *v2alpha1.CiliumNetworkDriverNetwork, all []v2alpha1.
 func stillUsed(
 	network *v2alpha1.CiliumNetworkDriverNetwork, addresses iter.Seq[*address], segments v2alpha1.SharedSegment,
 ) string {
-	managed := network.Spec.ManagedAddresses()
+	for _, spec := range network.Spec.Segments() {
+		if message := stillUsedOn(spec, addresses, segments); message != "" {
+			return message
+		}
+	}
+	return ""
+}
+
+func stillUsedOn(
+	spec *v2alpha1.CiliumNetworkDriverNetworkSpec, addresses iter.Seq[*address], segments v2alpha1.SharedSegment,
+) string {
+	managed := spec.ManagedAddresses()
 	reaches := map[string]string{} // keyed by pool
 	for a := range addresses {
-		if !a.inUse() || a.vlan != network.Spec.Vlan || !managed.Contains(a.addr) {
+		if !a.inUse() || a.vlan != spec.Vlan || !managed.Contains(a.addr) {
 			continue
 		}
 		how, known := reaches[a.pool]
 		if !known {
-			how = network.Spec.Reaches(a.vlan, []string{a.pool}, segments)
+			how = spec.Reaches(a.vlan, []string{a.pool}, segments)
 			reaches[a.pool] = how
 		}
 		if how != "" {

@@ -427,6 +427,40 @@ spec:
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: set
+              rails:
+                description: |-
+                  rails replaces pools in a network whose settings follow the device. A device gets the subnets, VLAN and interface
+                  name of its pool's rail. With subnets and without a VRF, it also gets its own routing table.
+                items:
+                  description: NetworkRail is the part of a network that the devices
+                    of one pool are connected to.
+                  properties:
+                    podIfName:
+                      description: |-
+                        podIfName names the interface in the pod, unless the claim does. It defaults to the pool's name, and has at most
+                        12 characters. A claim's further devices on the rail get the suffixes -1, -2 and so on.
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9_.-]{0,11}$
+                      type: string
+                    pool:
+                      description: pool is the pool that holds the rail's devices
+                        on every node.
+                      maxLength: 63
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                      type: string
+                    vlan:
+                      description: vlan replaces the network's VLAN on this rail.
+                      format: int32
+                      maximum: 4094
+                      minimum: 0
+                      type: integer
+                  required:
+                  - pool
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - pool
+                x-kubernetes-list-type: map
               rdma:
                 description: rdma holds the settings of devices whose claims request
                   RDMA.
@@ -511,7 +545,7 @@ spec:
               subnets:
                 description: |-
                   subnets provide the addresses. A device gets one address per IP family, from the first subnet that selects its
-                  node and has a free address. Without subnets it gets none.
+                  node and pool and has a free address. Without subnets it gets none.
                 items:
                   description: NetworkSubnet is a subnet of a network.
                   properties:
@@ -545,9 +579,8 @@ spec:
                             4).map(n, [0, 128, 192, 224, 240, 248, 252, 254, 255].indexOf(int(n))).sum()])
                             : string(cidr(self.find(''[0-9A-Fa-f:./]+'')).masked())])'
                           rule: isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked()
-                            || self.matches('^([0-9.]+ *- *[0-9.]+|[^ -]*:[^ -]* *-
-                            *[^ -]*:[^ -]*)$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^
-                            -]+$'))
+                            || self.matches('^[^ -]+ *- *[^ -]+$') && isIP(self.find('^[^
+                            -]+')) && isIP(self.find('[^ -]+$'))
                       maxItems: 64
                       type: array
                       x-kubernetes-list-type: set
@@ -585,6 +618,72 @@ spec:
                             rule: self.all(key, key.size() > 0 && key.size() <= 317)
                       type: object
                       x-kubernetes-map-type: atomic
+                    perNode:
+                      description: |-
+                        perNode gives each node its own prefix of the subnet, for a routed fabric. It excludes gateway, ranges and
+                        staticRanges.
+                      properties:
+                        excludeOffsets:
+                          description: excludeOffsets lists positions in each prefix
+                            that are never allocated, such as those of redundant routers.
+                          items:
+                            description: OffsetRange is an inclusive range of positions
+                              in a prefix.
+                            properties:
+                              from:
+                                description: from is the first position.
+                                format: int32
+                                minimum: 0
+                                type: integer
+                              to:
+                                description: to is the last position.
+                                format: int32
+                                type: integer
+                            required:
+                            - from
+                            - to
+                            type: object
+                            x-kubernetes-validations:
+                            - message: from must not be greater than to
+                              rule: self.from <= self.to
+                          maxItems: 16
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        gatewayOffset:
+                          description: |-
+                            gatewayOffset is the gateway's position in each prefix; 0 is the first address. Pods reach the other nodes'
+                            prefixes through the gateway. If unset, there is no gateway.
+                          format: int32
+                          minimum: 0
+                          type: integer
+                        prefixLength:
+                          description: prefixLength is the length of a carved prefix,
+                            at most 31 for IPv4. A change applies only to new prefixes.
+                          format: int32
+                          maximum: 127
+                          minimum: 1
+                          type: integer
+                        source:
+                          description: |-
+                            source is Carved (the default) if the operator chooses the prefixes that you do not list, Listed if you list them
+                            all in CiliumNetworkDriverPrefixSets, or Parent for the prefix of the address of the device's PF or parent.
+                          enum:
+                          - Carved
+                          - Listed
+                          - Parent
+                          type: string
+                      type: object
+                      x-kubernetes-validations:
+                      - fieldPath: .prefixLength
+                        message: is required with the source Carved, and not allowed
+                          with another
+                        rule: has(self.prefixLength) == (!has(self.source) || self.source
+                          == 'Carved')
+                    pool:
+                      description: pool limits the subnet to the rail with this pool.
+                        If unset, all rails use it.
+                      maxLength: 63
+                      type: string
                     ranges:
                       description: |-
                         ranges limits the allocatable addresses; by default the whole subnet is used. The gateway is never allocated. In
@@ -690,7 +789,19 @@ spec:
                     rule: '!has(self.staticRanges) || !isCIDR(self.cidr) || self.staticRanges.all(r,
                       (!isIP(r.from) || cidr(self.cidr).containsIP(r.from)) && (!isIP(r.to)
                       || cidr(self.cidr).containsIP(r.to)))'
-                maxItems: 8
+                  - fieldPath: .perNode
+                    message: 'excludes gateway, ranges and staticRanges: use gatewayOffset
+                      and exclude'
+                    rule: '!has(self.perNode) || !has(self.gateway) && !has(self.ranges)
+                      && !has(self.staticRanges)'
+                  - fieldPath: .perNode.prefixLength
+                    message: must be at least the subnet's prefix length, and at most
+                      31 for IPv4
+                    rule: '!has(self.perNode) || !has(self.perNode.prefixLength) ||
+                      !isCIDR(self.cidr) || self.perNode.prefixLength >= cidr(self.cidr).prefixLength()
+                      && (self.cidr.contains('':'') || self.perNode.prefixLength <=
+                      31)'
+                maxItems: 256
                 minItems: 1
                 type: array
                 x-kubernetes-list-map-keys:
@@ -769,27 +880,28 @@ spec:
                 && self.vlan > 0)'
             - fieldPath: .subnets
               message: two subnets of a network must not overlap
-              rule: '!has(self.subnets) || self.subnets.all(i, a, self.subnets.all(j,
-                b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr) || !cidr(a.cidr).containsCIDR(b.cidr)))'
+              rule: '!has(self.subnets) || self.subnets.size() > 64 || self.subnets.all(i,
+                a, self.subnets.all(j, b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr)
+                || !cidr(a.cidr).containsCIDR(b.cidr)))'
             - fieldPath: .routes
               message: a route needs a subnet of its IP family
               rule: '!has(self.routes) || has(self.subnets) && self.routes.all(r,
                 self.subnets.exists(s, s.cidr.contains('':'') == r.to.contains('':'')))'
             - fieldPath: .routes
               message: 'the subnet has a route already: remove the route to it'
-              rule: '!has(self.routes) || !has(self.subnets) || self.routes.all(r,
-                !isCIDR(r.to) || r.metric != (r.to.contains('':'') ? 256 : 0) || self.subnets.map(s,
-                isCIDR(s.cidr) && s.cidr.contains('':'') == r.to.contains('':''),
-                cidr(s.cidr) == cidr(r.to)) != [true])'
+              rule: '!has(self.routes) || !has(self.subnets) || self.subnets.size()
+                > 64 || self.routes.all(r, !isCIDR(r.to) || r.metric != (r.to.contains('':'')
+                ? 256 : 0) || self.subnets.map(s, isCIDR(s.cidr) && s.cidr.contains('':'')
+                == r.to.contains('':''), cidr(s.cidr) == cidr(r.to)) != [true])'
             - fieldPath: .routes
               message: via must not be a network or broadcast address
-              rule: '!has(self.routes) || !has(self.subnets) || self.routes.all(r,
-                !has(r.via) || self.subnets.all(s, r.via.contains('':'') || !isIP(r.via)
-                || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via)
-                || !(cidr(s.cidr).ip() == ip(r.via)) && !r.via.split(''.'', 4).all(i,
-                n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256,
-                128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength()
-                - 8 * i : 0] == 0)))'
+              rule: '!has(self.routes) || !has(self.subnets) || self.subnets.size()
+                > 64 || self.routes.all(r, !has(r.via) || self.subnets.all(s, r.via.contains('':'')
+                || !isIP(r.via) || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength()
+                > 30 || !cidr(s.cidr).containsIP(r.via) || !(cidr(s.cidr).ip() ==
+                ip(r.via)) && !r.via.split(''.'', 4).all(i, n, cidr(s.cidr).prefixLength()
+                >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength()
+                > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))'
             - fieldPath: .interface.sysctlIPv6
               message: 'disable_ipv6 excludes IPv6 subnets: remove one of them'
               rule: self.?interface.?sysctlIPv6.?disable_ipv6.orValue('0') == '0'
@@ -820,6 +932,13 @@ spec:
               rule: '!has(self.interface) || !has(self.interface.vrf) || !has(self.policyRouting)
                 && (!has(self.routes) || !self.routes.exists(r, has(r.preferred) &&
                 r.preferred))'
+            - fieldPath: .pools
+              message: 'rails lists the pools already: remove pools'
+              rule: '!has(self.rails) || !has(self.pools)'
+            - fieldPath: .subnets
+              message: the pool of a subnet must be listed in rails
+              rule: '!has(self.subnets) || self.subnets.all(s, !has(s.pool) || has(self.rails)
+                && self.rails.exists(r, r.pool == s.pool))'
           status:
             description: status is written by the operator.
             properties:
@@ -828,7 +947,8 @@ spec:
                 format: int32
                 type: integer
               conditions:
-                description: conditions are Ready, Conflicting and Untagged.
+                description: conditions are Ready, Conflicting, Untagged and, with
+                  perNode subnets, PrefixesAssigned.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -888,6 +1008,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              disjointGeneration:
+                description: disjointGeneration equals the generation while no other
+                  network affects this one. Agents then read no others.
+                format: int64
+                type: integer
               free:
                 description: free summarizes the free addresses for display, such
                   as "250 IPv4, 2^64 IPv6".
@@ -936,7 +1061,7 @@ spec:
                   - free
                   - used
                   type: object
-                maxItems: 64
+                maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:
                 - cidr

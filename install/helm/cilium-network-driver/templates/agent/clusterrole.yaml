@@ -60,6 +60,10 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdriveraddresses]
   verbs: [get, list, create, update, delete]
+# The agent reads its node's prefixes, and requests those of its PFs and parents. Only the operator assigns them.
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverprefixsets]
+  verbs: [get, create, update]
 # A namespace's labels decide which networks its claims may join.
 - apiGroups: [""]
   resources: [namespaces]

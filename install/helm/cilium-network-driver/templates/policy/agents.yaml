@@ -73,7 +73,7 @@ spec:
     - apiGroups: [cilium.io]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE, DELETE]
-      resources: [ciliumnetworkdriveraddresses]
+      resources: [ciliumnetworkdriveraddresses, ciliumnetworkdriverprefixsets]
   {{- include "network-driver.agentCondition" . }}
   variables:
   {{- include "network-driver.agentNode" . }}
@@ -81,7 +81,7 @@ spec:
   {{- include "network-driver.agentBound" . }}
   # An update may move an address from another node to this one. The CRD allows that only for a Released address.
   - expression: variables.node == '' || variables.present.spec.node == variables.node
-    messageExpression: '"spec.node: the agent of node " + variables.node + " may not write an address of node " + variables.present.spec.node'
+    messageExpression: '"spec.node: the agent of node " + variables.node + " may not write " + (request.kind.kind.endsWith("Address") ? "an address" : "the prefixes") + " of node " + variables.present.spec.node'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

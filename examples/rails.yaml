@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: Apache-2.0
+# Copyright Authors of Cilium
+
+# Adapt: the PFs (ens1f0, ens2f0) and the subnets.
+#
+# Two routed rails with IPv4 and IPv6. "kubectl get ndprefix" shows the prefix for each port of your switches.
+apiVersion: cilium.io/v2alpha1
+kind: CiliumNetworkDriverClusterConfig
+metadata:
+  name: rails
+spec:
+  spec:
+    deviceManagerConfigs:
+      sriov:
+        enabled: true
+        ifaces:
+        - {ifName: ens1f0, vfCount: 1}
+        - {ifName: ens2f0, vfCount: 1}
+    pools:
+    - {name: rail0, filter: {deviceManagers: [sr-iov], pfNames: [ens1f0]}}
+    - {name: rail1, filter: {deviceManagers: [sr-iov], pfNames: [ens2f0]}}
+---
+apiVersion: cilium.io/v2alpha1
+kind: CiliumNetworkDriverNetwork
+metadata:
+  name: rails
+spec:
+  namespaceSelector: {}
+  rails:
+  - pool: rail0
+  - pool: rail1
+  subnets:
+  - {pool: rail0, cidr: 10.77.20.0/24, perNode: {prefixLength: 31, gatewayOffset: 0}}
+  - {pool: rail0, cidr: "2001:db8:77:20::/64", perNode: {prefixLength: 127, gatewayOffset: 0}}
+  - {pool: rail1, cidr: 10.77.21.0/24, perNode: {prefixLength: 31, gatewayOffset: 0}}
+  - {pool: rail1, cidr: "2001:db8:77:21::/64", perNode: {prefixLength: 127, gatewayOffset: 0}}
+---
+apiVersion: resource.k8s.io/v1
+kind: DeviceClass
+metadata:
+  name: rails
+spec:
+  selectors:
+  - cel:
+      expression: >-
+        device.driver == "networkdriver.cilium.io" && device.attributes[device.driver].pool.startsWith("rail")
+  config:
+  - opaque:
+      driver: networkdriver.cilium.io
+      parameters: {network: rails}
+---
+apiVersion: resource.k8s.io/v1
+kind: ResourceClaimTemplate
+metadata:
+  name: rails
+spec:
+  spec:
+    devices:
+      requests:
+      - name: nics
+        exactly: {deviceClassName: rails, count: 2}

@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ipam
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/pkg/client"
+)
+
+// errNoPrefix means that the operator has not assigned a prefix that a device needs.
+const errNoPrefix unavailableError = "this node has no prefix"
+
+// PrefixSets reads and writes CiliumNetworkDriverPrefixSet objects on the API server.
+type PrefixSets interface {
+	GetPrefixSet(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverPrefixSet, error)
+	// SavePrefixSet updates the set if its resource version still matches, or creates it if it has none.
+	SavePrefixSet(ctx context.Context, set *v2alpha1.CiliumNetworkDriverPrefixSet) error
+}
+
+// Prefixes finds the node's own prefixes in perNode subnets. All prefixes of one network cost one read by name.
+type Prefixes struct {
+	Sets PrefixSets
+	// Node is the node's name.
+	Node string
+	// AddressesOf reads the addresses of a host interface.
+	AddressesOf func(ifName string) ([]netip.Prefix, error)
+}
+
+// ownPrefixes is the node's prefix set of one network during one call of [Resolver.Resolve].
+type ownPrefixes struct {
+	*Prefixes
+	set *v2alpha1.CiliumNetworkDriverPrefixSet
+	// changed is true if the set requests a parent's prefix that the API server does not have yet.
+	changed bool
+}
+
+func (p *Prefixes) read(ctx context.Context, network string) (*ownPrefixes, error) {
+	if p == nil {
+		return nil, errors.New("the network has perNode subnets, but Resolver.Prefixes is not set")
+	}
+	empty := v2alpha1.NewPrefixSet(network, p.Node)
+	set, err := p.Sets.GetPrefixSet(ctx, empty.Name)
+	if apierrors.IsNotFound(err) {
+		set = empty
+	} else if err != nil {
+		return nil, fmt.Errorf("read %s %s: %w", v2alpha1.PrefixSetKind, empty.Name, client.Unanswered(err))
+	}
+	return &ownPrefixes{Prefixes: p, set: set}, nil
+}
+
+// save asks the operator for the parents' new prefixes. If another write came first, the claim's next attempt asks.
+func (o *ownPrefixes) save(ctx context.Context) error {
+	if o == nil || !o.changed {
+		return nil
+	}
+	err := o.Sets.SavePrefixSet(ctx, o.set)
+	if err != nil && !apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) {
+		return fmt.Errorf("write %s %s: %w", v2alpha1.PrefixSetKind, o.set.Name, client.Unanswered(err))
+	}
+	return nil
+}
+
+// resolve replaces each perNode subnet with the node's prefixes in it. It fails if that leaves an IP family without a
+// subnet.
+func (o *ownPrefixes) resolve(subnets []v2alpha1.NetworkSubnet, parent string) ([]v2alpha1.NetworkSubnet, error) {
+	var resolved []v2alpha1.NetworkSubnet
+	problems := map[bool]error{} // by IP family; true is IPv4
+	for _, subnet := range subnets {
+		own, err := o.partsOf(subnet, parent)
+		resolved = append(resolved, own...)
+		if ipv4 := subnet.Prefix().Addr().Is4(); problems[ipv4] == nil || errors.Is(problems[ipv4], errNoParentAddress) {
+			problems[ipv4] = err
+		}
+	}
+	for _, subnet := range resolved {
+		delete(problems, subnet.Prefix().Addr().Is4())
+	}
+	return resolved, errors.Join(problems[true], problems[false])
+}
+
+// partsOf returns the parts of a subnet that a device can use, or an error if there are none.
+func (o *ownPrefixes) partsOf(subnet v2alpha1.NetworkSubnet, parent string) (parts []v2alpha1.NetworkSubnet, _ error) {
+	if subnet.PerNode == nil {
+		return []v2alpha1.NetworkSubnet{subnet}, nil
+	}
+	within := subnet.Prefix()
+	if subnet.Source() == v2alpha1.PrefixParent && parent != "" {
+		address, err := o.parentAddress(parent, within)
+		if err != nil {
+			return nil, err
+		}
+		subnet.Exclude = append(slices.Clone(subnet.Exclude), address.Addr().String())
+		wanted := v2alpha1.NodePrefix{CIDR: address.Masked().String(), Parent: parent}
+		if _, _, err := subnet.ForPrefix(wanted); err != nil {
+			return nil, fmt.Errorf("prefix %s of %s %w; %s", wanted.CIDR, parent, err, smallParentFix)
+		}
+		o.request(wanted, within)
+		within = address.Masked()
+	}
+	for _, p := range o.set.Spec.Prefixes {
+		if !ipspec.Covers(within, p.Prefix()) || !slices.Contains(o.set.Status.Assigned, p.CIDR) {
+			continue
+		}
+		part, _, err := subnet.ForPrefix(p)
+		if err != nil {
+			return nil, fmt.Errorf("prefix %s %w; correct %s %s", p.CIDR, err, v2alpha1.PrefixSetKind, o.set.Name)
+		}
+		parts = append(parts, part)
+	}
+	if len(parts) == 0 {
+		return nil, fmt.Errorf("%w in %s: %s", errNoPrefix, subnet.CIDR, o.whyUnassigned(subnet.Source()))
+	}
+	return parts, nil
+}
+
+const smallParentFix = "give the interface a larger prefix, or claim the physical NIC with keepAddresses"
+
+var errNoParentAddress = errors.New("has no address")
+
+// parentAddress returns the interface's first address whose prefix is a part of the subnet.
+func (o *ownPrefixes) parentAddress(parent string, subnet netip.Prefix) (netip.Prefix, error) {
+	addresses, err := o.AddressesOf(parent)
+	if err != nil {
+		return netip.Prefix{}, fmt.Errorf("read the addresses of %s: %w", parent, err)
+	}
+	i := slices.IndexFunc(addresses, func(a netip.Prefix) bool { return ipspec.Covers(subnet, a) })
+	if i < 0 {
+		return netip.Prefix{}, fmt.Errorf("%s %w with a prefix in %s; configure one on the node",
+			parent, errNoParentAddress, subnet)
+	}
+	address := addresses[i]
+	if address.Bits() >= address.Addr().BitLen()-1 { // the other address of a /31 is the router's
+		return address, fmt.Errorf("%s has %s, which leaves no address for a pod; %s", parent, address, smallParentFix)
+	}
+	return address, nil
+}
+
+// request adds a parent's prefix to the set, in place of that parent's former prefix in the subnet.
+func (o *ownPrefixes) request(wanted v2alpha1.NodePrefix, subnet netip.Prefix) {
+	spec := &o.set.Spec
+	if slices.ContainsFunc(spec.Prefixes, func(p v2alpha1.NodePrefix) bool { return p.Prefix() == wanted.Prefix() }) {
+		return
+	}
+	spec.Prefixes = append(slices.DeleteFunc(spec.Prefixes, func(p v2alpha1.NodePrefix) bool {
+		return p.Parent == wanted.Parent && ipspec.Covers(subnet, p.Prefix())
+	}), wanted)
+	o.changed = true
+}
+
+func (o *ownPrefixes) whyUnassigned(source v2alpha1.PrefixSource) string {
+	switch ready := meta.FindStatusCondition(o.set.Status.Conditions, v2alpha1.ConditionReady); {
+	case ready != nil && ready.Status == metav1.ConditionFalse:
+		return ready.Message
+	case source == v2alpha1.PrefixListed && len(o.set.Spec.Prefixes) == 0:
+		return fmt.Sprintf("list one in %s %s", v2alpha1.PrefixSetKind, o.set.Name)
+	}
+	return "check that the operator runs, and the network's condition " + v2alpha1.ConditionPrefixesAssigned
+}

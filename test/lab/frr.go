@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package lab
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	vnetns "github.com/vishvananda/netns"
+
+	"github.com/cilium/networkdriver/test/lab/internal/netns"
+	"github.com/cilium/networkdriver/test/lab/internal/proc"
+)
+
+// frrDaemons is where Debian's package frr has its programs.
+const frrDaemons = "/usr/lib/frr"
+
+// RailPort is a node's link to its leaf router.
+type RailPort struct {
+	Node *Node
+	// Gateways are the router's addresses on the link.
+	Gateways []netip.Prefix
+}
+
+// Rail is a routed fabric between two nodes. Each node's PF is cabled to its own leaf router, which is FRR in a network
+// namespace. The leaves learn each other's prefixes by eBGP, and have no link to any other rail.
+type Rail struct {
+	daemons []*proc.Process
+	undo    []func() error
+}
+
+// StartRail moves the cables of a PF, Uplink or Uplink2, from the uplinks' switch to a new rail.
+func (l *Lab) StartRail(pf string, ports [2]RailPort) (*Rail, error) {
+	r := &Rail{}
+	if err := r.start(l.network, pf, ports); err != nil {
+		return nil, errors.Join(fmt.Errorf("starting the rail of %s: %w", pf, err), r.Stop())
+	}
+	return r, nil
+}
+
+// Stop stops the routers and returns the cables to the uplinks' switch.
+func (r *Rail) Stop() (err error) {
+	for _, undo := range slices.Backward(r.undo) {
+		err = errors.Join(err, undo())
+	}
+	return err
+}
+
+// Log returns the end of the routers' logs.
+func (r *Rail) Log() (log string) {
+	for _, daemon := range r.daemons {
+		log += daemon.Tail(20) + "\n"
+	}
+	return log
+}
+
+func (r *Rail) start(lab network, pf string, ports [2]RailPort) error {
+	for i, port := range ports {
+		u, err := port.Node.uplink(pf)
+		if err != nil {
+			return err
+		}
+		leaf := network{Namespace: lab.Namespace + "-" + u.tap}
+		if err := errors.Join(netns.Delete(leaf.Namespace), netns.Create(leaf.Namespace)); err != nil {
+			return err
+		}
+		r.undo = append(r.undo, func() error { return netns.Delete(leaf.Namespace) })
+		if i == 0 {
+			veth := &netlink.Veth{LinkAttrs: linkAttrs("leaf0"), PeerName: "leaf1"}
+			if err := netns.Do(lab.path(), func() error { return netlink.LinkAdd(veth) }); err != nil {
+				return err
+			}
+		}
+		if err := errors.Join(lab.move(fmt.Sprint("leaf", i), leaf), lab.move(u.tap, leaf)); err != nil {
+			return err
+		}
+		r.undo = append(r.undo, func() error { return errors.Join(leaf.move(u.tap, lab), lab.addTap(u.tap, uplinkBridge)) })
+		if err := r.startFRR(leaf, i, u.tap, port.Gateways); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// move moves a link to another namespace.
+func (n network) move(name string, to network) error {
+	target, err := vnetns.GetFromPath(to.path())
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	return netns.Do(n.path(), func() error {
+		link, err := netlink.LinkByName(name)
+		if err != nil {
+			return fmt.Errorf("moving %s: %w", name, err)
+		}
+		return netlink.LinkSetNsFd(link, int(target))
+	})
+}
+
+// The configurations of a leaf. The first argument is its number, and the second that of the other leaf.
+const (
+	zebraConfig = `ip forwarding
+ipv6 forwarding
+interface leaf%[1]d
+ no shutdown
+ ip address 198.51.100.%[1]d/31
+ ipv6 address 2001:db8:ffff::1%[1]d/127
+interface %[3]s
+ no shutdown
+%[4]s`
+	bgpdConfig = `router bgp 6500%[1]d
+ bgp router-id 198.51.100.1%[1]d
+ no bgp ebgp-requires-policy
+ neighbor 198.51.100.%[2]d remote-as external
+ neighbor 198.51.100.%[2]d timers connect 1
+ neighbor 2001:db8:ffff::1%[2]d remote-as external
+ neighbor 2001:db8:ffff::1%[2]d timers connect 1
+ address-family ipv4 unicast
+  no neighbor 2001:db8:ffff::1%[2]d activate
+  redistribute connected
+ exit-address-family
+ address-family ipv6 unicast
+  neighbor 2001:db8:ffff::1%[2]d activate
+  redistribute connected
+ exit-address-family
+`
+)
+
+func (r *Rail) startFRR(leaf network, number int, port string, gateways []netip.Prefix) error {
+	dir, err := os.MkdirTemp("", "frr")
+	if err != nil {
+		return err
+	}
+	r.undo = append(r.undo, func() error { return os.RemoveAll(dir) })
+	if err := chownToFRR(dir); err != nil {
+		return err
+	}
+	spawner, err := proc.NewSpawner(leaf.path(), false)
+	if err != nil {
+		return err
+	}
+	r.undo = append(r.undo, func() error { spawner.Close(); return nil })
+	var addresses strings.Builder
+	for _, gateway := range gateways {
+		fmt.Fprintln(&addresses, map[bool]string{true: " ip", false: " ipv6"}[gateway.Addr().Is4()], "address", gateway)
+	}
+	for _, daemon := range []struct{ name, config string }{{"zebra", zebraConfig}, {"bgpd", bgpdConfig}} {
+		file := filepath.Join(dir, daemon.name)
+		config := fmt.Appendf(nil, daemon.config, number, 1-number, port, &addresses)
+		if err := os.WriteFile(file+".conf", config, 0o644); err != nil {
+			return err
+		}
+		process, err := spawner.Start(proc.Command{Name: daemon.name, Log: file + ".log", Args: []string{
+			filepath.Join(frrDaemons, daemon.name), "--config_file", file + ".conf", "--pid_file", file + ".pid",
+			"--socket", filepath.Join(dir, "zserv"), "--vty_socket", dir, "--vty_port", "0", "--log", "stdout",
+		}})
+		if err != nil {
+			return err
+		}
+		r.daemons = append(r.daemons, process)
+		r.undo = append(r.undo, func() error { return process.Stop(time.Second) })
+	}
+	return nil
+}
+
+// chownToFRR gives a directory to the user that FRR's daemons change to.
+func chownToFRR(dir string) error {
+	frr, err := user.Lookup("frr")
+	if err != nil {
+		return fmt.Errorf("%w; run test/setup.sh", err)
+	}
+	uid, err := strconv.Atoi(frr.Uid)
+	if err != nil {
+		return err
+	}
+	return os.Chown(dir, uid, -1)
+}
