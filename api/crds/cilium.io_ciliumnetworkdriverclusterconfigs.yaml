@@ -166,6 +166,51 @@ spec:
                     description: deviceManagerConfigs configures the device managers.
                       An omitted manager is disabled.
                     properties:
+                      bridge:
+                        description: bridge configures the manager of Linux bridges.
+                        properties:
+                          enabled:
+                            default: false
+                            description: enabled turns the manager on.
+                            type: boolean
+                          parents:
+                            description: parents lists the bridges.
+                            items:
+                              description: BridgeParent is a Linux bridge to which
+                                the agent connects pods.
+                              properties:
+                                create:
+                                  description: |-
+                                    create makes the agent create a missing bridge for its first pod, and delete it after the last. Such a bridge
+                                    connects only the pods of one node.
+                                  type: boolean
+                                ifName:
+                                  description: ifName names the bridge.
+                                  maxLength: 15
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'must be an interface name: 1 to 15 printable
+                                      ASCII characters without space, ''/'' and '':'',
+                                      not ''.'' or ''..'''
+                                    rule: self.matches('^[!-.0-9;-~]+$') && self !=
+                                      '.' && self != '..'
+                                links:
+                                  default: 32
+                                  description: links is the maximum number of ports
+                                    for pods.
+                                  format: int32
+                                  maximum: 256
+                                  minimum: 1
+                                  type: integer
+                              required:
+                              - ifName
+                              type: object
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-map-keys:
+                            - ifName
+                            x-kubernetes-list-type: map
+                        type: object
                       dummy:
                         description: dummy configures the manager of dummy links.
                         properties:
@@ -197,8 +242,8 @@ spec:
                               properties:
                                 ifName:
                                   description: |-
-                                    ifName names an untagged physical NIC, bond or bridge. It may have VFs. It must not carry the node's default
-                                    route, or be a VF or a port of a bond or bridge.
+                                    ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs. It must not carry the node's
+                                    default route, or be a VF or a port of a bond or bridge.
                                   maxLength: 15
                                   type: string
                                   x-kubernetes-validations:
@@ -251,8 +296,8 @@ spec:
                               properties:
                                 ifName:
                                   description: |-
-                                    ifName names an untagged physical NIC, bond or bridge. It may have VFs and the node's addresses. It must not be a
-                                    VF or a port of a bond or bridge.
+                                    ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs and the node's addresses. It must
+                                    not be a VF or a port of a bond or bridge.
                                   maxLength: 15
                                   type: string
                                   x-kubernetes-validations:
@@ -592,6 +637,7 @@ spec:
                                 - netdev
                                 - macvlan
                                 - ipvlan
+                                - bridge
                                 type: string
                               maxItems: 8
                               type: array
@@ -627,8 +673,8 @@ spec:
                               x-kubernetes-list-type: set
                             parentIfNames:
                               description: |-
-                                parentIfNames matches the parent of a subinterface. VFs ignore this field. Dummy links and physical NICs never
-                                match.
+                                parentIfNames matches the parent of a subinterface, or a bridge. VFs ignore this field. Dummy links and physical
+                                NICs never match.
                               items:
                                 maxLength: 127
                                 type: string

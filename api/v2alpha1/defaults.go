@@ -34,6 +34,9 @@ func (s *CiliumNetworkDriverNodeConfigSpec) Default() {
 		s.DraRegistrationMaxAttempts = DefaultDraRegistrationMaxAttempts
 	}
 	if managers := s.DeviceManagerConfigs; managers != nil {
+		if managers.Bridge != nil {
+			managers.Bridge.setDefaults()
+		}
 		if managers.Macvlan != nil {
 			for i := range managers.Macvlan.Parents {
 				p := &managers.Macvlan.Parents[i]

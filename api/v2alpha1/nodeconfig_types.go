@@ -132,6 +132,11 @@ type CiliumNetworkDriverDeviceManagerConfig struct {
 	//
 	// +optional
 	IPvlan *IPvlanDeviceManagerConfig `json:"ipvlan,omitempty"`
+
+	// bridge configures the manager of Linux bridges.
+	//
+	// +optional
+	Bridge *BridgeDeviceManagerConfig `json:"bridge,omitempty"`
 }
 
 // DummyDeviceManagerConfig configures the manager of dummy links.
@@ -181,8 +186,8 @@ type MacvlanDeviceManagerConfig struct {
 
 // MacvlanParent is a NIC on which the agent creates macvlan subinterfaces.
 type MacvlanParent struct {
-	// ifName names an untagged physical NIC, bond or bridge. It may have VFs and the node's addresses. It must not be a
-	// VF or a port of a bond or bridge.
+	// ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs and the node's addresses. It must
+	// not be a VF or a port of a bond or bridge.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=15
@@ -231,8 +236,8 @@ type IPvlanDeviceManagerConfig struct {
 
 // IPvlanParent is a NIC on which the agent creates ipvlan subinterfaces.
 type IPvlanParent struct {
-	// ifName names an untagged physical NIC, bond or bridge. It may have VFs. It must not carry the node's default
-	// route, or be a VF or a port of a bond or bridge.
+	// ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs. It must not carry the node's
+	// default route, or be a VF or a port of a bond or bridge.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=15
@@ -368,7 +373,7 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=8
-	// +kubebuilder:validation:items:Enum=sr-iov;dummy;netdev;macvlan;ipvlan
+	// +kubebuilder:validation:items:Enum=sr-iov;dummy;netdev;macvlan;ipvlan;bridge
 	DeviceManagers []string `json:"deviceManagers,omitempty"`
 
 	// ifNames matches the interface name on the host, or the last known one for a VF in a pod. Subinterfaces never
@@ -409,8 +414,8 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +kubebuilder:validation:items:XValidation:rule="self.matches('(?i)^(0x[0-9a-f]{1,4}|[0-9a-f]{4})$')",message="must be one PCI identifier of four hexadecimal digits, for example 8086 or 0x8086"
 	PfDeviceIDs []string `json:"pfDeviceIDs,omitempty"`
 
-	// parentIfNames matches the parent of a subinterface. VFs ignore this field. Dummy links and physical NICs never
-	// match.
+	// parentIfNames matches the parent of a subinterface, or a bridge. VFs ignore this field. Dummy links and physical
+	// NICs never match.
 	//
 	// +optional
 	// +listType=set

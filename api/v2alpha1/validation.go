@@ -152,7 +152,7 @@ var (
 )
 
 // deviceManagers are the managers that a filter may name.
-var deviceManagers = []string{"sr-iov", "dummy", "netdev", "macvlan", "ipvlan"}
+var deviceManagers = []string{"sr-iov", "dummy", "netdev", "macvlan", "ipvlan", "bridge"}
 
 // Allowed modes of subinterfaces. The first of each list is the default.
 var (
@@ -273,6 +273,9 @@ func (m *CiliumNetworkDriverDeviceManagerConfig) validate(path *field.Path) fiel
 			errs = append(errs, validateParent(parentsPath.Index(i), p.IfName, p.Mode, p.Links, ipvlanModes, seen)...)
 		}
 	}
+	if m.Bridge != nil {
+		errs = append(errs, m.Bridge.validate(path.Child("bridge"))...)
+	}
 	if m.SRIOV != nil {
 		errs = append(errs, m.SRIOV.validate(path.Child("sriov"))...)
 	}
@@ -285,7 +288,7 @@ func validateParent(path *field.Path, ifName, mode string, links int32, modes []
 		errs = append(errs, field.Duplicate(path.Child("ifName"), ifName))
 	}
 	seen[ifName] = true
-	if !slices.Contains(modes, mode) {
+	if modes != nil && !slices.Contains(modes, mode) {
 		errs = append(errs, field.NotSupported(path.Child("mode"), mode, modes))
 	}
 	return append(errs, validateRange(path.Child("links"), links, 1, maxLinks)...)

@@ -104,6 +104,8 @@ func (c DeviceConfig) InlineParameter() string {
 		return "interfaceSysctlIPv4"
 	case len(c.InterfaceSysctlIPv6) > 0:
 		return "interfaceSysctlIPv6"
+	case c.BridgePort != nil:
+		return "bridgePort"
 	case c.Bond != nil:
 		return "bond"
 	}

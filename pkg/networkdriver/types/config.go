@@ -58,6 +58,8 @@ type DeviceConfig struct {
 	// override the network's sysctls.
 	InterfaceSysctlIPv4 map[string]string `json:"interfaceSysctlIPv4,omitempty"`
 	InterfaceSysctlIPv6 map[string]string `json:"interfaceSysctlIPv6,omitempty"`
+	// BridgePort configures the port through which the device is connected to a Linux bridge.
+	BridgePort *BridgePort `json:"bridgePort,omitempty"`
 	// Bond makes the device a member of a bond in the pod. The claim's devices with the same [DeviceConfig.BondName]
 	// form one bond, and all parameters but Vlan then describe that bond.
 	Bond *Bond `json:"bond,omitempty"`

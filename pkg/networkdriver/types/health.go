@@ -27,7 +27,8 @@ const (
 	CauseFailing Cause = "Failing"
 	// CauseLeaseLost means that the device's DHCP lease has ended and no server has granted a new one.
 	CauseLeaseLost Cause = "LeaseLost"
-	// CauseVLANFiltered means that Cilium's program on a macvlan or ipvlan parent drops the subinterface's VLAN.
+	// CauseVLANFiltered means that Cilium's program on a macvlan or ipvlan parent drops the subinterface's VLAN, or
+	// that no uplink of a bridge carries the VLAN.
 	CauseVLANFiltered Cause = "VLANFiltered"
 	// CauseWrongMode means that another interface has changed the mode that all ipvlan interfaces of a parent share.
 	CauseWrongMode Cause = "WrongMode"

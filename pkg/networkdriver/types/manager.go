@@ -22,6 +22,8 @@ const (
 	DeviceManagerTypeMacvlan DeviceManagerType = "macvlan"
 	// DeviceManagerTypeIPvlan manages the parents of ipvlan subinterfaces.
 	DeviceManagerTypeIPvlan DeviceManagerType = "ipvlan"
+	// DeviceManagerTypeBridge manages Linux bridges.
+	DeviceManagerTypeBridge DeviceManagerType = "bridge"
 )
 
 func (t DeviceManagerType) String() string { return string(t) }

@@ -65,6 +65,8 @@ var parameters = []parameter{
 		ifsysctl.IPv4()),
 	newSysctlParameter("interfaceSysctlIPv6", func(c *DeviceConfig) *map[string]string { return &c.InterfaceSysctlIPv6 },
 		ifsysctl.IPv6()),
+	newParameter("bridgePort", func(c *DeviceConfig) **BridgePort { return &c.BridgePort }, parseBridgePort,
+		"use the CNI plugin bridge"),
 	newParameter("bond", func(c *DeviceConfig) **Bond { return &c.Bond }, parseBond, "use the CNI plugin bond"),
 }
 

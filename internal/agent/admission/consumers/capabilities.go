@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // capability ranks the Linux capabilities that let a container do more with a device than use it. A greater value is
@@ -90,6 +91,10 @@ func (g *Guard) allowed(row *tables.DRAAllocation) (most capability, why string)
 	parent, _ := device.SharingOf(row.PreparedDevice)
 	shared := parent != ""
 	switch {
+	case row.Manager == types.DeviceManagerTypeBridge && pool.Claims != v2alpha1.ClaimsAny:
+		return none, "on a bridge the pod could forge the addresses of other pods"
+	case row.Manager == types.DeviceManagerTypeBridge:
+		return netRaw, "on a bridge the pod could create a loop"
 	case shared && pool.Claims != v2alpha1.ClaimsAny:
 		return none, "on a macvlan or ipvlan parent nothing would confine the pod to its network"
 	case shared:

@@ -20,5 +20,6 @@ func All() []device.Kind {
 		subinterface.Macvlan(),
 		subinterface.IPvlan(),
 		netdev.Kind(),
+		subinterface.Bridge(),
 	}
 }

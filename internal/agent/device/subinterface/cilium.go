@@ -6,9 +6,12 @@ package subinterface
 import (
 	"fmt"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/ciliumbpf"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // CiliumVLANFilter returns a health condition for a subinterface in a VLAN whose parent has Cilium's program. By
@@ -16,13 +19,26 @@ import (
 // condition.
 func CiliumVLANFilter(prepared types.Prepared) ([]types.Fault, error) {
 	l, ok := device.From(prepared.Device).(*link)
-	vlan := prepared.Config.VLAN()
-	if !ok || vlan == 0 || l.placement == nil {
+	if !ok || l.isPort() || l.placement == nil {
 		return nil, nil
 	}
-	program, err := l.kernel.vlanFilter(l.placement.Parent, vlan)
+	h, err := l.kernel.open()
 	if err != nil {
-		return nil, fmt.Errorf("list the BPF programs on %s: %w", l.placement.Parent, err)
+		return nil, err
+	}
+	defer h.Close()
+	vlan := prepared.Config.VLAN()
+	lower, err := h.ByName(l.placement.Parent)
+	if v, ok := lower.(*netlink.Vlan); ok && v.NetNsID < 0 { // the parent itself adds the outer tag
+		vlan = v.VlanId
+		lower, err = h.ByIndex(v.ParentIndex)
+	}
+	if lower == nil || vlan == 0 {
+		return nil, err
+	}
+	program, err := vlanFilter(h, lower, vlan)
+	if err != nil {
+		return nil, fmt.Errorf("list the BPF programs on %s: %w", lower.Attrs().Name, err)
 	}
 	if program == "" {
 		return nil, nil
@@ -30,20 +46,11 @@ func CiliumVLANFilter(prepared types.Prepared) ([]types.Fault, error) {
 	return []types.Fault{{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: fmt.Sprintf(
 		"Cilium's program %s on the parent %s drops the frames of VLAN %d by default: set Cilium's Helm value "+
 			"bpf.vlanBypass={0}, and then the driver's agent.ciliumVLANBypass=true",
-		program, l.placement.Parent, vlan)}}, nil
+		program, lower.Attrs().Name, vlan)}}, nil
 }
 
 // vlanFilter returns the name of Cilium's program that filters the VLAN on the parent, or "".
-func (k kernel) vlanFilter(parent string, vlan int) (string, error) {
-	h, err := k.open()
-	if err != nil {
-		return "", err
-	}
-	defer h.Close()
-	lower, err := h.ByName(parent)
-	if err != nil || lower == nil {
-		return "", err
-	}
+func vlanFilter(h *rtlink.Conn, lower netlink.Link, vlan int) (string, error) {
 	program, err := ciliumbpf.ProgramOn(h, lower.Attrs().Index)
 	if err != nil || program == "" {
 		return "", err

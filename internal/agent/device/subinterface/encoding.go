@@ -13,7 +13,6 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/util/strictjson"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // maxMTU is larger than any real MTU. It rejects absurd values in a record.
@@ -96,7 +95,7 @@ func (l *link) checkCreated() error {
 		return fmt.Errorf("%s link %s: ifIndex %d is not an interface index", l.manager, l.name, l.index)
 	case l.mtu <= 0 || l.mtu > maxMTU:
 		return fmt.Errorf("%s link %s: mtu %d is not in 1..%d", l.manager, l.name, l.mtu, maxMTU)
-	case l.manager != types.DeviceManagerTypeMacvlan:
+	case !l.hasOwnMAC():
 		if l.mac != "" {
 			return fmt.Errorf("%s link %s: mac does not belong to this link", l.manager, l.name)
 		}

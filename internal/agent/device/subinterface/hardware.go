@@ -95,6 +95,9 @@ func (l *link) Snapshot(_ context.Context, cfg types.DeviceConfig) (device.Devic
 	if !cfg.RDMA {
 		without := *l
 		without.rdma = sharedRDMA{}
+		if l.isPort() && cfg.MACIsDerived { // the spoof check needs this address, which Prepare does not get
+			without.mac = cfg.MAC
+		}
 		return &without, nil
 	}
 	if _, err := l.Exposure(cfg); err != nil {

@@ -122,6 +122,9 @@ func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig) (index
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
+	if l.isPort() {
+		return port{l, cfg}.add(ctx)
+	}
 	unlock, err := k.state.locks.Lock(ctx, cfg.VLAN())
 	if err != nil {
 		return 0, err
@@ -164,6 +167,10 @@ func (k kernel) preparePath(ctx context.Context, h *nic.Place, l *link, cfg type
 	}
 	if err := p.check(cfg); err != nil || cfg.VLAN() == 0 {
 		return p, err
+	}
+	if v, ok := p.parent.(*netlink.Vlan); ok && isVLAN(v, v.ParentIndex, cfg.VLAN()) {
+		return path{}, fmt.Errorf("it is in VLAN %d already, so frames would get that tag twice; "+
+			"remove vlan from the claim or its network", v.VlanId)
 	}
 	if p.vlan, err = k.joinVLAN(ctx, h, p.parent, cfg.VLAN(), l.name); err != nil {
 		return path{}, err
@@ -216,6 +223,9 @@ func (k kernel) create(
 func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	if l.isPort() {
+		return port{link: l}.remove(ctx)
 	}
 	h, err := k.openHost()
 	if err != nil {

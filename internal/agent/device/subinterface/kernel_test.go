@@ -324,7 +324,7 @@ func TestSmallerMTU(t *testing.T) {
 	require.NoError(t, mover.Detach(t.Context(), pod, dev))
 }
 
-// An interface that is already in a VLAN, even through a bridge port, cannot be a parent.
+// An interface that is already in a VLAN can be a parent, but not for that same VLAN.
 func TestParentInVLAN(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
 	h.needs("vlan")
@@ -337,8 +337,17 @@ func TestParentInVLAN(t *testing.T) {
 	nics, err := h.k.nics()
 	require.NoError(t, err)
 	require.Empty(t, nics["nic0"].unsuitable)
-	require.Contains(t, nics["nic0.5"].unsuitable, "is in a VLAN already")
-	require.Contains(t, nics["br0"].unsuitable, "is in a VLAN already")
+	require.Empty(t, nics["br0"].unsuitable)
+	require.Empty(t, nics["nic0.5"].unsuitable)
+	require.Equal(t, []string{"nic0"}, nics["nic0.5"].cards)
+
+	p := &parent{kernel: h.k, manager: macvlan, Parent: Parent{IfName: "nic0.5", Mode: "bridge"}, mtu: 1500}
+	require.NoError(t, h.LinkSetUp(h.link("nic0.5")))
+	_, err = p.newShare("a", "a").Prepare(t.Context(), network(5, 0))
+	require.ErrorContains(t, err, "frames would get that tag twice")
+	dev, err := p.newShare("a", "a").Prepare(t.Context(), network(0, 0))
+	require.NoError(t, err)
+	require.Equal(t, h.link("nic0.5").Attrs().Index, h.link(dev.Info().KernelIfName).Attrs().ParentIndex)
 }
 
 // The agent would otherwise announce to the node's neighbours that the pod has the node's address.

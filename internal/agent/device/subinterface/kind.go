@@ -10,6 +10,8 @@
 // The package recognizes its interfaces by their alias, networkdriver:<device>, so it never attaches or deletes others.
 // It checks the interfaces below a subinterface at Prepare, before the move into the pod, and while the pod runs. It
 // repairs those that only the driver uses, and refuses or reports the rest.
+//
+// A veth on a Linux bridge is shared, named and stored in the same way. See bridge.go for what differs.
 package subinterface
 
 import (
@@ -69,6 +71,9 @@ func kind(manager types.DeviceManagerType, parentsOf func(v2alpha1.CiliumNetwork
 			m := &Manager{log: node.Logger, kernel: k, kind: manager}
 			if parents != nil {
 				m.parents = *parents
+			}
+			if k.isForBridges() {
+				return bridgeManager{m}
 			}
 			return m
 		}

@@ -39,6 +39,9 @@ type placement struct {
 }
 
 func traitsOf(manager types.DeviceManagerType) device.Traits {
+	if manager == types.DeviceManagerTypeBridge {
+		return device.Traits{Manager: manager, Noun: "a bridge port", Parameters: portParameters}
+	}
 	if manager == types.DeviceManagerTypeIPvlan {
 		return device.Traits{Manager: manager, Noun: "an ipvlan subinterface", Parameters: ipvlanParameters}
 	}
@@ -60,7 +63,11 @@ func (l *link) Info() device.Info {
 }
 
 func (l *link) identity() nic.Identity {
-	return nic.Identity{Kind: l.manager.String(), Alias: aliasOf(l.name) + "/" + l.owner, Index: l.index}
+	kind := l.manager.String()
+	if l.isPort() {
+		kind = "veth"
+	}
+	return nic.Identity{Kind: kind, Alias: aliasOf(l.name) + "/" + l.owner, Index: l.index}
 }
 
 // hostState has no MTU. The lower interface may have a smaller MTU than the parent had, and a subinterface that cannot
@@ -80,6 +87,9 @@ func (l *link) checkConfig(cfg types.DeviceConfig) error {
 	case cfg.UsesDHCP() && l.placement != nil && l.placement.Mode == "L3":
 		return fmt.Errorf("network: %s uses DHCP, but L3 subinterfaces of %s cannot broadcast; "+
 			"ask an administrator to use mode L2 for this parent", cfg.Network, l.placement.Parent)
+	case cfg.VLAN() != 0 && cfg.BridgePort != nil && cfg.BridgePort.TaggedOnly:
+		return fmt.Errorf("bridgePort: taggedOnly would drop the untagged frames of VLAN %d; remove one of them",
+			cfg.VLAN())
 	case l.mtu != 0 && cfg.MTU() > l.mtu:
 		return fmt.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d; lower it, or ask an "+
 			"administrator to raise the parent's", cfg.MTU(), l.manager, l.parentName(), l.mtu)

@@ -36,15 +36,24 @@ func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
 		Logger: m.log, What: m.kind.String() + " parents", Watch: m.watch,
 		Scan: func(*types.Snapshot) (types.Snapshot, error) { return m.scan() },
 		After: func() {
-			if err := m.kernel.sweepVLANs(ctx, m.parents); err != nil && ctx.Err() == nil {
-				m.log.Warn("Cannot remove unused VLAN interfaces, retrying", "error", err)
+			if err := m.sweep(ctx); err != nil && ctx.Err() == nil {
+				m.log.Warn("Cannot remove unused VLAN interfaces or bridges, retrying", "error", err)
 			}
 		},
 	}.Run(ctx, publish)
 }
 
+func (m *Manager) sweep(ctx context.Context) error {
+	if m.kernel.isForBridges() {
+		return m.kernel.sweepBridges(ctx)
+	}
+	return m.kernel.sweepVLANs(ctx, m.parents)
+}
+
 func (m *Manager) watch(ctx context.Context, notify func()) error {
-	return m.kernel.watch(ctx, notify, func(l netlink.Link) bool { return isParent(l, m.parents) })
+	return m.kernel.watch(ctx, notify, func(l netlink.Link) bool {
+		return isParent(l, m.parents) || m.kernel.isForBridges() && isUplink(l)
+	})
 }
 
 // scan finds the parents. A parent that is missing, down or without a carrier is skipped with a cause, so that the
@@ -67,6 +76,13 @@ func (m *Manager) scan() (types.Snapshot, error) {
 				types.Skipped{Device: nameOf(m.kind, p.IfName), Cause: f.Cause, Of: f.Of, Reason: f.Message})
 		}
 		found, ok := nics[p.IfName]
+		if p.Mode == modeCreate && (!ok || isOurBridge(found.attrs)) {
+			// The device does not change when its bridge is created or deleted.
+			s.Devices = append(s.Devices, device.Row(&parent{
+				kernel: m.kernel, Parent: p, manager: m.kind, kernelName: p.IfName, mtu: maxVethMTU, ports: found.ports,
+			}))
+			continue
+		}
 		if !ok {
 			problem("ifName", "is not an interface of the node")
 			skip(types.Fault{Cause: types.CauseLinkMissing, Of: types.OfPF,
@@ -87,7 +103,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		if pending := m.kernel.pendingMode(found, mode{m.kind, p.Mode}); pending != "" {
 			problem("mode", pending)
 		}
-		if fault, faulty := stateFault("parent", found.attrs); faulty {
+		if fault, faulty := m.kernel.faultOf(found); faulty {
 			skip(fault)
 			continue
 		}
@@ -96,7 +112,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			mtu: found.attrs.MTU, ports: found.ports,
 		}
 		p.IfName = found.attrs.Name // sysfs does not know alternative names
-		if dev.hardware = m.kernel.hardwareOf(p, found.ports); p.RDMA && dev.hardware.rdma.Name == "" {
+		if dev.hardware = m.kernel.hardwareOf(p, found.cards); p.RDMA && dev.hardware.rdma.Name == "" {
 			problem("rdma", "has no RDMA device; load the NIC's RDMA kernel module on the node")
 		}
 		s.Devices = append(s.Devices, device.Row(dev))

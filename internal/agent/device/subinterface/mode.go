@@ -120,6 +120,9 @@ func (k kernel) sharesOf(parent *netlink.LinkAttrs) (shares []share) {
 // pendingMode returns why the configured mode of a parent cannot take effect yet, or "". It enters no namespace,
 // because each scan calls it. It therefore misses the interfaces that other programs have given to pods.
 func (k kernel) pendingMode(found nicInfo, wanted mode) string {
+	if k.isForBridges() {
+		return ""
+	}
 	for _, s := range k.sharesOf(found.attrs) {
 		if s.mode().excludes(wanted) {
 			return fmt.Sprintf("has pods in %s, so the change to %s is pending: delete those pods, or undo the change",

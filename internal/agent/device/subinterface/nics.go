@@ -28,6 +28,10 @@ type nicInfo struct {
 	uppers []netlink.Link
 	// ports are the physical NICs below a bond or bridge.
 	ports []string
+	// cards are the ports, or the physical NICs below a VLAN interface.
+	cards []string
+	// uplinks are the ports of a bridge that lead to other nodes.
+	uplinks []netlink.Link
 	// unsuitable is why the NIC cannot be a parent, as a phrase that follows its name, or "" if it can be one.
 	unsuitable string
 }
@@ -64,15 +68,16 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	ports, tagged := portsOf(links, "device"), portsOf(links, "vlan")
+	ports, uplinks := portsOf(links, "device"), uplinksOf(links)
 	nics := make(map[string]nicInfo, len(links))
 	for _, l := range links {
 		attrs := l.Attrs()
 		unsuitable := k.unsuitable(l, names)
-		if unsuitable == "" && (l.Type() == "vlan" || len(tagged[attrs.Index]) > 0) {
-			// An untagged network on this interface would be a VLAN on the NIC below it, and the overlap check could
-			// not see that the two networks share an L2 segment.
-			unsuitable = "is in a VLAN already (use its lower device as the parent, and set the VLAN in a network)"
+		cards := ports[attrs.Index]
+		if l.Type() == "vlan" && attrs.NetNsID < 0 {
+			if cards = ports[attrs.ParentIndex]; cards == nil {
+				cards = []string{names[attrs.ParentIndex]}
+			}
 		}
 		if unsuitable == "" {
 			unsuitable = nodes[attrs.Index]
@@ -80,6 +85,7 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 		for _, name := range append([]string{attrs.Name}, attrs.AltNames...) {
 			nics[name] = nicInfo{
 				attrs: attrs, uppers: uppers[attrs.Index], ports: ports[attrs.Index], unsuitable: unsuitable,
+				cards: cards, uplinks: uplinks[attrs.Index],
 			}
 		}
 	}
@@ -106,7 +112,21 @@ func portsOf(links []netlink.Link, linkType string) map[int][]string {
 	return ports
 }
 
+// faultOf returns the health condition of a parent that cannot carry frames.
+func (k kernel) faultOf(parent nicInfo) (_ types.Fault, found bool) {
+	if k.isForBridges() {
+		return bridgeFault(parent.attrs, parent.uplinks)
+	}
+	return stateFault("parent", parent.attrs)
+}
+
 func (k kernel) unsuitable(l netlink.Link, names map[int]string) string {
+	if k.isForBridges() {
+		if l.Type() != "bridge" {
+			return "is not a Linux bridge"
+		}
+		return ""
+	}
 	attrs := l.Attrs()
 	switch l.Type() {
 	case "macvlan", "macvtap", "ipvlan", "ipvtap":

@@ -45,11 +45,13 @@ func (p *parent) newShare(name, owner string) device.Device {
 		kernel: p.kernel, manager: p.manager, name: name, of: p.name(), owner: hash("alias of " + owner),
 		placement: &placement{p.Parent.IfName, p.Mode}, mtu: p.mtu, rdma: p.hardware.rdma,
 	}
-	if p.manager == types.DeviceManagerTypeMacvlan {
+	if l.hasOwnMAC() {
 		l.mac = macOf(owner)
 	}
 	return l
 }
+
+func (l *link) hasOwnMAC() bool { return l.manager == types.DeviceManagerTypeMacvlan || l.isPort() }
 
 // macOf derives a MAC address from the owner. The address is locally administered, so it cannot collide with that of a
 // card.

@@ -47,13 +47,21 @@ func (p path) faults(mtu int) []types.Fault {
 		if found && (!isUp(attrs) || isUp(p.lower().Attrs())) {
 			state = []types.Fault{fault}
 		}
-		if attrs.MTU < mtu {
-			size = []types.Fault{{Cause: types.CauseMTUTooSmall, Of: types.OfPF, Message: fmt.Sprintf(
-				"its %s %s has MTU %d, but the claim needs %d: ip link set %[2]s mtu %[4]d",
-				hop.role, attrs.Name, attrs.MTU, mtu)}}
+		if fault, found := sizeFault(hop.role, attrs, mtu); found {
+			size = []types.Fault{fault}
 		}
 	}
 	return append(state, size...)
+}
+
+// sizeFault returns the health condition of an interface whose MTU is below the given one.
+func sizeFault(role string, attrs *netlink.LinkAttrs, mtu int) (_ types.Fault, found bool) {
+	if attrs.MTU >= mtu {
+		return types.Fault{}, false
+	}
+	return types.Fault{Cause: types.CauseMTUTooSmall, Of: types.OfPF, Message: fmt.Sprintf(
+		"its %s %s has MTU %d, but the claim needs %d: ip link set %[2]s mtu %[4]d",
+		role, attrs.Name, attrs.MTU, mtu)}, true
 }
 
 // stateFault returns the health condition of an interface that is down or has no carrier.

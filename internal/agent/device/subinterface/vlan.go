@@ -206,7 +206,7 @@ func (k kernel) isolateHost(vlanLink string) error {
 	} {
 		path := filepath.Join(k.sysctls, s.family, "conf", vlanLink, s.name)
 		if err := os.WriteFile(path, []byte(s.value), 0); err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
-			return fmt.Errorf("isolate the host from the VLAN of %s: %w", vlanLink, err)
+			return fmt.Errorf("isolate the host from the network of %s: %w", vlanLink, err)
 		}
 	}
 	return nil
@@ -237,7 +237,7 @@ func (k kernel) leaveVLAN(ctx context.Context, h *nic.Place, l *link, vlan int) 
 	return h.RemoveAltName(v.Attrs().Index, mark)
 }
 
-// deleteUnused deletes a VLAN interface, unless that would disconnect a user of the interface. In that case, it
+// deleteUnused deletes a VLAN interface or a bridge, unless that would disconnect one of its users. In that case, it
 // describes the user.
 func (k kernel) deleteUnused(ctx context.Context, h *nic.Place, v netlink.Link) (user string, err error) {
 	u, err := k.usersOf(ctx, h, v)
@@ -248,7 +248,7 @@ func (k kernel) deleteUnused(ctx context.Context, h *nic.Place, v netlink.Link) 
 		return describe(u.subinterfaces[0]), nil
 	}
 	if err := h.Delete(v.Attrs().Index); err != nil {
-		return "", fmt.Errorf("remove VLAN link %s: %w", v.Attrs().Name, err)
+		return "", fmt.Errorf("remove %s link %s: %w", v.Type(), v.Attrs().Name, err)
 	}
 	return "", nil
 }

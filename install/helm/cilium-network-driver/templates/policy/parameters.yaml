@@ -36,7 +36,7 @@ spec:
       object.?spec.?spec.?devices.?config.orValue([])).filter(c, has(c.opaque) && c.opaque.driver in {{ include "network-driver.celDriverNames" . }})
   - name: known
     expression: >-
-      ['addresses', 'bond', 'cni', 'driver', 'interfaceSysctlIPv4', 'interfaceSysctlIPv6', 'ipv4Addr', 'ipv6Addr',
+      ['addresses', 'bond', 'bridgePort', 'cni', 'driver', 'interfaceSysctlIPv4', 'interfaceSysctlIPv6', 'ipv4Addr', 'ipv6Addr',
       'keepAddresses', 'mac', 'mtu', 'network', 'podIfName', 'rdma', 'rdmaEnv', 'routes', 'vhost', 'vlan']
   - name: sysctlNames
     expression: >-
@@ -311,6 +311,18 @@ spec:
             k == 'hop_limit' && !string(p[f][k]).matches('^([1-9][0-9]?|1[0-9][0-9]|2[0-4][0-9]|25[0-5])$'))).map(k,
           'hop_limit must be 1 to 255, and addr_gen_mode 0, 1 or 3') + [''])[0])
         ).filter(m, !m.endsWith(': '))).filter(l, l.size() > 0).map(l, l[0])
+  - name: bridgePorts
+    expression: >-
+      variables.parameters.filter(p, has(p.bridgePort)).map(p, p.bridgePort).map(b, 'bridgePort: ' + (
+        type(b) != map ? 'must be an object such as {isolated: true}' :
+        (b.filter(k, !(k in ['hairpin', 'isolated', 'spoofCheck', 'taggedOnly', 'trunk'])).map(v,
+          'unknown field ' + {{ $quoted }} + ', allowed are hairpin, isolated, spoofCheck, taggedOnly and trunk') + [
+        has(b.trunk) && (type(b.trunk) != list || b.trunk.size() < 1 || b.trunk.size() > 128 || b.trunk.exists(v,
+          type(v) != int && type(v) != string || !string(v).matches('^[1-9][0-9]{0,3}(-[1-9][0-9]{0,3})?$') ||
+          !(string(v).split('-').map(n, int(n)) + [4094]).isSorted())) ?
+          'trunk must be a list of 1 to 128 VLANs or ranges within 1-4094, such as [10, 20-30]' :
+        b.exists(k, k != 'trunk' && type(b[k]) != bool) ? 'hairpin, isolated, spoofCheck and taggedOnly must be true or false' :
+        has(b.taggedOnly) && b.taggedOnly && !has(b.trunk) ? 'taggedOnly needs a trunk' : ''])[0])).filter(m, m != 'bridgePort: ')
   - name: bonds
     expression: >-
       variables.parameters.filter(p, has(p.bond)).map(p,
@@ -343,7 +355,7 @@ spec:
     expression: >-
       variables.kind + variables.field + variables.nulls + variables.cnis + variables.nameTypes + variables.networkTypes + variables.driverTypes + variables.vhostTypes + variables.rdmaTypes + variables.rdmaEnvTypes + variables.keepTypes + variables.vlanTypes + variables.vlanRanges + variables.badNames + variables.networks + variables.drivers +
       variables.listForms + variables.badAddresses + variables.badHosts + variables.badFamilies + variables.severalDevices + variables.badRoutes + variables.together + variables.linkless + variables.driven + variables.macs + variables.mtus +
-      variables.familyAddresses + variables.sysctls + variables.bonds + variables.verbs + variables.kept +
+      variables.familyAddresses + variables.sysctls + variables.bridgePorts + variables.bonds + variables.verbs + variables.kept +
       variables.badNextHops + variables.routesTwice + variables.subnetRoutes + variables.withoutIPv6
   validations:
   - expression: variables.problems.size() == 0

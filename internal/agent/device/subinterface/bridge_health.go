@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package subinterface
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+)
+
+// bridgeManager is the manager of bridges. It checks the ports on the host, and so enters no pod's namespace.
+type bridgeManager struct{ *Manager }
+
+// observedPort is a port together with its current state in the kernel.
+type observedPort struct {
+	port
+	own bridgeport.Port
+	end netlink.Link
+	// bridge is nil unless end is a port of the right bridge.
+	bridge *netlink.Bridge
+}
+
+// eachPort calls visit for each device whose veth pair exists, and returns the errors by device. The executor recreates
+// a missing pair.
+func (m bridgeManager) eachPort(devices []types.Prepared, visit func(i int, o observedPort) error) []error {
+	errs := make([]error, len(devices))
+	h, err := m.kernel.open()
+	if err == nil {
+		defer h.Close()
+	}
+	for i, d := range devices {
+		l, ok := device.From(d.Device).(*link)
+		if errs[i] = err; !ok || err != nil {
+			continue
+		}
+		o := observedPort{port: port{l, d.Config}}
+		if errs[i] = o.read(h); errs[i] == nil && o.end != nil {
+			errs[i] = visit(i, o)
+		}
+	}
+	return errs
+}
+
+func (o *observedPort) read(h *rtlink.Conn) (err error) {
+	if o.end, err = o.hostEnd(h); o.end == nil || o.end.Attrs().MasterIndex == 0 {
+		return err
+	}
+	o.own = bridgeport.Port{Conn: h, Index: o.end.Attrs().Index}
+	master, err := h.ByIndex(o.end.Attrs().MasterIndex)
+	if b, ok := master.(*netlink.Bridge); ok && (o.placement == nil || hasName(b.Attrs(), o.placement.Parent)) {
+		o.bridge = b
+	}
+	return err
+}
+
+// Check implements [device.Manager]. A port that cannot be read counts as drifted, because a repair does no harm.
+func (m bridgeManager) Check(_ context.Context, devices []types.Prepared) []error {
+	drifts := m.eachPort(devices, func(_ int, o observedPort) error { return o.drift() })
+	for i, drift := range drifts {
+		if l, ok := device.From(devices[i].Device).(*link); ok && drift != nil {
+			drifts[i] = device.RepairableDrift{Reason: drift.Error(), Cause: drift, Repair: port{l, devices[i].Config}.repair}
+		}
+	}
+	return drifts
+}
+
+// drift returns how the port differs from its claim, or nil.
+func (o observedPort) drift() error {
+	if o.bridge == nil {
+		reason := "its port has left the bridge " + o.parentName()
+		if o.end.Attrs().MasterIndex != 0 {
+			return types.WrongVLANError{Reason: reason}
+		}
+		return errors.New(reason)
+	}
+	if err := o.vlanDrift(); err != nil {
+		return err
+	}
+	flags, _, err := o.own.Flags()
+	checked := false
+	if err == nil && o.settings().SpoofCheck {
+		checked, err = o.own.HasSpoofCheck()
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("its bridge port cannot be read: %w", err)
+	case flags != o.flags() || checked != o.settings().SpoofCheck:
+		return errors.New("its port has lost the settings of bridgePort")
+	case !isUp(o.end.Attrs()), isOurBridge(o.bridge.Attrs()) && !isUp(o.bridge.Attrs()):
+		return errors.New("its port or bridge is down")
+	}
+	return nil
+}
+
+func (o observedPort) vlanDrift() error {
+	wanted, err := o.vlans(o.bridge)
+	if err != nil {
+		return types.WrongVLANError{Reason: err.Error()}
+	}
+	if wanted == nil {
+		return nil
+	}
+	present, err := o.own.VLANs()
+	if err == nil && *present != *wanted {
+		return types.WrongVLANError{Reason: "its bridge port has other VLANs than its claim"}
+	}
+	return err
+}
+
+func (p port) repair(ctx context.Context) error {
+	return p.onBridge(ctx, func(h *rtlink.Conn, bridge *netlink.Bridge, end netlink.Link) error {
+		if end == nil {
+			return nil
+		}
+		return p.connect(h, bridge, end)
+	})
+}
+
+// Examine implements [device.Manager]. It reports what the driver cannot repair.
+func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, []error) {
+	faults, watched := make([][]types.Fault, len(devices)), map[int]bool{}
+	var uplinks map[int][]netlink.Link
+	errs := m.eachPort(devices, func(i int, o observedPort) (err error) {
+		if watched[o.end.Attrs().Index] = true; o.bridge == nil {
+			return nil // Check reports this.
+		}
+		if uplinks == nil {
+			links, err := o.own.Conn.List()
+			if err != nil {
+				return err
+			}
+			uplinks = uplinksOf(links)
+		}
+		watched[o.bridge.Index] = true
+		for _, uplink := range uplinks[o.bridge.Index] {
+			watched[uplink.Attrs().Index] = true
+		}
+		faults[i], err = o.faults(uplinks[o.bridge.Index])
+		return err
+	})
+	m.kernel.state.watched.Store(&watched)
+	return faults, errs
+}
+
+func (o observedPort) faults(uplinks []netlink.Link) (faults []types.Fault, err error) {
+	_, blocked, err := o.own.Flags()
+	if err != nil {
+		return nil, fmt.Errorf("read a port of %s: %w", o.bridge.Name, err)
+	}
+	if fault, found := bridgeFault(o.bridge.Attrs(), uplinks); found {
+		faults = append(faults, fault)
+	} else if blocked {
+		faults = append(faults, types.Fault{Cause: types.CauseNoCarrier, Of: types.OfVF, Message: fmt.Sprintf(
+			"the spanning tree of %s blocks its port: wait for the forward delay, or remove the loop", o.bridge.Name)})
+	}
+	if fault, found := o.mtuFault(o.bridge); found {
+		faults = append(faults, fault)
+	}
+	vlan := o.config.VLAN()
+	if vlan == 0 || len(uplinks) == 0 {
+		return faults, nil
+	}
+	for _, uplink := range uplinks {
+		vlans, err := bridgeport.Port{Conn: o.own.Conn, Index: uplink.Attrs().Index}.VLANs()
+		if err != nil || vlans[vlan] != 0 {
+			return faults, err
+		}
+	}
+	return append(faults, types.Fault{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: fmt.Sprintf(
+		"no uplink of the bridge %s carries VLAN %d: bridge vlan add dev %s vid %[2]d",
+		o.bridge.Name, vlan, uplinks[0].Attrs().Name)}), nil
+}
+
+// mtuFault ignores the driver's bridges, whose MTU only reflects the smallest of the pods' ports.
+func (p port) mtuFault(bridge *netlink.Bridge) (_ types.Fault, found bool) {
+	fault, found := sizeFault("bridge", bridge.Attrs(), p.config.MTU())
+	return fault, found && !isOurBridge(bridge.Attrs())
+}

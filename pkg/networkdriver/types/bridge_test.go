@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package types
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestBridgePort(t *testing.T) {
+	cfg, err := ParseDeviceConfig([]byte(`{"bridgePort": {"trunk": [10, "11", "20-4094"], "isolated": true}}`))
+	require.NoError(t, err)
+	require.Equal(t, "bridgePort", cfg.InlineParameter(), "a pool for networks must refuse a claim's trunk")
+	stored, err := json.Marshal(cfg)
+	require.NoError(t, err)
+	require.JSONEq(t, `{"bridgePort": {"trunk": [10, 11, "20-4094"], "isolated": true}}`, string(stored))
+
+	for _, trunk := range []string{`[]`, `10`, `[0]`, `[4095]`, `["30-20"]`, `[null]`, `[1.5]`, `["1-"]`, `[{}]`} {
+		_, err := ParseDeviceConfig([]byte(`{"bridgePort": {"trunk": ` + trunk + `}}`))
+		require.ErrorIs(t, err, errTrunk, trunk)
+	}
+}
