@@ -21,13 +21,19 @@ import (
 // defaultHolderPatience is well below the 45 seconds that kubelet gives a Prepare.
 const defaultHolderPatience = 10 * time.Second
 
-// AwaitDevices waits, for a few seconds at most, until the claim's allocated devices are in their pools and no other
+// prepareTime is how much of kubelet's time is kept for the rest of Prepare.
+const prepareTime = 7 * time.Second
+
+// AwaitDevices waits until the claim's allocated devices are in their pools and no other
 // claim holds one of them or all of its shares. After a boot, kubelet starts pods while VFs are still being created and
 // renamed. A force-deleted pod releases its claim to the scheduler immediately, before kubelet has stopped the pod and
 // unprepared the claim. If the agent refused the claim in these cases, kubelet would retry only after a minute or more.
+//
+// The wait lasts a few seconds. For a device that has left its former pod, it lasts for as long as kubelet allows,
+// because the release can include slow driver rebinds.
 func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceClaim) {
-	ctx, cancel := context.WithTimeout(ctx, c.HolderPatience)
-	defer cancel()
+	patience := time.NewTimer(c.HolderPatience)
+	defer patience.Stop()
 	for _, result := range claiminfo.Results(claim, c.DriverName) {
 		pool, ours := pools.Configured(c.NodeName, result.Pool)
 		if !ours || ptr.Deref(result.AdminAccess, false) {
@@ -46,6 +52,10 @@ func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceC
 			if holder == nil && (prepared || found && !full && c.poolOf(txn, device) == pool) {
 				break
 			}
+			leaving := holder != nil && holder.Error == "" && (holder.Releasing || holder.Held && holder.Attachment == nil)
+			if deadline, ok := ctx.Deadline(); ok && leaving {
+				patience.Reset(time.Until(deadline) - prepareTime)
+			}
 			switch log := c.Logger.With("device", result.Device, "claim", claiminfo.Ref(claim)); {
 			case waited:
 			case holder != nil:
@@ -59,6 +69,8 @@ func (c *Checker) AwaitDevices(ctx context.Context, claim *resourceapi.ResourceC
 			case <-released:
 			case <-shareFreed:
 			case <-changed:
+			case <-patience.C:
+				return
 			case <-ctx.Done():
 				return
 			}

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -147,4 +148,24 @@ func TestAwaitShare(t *testing.T) {
 	}, waitFor, tick)
 	require.NoError(t, f.Unprepare(t.Context(), "uid-old"))
 	require.NoError(t, <-prepared)
+}
+
+// Driver rebinds can make a release outlast the usual wait.
+func TestAwaitSlowRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const release = 25 * time.Second
+		f := newFixture(t, "a")
+		_, err := f.Prepare(t.Context(), newClaim("old", with("net", "a")))
+		require.NoError(t, err)
+		held, err := f.Executor.Lock(t.Context(), "uid-old")
+		require.NoError(t, err)
+		require.NoError(t, held.Restore(held.Rows()[0].With(func(r *tables.DRAAllocation) { r.Releasing = true })))
+		held.Unlock()
+		time.AfterFunc(release, func() { _ = f.Unprepare(t.Context(), "uid-old") })
+		ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
+		defer cancel()
+		start := time.Now()
+		f.AwaitDevices(ctx, newClaim("next", with("net", "a")))
+		require.Equal(t, release, time.Since(start))
+	})
 }
