@@ -14,6 +14,7 @@ need git git
 need mke2fs e2fsprogs
 need cpio cpio
 need dnsmasq dnsmasq-base
+need kea-dhcp4 kea-dhcp4-server
 need nft nftables
 need vtysh frr
 [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)

@@ -84,7 +84,7 @@ func devicesCommand(program func() *debugapi.Client) *cobra.Command {
 		},
 	}
 	cmd.PersistentFlags().StringVarP((*string)(&output), "output", "o", "table", "Format: table or json")
-	cmd.AddCommand(checkCommand(program, &output))
+	cmd.AddCommand(checkCommand(program, &output), interfacesCommand(program, &output))
 	return cmd
 }
 

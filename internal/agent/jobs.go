@@ -54,8 +54,6 @@ var sessionJobs = slices.Concat([]sessionJob{
 	{"quarantine", (*session).watchQuarantine, false},
 	{"addresses", (*session).keepAddresses, true},
 	{"announce", func(s *session, ctx context.Context, _ cell.Health) error { return s.announcer.Run(ctx) }, false},
-	{"dhcp", func(s *session, ctx context.Context, _ cell.Health) error { return s.Renewer.Run(ctx) }, false},
-	{"probes", func(s *session, ctx context.Context, _ cell.Health) error { return s.reporter.Run(ctx) }, false},
 	{"release-unclaimed", enableWhenConnected(allocation.StepReleaseOrphan), false},
 }, managerJobs(), []sessionJob{
 	{"health", func(s *session, ctx context.Context, _ cell.Health) error { return s.health.Run(ctx) }, false},

@@ -58,15 +58,15 @@ type Lifecycle struct {
 	Manager  *allocation.Manager
 	Restorer *allocation.Restorer
 	Hooks    *nri.Hooks
-	Renewer  *dhcp.Renewer
 }
 
 // NewLifecycle connects the components. The agent calls it with the real kernel and API server, and the simulation
 // with simulated ones.
 func NewLifecycle(p LifecycleParams) *Lifecycle {
 	p.Node.RefusedHandlers = executor.Handlers(p.Config.RefusedRuntimeHandlers)
-	p.Node.Leases = p.DHCP
-	p.Node.AddressSteps = append([]executor.AddressStep{dhcp.Step{Servers: p.DHCP}}, p.Node.AddressSteps...)
+	leases := dhcp.Step{Servers: p.DHCP}
+	p.Node.Leases = leases
+	p.Node.AddressSteps = append([]executor.AddressStep{leases}, p.Node.AddressSteps...)
 	exec := executor.New(p.Logger, p.DB, p.Allocations, p.Node, p.MoveMetrics)
 	hooks := nri.New(exec, p.AdmitBySpec, p.Node.Events, p.Logger)
 	hooks.PreparedPods = exec.PreparedPods
@@ -87,6 +87,6 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		Sandboxes: hooks, SandboxesOf: hooks.KnownSandboxesOf, Events: p.Node.Events, Metrics: p.ClaimMetrics,
 		Status: p.Status, MayUse: p.MayUse, BeforeWork: p.BeforeWork,
 	})
-	renewer := &dhcp.Renewer{Logger: p.Logger, Servers: p.DHCP, Devices: exec}
-	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks, Renewer: renewer}
+	manager.Enable(allocation.StepLease, allocation.StepProbe)
+	return &Lifecycle{Manager: manager, Restorer: restorer, Hooks: hooks}
 }

@@ -50,7 +50,6 @@ type session struct {
 	inventory *inventory.Inventory
 	mover     *podnet.Mover
 	announcer *podnet.Announcer
-	reporter  *dad.Reporter
 	writer    *claimstatus.Writer
 	gate      *cdi.Files
 	metadata  *metadata.Files
@@ -99,7 +98,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Logger: log, Driver: driver, Node: node,
 		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
-		Owed: book.ClaimsToReprepare, Attributes: state.pools.attributes, RDMADevices: rdmaport.In,
+		Owed: book.ClaimsToReprepare, Attributes: state.pools.attributes, GateOpened: gate.WasOpened, RDMADevices: rdmaport.In,
 	})
 	keeper := ipam.NewBackgroundKeeper(ipam.Params{
 		Logger: log, Objects: a.networks, Node: node, Held: state.held, Metrics: a.metrics.ipam,
@@ -125,7 +124,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 	})
 	resolver := ipam.NewResolver(a.networks, a.node.labels, state.sharedSegment)
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: node, AddressesOf: hostnet.InterfaceAddresses(log)}
-	servers, prober := dhcp.NewClient(log), dad.Prober{Logger: log}
+	servers, prober := dhcp.NewClient(log, clusterCIDRs), dad.Prober{Logger: log}
 	preventer := &dad.Preventer{
 		Probes: prober, Allocated: ipam.Replacer{Keeper: keeper.Keeper, Resolver: resolver},
 		Leased: dhcp.Step{Servers: servers}, Events: a.events,
@@ -136,7 +135,8 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Node: executor.Dependencies{
 			Links: host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
 			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
-			AddressSteps: []executor.AddressStep{preventer},
+			AddressSteps: []executor.AddressStep{preventer}, EarlyGate: gate, Restarts: guard.Restarts,
+			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events},
 		},
 		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: guard.Permit, Events: a.events,
@@ -150,7 +150,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Logger: log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
 		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: log}, Quarantine: state.quarantine,
 		Events: a.events, Metrics: a.metrics.health, ExamineShare: a.Config.examineShare(),
-		Bonds: health.Kernel{Logger: log},
+		FailedMembers: lifecycle.Manager.SetFailedMembers,
 	})
 	plugin := nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, lifecycle.Hooks, a.metrics.nri, a.Logger)
 	compared := make(chan struct{})
@@ -169,8 +169,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Lifecycle: lifecycle, nodeState: state, agent: a, log: log, spec: *spec,
 		inventory: devices, mover: host.Mover, announcer: host.Announcer, writer: writer, gate: gate, metadata: files,
 		keeper: keeper, guard: guard, health: monitor, nri: plugin, kubelet: kubelet,
-		reporter: &dad.Reporter{Logger: log, Probes: prober, Devices: lifecycle.Manager.Executor, Events: a.events},
-		configs:  configs, managers: runners, fromLast: a.last != nil, compared: compared,
+		configs: configs, managers: runners, fromLast: a.last != nil, compared: compared,
 	}
 }
 

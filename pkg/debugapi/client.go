@@ -60,15 +60,23 @@ func (c *Client) DumpTable(ctx context.Context, table string) (json.RawMessage, 
 
 // Devices returns the driver's devices.
 func (c *Client) Devices(ctx context.Context) ([]Device, error) {
-	body, err := c.get(ctx, "/networkdriver", http.StatusOK)
+	return getList[Device](ctx, c, "/networkdriver", "devices")
+}
+
+// Interfaces returns the interfaces of the node's pods.
+func (c *Client) Interfaces(ctx context.Context) ([]Interface, error) {
+	return getList[Interface](ctx, c, "/networkdriver/interfaces", "interfaces")
+}
+
+func getList[T Device | Interface](ctx context.Context, c *Client, path, what string) (list []T, _ error) {
+	body, err := c.get(ctx, path, http.StatusOK)
 	if err != nil {
 		return nil, err
 	}
-	var devices []Device
-	if err := json.Unmarshal(body, &devices); err != nil {
-		return nil, fmt.Errorf("decode the devices: %w", err)
+	if err := json.Unmarshal(body, &list); err != nil {
+		return nil, fmt.Errorf("decode the %s: %w", what, err)
 	}
-	return devices, nil
+	return list, nil
 }
 
 // Status returns the program's health.

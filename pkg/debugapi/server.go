@@ -97,6 +97,9 @@ func NewHandler(p Params) http.Handler {
 	mux.HandleFunc("GET /networkdriver", func(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusOK, Devices(db))
 	})
+	mux.HandleFunc("GET /networkdriver/interfaces", func(w http.ResponseWriter, r *http.Request) {
+		writeJSON(w, http.StatusOK, Interfaces(db))
+	})
 	mux.HandleFunc("GET /config", func(w http.ResponseWriter, r *http.Request) {
 		values := make(map[string]string, len(p.Settings))
 		for name, value := range p.Settings {

@@ -30,7 +30,7 @@ var foreignNames = strings.Fields(`
 	--reuse-values --shell-sock-path
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox CreateContainerError
 	addSourceHints bpf.vlanBypass cleanState
-	bnxt_re fail_over_mac max_bonds ib_umad ib_write_bw mlx5_ib spc_t
+	bnxt_re fail_over_mac lacp_rate xmit_hash_policy plugin_request_timeout max_bonds ib_umad ib_write_bw mlx5_ib spc_t
 `)
 
 var generatedPages = []string{"Documentation/api.md", "Documentation/helm-values.md"}

@@ -192,6 +192,7 @@ func (u use) String() string { return fmt.Sprintf("%s of %s, claim %v", u.device
 // uses returns the addresses in use on all nodes.
 func (s *sim) uses() []use {
 	var uses []use
+	counted := map[*vf]bool{} // a bond has several members
 	add := func(node, device string, addresses []netip.Prefix, claims ...kubetypes.UID) {
 		for _, a := range addresses {
 			uses = append(uses, use{a.Addr(), node, device, claims})
@@ -203,7 +204,10 @@ func (s *sim) uses() []use {
 			for _, c := range ns.pod.claims {
 				claims = append(claims, c.uid)
 			}
-			add(nodeName, v.name, v.addresses, claims...)
+			if link := s.kernel.interfaceOf(v); !counted[link] {
+				counted[link] = true
+				add(nodeName, link.name, link.addresses, claims...)
+			}
 		}
 	}
 	for _, n := range s.others {
@@ -251,11 +255,12 @@ func (s *sim) addressViolations(allocated map[string]*claim) []string {
 		if s.usesDHCP() {
 			want = 1
 		}
-		if s.needsLease(c, v) && !s.kernel.namespaces[v.netns].own && !v.leased.valid() {
-			say("%s of claim %s has no lease", v, c.name)
+		if s.isBond(c) && s.kernel.namespaces[v.netns].own {
+			continue // the pod has taken the member out of its bond
 		}
-		if s.isBond(c) && c.devices()[0] != v.name {
-			want = 0
+		v = s.kernel.interfaceOf(v)
+		if s.needsLease(c) && !s.kernel.namespaces[v.netns].own && !v.leased.valid() {
+			say("%s of claim %s has no lease", v, c.name)
 		}
 		if len(v.addresses) != want {
 			say("%s of claim %s has addresses %v", v, c.name, v.addresses)

@@ -71,6 +71,8 @@ type agentRun struct {
 	drivers keylock.Locks[string]
 	away    map[string]bool
 
+	lockUse lockUse
+
 	// serving is true while kubelet can call.
 	serving bool
 
@@ -107,7 +109,8 @@ func (s *sim) startAgent() {
 	})
 	a.gate = cdi.NewFiles(cdi.Params{Logger: log, Folder: s.cdiDir(), Driver: driverName})
 	a.metadata = metadata.New(metadata.Params{
-		Logger: log, Driver: driverName, Node: nodeName, PluginDir: s.pluginDir(), CDIFolder: s.cdiDir(), Client: &kubernetes.Clientset{},
+		GateOpened: a.gate.WasOpened,
+		Logger:     log, Driver: driverName, Node: nodeName, PluginDir: s.pluginDir(), CDIFolder: s.cdiDir(), Client: &kubernetes.Clientset{},
 		DB: a.db, Devices: a.devices, Allocations: a.allocations, Owed: a.journal.ClaimsToReprepare, Attributes: func(string) pools.Attributes { return nil },
 	})
 	a.writer = claimstatus.NewWriter(claimstatus.WriterParams{
@@ -194,7 +197,7 @@ func (a *agentRun) session() {
 	if !s.mutant.keepAll {
 		go func() { _ = a.keeper.Run(ctx("addresses")) }()
 	}
-	go func() { _ = a.Renewer.Run(ctx("dhcp")) }()
+	go a.watchMembers()
 	go a.discover()
 	go a.ensure(ctx("ensure"))
 	_, discovered := a.devices.Initialized(a.db.ReadTxn())

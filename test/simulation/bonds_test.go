@@ -5,6 +5,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -12,7 +13,9 @@ import (
 	"time"
 
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -36,28 +39,137 @@ func (s *sim) linkName(c *claim, request int) string {
 
 // joinBond adds a link that has entered the namespace to its bond. It is a step of its own, so that the agent can be
 // killed while a member is in the pod but not in the bond.
-func (w *simNode) joinBond(ctx context.Context, netns string, dev types.Device, config types.DeviceConfig) {
+func (w *simNode) joinBond(ctx context.Context, netns string, dev types.Device, config types.DeviceConfig,
+) (found *types.Attachment, err error) {
+	k := w.sim.kernel
 	w.sim.do(&call{
 		process: w.process, key: actorOf(ctx) + ": add " + dev.IfName() + " to its bond", takes: w.kernelTime(),
 		effect: func() {
-			if v := w.sim.kernel.vf(dev.IfName()); v.netns == netns {
-				v.bond = config.BondName()
+			v, ns, name := k.vf(dev.IfName()), k.namespaces[netns], config.BondName()
+			if v.netns != netns || ns == nil {
+				err = errors.New("the link has disappeared")
+				return
 			}
+			if ns.bonds == nil {
+				ns.bonds = map[string]*vf{}
+			}
+			if ns.bonds[name] == nil {
+				ns.bonds[name] = &vf{id: 100 + v.id, netns: netns, ifName: name, active: v, entered: time.Now()}
+			}
+			bond := ns.bonds[name]
+			for row := range w.allocations.List(w.db.ReadTxn(), tables.AllocationsByPod(ns.pod.uid)) {
+				if row.Config.BondName() == name && row.Config.BondMember == 0 {
+					bond.name, bond.id = row.DeviceName, 100+k.vf(row.DeviceName).id
+				}
+			}
+			if v.bond = name; len(config.Joined.Addresses) > 0 {
+				bond.addresses = config.Joined.Addresses
+			}
+			found = k.describe(v)
 		},
+	})
+	return found, err
+}
+
+// interfaceOf returns the link that has the VF's addresses: its bond, or the VF itself. A bond has the device name of
+// its first member, and keeps its addresses while members come and go.
+func (k *kernel) interfaceOf(v *vf) *vf {
+	if ns := k.namespaces[v.netns]; ns != nil && ns.bonds[v.bond] != nil {
+		return ns.bonds[v.bond]
+	}
+	return v
+}
+
+// describe returns a link's attachment. A bond's first member stands for the bond.
+func (k *kernel) describe(v *vf) *types.Attachment {
+	a := v.attachment()
+	if bond := k.interfaceOf(v); bond != v && bond.name == v.name {
+		a = bond.attachment()
+		a.MemberIndex = v.attachment().IfIndex
+	}
+	return a
+}
+
+// RemoveRules deletes a bond that has no members. Rules are not simulated.
+func (w *simNode) RemoveRules(netns string, dev types.Device, config types.DeviceConfig) error {
+	if k, name := w.sim.kernel, config.BondName(); name != "" {
+		w.sim.do(&call{process: w.process, key: "remove the bond of " + dev.IfName(), effect: func() {
+			isMember := func(v *vf) bool { return v.bond == name }
+			if ns := k.namespaces[netns]; ns != nil && !slices.ContainsFunc(k.in(netns), isMember) {
+				delete(ns.bonds, name)
+			}
+		}})
+	}
+	return nil
+}
+
+func (w *simNode) SteerBond(working, _ []*types.Attachment) (bool, error) {
+	member := &types.Attachment{NetNS: working[0].NetNS, IfIndex: working[0].DeviceIndex()}
+	return false, w.changeAttached("steer the bond", member, func(v *vf) {
+		if !w.sim.interfaceMutant.noFailOver {
+			w.sim.kernel.interfaceOf(v).active = v
+		}
 	})
 }
 
-// checkBond checks that a container starts with all members in the bond, and with one set of addresses for them.
-func (s *sim) checkBond(ctr *container, c *claim) {
-	for i, device := range c.devices() {
-		switch v := s.kernel.vf(device); {
-		case v.netns != ctr.sandbox.netns || s.recentlyUpset(v):
-		case v.bond != c.ifName(0):
-			s.fail("container %s was started before %s had joined bond %s", ctr.name, v, c.ifName(0))
-		case (len(v.addresses) > 0) != (i == 0):
-			s.fail("container %s was started with the addresses %v for member %d of its bond", ctr.name, v.addresses, i)
+// watchMembers replaces the health monitor.
+func (a *agentRun) watchMembers() {
+	unplugged := func() sets.Set[string] {
+		failed := sets.New[string]()
+		for _, v := range a.sim.kernel.vfs {
+			if v.unplugged {
+				failed.Insert(v.name)
+			}
 		}
+		return failed
 	}
+	for reported := sets.Set[string](nil); ; a.Manager.SetFailedMembers(reported) {
+		a.sim.do(&call{
+			process: a.process, key: "examine bond members", poll: true,
+			ready:  func() bool { return reported == nil || !reported.Equal(unplugged()) },
+			effect: func() { reported = unplugged() },
+		})
+	}
+}
+
+// checkBond checks that a container starts with a bond that has a member and its addresses.
+func (s *sim) checkBond(ctr *container, c *claim) {
+	usable := func(device string) bool {
+		v := s.kernel.vf(device)
+		return s.lostUnseen(v) || v.netns == ctr.sandbox.netns+"-own" ||
+			v.netns == ctr.sandbox.netns && v.bond == c.ifName(0) && len(s.kernel.interfaceOf(v).addresses) > 0
+	}
+	if !slices.ContainsFunc(c.devices(), usable) {
+		s.fail("container %s was started before bond %s had a member and its addresses", ctr.name, c.ifName(0))
+	}
+}
+
+// loseBondMembers unplugs each member of a bond with a lease. Then the first member disappears, and containers restart.
+func loseBondMembers(s *sim) {
+	p := s.networkPod("bonded", 2)
+	s.converge("after the start")
+	first, second := s.kernel.vf(p.claims[0].devices()[0]), s.kernel.vf(p.claims[0].devices()[1])
+	bond := s.kernel.interfaceOf(second)
+	for _, v := range []*vf{first, second} {
+		v.unplugged = true
+		s.within(time.Second, "the bond leaves its failed member", func() bool { return bond.active != v })
+		v.unplugged = false
+	}
+
+	first.present, first.upset, first.netns = false, time.Now(), ""
+	for _, when := range []string{"on the remaining member", "after a restart of the agent"} {
+		if s.runFor(2*leaseTime, func() bool { return !bond.leased.valid() }); !bond.leased.valid() {
+			s.fail("the bond has lost its lease %s", when)
+		}
+		for _, c := range p.containers {
+			s.runtime.exit(c)
+		}
+		s.within(time.Second, "the containers restart "+when, func() bool { return !s.kubelet.fallen(p) })
+		s.killAgent()
+		s.startAgent()
+	}
+	first.make()
+	s.converge("after the member is back")
 }
 
 // TestKilledBeforeMemberJoins kills the agent while a member without addresses is in the pod but not yet in its bond.

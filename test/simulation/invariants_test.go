@@ -43,6 +43,7 @@ func (s *sim) check() {
 	s.checkCommitted()
 	s.checkAddresses()
 	s.checkOpened()
+	s.checkLockUse()
 	for _, v := range s.kernel.vfs {
 		ns := s.kernel.namespaces[v.netns]
 		if !v.hasLink() || ns == nil {
@@ -54,8 +55,8 @@ func (s *sim) check() {
 			return
 		}
 		s.checkKept(v)
-		s.checkProbed(v, c)
-		s.checkLease(v, ns.pod)
+		s.checkProbed(s.kernel.interfaceOf(v), c)
+		s.checkLease(s.kernel.interfaceOf(v), ns.pod)
 		if v.hasVLAN() && v.vlan != c.vlan && s.unrepaired(v) {
 			s.fail("%s is in pod %s in another VLAN than %d of claim %s, and is not repaired", v, ns.pod.name, c.vlan, c.name)
 		}
@@ -152,18 +153,19 @@ func (s *sim) checkStarted(ctr *container, had []*vf, read []v1beta1.Device) {
 		if !c.reservedFor(p) {
 			continue
 		}
-		if !slices.ContainsFunc(c.devices(), func(device string) bool { return s.lostUnseen(s.kernel.vf(device)) }) {
-			s.checkRead(ctr, c, read)
-		}
 		if s.isBond(c) {
 			s.checkBond(ctr, c)
+			continue
+		}
+		if !slices.ContainsFunc(c.devices(), func(device string) bool { return s.lostUnseen(s.kernel.vf(device)) }) {
+			s.checkRead(ctr, c, read)
 		}
 		for _, device := range c.devices() {
 			if v := s.kernel.vf(device); !s.has(ctr, c, v) && !s.lostUnseen(v) {
 				s.fail("container %s of pod %s was started in %s without %s of claim %s", ctr.name, p.name, sb.id, v, c.name)
-			} else if c.network != "" && !s.isBond(c) && v.netns == sb.netns && len(v.addresses) == 0 && !s.recentlyUpset(v) {
+			} else if c.network != "" && v.netns == sb.netns && len(v.addresses) == 0 && !s.recentlyUpset(v) {
 				s.fail("container %s of pod %s was started before %s had its addresses", ctr.name, p.name, v)
-			} else if s.needsLease(c, v) && v.netns == sb.netns && time.Since(v.entered) < leaseTime/2 &&
+			} else if s.needsLease(c) && v.netns == sb.netns && time.Since(v.entered) < leaseTime/2 &&
 				!v.leased.valid() && !s.recentlyUpset(v) {
 				s.fail("container %s of pod %s was started before %s had a lease", ctr.name, p.name, v)
 			}

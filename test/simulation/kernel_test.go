@@ -55,6 +55,9 @@ type vf struct {
 	mac    string
 	// bond is the bond that the link has joined since it last entered a pod.
 	bond string
+	// unplugged is true if the VF passes no traffic although it has a carrier. active is a bond's active member.
+	unplugged bool
+	active    *vf
 	// addresses are the addresses that the link got when it last entered a pod. Outside a pod it has none.
 	addresses []netip.Prefix
 	leased    leased
@@ -74,6 +77,8 @@ type namespace struct {
 	pod  *pod
 	// own is true for a namespace that the pod created itself.
 	own bool
+	// bonds has the bonds by name. See [kernel.interfaceOf].
+	bonds map[string]*vf
 }
 
 func newKernel(s *sim, vfs int) *kernel {
@@ -226,7 +231,7 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 	if v.netns == "" && !v.virtual && v.links != link {
 		return nil, podnet.ErrLinkReplaced
 	}
-	if name == "" {
+	if name == "" || config.Bond != nil && v.netns == netns {
 		name = v.ifName
 	}
 	if k.nameIn(netns, name, v) != name {
@@ -234,7 +239,7 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 	}
 	entered := v.netns != netns
 	v.netns, v.ifName, v.addresses = netns, name, nil
-	if config.Joined != nil {
+	if config.Joined != nil && config.Bond == nil {
 		v.addresses = config.Joined.Addresses
 	}
 	if config.KeepAddresses {
@@ -277,7 +282,7 @@ func (k *kernel) where(netns string, dev types.Device) podnet.Location {
 	case !v.hasLink():
 		return podnet.Location{Why: "the device has no driver"}
 	case v.netns != "" && v.netns == netns:
-		return podnet.Location{Place: podnet.InPod, Attachment: v.attachment()}
+		return podnet.Location{Place: podnet.InPod, Attachment: k.describe(v), NoMaster: v.bond == ""}
 	case v.netns == "":
 		return podnet.Location{Place: podnet.OnHost}
 	default:

@@ -8,11 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"testing"
-	"testing/synctest"
+	"slices"
 	"time"
 
-	kubetypes "k8s.io/apimachinery/pkg/types"
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -79,7 +78,7 @@ func (c dhcpClient) exchange(ctx context.Context, what string, row *tables.DRAAl
 		early: func() bool { return ctx.Err() != nil },
 		effect: func() {
 			err = errors.New("no DHCP server answered")
-			inPod := s.kernel.vf(row.PreparedDevice.IfName()).netns == row.Attachment.NetNS
+			inPod := s.kernel.linkOf(row.Attachment) != nil
 			if ctx.Err() == nil && inPod && !s.dhcp.down && !s.chance(s.faults.kernel) {
 				err = serve()
 			}
@@ -89,7 +88,11 @@ func (c dhcpClient) exchange(ctx context.Context, what string, row *tables.DRAAl
 }
 
 func (c dhcpClient) Acquire(ctx context.Context, row *tables.DRAAllocation) (lease *types.Lease, err error) {
-	err = c.exchange(ctx, "acquire", row, span{0, 3 * time.Second}, func() (err error) {
+	takes := span{0, 3 * time.Second}
+	if c.sim.dhcp.down {
+		takes = span{35 * time.Second, 35 * time.Second}
+	}
+	err = c.exchange(ctx, "acquire", row, takes, func() (err error) {
 		lease, err = c.sim.dhcp.grant(clientOf(row), true)
 		return err
 	})
@@ -97,6 +100,9 @@ func (c dhcpClient) Acquire(ctx context.Context, row *tables.DRAAllocation) (lea
 }
 
 func (c dhcpClient) Renew(ctx context.Context, row *tables.DRAAllocation) (lease *types.Lease, err error) {
+	if c.sim.interfaceMutant.noRenewal {
+		return nil, errors.New("not asked")
+	}
 	err = c.exchange(ctx, "renew", row, span{0, time.Second}, func() (err error) {
 		lease, err = c.sim.dhcp.grant(clientOf(row), false)
 		return err
@@ -117,11 +123,18 @@ func (c dhcpClient) Decline(ctx context.Context, row *tables.DRAAllocation) erro
 	return c.Release(ctx, row)
 }
 
+func (dhcpClient) AwaitCarrier(context.Context, *types.Attachment) error { return nil }
+
+// InTemporaryNetNS fails, so the lease of a deleted sandbox expires.
+func (*simNode) InTemporaryNetNS(func(string) error) error { return errors.ErrUnsupported }
+
 // linkOf returns the link of an attachment, or nil.
 func (k *kernel) linkOf(a *types.Attachment) *vf {
 	for _, v := range k.in(a.NetNS) {
-		if v.attachment().IfIndex == a.IfIndex {
-			return v
+		for _, link := range []*vf{v, k.interfaceOf(v)} {
+			if link.attachment().IfIndex == a.IfIndex || a.IfIndex == 0 && link.ifName == a.IfName {
+				return link
+			}
 		}
 	}
 	return nil
@@ -129,10 +142,10 @@ func (k *kernel) linkOf(a *types.Attachment) *vf {
 
 // changeAttached changes the link of an attachment.
 func (w *simNode) changeAttached(what string, a *types.Attachment, change func(*vf)) error {
-	return w.ask(w.ctx, fmt.Sprint(what, " of link ", a.IfIndex, " in ", a.NetNS), nil, func() error {
+	return w.ask(w.ctx, fmt.Sprint(what, " of link ", a.IfName, a.IfIndex, " in ", a.NetNS), nil, func() error {
 		v := w.sim.kernel.linkOf(a)
 		if v == nil {
-			return errors.New("no such link")
+			return unix.ENODEV
 		}
 		change(v)
 		return nil
@@ -141,7 +154,8 @@ func (w *simNode) changeAttached(what string, a *types.Attachment, change func(*
 
 func (w *simNode) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
 	return w.changeAttached("remove an address", a, func(v *vf) {
-		if v.leased.address == address {
+		v.addresses = slices.DeleteFunc(slices.Clone(v.addresses), func(own netip.Prefix) bool { return own == address })
+		if v.leased.address == address && !w.sim.interfaceMutant.keepLeased {
 			v.leased = leased{}
 		}
 	})
@@ -164,55 +178,41 @@ func (s *sim) checkLease(v *vf, p *pod) {
 	}
 }
 
-// needsLease reports whether the link should have a leased address.
-func (s *sim) needsLease(c *claim, v *vf) bool {
-	return s.usesDHCP() && c.network != "" && (!s.isBond(c) || c.devices()[0] == v.name)
-}
+// needsLease reports whether the claim's interfaces should have leased addresses.
+func (s *sim) needsLease(c *claim) bool { return s.usesDHCP() && c.network != "" }
 
-// TestLeases takes a bond and a single VF through an agent restart and an outage of the DHCP server.
-func TestLeases(t *testing.T) {
-	const seed = 7 // has DHCP and bonds
-	dir := stateDir(t)
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(seed, dir, mutant{})
-		s.startAgent()
-		s.startKubelet(map[kubetypes.UID]*claimInfo{})
-		go s.controlPlane()
-		for _, c := range s.api.newPod("leased", nil, 2, 1).claims {
-			c.network, c.vlan = theNetwork.Name, int(theNetwork.Spec.Vlan)
-		}
-		leases := func() (valid int) {
-			for _, v := range s.kernel.vfs {
-				if v.netns != "" && v.leased.valid() {
-					valid++
-				}
-			}
-			return valid
-		}
-		s.converge("after the start")
-		s.killAgent()
-		s.startAgent()
-		if s.runFor(3*leaseTime, func() bool { return leases() != 2 }); leases() != 2 {
-			s.fail("%d leases are left after a restart of the agent", leases())
-		}
-
-		s.dhcp.down = true
-		s.runFor(leaseTime+time.Second, func() bool { return false })
-		for row := range s.agent.allocations.All(s.agent.db.ReadTxn()) {
-			if row.LostLease() != row.Config.UsesDHCP() || leases() != 0 {
-				s.fail("%s: LostLease is %v without a server, and %d leases are left",
-					row.DeviceName, row.LostLease(), leases())
+// keepLeases takes a bond and a single VF through an agent restart and an outage of the DHCP server.
+func keepLeases(s *sim) {
+	s.networkPod("leased", 2, 1)
+	leases := func() (valid int) {
+		for _, v := range s.kernel.vfs {
+			if link := s.kernel.interfaceOf(v); v.netns != "" && link.name == v.name && link.leased.valid() {
+				valid++
 			}
 		}
-		s.dhcp.down = false
-		s.converge("after the server is back")
+		return valid
+	}
+	s.converge("after the start")
+	s.killAgent()
+	s.startAgent()
+	if s.runFor(3*leaseTime, func() bool { return leases() != 2 }); leases() != 2 {
+		s.fail("%d leases are left after a restart of the agent", leases())
+	}
 
-		s.endAll()
-		s.runFor(time.Minute, func() bool { return leases() == 0 && len(s.runtime.sandboxes) == 0 })
-		if s.dhcp.bindings != [256]binding{} {
-			s.fail("the leases were not released: %v", s.dhcp.bindings[:4])
+	s.dhcp.down = true
+	s.runFor(leaseTime+time.Second, func() bool { return false })
+	for row := range s.agent.allocations.All(s.agent.db.ReadTxn()) {
+		if row.LostLease() != row.Config.UsesDHCP() || leases() != 0 {
+			s.fail("%s: LostLease is %v without a server, and %d leases are left",
+				row.DeviceName, row.LostLease(), leases())
 		}
-		s.shutdown()
-		result{seed: seed, steps: s.steps, failure: s.failure, trace: s.trace}.report(t)
-	})
+	}
+	s.dhcp.down = false
+	s.converge("after the server is back")
+
+	s.endAll()
+	s.runFor(time.Minute, func() bool { return leases() == 0 && len(s.runtime.sandboxes) == 0 })
+	if s.dhcp.bindings != [256]binding{} {
+		s.fail("the leases were not released: %v", s.dhcp.bindings[:4])
+	}
 }

@@ -113,9 +113,9 @@ func (a *agentRun) removeMetadata(claim *claimInfo) error {
 }
 
 // readAll returns the metadata that a container with these mounts reads.
-func readAll(mounts []*specs.Mount) (devices []v1beta1.Device, err error) {
+func readAll(mounts []*specs.Mount, readFile func(string) ([]byte, error)) (devices []v1beta1.Device, err error) {
 	for _, m := range mounts {
-		data, err := os.ReadFile(m.HostPath)
+		data, err := readFile(m.HostPath)
 		if err != nil {
 			return nil, fmt.Errorf("mount %s: %w", m.HostPath, err)
 		}

@@ -84,7 +84,7 @@ func (w *simNode) Attach(ctx context.Context, netns string, dev types.Device, li
 		return err
 	})
 	if err == nil && config.Bond != nil {
-		w.joinBond(ctx, netns, dev, config)
+		return w.joinBond(ctx, netns, dev, config)
 	}
 	return found, err
 }
@@ -103,9 +103,7 @@ func (w *simNode) Detach(ctx context.Context, netns string, dev types.Device) er
 	})
 }
 
-// RemoveRules does nothing, because only a network's VLAN and addresses are simulated.
-func (w *simNode) RemoveRules(string, types.Device, types.DeviceConfig) error { return nil }
-func (w *simNode) Announce(*types.Attachment, types.DeviceConfig)             {}
+func (w *simNode) Announce(*types.Attachment, types.DeviceConfig) {}
 func (w *simNode) Of(d *tables.DRADevice, _ iter.Seq[*tables.DRAAllocation]) string {
 	return poolOf(d.Name)
 }
@@ -394,6 +392,6 @@ func (w *simNode) dependencies() executor.Dependencies {
 			Probes: w, Allocated: ipam.Replacer{Keeper: w.keeper.Keeper, Resolver: w.resolver},
 			Leased: dhcp.Step{Servers: dhcpClient{w}}, Events: w,
 		}},
-		Interfaces: w,
+		Interfaces: w, EarlyGate: w, Restarts: w.restarts, Prober: w,
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/containerd/nri/pkg/api"
@@ -20,6 +21,7 @@ import (
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/util/keylock"
 )
 
 // requestTimeout is how long the runtime waits for a plugin.
@@ -36,6 +38,8 @@ type containerRuntime struct {
 	// A plugin is synchronized only while no request is running.
 	requests int
 	syncing  bool
+	// lock is held during each hook, whichever pod it is for.
+	lock keylock.Locks[struct{}]
 }
 
 // sandbox is a pod sandbox.
@@ -54,6 +58,8 @@ type container struct {
 	claims  []*claim
 	sandbox *sandbox
 	started bool
+	// refusals counts the failed attempts to create or start the container.
+	refusals int
 	// opened lists the VFs whose device files the container has open.
 	opened []opened
 }
@@ -120,11 +126,21 @@ func (r *containerRuntime) begin(what string, effect func()) (end func()) {
 
 // hook calls the plugin, if one is connected. A hook that times out fails the request.
 func (r *containerRuntime) hook(what string, work func(context.Context, *agentRun) error) error {
+	unlock, err := r.lock.Lock(r.process.ctx, struct{}{})
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	r.sim.do(&call{process: r.process, key: "lock for " + what, poll: true})
 	a := r.plugin
 	if a == nil {
 		return nil
 	}
-	return r.sim.ask(r.process, a, what, requestTimeout, func(ctx context.Context) error { return work(ctx, a) })
+	return r.sim.ask(r.process, a, what, requestTimeout, func(ctx context.Context) error {
+		began, err := time.Now(), work(ctx, a)
+		a.lockUse.add(began)
+		return err
+	})
 }
 
 // run creates a sandbox for the pod.
@@ -142,6 +158,7 @@ func (r *containerRuntime) run(pod *pod) error {
 	})
 	if err == nil {
 		err = r.hook("RunPodSandbox "+sb.id, func(ctx context.Context, a *agentRun) error {
+			defer s.interfaceMutant.afterHook(ctx, a, pod)
 			return a.Hooks.RunPodSandbox(ctx, sb.event(true))
 		})
 	}
@@ -170,7 +187,7 @@ func (r *containerRuntime) resolve(c *container) (all specs.ContainerEdits, err 
 					return all, fmt.Errorf("unresolvable CDI devices %s", id)
 				}
 				all.Env, all.DeviceNodes = append(all.Env, edits.Env...), append(all.DeviceNodes, edits.DeviceNodes...)
-				all.Mounts = append(all.Mounts, edits.Mounts...)
+				all.Mounts, all.Hooks = append(all.Mounts, edits.Mounts...), append(all.Hooks, edits.Hooks...)
 			}
 		}
 	}
@@ -190,7 +207,9 @@ func (r *containerRuntime) cdiDevice(id string) (edits specs.ContainerEdits, ok 
 		}
 		for _, d := range spec.Devices {
 			if spec.Kind+"="+d.Name == id {
-				return d.ContainerEdits, true
+				edits = d.ContainerEdits
+				edits.Env, edits.Hooks = append(edits.Env, spec.ContainerEdits.Env...), spec.ContainerEdits.Hooks
+				return edits, true
 			}
 		}
 	}
@@ -224,9 +243,18 @@ func (r *containerRuntime) start(sb *sandbox, c *container) error {
 			if a.sim.mutant.admitAll {
 				return nil
 			}
-			_, _, err := a.Hooks.CreateContainer(ctx, sb.event(true), ctr)
+			adjustment, _, err := a.Hooks.CreateContainer(ctx, sb.event(true), ctr)
+			for _, hook := range adjustment.GetHooks().GetCreateRuntime() {
+				edits.Hooks = append(edits.Hooks, &specs.Hook{Args: hook.Args})
+			}
 			return err
 		})
+	}
+	readFile := os.ReadFile
+	if err == nil && len(edits.Hooks) > 0 {
+		end = sync.OnceFunc(end)
+		readFile, err = r.waitInHook(sb, edits, end)
+		had, created = s.kernel.in(sb.netns), time.Now()
 	}
 	takes := span{time.Millisecond, 30 * time.Millisecond}
 	if s.chance(s.faults.starved) {
@@ -236,7 +264,7 @@ func (r *containerRuntime) start(sb *sandbox, c *container) error {
 		end()
 		var read []v1beta1.Device
 		if err == nil {
-			read, err = readAll(edits.Mounts)
+			read, err = readAll(edits.Mounts, readFile)
 		}
 		switch {
 		case err != nil:
@@ -257,6 +285,7 @@ func (r *containerRuntime) start(sb *sandbox, c *container) error {
 			s.checkStarted(c, had, read)
 			return
 		}
+		c.refusals++
 		s.note("  not started: %v", err)
 	}})
 	return err

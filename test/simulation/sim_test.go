@@ -39,18 +39,20 @@ type sim struct {
 	trace   []string
 	failure string
 
-	faults  faults
-	mutant  mutant
-	kernel  *kernel
-	api     *apiServer
-	runtime *containerRuntime
-	kubelet *kubelet
-	agent   *agentRun
-	world   *process // never killed: the control plane, failure injection and the kernel
-	dir     string   // of the node's files
-	bootID  string
-	others  []*otherNode
-	dhcp    dhcpServer
+	faults faults
+	mutant mutant
+	// interfaceMutant is separate, because a mutant turns off bonds, leases and early gates.
+	interfaceMutant interfaceMutant
+	kernel          *kernel
+	api             *apiServer
+	runtime         *containerRuntime
+	kubelet         *kubelet
+	agent           *agentRun
+	world           *process // never killed: the control plane, failure injection and the kernel
+	dir             string   // of the node's files
+	bootID          string
+	others          []*otherNode
+	dhcp            dhcpServer
 	// killAfter, if not empty, kills the agent after the effect of the first call whose name contains it.
 	killAfter string
 	names     int

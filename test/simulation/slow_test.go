@@ -53,7 +53,7 @@ func (w *simNode) Probe(ctx context.Context, a *types.Attachment, addresses []ne
 ) (conflicts []dad.Conflict, err error) {
 	s := w.sim
 	s.do(&call{
-		process: w.process, key: fmt.Sprint(actorOf(ctx), ": probe link ", a.IfIndex), takes: span{0, 3 * time.Second},
+		process: w.process, key: fmt.Sprint(actorOf(ctx), ": probe link ", a.IfName), takes: span{0, 3 * time.Second},
 		early: func() bool { return ctx.Err() != nil },
 		effect: func() {
 			switch v := s.kernel.linkOf(a); {
@@ -72,6 +72,19 @@ func (w *simNode) Probe(ctx context.Context, a *types.Attachment, addresses []ne
 		},
 	})
 	return conflicts, err
+}
+
+// Report probes an interface that is in use.
+func (w *simNode) Report(ctx context.Context, row *tables.DRAAllocation) (result tables.ProbeResult, final bool) {
+	w.sim.do(&call{
+		process: w.process, key: actorOf(ctx) + ": probe", takes: span{0, time.Second}, poll: true,
+		effect: func() {
+			if w.sim.chance(w.sim.faults.foreign) {
+				result.Conflicts = "another host has an address of " + row.DeviceName
+			}
+		},
+	})
+	return result, result.Conflicts == ""
 }
 
 func (w *simNode) DuplicateAddress(row *tables.DRAAllocation, message string) {

@@ -53,7 +53,8 @@ func numberBondMembers(devices []*wanted) error {
 	return nil
 }
 
-// checkBondUplinks refuses a bond whose members would fail together, unless the claim allows that.
+// checkBondUplinks refuses a bond whose members would fail together, unless the claim allows that. It also
+// refuses LACP on VFs.
 func checkBondUplinks(devices []*wanted) error {
 	for _, members := range bondsOf(devices) {
 		if members[0].config.Bond.AllowSamePF {
@@ -61,6 +62,10 @@ func checkBondUplinks(devices []*wanted) error {
 		}
 		var used []string
 		for _, w := range members {
+			if w.config.Bond.Mode == types.Bond8023AD && w.entry != nil && w.entry.Manager == types.DeviceManagerTypeSRIOV {
+				return permanentError{fmt.Errorf("request %q: bond: a switch port has one LACP partner, which a VF cannot "+
+					"be; request physical NICs, or use the mode BalanceXOR", w.request)}
+			}
 			for _, uplink := range device.InfoOf(w.current()).Uplinks() {
 				if slices.Contains(used, uplink) {
 					return permanentError{fmt.Errorf("request %q: bond: two members of %s are on PF %s and would fail "+

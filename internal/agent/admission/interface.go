@@ -15,7 +15,9 @@ import (
 // withPreferredRoutes returns a copy of the network with the claim's preferred routes. Each of those routes replaces
 // the network's own preferred route to the same destination.
 func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network, error) {
-	if len(routes) == 0 {
+	// The IPv4 routes of a network with DHCP become part of the lease.
+	leased := func(r types.Route) bool { return n.DHCP != nil && r.To.Addr().Is4() }
+	if !slices.ContainsFunc(routes, func(r types.Route) bool { return !leased(r) }) {
 		return n, nil
 	}
 	var offer types.Offer
@@ -25,6 +27,9 @@ func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network
 	routes = slices.Clone(routes)
 	for i := range routes {
 		r := &routes[i]
+		if leased(*r) {
+			continue
+		}
 		subnets := slices.DeleteFunc(slices.Clone(offer.Subnets), func(s types.Subnet) bool {
 			return s.Prefix.Addr().Is4() != r.To.Addr().Is4()
 		})
@@ -42,7 +47,7 @@ func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network
 	}
 	offer.Routes = append(slices.DeleteFunc(slices.Clone(offer.Routes), func(own types.Route) bool {
 		return own.Preferred && slices.ContainsFunc(routes, func(r types.Route) bool { return r.To == own.To })
-	}), routes...)
+	}), slices.DeleteFunc(routes, leased)...)
 	joined := *n
 	joined.Offer = &offer
 	return &joined, nil
@@ -78,6 +83,7 @@ func (c *Checker) checkInterface(w *wanted) error {
 	if n.Offer != nil {
 		routes = n.Offer.Routes
 	}
+	routes = slices.Concat(routes, w.config.PreferredLeaseRoutes())
 	if slices.ContainsFunc(routes, func(r types.Route) bool { return r.Preferred }) {
 		return fmt.Errorf("request %q: routes: %w", w.request, podnet.ErrNoClusterCIDRs)
 	}

@@ -10,7 +10,9 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory/inventorytest"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -34,6 +36,7 @@ func TestBonds(t *testing.T) {
 		"two PFs":          {bond + `,"vlan":5}`, bond + `,"vlan":6}`, "pf1", ""},
 		"one PF":           {bond + `}`, bond + `}`, "pf0", "two members of bond0 are on PF pf0"},
 		"one PF, allowed":  {samePF, samePF, "pf0", ""},
+		"LACP on VFs":      {`{"bond":{"mode":"802.3ad"}}`, `{"bond":{"mode":"LACP"}}`, "pf1", "request physical NICs"},
 		"one member":       {bond + `}`, `{}`, "pf1", "bond0 needs 2 to 8 devices, but has 1"},
 		"two bonds of one": {bond + `}`, bond + `,"podIfName":"b"}`, "pf1", "needs 2 to 8 devices"},
 		"other parameters": {bond + `}`, bond + `,"mtu":1400}`, "pf1", "only vlan may differ"},
@@ -52,6 +55,15 @@ func TestBonds(t *testing.T) {
 		require.Equal(t, []string{"bond0", "bond0_0"}, ifNames(devices[0].config, devices[0].device))
 		require.Equal(t, []string{"bond0_1"}, ifNames(devices[1].config, devices[1].device))
 	}
+}
+
+func TestPreferredRouteOnDHCPNetwork(t *testing.T) {
+	w := wantVF(t, 0, "pf0", `{"network":"lan","routes":[{"to":"0.0.0.0/0","preferred":true}]}`)
+	var err error
+	w.config.Joined, err = withPreferredRoutes(&types.Network{DHCP: &v2alpha1.NetworkDHCP{}}, w.config.Routes)
+	require.NoError(t, err)
+	require.Len(t, w.config.MainRoutes(), 1, "the route conflicts with that of another interface")
+	require.ErrorIs(t, (&Checker{}).checkInterface(w), podnet.ErrNoClusterCIDRs)
 }
 
 func TestMACInUse(t *testing.T) {

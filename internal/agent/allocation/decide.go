@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/dhcp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -31,7 +33,8 @@ const (
 	PhaseQuarantined
 )
 
-// Step is background work on one claim. When several steps are due, the one that is declared first runs first.
+// Step is background work on one claim or on one of its interfaces. When several steps are due, the one that is
+// declared first runs first.
 type Step int
 
 const (
@@ -48,6 +51,12 @@ const (
 	StepReleaseOrphan
 	// StepRecheck tries again to restore a quarantined device.
 	StepRecheck
+	// StepFailOver moves a bond's traffic off its failed members, and back to those that work again.
+	StepFailOver
+	// StepLease renews an interface's DHCP lease, removes one that has ended, or obtains a new one.
+	StepLease
+	// StepProbe looks for other hosts that have an interface's addresses.
+	StepProbe
 	numSteps
 )
 
@@ -66,6 +75,9 @@ var policies = [numSteps]struct {
 	StepReassign:      {"reassign", time.Second, 2 * time.Second, 10 * time.Second},
 	StepReleaseOrphan: {"release-orphan", 30 * time.Second, time.Minute, 10 * time.Minute},
 	StepRecheck:       {"recheck", 10 * time.Second, 20 * time.Second, 10 * time.Minute},
+	StepFailOver:      {"fail-over", 0, time.Second, 10 * time.Second},
+	StepLease:         {"lease", 0, 2 * time.Second, 30 * time.Second},
+	StepProbe:         {"probe", 0, time.Minute, time.Minute},
 }
 
 func (s Step) String() string { return policies[s].name }
@@ -101,6 +113,8 @@ type claimState struct {
 	unpreparedAt time.Time
 	quarantined  bool
 	schedule     schedule
+	// podInterface is set instead of rows if the decision is about one interface of the claim.
+	podInterface interfaceState
 }
 
 func (c claimState) phase() Phase {
@@ -149,7 +163,7 @@ type decision struct {
 
 // decide chooses the next background step for a claim. It is a pure function.
 func decide(c claimState, seen observed) decision {
-	phase := c.phase()
+	phase, config := c.phase(), c.podInterface.config()
 	// Reassignment also covers a claim that lost only some devices, or whose release for the former pod is stuck.
 	outOfPod := len(c.rows) > 0 && !slices.ContainsFunc(c.rows, isAttached)
 	needed := [numSteps]bool{
@@ -159,10 +173,13 @@ func decide(c claimState, seen observed) decision {
 		StepReassign:      outOfPod || c.mustReprepare(),
 		StepReleaseOrphan: phase == PhasePrepared,
 		StepRecheck:       phase == PhaseQuarantined,
+		StepFailOver:      config.Bond != nil,
+		StepLease:         config.UsesDHCP(),
+		StepProbe:         config.Detection() != v2alpha1.DetectionOff,
 	}
 	var d decision
 	for step := noStep + 1; step < numSteps; step++ {
-		if !needed[step] || !seen.enabled[step] {
+		if !needed[step] || !seen.enabled[step] || c.podInterface.runs[step].final {
 			continue
 		}
 		t := c.schedule[step]
@@ -171,12 +188,14 @@ func decide(c claimState, seen observed) decision {
 			t.due = c.unpreparedAt.Add(answerTime)
 		case step == StepRelease && seen.sandboxEnded:
 			t.due = seen.now
+		case step == StepLease && config.Lease() != nil:
+			t.due = dhcp.NextAttempt(config.Lease(), c.podInterface.runs[step].began)
 		case t.due.IsZero():
 			t.due = seen.now.Add(policies[step].first)
 		}
 		d.schedule[step] = t
 		switch wait := t.due.Sub(seen.now); {
-		case d.step != noStep:
+		case d.step != noStep || c.podInterface.runs[step].cancel != nil:
 		case wait <= 0:
 			d.step, d.requeueAfter = step, 0
 		case d.requeueAfter == 0 || wait < d.requeueAfter:

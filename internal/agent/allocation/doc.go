@@ -26,6 +26,9 @@
 // StepRepair corrects drift in Prepared and Attached. A device whose journal entry cannot be restored is Quarantined
 // until StepRecheck can restore it, and it then continues as Prepared or Releasing.
 //
+// Each interface in a pod (package podinterface) has its own key in the work queue, for StepFailOver, StepLease and
+// StepProbe. Those steps wait for the network without a lock, and then apply the result under the claim's lock.
+//
 // Calls go one way:
 //
 //	kubelet (Prepare, Unprepare) --> Manager --+--> admission (checks only)
@@ -35,5 +38,5 @@
 // Kubelet and the runtime start their own steps. Everything else goes through one work queue, where [decide] chooses
 // the next step. All of them run the same executor code under the same claim locks. No step sleeps in a worker: a step
 // that has to wait fails and is scheduled again, and a slow move of devices continues in the background. A claim stays
-// Prepared, with its gate closed, until its attach has finished. StepReassign retries an attach that has failed.
+// Prepared, and no container starts, until its attach has finished. StepReassign retries an attach that has failed.
 package allocation

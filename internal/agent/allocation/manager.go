@@ -11,6 +11,7 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/cilium/networkdriver/internal/agent/admission"
@@ -64,11 +65,13 @@ type Manager struct {
 	running inflight.Tracker
 
 	mu sync.Mutex // guards the fields below
-	// tracked has the claims and quarantined devices that have a step scheduled or an observation pending.
+	// tracked has the interfaces in pods, and the other keys that have a step scheduled or an observation pending.
 	tracked map[Key]tracked
 	// unpreparedAt maps a claim UID to when kubelet was told that Unprepare succeeded.
 	unpreparedAt map[kubetypes.UID]time.Time
 	enabled      [numSteps]bool
+	// failedMembers names the bond members that cannot pass traffic. The set is replaced and never changed.
+	failedMembers sets.Set[string]
 	// queue is nil until [Manager.Run] starts.
 	queue workqueue.TypedDelayingInterface[Key]
 }

@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -36,11 +37,16 @@ const recheckTimeout = 30 * time.Second
 type Key struct {
 	Claim  kubetypes.UID
 	Device string
+	// Interface narrows the key to the claim's interface with that ID, which has a schedule of its own.
+	Interface string
 }
 
 func (k Key) String() string {
 	if k.Device != "" {
 		return "device " + k.Device
+	}
+	if k.Interface != "" {
+		return "the interface of device " + k.Interface
 	}
 	return "claim " + string(k.Claim)
 }
@@ -50,7 +56,8 @@ type tracked struct {
 	schedule              schedule
 	drifted, sandboxEnded bool
 	// driftedPod is the pod in which the scan last found drift.
-	driftedPod kubetypes.UID
+	driftedPod   kubetypes.UID
+	podInterface interfaceState
 }
 
 // Enable allows the steps to run from now on. The agent enables each step once it knows enough to run it safely.
@@ -85,10 +92,8 @@ func (m *Manager) Run(ctx context.Context) error {
 		case <-changed:
 			before := rows
 			rows, changed = m.Executor.Rows()
-			// Rows are immutable, so a changed row is a different pointer.
-			for row := range sets.New(before...).SymmetricDifference(sets.New(rows...)) {
-				m.enqueue(Key{Claim: row.ClaimUID}, nil)
-			}
+			m.enqueueChanged(before, rows)
+			m.enqueueChanged(rows, before)
 		case <-sandboxEnded:
 			sandboxEnded = m.Executor.SandboxEnded()
 			current, _ := m.Executor.Rows()
@@ -99,6 +104,18 @@ func (m *Manager) Run(ctx context.Context) error {
 			}
 		case <-ctx.Done():
 			return nil
+		}
+	}
+}
+
+// enqueueChanged queues the keys of the rows that others lacks. Rows are immutable, so a changed row is a new pointer.
+func (m *Manager) enqueueChanged(rows, others []*tables.DRAAllocation) {
+	unchanged := sets.New(others...)
+	for _, row := range rows {
+		if !unchanged.Has(row) {
+			for _, key := range keysOf(row, rows) {
+				m.enqueue(key, nil)
+			}
 		}
 	}
 }
@@ -141,7 +158,7 @@ func (m *Manager) keys() []Key {
 	m.mu.Unlock()
 	rows, _ := m.Executor.Rows()
 	for _, row := range rows {
-		keys.Insert(Key{Claim: row.ClaimUID})
+		keys.Insert(keysOf(row, rows)...)
 	}
 	for _, claim := range m.Executor.ClaimsToReprepare() {
 		keys.Insert(Key{Claim: claim.UID})
@@ -173,16 +190,22 @@ func (m *Manager) reconcile(ctx context.Context, key Key) time.Duration {
 		state, ref := m.stateOf(key)
 		m.mu.Lock()
 		t := m.tracked[key]
-		state.schedule = t.schedule
+		t.follow(state.podInterface.Interface)
+		state.schedule, state.podInterface = t.schedule, t.podInterface
 		d := decide(state, observed{now: m.Now(), enabled: m.enabled, drifted: t.drifted, sandboxEnded: t.sandboxEnded})
-		if d.schedule == (schedule{}) && state.unpreparedAt.IsZero() && !state.quarantined {
+		if d.schedule == (schedule{}) && state.unpreparedAt.IsZero() && !state.quarantined &&
+			t.podInterface.Members == nil {
 			delete(m.tracked, key)
 		} else {
-			m.tracked[key] = tracked{schedule: d.schedule, driftedPod: t.driftedPod}
+			m.tracked[key] = tracked{schedule: d.schedule, driftedPod: t.driftedPod, podInterface: t.podInterface}
 		}
 		m.mu.Unlock()
 		if d.step == noStep {
 			return d.requeueAfter
+		}
+		if key.Interface != "" {
+			m.startInterfaceStep(ctx, d.step, key)
+			continue
 		}
 
 		m.runStep(ctx, d.step, key, ref, state, t.driftedPod)
@@ -200,6 +223,10 @@ func (m *Manager) reconcile(ctx context.Context, key Key) time.Duration {
 func (m *Manager) stateOf(key Key) (state claimState, ref tables.ClaimRef) {
 	if key.Device != "" {
 		return claimState{quarantined: m.Restorer.isQuarantined(key.Device)}, ref
+	}
+	if key.Interface != "" {
+		state.podInterface.Interface, _ = podinterface.Find(key.Interface, m.Executor.RowsOfClaim(key.Claim))
+		return state, ref
 	}
 	// The marker is set before the last row is deleted, so reading in this order cannot miss both.
 	if state.rows = m.Executor.RowsOfClaim(key.Claim); len(state.rows) > 0 {

@@ -20,6 +20,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -83,6 +84,9 @@ func statusesOf(rows []*tables.DRAAllocation, nodeName, bootID, journal string) 
 		if err != nil {
 			return nil, fmt.Errorf("device %s: %w", row.DeviceName, err)
 		}
+		if i := podinterface.Containing(row, rows); i.Stored() == row {
+			s.describeInterface(i)
+		}
 		statuses = append(statuses, s)
 	}
 	sortStatuses(statuses)
@@ -143,6 +147,8 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		s.Message = "set up; the device has no network interface that could be moved into the pod"
 	case row.Config.AllocateOnly:
 		s.Message = "allocated, and waiting for a CNI plugin to bring it into the pod"
+	case row.Progress.AttachingTo != "":
+		s.Message = "set up, and being attached to the pod's sandbox"
 	default:
 		s.Message = "set up, and waiting for the pod's sandbox"
 	}
@@ -153,9 +159,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		s.Message = row.Error
 	}
 	s.Message = truncate.UTF8(s.Message, maxMessageLen)
-	if n := row.NetworkData(); n != nil {
-		s.IfName, s.MAC, s.IPs = n.InterfaceName, n.HardwareAddress, n.IPs
-	}
+	s.setNetworkData(row.NetworkData())
 	return s, nil
 }
 
@@ -200,9 +204,7 @@ func statusesIn(entries []resourceapi.AllocatedDeviceStatus, owner Owner) ([]dev
 			}
 			since[s.key()+"/"+c.Type] = transition{c.Status, c.LastTransitionTime}
 		}
-		if n := entry.NetworkData; n != nil {
-			s.IfName, s.MAC, s.IPs = n.InterfaceName, n.HardwareAddress, n.IPs
-		}
+		s.setNetworkData(entry.NetworkData)
 		statuses = append(statuses, s)
 	}
 	sortStatuses(statuses)

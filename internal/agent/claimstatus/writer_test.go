@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -97,7 +98,7 @@ func TestWriterFollowsRows(t *testing.T) {
 	require.Eventually(t, func() bool { return f.api.Devices("c")[0].NetworkData == nil }, waitFor, tick)
 	c = condition(t, f.api.Devices("c")[0])
 	require.Equal(t, "Failed", c.Reason)
-	require.Equal(t, "taken", c.Message)
+	require.Equal(t, "taken; a is Failed, next step: attach it again", c.Message)
 	require.Equal(t, metav1.ConditionFalse, c.Status)
 
 	_, before := f.api.Counts()
@@ -143,7 +144,9 @@ func TestWriterCoalesces(t *testing.T) {
 	for i := range 50 {
 		f.Insert(f.Row("a").With(func(r *tables.DRAAllocation) { r.Error = fmt.Sprint("failure ", i) }))
 	}
-	require.Eventually(t, func() bool { return condition(t, f.api.Devices("c")[0]).Message == "failure 49" }, waitFor, tick)
+	require.Eventually(t, func() bool {
+		return strings.HasPrefix(condition(t, f.api.Devices("c")[0]).Message, "failure 49;")
+	}, waitFor, tick)
 	_, writes := f.api.Counts()
 	require.Less(t, writes, 10)
 }

@@ -69,23 +69,7 @@ func (n *node) save(network *types.Network) error {
 	return nil
 }
 
-func (n *node) FollowInterfaces(ctx context.Context, wanted func(*tables.DRAAllocation) bool,
-	work func(context.Context, *tables.DRAAllocation)) {
-	if wanted(n.row) {
-		work(ctx, n.row)
-	}
-}
-
-func (n *node) SetProbeResult(_ context.Context, _ *tables.DRAAllocation, result tables.ProbeResult) error {
-	n.row = n.row.With(func(r *tables.DRAAllocation) { r.Probe = result })
-	return nil
-}
-
 func (n *node) preventer() *Preventer { return &Preventer{Probes: n, Allocated: n, Events: n} }
-
-func (n *node) reporter() *Reporter {
-	return &Reporter{Logger: prober.Logger, Probes: n, Devices: n, Events: n}
-}
 
 // The executor runs only the steps that apply, so no other mode can delay an attach.
 func TestOnlyPreventIsPartOfAttach(t *testing.T) {
@@ -116,8 +100,8 @@ func TestPreventWithoutProbes(t *testing.T) {
 	n := newNode(v2alpha1.DetectionPrevent, taken)
 	n.err = packet.ErrNoBroadcast
 	require.NoError(t, n.preventer().Run(t.Context(), n.row, nil))
-	n.err = errNoCarrier
-	require.ErrorIs(t, n.preventer().Run(t.Context(), n.row, nil), errNoCarrier)
+	n.err = packet.ErrNoCarrier
+	require.ErrorIs(t, n.preventer().Run(t.Context(), n.row, nil), packet.ErrNoCarrier)
 }
 
 type nextLease struct{}
@@ -162,32 +146,45 @@ func TestHostThatAnswersEveryProbe(t *testing.T) {
 	})
 }
 
+// report probes once and stores the result.
+func (n *node) report(ctx context.Context) (final bool) {
+	n.row.Probe, final = Reporter{Logger: prober.Logger, Probes: n, Events: n}.Report(ctx, n.row)
+	return final
+}
+
 func TestReportUntilConflictEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, start := newNode("", taken[:1]), time.Now()
-		var reported []string
-		n.answers = func(netip.Addr) bool {
-			reported = append(reported, n.row.Probe.Conflicts)
-			return time.Since(start) < 2*recheckInterval
-		}
-		require.NoError(t, n.reporter().Run(t.Context()))
-		conflict := "network lan: the host with MAC address " + peerMAC + " has 192.0.2.5 too; " +
-			"exclude such addresses from the network, and recreate the pod"
-		require.Equal(t, []string{"", conflict, conflict}, reported)
-		require.Equal(t, []string{fmt.Sprint("device vf: ", conflict)}, n.events)
-		require.Zero(t, n.row.Probe)
-		require.Equal(t, taken[:1], n.row.Config.Joined.Addresses)
-	})
+	n := newNode("", taken[:1])
+	conflict := "network lan: the host with MAC address " + peerMAC + " has 192.0.2.5 too; " +
+		"exclude such addresses from the network, and recreate the pod"
+	for range 2 {
+		require.False(t, n.report(t.Context()))
+		require.Equal(t, conflict, n.row.Probe.Conflicts)
+	}
+	n.answers = func(netip.Addr) bool { return false }
+	require.True(t, n.report(t.Context()))
+	require.Equal(t, []string{fmt.Sprint("device vf: ", conflict)}, n.events)
+	require.Zero(t, n.row.Probe)
+	require.Equal(t, taken[:1], n.row.Config.Joined.Addresses)
 }
 
 func TestReportWithoutProbes(t *testing.T) {
-	n := newNode(v2alpha1.DetectionOff, taken)
-	require.NoError(t, n.reporter().Run(t.Context()))
-	require.Empty(t, n.probed)
-
-	n = newNode("", taken)
+	n := newNode("", taken)
 	n.err = packet.ErrNoBroadcast
-	require.NoError(t, n.reporter().Run(t.Context()))
+	require.True(t, n.report(t.Context()))
 	require.Equal(t, tables.ProbeResult{Skipped: n.err.Error()}, n.row.Probe)
 	require.Empty(t, n.events)
+}
+
+func TestHostCannotUseUpDHCPPool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(v2alpha1.DetectionPrevent, nil)
+		n.row.Config.Joined.DHCP, n.row.Config.Joined.Lease = &v2alpha1.NetworkDHCP{}, &types.Lease{Address: taken[0]}
+		p := n.preventer()
+		p.Leased = nextLease{}
+		for start := time.Now(); time.Since(start) < time.Hour; time.Sleep(15 * time.Second) {
+			require.Error(t, p.Run(t.Context(), n.row, n.save))
+		}
+		require.ErrorContains(t, p.Run(t.Context(), n.row, n.save), "could use up the DHCP server's pool")
+		require.Len(t, n.events, maxDeclinesForHost, "each event is a declined lease")
+	})
 }

@@ -47,7 +47,8 @@ type Preventer struct {
 	Leased    Leased
 	Events    Events
 
-	foreign foreignAddresses
+	foreign  foreignAddresses
+	declines declines
 }
 
 // Applies reports whether the device's addresses must be probed before its pod starts.
@@ -98,6 +99,9 @@ func (p *Preventer) replace(ctx context.Context, row *tables.DRAAllocation, c Co
 	case tried == maxAddresses:
 		return fmt.Errorf("the %d addresses tried before it were in use too; %s", maxAddresses-1, fix)
 	case row.Config.UsesDHCP() && c.Address.Is4():
+		if !p.declines.allow(row.Config.Network, c.MAC) {
+			return fmt.Errorf("declining more leases could use up the DHCP server's pool; %s", fix)
+		}
 		err = p.Leased.Replace(ctx, row, save)
 	default:
 		err = p.Allocated.Replace(ctx, row, c.Address, foreign, save)

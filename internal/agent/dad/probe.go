@@ -9,7 +9,6 @@ package dad
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -22,23 +21,19 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/packet"
-	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 const (
-	// An address gets as many probes as RFC 5227 asks for, but at shorter intervals. Together they take less time than
-	// the container runtime waits for a plugin.
+	// An address gets as many probes as RFC 5227 asks for, but at shorter intervals, because a pod may wait.
 	probeCount, probeInterval = 3, 200 * time.Millisecond
 	// No host can answer an interface that has no carrier, so the prober waits for the carrier.
-	carrierInterval, carrierTimeout = 50 * time.Millisecond, 20 * time.Second
+	carrierTimeout = 20 * time.Second
 )
 
 // ownNetNS is the agent's own network namespace. The main thread may be in a pod's namespace.
 const ownNetNS = "/proc/thread-self/ns/net"
-
-var errNoCarrier = errors.New("the interface has no carrier; check the cable and the switch")
 
 // Conflict is an address that another host has.
 type Conflict struct {
@@ -101,28 +96,18 @@ func (p Prober) originOf(ctx context.Context, a *types.Attachment) (*origin, err
 		return nil, err
 	}
 	defer pod.Close()
-	ctx, cancel := context.WithTimeout(ctx, carrierTimeout)
-	defer cancel()
-	for {
-		link, err := packet.Find(pod, a)
-		switch {
-		case err != nil:
-			return nil, err
-		case !packet.HasBroadcast(link):
-			return nil, packet.ErrNoBroadcast
-		case packet.HasCarrier(link):
-			o := &origin{netns: a.NetNS, index: link.Attrs().Index, mac: link.Attrs().HardwareAddr}
-			if link.Type() == "ipvlan" {
-				// ipvlan delivers by IP address. The answer to an ARP probe has no destination IP address, so only the
-				// parent receives the answer.
-				o.netns, o.index = cmp.Or(p.hostNetNS, ownNetNS), link.Attrs().ParentIndex
-			}
-			o.own, err = pod.List()
-			return o, err
-		case !pause.For(ctx, carrierInterval):
-			return nil, errNoCarrier
-		}
+	link, err := packet.AwaitCarrier(ctx, pod, a, carrierTimeout)
+	if err != nil {
+		return nil, err
 	}
+	o := &origin{netns: a.NetNS, index: link.Attrs().Index, mac: link.Attrs().HardwareAddr}
+	if link.Type() == "ipvlan" {
+		// ipvlan delivers by IP address. The answer to an ARP probe has no destination IP address, so only the parent
+		// receives the answer.
+		o.netns, o.index = cmp.Or(p.hostNetNS, ownNetNS), link.Attrs().ParentIndex
+	}
+	o.own, err = pod.List()
+	return o, err
 }
 
 // probe returns the MAC address of another host that has the address, or nil.
@@ -131,6 +116,18 @@ func (o *origin) probe(ctx context.Context, addr netip.Addr) (net.HardwareAddr, 
 	if addr.Is6() {
 		q = neighbourProbe(addr)
 	}
+	owner, err := o.ask(ctx, q)
+	if owner == nil {
+		return nil, err
+	}
+	// A switch with ARP suppression answers broadcasts from its cache, which may be stale. Only the host itself answers
+	// a unicast probe.
+	q.to = owner
+	return o.ask(ctx, q)
+}
+
+// ask sends the probes, and returns the MAC address in the first answer that is not from the pod itself.
+func (o *origin) ask(ctx context.Context, q question) (net.HardwareAddr, error) {
 	conn, err := packet.Open(o.netns, o.index, q.etherType, q.answers)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"testing"
 	"time"
@@ -82,6 +83,37 @@ func TestPodDoesNotConflictWithItself(t *testing.T) {
 	require.Empty(t, conflicts)
 }
 
+// A bridge with ARP suppression answers for a host that no longer has the address.
+func TestStaleSwitchEntryIsNoConflict(t *testing.T) {
+	pod, bridge := testenv.Segment(t)
+	a, far := &types.Attachment{NetNS: pod, IfName: "net1"}, testenv.NetNS(t)
+	testenv.IP(t, bridge, "link add name switch up type bridge", "link set lan master switch",
+		"link add name vtep up master switch type veth peer name far address "+peerMAC+" netns "+far,
+		"link set vtep type bridge_slave neigh_suppress on", "neighbour add 192.0.2.5 lladdr "+peerMAC+" dev switch")
+	testenv.IP(t, far, "link set far up")
+	out, err := testenv.Command(t, bridge, "bridge", "fdb", "replace", peerMAC, "dev", "vtep", "master", "static").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	from, err := prober.originOf(t.Context(), a)
+	require.NoError(t, err)
+	q := arpProbe(from.mac, taken[0].Addr())
+	ask := func() net.HardwareAddr {
+		owner, err := from.ask(t.Context(), q)
+		require.NoError(t, err)
+		return owner
+	}
+	if q.to = ask(); q.to == nil || ask() != nil {
+		t.Skip("needs a kernel whose bridge answers broadcast probes and forwards unicast ones")
+	}
+
+	conflicts, err := prober.Probe(t.Context(), a, taken[:1])
+	require.NoError(t, err)
+	require.Empty(t, conflicts)
+	addAddresses(t, far, "far", taken[:1])
+	conflicts, err = prober.Probe(t.Context(), a, taken[:1])
+	require.NoError(t, err)
+	require.Len(t, conflicts, 1)
+}
+
 func TestProbeFromMacvlan(t *testing.T) {
 	parent, _ := newSegment(t)
 	a := &types.Attachment{NetNS: testenv.NetNS(t), IfName: "sub"}
@@ -109,7 +141,7 @@ func TestInterfaceThatCannotProbe(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	_, err := prober.Probe(ctx, a, free)
-	require.ErrorIs(t, err, errNoCarrier)
+	require.ErrorIs(t, err, packet.ErrNoCarrier)
 
 	testenv.IP(t, a.NetNS, "link set net1 arp off")
 	_, err = prober.Probe(t.Context(), a, free)

@@ -2,7 +2,7 @@
 // Copyright Authors of Cilium
 
 // Package dhcp gets IPv4 addresses for pods' interfaces from DHCP servers (RFC 2131). [Step] obtains a lease during the
-// attach, [Renewer] keeps it, and the executor releases it when the device leaves the pod. [Client] sends the messages.
+// attach and renews it when the allocation manager asks. The executor releases it. [Client] sends the messages.
 //
 // The package uses only the message format of its library. The library's client broadcasts every frame, reads all of
 // the pod's IPv4 traffic, and stops retransmitting while unsuitable replies arrive.
@@ -15,14 +15,19 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
+	"go4.org/netipx"
 
+	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 const (
@@ -30,6 +35,10 @@ const (
 	requestTimeout = 8 * time.Second
 	// restartDelay is the pause before the client starts again.
 	restartDelay = time.Second
+	// turnTime is how long a client may keep others with the same MAC address waiting. It covers a server's ping check.
+	turnTime = 5 * time.Second
+	// carrierTimeout bounds [Client.AwaitCarrier].
+	carrierTimeout = 5 * time.Second
 )
 
 var (
@@ -42,13 +51,21 @@ var (
 
 // Client implements [Servers] on the real kernel.
 type Client struct {
+	log *slog.Logger
+	// clusterCIDRs are kept out of the servers' routes. The field may be nil.
+	clusterCIDRs *netipx.IPSet
+	// turns has a lock for each network and MAC address. ipvlan subinterfaces share their parent's MAC address, by which
+	// dnsmasq chooses its offer, so it would offer all of them the same address at the same time.
+	turns keylock.Locks[string]
+
 	begin         func(*tables.DRAAllocation) (*transaction, error)
 	nodeAddresses func() ([]netip.Addr, error)
 }
 
 // NewClient returns a Client.
-func NewClient(log *slog.Logger) *Client {
+func NewClient(log *slog.Logger, clusterCIDRs *netipx.IPSet) *Client {
 	return &Client{
+		log: log, clusterCIDRs: clusterCIDRs,
 		begin:         func(row *tables.DRAAllocation) (*transaction, error) { return begin(log, row) },
 		nodeAddresses: hostnet.OwnAddresses(log),
 	}
@@ -65,25 +82,51 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 		return nil, err
 	}
 	defer t.Close()
-	a := &acquisition{transaction: t, useRoutes: row.Config.Joined.DHCP.UseRoutes, own: own, problem: errNoAnswer}
-	for {
-		lease, err := a.try(ctx)
+	// A server gives a reserved address to a new pod only if it takes that pod for the former one. Without an
+	// identifier, the MAC address identifies the client (RFC 2131, 4.2).
+	t.byMAC = row.Config.MAC != ""
+	a := &acquisition{transaction: t, config: row.Config, own: own, problem: errNoAnswer}
+	for delay := time.Duration(0); ; delay = restartDelay { // another client may just have taken the first offer
+		lease, err := c.tryInTurn(ctx, a)
 		switch {
 		case lease != nil:
+			lease.ByMAC, lease.Routes = t.byMAC, c.outsideCluster(row, lease.Routes)
 			return lease, nil
 		case err != nil && ctx.Err() == nil:
 			return nil, err
-		case !pause.For(ctx, restartDelay):
+		case !pause.For(ctx, delay):
 			return nil, a.problem
 		}
 	}
 }
 
+func (c *Client) tryInTurn(ctx context.Context, a *acquisition) (*types.Lease, error) {
+	unlock, err := c.turns.Lock(ctx, a.config.Network+"/"+a.mac.String())
+	if err != nil {
+		return nil, err
+	}
+	unlock = sync.OnceFunc(unlock)
+	defer unlock()
+	defer time.AfterFunc(turnTime, unlock).Stop()
+	return a.try(ctx)
+}
+
+// AwaitCarrier implements [Servers].
+func (c *Client) AwaitCarrier(ctx context.Context, a *types.Attachment) error {
+	pod, err := rtlink.DialPath(c.log, a.NetNS)
+	if err != nil {
+		return err
+	}
+	defer pod.Close()
+	_, err = packet.AwaitCarrier(ctx, pod, a, carrierTimeout)
+	return err
+}
+
 // acquisition is the state of one call of [Client.Acquire].
 type acquisition struct {
 	*transaction
-	useRoutes bool
-	own       []netip.Addr
+	config types.DeviceConfig
+	own    []netip.Addr
 	// problem is the best known reason why there is no lease.
 	problem error
 }
@@ -132,12 +175,12 @@ func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 	if err == nil && slices.Contains(a.own, lease.Address.Addr()) {
 		err = fmt.Errorf("server %s offered %s, which is an address of the node", lease.Server, lease.Address)
 	}
+	if err == nil {
+		lease.Routes, err = r.wantedRoutes(a.config, lease.Address, a.index)
+	}
 	if err != nil {
 		a.problem = fmt.Errorf("%w; correct the DHCP server's configuration", err)
 		return nil
-	}
-	if a.useRoutes {
-		lease.Routes = r.routes(lease.Address, a.index)
 	}
 	return lease
 }
@@ -149,14 +192,38 @@ func (c *Client) Renew(ctx context.Context, row *tables.DRAAllocation) (*types.L
 		return nil, err
 	}
 	defer t.Close()
-	held, sent := row.Config.Lease(), time.Now()
+	// The first failure is not final if the server may know the client in another way.
+	if deadline, ok := ctx.Deadline(); ok && identityUnknown(row) {
+		firstHalf, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+		lease, first := t.renew(firstHalf, row.Config.Lease())
+		if first == nil {
+			return lease, nil
+		}
+		t.byMAC = true
+		if lease, err = t.renew(ctx, row.Config.Lease()); errors.Is(err, ErrRefused) {
+			err = first // the lease has ended only if both identities are refused
+		}
+		return lease, err
+	}
+	return t.renew(ctx, row.Config.Lease())
+}
+
+// identityUnknown reports whether the row's lease may have been obtained with or without a client identifier. That is
+// so for a claim with a MAC address after a restart, because release 0.3.0 always sends the identifier.
+func identityUnknown(row *tables.DRAAllocation) bool {
+	return row.Config.MAC != "" && !row.Config.Lease().ByMAC
+}
+
+func (t *transaction) renew(ctx context.Context, held *types.Lease) (*types.Lease, error) {
+	sent := time.Now()
 	r := request{kind: dhcpv4.MessageTypeRequest, from: held.Address.Addr()}
 	if sent.Before(held.Rebind) {
 		r.to = held
 	}
 	var lease *types.Lease
 	problem := errNoAnswer
-	err = t.ask(ctx, r, func(answer *reply) bool {
+	err := t.ask(ctx, r, func(answer *reply) bool {
 		switch {
 		case r.to != nil && ipv4(answer.ServerIdentifier()) != held.Server:
 		case answer.MessageType() == dhcpv4.MessageTypeNak:
@@ -169,7 +236,7 @@ func (c *Client) Renew(ctx context.Context, row *tables.DRAAllocation) (*types.L
 	})
 	switch {
 	case lease != nil:
-		lease.Address, lease.Routes = held.Address, held.Routes
+		lease.Address, lease.Routes, lease.ByMAC = held.Address, held.Routes, t.byMAC
 		return lease, nil
 	case err != nil && ctx.Err() == nil:
 		return nil, err
@@ -198,6 +265,10 @@ func (c *Client) tell(row *tables.DRAAllocation, r request) error {
 		return err
 	}
 	defer t.Close()
+	if err := t.send(r); err != nil || !identityUnknown(row) {
+		return err
+	}
+	t.byMAC = true
 	return t.send(r)
 }
 

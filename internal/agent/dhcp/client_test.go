@@ -6,7 +6,6 @@ package dhcp
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
 	"testing"
@@ -43,6 +42,8 @@ type server struct {
 	// requests describes each request and its destination.
 	requests []string
 	replies  []*packet.Frame
+	// identified is true if the last request had a client identifier.
+	identified bool
 }
 
 func validReply(kind dhcpv4.MessageType) *dhcpv4.DHCPv4 {
@@ -64,6 +65,7 @@ func (s *server) Send(to net.HardwareAddr, payload []byte) error {
 		return err
 	}
 	s.requests = append(s.requests, fmt.Sprint(request.MessageType(), " ", to))
+	s.identified = request.Options.Has(dhcpv4.OptionClientIdentifier)
 	reply := validReply(dhcpv4.MessageTypeAck)
 	if request.MessageType() == dhcpv4.MessageTypeDiscover {
 		reply = validReply(dhcpv4.MessageTypeOffer)
@@ -88,7 +90,7 @@ func (s *server) Close() {}
 func (s *server) client() *Client {
 	return &Client{
 		begin: func(*tables.DRAAllocation) (*transaction, error) {
-			return &transaction{conn: s, index: 3, began: time.Now()}, nil
+			return &transaction{conn: s, index: 3, client: "pod/vf", began: time.Now()}, nil
 		},
 		nodeAddresses: func() ([]netip.Addr, error) { return []netip.Addr{nodeAddress}, nil },
 	}
@@ -160,31 +162,37 @@ func TestRoutesOfReply(t *testing.T) {
 		})))
 }
 
-// oneDevice implements [Devices]. It describes each change of the lease.
+// oneDevice describes each change of its lease.
 type oneDevice struct {
 	row     *tables.DRAAllocation
 	start   time.Time
 	changes []string
 }
 
-func (d *oneDevice) FollowInterfaces(ctx context.Context, _ func(*tables.DRAAllocation) bool,
-	work func(context.Context, *tables.DRAAllocation)) {
-	for ctx.Err() == nil {
-		work(ctx, d.row)
+// keep asks for each successor when it is due, as the allocation manager does.
+func (d *oneDevice) keep(ctx context.Context, step Step) {
+	for last := (time.Time{}); ctx.Err() == nil; {
+		if held := d.row.Config.Lease(); held != nil && !pause.For(ctx, time.Until(NextAttempt(held, last))) {
+			return
+		}
+		last = time.Now()
+		if lease, err := step.Successor(ctx, d.row); err == nil {
+			d.setLease(lease)
+			last = time.Time{}
+		}
 	}
 }
 
-func (d *oneDevice) SetLease(_ context.Context, row *tables.DRAAllocation, lease *types.Lease) error {
-	d.row = row.With(func(r *tables.DRAAllocation) { r.Config = r.Config.WithLease(lease) })
+func (d *oneDevice) setLease(lease *types.Lease) {
+	d.row = d.row.With(func(r *tables.DRAAllocation) { r.Config = r.Config.WithLease(lease) })
 	change := fmt.Sprint(time.Since(d.start).Truncate(time.Second), " none")
 	if lease != nil {
 		change = fmt.Sprint(time.Since(d.start).Truncate(time.Second), " ", lease.Address)
 	}
 	d.changes = append(d.changes, change)
-	return nil
 }
 
-func TestRenewer(t *testing.T) {
+func TestSuccessors(t *testing.T) {
 	const first, unicast, broadcast = "0s 192.0.2.50/24", "REQUEST 02:00:00:00:00:01", "REQUEST ff:ff:ff:ff:ff:ff"
 	for name, c := range map[string]struct {
 		// answer is the server's behaviour at a time after the first lease.
@@ -227,12 +235,62 @@ func TestRenewer(t *testing.T) {
 				// The client retries on whole seconds. A deadline at the same instant could cut an exchange in half.
 				ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second+time.Second/2)
 				defer cancel()
-				require.NoError(t, (&Renewer{slog.New(slog.DiscardHandler), s.client(), d}).Run(ctx))
+				d.keep(ctx, Step{s.client()})
 				require.Equal(t, c.changes, d.changes)
 				require.Equal(t, c.lastRequest, s.requests[len(s.requests)-1])
 			})
 		})
 	}
+}
+
+func TestPauseAfterDecline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		row, step, start := newRow(false), Step{answerWith().client()}, time.Now()
+		require.NoError(t, step.Run(t.Context(), row, func(n *types.Network) error { row.Config.Joined = n; return nil }))
+		require.NoError(t, step.Replace(t.Context(), row, func(*types.Network) error { return nil }))
+		require.Equal(t, 10*time.Second, time.Since(start))
+	})
+}
+
+// A server that follows RFC 2131 strictly knows a client either by its identifier or by its MAC address.
+func TestRestoredLeaseKeepsItsIdentity(t *testing.T) {
+	for _, byMAC := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			row, s := newRow(false), answerWith()
+			lease, err := s.client().Acquire(t.Context(), row)
+			require.NoError(t, err)
+			row.Config = row.Config.WithLease(lease)
+			row.Config.MAC = "02:00:5e:10:00:07"
+			s.answer = func(r *dhcpv4.DHCPv4) bool {
+				if s.identified == byMAC {
+					refuse(r)
+				}
+				return true
+			}
+			renewed, err := Step{s.client()}.Successor(t.Context(), row)
+			require.NoError(t, err)
+			require.NotNil(t, renewed)
+			require.Equal(t, byMAC, renewed.ByMAC)
+		})
+	}
+}
+
+func TestPreferredRouteOfLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		row, all := newRow(false), netip.MustParsePrefix("0.0.0.0/0")
+		row.Config.Routes = []types.Route{{To: all, Preferred: true}}
+		lease, err := acquire(t.Context(), answerWith().client(), row)
+		require.NoError(t, err)
+		require.Equal(t, []types.Route{{To: all, Via: netip.MustParseAddr("192.0.2.1"), Preferred: true}}, lease.Routes)
+
+		noRouter := answerWith(dhcpv4.WithoutOption(dhcpv4.OptionRouter))
+		_, err = acquire(t.Context(), noRouter.client(), row)
+		require.ErrorContains(t, err, "sent no router for the claim's preferred route")
+		row.Config.Routes[0].Via = netip.MustParseAddr("192.0.2.9")
+		lease, err = acquire(t.Context(), noRouter.client(), row)
+		require.NoError(t, err)
+		require.Equal(t, row.Config.Routes, lease.Routes)
+	})
 }
 
 // FuzzReply checks that any reply either is rejected or gives a lease that the journal and the kernel accept.

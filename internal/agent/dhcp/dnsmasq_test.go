@@ -5,6 +5,7 @@ package dhcp
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
@@ -21,9 +23,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// startDnsmasq serves 192.0.2.50 to 192.0.2.59 in the namespace. It returns a function that waits until the log has a
-// text the given number of times.
-func startDnsmasq(t *testing.T, netns string) (awaitLog func(text string, count int)) {
+// startDnsmasq serves 192.0.2.50 to 192.0.2.99 in the namespace. It returns a function that waits until the log has a
+// text the given number of times, and then returns the log.
+func startDnsmasq(t *testing.T, netns string) (awaitLog func(text string, count int) string) {
 	dir := t.TempDir()
 	log, err := os.Create(filepath.Join(dir, "log"))
 	require.NoError(t, err)
@@ -31,19 +33,22 @@ func startDnsmasq(t *testing.T, netns string) (awaitLog func(text string, count 
 	testenv.IP(t, netns, "address add 192.0.2.1/24 dev lan")
 	cmd := testenv.Command(t, netns, testenv.Dnsmasq(t),
 		"--no-daemon", "--conf-file=/dev/null", "--port=0", "--no-ping",
-		"--interface=lan", "--dhcp-authoritative", "--dhcp-range=192.0.2.50,192.0.2.59,2m",
+		"--interface=lan", "--dhcp-authoritative", "--dhcp-range=192.0.2.50,192.0.2.99,2m",
+		"--dhcp-host="+reservedMAC+",192.0.2.7",
 		"--dhcp-leasefile="+filepath.Join(dir, "leases"),
 		"--dhcp-option=121,0.0.0.0/0,192.0.2.1,198.51.100.0/24,192.0.2.2,203.0.113.0/24,0.0.0.0,"+
 			"172.16.0.0/12,169.254.0.1")
 	cmd.Stderr = log
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
-	return func(text string, count int) {
+	return func(text string, count int) string {
 		t.Helper()
+		var written []byte
 		require.Eventually(t, func() bool {
-			written, _ := os.ReadFile(log.Name())
+			written, _ = os.ReadFile(log.Name())
 			return strings.Count(string(written), text) >= count
 		}, 20*time.Second, 10*time.Millisecond, text)
+		return string(written)
 	}
 }
 
@@ -52,7 +57,10 @@ func TestLeaseFromDnsmasq(t *testing.T) {
 	awaitLog := startDnsmasq(t, peer)
 	testenv.IP(t, pod, "link add name eth0 up type veth", "link set veth0 up", "route add default dev eth0")
 	log := slog.New(slog.DiscardHandler)
-	client, mover := NewClient(log), podnet.New(log, podnet.Config{})
+	var cluster netipx.IPSetBuilder
+	cluster.AddPrefix(netip.MustParsePrefix("172.20.0.0/16"))
+	clusterCIDRs, _ := cluster.IPSet()
+	client, mover := NewClient(log, clusterCIDRs), podnet.New(log, podnet.Config{})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	row := newRow(true)
@@ -68,6 +76,7 @@ func TestLeaseFromDnsmasq(t *testing.T) {
 	require.Contains(t, testenv.IP(t, pod, "route get 198.51.100.7"), "via 192.0.2.2 dev net1")
 	require.Contains(t, testenv.IP(t, pod, "route get 203.0.113.7"), "203.0.113.7 dev net1")
 	require.Contains(t, testenv.IP(t, pod, "route get 172.16.0.7"), "via 169.254.0.1 dev net1")
+	require.Contains(t, testenv.IP(t, pod, "route get 172.20.0.10"), "dev eth0", "the cluster stays on eth0")
 	require.Contains(t, testenv.IP(t, pod, "route get 10.0.0.1"), "dev eth0", "the pod keeps its default route")
 	require.Contains(t, testenv.IP(t, pod, "route get 10.0.0.1 oif net1"), "via 192.0.2.1")
 
@@ -106,17 +115,18 @@ func TestLeaseFromDnsmasq(t *testing.T) {
 func TestDeclinedAddressIsReplaced(t *testing.T) {
 	pod, peer := testenv.Segment(t)
 	awaitLog := startDnsmasq(t, peer)
-	row, step := newRow(false), Step{NewClient(slog.New(slog.DiscardHandler))}
+	row, step := newRow(false), Step{NewClient(slog.New(slog.DiscardHandler), nil)}
 	row.Attachment.NetNS = pod
 	require.NoError(t, step.Run(t.Context(), row, func(n *types.Network) error { row.Config.Joined = n; return nil }))
-	var next *types.Lease
-	require.NoError(t, step.Replace(t.Context(), row, func(n *types.Network) error { next = n.Lease; return nil }))
+	require.NoError(t, step.Decline(t.Context(), row))
+	next, err := acquire(t.Context(), step, row)
+	require.NoError(t, err)
 	awaitLog("DHCPDECLINE(lan) "+row.Config.Lease().Address.Addr().String(), 1)
 	require.NotEqual(t, row.Config.Lease().Address, next.Address)
 }
 
 func TestInterfaceWithoutServer(t *testing.T) {
-	row, client := newRow(false), NewClient(slog.New(slog.DiscardHandler))
+	row, client := newRow(false), NewClient(slog.New(slog.DiscardHandler), nil)
 	row.Attachment.NetNS, _ = testenv.Segment(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
@@ -130,4 +140,25 @@ func TestInterfaceWithoutServer(t *testing.T) {
 	row.Attachment = &types.Attachment{NetNS: row.Attachment.NetNS, IfName: "gone"}
 	_, err = client.Acquire(t.Context(), row)
 	require.ErrorContains(t, err, "interface gone: no such device")
+}
+
+// ipvlan subinterfaces have one MAC address.
+func TestClientsWithOneMACStartTogether(t *testing.T) {
+	const clients = 30
+	pod, peer := testenv.Segment(t)
+	awaitLog, client := startDnsmasq(t, peer), NewClient(slog.New(slog.DiscardHandler), nil)
+	awaitLog("IP range", 1)
+	results := make(chan error)
+	for i := range clients {
+		go func() {
+			row := newRow(false)
+			row.DeviceName, row.Attachment.NetNS = fmt.Sprint("share", i), pod
+			_, err := acquire(t.Context(), client, row)
+			results <- err
+		}()
+	}
+	for range clients {
+		require.NoError(t, <-results)
+	}
+	require.NotContains(t, awaitLog("DHCPACK", clients), "DHCPNAK")
 }

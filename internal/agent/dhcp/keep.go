@@ -7,10 +7,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
-	"github.com/cilium/networkdriver/internal/util/backoff"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -22,8 +20,10 @@ const (
 	acquireTimeout = 35 * time.Second
 	// renewTimeout bounds one attempt to renew a lease.
 	renewTimeout = 5 * time.Second
-	// minRetry is the shortest pause between two attempts. maxRetry is the longest pause for a device without a lease.
-	minRetry, maxRetry = 2 * time.Second, 30 * time.Second
+	// minRetry is the shortest pause between two attempts.
+	minRetry = 2 * time.Second
+	// declinePause is how long a client waits after it has declined a lease (RFC 2131, 3.1).
+	declinePause = 10 * time.Second
 )
 
 // Servers are the DHCP servers that a row's attachment reaches. [Client] implements it.
@@ -35,12 +35,15 @@ type Servers interface {
 	Renew(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
 	// Release returns the row's lease to its server.
 	Release(ctx context.Context, row *tables.DRAAllocation) error
+	// AwaitCarrier waits a few seconds at most until a link that was just brought up can send.
+	AwaitCarrier(ctx context.Context, a *types.Attachment) error
 	// Decline tells the server that another host has the address of the row's lease.
 	Decline(ctx context.Context, row *tables.DRAAllocation) error
 }
 
-// Step is the executor's address step that obtains a lease before the pod's containers start.
-type Step struct{ Servers Servers }
+// Step is the executor's address step that obtains a lease before the pod's containers start. It also gets the
+// lease's successors.
+type Step struct{ Servers }
 
 // Applies reports whether the device needs a lease.
 func (Step) Applies(row *tables.DRAAllocation) bool { return row.Config.UsesDHCP() }
@@ -61,8 +64,11 @@ func (s Step) Replace(ctx context.Context, row *tables.DRAAllocation, save func(
 	if err := save(row.Config.WithLease(nil).Joined); err != nil {
 		return err
 	}
-	if err := s.Servers.Decline(ctx, row); err != nil {
+	if err := s.Decline(ctx, row); err != nil {
 		return fmt.Errorf("decline the lease: %w", err)
+	}
+	if !pause.For(ctx, declinePause) {
+		return context.Cause(ctx)
 	}
 	return s.Run(ctx, row, save)
 }
@@ -73,88 +79,36 @@ func acquire(ctx context.Context, servers Servers, row *tables.DRAAllocation) (*
 	return servers.Acquire(ctx, row)
 }
 
-// Devices are the prepared devices. The executor implements this interface and documents the methods.
-type Devices interface {
-	FollowInterfaces(ctx context.Context, wanted func(*tables.DRAAllocation) bool,
-		work func(context.Context, *tables.DRAAllocation))
-	SetLease(ctx context.Context, row *tables.DRAAllocation, lease *types.Lease) error
+// Successor makes one attempt to get what replaces the row's lease: the renewed lease, no lease once the lease has
+// expired or is refused, or a new lease after that.
+func (s Step) Successor(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error) {
+	held, now := row.Config.Lease(), time.Now()
+	switch {
+	case held == nil:
+		return acquire(ctx, s.Servers, row)
+	case !now.Before(held.Expires):
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(NextAttempt(held, now).Sub(now), renewTimeout))
+	defer cancel()
+	lease, err := s.Renew(ctx, row)
+	if err != nil && !errors.Is(err, ErrRefused) {
+		return nil, fmt.Errorf("renew the lease of %s, which expires at %s: %w",
+			held.Address, held.Expires.Format(time.RFC3339), err)
+	}
+	return lease, nil
 }
 
-// Renewer renews the leases of attached devices, and replaces those that end. It holds no lock while it waits for a
-// server.
-type Renewer struct {
-	Logger  *slog.Logger
-	Servers Servers
-	Devices Devices
-}
-
-// Run keeps the leases until the context ends.
-func (r *Renewer) Run(ctx context.Context) error {
-	r.Devices.FollowInterfaces(ctx, Step{}.Applies, r.replace)
-	return nil
-}
-
-// replace stores the successor of the row's lease: the renewed lease, or no lease once the lease has ended, or a new
-// lease after that.
-func (r *Renewer) replace(ctx context.Context, row *tables.DRAAllocation) {
-	log := r.Logger.With("device", row.DeviceName, "pod", row.Pod(), "network", row.Config.Network)
-	for delays, level := backoff.New(minRetry, maxRetry), slog.LevelWarn; ; level = slog.LevelDebug {
-		var next *types.Lease
-		var err error
-		if row.Config.Lease() == nil {
-			next, err = acquire(ctx, r.Servers, row)
-		} else {
-			next, err = r.renew(ctx, log, row)
-		}
-		if err == nil {
-			err = r.Devices.SetLease(ctx, row, next)
-		}
-		if err == nil && row.Config.Lease() == nil {
-			log.Info("Device has a DHCP lease again", "address", next.Address, "server", next.Server)
-		}
-		if err == nil || ctx.Err() != nil {
-			return
-		}
-		log.Log(ctx, level, "Cannot give a device a DHCP lease; retrying", "error", err)
-		if !pause.For(ctx, delays.Next()) {
-			return
+// NextAttempt returns when to ask for the lease's successor. last is when the previous attempt began, or zero. A retry
+// follows after half of the time until the lease's next phase (RFC 2131, 4.4.5).
+func NextAttempt(lease *types.Lease, last time.Time) time.Time {
+	if last.IsZero() {
+		return lease.Renew
+	}
+	for _, phase := range []time.Time{lease.Rebind, lease.Expires} {
+		if left := phase.Sub(last); left > 0 {
+			return last.Add(min(max(left/2, minRetry), left))
 		}
 	}
-}
-
-// renew returns the renewed lease, or nil once the lease has ended. It fails only if the context ends.
-func (r *Renewer) renew(ctx context.Context, log *slog.Logger, row *tables.DRAAllocation) (*types.Lease, error) {
-	held := row.Config.Lease()
-	var failure error
-	for due := held.Renew; pause.For(ctx, time.Until(due)); {
-		left := time.Until(held.Expires)
-		if left > 0 {
-			due = nextAttempt(held, time.Now())
-			attempt, cancel := context.WithTimeout(ctx, min(time.Until(due), renewTimeout))
-			lease, err := r.Servers.Renew(attempt, row)
-			cancel()
-			if err == nil || ctx.Err() != nil {
-				return lease, ctx.Err()
-			}
-			if failure == nil {
-				log.Warn("Cannot renew a DHCP lease", "address", held.Address, "expires", held.Expires, "error", err)
-			}
-			failure = err
-		}
-		if left <= 0 || errors.Is(failure, ErrRefused) {
-			log.Warn("DHCP lease has ended; the pod loses its address", "address", held.Address, "error", failure)
-			return nil, nil
-		}
-	}
-	return nil, ctx.Err()
-}
-
-// nextAttempt returns when to try again if a renewal fails: after half of the time until the lease's next phase
-// (RFC 2131, 4.4.5).
-func nextAttempt(lease *types.Lease, now time.Time) time.Time {
-	left := lease.Rebind.Sub(now)
-	if left <= 0 {
-		left = lease.Expires.Sub(now)
-	}
-	return now.Add(min(max(left/2, minRetry), left))
+	return last.Add(minRetry) // the expired address could not be removed
 }

@@ -8,11 +8,9 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
-	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/internal/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -68,42 +66,6 @@ func (r *reply) lease(sent time.Time) (*types.Lease, error) {
 		Address: address, Server: server, ServerMAC: r.from.String(),
 		Renew: sent.Add(renew), Rebind: sent.Add(rebind), Expires: sent.Add(duration),
 	}, nil
-}
-
-// routes returns the reply's routes that an interface with the given address and index can use. Classless routes
-// replace the router option (RFC 3442).
-func (r *reply) routes(address netip.Prefix, index int) (routes []types.Route) {
-	sent := r.ClasslessStaticRoute()
-	if sent == nil {
-		all := netipx.PrefixIPNet(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
-		for _, router := range r.Router() {
-			if !router.IsUnspecified() {
-				sent = append(sent, &dhcpv4.Route{Dest: all, Router: router})
-			}
-		}
-	}
-	for _, s := range sent {
-		bits, _ := s.Dest.Mask.Size()
-		to, via := netip.PrefixFrom(ipv4(s.Dest.IP), bits).Masked(), ipv4(s.Router)
-		if !via.IsUnspecified() && !isNeighbour(address, via) { // without a router, the destination is on the segment
-			continue
-		}
-		route := types.Route{To: to, Via: via, Metric: firstMetric + index}.Resolve([]netip.Prefix{address})
-		if len(routes) < maxRoutes &&
-			!slices.ContainsFunc(routes, func(r types.Route) bool { return r.To == route.To }) {
-			routes = append(routes, route)
-		}
-	}
-	return routes
-}
-
-// isNeighbour reports whether another host on the interface's L2 segment can have the address. It may be outside the
-// subnet, as the router of a /32 lease is.
-func isNeighbour(own netip.Prefix, addr netip.Addr) bool {
-	if own.Contains(addr) {
-		return addr != own.Addr() && ipspec.IsHost(addr, own)
-	}
-	return isRoutable(addr) || addr.IsLinkLocalUnicast()
 }
 
 func isRoutable(addr netip.Addr) bool { return addr.IsGlobalUnicast() && addr.As4()[0] != 0 }

@@ -48,7 +48,9 @@ type transaction struct {
 	// client identifies the device to servers. The MAC address cannot do that, because ipvlan subinterfaces share one
 	// MAC address and a bond's MAC address changes.
 	client string
-	began  time.Time
+	// byMAC omits that identifier.
+	byMAC bool
+	began time.Time
 }
 
 // begin opens a transaction on the row's interface.
@@ -68,6 +70,7 @@ func begin(log *slog.Logger, row *tables.DRAAllocation) (*transaction, error) {
 	t := &transaction{
 		index: link.Attrs().Index, mac: link.Attrs().HardwareAddr, began: time.Now(),
 		client: fmt.Sprintf("\x00%s/%s", row.PodUID, row.DeviceName), // type 0 means "not a hardware address"
+		byMAC:  row.Config.Lease() != nil && row.Config.Lease().ByMAC,
 	}
 	_, _ = rand.Read(t.id[:]) // never fails
 	t.conn, err = packet.Open(row.Attachment.NetNS, t.index, unix.ETH_P_IP, packet.Filter{
@@ -95,7 +98,9 @@ func (t *transaction) send(r request) error {
 		NumSeconds: uint16(time.Since(t.began).Seconds()), Options: dhcpv4.OptionsFromList(r.options...),
 	}
 	message.UpdateOption(dhcpv4.OptMessageType(r.kind))
-	message.UpdateOption(dhcpv4.OptClientIdentifier([]byte(t.client)))
+	if !t.byMAC {
+		message.UpdateOption(dhcpv4.OptClientIdentifier([]byte(t.client)))
+	}
 	asks := r.kind == dhcpv4.MessageTypeDiscover || r.kind == dhcpv4.MessageTypeRequest
 	if asks {
 		message.UpdateOption(dhcpv4.OptParameterRequestList(

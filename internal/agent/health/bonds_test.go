@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory/inventorytest"
@@ -33,12 +34,14 @@ func TestBondMembers(t *testing.T) {
 		bond := &fakeBond{}
 		bond.active.Store(1)
 		w.room.Bonds = bond
+		var failed atomic.Value
+		w.room.FailedMembers = func(devices sets.Set[string]) { failed.Store(devices) }
 		txn := w.db.WriteTxn(w.allocations)
 		for i, name := range []string{"a", "b"} {
 			_, _, err := w.allocations.Insert(txn, &tables.DRAAllocation{
 				DeviceName: name, Pool: "pool", Manager: types.DeviceManagerTypeSRIOV, ClaimUID: "claim", PodUID: "pod",
 				PreparedDevice: &inventorytest.Device{Name: name},
-				Attachment:     &types.Attachment{IfIndex: 1 + i},
+				Attachment:     &types.Attachment{IfName: name, IfIndex: 1 + i},
 				Config:         types.DeviceConfig{Bond: &types.Bond{Mode: types.BondActiveBackup}, BondMember: i},
 			})
 			require.NoError(t, err)
@@ -58,6 +61,7 @@ func TestBondMembers(t *testing.T) {
 
 		require.Equal(t, resourceapi.DeviceTaintEffectNoSchedule, effectAfter("a", noCarrier))
 		require.EqualValues(t, 2, bond.active.Load())
+		require.Equal(t, sets.New("a"), failed.Load())
 		w.with(func() { require.Contains(t, w.told[0], "no carrier; its bond continues with another member") })
 		require.Equal(t, resourceapi.DeviceTaintEffectNoSchedule, effectAfter("b", types.Fault{Cause: types.CauseSlowLink}))
 		require.Equal(t, resourceapi.DeviceTaintEffectNoExecute, effectAfter("b", noCarrier))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cilium/statedb"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
@@ -51,7 +52,11 @@ type Params struct {
 	ExamineShare func(types.Prepared) ([]types.Fault, error)
 	// Pods checks the carrier of the examiners' devices inside pods.
 	Pods Pods
+	// FailedMembers gets the bond members that cannot pass traffic, after each observation. It may be nil.
+	FailedMembers func(devices sets.Set[string])
 	// Bonds changes the active members of bonds in pods. It may be nil.
+	//
+	// Deprecated: Use FailedMembers.
 	Bonds Bonds
 	// Quarantine returns the reason for each quarantined device, by name, and a channel that is closed when the result
 	// may have changed.
@@ -134,7 +139,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		m.failOver(seen)
+		m.reportFailedMembers(seen)
 		until := m.update(seen)
 		for _, answer := range answers {
 			answer <- seen

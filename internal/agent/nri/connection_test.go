@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/testenv"
 )
 
@@ -198,7 +199,18 @@ func TestSlowAttachKeepsConnection(t *testing.T) {
 	// The runtime sends requests to the plugin only a moment after it has connected.
 	require.Eventually(t, func() bool { return createContainer() != nil }, 5*time.Second, 5*time.Millisecond)
 	require.NoError(t, r.RunPodSandbox(t.Context(), &api.RunPodSandboxRequest{Pod: pod}))
-	require.ErrorContains(t, createContainer(), errStillAttaching.Error())
+	require.Eventually(t, func() bool { return f.pods.callCount() == 3 }, 5*time.Second, 5*time.Millisecond)
+
+	// The runtime's one lock makes a pod without a claim queue behind these calls, so none of them may wait.
+	f.pods.takeCalls()
+	var retries sync.WaitGroup
+	for range 6 {
+		retries.Go(func() { _ = createContainer() })
+	}
+	require.NoError(t, r.RunPodSandbox(t.Context(), &api.RunPodSandboxRequest{Pod: newSandbox("plain", "s2")}))
+	retries.Wait()
+	require.ErrorContains(t, createContainer(), executor.ErrStillAttaching.Error())
+	require.Empty(t, f.pods.takeCalls(), "a hook has joined the blocked attach")
 	release()
 	require.Eventually(t, func() bool { return createContainer() == nil }, 5*time.Second, 5*time.Millisecond)
 	require.Equal(t, "s1", f.pods.where("pod"))

@@ -16,12 +16,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 )
 
 // fakePods are pods whose devices are in one sandbox or in none.
 type fakePods struct {
+	attaching sync.Map // by pod
+
 	mu    sync.Mutex               // guards the fields below
 	place map[kubetypes.UID]string // sandbox by pod
 	calls []string                 // "attach s1"
@@ -63,6 +66,12 @@ func (p *fakePods) where(pod kubetypes.UID) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.place[pod]
+}
+
+func (p *fakePods) callCount() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.calls)
 }
 
 func (p *fakePods) takeCalls() []string {
@@ -127,6 +136,27 @@ func (p *fakePods) Attach(ctx context.Context, s executor.Sandbox) error {
 	defer p.mu.Unlock()
 	p.place[s.PodUID] = s.ID
 	return nil
+}
+
+func (p *fakePods) AttachFor(ctx context.Context, s executor.Sandbox, _ executor.Caller) error {
+	p.attaching.Store(s.PodUID, true)
+	defer p.attaching.Delete(s.PodUID)
+	return p.Attach(ctx, s)
+}
+
+func (p *fakePods) Attaching(pod kubetypes.UID) bool {
+	_, running := p.attaching.Load(pod)
+	return running
+}
+
+func (p *fakePods) Alive(executor.Sandbox) bool { return true }
+
+func (p *fakePods) HoldContainer(s executor.Sandbox, environment []string) ([]*specs.Hook, error) {
+	return podsAdapter{p}.HoldContainer(s, environment)
+}
+
+func (p *fakePods) SynchronizeFor(ctx context.Context, sandboxes []executor.Sandbox, _ func()) {
+	p.Synchronize(ctx, sandboxes)
 }
 
 func (p *fakePods) Detach(ctx context.Context, s executor.Sandbox) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/nri/pkg/api"
 	"golang.org/x/sys/unix"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/crashpoint"
@@ -34,9 +35,6 @@ const memlock = "RLIMIT_MEMLOCK"
 // server differs from the one in the runtime.
 const sourceAnnotation = "kubernetes.io/config.source"
 
-var errStillAttaching = errors.New("the network driver is still attaching them, and kubelet will retry; to let pods " +
-	"wait for slow devices instead, raise the runtime's NRI plugin_request_timeout")
-
 // Devices are the operations on pods' devices that the hooks need. [executor.Executor] implements it.
 type Devices interface {
 	// HasDevices reports whether the pod has a device.
@@ -47,13 +45,19 @@ type Devices interface {
 	Admit(s executor.Sandbox, environment, devices []string) error
 	// LocksMemory reports whether a container with this environment needs to lock all of its memory.
 	LocksMemory(environment []string) bool
-	// Attach puts all devices of the pod into the sandbox, or none.
-	Attach(ctx context.Context, s executor.Sandbox) error
+	// AttachFor puts all devices of the pod into the sandbox, or none.
+	AttachFor(ctx context.Context, s executor.Sandbox, caller executor.Caller) error
+	// Attaching reports whether an attach to a sandbox of the pod is running.
+	Attaching(pod kubetypes.UID) bool
+	// HoldContainer returns the OCI hooks in which a container waits for the attach, or why it cannot wait.
+	HoldContainer(s executor.Sandbox, environment []string) ([]*specs.Hook, error)
+	// Alive reports whether the sandbox has a network namespace.
+	Alive(s executor.Sandbox) bool
 	// Detach returns the devices in this sandbox to the host network namespace, and cancels a running Attach to that
 	// sandbox.
 	Detach(ctx context.Context, s executor.Sandbox) error
-	// Synchronize reconciles the devices with the runtime's sandboxes after events were missed.
-	Synchronize(ctx context.Context, sandboxes []executor.Sandbox)
+	// SynchronizeFor reconciles the devices with the runtime's sandboxes after events were missed.
+	SynchronizeFor(ctx context.Context, sandboxes []executor.Sandbox, stopWaiting func())
 }
 
 // Hooks handle the runtime's pod events.
@@ -71,6 +75,7 @@ type Hooks struct {
 	log     *slog.Logger
 	timeout atomic.Int64 // a hook's timeout, in nanoseconds
 
+	budget       budget
 	running      inflight.Tracker
 	sandboxes    sandboxes
 	unlisted     unlisted
@@ -99,7 +104,8 @@ func (h *Hooks) setRequestTimeout(limit time.Duration) {
 func (h *Hooks) hookTimeout() time.Duration { return time.Duration(h.timeout.Load()) }
 
 // RunPodSandbox attaches the pod's devices. If that fails within the hook's time, it refuses the sandbox, and kubelet
-// creates a new one. If the attach takes longer, the sandbox starts and the attach continues in the background.
+// creates a new one. If the attach takes longer or needs the network, the sandbox starts and the attach continues in the
+// background.
 func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	s := sandboxOf(pod)
 	order := h.sandboxes.add(s)
@@ -108,7 +114,7 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	}
 	h.unlisted.forget(s.PodUID)
 	crashpoint.Here(crashpoint.SandboxRun)
-	finished, err := h.attach(ctx, s)
+	finished, err := h.attach(ctx, s, h.patience())
 	if !finished {
 		h.log.Info("Attaching the pod's devices continues in the background; its containers start afterwards",
 			"pod", s.Pod(), "sandbox", s.ID)
@@ -121,15 +127,21 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 	return err
 }
 
-// attach waits for the attach of the pod's devices for at most the hook's time. It reports a later failure in an event,
-// because the runtime can no longer report it.
-func (h *Hooks) attach(ctx context.Context, s executor.Sandbox) (finished bool, err error) {
-	return h.running.Await(ctx, "attach for pod "+s.Pod(), h.hookTimeout(), func() error {
+// attach waits for the attach of the pod's devices for at most the duration patience. It reports a later failure in an
+// event, because the runtime can no longer report it.
+func (h *Hooks) attach(ctx context.Context, s executor.Sandbox, patience time.Duration) (finished bool, err error) {
+	ctx, stopWaiting := context.WithCancel(ctx)
+	defer stopWaiting()
+	caller := executor.Caller{
+		Exists:      func() bool { return h.sandboxes.has(s.ID) },
+		StopWaiting: stopWaiting, Patience: max(patience-earlyGateTime, 0),
+	}
+	return h.await(ctx, "attach for pod "+s.Pod(), patience, func() error {
 		ctx, cancel := moveContext(ctx)
 		defer cancel()
-		return h.pods.Attach(ctx, s)
+		return h.pods.AttachFor(ctx, s, caller)
 	}, func(err error) {
-		if err != nil && h.sandboxes.has(s.ID) {
+		if err != nil && caller.Exists() {
 			h.events.Warn(s, executor.ReasonFailedAttach, err.Error())
 		}
 	})
@@ -162,9 +174,9 @@ func (h *Hooks) KnownSandboxesOf(pod kubetypes.UID) ([]executor.Sandbox, error) 
 	return h.SandboxesOf(pod), nil
 }
 
-// CreateContainer refuses every container of a pod whose devices are not all attached, and a container that uses the
-// claim of another pod. It first waits briefly for an attach, and starts an attach if the sandbox started while the
-// agent was down. It allows a container with a userspace driver to lock its memory.
+// CreateContainer keeps every container of a pod from starting until the pod has all its devices: the container waits
+// in the gate hook, or is refused. It also refuses a container that uses the claim of another pod. It allows a
+// container with a userspace driver to lock its memory.
 func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *api.Container,
 ) (*api.ContainerAdjustment, []*api.ContainerUpdate, error) {
 	s := sandboxOf(pod)
@@ -172,29 +184,52 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 		h.sandboxes.add(s)
 		h.unlisted.forget(s.PodUID)
 	}
-	var err error
-	if !h.pods.InPlace(s.PodUID, s.ID) {
-		var finished bool
-		if finished, err = h.attach(ctx, s); !finished {
-			err = errStillAttaching
-		}
-	}
 	var devices []string
+	hooks, err := h.hold(ctx, s, ctr)
 	if err == nil {
 		devices, err = h.admit(pod, s, ctr)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("container %s cannot start until its pod has its devices: %w", ctr.GetName(), err)
 	}
-	if !h.pods.LocksMemory(ctr.GetEnv()) {
+	locksMemory := h.pods.LocksMemory(ctr.GetEnv())
+	if !locksMemory && len(hooks) == 0 {
 		return nil, nil, nil
 	}
 	adjustment := &api.ContainerAdjustment{}
-	adjustment.AddRlimit(memlock, unix.RLIM_INFINITY, unix.RLIM_INFINITY)
-	if h.Environment != nil {
-		addDefaults(adjustment, ctr, h.Environment(s.PodUID, devices))
+	for _, hook := range hooks {
+		adjustment.AddHooks(&api.Hooks{
+			CreateRuntime: []*api.Hook{{Path: hook.Path, Args: hook.Args, Timeout: api.Int(hook.Timeout)}},
+		})
+	}
+	if locksMemory {
+		adjustment.AddRlimit(memlock, unix.RLIM_INFINITY, unix.RLIM_INFINITY)
+		if h.Environment != nil {
+			addDefaults(adjustment, ctr, h.Environment(s.PodUID, devices))
+		}
 	}
 	return adjustment, nil, nil
+}
+
+// hold returns the OCI hooks in which the container waits for its pod's devices. It starts an attach if none is
+// running, as when the sandbox started while the agent was down. It waits only for an attach that it has started and
+// that has not failed before.
+func (h *Hooks) hold(ctx context.Context, s executor.Sandbox, ctr *api.Container) ([]*specs.Hook, error) {
+	if h.pods.InPlace(s.PodUID, s.ID) {
+		return nil, nil
+	}
+	hooks, err := h.pods.HoldContainer(s, ctr.GetEnv())
+	if err == nil || h.pods.Attaching(s.PodUID) {
+		return hooks, err
+	}
+	var patience time.Duration
+	if errors.Is(err, executor.ErrStillAttaching) {
+		patience = h.patience()
+	}
+	if _, err := h.attach(ctx, s, patience); err != nil {
+		return nil, err
+	}
+	return h.pods.HoldContainer(s, ctr.GetEnv())
 }
 
 // admit checks a container against its pod's spec and against its CDI devices, which it returns.
@@ -227,9 +262,12 @@ func (h *Hooks) RemovePodSandbox(ctx context.Context, pod *api.PodSandbox) error
 
 func (h *Hooks) release(ctx context.Context, pod *api.PodSandbox) {
 	if s := h.sandboxes.remove(sandboxOf(pod)); h.pods.HasDevices(s.PodUID) {
-		// Nothing depends on this answer, and the runtime handles one event at a time, so answer well before the
-		// runtime's timeout.
-		h.detach(ctx, s, h.hookTimeout()/2)
+		// Waiting only keeps the network namespace until the devices have left it, so most of the time is for attaches.
+		var patience time.Duration
+		if h.pods.Alive(s) {
+			patience = h.patience() / 2
+		}
+		h.detach(ctx, s, patience)
 	}
 }
 
@@ -241,7 +279,7 @@ func (h *Hooks) detach(ctx context.Context, s executor.Sandbox, patience time.Du
 				"it is tried again when its claim is unprepared", "pod", s.Pod(), "sandbox", s.ID, "error", err)
 		}
 	}
-	_, err := h.running.Await(ctx, "detach for pod "+s.Pod(), patience, func() error {
+	_, err := h.await(ctx, "detach for pod "+s.Pod(), patience, func() error {
 		ctx, cancel := moveContext(ctx)
 		defer cancel()
 		defer crashpoint.Here(crashpoint.SandboxStopped)
@@ -267,11 +305,13 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 	h.sandboxes.replace(all)
 	h.synchronized.Store(true)
 
-	finished, _ := h.running.Await(ctx, "synchronize with the runtime", h.hookTimeout(), func() error {
-		h.pods.Synchronize(context.WithoutCancel(ctx), all)
+	ctx, stopWaiting := context.WithCancel(ctx)
+	defer stopWaiting()
+	finished, _ := h.await(ctx, "synchronize with the runtime", h.patience(), func() error {
+		h.pods.SynchronizeFor(context.WithoutCancel(ctx), all, stopWaiting)
 		return nil
 	}, func(error) {})
-	if !finished {
+	if !finished && ctx.Err() == nil {
 		h.log.Info("Synchronizing with the runtime continues in the background", "sandboxes", len(all))
 	}
 	return nil, nil

@@ -6,6 +6,7 @@ package nri
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"testing"
 	"testing/synctest"
@@ -138,19 +139,39 @@ func TestSlowAttachContinues(t *testing.T) {
 	})
 }
 
-func TestContainersWaitForSlowAttach(t *testing.T) {
+func TestHooksDoNotWaitForLateAttach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.pods.prepare("pod")
 		release := f.pods.hold("attach s1")
 		pod, sidecar := newSandbox("pod", "s1"), &api.Container{Name: "lists-no-claim"}
 		require.NoError(t, f.hooks.RunPodSandbox(t.Context(), pod))
+		start := time.Now()
 		_, _, err := f.hooks.CreateContainer(t.Context(), pod, sidecar)
-		require.ErrorIs(t, err, errStillAttaching)
+		require.ErrorIs(t, err, executor.ErrStillAttaching)
+		require.Zero(t, time.Since(start))
 
-		time.AfterFunc(time.Second, release)
+		release()
+		f.hooks.Wait()
 		_, _, err = f.hooks.CreateContainer(t.Context(), pod, sidecar)
-		require.NoError(t, err, "the attach finishes within the hook's time")
+		require.NoError(t, err)
+	})
+}
+
+func TestAllPodsShareOneBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, start := newFixture(t), time.Now()
+		for i := range 50 {
+			id := fmt.Sprint("s", i)
+			f.pods.prepare(kubetypes.UID(id))
+			defer f.pods.hold("attach " + id)()
+			defer f.pods.hold("detach " + id)()
+			require.NoError(t, f.hooks.RunPodSandbox(t.Context(), newSandbox(id, id)))
+			require.NoError(t, f.hooks.StopPodSandbox(t.Context(), newSandbox(id, id)))
+		}
+		require.InDelta(t, 2*time.Second, time.Since(start), float64(time.Millisecond))
+		time.Sleep(6 * time.Second)
+		require.InDelta(t, HookTimeout, f.hooks.patience(), float64(time.Millisecond))
 	})
 }
 

@@ -4,12 +4,15 @@
 package packet
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -41,4 +44,27 @@ func HasBroadcast(link netlink.Link) bool {
 func HasCarrier(link netlink.Link) bool {
 	const both = unix.IFF_RUNNING | unix.IFF_LOWER_UP
 	return link.Attrs().RawFlags&both == both
+}
+
+// ErrNoCarrier is the error for an interface that has no carrier.
+var ErrNoCarrier = errors.New("the interface has no carrier; check the cable and the switch")
+
+// AwaitCarrier returns the attachment's interface once its broadcasts can reach other hosts.
+func AwaitCarrier(ctx context.Context, pod *rtlink.Conn, a *types.Attachment, limit time.Duration,
+) (netlink.Link, error) {
+	const interval = 50 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		switch link, err := Find(pod, a); {
+		case err != nil:
+			return nil, err
+		case !HasBroadcast(link):
+			return nil, ErrNoBroadcast
+		case HasCarrier(link):
+			return link, nil
+		case !pause.For(ctx, interval):
+			return nil, ErrNoCarrier
+		}
+	}
 }

@@ -107,8 +107,15 @@ func (m *Mover) RemoveRules(netnsPath string, dev types.Device, config types.Dev
 }
 
 func (m *Mover) removeLeftovers(pod *nic.Place, dev types.Device, config types.DeviceConfig) error {
+	if name := config.BondName(); name != "" {
+		if err := m.removeUnusedMaster(pod, "bond", name); err != nil {
+			return err
+		}
+		if bond, err := pod.ByName(name); err != nil || bond != nil {
+			return err // the other members still need the rules
+		}
+	}
 	err := errors.Join(
-		m.removeUnusedMaster(pod, "bond", config.BondName()),
 		m.removeUnusedMaster(pod, "vrf", config.LinkSettings().VRF.Name),
 		removeRules(pod, ruleSources(dev, config)))
 	for _, family := range preferredFamilies(config) {

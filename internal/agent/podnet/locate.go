@@ -35,6 +35,8 @@ type Location struct {
 	Place Place
 	// Attachment describes the link if it is in the pod.
 	Attachment *types.Attachment
+	// NoMaster is true if the link is in the pod, and is not a port of a bond or another master.
+	NoMaster bool
 	// Why explains what happened to a link that is gone.
 	Why string
 }
@@ -61,8 +63,8 @@ func (m *Mover) locate(ctx context.Context, netnsPath string, dev types.Device) 
 		return Location{}, err
 	}
 	defer host.Close()
-	if att, err := m.attachmentIn(host, netnsPath, dev); err != nil || att != nil {
-		return Location{Place: InPod, Attachment: att}, err
+	if seen, err := m.locateInPod(host, netnsPath, dev); err != nil || seen.Place == InPod {
+		return seen, err
 	}
 	if link, err := host.Find(dev.Link(), nil); err != nil || link != nil {
 		return Location{Place: OnHost}, err
@@ -74,23 +76,24 @@ func (m *Mover) locate(ctx context.Context, netnsPath string, dev types.Device) 
 	return Location{Why: why}, err
 }
 
-// attachmentIn returns the device's attachment in the namespace, or nil if its link is not there.
-func (m *Mover) attachmentIn(host *nic.Place, netnsPath string, dev types.Device) (*types.Attachment, error) {
+// locateInPod returns the zero Location if the device's link is not in the namespace.
+func (m *Mover) locateInPod(host *nic.Place, netnsPath string, dev types.Device) (Location, error) {
 	if netnsPath == "" {
-		return nil, nil
+		return Location{}, nil
 	}
 	pod, err := m.openPod(netnsPath, host.NS.ID)
 	if errors.Is(err, netnamespace.ErrNone) {
-		return nil, nil
+		return Location{}, nil
 	} else if err != nil {
-		return nil, err
+		return Location{}, err
 	}
 	defer pod.Close()
 	link, err := pod.Find(dev.Link(), nil)
 	if err != nil || link == nil {
-		return nil, err
+		return Location{}, err
 	}
-	return m.describeAttachment(pod, link)
+	att, err := m.describeAttachment(pod, link)
+	return Location{Place: InPod, Attachment: att, NoMaster: link.Attrs().MasterIndex == 0}, err
 }
 
 // addresses returns the link's addresses with their prefix lengths. It omits link-scope addresses, which the kernel

@@ -4,6 +4,7 @@
 package podnet
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -23,8 +25,7 @@ import (
 // if the pod has no such link. module is the kernel module that provides the master's link type. joinMaster is
 // idempotent and returns the master.
 func (m *Mover) joinMaster(pod *nic.Place, link, want netlink.Link, module string) (netlink.Link, error) {
-	m.masters.Lock()
-	defer m.masters.Unlock()
+	defer m.lockMasters(pod)()
 	name := want.Attrs().Name
 	master, err := pod.ByName(name)
 	if err == nil && master == nil {
@@ -43,15 +44,32 @@ func (m *Mover) joinMaster(pod *nic.Place, link, want netlink.Link, module strin
 	case link.Attrs().MasterIndex == master.Attrs().Index:
 		return master, nil
 	}
-	// A bond accepts only a link that is down.
-	err = pod.Change(link.Attrs().Index, rtlink.Change{Mask: unix.IFF_UP})
-	if err == nil {
-		err = pod.SetMaster(link.Attrs().Index, master.Attrs().Index)
-	}
-	if err != nil {
+	if err := addPort(pod, link.Attrs().Index, master.Attrs().Index); err != nil {
 		return nil, fmt.Errorf("add interface %s to %s %s: %w", link.Attrs().Name, want.Type(), name, err)
 	}
 	return master, nil
+}
+
+// porter adds links to masters.
+type porter interface {
+	Change(index int, change rtlink.Change) error
+	SetMaster(index, master int) error
+}
+
+// addPort adds a link to a master. A bond accepts only a link that is down, and then opens it. iavf refuses that during
+// the reset that follows a change of VLAN.
+func addPort(pod porter, index, master int) error {
+	return nicdriver.Retry(context.Background(), func() error {
+		if err := pod.Change(index, rtlink.Change{Mask: unix.IFF_UP}); err != nil {
+			return err
+		}
+		return pod.SetMaster(index, master)
+	})
+}
+
+func (m *Mover) lockMasters(pod *nic.Place) (unlock func()) {
+	unlock, _ = m.podLocks.Lock(context.Background(), pod.NS.ID) // fails only if the context ends
+	return unlock
 }
 
 // removeUnusedMaster deletes the master of that kind and name, unless it still has a port. The name may be empty.
@@ -59,8 +77,7 @@ func (m *Mover) removeUnusedMaster(pod *nic.Place, kind, name string) error {
 	if name == "" {
 		return nil
 	}
-	m.masters.Lock()
-	defer m.masters.Unlock()
+	defer m.lockMasters(pod)()
 	master, err := pod.ByName(name)
 	if err != nil || master == nil || master.Type() != kind {
 		return err

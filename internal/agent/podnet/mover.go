@@ -79,8 +79,6 @@ type Mover struct {
 	log *slog.Logger
 	cfg Config
 
-	// masters serializes the changes of bonds and VRFs, which the kernel serializes anyway.
-	masters sync.Mutex
 	// podLocks serializes the changes that affect several interfaces of a pod.
 	podLocks keylock.Locks[netnamespace.ID]
 	// mu guards renames.

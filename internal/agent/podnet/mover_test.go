@@ -252,7 +252,7 @@ func TestIndexTakenInThePod(t *testing.T) {
 	require.NotEqual(t, dev.id.Index, att.IfIndex)
 	seen, err := f.Locate(f.ctx, f.pod.path, dev)
 	require.NoError(t, err)
-	require.Equal(t, Location{Place: InPod, Attachment: att}, seen)
+	require.Equal(t, Location{Place: InPod, NoMaster: true, Attachment: att}, seen)
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 	f.host.requireRestored(dev)
 }
@@ -275,7 +275,7 @@ func TestLocate(t *testing.T) {
 	}
 	seen, err = f.Locate(f.ctx, f.pod.path, dev)
 	require.NoError(t, err)
-	require.Equal(t, Location{Place: InPod, Attachment: want}, seen)
+	require.Equal(t, Location{Place: InPod, NoMaster: true, Attachment: want}, seen)
 
 	// The pod's addresses do not return to the host, so the next pod does not get them.
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))

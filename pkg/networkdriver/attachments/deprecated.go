@@ -10,7 +10,9 @@ package attachments
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"net/netip"
 	"os"
 	"time"
 
@@ -20,9 +22,13 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/allocation"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
+	"github.com/cilium/networkdriver/internal/agent/dad"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/agent/dhcp"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nicowner"
@@ -62,7 +68,7 @@ func NewMetrics(registry prometheus.Registerer) (*Metrics, error) {
 func InUse(row *tables.DRAAllocation) error { return executor.InUse(row) }
 
 func CheckInPlace(events Events, row *tables.DRAAllocation, s Sandbox) error {
-	return executor.CheckInPlace(events, row, s)
+	return executor.CheckInterface(events, podinterface.Interface{Members: []*tables.DRAAllocation{row}}, s)
 }
 
 // World is all of [executor.Dependencies] in one interface.
@@ -119,7 +125,35 @@ type Checker interface {
 }
 
 // renamed adapts a [World] to the executor, which uses other method names.
-type renamed struct{ World }
+type renamed struct {
+	World
+	// pods serializes the moves of each network namespace, because a World need not expect concurrent ones.
+	pods *keylock.Locks[string]
+}
+
+func (w renamed) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig,
+) (*types.Attachment, error) {
+	unlock, _ := w.pods.Lock(context.WithoutCancel(ctx), netns)
+	defer unlock()
+	return w.World.Attach(ctx, netns, dev, link, config)
+}
+
+func (w renamed) Detach(ctx context.Context, netns string, dev types.Device) error {
+	if netns != "" {
+		unlock, _ := w.pods.Lock(context.WithoutCancel(ctx), netns)
+		defer unlock()
+	}
+	return w.World.Detach(ctx, netns, dev)
+}
+
+func (w renamed) DuplicateAddress(row *tables.DRAAllocation, message string) {
+	w.Warn(Sandbox{PodUID: row.PodUID, PodNamespace: row.ClaimNamespace, PodName: row.PodName}, "DuplicateAddress", message)
+}
+
+func (renamed) Replace(context.Context, *tables.DRAAllocation, netip.Addr, []netip.Addr, func(*types.Network) error,
+) error {
+	return errors.New("package attachments cannot replace an allocated address; use networkdriver.Cell")
+}
 
 func (w renamed) Locate(ctx context.Context, netns string, dev types.Device) (podnet.Location, error) {
 	return w.Where(ctx, netns, dev)
@@ -167,10 +201,14 @@ type Room struct {
 
 func New(log *slog.Logger, db *statedb.DB, table statedb.RWTable[*tables.DRAAllocation], world World,
 	metrics *Metrics) *Room {
-	w := renamed{world}
+	w := renamed{world, &keylock.Locks[string]{}}
+	// A World has no methods for DHCP and probes, so those use the real kernel.
+	leases := dhcp.Step{Servers: dhcp.NewClient(log, nil)}
+	preventer := &dad.Preventer{Probes: dad.Prober{Logger: log}, Allocated: w, Leased: leases, Events: w}
 	return &Room{log: log, world: world, Executor: executor.New(log, db, table, executor.Dependencies{
 		Links: w, Devices: w, Journal: w, Addresses: w, Status: w, Claims: w, Gate: w, Events: w, Clock: w,
-		Metadata: renamedMetadata{world},
+		Metadata: renamedMetadata{world}, Interfaces: podnet.New(log, podnet.Config{}), Leases: leases,
+		AddressSteps: []executor.AddressStep{leases, preventer},
 	}, metrics)}
 }
 
@@ -189,19 +227,19 @@ func (r *Room) Ensure(ctx context.Context, sandboxesOf func(kubetypes.UID) []San
 	}
 }
 
-// Run retries failed releases until the context ends.
+// Run retries failed releases and renews DHCP leases until the context ends.
 func (r *Room) Run(ctx context.Context, sandboxesOf func(kubetypes.UID) ([]Sandbox, error)) error {
-	return r.runStep(ctx, allocation.StepRelease, sandboxesOf)
+	return r.runSteps(ctx, sandboxesOf, allocation.StepRelease, allocation.StepLease)
 }
 
 // ReleaseUnclaimed releases orphaned claims until the context ends.
 func (r *Room) ReleaseUnclaimed(ctx context.Context) error {
-	return r.runStep(ctx, allocation.StepReleaseOrphan, nil)
+	return r.runSteps(ctx, nil, allocation.StepReleaseOrphan)
 }
 
-func (r *Room) runStep(ctx context.Context, step allocation.Step, sandboxesOf executor.SandboxesOf) error {
+func (r *Room) runSteps(ctx context.Context, sandboxesOf executor.SandboxesOf, steps ...allocation.Step) error {
 	m := allocation.New(allocation.Params{Logger: r.log, Executor: r.Executor, SandboxesOf: sandboxesOf, Now: r.world.Now})
-	m.Enable(step)
+	m.Enable(steps...)
 	return m.Run(ctx)
 }
 

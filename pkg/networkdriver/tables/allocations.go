@@ -52,6 +52,8 @@ type DRAAllocation struct {
 	Attachment *types.Attachment `json:",omitempty"`
 	// Probe is the result of duplicate address detection while the link is in the pod. It is not persisted.
 	Probe ProbeResult `json:",omitzero"`
+	// Progress is what this run of the agent knows about the device's part in its pod's interface. It is not persisted.
+	Progress Progress `json:",omitzero"`
 	// Held is true if the device has been in its pod, or may have been before the agent restarted. The pod then keeps
 	// the device for as long as the claim is reserved for it.
 	Held bool `json:",omitempty"`

@@ -23,6 +23,9 @@ type Lease struct {
 	Renew   time.Time `json:"renew"`
 	Rebind  time.Time `json:"rebind"`
 	Expires time.Time `json:"expires"`
+	// ByMAC is true if the server is known to identify the client by its MAC address alone. It is not stored, because
+	// release 0.3.0 would refuse the journal entry.
+	ByMAC bool `json:"-"`
 }
 
 func (l *Lease) check() error {
@@ -36,6 +39,14 @@ func (l *Lease) check() error {
 // gets the address.
 func (c DeviceConfig) UsesDHCP() bool {
 	return c.Joined != nil && c.Joined.DHCP != nil && c.BondMember == 0
+}
+
+// PreferredLeaseRoutes returns the claim's preferred routes that depend on the lease, and that become part of it.
+func (c DeviceConfig) PreferredLeaseRoutes() []Route {
+	if !c.UsesDHCP() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(c.Routes), func(r Route) bool { return !r.Preferred || !r.To.Addr().Is4() })
 }
 
 // Lease returns the device's lease, or nil.

@@ -103,6 +103,9 @@ func (c DeviceConfig) routesIn(vrf string) []RouteKey {
 	if n.Offer != nil {
 		routes = n.Offer.commonRoutes()
 	}
+	if c.Lease() == nil {
+		routes = slices.Concat(routes, c.PreferredLeaseRoutes())
+	}
 	var keys []RouteKey
 	for _, r := range routes {
 		if !n.PolicyRouting || r.Preferred {

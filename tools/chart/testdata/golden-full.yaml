@@ -2551,7 +2551,7 @@ spec:
       object.?spec.?spec.?devices.?config.orValue([])).filter(c, has(c.opaque) && c.opaque.driver in ['networkdriver.cilium.io', 'nics.example.com'])
   - name: known
     expression: >-
-      ['addresses', 'bond', 'cni', 'driver', 'interfaceSysctlIPv4', 'interfaceSysctlIPv6', 'ipv4Addr', 'ipv6Addr',
+      ['addresses', 'bond', 'bridgePort', 'cni', 'driver', 'interfaceSysctlIPv4', 'interfaceSysctlIPv6', 'ipv4Addr', 'ipv6Addr',
       'keepAddresses', 'mac', 'mtu', 'network', 'podIfName', 'rdma', 'rdmaEnv', 'routes', 'vhost', 'vlan']
   - name: sysctlNames
     expression: >-
@@ -2826,16 +2826,35 @@ spec:
             k == 'hop_limit' && !string(p[f][k]).matches('^([1-9][0-9]?|1[0-9][0-9]|2[0-4][0-9]|25[0-5])$'))).map(k,
           'hop_limit must be 1 to 255, and addr_gen_mode 0, 1 or 3') + [''])[0])
         ).filter(m, !m.endsWith(': '))).filter(l, l.size() > 0).map(l, l[0])
+  - name: bridgePorts
+    expression: >-
+      variables.parameters.filter(p, has(p.bridgePort)).map(p, p.bridgePort).map(b, 'bridgePort: ' + (
+        type(b) != map ? 'must be an object such as {isolated: true}' :
+        (b.filter(k, !(k in ['hairpin', 'isolated', 'spoofCheck', 'taggedOnly', 'trunk'])).map(v,
+          'unknown field ' + strings.quote(v.size() > 64 ? v.substring(0, 64) : v) + ', allowed are hairpin, isolated, spoofCheck, taggedOnly and trunk') + [
+        has(b.trunk) && (type(b.trunk) != list || b.trunk.size() < 1 || b.trunk.size() > 128 || b.trunk.exists(v,
+          type(v) != int && type(v) != string || !string(v).matches('^[1-9][0-9]{0,3}(-[1-9][0-9]{0,3})?$') ||
+          !(string(v).split('-').map(n, int(n)) + [4094]).isSorted())) ?
+          'trunk must be a list of 1 to 128 VLANs or ranges within 1-4094, such as [10, 20-30]' :
+        b.exists(k, k != 'trunk' && type(b[k]) != bool) ? 'hairpin, isolated, spoofCheck and taggedOnly must be true or false' :
+        has(b.taggedOnly) && b.taggedOnly && !has(b.trunk) ? 'taggedOnly needs a trunk' : ''])[0])).filter(m, m != 'bridgePort: ')
   - name: bonds
     expression: >-
       variables.parameters.filter(p, has(p.bond)).map(p,
         type(p.bond) != map ? 'bond: must be an object such as {mode: ActiveBackup}' :
-        p.bond.exists(k, !(k in ['allowSamePF', 'mode'])) ? p.bond.filter(k, !(k in ['allowSamePF', 'mode'])).map(k,
-          'bond: unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are allowSamePF and mode')[0] :
-        !has(p.bond.mode) || !(p.bond.mode in ['ActiveBackup', 'active-backup']) ? 'bond: mode must be ActiveBackup' :
+        p.bond.exists(k, !(k in ['allowSamePF', 'fixedMAC', 'mode'])) ? p.bond.filter(k, !(k in ['allowSamePF', 'fixedMAC', 'mode'])).map(k,
+          'bond: unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are allowSamePF, fixedMAC and mode')[0] :
+        !has(p.bond.mode) || !(p.bond.mode in ['ActiveBackup', 'active-backup', 'BalanceXOR', 'balance-xor', '802.3ad', 'LACP']) ?
+          'bond: mode must be ActiveBackup, BalanceXOR or 802.3ad' :
+        has(p.bond.fixedMAC) && type(p.bond.fixedMAC) != bool ? 'bond: fixedMAC must be true or false' :
         has(p.bond.allowSamePF) && type(p.bond.allowSamePF) != bool ? 'bond: allowSamePF must be true or false' :
+        has(p.bond.fixedMAC) && !p.bond.fixedMAC && !(p.bond.mode in ['ActiveBackup', 'active-backup']) ?
+          'bond: fixedMAC can be false only in the mode ActiveBackup' :
+        has(p.bond.allowSamePF) && p.bond.allowSamePF &&
+          (has(p.mac) || has(p.bond.fixedMAC) && p.bond.fixedMAC || !(p.bond.mode in ['ActiveBackup', 'active-backup'])) ?
+          'bond: members with one MAC address cannot share a PF; remove allowSamePF' :
         has(p.podIfName) && type(p.podIfName) == string && bytes(p.podIfName).size() > 13 ? 'podIfName: the name of a bond must have at most 13 bytes' :
-        (['mac', 'driver', 'rdma', 'keepAddresses'].filter(k, k in p && p[k] != false).map(k,
+        (['driver', 'rdma', 'keepAddresses'].filter(k, k in p && p[k] != false).map(k,
           k + ': cannot be combined with bond; remove one of them') + [''])[0]).filter(m, m != '')
   - name: verbs
     expression: >-
@@ -2858,7 +2877,7 @@ spec:
     expression: >-
       variables.kind + variables.field + variables.nulls + variables.cnis + variables.nameTypes + variables.networkTypes + variables.driverTypes + variables.vhostTypes + variables.rdmaTypes + variables.rdmaEnvTypes + variables.keepTypes + variables.vlanTypes + variables.vlanRanges + variables.badNames + variables.networks + variables.drivers +
       variables.listForms + variables.badAddresses + variables.badHosts + variables.badFamilies + variables.severalDevices + variables.badRoutes + variables.together + variables.linkless + variables.driven + variables.macs + variables.mtus +
-      variables.familyAddresses + variables.sysctls + variables.bonds + variables.verbs + variables.kept +
+      variables.familyAddresses + variables.sysctls + variables.bridgePorts + variables.bonds + variables.verbs + variables.kept +
       variables.badNextHops + variables.routesTwice + variables.subnetRoutes + variables.withoutIPv6
   validations:
   - expression: variables.problems.size() == 0

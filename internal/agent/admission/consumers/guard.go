@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -64,7 +65,7 @@ func (g *Guard) Admit(s executor.Sandbox, container string, environment []string
 			if !u.wants(row.Request) {
 				continue
 			}
-			if err := executor.CheckInPlace(g.Events, row, s); err != nil {
+			if err := executor.CheckInterface(g.Events, podinterface.Containing(row, rows), s); err != nil {
 				return devices, err
 			}
 			if !u.lists(container, row.Request) {

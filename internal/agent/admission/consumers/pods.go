@@ -48,6 +48,8 @@ func (u use) wants(request string) bool {
 type spec struct {
 	uses       []use
 	containers []container
+	// restarts is the result of [restartsAll].
+	restarts bool
 }
 
 func specOf(pod *corev1.Pod) spec {
@@ -55,7 +57,7 @@ func specOf(pod *corev1.Pod) spec {
 	if len(uses) == 0 {
 		return spec{}
 	}
-	return spec{uses, containersOf(pod)}
+	return spec{uses: uses, containers: containersOf(pod), restarts: restartsAll(pod)}
 }
 
 // usesOf returns the pod's claims, including the one for its extended resources. All claims have names by the time that

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -29,8 +30,8 @@ type AddressStep interface {
 	// happens when the sandbox stops, another device of the pod fails, or [MoveTimeout] has passed. After an error, all
 	// of the pod's devices return to the host and the attach is retried. The error does not mark the node as Degraded.
 	//
-	// Run is called for every attach of the device. If the agent was killed before it opened the gate, the interface
-	// may already have the saved addresses.
+	// Run is called for every attach of the interface. If the agent was killed before it opened the gate, the
+	// interface may already have the saved addresses.
 	Run(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error
 }
 
@@ -49,12 +50,19 @@ func (e *Executor) addressSteps(row *tables.DRAAllocation) []AddressStep {
 	return slices.DeleteFunc(slices.Clone(e.deps.AddressSteps), func(s AddressStep) bool { return !s.Applies(row) })
 }
 
-// configForMove returns the configuration with which the row's link enters a pod. The configuration has no addresses
-// and routes if a step has yet to confirm them, so that the pod never answers for an address that belongs to another
-// host.
-func (e *Executor) configForMove(row *tables.DRAAllocation) types.DeviceConfig {
-	config := configWithMAC(row)
-	if len(e.addressSteps(row)) > 0 {
+// waitsForNetwork reports whether the attach of the row's device has to wait for an answer from the network.
+func (e *Executor) waitsForNetwork(row *tables.DRAAllocation) bool {
+	return len(e.addressSteps(row)) > 0
+}
+
+// configuresAfterMove reports whether the row's link enters a pod without its network's addresses and routes. A pod must
+// not answer for an address that a step has yet to confirm, and a bond's addresses belong to none of its members.
+func (e *Executor) configuresAfterMove(row *tables.DRAAllocation) bool {
+	return row.Config.Bond != nil || e.waitsForNetwork(row)
+}
+
+func withoutAddresses(config types.DeviceConfig) types.DeviceConfig {
+	if config.Joined != nil {
 		network := *config.Joined
 		network.Addresses, network.Routes, network.Lease = nil, nil, nil
 		config.Joined = &network
@@ -62,50 +70,59 @@ func (e *Executor) configForMove(row *tables.DRAAllocation) types.DeviceConfig {
 	return config
 }
 
-// runAddressSteps runs the steps of devices that have moved into the sandbox. The first failure cancels the others.
-func (e *Executor) runAddressSteps(ctx context.Context, moves []*move, s Sandbox) {
+// completeInterfaces configures the interfaces whose devices have moved into the sandbox without their addresses. A
+// member that returns to a working bond needs nothing more. The first failure cancels the work on other interfaces.
+func (e *Executor) completeInterfaces(ctx context.Context, moves []*move, s Sandbox) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	concurrently(filter(moves, func(m *move) bool { return len(e.addressSteps(m.now)) > 0 }), func(m *move) {
-		if err := e.configureAddresses(ctx, m, s); err != nil && !errors.Is(context.Cause(ctx), errOtherDeviceFailed) {
-			m.err = err
+	needsNothing := func(i podinterface.Interface) bool { return i.InPlace(s.ID) || i.Link() == nil }
+	concurrently(slices.DeleteFunc(e.interfacesOf(moves), needsNothing), func(i podinterface.Interface) {
+		if err := e.complete(ctx, i, moves); err != nil && !errors.Is(context.Cause(ctx), errOtherDeviceFailed) {
+			for _, member := range i.Members {
+				if m := moveOf(member, moves); m != nil {
+					m.err = err
+				}
+			}
 			cancel(errOtherDeviceFailed)
 		}
 	})
+	for _, m := range moves {
+		m.now.Progress.Incomplete = false
+	}
+	return firstError(moves)
 }
 
-// configureAddresses runs the steps of one device, and then adds its addresses and routes.
-func (e *Executor) configureAddresses(ctx context.Context, m *move, s Sandbox) error {
+// complete runs the address steps of one interface, and then applies the result.
+func (e *Executor) complete(ctx context.Context, i podinterface.Interface, moves []*move) error {
+	defer func() { e.keep(i, moves) }()
+	bare := withoutAddresses(i.Config())
+	if i.IsBond() && e.waitsForNetwork(i.Stored()) { // the steps need the bond to be up
+		if _, err := e.apply(ctx, i.WithConfig(bare), bare); err != nil {
+			return err
+		}
+	}
 	var saveErr error
 	save := func(network *types.Network) error {
-		next := m.now.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
-		if saveErr = e.removeFormerAddresses(next.Attachment, m.now.Config, next.Config); saveErr == nil {
-			saveErr = e.deps.Journal.Save(next, true)
+		next := i.With(func(r *tables.DRAAllocation) { r.Config.Joined = network })
+		if saveErr = e.removeFormerAddresses(i.Link(), i.Config(), next.Config()); saveErr == nil {
+			saveErr = e.deps.Journal.Save(next.Stored(), true)
 		}
 		if saveErr == nil {
-			m.now = next
+			i = next
 		}
 		return saveErr
 	}
-	for _, step := range e.addressSteps(m.now) {
-		switch err := step.Run(ctx, m.now, save); {
+	for _, step := range e.addressSteps(i.Stored()) {
+		switch err := step.Run(ctx, i.Row(), save); {
 		case saveErr != nil:
 			return fmt.Errorf("change the device's addresses: %w", saveErr)
 		case err != nil:
 			return addressStepError{err}
 		}
 	}
-	if m.now.Config.Lease() != nil {
-		if err := e.deps.Interfaces.ApplyLease(m.now.Attachment, m.now.Config); err != nil {
-			return addressStepError{err}
-		}
+	applied, err := e.apply(ctx, i, i.Config().WithLease(nil))
+	if err == nil {
+		i = applied
 	}
-	// The link is in the pod, so this only adds the configuration that it lacks. Index 0 matches no link on the host.
-	attachment, err := e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, 0, m.now.Config)
-	if err != nil {
-		return err
-	}
-	attachment.Again = m.now.Attachment.Again
-	m.now.Attachment = s.holds(attachment)
-	return nil
+	return err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -25,7 +26,7 @@ func (e *Executor) Admit(s Sandbox, environment, devices []string) error {
 			return fmt.Errorf("the claim with uid %s is not prepared by this driver", marker.Claim)
 		}
 		for _, row := range rows {
-			if err := CheckInPlace(e.deps.Events, row, s); err != nil {
+			if err := CheckInterface(e.deps.Events, podinterface.Containing(row, rows), s); err != nil {
 				return err
 			}
 		}
@@ -33,16 +34,16 @@ func (e *Executor) Admit(s Sandbox, environment, devices []string) error {
 	return nil
 }
 
-// CheckInPlace returns an error unless the device is in the sandbox and is not being released. If another pod has the
-// device, it also records an event.
-func CheckInPlace(events Events, row *tables.DRAAllocation, s Sandbox) error {
+// CheckInterface returns an error unless the interface admits the sandbox's containers. If another pod has the
+// interface, it also records an event.
+func CheckInterface(events Events, i podinterface.Interface, s Sandbox) error {
 	switch {
-	case attachedTo(row, s.ID) && !row.Releasing:
+	case i.Admits(s.ID):
 		return nil
-	case row.PodUID == s.PodUID:
-		return fmt.Errorf("%s is not in the sandbox yet", describe(row))
+	case i.Stored().PodUID == s.PodUID:
+		return fmt.Errorf("%s is not in the sandbox yet", describe(i.Stored()))
 	}
-	err := InUse(row)
+	err := InUse(i.Stored())
 	events.Warn(s, ReasonClaimInUse, err.Error())
 	return err
 }

@@ -27,6 +27,11 @@ func (e *Executor) Attach(ctx context.Context, s Sandbox) error {
 // AttachLate is [Executor.Attach] for a sandbox that the runtime is not waiting on and that may have stopped. It checks
 // whether the sandbox still exists, and does so at a point when no [Executor.Detach] can be running for that sandbox.
 func (e *Executor) AttachLate(ctx context.Context, s Sandbox, exists func() bool) error {
+	return e.AttachFor(ctx, s, Caller{Exists: exists})
+}
+
+// AttachFor is [Executor.Attach] for a caller that can wait only briefly.
+func (e *Executor) AttachFor(ctx context.Context, s Sandbox, caller Caller) error {
 	if err := e.attempts.join(ctx, s); err != nil {
 		return err
 	}
@@ -36,13 +41,13 @@ func (e *Executor) AttachLate(ctx context.Context, s Sandbox, exists func() bool
 			return fmt.Errorf("pod %s: %w", s.Pod(), err)
 		}
 		defer unlock()
-		if len(rows) == 0 || !exists() {
+		if len(rows) == 0 || !caller.Exists() {
 			return nil
 		}
 		if err := e.deps.Links.CheckNetNS(s.NetNS); err != nil {
 			return fmt.Errorf("pod %s: %s: %w", s.Pod(), describe(rows[0]), err)
 		}
-		return e.attachRows(ctx, rows, s)
+		return e.attachRows(ctx, rows, s, caller)
 	})
 }
 
@@ -50,7 +55,7 @@ func (e *Executor) AttachLate(ctx context.Context, s Sandbox, exists func() bool
 func (e *Executor) Attaching(pod kubetypes.UID) bool { return e.attempts.running(pod) }
 
 // attachRows attaches the rows' devices. The caller must hold the locks of the rows' claims.
-func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation, s Sandbox) error {
+func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation, s Sandbox, caller Caller) error {
 	var moves []*move
 	for _, row := range rows {
 		switch {
@@ -59,11 +64,11 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 		case row.ClaimNamespace != s.PodNamespace:
 			// The pod of a restored row may come from the claim's status, which is untrusted.
 			return fmt.Errorf("%s: the claim is not in the namespace of pod %s", describe(row), s.Pod())
-		case !attachedTo(row, s.ID):
+		case !attachedTo(row, s.ID) || row.Progress.Incomplete:
 			moves = append(moves, begin(row))
 		}
 	}
-	if err := e.enter(ctx, claimsOf(rows), moves, s); err != nil {
+	if err := e.enter(ctx, claimsOf(rows), moves, s, caller); err != nil {
 		if errors.Is(context.Cause(ctx), errSandboxStopped) {
 			err = errSandboxStopped
 			for _, m := range moves {
@@ -84,23 +89,46 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 		e.discardOrphans(ctx, lost, s)
 		return fmt.Errorf("%s: the claim was unprepared meanwhile", describe(lost[0].row))
 	}
+	for _, i := range e.interfacesOf(moves) {
+		if row := i.Row(); row.Attachment != nil {
+			e.deps.Links.Announce(row.Attachment, row.Config)
+		}
+	}
 	for _, m := range moves {
-		e.deps.Links.Announce(m.now.Attachment, m.now.Config)
 		e.log.Info("Device attached to its pod", "device", m.row.DeviceName, "claim", m.row.Claim(), "pod", s.Pod(),
 			"sandbox", s.ID, "interface", m.now.Attachment.IfName)
 	}
 	return nil
 }
 
-// enter runs the phases of an attach, and stops at the first phase that fails for any device. Within a phase, the
-// devices proceed concurrently. The caller undoes a failure.
-func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*move, s Sandbox) error {
+// enter brings the devices into the sandbox and opens their gates. The caller undoes a failure.
+func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*move, s Sandbox, caller Caller) error {
 	if err := e.checkRuntime(moves, s); err != nil {
 		return err
 	}
+	stopWatching := e.watchForDelay(claims, moves, s, caller)
+	err := e.moveAll(ctx, moves, s)
+	openedEarly := stopWatching()
+	if err == nil {
+		if err = e.updateMetadata(claims, moves); err == nil {
+			err = e.openGates(claims, moves, s)
+		}
+		for _, m := range moves {
+			m.err = err
+		}
+	}
+	if err != nil && openedEarly {
+		e.closeGates(moves)
+	}
+	return err
+}
+
+// moveAll runs the phases of an attach, and stops at the first phase that fails for any device. Within a phase, the
+// devices proceed concurrently.
+func (e *Executor) moveAll(ctx context.Context, moves []*move, s Sandbox) error {
 	e.verifyBeforeMove(ctx, moves)
 	for _, m := range moves {
-		e.expel(ctx, m) // the device may be in a former sandbox
+		e.expel(ctx, m, moves) // the device may be in a former sandbox
 	}
 	if err := firstError(moves); err != nil {
 		return err
@@ -110,18 +138,7 @@ func (e *Executor) enter(ctx context.Context, claims []kubetypes.UID, moves []*m
 	if err := firstError(moves); err != nil {
 		return err
 	}
-	e.runAddressSteps(ctx, moves, s)
-	if err := firstError(moves); err != nil {
-		return err
-	}
-	err := e.updateMetadata(claims, moves)
-	if err == nil {
-		err = e.openGates(claims, moves, s)
-	}
-	for _, m := range moves {
-		m.err = err
-	}
-	return err
+	return e.completeInterfaces(ctx, moves, s)
 }
 
 // moveIn moves one device into the sandbox, from the host or from a former sandbox of the pod.
@@ -145,7 +162,10 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 		m.now.Attachment = s.holds(&types.Attachment{})
 		return
 	}
-	config := e.configForMove(m.now)
+	config, incomplete := configWithMAC(m.now), e.configuresAfterMove(m.now)
+	if incomplete {
+		config = withoutAddresses(config)
+	}
 	attachment, err := e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, m.link, config)
 	if errors.Is(err, podnet.ErrLinkGone) {
 		if m.err = stage.In("fetch", e.recover(ctx, m)); m.err != nil {
@@ -162,7 +182,7 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 		m.err = stage.In("move", err)
 		return
 	}
-	m.now.Attachment = s.holds(attachment)
+	m.now.Attachment, m.now.Progress = s.holds(attachment), tables.Progress{Incomplete: incomplete}
 	m.now.Attachment.Again = m.now.LostFrom == s.ID
 }
 
@@ -189,10 +209,10 @@ func (e *Executor) undo(ctx context.Context, moves []*move, s Sandbox) {
 	defer cancel()
 	moves = filter(moves, func(m *move) bool { return attachedTo(m.now, s.ID) })
 	e.closeGates(moves)
-	// A device that returns to a running pod may belong to a bond that still uses the lease.
-	e.releaseLeases(ctx, filter(moves, func(m *move) bool { return !m.now.Attachment.Again }))
+	e.releaseLeases(ctx, moves)
 	concurrently(moves, func(m *move) {
 		if err := e.moveOut(ctx, m, s.NetNS); err != nil {
+			m.now.Progress.Incomplete = e.configuresAfterMove(m.now)
 			m.err = errors.Join(m.err, fmt.Errorf("return the link to the host: %w", err))
 		}
 	})

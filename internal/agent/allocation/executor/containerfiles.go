@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/gatehook"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -24,9 +25,8 @@ import (
 func (e *Executor) rowsOf(claim kubetypes.UID, moves []*move) []*tables.DRAAllocation {
 	rows := statedb.Collect(e.table.List(e.db.ReadTxn(), tables.AllocationsByClaim(claim)))
 	for i, row := range rows {
-		same := func(m *move) bool { return m.row.Pool == row.Pool && m.row.DeviceName == row.DeviceName }
-		if j := slices.IndexFunc(moves, same); j >= 0 {
-			rows[i] = moves[j].now
+		if m := moveOf(row, moves); m != nil {
+			rows[i] = m.now
 		}
 	}
 	return rows
@@ -52,7 +52,7 @@ func (e *Executor) openGates(claims []kubetypes.UID, moves []*move, s Sandbox) e
 	return nil
 }
 
-// gateOf describes the gate of a claim whose devices are attached. Their device files are not known earlier.
+// gateOf describes the gate of a claim. The move of an RDMA device can change its device files.
 func gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in *types.Attachment) (cdi.Gate, error) {
 	gate := cdi.Gate{Claim: claim, Sandbox: in.SandboxID, NetNS: in.NetNS}
 	for _, row := range rows {
@@ -67,12 +67,30 @@ func gateOf(claim kubetypes.UID, rows []*tables.DRAAllocation, in *types.Attachm
 				Request: row.Request, PodClaim: cmp.Or(row.PodClaim, row.ClaimName), Exposure: e,
 			})
 		}
-		// The gate hook cannot tell the interfaces of a multi-port device apart.
-		if id := row.PreparedDevice.Link(); id.Device != "" && id.PermMAC == "" {
-			gate.Hardware = append(gate.Hardware, gatehook.Device{Bus: id.Bus, Name: id.Device})
+	}
+	for _, i := range podinterface.Of(rows) {
+		if devices := hardwareOf(i); !i.IsBond() {
+			gate.Hardware = append(gate.Hardware, devices...)
+		} else if devices != nil {
+			gate.Bonds = append(gate.Bonds, devices)
 		}
 	}
 	return gate, nil
+}
+
+// hardwareOf returns the interface's attached devices, or nil if the gate hook cannot check one of them. The hook
+// cannot tell the links of a multi-port device apart.
+func hardwareOf(i podinterface.Interface) (devices []gatehook.Device) {
+	for _, m := range i.Members {
+		switch id := m.PreparedDevice.Link(); {
+		case m.Attachment == nil:
+		case id.Device == "" || id.PermMAC != "":
+			return nil
+		default:
+			devices = append(devices, gatehook.Device{Bus: id.Bus, Name: id.Device})
+		}
+	}
+	return devices
 }
 
 // updateMetadata writes the claims' metadata files as if the moves were committed. Call it before the gates open. The
@@ -83,7 +101,11 @@ func (e *Executor) updateMetadata(claims []kubetypes.UID, moves []*move) error {
 		if len(rows) == 0 {
 			continue // the claim was unprepared in the meantime
 		}
-		if err := e.deps.Metadata.Update(rows); err != nil {
+		reported := make([]*tables.DRAAllocation, len(rows))
+		for i, row := range rows {
+			reported[i] = podinterface.AsReported(row, rows)
+		}
+		if err := e.deps.Metadata.Update(reported); err != nil {
 			return err
 		}
 	}
@@ -135,14 +157,30 @@ func (e *Executor) syncGates(pod kubetypes.UID) error {
 	return failed
 }
 
-// commonAttachment returns an attachment to the sandbox that has all of the rows' devices. It returns nil if there is
-// no such sandbox or a device is being released.
+// closeGates closes the gates of the claims that lose an interface when the moves' devices leave their sandbox. Call it
+// before any of them leaves. others are further moves that are not committed yet.
+func (e *Executor) closeGates(leaving []*move, others ...*move) {
+	var losing []*tables.DRAAllocation
+	for _, m := range leaving {
+		i, _ := podinterface.Find(m.row.DeviceName, e.rowsOf(m.row.ClaimUID, others))
+		i.Members = slices.DeleteFunc(i.Members, func(r *tables.DRAAllocation) bool { return moveOf(r, leaving) != nil })
+		if i.Place() == nil {
+			losing = append(losing, m.row)
+		}
+	}
+	for _, claim := range claimsOf(losing) {
+		e.deps.Gate.CloseGate(claim)
+	}
+}
+
+// commonAttachment returns an attachment to the sandbox in which all of the rows' interfaces are in place, or nil.
 func commonAttachment(rows []*tables.DRAAllocation) (in *types.Attachment) {
-	for _, row := range rows {
-		if row.Releasing || row.Attachment == nil || in != nil && row.Attachment.SandboxID != in.SandboxID {
+	for _, i := range podinterface.Of(rows) {
+		place := i.Place()
+		if place == nil || in != nil && place.SandboxID != in.SandboxID {
 			return nil
 		}
-		in = row.Attachment
+		in = place
 	}
 	return in
 }

@@ -30,9 +30,14 @@ type Dependencies struct {
 	Clock     Clock
 	// AddressSteps run in this order for each device that they apply to. The list may be empty.
 	AddressSteps []AddressStep
-	// Interfaces and Leases are needed only with address steps.
+	// Interfaces, Leases and Prober are needed only for bonds and networks.
 	Interfaces Interfaces
 	Leases     Leases
+	Prober     Prober
+	// EarlyGate is nil if containers cannot wait in the gate hook. Otherwise, Restarts reports whether kubelet is known
+	// to restart each of the pod's containers after a failure.
+	EarlyGate EarlyGate
+	Restarts  func(pod kubetypes.UID) bool
 	// RefusedHandlers are the runtime handlers whose pods get no devices.
 	RefusedHandlers Handlers
 }

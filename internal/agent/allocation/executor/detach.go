@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -34,13 +35,16 @@ func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
 		}
 	}
 	e.closeGates(moves)
-	e.releaseLeases(ctx, moves)
+	unreleased := e.releaseLeases(ctx, moves)
 	concurrently(moves, func(m *move) {
 		from := s.NetNS
 		if m.row.Attachment != nil {
 			from = m.row.Attachment.NetNS
 		}
 		m.err = e.moveOut(ctx, m, from)
+	})
+	concurrently(unreleased, func(i podinterface.Interface) {
+		e.logUnreleased(i, e.releaseWithoutPod(ctx, i, moveOf(i.Present()[0], moves)))
 	})
 	var errs []error
 	for _, m := range moves {
@@ -69,29 +73,18 @@ func (e *Executor) isIn(ctx context.Context, row *tables.DRAAllocation, s Sandbo
 	return err == nil && seen.Place == podnet.InPod
 }
 
-// closeGates closes the gates of the moves' claims. Call it before any of their devices leaves a sandbox.
-func (e *Executor) closeGates(moves []*move) {
-	rows := make([]*tables.DRAAllocation, len(moves))
-	for i, m := range moves {
-		rows[i] = m.row
-	}
-	for _, claim := range claimsOf(rows) {
-		e.deps.Gate.CloseGate(claim)
-	}
-}
-
-// moveOut returns the device's link to the host and records the result in m. The claim's gate must be closed.
+// moveOut returns the device's link to the host and records the result in m. Call [Executor.closeGates] first.
 func (e *Executor) moveOut(ctx context.Context, m *move, netns string) error {
 	if err := e.returnLink(ctx, netns, m.now); err != nil {
 		return err
 	}
-	m.now.Probe = tables.ProbeResult{}
+	m.now.Probe, m.now.Progress = tables.ProbeResult{}, tables.Progress{}
 	m.now.Attachment, m.now.Returned = nil, !m.now.Config.AllocateOnly
 	return nil
 }
 
-// returnLink returns a row's link to the host network namespace and restores its state. The claim's gate must be
-// closed. It skips a virtual link that was deleted with its namespace, and a link that a CNI plugin has to return.
+// returnLink returns a row's link to the host network namespace and restores its state. It skips a virtual link that
+// was deleted with its namespace, and a link that a CNI plugin has to return.
 func (e *Executor) returnLink(ctx context.Context, netns string, row *tables.DRAAllocation) (err error) {
 	dev := row.PreparedDevice
 	if dev.Link().IsZero() && !row.Config.RDMA || row.Config.AllocateOnly {
@@ -102,7 +95,11 @@ func (e *Executor) returnLink(ctx context.Context, netns string, row *tables.DRA
 	if err := e.deps.Links.Detach(ctx, netns, dev); err != nil && !errors.Is(err, podnet.ErrLinkGone) {
 		return stage.In("move", err)
 	}
-	if err := e.deps.Links.RemoveRules(netns, dev, row.Config); err != nil {
+	config := row.Config
+	if i, found := podinterface.Find(row.DeviceName, e.rowsOf(row.ClaimUID, nil)); found && i.IsBond() {
+		config = i.Config()
+	}
+	if err := e.deps.Links.RemoveRules(netns, dev, config); err != nil {
 		// Such a rule selects an empty table, so a failure to remove it need not keep the device from its next pod.
 		e.log.Warn("Cannot remove a device's routing rules from the pod that it has left",
 			"device", row.DeviceName, "pod", row.Pod(), "error", err)

@@ -83,11 +83,11 @@ func (e *Executor) logDrift(ctx context.Context, m *move) {
 
 // expel removes a device from its pod if the device sends into a network other than its claim's and cannot be
 // corrected. The device is attached again after a correction succeeds.
-func (e *Executor) expel(ctx context.Context, m *move) {
+func (e *Executor) expel(ctx context.Context, m *move, all []*move) {
 	if !m.wrongVLAN || m.now.Attachment == nil {
 		return
 	}
-	e.deps.Gate.CloseGate(m.row.ClaimUID)
+	e.closeGates([]*move{m}, all...)
 	if m.now.PreparedDevice.Link().IsZero() {
 		// A userspace driver in the pod has opened the device.
 		m.err = fmt.Errorf("%w; the device has no interface that could be taken out of the pod: delete the pod", m.err)

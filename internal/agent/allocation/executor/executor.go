@@ -117,14 +117,13 @@ func (e *Executor) HasDevices(pod kubetypes.UID) bool {
 	return ok
 }
 
-// InPlace reports whether every device of the pod is in the sandbox and none is being released.
+// InPlace reports whether the sandbox's containers can use every interface of the pod.
 func (e *Executor) InPlace(pod kubetypes.UID, sandboxID string) bool {
-	for row := range e.table.List(e.db.ReadTxn(), tables.AllocationsByPod(pod)) {
-		if row.Releasing || !attachedTo(row, sandboxID) {
-			return false
-		}
+	if !e.HasDevices(pod) {
+		return true
 	}
-	return true
+	in := commonAttachment(e.rowsOfPod(pod))
+	return in != nil && in.SandboxID == sandboxID
 }
 
 // Claim is a claim whose lock is held. Nobody else changes its rows, devices or links until Unlock is called.

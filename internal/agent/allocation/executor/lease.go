@@ -6,104 +6,130 @@ package executor
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"slices"
 
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// Interfaces changes the addresses of interfaces that are in pods. [Host] implements it.
-type Interfaces interface {
-	// RemoveAddress removes an address and what depends on it. A missing address is not an error.
-	RemoveAddress(a *types.Attachment, address netip.Prefix) error
-	// ApplyLease adds the address and the routes of the configuration's lease, until the lease expires.
-	ApplyLease(a *types.Attachment, config types.DeviceConfig) error
-}
-
-// Leases returns DHCP leases to their servers.
+// Leases talks to DHCP servers through a row's attachment.
 type Leases interface {
-	// Release tells the server, through the row's attachment, that the row's lease is no longer in use.
+	// Successor makes one attempt to get what replaces the row's lease: the renewed lease, no lease once the lease has
+	// ended, or a new lease after that.
+	Successor(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
+	// Release tells the server that the row's lease is no longer in use. It does not wait for an answer.
 	Release(ctx context.Context, row *tables.DRAAllocation) error
+	// AwaitCarrier waits a few seconds at most until a link that was just brought up can send.
+	AwaitCarrier(ctx context.Context, a *types.Attachment) error
 }
 
-// SetLease replaces the lease of a row from [Executor.FollowInterfaces]. A nil lease removes the address from the pod.
-func (e *Executor) SetLease(ctx context.Context, seen *tables.DRAAllocation, lease *types.Lease) error {
-	return e.changeInPod(ctx, seen, func(m *move) error {
-		// Update the kernel before the journal. After a crash, the journal then never has a longer lease than the
-		// interface.
-		former := m.row.Config.Lease()
-		m.now.Config = m.row.Config.WithLease(lease)
-		err := e.removeFormerAddresses(seen.Attachment, m.row.Config, m.now.Config)
-		if err == nil && lease != nil {
-			err = e.deps.Interfaces.ApplyLease(seen.Attachment, m.now.Config)
-		}
-		if err != nil {
-			return err
-		}
-		// The pod keeps its address even if the disk is full. The agent's next run would merely ask the server for the
-		// address earlier.
-		err = e.deps.Journal.Save(m.now, !m.now.Releasing)
-		if m.now.Attachment != nil && (former == nil || lease == nil) {
-			m.now.Attachment = withLeasedAddress(m.now.Attachment, former, lease)
-			err = errors.Join(err, e.updateMetadata(claimsOf([]*tables.DRAAllocation{m.now}), []*move{m}))
-			e.deps.Links.Announce(m.now.Attachment, m.now.Config)
-		}
-		if err != nil {
-			e.log.Warn("Cannot record a DHCP lease on the node",
-				"device", seen.DeviceName, "pod", seen.Pod(), "error", err)
-		}
-		return nil
-	})
-}
-
-// withLeasedAddress returns a copy of the attachment that lists the new lease's address instead of the former lease's
-// address.
-func withLeasedAddress(a *types.Attachment, former, lease *types.Lease) *types.Attachment {
-	a = new(*a)
-	a.IPs = slices.DeleteFunc(slices.Clone(a.IPs), func(ip string) bool {
-		return former != nil && ip == former.Address.String() || lease != nil && ip == lease.Address.String()
-	})
-	if lease != nil {
-		a.IPs = slices.Insert(a.IPs, 0, lease.Address.String())
+// MaintainLease makes one attempt to renew or replace the interface's lease. It holds no lock while it waits.
+func (e *Executor) MaintainLease(ctx context.Context, i podinterface.Interface) error {
+	lease, err := e.deps.Leases.Successor(ctx, i.Row())
+	if err != nil {
+		return err
 	}
-	return a
+	return e.setLease(ctx, i, lease)
 }
 
-// removeFormerAddresses removes from the interface those addresses that only the former configuration has.
-func (e *Executor) removeFormerAddresses(a *types.Attachment, former, config types.DeviceConfig) error {
-	for _, address := range former.InPod().Addresses {
-		if !slices.Contains(config.InPod().Addresses, address) {
-			if err := e.deps.Interfaces.RemoveAddress(a, address); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// releaseLeases releases the leases of devices that are about to leave their pod. It runs before any of those devices
-// leaves, because a bond needs its members to send.
-func (e *Executor) releaseLeases(ctx context.Context, moves []*move) {
-	concurrently(filter(moves, func(m *move) bool { return m.now.Config.Lease() != nil }), func(m *move) {
-		e.releaseLease(ctx, m.now)
-		m.now.Config = m.now.Config.WithLease(nil)
+func (e *Executor) setLease(ctx context.Context, seen podinterface.Interface, lease *types.Lease) error {
+	return e.changeInterface(ctx, seen, func(i podinterface.Interface) podinterface.Interface {
+		return i.WithConfig(i.Config().WithLease(lease))
 	})
 }
 
-// releaseLease takes the row's leased address, if any, from the pod and then returns it to the server. A lease that
-// cannot be released expires. The journal keeps the lease, which does no harm, because every attach asks a server.
-func (e *Executor) releaseLease(ctx context.Context, row *tables.DRAAllocation) {
-	lease := row.Config.Lease()
-	if lease == nil || withInterface(row, nil) == nil {
+// recordLease writes a changed lease to the node's files, and announces a new address. The pod keeps its address even
+// if the disk is full. The agent's next run would merely ask the server for the address earlier.
+func (e *Executor) recordLease(i podinterface.Interface, former *types.Lease) {
+	row, lease := i.Stored(), i.Config().Lease()
+	if lease == former {
 		return
 	}
-	err := e.deps.Interfaces.RemoveAddress(row.Attachment, lease.Address)
-	if err == nil {
-		err = e.deps.Leases.Release(ctx, row)
+	log := e.log.With("device", row.DeviceName, "pod", row.Pod(), "network", row.Config.Network)
+	switch {
+	case lease == nil:
+		log.Warn("DHCP lease has ended; the pod loses its address", "address", former.Address, "expires", former.Expires)
+	case former == nil:
+		log.Info("Device has a DHCP lease again", "address", lease.Address, "server", lease.Server)
+		e.deps.Links.Announce(i.Link(), i.Config())
+	}
+	err := e.deps.Journal.Save(row, !row.Releasing)
+	if former == nil || lease == nil {
+		err = errors.Join(err, e.updateMetadata([]kubetypes.UID{row.ClaimUID}, nil))
 	}
 	if err != nil {
-		e.log.Info("Cannot release a DHCP lease; it will expire", "device", row.DeviceName, "pod", row.Pod(),
-			"address", lease.Address, "error", err)
+		log.Warn("Cannot record a DHCP lease on the node", "error", err)
+	}
+}
+
+// releaseLeases releases the leases of the interfaces that the moves take out of their pod. It runs before any device
+// leaves, because a bond needs its members to send. It returns the interfaces whose network namespace is gone.
+func (e *Executor) releaseLeases(ctx context.Context, moves []*move) (unreachable []podinterface.Interface) {
+	stays := func(member *tables.DRAAllocation) bool { return moveOf(member, moves) == nil }
+	for _, i := range e.interfacesOf(moves) {
+		if i.Config().Lease() == nil || slices.ContainsFunc(i.Present(), stays) {
+			continue
+		}
+		if err := e.releaseLease(ctx, i); err != nil && e.deps.Links.CheckNetNS(i.Link().NetNS) != nil {
+			unreachable = append(unreachable, podinterface.Interface{Members: snapshots(i.Members)})
+		} else {
+			e.logUnreleased(i, err)
+		}
+		e.keep(i.WithConfig(i.Config().WithLease(nil)), moves)
+	}
+	return unreachable
+}
+
+// snapshots copies rows that moves are about to change.
+func snapshots(rows []*tables.DRAAllocation) (copies []*tables.DRAAllocation) {
+	for _, row := range rows {
+		copies = append(copies, new(*row))
+	}
+	return copies
+}
+
+// releaseLease takes the leased address, if any, from the pod and then returns it to the server. The journal keeps the
+// lease, which does no harm, because every attach asks a server.
+func (e *Executor) releaseLease(ctx context.Context, i podinterface.Interface) error {
+	lease := i.Config().Lease()
+	if lease == nil || i.Link() == nil {
+		return nil
+	}
+	if err := e.deps.Interfaces.RemoveAddress(i.Link(), lease.Address); err != nil {
+		return err
+	}
+	return e.deps.Leases.Release(ctx, i.Row())
+}
+
+// releaseWithoutPod releases the lease of an interface whose device has returned to the host. CRI-O deletes a pod's
+// network namespace before it reports the stop. The device sends from a temporary namespace, because the host must not
+// receive the frames of a tenant's VLAN.
+func (e *Executor) releaseWithoutPod(ctx context.Context, i podinterface.Interface, m *move) error {
+	if m.err != nil || m.row.Releasing {
+		return errors.New("the pod's network namespace is gone")
+	}
+	return e.deps.Interfaces.InTemporaryNetNS(func(netns string) error {
+		if e.verifyBeforeMove(ctx, []*move{m}); m.err == nil {
+			e.moveIn(ctx, m, Sandbox{ID: i.Link().SandboxID, NetNS: netns})
+		}
+		if err := m.err; err != nil {
+			m.err = nil // the device has left its pod, which is all that the detach needs
+			return err
+		}
+		defer func() { m.err = e.moveOut(ctx, m, netns) }()
+		if err := e.deps.Leases.AwaitCarrier(ctx, m.now.Attachment); err != nil {
+			return err
+		}
+		return e.deps.Leases.Release(ctx, i.Stored().With(func(r *tables.DRAAllocation) { r.Attachment = m.now.Attachment }))
+	})
+}
+
+func (e *Executor) logUnreleased(i podinterface.Interface, err error) {
+	if err != nil {
+		e.log.Info("Cannot release a DHCP lease; it will expire", "device", i.ID(), "pod", i.Stored().Pod(),
+			"address", i.Config().Lease().Address, "error", err)
 	}
 }

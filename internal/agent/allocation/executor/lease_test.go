@@ -31,6 +31,16 @@ func (l fakeLeases) Release(_ context.Context, row *tables.DRAAllocation) error 
 	return l.enter("release " + row.Config.Lease().Address.String())
 }
 
+func (l fakeLeases) Successor(context.Context, *tables.DRAAllocation) (*types.Lease, error) {
+	return leaseOf("192.0.2.60/24"), nil
+}
+
+func (l fakeLeases) AwaitCarrier(_ context.Context, a *types.Attachment) error {
+	return l.enter("carrier in " + a.NetNS)
+}
+
+func (w *fakeNode) InTemporaryNetNS(use func(string) error) error { return use("/temporary") }
+
 func leaseOf(address string) *types.Lease {
 	return &types.Lease{Address: netip.MustParsePrefix(address)}
 }
@@ -64,7 +74,7 @@ func TestLifeOfLease(t *testing.T) {
 		require.NoError(t, f.SetLease(t.Context(), first, nil))
 		require.Contains(t, f.node.takeCalls(), "remove 192.0.2.50/24")
 		require.True(t, f.row("a").LostLease())
-		require.ErrorIs(t, f.SetLease(t.Context(), first, leaseOf("192.0.2.50/24")), errDeviceChanged)
+		require.ErrorIs(t, f.SetLease(t.Context(), first, leaseOf("192.0.2.50/24")), errInterfaceChanged)
 
 		require.NoError(t, f.SetLease(t.Context(), <-followed, leaseOf("192.0.2.51/24")))
 		require.False(t, f.row("a").LostLease())
@@ -76,7 +86,7 @@ func TestLifeOfLease(t *testing.T) {
 		require.Equal(t, []string{"remove 192.0.2.51/24", "release 192.0.2.51/24", "detach a"}, f.node.takeCalls())
 		require.Nil(t, f.row("a").Config.Lease())
 		require.False(t, f.row("a").LostLease())
-		require.ErrorIs(t, f.SetLease(t.Context(), last, leaseOf("192.0.2.51/24")), errDeviceChanged)
+		require.ErrorIs(t, f.SetLease(t.Context(), last, leaseOf("192.0.2.51/24")), errInterfaceChanged)
 	})
 }
 
@@ -97,23 +107,17 @@ func TestFailedAttachReleasesLease(t *testing.T) {
 	require.Contains(t, f.node.takeCalls(), "release 192.0.2.50/24")
 }
 
-func TestBondKeepsLeaseWithoutMember0(t *testing.T) {
-	f := newLeaseFixture(t)
-	f.prepare("pod", "b", 2)
-	bond := f.row("a").Config
-	bond.Bond = &types.Bond{}
-	f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config, r.LostFrom = bond, "s1" }))
-	bond.BondMember = 1
-	f.insert(f.row("b").With(func(r *tables.DRAAllocation) {
-		r.Config, r.Attachment = bond, &types.Attachment{SandboxID: "s1", IfName: "net1_1", IfIndex: 2}
-	}))
-	require.True(t, f.row("a").LostLease())
-	rows, _ := f.inPods()
-	require.Len(t, rows, 1)
-	require.NoError(t, f.SetLease(t.Context(), rows[0], leaseOf("192.0.2.50/24")))
-	require.Contains(t, f.node.takeCalls(), "apply 192.0.2.50/24 to net1")
-	require.False(t, f.row("a").LostLease())
-	require.Nil(t, f.row("a").Attachment)
+// CRI-O deletes the network namespace, and with it a virtual link, before it reports the stop.
+func TestLeaseIsReleasedWithoutThePod(t *testing.T) {
+	f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+	require.NoError(t, f.Attach(t.Context(), pod))
+	f.node.gone[pod.NetNS], f.node.fail["remove 192.0.2.50/24"] = true, errors.New("no such namespace")
+	f.node.end(f.row("a").PreparedDevice.Link())
+	require.NoError(t, f.Detach(t.Context(), pod))
+	calls := f.node.takeCalls()
+	require.Equal(t, []string{"attach a", "carrier in /temporary", "release 192.0.2.50/24", "detach a"}, calls[len(calls)-4:])
+	f.at(f.row("a").PreparedDevice, "", "")
+	require.Empty(t, f.node.gates)
 }
 
 func TestProbeResultEndsWithAttachment(t *testing.T) {

@@ -13,18 +13,26 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// configWithMAC returns the row's configuration. If the network keeps addresses for the next pod of the same name and
-// the claim sets no mac, configWithMAC adds a MAC address that the next pod would also get, on any node. That address
-// is derived and not stored, so release 0.2.0 can still read the device's record.
+// configWithMAC returns the row's configuration. If the claim sets no mac, it adds a MAC address in two cases: all
+// members of a bond need the same one, or the network keeps addresses for the next pod of the same name, on any node.
+// That address is derived and not stored, so release 0.2.0 can still read the record of the second case.
 func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 	config := row.Config
-	if config.MAC != "" || config.Bond != nil || config.Joined == nil || config.Joined.Reservation == nil {
+	var seed string
+	switch {
+	case config.MAC != "":
 		return config
+	case config.BondHasFixedMAC():
+		seed = fmt.Sprintf("%s/%s", row.ClaimUID, config.BondName())
+	case config.Bond != nil || config.Joined == nil || config.Joined.Reservation == nil:
+		return config
+	default:
+		r := config.Joined.Reservation
+		seed = fmt.Sprintf("%s/%s/%s/%s/%d", config.Network, row.Pod(), r.Claim, r.Request, r.Ordinal)
 	}
-	r := config.Joined.Reservation
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%s/%s/%d", config.Network, row.Pod(), r.Claim, r.Request, r.Ordinal))
+	sum := sha256.Sum256([]byte(seed))
 	sum[0] = sum[0]&^1 | 2 // unicast, and locally administered
-	config.MAC, config.MACIsDerived = net.HardwareAddr(sum[:6]).String(), true
+	config.MAC, config.MACIsDerived = net.HardwareAddr(sum[:6]).String(), config.Bond == nil
 	if info := device.InfoOf(row.PreparedDevice); !info.Supports("mac") || info.Validate(config) != nil {
 		return row.Config
 	}

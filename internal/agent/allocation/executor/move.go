@@ -20,6 +20,8 @@ type move struct {
 	row, now *tables.DRAAllocation
 	// link is the index that a physical link had on the host before the device was checked, or 0 if it was not there.
 	link int
+	// absent is true if the link was looked for and is not in place in any of the pod's sandboxes.
+	absent bool
 	// setUpAgain is true if the device had to be set up again.
 	setUpAgain bool
 	// wrongVLAN is true if the device is in a VLAN other than the claim's and the agent could not correct that.
@@ -53,17 +55,27 @@ func filter(moves []*move, keep func(*move) bool) []*move {
 	return slices.DeleteFunc(slices.Clone(moves), func(m *move) bool { return !keep(m) })
 }
 
-// concurrently runs work for all moves at the same time, and waits for them.
-func concurrently(moves []*move, work func(*move)) {
-	if len(moves) == 0 {
+// moveOf returns the move of the row's device, or nil.
+func moveOf(row *tables.DRAAllocation, moves []*move) *move {
+	for _, m := range moves {
+		if m.row.Pool == row.Pool && m.row.DeviceName == row.DeviceName {
+			return m
+		}
+	}
+	return nil
+}
+
+// concurrently runs work for all items at the same time, and waits for them.
+func concurrently[T any](items []T, work func(T)) {
+	if len(items) == 0 {
 		return
 	}
 	var others sync.WaitGroup
 	defer others.Wait()
-	for _, m := range moves[1:] {
-		others.Go(func() { work(m) })
+	for _, item := range items[1:] {
+		others.Go(func() { work(item) })
 	}
-	work(moves[0])
+	work(items[0])
 }
 
 // commit writes the moves' rows to the table. It returns the moves whose row is gone or belongs to another claim.

@@ -10,8 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/crashpoint"
 	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -64,8 +66,10 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 	}
 	c.exec.uncommit(row)
 	c.exec.deps.Gate.CloseGate(row.ClaimUID)
+	if err := c.clearInterface(ctx, row); err != nil {
+		return c.fail(row, stage.In("detach", fmt.Errorf("remove the addresses of device %s's bond: %w", row.DeviceName, err)))
+	}
 	if !row.Returned {
-		c.exec.releaseLease(ctx, row)
 		netns := ""
 		if row.Attachment != nil {
 			netns = row.Attachment.NetNS
@@ -84,6 +88,23 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 	}
 	c.exec.log.Info("Device freed", "device", row.DeviceName, "claim", row.Claim(), "pod", row.Pod())
 	return c.exec.update(remove(row))
+}
+
+// clearInterface runs before the release of the row that stores an interface. It releases the lease. It also takes the
+// allocated addresses from a bond that is still in its pod, because other members would keep them in use.
+func (c *Claim) clearInterface(ctx context.Context, row *tables.DRAAllocation) error {
+	i, found := podinterface.Find(row.DeviceName, c.Rows())
+	if !found || i.ID() != row.DeviceName || i.Link() == nil {
+		return nil
+	}
+	c.exec.logUnreleased(i, c.exec.releaseLease(ctx, i))
+	if !i.IsBond() || c.exec.deps.Links.CheckNetNS(i.Link().NetNS) != nil {
+		return nil
+	}
+	if err := c.exec.removeFormerAddresses(i.Link(), i.Config(), withoutAddresses(i.Config())); !errors.Is(err, unix.ENODEV) {
+		return err
+	}
+	return nil
 }
 
 // fail records the failure in the row and returns it.

@@ -26,6 +26,12 @@ const syncParallel = 4
 // belong in a sandbox, and returns devices of deleted sandboxes to the host network namespace. Prepared devices whose
 // pod has no sandbox yet stay unchanged. Failures are logged and recorded in the rows.
 func (e *Executor) Synchronize(ctx context.Context, sandboxes []Sandbox) {
+	e.SynchronizeFor(ctx, sandboxes, func() {})
+}
+
+// SynchronizeFor is [Executor.Synchronize] for a caller that must not wait for the network. It calls stopWaiting once
+// only such waits and attaches that were already running are left.
+func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []Sandbox, stopWaiting func()) {
 	pods := map[kubetypes.UID][]Sandbox{}
 	for row := range e.table.All(e.db.ReadTxn()) {
 		pods[row.PodUID] = nil
@@ -40,25 +46,31 @@ func (e *Executor) Synchronize(ctx context.Context, sandboxes []Sandbox) {
 		pods[s.PodUID] = append(pods[s.PodUID], s)
 	}
 	slots := make(chan struct{}, syncParallel)
-	var running sync.WaitGroup
+	var running, awaited sync.WaitGroup
 	for _, uid := range slices.Sorted(maps.Keys(pods)) {
 		slots <- struct{}{}
+		awaited.Add(1)
 		running.Go(func() {
-			if err := e.syncPod(ctx, uid, pods[uid], func() { <-slots }); err != nil {
+			if err := e.syncPod(ctx, uid, pods[uid], func() { <-slots }, awaited.Done); err != nil {
 				e.log.Error("Pod could not be synchronized with the runtime", "podUID", uid, "error", err)
 			}
 		})
 	}
+	awaited.Wait()
+	stopWaiting()
 	running.Wait()
 }
 
 // syncPod synchronizes one pod. It frees its slot before it attaches or waits for an attach, so that a pod with slow
 // devices does not delay the others.
-func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []Sandbox, freeSlot func()) error {
-	freeSlot = sync.OnceFunc(freeSlot)
+func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []Sandbox, freeSlot, stopWaiting func(),
+) error {
+	freeSlot, stopWaiting = sync.OnceFunc(freeSlot), sync.OnceFunc(stopWaiting)
+	defer stopWaiting()
 	defer freeSlot()
 	if e.Attaching(uid) {
 		freeSlot()
+		stopWaiting()
 	}
 	ctx, cancel := e.deps.Clock.WithTimeout(ctx, MoveTimeout)
 	defer cancel()
@@ -69,6 +81,9 @@ func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []S
 	defer unlock()
 	missing, err := e.reconcilePod(ctx, rows, sandboxes)
 	freeSlot()
+	if slices.ContainsFunc(missing, e.waitsForNetwork) {
+		stopWaiting()
+	}
 	return errors.Join(err, e.attachMissing(ctx, missing, sandboxes))
 }
 
@@ -79,7 +94,8 @@ func (e *Executor) attachMissing(ctx context.Context, rows []*tables.DRAAllocati
 	if !ok || len(rows) == 0 {
 		return nil
 	}
-	err := e.attempts.run(ctx, target, func(ctx context.Context) error { return e.attachRows(ctx, rows, target) })
+	err := e.attempts.run(ctx, target,
+		func(ctx context.Context) error { return e.attachRows(ctx, rows, target, Caller{}) })
 	if errors.Is(err, errSandboxStopped) {
 		return nil
 	}
@@ -95,20 +111,27 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 		moves = append(moves, begin(row))
 	}
 	e.repairDrift(ctx, moves)
+	inPlace := map[*move]bool{}
+	for _, m := range moves {
+		var err error
+		if inPlace[m], err = e.locate(ctx, m, sandboxes); err != nil {
+			m.err = errors.Join(m.err, err)
+		}
+	}
+	// A gate closes even if the device cannot be attached again.
+	e.closeGates(filter(moves, func(m *move) bool { return m.absent }), moves...)
 	var (
 		changed []*move
 		missing []*tables.DRAAllocation
 		failed  error
 	)
 	for _, m := range moves {
-		inPlace, err := e.locate(ctx, m, sandboxes)
-		e.expel(ctx, m)
+		e.expel(ctx, m, moves)
 		switch {
-		case err != nil || m.err != nil:
-			m.err = errors.Join(m.err, err)
+		case m.err != nil:
 			e.logDrift(ctx, m)
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", describe(m.row), m.err))
-		case inPlace:
+		case inPlace[m]:
 		case m.row.Attachment == nil:
 			m.now.Error = m.row.Error
 			missing = append(missing, m.now)
@@ -116,7 +139,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 				continue
 			}
 		default:
-			e.deps.Gate.CloseGate(m.row.ClaimUID)
+			e.closeGates([]*move{m}, moves...)
 			if m.err = e.moveOut(ctx, m, m.row.Attachment.NetNS); m.err != nil {
 				failed = errors.Join(failed, fmt.Errorf("detach %s: %w", describe(m.row), m.err))
 				break
@@ -126,15 +149,19 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 		changed = append(changed, m)
 	}
 	e.commit(changed)
-	if failed == nil && len(rows) > 0 {
-		if failed = e.syncGates(rows[0].PodUID); failed != nil {
-			e.fail(rows, failed)
-		}
-	}
-	if failed != nil || slices.ContainsFunc(rows, releasing) {
+	// A bond does without a member that has failed outside the pod.
+	blocks := func(m *move) bool { return m.err != nil && (m.row.Config.Bond == nil || m.now.Attachment != nil) }
+	if len(rows) == 0 || slices.ContainsFunc(moves, blocks) {
 		return nil, failed
 	}
-	return missing, nil
+	if err := e.syncGates(rows[0].PodUID); err != nil {
+		e.fail(rows, err)
+		return nil, errors.Join(failed, err)
+	}
+	if slices.ContainsFunc(rows, releasing) {
+		return nil, failed
+	}
+	return missing, failed
 }
 
 // fail records in the rows why their pod's containers are blocked. The periodic drift check tries to fix the cause.
@@ -165,9 +192,12 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (in
 		if seen, err = e.deps.Links.Locate(ctx, s.NetNS, dev); err != nil {
 			return false, err
 		}
-		if seen.Place == podnet.InPod && m.row.Attachment == nil && e.mayBeUnconfigured(m.row, s) {
+		if seen.Place == podnet.InPod && m.row.Attachment == nil && e.mayBeUnconfigured(m.row, s, seen) {
 			looked = true
 			continue
+		}
+		if seen.Place == podnet.InPod && m.row.Progress.Incomplete {
+			return false, nil // a failed attach could not take the link out again
 		}
 		if seen.Place == podnet.InPod {
 			again := attachedTo(m.row, s.ID) && m.row.Attachment.Again
@@ -185,11 +215,9 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (in
 		}
 	case slices.ContainsFunc(sandboxes, func(s Sandbox) bool { return s.NetNS != "" && attachedTo(m.row, s.ID) }):
 		// The device was in the pod, which is still running.
-		m.now.Attachment, m.now.LostFrom = nil, m.row.Attachment.SandboxID
+		m.now.Attachment, m.now.LostFrom, m.now.Progress = nil, m.row.Attachment.SandboxID, tables.Progress{}
 	}
-	if looked {
-		e.deps.Gate.CloseGate(m.row.ClaimUID) // close the gate even if the device cannot be attached again
-	}
+	m.absent = looked
 	if looked && seen.Place == podnet.Gone && dev.Link().Physical() {
 		return false, fmt.Errorf("the device is lost: %s", seen.Why)
 	}
@@ -200,7 +228,10 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (in
 // and adding its addresses or its RDMA device. An open gate proves that the attach had finished. A running container is
 // no proof, because it may not list the claim. Once the gate is open and the pod has containers, the pod may have
 // reconfigured the link.
-func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s Sandbox) bool {
+func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s Sandbox, seen podnet.Location) bool {
+	if row.Config.Bond != nil && seen.NoMaster {
+		return true // the gate stays open while a member returns to its bond
+	}
 	workAfterMove := row.Config.InPod() != nil || row.Config.RDMA || row.Config.Bond != nil
 	return workAfterMove && !(s.Populated && e.deps.Gate.WasOpened(row.ClaimUID, s.ID))
 }

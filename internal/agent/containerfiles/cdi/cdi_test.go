@@ -271,7 +271,7 @@ func FuzzMarkers(f *testing.F) {
 		if strings.ContainsFunc(sandbox, func(r rune) bool { return r <= ' ' || r >= 0x7f }) {
 			return // sandbox IDs contain only letters and digits
 		}
-		content, err := files.spec(gateOf(kubetypes.UID(claim), sandbox, request), specs.ContainerEdits{})
+		content, err := files.spec(gateOf(kubetypes.UID(claim), sandbox, request), specs.ContainerEdits{}, Marker{kubetypes.UID(claim), sandbox}.variable())
 		if err != nil {
 			return // CDI rejects the name
 		}

@@ -65,6 +65,8 @@ type openGate struct {
 	plain, hooked []byte
 	// place is the file that the gate hook reads.
 	place []byte
+	// early is true while only the CDI spec exists. See [Files.OpenEarly].
+	early bool
 }
 
 // NewFiles returns the files of the driver's claims.
@@ -85,6 +87,8 @@ type Gate struct {
 	Exposed []Exposed
 	// Hardware lists the claim's hardware devices whose only interface was moved into the sandbox.
 	Hardware []gatehook.Device
+	// Bonds lists the members of each bond, which are not in Hardware.
+	Bonds [][]gatehook.Device
 	// ClaimName and Pod are the namespace/name of the claim and of the pod that has its devices. They are used only in
 	// messages.
 	ClaimName, Pod string
@@ -109,6 +113,12 @@ func (f *Files) OpenGate(g Gate) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.findHook()
+	if before := f.open[g.Claim]; before != nil && before.early {
+		// Waiting containers start as soon as the hook's file exists. By then, [Files.WasOpened] must be true.
+		if err := f.files.Write(string(g.Claim), f.specFile(g.Claim, o.hooked)); err != nil {
+			return err
+		}
+	}
 	f.open[g.Claim] = o
 	crashpoint.Here(crashpoint.CDIBefore)
 	err = f.write(g.Claim, o)
@@ -147,6 +157,9 @@ func (f *Files) WasOpened(claim kubetypes.UID, sandbox string) bool {
 // write writes the claim's files. The hook's file comes first, so that the hook never runs without it. The caller must
 // hold f.mu.
 func (f *Files) write(claim kubetypes.UID, o *openGate) error {
+	if o.early {
+		return f.files.Write(string(claim), f.specFile(claim, o.hooked))
+	}
 	if o.hooked == nil || f.hookErr != nil {
 		return f.files.Write(string(claim), f.specFile(claim, o.plain))
 	}

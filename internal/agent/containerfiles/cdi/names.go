@@ -8,6 +8,7 @@
 // container whose CDI device it cannot resolve. A claim's CDI spec file exists only while the claim's devices are in a
 // sandbox, so this works even while the agent is down. The agent checks that the sandbox is the container's own. The
 // spec also makes the runtime run the gate hook (package gatehook), which does the same check without the agent.
+// During a slow attach, the spec comes early and the hook waits for the devices.
 package cdi
 
 import (

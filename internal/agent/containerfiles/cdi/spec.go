@@ -21,35 +21,43 @@ const createRuntime = "createRuntime"
 // contents builds the contents of a claim's files.
 func (f *Files) contents(g Gate) (o *openGate, err error) {
 	o = &openGate{sandbox: g.Sandbox}
-	edits := specs.ContainerEdits{}
+	edits, marker := specs.ContainerEdits{}, Marker{g.Claim, g.Sandbox}.variable()
 	if f.Hook != "" {
 		ns, err := netnamespace.Open(g.NetNS)
 		if err != nil {
 			return nil, err
 		}
 		ns.Close()
-		place := gatehook.Place{NetNS: ns.ID, Sandbox: g.Sandbox, Hardware: g.Hardware, Claim: g.ClaimName, Pod: g.Pod}
+		place := gatehook.Place{
+			NetNS: ns.ID, Sandbox: g.Sandbox, Hardware: g.Hardware, Bonds: g.Bonds, DeviceFiles: g.deviceFiles(),
+			Claim: g.ClaimName, Pod: g.Pod,
+		}
 		if o.place, err = json.Marshal(place); err != nil {
 			return nil, err
 		}
-		args := []string{f.Hook, f.placePath(g.Claim)}
-		for _, e := range g.Exposed {
-			if e.IOMMUGroup != nil {
-				args = append(args, gatehook.Group{Device: e.Address, Number: *e.IOMMUGroup}.String())
-			}
-		}
-		edits.Hooks = []*specs.Hook{{HookName: createRuntime, Path: f.Hook, Args: args, Timeout: new(gatehook.Timeout)}}
-		if o.hooked, err = f.spec(g, edits); err != nil {
+		edits.Hooks = []*specs.Hook{f.hook(g, gatehook.Timeout)}
+		if o.hooked, err = f.spec(g, edits, marker); err != nil {
 			return nil, err
 		}
 	}
-	o.plain, err = f.spec(g, specs.ContainerEdits{})
+	o.plain, err = f.spec(g, specs.ContainerEdits{}, marker)
 	return o, err
 }
 
+// hook returns the gate hook for the claim. The runtime kills it after timeout seconds.
+func (f *Files) hook(g Gate, timeout int, options ...string) *specs.Hook {
+	args := append([]string{f.Hook, f.placePath(g.Claim)}, options...)
+	for _, e := range g.Exposed {
+		if e.IOMMUGroup != nil {
+			args = append(args, gatehook.Group{Device: e.Address, Number: *e.IOMMUGroup}.String())
+		}
+	}
+	return &specs.Hook{HookName: createRuntime, Path: f.Hook, Args: args, Timeout: &timeout}
+}
+
 // spec builds a CDI spec with one device per request, because a container may list a single request. The runtime
-// applies the common edits once per container.
-func (f *Files) spec(g Gate, common specs.ContainerEdits) ([]byte, error) {
+// applies the common edits once per container. Each device sets the variable env.
+func (f *Files) spec(g Gate, common specs.ContainerEdits, env string) ([]byte, error) {
 	spec := &specs.Spec{Kind: f.vendor + "/" + class, ContainerEdits: common}
 	var names []string
 	for _, request := range g.Requests {
@@ -60,7 +68,7 @@ func (f *Files) spec(g Gate, common specs.ContainerEdits) ([]byte, error) {
 		if _, _, _, err := parser.ParseQualifiedName(parser.QualifiedName(f.vendor, class, name)); err != nil {
 			return nil, err
 		}
-		spec.Devices = append(spec.Devices, specs.Device{Name: name, ContainerEdits: g.edits(name)})
+		spec.Devices = append(spec.Devices, specs.Device{Name: name, ContainerEdits: g.edits(name, env)})
 	}
 	var err error
 	if spec.Version, err = specs.MinimumRequiredVersion(spec); err != nil {
@@ -71,8 +79,8 @@ func (f *Files) spec(g Gate, common specs.ContainerEdits) ([]byte, error) {
 
 // edits returns the changes to containers that list the CDI device. It does not set the owner of device files, so the
 // runtime assigns them to the container's user.
-func (g Gate) edits(device string) specs.ContainerEdits {
-	edits := specs.ContainerEdits{Env: []string{Marker{g.Claim, g.Sandbox}.variable()}}
+func (g Gate) edits(device, env string) specs.ContainerEdits {
+	edits := specs.ContainerEdits{Env: []string{env}}
 	var addresses, deviceFiles []string
 	variable := ""
 	for _, e := range g.Exposed {

@@ -20,6 +20,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,13 +35,20 @@ const (
 	// counts a rejection as a container failure. The runtime may block the pod's other containers during the wait, so
 	// the timeout is shorter than the usual period of a probe.
 	waitTimeout = 8 * time.Second
-	// runTimeout bounds the whole hook, even if the runtime never sends the container's state.
-	runTimeout = waitTimeout + time.Second
 	// Timeout is the number of seconds after which the runtime kills the hook.
 	Timeout = 15
 
-	// pollInterval is the delay between two checks during the wait.
-	pollInterval = 10 * time.Millisecond
+	// EarlyOption starts the argument for a container that was created during its pod's first attach. The rest of the
+	// argument is the [Place.DeviceFiles] that the container got, or empty.
+	EarlyOption = "--early="
+	// earlyWaitTimeout outlasts an attach. The pod has no other container yet that the wait could block.
+	earlyWaitTimeout = 45 * time.Second
+	// EarlyTimeout replaces Timeout for such a container.
+	EarlyTimeout = 60
+
+	// The delay between two checks is pollInterval, or the time waited so far divided by pollDivisor if that is longer.
+	// Many waiting pods thus cost the node little CPU time.
+	pollInterval, pollDivisor = 10 * time.Millisecond, 40
 
 	// sysfsRoot shows the host network namespace, in which the runtime runs its hooks.
 	sysfsRoot = "/sys"
@@ -56,6 +64,8 @@ var sandboxAnnotations = []string{
 	"io.kubernetes.cri-o.SandboxID", // CRI-O
 }
 
+var errOtherDeviceFiles = errors.New("the device files changed during the attach; the container gets them at its restart")
+
 // Suffix is the file name suffix of a [Place] file.
 const Suffix = ".json"
 
@@ -69,6 +79,10 @@ type Place struct {
 	Sandbox string `json:"sandbox"`
 	// Hardware lists the hardware devices whose only interface was moved into NetNS.
 	Hardware []Device `json:"hardware,omitempty"`
+	// Bonds lists such devices for each bond. A bond needs only one of them.
+	Bonds [][]Device `json:"bonds,omitempty"`
+	// DeviceFiles is a digest of the device files that can change during the attach, as those of RDMA devices can.
+	DeviceFiles string `json:"deviceFiles,omitempty"`
 	// Claim and Pod are the namespace/name of the claim and of the pod that has the devices. They are used only in
 	// messages.
 	Claim string `json:"claim"`
@@ -97,14 +111,23 @@ func (g Group) String() string { return g.Device + "=" + strconv.FormatInt(g.Num
 type container struct {
 	PID         int               `json:"pid"`
 	Annotations map[string]string `json:"annotations"`
+
+	// deviceFiles is the value of [EarlyOption].
+	deviceFiles string
 }
 
 // Run reads a container's OCI state and returns an error if the container must not start. That is the case if the
 // container is not in the sandbox that the [Place] file names, even after a wait for an attach in progress. It is also
-// the case if one of groups, each formatted by [Group.String], no longer belongs to its device.
+// the case if one of groups, each formatted by [Group.String], no longer belongs to its device. [EarlyOption] may
+// precede the groups.
 func Run(state io.Reader, file string, groups []string) error {
+	patience := waitTimeout
+	if isEarly(groups) {
+		patience = earlyWaitTimeout
+	}
+	runTimeout := patience + time.Second // bounds the hook even if the runtime never sends the container's state
 	result := make(chan error, 1)
-	go func() { result <- run(state, file, groups, sysfsRoot, waitTimeout, time.Sleep) }()
+	go func() { result <- run(state, file, groups, sysfsRoot, patience, time.Sleep) }()
 	select {
 	case err := <-result:
 		return err
@@ -112,6 +135,8 @@ func Run(state io.Reader, file string, groups []string) error {
 		return fmt.Errorf("the container runtime did not send the container's state to the gate hook within %s", runTimeout)
 	}
 }
+
+func isEarly(args []string) bool { return len(args) > 0 && strings.HasPrefix(args[0], EarlyOption) }
 
 func run(state io.Reader, file string, groups []string, sysfsRoot string, waitTimeout time.Duration, sleep func(time.Duration)) error {
 	c, err := read(state)
@@ -123,16 +148,20 @@ func run(state io.Reader, file string, groups []string, sysfsRoot string, waitTi
 		return fmt.Errorf("open the network namespace of the container: %w", err)
 	}
 	ns.Close() // the container's process keeps the namespace alive while the hook runs
-	for end := time.Now().Add(waitTimeout); ; {
+	if isEarly(groups) {
+		c.deviceFiles, groups = strings.TrimPrefix(groups[0], EarlyOption), groups[1:]
+	}
+	for began := time.Now(); ; {
 		// Waiting cannot help a container that already got another device's device file.
 		if err := checkGroups(groups, sysfsRoot); err != nil {
 			return err
 		}
 		err := c.check(ns.ID, file, sysfsRoot)
-		if err == nil || !time.Now().Before(end) {
+		waited := time.Since(began)
+		if err == nil || errors.Is(err, errOtherDeviceFiles) || waited >= waitTimeout {
 			return err
 		}
-		sleep(pollInterval)
+		sleep(max(pollInterval, min(waited/pollDivisor, waitTimeout-waited)))
 	}
 }
 
@@ -155,8 +184,7 @@ func read(state io.Reader) (*container, error) {
 func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 	data, err := statedir.Read(file, maxPlace)
 	if errors.Is(err, fs.ErrNotExist) {
-		// The agent writes this file before the CDI spec that runs the hook. A missing file therefore means that the
-		// devices have left the sandbox.
+		// The attach has not finished, or the devices have left the sandbox.
 		return fmt.Errorf("the devices of the claim with uid %s are in no pod, or are being moved", strings.TrimSuffix(filepath.Base(file), Suffix))
 	}
 	p := &Place{}
@@ -171,7 +199,16 @@ func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 			"claim with a ResourceClaimTemplate, or make the Deployment delete the old pod first (strategy Recreate); if this "+
 			"pod's own sandbox was recreated, it gets the devices once the network driver's agent on the node is running", p.Claim, p.Pod)
 	}
-	for _, d := range p.Hardware {
+	if c.deviceFiles != "" && c.deviceFiles != p.DeviceFiles {
+		return fmt.Errorf("claim %s: %w", p.Claim, errOtherDeviceFiles)
+	}
+	needed := p.Hardware
+	for _, members := range p.Bonds {
+		if !slices.ContainsFunc(members, func(d Device) bool { return d.lost(sysfsRoot) == "" }) {
+			needed = append(needed, members...)
+		}
+	}
+	for _, d := range needed {
 		if why := d.lost(sysfsRoot); why != "" {
 			return fmt.Errorf("device %s of claim %s is lost: %s; the network driver's agent on the node returns it to "+
 				"the pod once the agent is running and the device has an interface", d.Name, p.Claim, why)

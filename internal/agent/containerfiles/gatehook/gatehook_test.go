@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -246,4 +247,30 @@ func BenchmarkProgram(b *testing.B) {
 	}
 	b.ReportMetric(float64(hook.Microseconds())/float64(b.N), "µs/hook")
 	b.ReportMetric(float64(nothing.Microseconds())/float64(b.N), "µs/true")
+}
+
+func TestBondNeedsOneMember(t *testing.T) {
+	state, in := newContainer(t, "s1")
+	file, root := newFile(t), t.TempDir()
+	in.Bonds = [][]Device{{{"pci", "0000:03:00.1"}, {"pci", "0000:04:00.1"}}}
+	put(t, file, in)
+	second := filepath.Join(root, "bus/pci/devices/0000:04:00.1/net")
+	require.NoError(t, os.MkdirAll(second, 0o755))
+	require.NoError(t, run(strings.NewReader(state), file, nil, root, 0, nil))
+	require.NoError(t, os.Remove(second))
+	require.ErrorContains(t, run(strings.NewReader(state), file, nil, root, 0, nil), "is lost")
+}
+
+func TestContainerCreatedDuringAttach(t *testing.T) {
+	state, in := newContainer(t, "s1")
+	in.DeviceFiles = "same"
+	for got, want := range map[string]error{"": nil, "same": nil, "other": errOtherDeviceFiles} {
+		synctest.Test(t, func(t *testing.T) {
+			const attach = 30 * time.Second
+			file, start := newFile(t), time.Now()
+			time.AfterFunc(attach, func() { put(t, file, in) })
+			require.ErrorIs(t, Run(strings.NewReader(state), file, []string{EarlyOption + got}), want)
+			require.WithinRange(t, time.Now(), start.Add(attach), start.Add(attach+time.Second))
+		})
+	}
 }

@@ -142,7 +142,7 @@ func (f *Files) Update(rows []*tables.DRAAllocation) error {
 			continue
 		case err == nil:
 			crashpoint.Here(crashpoint.MetadataBefore)
-			err = f.rewrite(claim, request, devices)
+			err = f.rewrite(rows, request, devices)
 			crashpoint.Here(crashpoint.MetadataAfter)
 		}
 		if err != nil {
@@ -154,11 +154,11 @@ func (f *Files) Update(rows []*tables.DRAAllocation) error {
 
 // rewrite makes kubeletplugin write the file, through a temporary helper that has no sockets. The helper that kubelet
 // calls exists only after registration, and devices can be attached before that.
-func (f *Files) rewrite(claim tables.ClaimRef, request string, devices []kubeletplugin.Device) error {
-	ctx := context.Background()
+func (f *Files) rewrite(rows []*tables.DRAAllocation, request string, devices []kubeletplugin.Device) error {
+	ctx, claim := context.Background(), rows[0].ClaimRef()
 	helper, err := kubeletplugin.Start(ctx, nil, append(f.Options(),
 		kubeletplugin.DriverName(f.Driver), kubeletplugin.NodeName(f.Node), kubeletplugin.KubeClient(f.Client),
-		kubeletplugin.PluginDataDirectoryPath(f.PluginDir),
+		kubeletplugin.PluginDataDirectoryPath(f.PluginDir), kubeletplugin.MetadataFileOps(f.operationsFor(rows)),
 		kubeletplugin.DRAService(false), kubeletplugin.RegistrationService(false), kubeletplugin.HealthService(false))...)
 	if err != nil {
 		return err

@@ -21,6 +21,7 @@ import (
 
 	"github.com/cilium/statedb"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/dynamic-resource-allocation/api/metadata/v1beta1"
 	"k8s.io/dynamic-resource-allocation/kubeletplugin"
@@ -76,6 +77,8 @@ type Params struct {
 	// Owed returns the claims that need to be prepared again: they have no devices, but kubelet may consider them
 	// prepared. Their files must stay, because kubelet still mounts them into containers.
 	Owed func() []tables.ClaimRef
+	// GateOpened reports whether the claim's gate lets the sandbox's containers start. It may be nil.
+	GateOpened func(claim kubetypes.UID, sandbox string) bool
 	// Attributes returns the attributes that the administrator configured for a pool's devices.
 	Attributes func(pool string) pools.Attributes
 	// RDMADevices is [rdmaport.In]. If it is nil, the files have no GID index.

@@ -327,12 +327,19 @@ spec:
     expression: >-
       variables.parameters.filter(p, has(p.bond)).map(p,
         type(p.bond) != map ? 'bond: must be an object such as {mode: ActiveBackup}' :
-        p.bond.exists(k, !(k in ['allowSamePF', 'mode'])) ? p.bond.filter(k, !(k in ['allowSamePF', 'mode'])).map(k,
-          'bond: unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are allowSamePF and mode')[0] :
-        !has(p.bond.mode) || !(p.bond.mode in ['ActiveBackup', 'active-backup']) ? 'bond: mode must be ActiveBackup' :
+        p.bond.exists(k, !(k in ['allowSamePF', 'fixedMAC', 'mode'])) ? p.bond.filter(k, !(k in ['allowSamePF', 'fixedMAC', 'mode'])).map(k,
+          'bond: unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are allowSamePF, fixedMAC and mode')[0] :
+        !has(p.bond.mode) || !(p.bond.mode in ['ActiveBackup', 'active-backup', 'BalanceXOR', 'balance-xor', '802.3ad', 'LACP']) ?
+          'bond: mode must be ActiveBackup, BalanceXOR or 802.3ad' :
+        has(p.bond.fixedMAC) && type(p.bond.fixedMAC) != bool ? 'bond: fixedMAC must be true or false' :
         has(p.bond.allowSamePF) && type(p.bond.allowSamePF) != bool ? 'bond: allowSamePF must be true or false' :
+        has(p.bond.fixedMAC) && !p.bond.fixedMAC && !(p.bond.mode in ['ActiveBackup', 'active-backup']) ?
+          'bond: fixedMAC can be false only in the mode ActiveBackup' :
+        has(p.bond.allowSamePF) && p.bond.allowSamePF &&
+          (has(p.mac) || has(p.bond.fixedMAC) && p.bond.fixedMAC || !(p.bond.mode in ['ActiveBackup', 'active-backup'])) ?
+          'bond: members with one MAC address cannot share a PF; remove allowSamePF' :
         has(p.podIfName) && type(p.podIfName) == string && bytes(p.podIfName).size() > 13 ? 'podIfName: the name of a bond must have at most 13 bytes' :
-        (['mac', 'driver', 'rdma', 'keepAddresses'].filter(k, k in p && p[k] != false).map(k,
+        (['driver', 'rdma', 'keepAddresses'].filter(k, k in p && p[k] != false).map(k,
           k + ': cannot be combined with bond; remove one of them') + [''])[0]).filter(m, m != '')
   - name: verbs
     expression: >-

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package tables
+
+// Progress is zero unless a device's attach is slow or incomplete, or the device is a bond member that has failed.
+type Progress struct {
+	// AttachingTo is the sandbox of an attach that continues in the background.
+	AttachingTo string `json:",omitempty"`
+	// HookWaits is true if that sandbox's containers may be created already, because the gate hook holds them back.
+	HookWaits bool `json:",omitempty"`
+	// Incomplete is true while the link is in the pod, but the attach has not configured the pod's interface.
+	Incomplete bool `json:",omitempty"`
+	// Bypassed is true for a bond member that cannot pass traffic.
+	Bypassed bool `json:",omitempty"`
+}
