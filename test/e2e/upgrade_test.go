@@ -5,6 +5,7 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -30,7 +31,8 @@ const pingTarget, pinger = "192.0.2.1", `ip address add 192.0.2.2/24 dev sriov0
 until ping -c 1 -W 1 192.0.2.1 >/dev/null; do :; done; exec ping -i 0.2 192.0.2.1`
 
 // TestUpgrade uses Helm to upgrade from the last release to this source tree and to roll back, while pods use VFs in
-// VLANs. No ping may be lost, and each agent version must recover and release the devices that the other prepared.
+// VLANs and bonds with leases. No ping or lease may be lost, and each agent version must recover and release the
+// devices that the other prepared.
 func TestUpgrade(t *testing.T) {
 	released := os.Getenv(releasedEnv)
 	if released == "" {
@@ -48,6 +50,11 @@ func TestUpgrade(t *testing.T) {
 	e.vlanPod("pinged", second, 1001, "ip address add "+pingTarget+"/24 dev sriov0; exec sleep 1000000")
 	e.vlanPod("pinger", first, 1001, pinger)
 	e.vlanPod("old", first, 1002, "exec sleep 1000000")
+	server, err := cluster.StartDHCPServer(t.TempDir(), "--no-ping", "--dhcp-option=option:T1,15")
+	require.NoError(e, err)
+	e.stopAtEnd(server)
+	e.applyOpeningExample("bonds.md", "fixedMAC: true", "allowSamePF: true", "distinctAttribute", "matchAttribute")
+	e.startBondedPod("old-bond", first)
 	e.waitRunning("pinged", "pinger", "old")
 	e.waitForPingReply()
 
@@ -58,21 +65,50 @@ func TestUpgrade(t *testing.T) {
 	e.deletePods("old") // The new agent releases a device that the old agent prepared.
 	e.vlanPod("new", second, 1002, "exec sleep 1000000")
 	e.waitRunning("new")
+	e.startBondedPod("new-bond", second)
+	e.waitForRenewals(server, "old-bond")
+	discoveries := strings.Count(server.Log(), "DHCPDISCOVER")
 
 	e.replaceAgents("helm rollback network-driver 1 -n kube-system")
 	e.deletePods("new")
 	e.vlanPod("again", first, 1002, "exec sleep 1000000")
 	e.waitRunning("again")
+	e.waitForRenewals(server, "old-bond", "new-bond")
 
 	// The old agents changed only the journal, so the new agents must replace their outdated backups.
 	e.replaceAgents(upgrade)
 	e.waitForJournalBackups()
 
 	e.requireNoPingLost()
-	e.deletePodsAndWaitForRelease("pinged", "pinger", "again")
+	require.Equal(e, discoveries, strings.Count(server.Log(), "DHCPDISCOVER"), "a pod has lost its lease")
+	require.NotContains(e, server.Log(), "DHCPNAK")
+	e.deletePodsAndWaitForRelease("pinged", "pinger", "again", "old-bond", "new-bond")
 	for _, n := range e.nodes {
 		e.requireRestored(n, idle[n.Name()])
 		require.Empty(e, e.agentTables(n))
+	}
+}
+
+func (e *T) startBondedPod(name string, n *lab.Node) {
+	e.Helper()
+	e.onNode(n, "modprobe bonding max_bonds=0")
+	e.customPod(name, n.Name(), "bonded", withRestarts)
+	e.waitRunning(name)
+}
+
+// waitForRenewals waits until the present agents have renewed the leases of the pods' bonds.
+func (e *T) waitForRenewals(server *lab.Server, pods ...string) {
+	e.Helper()
+	before := len(server.Log())
+	for _, pod := range pods {
+		address := regexp.MustCompile(`10\.77\.9\.\d+`).FindString(e.mustInPod(pod, "ip -4 address show bond0"))
+		e.eventually("renewal for "+pod, func() string {
+			if log := server.Log()[before:]; !strings.Contains(log, "DHCPACK(br-uplink) "+address+" ") {
+				return "the log is: " + log
+			}
+			return ""
+		})
+		e.waitReachable(pod, lab.DHCPServerAddress)
 	}
 }
 
@@ -110,6 +146,9 @@ func (e *T) waitForJournalBackups() {
 	}
 }
 
+// leaseTimes matches what a renewal changes.
+var leaseTimes = regexp.MustCompile(`"(renew|rebind|expires)":"[^"]*"`)
+
 // agentTables returns the rows of the allocation table and the journal table of a node's agent.
 func (e *T) agentTables(n *lab.Node) []nodestate.Row {
 	e.Helper()
@@ -120,6 +159,10 @@ func (e *T) agentTables(n *lab.Node) []nodestate.Row {
 	for _, table := range []string{"networkdriver-dra-allocations", "networkdriver-journal"} {
 		rows, err := reader.Table(e.ctx, table)
 		require.NoError(e, err)
+		encoded, err := json.Marshal(rows)
+		require.NoError(e, err)
+		rows = nil
+		require.NoError(e, json.Unmarshal(leaseTimes.ReplaceAll(encoded, []byte(`"$1":""`)), &rows))
 		all = append(all, rows...)
 	}
 	return all

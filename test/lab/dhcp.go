@@ -10,8 +10,10 @@ const DHCPServerAddress = "10.77.9.1"
 
 // StartDHCPServer serves untagged frames on the uplinks' switch with this machine's dnsmasq and two-minute leases. It
 // keeps its files in dir. The log has a line for each message.
-func (l *Lab) StartDHCPServer(dir string) (*Server, error) {
-	return l.startServer(dir, uplinkBridge, DHCPServerAddress, 24,
-		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--interface="+uplinkBridge,
-		"--dhcp-range=10.77.9.50,10.77.9.99,2m", "--dhcp-leasefile="+filepath.Join(dir, "leases"))
+// The options are added to its command line.
+func (l *Lab) StartDHCPServer(dir string, options ...string) (*Server, error) {
+	return l.startServer(dir, uplinkBridge, DHCPServerAddress, 24, append([]string{
+		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--interface=" + uplinkBridge,
+		"--dhcp-range=10.77.9.50,10.77.9.99,2m", "--dhcp-leasefile=" + filepath.Join(dir, "leases"),
+	}, options...)...)
 }

@@ -183,6 +183,8 @@ var areas = []area{
 	},
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
+	{name: "long-pod-interface", tier: long, likeMain: true, tests: []string{"TestLongPodInterface"}},
+	{name: "long-waiting", tier: long, likeMain: true, tests: []string{"TestLongWaitingPods"}},
 	{name: "long-resize", tier: long, likeMain: true, tests: []string{"TestLongResize"}},
 	{
 		name: "multus", tier: long, tests: []string{"TestLongMultus"},

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+// TestLongWaitingPods measures the start of pods without a claim beside 20 pods that wait for DHCP, and then beside the
+// same pods when they run. Half of the 20 list their claim in a container.
+func TestLongWaitingPods(t *testing.T) {
+	const count = 20
+	e := startChart(t)
+	e.configure(e.node.Name(), subinterfaceSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{
+		Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
+			Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: lab.Uplink, Links: count}},
+		},
+	}))
+	e.class("shared", "shared")
+	e.network("lan", `{namespaceSelector: {}, dhcp: {}}`)
+	e.networkTemplate("lan", "shared", "lan", `{"network": %q, "podIfName": "net1"}`)
+	var pods []string
+	for i := range count {
+		pods = append(pods, fmt.Sprint("waiting", i))
+		e.customPod(pods[i], e.node.Name(), "lan", func(pod *corev1.Pod) {
+			if i%2 == 0 {
+				pod.Spec.Containers[0].Resources.Claims = nil
+			}
+			if i < count/2 {
+				withRestarts(pod)
+			}
+		})
+	}
+	e.atEnd(func() { e.deletePodsAndWaitForRelease(pods...) })
+	for _, pod := range pods {
+		e.waitForEvent(pod, "no DHCP server answered")
+	}
+	waiting := e.medianStart("beside-waiting")
+	require.False(e, slices.ContainsFunc(pods, func(pod string) bool {
+		p, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
+		require.NoError(e, err)
+		return p.Status.ContainerStatuses[0].State.Running != nil
+	}), "a container has started without a lease")
+
+	server, err := cluster.StartDHCPServer(t.TempDir(), "--no-ping")
+	require.NoError(e, err)
+	e.stopAtEnd(server)
+	e.mustShell("kubectl wait pods --all --for=condition=Ready --timeout=6m")
+	e.Logf("waiting / running: %.2f", waiting.Seconds()/e.medianStart("beside-running").Seconds())
+}
+
+// medianStart starts and deletes pods without a claim, in turn. None of them may get a warning.
+func (e *T) medianStart(prefix string) time.Duration {
+	var times []time.Duration
+	for i := range 7 {
+		name, began := fmt.Sprint(prefix, i), time.Now()
+		e.pod(name, e.node.Name())
+		e.waitRunning(name)
+		times = append(times, time.Since(began).Round(10*time.Millisecond))
+		e.requireNoWarning(name)
+		e.mustShell("kubectl delete pod --grace-period=1 " + name)
+	}
+	slices.Sort(times)
+	e.Logf("%s: %v", prefix, times)
+	return times[len(times)/2]
+}
