@@ -47,6 +47,7 @@ func command() *cobra.Command {
 	socket := root.PersistentFlags().String("socket-path", debugapi.DefaultSocketPath, "Path of the unix socket of the agent or operator")
 	program := func() *debugapi.Client { return debugapi.NewClient(*socket) }
 	root.AddCommand(statedbCommand(program), devicesCommand(program), statusCommand(program), bugreportCommand(program), shellCommand())
+	root.AddCommand(probeCommand())
 	return root
 }
 

@@ -67,6 +67,7 @@ ResourceClaims and the driver's own resources. "kubectl ndev pod NAME" diagnoses
 		"Show only devices of this driver (default: all drivers that the NodeConfigs name)")
 	root.AddCommand(podCommand(config, print, streams, &options))
 	root.AddCommand(convertCommand(config, print, streams))
+	root.AddCommand(connectivityCommand(config, print, streams, &options.Driver))
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
 	root.SetErr(streams.ErrOut)

@@ -50,21 +50,27 @@ func (p *printing) addFlags(cmd *cobra.Command) {
 	flags.AddFlagSet(printerFlags.Flags())
 }
 
-// object prints the object if the user chose a machine-readable format.
-func (p *printing) object(w io.Writer, object runtime.Object) (printed bool, err error) {
+// printer returns nil unless the user chose a machine-readable format.
+func (p *printing) printer() (printers.ResourcePrinter, error) {
 	if p.output == "" || p.output == "wide" {
-		return false, nil
+		return nil, nil
 	}
 	printer, err := p.jsonYAML.ToPrinter(p.output)
 	if genericclioptions.IsNoCompatiblePrinterError(err) {
 		printer, err = p.templates.ToPrinter(p.output)
 	}
 	if genericclioptions.IsNoCompatiblePrinterError(err) {
-		return true, fmt.Errorf("--output: %q is not one of wide, %s", p.output,
+		return nil, fmt.Errorf("--output: %q is not one of wide, %s", p.output,
 			strings.Join(append(p.jsonYAML.AllowedFormats(), p.templates.AllowedFormats()...), ", "))
 	}
-	if err != nil {
-		return true, err
+	return printer, err
+}
+
+// object prints the object if the user chose a machine-readable format.
+func (p *printing) object(w io.Writer, object runtime.Object) (printed bool, err error) {
+	printer, err := p.printer()
+	if err != nil || printer == nil {
+		return err != nil, err
 	}
 	if _, ok := printer.(*printers.JSONPrinter); ok || p.output == "json" {
 		w = jsonWriter{w}

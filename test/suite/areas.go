@@ -169,6 +169,10 @@ var areas = []area{
 		name: "platforms", tier: regular, likeMain: true, tests: []string{"TestOwnCluster"},
 		paths: []string{"install/helm/", "tools/release/", agent + "journal/", "internal/kernel/ciliumbpf/", "cmd/install-cni/"},
 	},
+	{
+		name: "connectivity", tier: long, tests: []string{"TestConnectivity"},
+		paths: []string{"internal/connectivity/", "pkg/ndev/connectivity.go", "cmd/cilium-dbg/probe.go"},
+	},
 	{name: "runtimes", tier: regular, likeMain: true, tests: []string{"TestRuntimes"}, paths: []string{agent + "nri/"}},
 	{name: "privileges", tier: regular, tests: []string{"TestChartPrivileges"}, paths: []string{"install/helm/"}},
 	{name: "pages", tier: regular, tests: []string{"TestPages"}, paths: []string{"README.md", "Documentation/", "examples/"}},

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package lab
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"strconv"
+
+	"github.com/cilium/networkdriver/test/lab/internal/netns"
+)
+
+// SwitchPort is the configuration of a port of the uplinks' switch. The zero value passes every frame.
+type SwitchPort struct {
+	// MTU limits the frames that the switch sends to the node.
+	MTU int
+	// DroppedVLAN is a VLAN that the port does not carry.
+	DroppedVLAN int
+}
+
+// SetSwitchPort configures the switch port that a PF is cabled to.
+func (n *Node) SetSwitchPort(ctx context.Context, pf string, port SwitchPort) error {
+	u, err := n.uplink(pf)
+	if err != nil {
+		return err
+	}
+	if port.MTU == 0 {
+		port.MTU = uplinkMTU
+	}
+	rules := fmt.Sprintf("add table bridge %s; delete table bridge %[1]s;", u.tap)
+	if port.DroppedVLAN != 0 {
+		rules += fmt.Sprintf("table bridge %s { chain port { type filter hook forward priority 0; "+
+			"iifname %[1]q vlan id %d drop; oifname %[1]q vlan id %d drop; }; }", u.tap, port.DroppedVLAN)
+	}
+	return netns.Do(n.lab.network.path(), func() error {
+		for _, args := range [][]string{{"nft", rules}, {"ip", "link", "set", u.tap, "mtu", strconv.Itoa(port.MTU)}} {
+			if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
+				return fmt.Errorf("configure switch port %s: %w: %s", u.tap, err, out)
+			}
+		}
+		return nil
+	})
+}
