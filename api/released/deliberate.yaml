@@ -49,7 +49,7 @@
     !cidr(s.cidr).containsIP(r.via) || !(cidr(s.cidr).ip() == ip(r.via)) && !r.via.split('.', 4).all(i, n,
     cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4,
     2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))" is new or changed
-  reason: Linux refuses a broadcast address as a next hop, and before 5.14 a network address too. Name the router.
+  reason: Linux refuses a broadcast address as a next hop. Only 0.3.0 also refuses a network address.
 - from: v0.2.0
   crd: ciliumnetworkdrivernetworks.cilium.io
   version: v2alpha1
@@ -289,7 +289,7 @@
   what: >-
     the validation rule "!has(self.routes) || !has(self.subnets) || self.subnets.size() > 64 || self.routes.all(r,
     !has(r.via) || self.subnets.all(s, r.via.contains(':') || !isIP(r.via) || !isCIDR(s.cidr) ||
-    cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via) || !(cidr(s.cidr).ip() == ip(r.via)) &&
+    cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via) ||
     !r.via.split('.', 4).all(i, n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16,
     8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))" is new or changed
   reason: The rule accepts more, so that it fits the cost budget with 256 subnets. The operator checks the rest.

@@ -152,8 +152,8 @@ func validateVia(routes *field.Path, i int, text string, to netip.Prefix, subnet
 		problem = "must be in the same IP family as the destination"
 	case !ipspec.IsUnicast(via) && !via.IsUnspecified():
 		problem = "must be unicast or all zero"
-	case slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return ipspec.IsNetworkOrBroadcast(via, p) }):
-		path, problem = routes, "via must not be a network or broadcast address"
+	case slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return ipspec.IsBroadcast(via, p) }):
+		path, problem = routes, "via must not be a broadcast address"
 	default:
 		return nil
 	}

@@ -54,3 +54,8 @@ func IsUnicast(addr netip.Addr) bool { return addr.IsGlobalUnicast() || addr.IsL
 func IsNetworkOrBroadcast(addr netip.Addr, subnet netip.Prefix) bool {
 	return addr.Is4() && subnet.Contains(addr) && !IsHost(addr, subnet)
 }
+
+// IsBroadcast reports whether the address is the broadcast address of an IPv4 subnet, which Linux refuses as a next hop.
+func IsBroadcast(addr netip.Addr, subnet netip.Prefix) bool {
+	return IsNetworkOrBroadcast(addr, subnet) && addr != subnet.Masked().Addr()
+}

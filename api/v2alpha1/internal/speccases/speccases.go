@@ -204,6 +204,7 @@ policyRouting: {derive: {nexthopNetAddrOffset: 1, routeDstPrefixLen: 16}}`},
 	{Name: "route to the only IPv6 subnet", YAML: routes(`{to: 'FD75::/64', metric: 256}`), Field: "spec.routes"},
 	{Name: "route in two spellings", YAML: routes(`{to: 'fd00::/8'}, {to: 'FD00::/8'}`), Field: "spec.routes"},
 	{Name: "route twice with the default metric", YAML: routes(`{to: '::/0'}, {to: '::/0', metric: 1024}`), Field: "spec.routes"},
+	{Name: "route via the subnet's first address", YAML: routes(`{to: 10.0.0.0/8, via: 192.0.2.0}`)},
 	{Name: "route via the broadcast address", YAML: routes(`{to: 10.0.0.0/8, via: 192.0.2.255}`), Field: "spec.routes"},
 	{Name: "route via loopback", YAML: routes(`{to: 10.0.0.0/8, via: 127.0.0.1}`), Field: "spec.routes[0].via"},
 	{Name: "route without a subnet of its family", YAML: `

@@ -894,14 +894,14 @@ spec:
                 ? 256 : 0) || self.subnets.map(s, isCIDR(s.cidr) && s.cidr.contains('':'')
                 == r.to.contains('':''), cidr(s.cidr) == cidr(r.to)) != [true])'
             - fieldPath: .routes
-              message: via must not be a network or broadcast address
+              message: via must not be a broadcast address
               rule: '!has(self.routes) || !has(self.subnets) || self.subnets.size()
                 > 64 || self.routes.all(r, !has(r.via) || self.subnets.all(s, r.via.contains('':'')
                 || !isIP(r.via) || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength()
-                > 30 || !cidr(s.cidr).containsIP(r.via) || !(cidr(s.cidr).ip() ==
-                ip(r.via)) && !r.via.split(''.'', 4).all(i, n, cidr(s.cidr).prefixLength()
-                >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength()
-                > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))'
+                > 30 || !cidr(s.cidr).containsIP(r.via) || !r.via.split(''.'', 4).all(i,
+                n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256,
+                128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength()
+                - 8 * i : 0] == 0)))'
             - fieldPath: .interface.sysctlIPv6
               message: 'disable_ipv6 excludes IPv6 subnets: remove one of them'
               rule: self.?interface.?sysctlIPv6.?disable_ipv6.orValue('0') == '0'
