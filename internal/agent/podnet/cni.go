@@ -99,6 +99,11 @@ func (m *Mover) configureLikeCNI(pod *nic.Place, index int, config types.DeviceC
 			return err
 		}
 	}
+	if n.RailIfName != "" { // without rails, the main table stays as sbr leaves it
+		if err := addRailRoutes(pod, index, n.Routes); err != nil {
+			return err
+		}
+	}
 	return restoreRouteOrder(pod, index, cni.Before)
 }
 

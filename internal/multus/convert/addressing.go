@@ -73,7 +73,7 @@ func addressText(address netip.Addr) string {
 }
 
 func (a *attachment) networkSubnet(s *subnet) v2alpha1.NetworkSubnet {
-	result := v2alpha1.NetworkSubnet{CIDR: s.cidr.String(), Gateway: addressText(s.gateway)}
+	result := v2alpha1.NetworkSubnet{CIDR: s.cidr.String(), Gateway: addressText(s.gateway), PerNode: s.perNode}
 	for _, r := range rangesOf(&s.ranges) {
 		if r != netipx.RangeOfPrefix(s.cidr) {
 			result.Ranges = append(result.Ranges, v2alpha1.AddressRange{From: r.From().String(), To: r.To().String()})

@@ -81,8 +81,8 @@ type converter struct {
 	// definedBy maps each extended resource of the input to an object that defines it, converted or not.
 	definedBy  map[string]*source
 	sharedRDMA []sharedRDMA
-	// nvPools are the IPPools of nv-ipam, by name.
-	nvPools map[string]*addressing
+	// nvPools are the pools of nv-ipam.
+	nvPools map[nvPoolName]*nvPool
 	// general holds the lines of the report that concern no single object.
 	general map[string]bool
 }
@@ -107,7 +107,8 @@ var kinds = []kind{
 	{schema.GroupKind{Kind: "ConfigMap"}, (*converter).readConfigMap},
 	{schema.GroupKind{Group: nvidiaGroup, Kind: "NicClusterPolicy"}, (*converter).readNICPolicy},
 	{schema.GroupKind{Group: whereaboutsGroup, Kind: "IPPool"}, (*converter).readIPPool},
-	{schema.GroupKind{Group: nvIPAMGroup, Kind: "IPPool"}, (*converter).readNVPool},
+	{schema.GroupKind{Group: nvIPAMGroup, Kind: nvIPPool}, (*converter).readNVPool},
+	{schema.GroupKind{Group: nvIPAMGroup, Kind: nvCIDRPool}, (*converter).readCIDRPool},
 	{schema.GroupKind{Group: multusGroup, Kind: "NetworkAttachmentDefinition"}, (*converter).readDefinition},
 	{schema.GroupKind{Group: operatorGroup, Kind: "SriovNetwork"}, (*converter).readSriovNetwork},
 	{schema.GroupKind{Group: operatorGroup, Kind: "SriovIBNetwork"}, (*converter).readSriovIBNetwork},
@@ -119,7 +120,7 @@ var kinds = []kind{
 func Convert(objects []manifest.Object, options Options) (Result, error) {
 	c := &converter{
 		Options: options, resources: map[string]*resource{}, resourceNames: names{},
-		attachments: map[types.NamespacedName]*attachment{}, nvPools: map[string]*addressing{},
+		attachments: map[types.NamespacedName]*attachment{}, nvPools: map[nvPoolName]*nvPool{},
 		general: map[string]bool{}, definedBy: map[string]*source{},
 	}
 	for _, k := range kinds {
@@ -137,6 +138,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	c.noteUnusedNVPools()
 	c.noteQuotas(attachments)
 	networks := c.networks(attachments)
 	return c.result(slices.Concat(configs, c.deviceClasses(), networks, c.templates(attachments)))

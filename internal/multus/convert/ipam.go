@@ -37,6 +37,9 @@ type subnet struct {
 	cidr             netip.Prefix
 	gateway          netip.Addr
 	ranges, excluded netipx.IPSetBuilder
+	// perNode is set if each node has its own prefix. prefixes holds the known ones, by node.
+	perNode  *v2alpha1.SubnetPerNode
+	prefixes map[string]v2alpha1.NodePrefix
 }
 
 func (c *converter) readIPAM(a *attachment, f *fields) {

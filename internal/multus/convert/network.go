@@ -46,9 +46,9 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 		n.attachments, a.parameters.Network = append(n.attachments, a), n.name
 	}
 	noteOverlaps(all)
-	objects := make([]runtime.Object, len(all))
-	for i, n := range all {
-		objects[i] = c.networkObject(n)
+	var objects []runtime.Object
+	for _, n := range all {
+		objects = append(append(objects, n.prefixSets()...), c.networkObject(n))
 	}
 	return objects
 }

@@ -75,7 +75,7 @@ func (a *attachment) readSourceRouting(f *fields) {
 }
 
 // addDefaultRoute adds a default route with the default metric, unless the IP family has one.
-func (a *attachment) addDefaultRoute(family, via netip.Addr, at *fields) {
+func (a *addressing) addDefaultRoute(family, via netip.Addr, at *fields) {
 	r := route{to: netip.PrefixFrom(family, 0).Masked(), via: via, at: at}
 	if !slices.ContainsFunc(a.routes, r.hasSameKey) {
 		a.routes = append(a.routes, r)
@@ -121,7 +121,8 @@ func (a *attachment) hasSourceTables() bool {
 
 // gatewayVaries reports whether only the agent knows a pod's gateway.
 func (a *attachment) gatewayVaries() bool {
-	return len(a.subnets) > 2 || len(a.subnets) == 2 && a.subnets[0].cidr.Addr().Is4() == a.subnets[1].cidr.Addr().Is4()
+	return slices.ContainsFunc(a.subnets, func(s *subnet) bool { return s.perNode != nil }) ||
+		len(a.subnets) > 2 || len(a.subnets) == 2 && a.subnets[0].cidr.Addr().Is4() == a.subnets[1].cidr.Addr().Is4()
 }
 
 // fitsNetwork reports whether a network can have the i-th route. It leaves space for the default routes of sbr.
@@ -145,7 +146,7 @@ func (a *attachment) placeRoutesInNetwork() {
 	if a.routes = kept; a.hasSourceTables() {
 		a.spec.PolicyRouting = &v2alpha1.NetworkPolicyRouting{}
 		for _, s := range a.subnets {
-			if s.gateway.IsValid() {
+			if s.hasGateway() {
 				a.addDefaultRoute(s.cidr.Addr(), netip.Addr{}, nil)
 			}
 		}

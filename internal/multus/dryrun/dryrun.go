@@ -46,10 +46,26 @@ func New(objects []runtime.Object) *Cluster {
 		case *resourceapi.DeviceClass:
 			c.classes[o.Name] = o
 		case *v2alpha1.CiliumNetworkDriverNetwork:
-			c.networks = append(c.networks, *o)
+			c.networks = append(c.networks, onAnyNode(o))
 		}
 	}
 	return c
+}
+
+// onAnyNode returns a copy of the network in which each perNode subnet is one ordinary subnet, because the pod's node is
+// not known. A link-local address stands for that node's gateway.
+func onAnyNode(network *v2alpha1.CiliumNetworkDriverNetwork) v2alpha1.CiliumNetworkDriverNetwork {
+	network = network.DeepCopy()
+	for i := range network.Spec.Subnets {
+		s := &network.Spec.Subnets[i]
+		if s.PerNode != nil && s.PerNode.GatewayOffset != nil {
+			if s.Gateway = "fe80::1"; s.Prefix().Addr().Is4() {
+				s.Gateway = "169.254.0.1"
+			}
+		}
+		s.PerNode = nil
+	}
+	return *network
 }
 
 // Device is what the agent would prepare for one claim.

@@ -92,8 +92,8 @@ func (a *attachment) gatewayRoutes() (routes []route) {
 		routes = append(routes, defaultRoute(netip.IPv4Unspecified(), netip.Addr{}))
 	}
 	for _, subnet := range a.joined.Spec.Subnets {
-		if gateway, err := netip.ParseAddr(subnet.Gateway); err == nil {
-			routes = append(routes, defaultRoute(gateway, netip.Addr{}))
+		if subnet.Gateway != "" || subnet.PerNode != nil && subnet.PerNode.GatewayOffset != nil {
+			routes = append(routes, defaultRoute(subnet.Prefix().Addr(), netip.Addr{}))
 		}
 	}
 	return routes
