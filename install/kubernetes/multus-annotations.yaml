@@ -12,7 +12,7 @@ metadata:
 webhooks:
 - name: multus-annotations.networkdriver.cilium.io
   admissionReviewVersions: [v1]
-  sideEffects: None
+  sideEffects: NoneOnDryRun
   # A pod must not start without its networks. The conditions keep an outage from affecting any other pod.
   failurePolicy: Fail
   matchConditions:
@@ -33,6 +33,27 @@ webhooks:
       name: cilium-network-driver-multus
       namespace: kube-system
       path: /pods
+# Applying a pod's manifest again would restore the fields that the first webhook has changed.
+- name: multus-reapply.networkdriver.cilium.io
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Ignore
+  timeoutSeconds: 3
+  objectSelector:
+    matchLabels: {networkdriver.cilium.io/multus-annotation: "true"}
+  matchConditions:
+  - name: changes-spec
+    expression: object.spec != oldObject.spec
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [UPDATE]
+    resources: [pods]
+  clientConfig:
+    service:
+      name: cilium-network-driver-multus
+      namespace: kube-system
+      path: /pod-updates
 ---
 apiVersion: v1
 kind: Service
@@ -70,8 +91,12 @@ rules:
   resources: [pods/status]
   verbs: [patch]
 - apiGroups: [resource.k8s.io]
-  resources: [deviceclasses, resourceclaims]
+  resources: [deviceclasses, resourceclaims, resourceslices]
   verbs: [list, watch]
+# The operator allocates shared parents for pods that name their node.
+- apiGroups: [resource.k8s.io]
+  resources: [resourceclaims, resourceclaims/status, resourceclaims/binding]
+  verbs: [patch]
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates]
   verbs: [list, watch, create, delete]

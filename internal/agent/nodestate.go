@@ -11,9 +11,11 @@ import (
 	"sync/atomic"
 
 	"github.com/cilium/statedb"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/journal"
@@ -66,6 +68,15 @@ func (s nodeState) prepared(device string) bool {
 		return true
 	}
 	return false
+}
+
+// pciAddresses returns the PCI addresses of a pod's devices by request.
+func (s nodeState) pciAddresses(pod kubetypes.UID) map[string]string {
+	addresses := map[string]string{}
+	for row := range s.allocations.List(s.db.ReadTxn(), tables.AllocationsByPod(pod)) {
+		addresses[row.Request] = device.InfoOf(row.PreparedDevice).PCI.Address
+	}
+	return addresses
 }
 
 // shared reports whether any claim has a share of the device.

@@ -145,7 +145,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 	})
-	lifecycle.Hooks.Environment = files.Environment
+	lifecycle.Hooks.Environment, lifecycle.Hooks.PCIAddresses = files.Environment, state.pciAddresses
 	monitor := health.New(health.Params{
 		Logger: log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
 		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: log}, Quarantine: state.quarantine,

@@ -240,6 +240,8 @@ multusAnnotations:
   enabled: false
   # Pod port for the operator's webhook.
   port: 9443
+  # Namespaces in which a Multus DaemonSet makes the webhook refuse annotated pods.
+  multusNamespaces: [kube-system, openshift-multus]
 
 # The amd-host-device CNI plugin, for clusters that attach NICs through NetworkAttachmentDefinitions.
 amdHostDevice:

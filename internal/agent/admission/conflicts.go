@@ -72,6 +72,10 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 		clashes[key] = func(by holder) error {
 			return fmt.Errorf("request %q: device %s is being prepared for claim %s (uid %s)", w.request, w.name, by.claim, by.claim.UID)
 		}
+		if w.name != entry.Name {
+			share := shareKey(entry.Name, w.name)
+			resources[share], clashes[share] = w.request, clashes[key]
+		}
 		for _, name := range ifNames(w.config, w.device) {
 			// The other claim belongs to the same pod, so the conflict is permanent and waiting would not help.
 			key := "name/" + string(pod.UID) + "/" + name
@@ -166,7 +170,7 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 		if err := c.checkInterface(w); err != nil {
 			return err
 		}
-		if err := c.checkShares(txn, claim, w); err != nil {
+		if err := c.checkShares(claim, w); err != nil {
 			return err
 		}
 	}
@@ -234,16 +238,6 @@ func (c *Checker) checkNames(
 			}
 			names[name] = holder{claim, w.request}
 		}
-	}
-	return nil
-}
-
-// checkShares refuses a share of a device whose shares are all in use. The scheduler also counts shares, but it misses
-// those that were allocated before the API server supported shares.
-func (c *Checker) checkShares(txn statedb.ReadTxn, claim tables.ClaimRef, w *wanted) error {
-	if full, _ := c.sharesTaken(txn, w.entry, claim.UID); full {
-		return fmt.Errorf("request %q: device %s has %d shares, and other claims have them all",
-			w.request, w.entry.Name, device.InfoOf(w.entry.Dev).Shares)
 	}
 	return nil
 }

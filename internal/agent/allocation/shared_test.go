@@ -116,3 +116,20 @@ func TestNumberedShares(t *testing.T) {
 	_, err = f.Prepare(t.Context(), newClaim("three", withShare("net", "nic", share2)))
 	require.ErrorContains(t, err, `request "net": device nic has 2 shares, and other claims have them all`)
 }
+
+// The scheduler and the operator can both allocate a parent's last share.
+func TestLastShareIsPreparedOnce(t *testing.T) {
+	f := newFixture(t)
+	f.addShared("nic", 1)
+	f.Host.Block["setup nic-0"] = make(chan struct{})
+	done := make(chan error)
+	go func() {
+		_, err := f.Prepare(t.Context(), newClaim("one", with("net", "nic-0")))
+		done <- err
+	}()
+	require.Eventually(t, f.Host.Seen("setup nic-0"), waitFor, tick)
+	_, err := f.Prepare(t.Context(), newClaim("two", withShare("net", "nic", share1)))
+	close(f.Host.Block["setup nic-0"])
+	require.NoError(t, <-done)
+	require.ErrorContains(t, err, "other claims have them all")
+}

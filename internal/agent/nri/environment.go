@@ -9,6 +9,9 @@ import (
 	"strings"
 
 	"github.com/containerd/nri/pkg/api"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/multus"
 )
 
 // addDefaults adds the variables that neither the container's spec nor its image sets. A CDI spec cannot do this: it
@@ -19,4 +22,13 @@ func addDefaults(adjustment *api.ContainerAdjustment, ctr *api.Container, variab
 			adjustment.AddEnv(name, variables[name])
 		}
 	}
+}
+
+// resourceVariables returns the device plugin's variables for a container of a pod that is written for Multus.
+func (h *Hooks) resourceVariables(pod *api.PodSandbox, ctr *api.Container) map[string]string {
+	devices := multus.ResourceDevicesIn(pod.GetAnnotations())
+	if devices == nil || h.PCIAddresses == nil {
+		return nil
+	}
+	return devices.Variables(ctr.GetName(), h.PCIAddresses(kubetypes.UID(pod.GetUid())))
 }

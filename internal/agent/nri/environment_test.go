@@ -9,6 +9,8 @@ import (
 	"github.com/containerd/nri/pkg/api"
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/multus"
 )
 
 // A container keeps its own variables, even empty ones.
@@ -22,4 +24,20 @@ func TestEnvironment(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.Equal(t, []*api.KeyValue{{Key: "NEW", Value: "pod a/b=c"}}, adjustment.GetEnv())
+}
+
+func TestResourceVariables(t *testing.T) {
+	f, pod := newFixture(t), newSandbox("pod", "s1")
+	f.hooks.PCIAddresses = func(kubetypes.UID) map[string]string { return map[string]string{"net1": "a", "net2": "b"} }
+	for annotation, want := range map[string][]*api.KeyValue{
+		`{"my-site.io/vf": {"*": ["net2", "net9", "net1"]}}`: {{Key: "PCIDEVICE_MY-SITE_IO_VF", Value: "b,a"}},
+		`{"example.com/vf": {"other": ["net1"]}}`:            nil,
+		`{"a=b": {"*": ["net1"]}}`:                           nil,
+		`[`:                                                  nil,
+	} {
+		pod.Annotations = map[string]string{multus.ResourceDevicesAnnotation: annotation}
+		adjustment, _, err := f.hooks.CreateContainer(t.Context(), pod, &api.Container{Name: "app"})
+		require.NoError(t, err)
+		require.Equal(t, want, adjustment.GetEnv(), annotation)
+	}
 }

@@ -69,6 +69,9 @@ type Hooks struct {
 	// Environment returns the variables for a container that opens these CDI devices directly. It may be nil, and must
 	// be set before the runtime connects.
 	Environment func(pod kubetypes.UID, cdiDevices []string) map[string]string
+	// PCIAddresses returns the addresses of a pod's devices by request. It may be nil, and must be set before the
+	// runtime connects.
+	PCIAddresses func(pod kubetypes.UID) map[string]string
 
 	pods    Devices
 	events  executor.Events
@@ -192,11 +195,12 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 	if err != nil {
 		return nil, nil, fmt.Errorf("container %s cannot start until its pod has its devices: %w", ctr.GetName(), err)
 	}
-	locksMemory := h.pods.LocksMemory(ctr.GetEnv())
-	if !locksMemory && len(hooks) == 0 {
+	locksMemory, variables := h.pods.LocksMemory(ctr.GetEnv()), h.resourceVariables(pod, ctr)
+	if !locksMemory && len(hooks) == 0 && len(variables) == 0 {
 		return nil, nil, nil
 	}
 	adjustment := &api.ContainerAdjustment{}
+	addDefaults(adjustment, ctr, variables)
 	for _, hook := range hooks {
 		adjustment.AddHooks(&api.Hooks{
 			CreateRuntime: []*api.Hook{{Path: hook.Path, Args: hook.Args, Timeout: api.Int(hook.Timeout)}},

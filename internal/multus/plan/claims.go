@@ -42,8 +42,8 @@ type Objects interface {
 // Plan is what a pod's annotation turns into.
 type Plan struct {
 	Claims []Claim
-	// Replaced counts the devices that stand in for each extended resource.
-	Replaced map[corev1.ResourceName]int64
+	// Replaced lists the device requests that stand in for each extended resource.
+	Replaced map[corev1.ResourceName][]string
 	// Warnings name the keys of the annotation that have no effect.
 	Warnings []string
 	// sysctls are the pod's sysctls that the claims set.
@@ -59,7 +59,7 @@ type Claim struct {
 
 // Claims returns one claim for each selection, except that a bond's claim includes its members.
 func Claims(ctx context.Context, objects Objects, selections []multus.Selection, namespace string) (Plan, error) {
-	p := Plan{Replaced: map[corev1.ResourceName]int64{}, sysctls: map[string]string{}}
+	p := Plan{Replaced: map[corev1.ResourceName][]string{}, sysctls: map[string]string{}}
 	var attachments []*attachment
 	replacesDefault := slices.ContainsFunc(selections, func(s multus.Selection) bool { return s.DefaultRoute })
 	for i, s := range selections {
@@ -71,7 +71,7 @@ func Claims(ctx context.Context, objects Objects, selections []multus.Selection,
 		attachments, p.Warnings = append(attachments, a), append(p.Warnings, a.dropIgnoredKeys()...)
 		maps.Copy(p.sysctls, s.Sysctls)
 		if name := a.template.Annotations[multus.ResourceNameAnnotation]; name != "" && !a.isBond() {
-			p.Replaced[corev1.ResourceName(name)]++
+			p.Replaced[corev1.ResourceName(name)] = append(p.Replaced[corev1.ResourceName(name)], a.ID)
 		}
 	}
 	bondOf, err := assignMembers(attachments)

@@ -106,13 +106,13 @@ func (p Plan) RemoveReplaced(pod *corev1.Pod) error {
 }
 
 // removeResources removes the extended resources that claims replace, because no device plugin serves them.
-func removeResources(pod *corev1.Pod, replaced map[corev1.ResourceName]int64) error {
+func removeResources(pod *corev1.Pod, replaced map[corev1.ResourceName][]string) error {
 	for _, c := range Containers(pod) {
 		for name, devices := range replaced {
 			for _, list := range []corev1.ResourceList{c.Resources.Limits, c.Resources.Requests} {
-				if quantity := list[name]; quantity.CmpInt64(devices) > 0 {
+				if quantity := list[name]; quantity.CmpInt64(int64(len(devices))) > 0 {
 					return fmt.Errorf("container %s requests %s of %s, but the networks provide %d; list a network once "+
-						"for each device", c.Name, quantity.String(), name, devices)
+						"for each device", c.Name, quantity.String(), name, len(devices))
 				}
 				delete(list, name)
 			}

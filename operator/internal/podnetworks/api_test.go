@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/cilium/hive/job"
 	"github.com/stretchr/testify/assert"
@@ -28,7 +29,7 @@ import (
 // cluster is a real API server that calls the webhook on the loopback interface.
 type cluster struct {
 	*apitest.Cluster
-	port int
+	config Config
 }
 
 func startCluster(t *testing.T) cluster {
@@ -40,7 +41,8 @@ func startCluster(t *testing.T) cluster {
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	c.port = listener.Addr().(*net.TCPAddr).Port
+	port := listener.Addr().(*net.TCPAddr).Port
+	c.config = Config{NetworkDriverWebhookPort: port, NetworkDriverMultusNamespaces: []string{"kube-system"}}
 	require.NoError(t, listener.Close())
 
 	service := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: objectName}}
@@ -49,7 +51,9 @@ func startCluster(t *testing.T) cluster {
 	require.NoError(t, c.Create(t.Context(), service))
 	configuration := &admissionv1.MutatingWebhookConfiguration{}
 	require.NoError(t, c.Get(t.Context(), client.ObjectKey{Name: objectName}, configuration))
-	configuration.Webhooks[0].ClientConfig.Service.Port = new(int32(c.port))
+	for _, webhook := range configuration.Webhooks {
+		webhook.ClientConfig.Service.Port = new(int32(port))
+	}
 	require.NoError(t, c.Update(t.Context(), configuration))
 	return c
 }
@@ -60,11 +64,11 @@ func (c cluster) startOperator(t *testing.T) (stop func()) {
 	stop = apitest.RunJobs(t, func(jobs job.Group) {
 		var err error
 		o, err = newOperator(params{
-			Config: Config{c.port}, Operator: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler),
+			Config: c.config, Operator: apitest.OperatorConfig(), Logger: slog.New(slog.DiscardHandler),
 			RESTConfig: c.AsOperator(t), Jobs: jobs,
 		})
 		require.NoError(t, err)
-		o.host = "127.0.0.1"
+		o.host, o.templateGrace = "127.0.0.1", time.Second
 		require.Error(t, o.ready())
 	})
 	c.awaitAdmission(t, "storage", "")
@@ -105,18 +109,24 @@ func (c cluster) awaitTemplates(t *testing.T, pods ...*corev1.Pod) []resourceapi
 
 // attach does what Kubernetes and the agent do for a pod with one claim.
 func (c cluster) attach(t *testing.T, pod *corev1.Pod, devices ...claimtest.Device) {
+	pod.Status.PodIPs = []corev1.PodIP{{IP: "10.244.1.2"}}
+	claim := c.createClaim(t, pod)
+	claim.Status = claimtest.Status(t, pod, devices...)
+	require.NoError(t, c.Status().Update(t.Context(), claim))
+}
+
+// createClaim does what Kubernetes does for a new pod with one claim.
+func (c cluster) createClaim(t *testing.T, pod *corev1.Pod) *resourceapi.ResourceClaim {
 	template := c.awaitTemplates(t, pod)[0]
 	claim := &resourceapi.ResourceClaim{ObjectMeta: template.Spec.ObjectMeta, Spec: template.Spec.Spec}
 	claim.Namespace, claim.Name = pod.Namespace, pod.Name
 	claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))}
 	require.NoError(t, c.Create(t.Context(), claim))
-	pod.Status.PodIPs = []corev1.PodIP{{IP: "10.244.1.2"}}
 	pod.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{
 		{Name: pod.Spec.ResourceClaims[0].Name, ResourceClaimName: &claim.Name},
 	}
 	require.NoError(t, c.Status().Update(t.Context(), pod))
-	claim.Status = claimtest.Status(t, pod, devices...)
-	require.NoError(t, c.Status().Update(t.Context(), claim))
+	return claim
 }
 
 // requireStatus waits until the pod's network status lists the primary network and then the given JSON objects.
@@ -127,6 +137,7 @@ func (c cluster) requireStatus(t *testing.T, pod *corev1.Pod, want string) {
 		require.JSONEq(collect, `[{"name": "default", "interface": "eth0", "ips": ["10.244.1.2"], "default": true},`+want+"]",
 			pod.Annotations[multus.NetworkStatusAnnotation])
 	})
+	require.Equal(t, pod.Spec.ReadinessGates[0].ConditionType, pod.Status.Conditions[0].Type)
 }
 
 func TestAPIMultusAnnotations(t *testing.T) {
@@ -185,6 +196,10 @@ func TestAPIMultusAnnotations(t *testing.T) {
 	require.NoError(t, c.Create(ctx, foreign))
 	c.RequireEvent(t, foreign, reasonTemplateFailed, "is not available to namespace blue")
 	c.awaitTemplates(t, bond)
+
+	require.NoError(t, c.Delete(ctx, bond))
+	t.Run("apply twice", c.testApplyTwice)
+	t.Run("named node", c.testNamedNode)
 
 	t.Log("Annotated pods are refused while Multus runs.")
 	daemonSet := multusDaemonSet()

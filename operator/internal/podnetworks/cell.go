@@ -8,9 +8,11 @@
 //
 //  1. A mutating webhook, which every replica serves, derives a template from the labeled one and the pod's values. It
 //     adds an entry with that template's name to the pod.
-//  2. The leader creates the template in the pod's namespace, and deletes it when no pod names it.
+//  2. The webhook or the leader creates the template in the pod's namespace. The leader deletes it when no pod names it.
 //  3. Kubernetes creates the claim. The pod stays Pending until then, so it never starts without its networks.
-//  4. The leader copies what the agent reports in the claim to the annotation k8s.v1.cni.cncf.io/network-status.
+//  4. The scheduler allocates the claim, or the leader does if the pod has kept its spec.nodeName.
+//  5. The leader copies what the agent reports in the claim to the annotation k8s.v1.cni.cncf.io/network-status, and
+//     lets the pod become Ready.
 package podnetworks
 
 import (
@@ -46,6 +48,8 @@ import (
 	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/runner"
+	"github.com/cilium/networkdriver/operator/internal/fairqueue"
+	"github.com/cilium/networkdriver/operator/internal/parents"
 	"github.com/cilium/networkdriver/operator/internal/webhookcert"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/pkg/health"
@@ -55,6 +59,8 @@ const (
 	// objectName is the name of the lease, and of the chart's Service, Secret and MutatingWebhookConfiguration.
 	objectName  = "cilium-network-driver-multus"
 	webhookPath = "/pods"
+	// updatePath is separate, because an older replica would treat an update as a new pod.
+	updatePath = "/pod-updates"
 
 	firstRetry, lastRetry = 100 * time.Millisecond, time.Minute
 )
@@ -64,7 +70,7 @@ var Cell = cell.Module(
 	"network-driver-multus",
 	"Turns the Multus annotations of pods into claims",
 
-	cell.Config(Config{}),
+	cell.Config(Config{NetworkDriverMultusNamespaces: []string{"kube-system", "openshift-multus"}}),
 	cell.Invoke(register),
 )
 
@@ -73,12 +79,15 @@ type Config struct {
 	// The flag cannot be network-driver-multus-port. Kubelet sets that flag's environment variable for the webhook's
 	// Service.
 	NetworkDriverWebhookPort int
+	NetworkDriverMultusNamespaces []string
 }
 
 // Flags implements [cell.Flagger].
 func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.Int("network-driver-webhook-port", c.NetworkDriverWebhookPort,
 		"Port of the webhook that turns the Multus annotations of pods into claims; 0 disables it")
+	flags.StringSlice("network-driver-multus-namespaces", c.NetworkDriverMultusNamespaces,
+		"Namespaces in which a DaemonSet of Multus makes the webhook refuse annotated pods")
 }
 
 type params struct {
@@ -115,6 +124,7 @@ type operator struct {
 	// host is the address on which the webhook listens; empty means all.
 	host   string
 	inputs inputs
+	templateGrace time.Duration
 }
 
 // newOperator adds the webhook to the jobs, and the controllers to the manager.
@@ -124,7 +134,7 @@ func newOperator(p params) (*operator, error) {
 		return nil, err
 	}
 	o := &operator{
-		params: p, scheme: runtime.NewScheme(),
+		params: p, scheme: runtime.NewScheme(), templateGrace: templateGrace,
 		certificate: &webhookcert.Keeper{
 			Logger: p.Logger, Client: clientset, Namespace: p.Operator.K8sNamespace, Name: objectName,
 		},
@@ -165,7 +175,7 @@ func (o *operator) runWebhook(ctx context.Context, health cell.Health) error {
 		o.inputs.current.Set(objects)
 		defer o.inputs.current.Set(nil)
 		group.Go(func() error { return o.serve(ctx, objects) })
-		if err := refuseBesideMultus(ctx, objects); err != nil {
+		if err := refuseBesideMultus(ctx, objects, o.Config.NetworkDriverMultusNamespaces); err != nil {
 			o.Logger.Error("Refusing pods with the annotation "+multus.NetworksAnnotation, "error", err)
 		}
 		health.OK("Running")
@@ -173,13 +183,14 @@ func (o *operator) runWebhook(ctx context.Context, health cell.Health) error {
 	return group.Wait()
 }
 
-// newWebhookCache returns a cache of all objects that the webhook reads, so that an admission causes no API request.
+// newWebhookCache returns a cache of all objects that the webhook reads, so that it need not ask the API server.
 func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 	objects, err := cache.New(o.RESTConfig, cache.Options{
 		Scheme: o.scheme, DefaultTransform: cache.TransformStripManagedFields(), ReaderFailOnMissingInformer: true,
 		ByObject: map[client.Object]cache.ByObject{
 			&resourceapi.ResourceClaimTemplate{}: {Label: labels.Set{multus.AttachmentLabel: "true"}.AsSelector()},
 			&appsv1.DaemonSet{}:                  {Transform: stripDaemonSet},
+			&resourceapi.ResourceSlice{}: {Transform: parents.StripSlice},
 		},
 	})
 	if err != nil {
@@ -193,15 +204,26 @@ func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 			return nil, err
 		}
 	}
-	return objects, nil
+	return objects, objects.IndexField(ctx, &resourceapi.ResourceSlice{}, parents.NodeField, parents.NodeOf)
 }
 
 func (o *operator) serve(ctx context.Context, objects client.Reader) error {
+	unlimited := rest.CopyConfig(o.RESTConfig) // earlyTemplates has its own limit
+	unlimited.QPS, unlimited.RateLimiter = -1, nil
+	writer, err := client.New(unlimited, client.Options{Scheme: o.scheme})
+	if err != nil {
+		return err
+	}
 	server := webhook.NewServer(webhook.Options{
 		Host: o.host, Port: o.Config.NetworkDriverWebhookPort,
 		TLSOpts: []func(*tls.Config){func(c *tls.Config) { c.GetCertificate = o.certificate.GetCertificate }},
 	})
-	server.Register(webhookPath, &admission.Webhook{Handler: mutator{objects}})
+	handler := &admission.Webhook{Handler: mutator{
+		objects: objects, parents: parents.NewAllocator(objects), early: newEarlyTemplates(o.Logger, writer),
+		multusNamespaces: o.Config.NetworkDriverMultusNamespaces,
+	}}
+	server.Register(webhookPath, handler)
+	server.Register(updatePath, handler)
 	if err := server.Start(ctx); err != nil {
 		return fmt.Errorf("--network-driver-webhook-port: %w", err)
 	}
@@ -217,13 +239,20 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(addTemplateReconciler(ctx, mgr, &o.inputs), addStatusReconciler(mgr))
+	return errors.Join(addTemplateReconciler(ctx, mgr, &o.inputs, o.templateGrace), addStatusReconciler(mgr),
+		addAllocationReconciler(ctx, mgr, &o.inputs))
 }
 
-// controllerOptions limits the back-off, so that a waiting pod starts soon after the cause of a failure is gone.
+// controllerOptions limits the back-off, so that a waiting pod starts soon after the cause of a failure is gone. The
+// controllers serve namespaces in turn.
 func controllerOptions() controller.Options {
 	return controller.Options{
 		MaxConcurrentReconciles: 4,
 		RateLimiter:             workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](firstRetry, lastRetry),
+		NewQueue: func(
+			_ string, limiter workqueue.TypedRateLimiter[reconcile.Request],
+		) workqueue.TypedRateLimitingInterface[reconcile.Request] {
+			return fairqueue.New(limiter, func(r reconcile.Request) string { return r.Namespace })
+		},
 	}
 }

@@ -31,7 +31,7 @@ func TestConvertedObjects(t *testing.T) {
 		{"name": "red/pair", "interface": "bond0"}, {"name": "red/storage", "ips": ["192.0.2.20/24"]},
 		{"name": "default/office", "ips": ["203.0.113.7/24"], "mac": "02:00:00:00:00:07", "default-route": ["203.0.113.1"]}]`)
 	require.NoError(t, err)
-	require.Equal(t, map[corev1.ResourceName]int64{"openshift.io/fast_vfs": 3}, p.Replaced)
+	require.Equal(t, map[corev1.ResourceName][]string{"openshift.io/fast_vfs": {"net1", "net2", "net4"}}, p.Replaced)
 	var parameters []string
 	for _, c := range p.Claims {
 		parameters = append(parameters, string(c.Template.Spec.Spec.Devices.Config[0].Opaque.Parameters.Raw))

@@ -16,14 +16,15 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// refuseBesideMultus returns an error while Multus runs, because Multus would attach each network a second time.
-func refuseBesideMultus(ctx context.Context, objects client.Reader) error {
+// refuseBesideMultus returns an error while Multus runs, because Multus would attach each network a second time. Only
+// the administrator's namespaces count, because a tenant can make a DaemonSet look like Multus without any privilege.
+func refuseBesideMultus(ctx context.Context, objects client.Reader, namespaces []string) error {
 	daemonSets := &appsv1.DaemonSetList{}
 	if err := objects.List(ctx, daemonSets, client.UnsafeDisableDeepCopy); err != nil {
 		return fmt.Errorf("look for Multus: %w", err)
 	}
 	for i := range daemonSets.Items {
-		if d := &daemonSets.Items[i]; runsMultus(d) {
+		if d := &daemonSets.Items[i]; slices.Contains(namespaces, d.Namespace) && runsMultus(d) {
 			return fmt.Errorf("the network driver does not handle this annotation while Multus runs (DaemonSet %s/%s); "+
 				"remove Multus, or set the Helm value multusAnnotations.enabled to false", d.Namespace, d.Name)
 		}
@@ -31,8 +32,8 @@ func refuseBesideMultus(ctx context.Context, objects client.Reader) error {
 	return nil
 }
 
-// runsMultus recognizes the DaemonSets of Multus and its distributions. It matches only DaemonSets whose pods mount a
-// CNI directory of the host, so that an unprivileged tenant's DaemonSet cannot block the pods of others.
+// runsMultus recognizes the DaemonSets of Multus and its distributions. Their helpers, such as an admission
+// controller, mount no CNI directory of the host.
 func runsMultus(d *appsv1.DaemonSet) bool {
 	pod := d.Spec.Template.Spec
 	return d.Status.CurrentNumberScheduled > 0 &&

@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	kubetypes "k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
@@ -62,36 +61,49 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	if err := r.client.Get(ctx, request.NamespacedName, pod); err != nil {
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
-	devices := map[string][]claimdevices.Device{}
-	for _, entry := range pod.Status.ResourceClaimStatuses {
-		if entry.ResourceClaimName == nil {
-			continue
-		}
-		claim := &resourceapi.ResourceClaim{}
-		// The cache holds only generated claims. For any other claim the object stays empty, and Of finds no devices in
-		// it.
-		err := r.client.Get(ctx, client.ObjectKey{Namespace: pod.Namespace, Name: *entry.ResourceClaimName}, claim)
-		if client.IgnoreNotFound(err) != nil {
-			return reconcile.Result{}, err
-		}
-		devices[entry.Name] = claimdevices.Of(claim)
-	}
-	statuses, complete := statusOf(pod, devices)
+	claims, complete, err := generatedClaims(ctx, r.client, pod)
 	if !complete {
-		return reconcile.Result{}, nil
-	}
-	text, err := json.MarshalIndent(statuses, "", "    ")
-	if err != nil || string(text) == pod.Annotations[multus.NetworkStatusAnnotation] {
 		return reconcile.Result{}, err
 	}
-	// The UID protects a new pod of the same name. The status subresource needs no permission to change a pod's spec.
-	patch, err := json.Marshal(metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{
-		UID: pod.UID, Annotations: map[string]string{multus.NetworkStatusAnnotation: string(text)},
-	}})
-	if err == nil {
-		err = r.client.Status().Patch(ctx, pod, client.RawPatch(kubetypes.MergePatchType, patch))
+	devices := map[string][]claimdevices.Device{}
+	for _, claim := range claims {
+		devices[claim.entry] = claimdevices.Of(claim.ResourceClaim)
+		if !slices.ContainsFunc(devices[claim.entry], func(d claimdevices.Device) bool { return d.Attached }) {
+			return reconcile.Result{}, nil
+		}
 	}
-	return reconcile.Result{}, client.IgnoreNotFound(err)
+	changed := pod.DeepCopy()
+	// If the annotation no longer matches the claims, the pod gets no status, but must still become Ready.
+	if statuses, matches := statusOf(pod, devices); matches {
+		text, err := json.MarshalIndent(statuses, "", "    ")
+		if err != nil {
+			return reconcile.Result{}, err
+		}
+		changed.Annotations[multus.NetworkStatusAnnotation] = string(text)
+	}
+	if len(pod.Status.PodIPs) > 0 {
+		passReadinessGate(changed)
+	}
+	return reconcile.Result{}, patchStatus(ctx, r.client, pod, changed)
+}
+
+// readinessGate keeps a pod from becoming Ready before it has its network-status annotation. Without the annotation,
+// programs that watch the pod fall back to its primary address.
+var readinessGate = corev1.PodReadinessGate{ConditionType: "networkdriver.cilium.io/network-status"}
+
+func addReadinessGate(pod *corev1.Pod) {
+	if !slices.Contains(pod.Spec.ReadinessGates, readinessGate) {
+		pod.Spec.ReadinessGates = append(pod.Spec.ReadinessGates, readinessGate)
+	}
+}
+
+func passReadinessGate(pod *corev1.Pod) {
+	isGate := func(c corev1.PodCondition) bool { return c.Type == readinessGate.ConditionType }
+	if slices.Contains(pod.Spec.ReadinessGates, readinessGate) && !slices.ContainsFunc(pod.Status.Conditions, isGate) {
+		pod.Status.Conditions = append(pod.Status.Conditions, corev1.PodCondition{
+			Type: readinessGate.ConditionType, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Now(),
+		})
+	}
 }
 
 // statusOf returns the primary network and each selected network, once all networks are attached. devices holds the

@@ -4,10 +4,13 @@
 package podnetworks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -29,6 +32,8 @@ const (
 	templateField = "generatedTemplates"
 	// maxEventLen is the API's limit for the message of an event.
 	maxEventLen = 1024
+	// maxPodsPerTry limits the plans and events that the waiting pods of one template cause in one reconcile.
+	maxPodsPerTry = 3
 
 	reasonTemplateFailed = "FailedNetworkTemplate"
 )
@@ -40,9 +45,12 @@ type templateReconciler struct {
 	client  client.Client
 	objects client.Reader
 	events  events.EventRecorder
+	// grace is how long a template stays without a pod. unusedSince maps the key of such a template to a time.
+	grace       time.Duration
+	unusedSince sync.Map
 }
 
-func addTemplateReconciler(ctx context.Context, mgr manager.Manager, objects client.Reader) error {
+func addTemplateReconciler(ctx context.Context, mgr manager.Manager, objects client.Reader, grace time.Duration) error {
 	if err := mgr.GetFieldIndexer().IndexField(ctx, &corev1.Pod{}, templateField, generatedTemplates); err != nil {
 		return fmt.Errorf("index pods by template: %w", err)
 	}
@@ -56,7 +64,9 @@ func addTemplateReconciler(ctx context.Context, mgr manager.Manager, objects cli
 	return builder.ControllerManagedBy(mgr).Named("multus-templates").WithOptions(controllerOptions()).
 		For(&resourceapi.ResourceClaimTemplate{}).
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(requests)).
-		Complete(&templateReconciler{mgr.GetClient(), objects, mgr.GetEventRecorder("cilium-operator")})
+		Complete(&templateReconciler{
+			client: mgr.GetClient(), objects: objects, events: mgr.GetEventRecorder("cilium-operator"), grace: grace,
+		})
 }
 
 func generatedTemplates(pod client.Object) (names []string) {
@@ -81,18 +91,27 @@ func (r *templateReconciler) Reconcile(ctx context.Context, request reconcile.Re
 	case apierrors.IsNotFound(err):
 		err = r.createForAny(ctx, request.Name, pods.Items)
 	case err == nil && len(pods.Items) == 0:
+		since, _ := r.unusedSince.LoadOrStore(request, time.Now())
+		if left := r.grace - time.Since(since.(time.Time)); left > 0 {
+			return reconcile.Result{RequeueAfter: left}, nil
+		}
 		err = client.IgnoreNotFound(r.client.Delete(ctx, template, client.Preconditions{UID: &template.UID}))
 	}
+	r.unusedSince.Delete(request)
 	return reconcile.Result{}, err
 }
 
-// createForAny creates the template from the annotation of the first waiting pod that yields this template.
+// createForAny creates the template from the annotation of a waiting pod that yields this template. It tries only the
+// newest pods, which are the most likely to match the current networks.
 func (r *templateReconciler) createForAny(ctx context.Context, name string, pods []corev1.Pod) (err error) {
-	for i := range pods {
+	pods = slices.DeleteFunc(pods, func(pod corev1.Pod) bool { // Kubernetes needs the template only to create a claim.
+		return pod.DeletionTimestamp != nil || len(pod.Status.ResourceClaimStatuses) == len(pod.Spec.ResourceClaims)
+	})
+	slices.SortFunc(pods, func(a, b corev1.Pod) int {
+		return cmp.Or(b.CreationTimestamp.Compare(a.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
+	})
+	for i := range min(len(pods), maxPodsPerTry) {
 		pod := &pods[i]
-		if pod.DeletionTimestamp != nil || len(pod.Status.ResourceClaimStatuses) == len(pod.Spec.ResourceClaims) {
-			continue // Kubernetes needs the template only to create the pod's claim.
-		}
 		if err = r.create(ctx, name, pod); err == nil {
 			return nil
 		}
@@ -103,11 +122,7 @@ func (r *templateReconciler) createForAny(ctx context.Context, name string, pods
 }
 
 func (r *templateReconciler) create(ctx context.Context, name string, pod *corev1.Pod) error {
-	selections, err := plan.Selections(pod, pod.Namespace)
-	if err != nil {
-		return fmt.Errorf("annotation %s: %w", multus.NetworksAnnotation, err)
-	}
-	p, err := plan.Claims(ctx, r.objects, selections, pod.Namespace)
+	p, err := planOf(ctx, r.objects, pod)
 	if err != nil {
 		return err
 	}
@@ -116,4 +131,13 @@ func (r *templateReconciler) create(ctx context.Context, name string, pod *corev
 		return errors.New("the pod's annotation or one of its networks changed after the pod was created; recreate the pod")
 	}
 	return client.IgnoreAlreadyExists(r.client.Create(ctx, p.Claims[i].Template))
+}
+
+// planOf plans the claims of a stored pod again.
+func planOf(ctx context.Context, objects client.Reader, pod *corev1.Pod) (plan.Plan, error) {
+	selections, err := plan.Selections(pod, pod.Namespace)
+	if err != nil {
+		return plan.Plan{}, fmt.Errorf("annotation %s: %w", multus.NetworksAnnotation, err)
+	}
+	return plan.Claims(ctx, objects, selections, pod.Namespace)
 }

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	admissionv1 "k8s.io/api/admission/v1"
+	"k8s.io/utils/ptr"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -20,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/util/pause"
+	"github.com/cilium/networkdriver/operator/internal/parents"
 )
 
 const (
@@ -27,9 +30,13 @@ const (
 	cacheRetries, cacheRetryDelay = 10, 100 * time.Millisecond
 )
 
-// mutator adds claims to new pods. It reads only caches and has no side effects.
+// mutator adds claims to new pods. It reads only caches.
 type mutator struct {
 	objects client.Reader
+	parents parents.Allocator
+	// multusNamespaces are the namespaces in which a DaemonSet can count as Multus.
+	multusNamespaces []string
+	early            *earlyTemplates
 }
 
 // Handle implements [admission.Handler].
@@ -43,41 +50,57 @@ func (m mutator) Handle(ctx context.Context, request admission.Request) admissio
 	if err != nil {
 		return admission.Errored(http.StatusInternalServerError, err)
 	}
-	warnings, err := m.mutate(ctx, pod, request.Namespace)
-	if err != nil {
+	var p plan.Plan
+	if request.Operation == admissionv1.Update {
+		stored := &corev1.Pod{}
+		if err := json.Unmarshal(request.OldObject.Raw, stored); err != nil {
+			return admission.Errored(http.StatusBadRequest, err)
+		}
+		m.reapply(ctx, pod, stored)
+	} else if p, err = m.mutate(ctx, pod, request.Namespace); err != nil {
 		return admission.Denied(fmt.Sprintf("annotation %s: %v", multus.NetworksAnnotation, err))
+	}
+	if !ptr.Deref(request.DryRun, false) {
+		m.early.create(ctx, p.Claims)
 	}
 	after, err := json.Marshal(pod)
 	if err != nil {
 		return admission.Errored(http.StatusInternalServerError, err)
 	}
-	return admission.PatchResponseFromRaw(before, after).WithWarnings(warnings...)
+	return admission.PatchResponseFromRaw(before, after).WithWarnings(p.Warnings...)
 }
 
 // mutate is idempotent. The API server calls it again after another webhook has added a sidecar, and users copy pods.
-func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) (warnings []string, err error) {
+func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) (plan.Plan, error) {
 	selections, err := plan.Selections(pod, namespace)
 	if err != nil || len(selections) == 0 {
-		return nil, err
+		return plan.Plan{}, err
 	}
-	if err := refuseBesideMultus(ctx, m.objects); err != nil {
-		return nil, err
+	if err := refuseBesideMultus(ctx, m.objects, m.multusNamespaces); err != nil {
+		return plan.Plan{}, err
 	}
 	p, err := plan.Claims(ctx, m.objects, selections, namespace)
 	for i := 0; i < cacheRetries && errors.Is(err, plan.ErrUnavailable) && pause.For(ctx, cacheRetryDelay); i++ {
 		p, err = plan.Claims(ctx, m.objects, selections, namespace)
 	}
 	if err != nil {
-		return nil, err
+		return plan.Plan{}, err
 	}
-	if err := p.RemoveReplaced(pod); err != nil {
-		return nil, err
+	if err := errors.Join(assignResourceDevices(pod, p.Replaced), p.RemoveReplaced(pod)); err != nil {
+		return plan.Plan{}, err
 	}
 	setClaims(pod, p.Claims)
-	scheduleToNamedNode(pod)
+	addReadinessGate(pod)
+	switch delete(pod.Annotations, allocatedAnnotation); {
+	case pod.Spec.NodeName == "":
+	case m.canBypassScheduler(ctx, pod, p.Claims):
+		pod.Annotations[allocatedAnnotation] = "false"
+	default:
+		scheduleToNamedNode(pod)
+	}
 	metav1.SetMetaDataLabel(&pod.ObjectMeta, plan.GeneratedLabel, "true")
 	delete(pod.Annotations, multus.NetworkStatusAnnotation)
-	return p.Warnings, nil
+	return p, nil
 }
 
 // setClaims replaces the generated claims. Every container lists them, so that none starts without the devices.
@@ -98,34 +121,4 @@ func setClaims(pod *corev1.Pod, claims []plan.Claim) {
 		}
 		c.Resources.Claims = listed
 	}
-}
-
-// scheduleToNamedNode turns spec.nodeName into a node affinity, because only the scheduler allocates devices.
-func scheduleToNamedNode(pod *corev1.Pod) {
-	spec := &pod.Spec
-	if spec.NodeName == "" {
-		return
-	}
-	if spec.Affinity == nil {
-		spec.Affinity = &corev1.Affinity{}
-	}
-	if spec.Affinity.NodeAffinity == nil {
-		spec.Affinity.NodeAffinity = &corev1.NodeAffinity{}
-	}
-	affinity := spec.Affinity.NodeAffinity
-	if affinity.RequiredDuringSchedulingIgnoredDuringExecution == nil {
-		affinity.RequiredDuringSchedulingIgnoredDuringExecution = &corev1.NodeSelector{
-			NodeSelectorTerms: make([]corev1.NodeSelectorTerm, 1),
-		}
-	}
-	terms := affinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms
-	for i := range terms {
-		terms[i].MatchFields = append(terms[i].MatchFields, corev1.NodeSelectorRequirement{
-			Key: metav1.ObjectNameField, Operator: corev1.NodeSelectorOpIn, Values: []string{spec.NodeName},
-		})
-	}
-	// NoSchedule taints do not apply to a pod that names its node.
-	spec.Tolerations = append(spec.Tolerations,
-		corev1.Toleration{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule})
-	spec.NodeName = ""
 }

@@ -150,7 +150,7 @@ func TestNetworksOfAnotherNamespace(t *testing.T) {
 }
 
 func TestMutate(t *testing.T) {
-	m := mutator{fakeObjects(t)}
+	m := mutator{objects: fakeObjects(t)}
 	pod := newPod("pod", `[{"name": "storage", "color": "red"}, {"name": "plain"}]`, 2)
 	pod.Annotations[multus.NetworkStatusAnnotation] = "of the pod that this one is a copy of"
 	pod.Spec.NodeName = "node1"
@@ -158,9 +158,9 @@ func TestMutate(t *testing.T) {
 	app := &pod.Spec.Containers[0].Resources
 	app.Claims, app.Limits[corev1.ResourceCPU] = []corev1.ResourceClaim{{Name: "gpu"}}, resource.MustParse("1")
 
-	warnings, err := m.mutate(t.Context(), pod, "red")
+	p, err := m.mutate(t.Context(), pod, "red")
 	require.NoError(t, err)
-	require.Equal(t, []string{`network red/storage: the unknown key "color" has no effect`}, warnings)
+	require.Equal(t, []string{`network red/storage: the unknown key "color" has no effect`}, p.Warnings)
 	require.Equal(t, []corev1.ResourceClaim{{Name: "gpu"}, {Name: "multus-net1"}, {Name: "multus-net2"}}, app.Claims)
 	require.Equal(t, app.Claims[1:], pod.Spec.InitContainers[0].Resources.Claims)
 	require.Equal(t, corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1")}, app.Limits)
@@ -197,7 +197,7 @@ func (r *lateTemplate) Get(ctx context.Context, key client.ObjectKey, obj client
 }
 
 func TestMutateWaitsForItsCache(t *testing.T) {
-	_, err := mutator{&lateTemplate{fakeObjects(t), 2}}.mutate(t.Context(), newPod("pod", "plain", 0), "red")
+	_, err := mutator{objects: &lateTemplate{fakeObjects(t), 2}}.mutate(t.Context(), newPod("pod", "plain", 0), "red")
 	require.NoError(t, err)
 }
 

@@ -203,6 +203,9 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- end -}}
 {{- if (.Values.multusAnnotations).enabled -}}
 {{- $_ := set $config "network-driver-webhook-port" (toString .Values.multusAnnotations.port) -}}
+{{- with .Values.multusAnnotations.multusNamespaces -}}
+{{- $_ := set $config "network-driver-multus-namespaces" (join "," .) -}}
+{{- end -}}
 {{- end -}}
 {{- range $flag, $value := .Values.operator.extraConfig -}}
 {{- $_ := set $config $flag (include "network-driver.flag" $value) -}}

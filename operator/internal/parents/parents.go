@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package parents allocates shares of macvlan, ipvlan and bridge parents for pods that bypass the scheduler.
+//
+// It never allocates an exclusive device, which the scheduler could give to another claim at the same time. For a share,
+// such a race only exceeds the parent's capacity, which the agent enforces.
+package parents
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/dynamic-resource-allocation/cel"
+	"k8s.io/dynamic-resource-allocation/structured"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+const (
+	// NodeField is the index of ResourceSlices that an [Allocator] needs. [NodeOf] computes it.
+	NodeField = "spec.nodeName"
+	// searchTimeout limits the work that a tenant's selectors and constraints can cause.
+	searchTimeout  = 2 * time.Second
+	cachedPrograms = 64
+)
+
+// NodeOf returns the node of a ResourceSlice.
+func NodeOf(slice client.Object) []string {
+	return []string{ptr.Deref(slice.(*resourceapi.ResourceSlice).Spec.NodeName, "")}
+}
+
+// StripSlice is a cache transform that keeps only the parents. It recognizes them by their shape, because clusters can
+// rename the driver.
+func StripSlice(object any) (any, error) {
+	slice, ok := object.(*resourceapi.ResourceSlice)
+	if !ok {
+		return object, nil
+	}
+	stripped := &resourceapi.ResourceSlice{
+		ObjectMeta: metav1.ObjectMeta{Name: slice.Name, ResourceVersion: slice.ResourceVersion},
+		Spec:       resourceapi.ResourceSliceSpec{
+			Driver: slice.Spec.Driver, Pool: slice.Spec.Pool, NodeName: slice.Spec.NodeName,
+		},
+	}
+	for _, d := range slice.Spec.Devices {
+		_, hasLinks := d.Capacity["links"]
+		_, hasManager := d.Attributes["deviceManager"]
+		if hasLinks && hasManager && ptr.Deref(d.AllowMultipleAllocations, false) {
+			stripped.Spec.Devices = append(stripped.Spec.Devices, d)
+		}
+	}
+	return stripped, nil
+}
+
+// Allocator runs the scheduler's algorithm on the parents of one node.
+type Allocator struct {
+	objects  client.Reader
+	programs *cel.Cache
+}
+
+// NewAllocator returns an allocator that reads DeviceClasses, and ResourceSlices that have passed [StripSlice].
+func NewAllocator(objects client.Reader) Allocator {
+	return Allocator{objects, cel.NewCache(cachedPrograms, cel.Features{EnableConsumableCapacity: true})}
+}
+
+// CanServe reports whether the node has parents for all claims, even if they are full or unhealthy at the moment.
+func (a Allocator) CanServe(ctx context.Context, node string, claims []*resourceapi.ResourceClaim) bool {
+	_, err := a.search(ctx, node, claims, structured.Features{}, structured.NewConsumedCapacityCollection())
+	return err == nil
+}
+
+// Allocate returns an allocation for each claim. others are the node's allocated claims, as far as they are known.
+func (a Allocator) Allocate(
+	ctx context.Context, node string, claims []*resourceapi.ResourceClaim, others []resourceapi.ResourceClaim,
+) ([]resourceapi.AllocationResult, error) {
+	used := structured.NewConsumedCapacityCollection()
+	for i := range others {
+		for _, r := range others[i].Status.Allocation.Devices.Results {
+			id := structured.MakeDeviceID(r.Driver, r.Pool, r.Device)
+			used.Insert(structured.NewDeviceConsumedCapacity(id, r.ConsumedCapacity))
+		}
+	}
+	return a.search(ctx, node, claims, structured.Features{DeviceTaints: true}, used)
+}
+
+func (a Allocator) search(
+	ctx context.Context, node string, claims []*resourceapi.ResourceClaim, features structured.Features,
+	used structured.ConsumedCapacityCollection,
+) ([]resourceapi.AllocationResult, error) {
+	published, classes := &resourceapi.ResourceSliceList{}, &resourceapi.DeviceClassList{}
+	err := errors.Join(a.objects.List(ctx, published, client.MatchingFields{NodeField: node}),
+		a.objects.List(ctx, classes, client.UnsafeDisableDeepCopy))
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	features.ConsumableCapacity = true
+	allocator, err := structured.NewAllocator(ctx, features, structured.AllocatedState{AggregatedCapacity: used},
+		classList(pointers(classes.Items)), pointers(published.Items), a.programs)
+	if err != nil {
+		return nil, err
+	}
+	results, err := allocator.Allocate(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}, claims)
+	if err == nil && len(results) == 0 {
+		err = errors.New("the node has no matching parent that is healthy and has a free link; " +
+			"check it with kubectl ndev, or raise links in the NodeConfig")
+	}
+	return results, err
+}
+
+func pointers[T any](items []T) []*T {
+	all := make([]*T, len(items))
+	for i := range items {
+		all[i] = &items[i]
+	}
+	return all
+}
+
+// classList implements [structured.DeviceClassLister].
+type classList []*resourceapi.DeviceClass
+
+func (l classList) List() ([]*resourceapi.DeviceClass, error) { return l, nil }
+
+func (l classList) Get(name string) (*resourceapi.DeviceClass, error) {
+	if i := slices.IndexFunc(l, func(c *resourceapi.DeviceClass) bool { return c.Name == name }); i >= 0 {
+		return l[i], nil
+	}
+	return nil, errors.New("it does not exist; create it")
+}

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnetworks
+
+import (
+	"context"
+	"fmt"
+	"path"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/events"
+	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/cilium/networkdriver/internal/util/truncate"
+	"github.com/cilium/networkdriver/operator/internal/parents"
+)
+
+const (
+	// allocatedAnnotation is on the pods whose claims the operator allocates. Its change from "false" to "true" makes
+	// kubelet try the pod again at once, and not after a minute.
+	allocatedAnnotation = "networkdriver.cilium.io/allocated"
+	// nodeField indexes allocated claims by node.
+	nodeField = "allocatedNode"
+
+	reasonAllocationFailed = "FailedNetworkAllocation"
+)
+
+// allocationReconciler does the scheduler's work for the generated claims of a pod that has kept its spec.nodeName.
+type allocationReconciler struct {
+	client  client.Client
+	parents parents.Allocator
+	events  events.EventRecorder
+}
+
+func addAllocationReconciler(ctx context.Context, mgr manager.Manager, objects client.Reader) error {
+	if err := mgr.GetFieldIndexer().IndexField(ctx, &resourceapi.ResourceClaim{}, nodeField, allocatedNodes); err != nil {
+		return fmt.Errorf("index claims by node: %w", err)
+	}
+	return builder.ControllerManagedBy(mgr).Named("multus-allocation").WithOptions(controllerOptions()).
+		For(&corev1.Pod{}).
+		Owns(&resourceapi.ResourceClaim{}).
+		Complete(&allocationReconciler{
+			mgr.GetClient(), parents.NewAllocator(objects), mgr.GetEventRecorder("cilium-operator"),
+		})
+}
+
+func allocatedNodes(claim client.Object) (nodes []string) {
+	if allocation := claim.(*resourceapi.ResourceClaim).Status.Allocation; allocation != nil {
+		for _, result := range allocation.Devices.Results {
+			nodes = append(nodes, path.Dir(result.Pool)) // Pools are named <node>/<pool>.
+		}
+	}
+	return nodes
+}
+
+// Reconcile implements [reconcile.Reconciler]. The request names a pod.
+func (r *allocationReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
+	pod := &corev1.Pod{}
+	err := r.client.Get(ctx, request.NamespacedName, pod)
+	if err != nil || pod.Annotations[allocatedAnnotation] != "false" || pod.Spec.NodeName == "" || !isPending(pod) {
+		return reconcile.Result{}, client.IgnoreNotFound(err)
+	}
+	claims, complete, err := generatedClaims(ctx, r.client, pod)
+	if !complete {
+		return reconcile.Result{}, err
+	}
+	if err := r.allocate(ctx, pod, claims); err != nil {
+		if !apierrors.IsConflict(err) {
+			r.events.Eventf(pod, nil, corev1.EventTypeWarning, reasonAllocationFailed, "Allocate", "%s",
+				truncate.UTF8(fmt.Sprintf("Cannot allocate devices on %s: %v", pod.Spec.NodeName, err), maxEventLen))
+		}
+		return reconcile.Result{}, err
+	}
+	changed := pod.DeepCopy()
+	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, allocatedAnnotation, "true")
+	return reconcile.Result{}, patchStatus(ctx, r.client, pod, changed)
+}
+
+func isPending(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodPending && pod.DeletionTimestamp == nil
+}
+
+// allocate allocates and reserves the claims that need it. Kubernetes undoes both when the pod terminates.
+func (r *allocationReconciler) allocate(ctx context.Context, pod *corev1.Pod, all []ownClaim) error {
+	var claims []*resourceapi.ResourceClaim
+	for _, c := range all {
+		if c.Status.Allocation == nil {
+			claims = append(claims, c.ResourceClaim)
+		}
+	}
+	others := &resourceapi.ResourceClaimList{}
+	err := r.client.List(ctx, others, client.MatchingFields{nodeField: pod.Spec.NodeName}, client.UnsafeDisableDeepCopy)
+	if err != nil || len(claims) == 0 {
+		return err
+	}
+	results, err := r.parents.Allocate(ctx, pod.Spec.NodeName, claims, others.Items)
+	if err != nil {
+		return err
+	}
+	for i, claim := range claims {
+		if unprotected := lockedPatch(claim); controllerutil.AddFinalizer(claim, resourceapi.Finalizer) {
+			if err := r.client.Patch(ctx, claim, unprotected); err != nil {
+				return err
+			}
+		}
+		unallocated := lockedPatch(claim)
+		claim.Status.Allocation = &results[i]
+		claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{
+			{Resource: "pods", Name: pod.Name, UID: pod.UID},
+		}
+		if err := r.client.Status().Patch(ctx, claim, unallocated); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func lockedPatch(claim *resourceapi.ResourceClaim) client.Patch {
+	return client.MergeFromWithOptions(claim.DeepCopy(), client.MergeFromWithOptimisticLock{})
+}
