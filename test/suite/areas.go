@@ -196,6 +196,13 @@ var areas = []area{
 			"internal/multus/", "operator/internal/podnetworks/", "operator/internal/services/", "Documentation/multus.md",
 		},
 	},
+	{
+		name: "bridge", tier: long, tests: []string{"TestLongBridge"},
+		paths: []string{
+			devices + "subinterface/bridge", "internal/kernel/bridgeport/", "operator/internal/definitions/",
+			"operator/internal/parents/", "Documentation/live-nads.md",
+		},
+	},
 	{name: "long-chart", tier: long, tests: []string{"TestLongChartKinds", "TestLongAgentGone"}},
 	{name: "long-kinds", tier: long, tests: []string{"TestLongFullNICs", "TestLongUnlikeNodes", "TestLongHostDeviceRenews"}},
 	{name: "long-subinterfaces", tier: long, tests: []string{"TestLongSubinterfacePath"}},

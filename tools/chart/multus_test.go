@@ -35,3 +35,24 @@ func TestMultusAnnotations(t *testing.T) {
 	_, err = Render(values, Options{})
 	require.ErrorContains(t, err, "multusAnnotations.enabled needs the operator")
 }
+
+func TestLiveNADs(t *testing.T) {
+	values, nads := enabled(), map[string]any{"namespaceSelector": "nads=live", "installCRD": true}
+	require.NotContains(t, string(render(t, values, Options{}).YAML()), "network-attachment-definitions")
+
+	values["multusAnnotations"] = map[string]any{"enabled": true, "nads": nads}
+	rendered := render(t, values, Options{}).YAML()
+	require.Contains(t, string(rendered), "network-driver-nad-namespaces: nads=live")
+	all := objects(t, rendered)
+	for _, object := range all {
+		object.SetLabels(nil)
+		object.SetAnnotations(nil)
+	}
+	manifest, err := os.ReadFile("../../install/kubernetes/live-nads.yaml")
+	require.NoError(t, err)
+	require.Subset(t, all, objects(t, manifest))
+
+	values["multusAnnotations"] = map[string]any{"nads": nads}
+	_, err = Render(values, Options{})
+	require.ErrorContains(t, err, "needs the webhook")
+}

@@ -242,6 +242,13 @@ multusAnnotations:
   port: 9443
   # Namespaces in which a Multus DaemonSet makes the webhook refuse annotated pods.
   multusNamespaces: [kube-system, openshift-multus]
+  nads:
+    # Label selector of the namespaces whose NetworkAttachmentDefinitions the operator converts, such as nads=live.
+    namespaceSelector: ""
+    # Restrict such a NAD to its own namespace, unless it is in the namespace default.
+    namespaceIsolation: true
+    # Install the CRD of NADs, unless the cluster has it from elsewhere.
+    installCRD: false
 
 # The amd-host-device CNI plugin, for clusters that attach NICs through NetworkAttachmentDefinitions.
 amdHostDevice:

@@ -26,6 +26,8 @@ type attachment struct {
 	name   types.NamespacedName
 	// plugin is the type of the main CNI plugin.
 	plugin string
+	// digest is the [Digest] of a NetworkAttachmentDefinition. Other kinds have none.
+	digest string
 
 	// resourceName is the extended resource that the attachment's pods request.
 	resourceName string
@@ -55,6 +57,7 @@ type attachment struct {
 func (c *converter) readDefinition(root *fields, name types.NamespacedName) {
 	a := c.newAttachment(root.source, name)
 	object := manifest.Object{Content: root.values}
+	a.digest = Digest(object)
 	a.resourceName = object.Text("metadata", "annotations", multus.ResourceNameAnnotation)
 	spec := root.child("spec")
 	if !spec.has("config") {
@@ -208,6 +211,9 @@ func (c *converter) templates(attachments []*attachment) []runtime.Object {
 		}
 		if a.resourceName != "" {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.ResourceNameAnnotation, a.resourceName)
+		}
+		if a.digest != "" {
+			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.DigestAnnotation, a.digest)
 		}
 		a.annotatePodKeys(&t.ObjectMeta)
 		if c.isGlobal(a) {

@@ -118,11 +118,7 @@ var kinds = []kind{
 
 // Convert converts what it can and reports the rest. It returns an error only if it can produce nothing.
 func Convert(objects []manifest.Object, options Options) (Result, error) {
-	c := &converter{
-		Options: options, resources: map[string]*resource{}, resourceNames: names{},
-		attachments: map[types.NamespacedName]*attachment{}, nvPools: map[nvPoolName]*nvPool{},
-		general: map[string]bool{}, definedBy: map[string]*source{},
-	}
+	c := newConverter(options)
 	for _, k := range kinds {
 		c.readKind(k, objects)
 	}
@@ -142,6 +138,14 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	c.noteQuotas(attachments)
 	networks := c.networks(attachments)
 	return c.result(slices.Concat(configs, c.deviceClasses(), networks, c.templates(attachments)))
+}
+
+func newConverter(options Options) *converter {
+	return &converter{
+		Options: options, resources: map[string]*resource{}, resourceNames: names{},
+		attachments: map[types.NamespacedName]*attachment{}, nvPools: map[nvPoolName]*nvPool{},
+		general: map[string]bool{}, definedBy: map[string]*source{},
+	}
 }
 
 func (k kind) matches(o manifest.Object) bool {

@@ -56,7 +56,7 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwork {
 	object := &v2alpha1.CiliumNetworkDriverNetwork{
 		TypeMeta:   metav1.TypeMeta{APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NetworkKind},
-		ObjectMeta: metav1.ObjectMeta{Name: n.name},
+		ObjectMeta: metav1.ObjectMeta{Name: n.name, Annotations: n.annotations()},
 		Spec:       n.attachments[0].spec,
 	}
 	var pools []string

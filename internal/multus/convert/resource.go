@@ -27,6 +27,8 @@ const vfioDriver = "vfio-pci"
 type resource struct {
 	// name is the name of the resource's first pool.
 	name string
+	// device is how a NetworkAttachmentDefinition asks for the resource.
+	device string
 	class
 	// poolCount is the highest number of pools that the resource has on a node. A resource may need several pools,
 	// because one filter cannot express every union of devices.
@@ -101,7 +103,7 @@ func (c *converter) resource(key string) (r *resource, isNew bool) {
 	if r = c.resources[key]; r != nil {
 		return r, false
 	}
-	c.resources[key] = &resource{name: c.resourceNames.take(path.Base(key), key)}
+	c.resources[key] = &resource{name: c.resourceNames.take(path.Base(key), key), device: key}
 	return c.resources[key], true
 }
 
@@ -146,7 +148,7 @@ func readClass(f *fields, vfio bool) class {
 // setClass gives the resource the settings of its first pool.
 func (r *resource) setClass(p *pool, isNew bool) {
 	if isNew {
-		r.class, r.mtu = p.class, p.mtu
+		r.class, r.mtu, r.device = p.class, p.mtu, p.device()
 	} else if !reflect.DeepEqual(r.class, p.class) || r.mtu != p.mtu {
 		p.source.notef("changed: resource %s has another device type, link type, RDMA, vhost or MTU setting "+
 			"elsewhere, which applies here too; give each kind of device its own resource", p.resourceKey)
@@ -188,7 +190,7 @@ func (c *converter) deviceClasses() []runtime.Object {
 		}
 		class := &resourceapi.DeviceClass{
 			TypeMeta:   metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "DeviceClass"},
-			ObjectMeta: metav1.ObjectMeta{Name: r.className()},
+			ObjectMeta: metav1.ObjectMeta{Name: r.className(), Annotations: r.annotations()},
 			Spec: resourceapi.DeviceClassSpec{Selectors: []resourceapi.DeviceSelector{{
 				CEL: &resourceapi.CELDeviceSelector{Expression: strings.Join(conditions, " &&\n")},
 			}}},

@@ -12,7 +12,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -173,7 +172,7 @@ func (a *attachment) isBond() bool { return len(a.bondLinks()) > 0 }
 
 // bondLinks returns the interface names of a bond's members.
 func (a *attachment) bondLinks() []string {
-	return strings.Fields(strings.ReplaceAll(a.template.Annotations[multus.BondLinksAnnotation], ",", " "))
+	return multus.SplitList(a.template.Annotations[multus.BondLinksAnnotation])
 }
 
 // claimParameters returns the template's parameters, overridden by what the pod asks for. All of them go into the

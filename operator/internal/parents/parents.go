@@ -44,7 +44,7 @@ func StripSlice(object any) (any, error) {
 	}
 	stripped := &resourceapi.ResourceSlice{
 		ObjectMeta: metav1.ObjectMeta{Name: slice.Name, ResourceVersion: slice.ResourceVersion},
-		Spec:       resourceapi.ResourceSliceSpec{
+		Spec: resourceapi.ResourceSliceSpec{
 			Driver: slice.Spec.Driver, Pool: slice.Spec.Pool, NodeName: slice.Spec.NodeName,
 		},
 	}

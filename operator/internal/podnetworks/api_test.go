@@ -167,7 +167,7 @@ func TestAPIMultusAnnotations(t *testing.T) {
 		Request: "net1", Network: "storage", Interface: "data0", MAC: "02:00:00:00:00:01", Allocated: []string{"192.0.2.2/24"},
 	})
 	c.requireStatus(t, first, `{"name": "red/storage", "interface": "data0", "ips": ["192.0.2.2"],
-		"mac": "02:00:00:00:00:01", "default-route": ["192.0.2.1"],
+		"mac": "02:00:00:00:00:01", "gateway": ["192.0.2.1"],
 		"device-info": {"type": "pci", "version": "1.1.0", "pci": {"pci-address": "0000:03:00.0"}}}`)
 	require.NoError(t, c.Delete(ctx, first))
 	c.awaitTemplates(t)

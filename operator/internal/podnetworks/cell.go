@@ -46,10 +46,11 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
+	"github.com/cilium/networkdriver/operator/internal/definitions"
 	"github.com/cilium/networkdriver/operator/internal/election"
-	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/internal/fairqueue"
 	"github.com/cilium/networkdriver/operator/internal/parents"
+	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/internal/webhookcert"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/pkg/health"
@@ -70,7 +71,9 @@ var Cell = cell.Module(
 	"network-driver-multus",
 	"Turns the Multus annotations of pods into claims",
 
-	cell.Config(Config{NetworkDriverMultusNamespaces: []string{"kube-system", "openshift-multus"}}),
+	cell.Config(Config{
+		NetworkDriverMultusNamespaces: []string{"kube-system", "openshift-multus"}, NetworkDriverNADIsolation: true,
+	}),
 	cell.Invoke(register),
 )
 
@@ -78,8 +81,10 @@ var Cell = cell.Module(
 type Config struct {
 	// The flag cannot be network-driver-multus-port. Kubelet sets that flag's environment variable for the webhook's
 	// Service.
-	NetworkDriverWebhookPort int
+	NetworkDriverWebhookPort      int
 	NetworkDriverMultusNamespaces []string
+	NetworkDriverNADNamespaces    string
+	NetworkDriverNADIsolation     bool
 }
 
 // Flags implements [cell.Flagger].
@@ -88,6 +93,10 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 		"Port of the webhook that turns the Multus annotations of pods into claims; 0 disables it")
 	flags.StringSlice("network-driver-multus-namespaces", c.NetworkDriverMultusNamespaces,
 		"Namespaces in which a DaemonSet of Multus makes the webhook refuse annotated pods")
+	flags.String("network-driver-nad-namespaces", c.NetworkDriverNADNamespaces,
+		"Label selector of the namespaces whose NetworkAttachmentDefinitions are converted continuously; empty means none")
+	flags.Bool("network-driver-nad-isolation", c.NetworkDriverNADIsolation,
+		"Restrict such a definition to the pods of its namespace, unless that is the namespace default")
 }
 
 type params struct {
@@ -106,6 +115,8 @@ func register(p params) error {
 	switch port := p.Config.NetworkDriverWebhookPort; {
 	case port < 0 || port > 65535:
 		return fmt.Errorf("--network-driver-webhook-port: %d is not a port", port)
+	case port == 0 && p.Config.NetworkDriverNADNamespaces != "":
+		return errors.New("--network-driver-nad-namespaces needs the webhook; set --network-driver-webhook-port")
 	case port == 0 || !p.Operator.Enabled():
 		return nil
 	}
@@ -122,8 +133,8 @@ type operator struct {
 	scheme      *runtime.Scheme
 	certificate *webhookcert.Keeper
 	// host is the address on which the webhook listens; empty means all.
-	host   string
-	inputs inputs
+	host          string
+	inputs        inputs
 	templateGrace time.Duration
 }
 
@@ -141,6 +152,13 @@ func newOperator(p params) (*operator, error) {
 	}
 	o.Controllers = election.Manager(p.Controllers, p.Operator, p.Logger, p.Jobs, p.RESTConfig)
 	o.Controllers.Add(runner.Component{Name: "multus", Lease: objectName, Setup: o.setup})
+	if text := p.Config.NetworkDriverNADNamespaces; text != "" {
+		settings := definitions.Settings{Isolation: p.Config.NetworkDriverNADIsolation}
+		if settings.Namespaces, err = labels.Parse(text); err != nil {
+			return nil, fmt.Errorf("--network-driver-nad-namespaces: %w", err)
+		}
+		o.Controllers.Add(definitions.Component(settings, p.RESTConfig, controllerOptions()))
+	}
 	p.Jobs.Add(job.OneShot("multus-annotations", o.run))
 	return o, errors.Join(clientscheme.AddToScheme(o.scheme), v2alpha1.AddToScheme(o.scheme))
 }
@@ -190,7 +208,7 @@ func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 		ByObject: map[client.Object]cache.ByObject{
 			&resourceapi.ResourceClaimTemplate{}: {Label: labels.Set{multus.AttachmentLabel: "true"}.AsSelector()},
 			&appsv1.DaemonSet{}:                  {Transform: stripDaemonSet},
-			&resourceapi.ResourceSlice{}: {Transform: parents.StripSlice},
+			&resourceapi.ResourceSlice{}:         {Transform: parents.StripSlice},
 		},
 	})
 	if err != nil {
@@ -239,7 +257,10 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(addTemplateReconciler(ctx, mgr, &o.inputs, o.templateGrace), addStatusReconciler(mgr),
+	if o.Config.NetworkDriverNADNamespaces != "" {
+		err = addOutdatedReconciler(mgr, &o.inputs)
+	}
+	return errors.Join(err, addTemplateReconciler(ctx, mgr, &o.inputs, o.templateGrace), addStatusReconciler(mgr),
 		addAllocationReconciler(ctx, mgr, &o.inputs))
 }
 

@@ -1004,6 +1004,7 @@ data:
   log-format: json
   network-driver-map-group-label: example.com/rack
   network-driver-map-port: "12200"
+  network-driver-multus-namespaces: kube-system,openshift-multus
   network-driver-refresh-interval: 5m
   network-driver-webhook-port: "9443"
   network-driver-write-burst: "100"
@@ -1125,8 +1126,12 @@ rules:
   resources: [pods/status]
   verbs: [patch]
 - apiGroups: [resource.k8s.io]
-  resources: [deviceclasses, resourceclaims]
+  resources: [deviceclasses, resourceclaims, resourceslices]
   verbs: [list, watch]
+# The operator allocates shared parents for pods that name their node.
+- apiGroups: [resource.k8s.io]
+  resources: [resourceclaims, resourceclaims/status, resourceclaims/binding]
+  verbs: [patch]
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates]
   verbs: [list, watch, create, delete]
@@ -1939,7 +1944,7 @@ spec:
         example.com/team: net
       annotations:
         kubectl.kubernetes.io/default-container: cilium-operator
-        checksum/config: 13f10209286450a4e24f0ad347e625bb3e564f094b562a187f34748dc782ca65
+        checksum/config: 5e5ab04d41976bb219f9e4027e5c0c950af41220a63eefff0cfed88a62814cb2
         example.com/note: operator
     spec:
       serviceAccountName: "cilium-network-driver-operator"
@@ -2068,7 +2073,7 @@ metadata:
 webhooks:
 - name: multus-annotations.networkdriver.cilium.io
   admissionReviewVersions: [v1]
-  sideEffects: None
+  sideEffects: NoneOnDryRun
   # A pod must not start without its networks. The conditions keep an outage from affecting any other pod.
   failurePolicy: Fail
   matchConditions:
@@ -2089,6 +2094,27 @@ webhooks:
       name: cilium-network-driver-multus
       namespace: "kube-system"
       path: /pods
+# Applying a pod's manifest again would restore the fields that the first webhook has changed.
+- name: multus-reapply.networkdriver.cilium.io
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Ignore
+  timeoutSeconds: 3
+  objectSelector:
+    matchLabels: {networkdriver.cilium.io/multus-annotation: "true"}
+  matchConditions:
+  - name: changes-spec
+    expression: object.spec != oldObject.spec
+  rules:
+  - apiGroups: [""]
+    apiVersions: [v1]
+    operations: [UPDATE]
+    resources: [pods]
+  clientConfig:
+    service:
+      name: cilium-network-driver-multus
+      namespace: "kube-system"
+      path: /pod-updates
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

@@ -203,6 +203,10 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- end -}}
 {{- if (.Values.multusAnnotations).enabled -}}
 {{- $_ := set $config "network-driver-webhook-port" (toString .Values.multusAnnotations.port) -}}
+{{- with (.Values.multusAnnotations.nads).namespaceSelector -}}
+{{- $_ := set $config "network-driver-nad-namespaces" . -}}
+{{- $_ := set $config "network-driver-nad-isolation" (toString (dig "namespaceIsolation" true $.Values.multusAnnotations.nads)) -}}
+{{- end -}}
 {{- with .Values.multusAnnotations.multusNamespaces -}}
 {{- $_ := set $config "network-driver-multus-namespaces" (join "," .) -}}
 {{- end -}}
