@@ -203,6 +203,8 @@ var areas = []area{
 			"operator/internal/parents/", "Documentation/live-nads.md",
 		},
 	},
+	{name: "migrated", tier: long, likeMain: true, tests: []string{"TestLongMigratedPods"}},
+	{name: "oracle", tier: long, likeMain: true, tests: []string{"TestLongOracle"}},
 	{name: "long-chart", tier: long, tests: []string{"TestLongChartKinds", "TestLongAgentGone"}},
 	{name: "long-kinds", tier: long, tests: []string{"TestLongFullNICs", "TestLongUnlikeNodes", "TestLongHostDeviceRenews"}},
 	{name: "long-subinterfaces", tier: long, tests: []string{"TestLongSubinterfacePath"}},

@@ -23,7 +23,7 @@ const firstSourceTable, tablesPerLink = 1 << 29, 1 << 6
 // sourceRouting returns how a link with the parameter cni routes by source address, or nil.
 func sourceRouting(config types.DeviceConfig) *types.SourceRouting {
 	if config.CNI.SourceRouting == nil && config.InPod().PolicyRouting {
-		return &types.SourceRouting{KeepSubnetRoutes: true}
+		return &types.SourceRouting{}
 	}
 	return config.CNI.SourceRouting
 }
@@ -48,12 +48,25 @@ func routeBySource(pod *nic.Place, index int, config types.DeviceConfig, routes 
 			return err
 		}
 	}
-	if sbr.Table != 0 || sbr.KeepSubnetRoutes {
+	if sbr.Table != 0 || config.CNI.SourceRouting == nil {
 		return nil
 	}
+	return removeSubnetRoutes(pod, index, addresses, sbr.KeepSubnetRoutes)
+}
+
+// removeSubnetRoutes removes the kernel's routes from the main table. With withSource, routes that name the address as
+// their source replace them.
+func removeSubnetRoutes(pod *nic.Place, index int, addresses []netip.Prefix, withSource bool) error {
 	for _, a := range addresses {
-		if err := pod.DeleteRoute(subnetRoute(index, unix.RT_TABLE_MAIN, a.Addr(), a.Masked())); err != nil {
-			return fmt.Errorf("remove the route to %s from the main table: %w", a.Masked(), err)
+		route := subnetRoute(index, unix.RT_TABLE_MAIN, a.Addr(), a.Masked())
+		route.Protocol = unix.RTPROT_KERNEL
+		err := pod.DeleteRoute(route)
+		if err == nil && withSource {
+			route.Protocol, route.Src = unix.RTPROT_BOOT, a.Addr().AsSlice()
+			err = ignoreExisting(pod.PrependRoute(route))
+		}
+		if err != nil {
+			return fmt.Errorf("move the route to %s out of the main table: %w", a.Masked(), err)
 		}
 	}
 	return nil

@@ -85,8 +85,10 @@ func (a *attachment) readSysctl(f *fields, key string) {
 		f.dropped(key, "%v", err)
 		return
 	}
-	if ifName != "IFNAME" {
+	if ifName == "all" {
 		f.changed(key, "it applies to this network's interface, and to no other")
+	} else if ifName != "IFNAME" {
+		a.source.remarkf("%s: %s is taken as this network's interface", f.path, ifName)
 	}
 	sysctls := &a.link().SysctlIPv6
 	if isIPv4 {

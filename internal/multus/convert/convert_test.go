@@ -273,6 +273,11 @@ var conversions = map[string][]string{
 		object("sriovnetwork.openshift.io/v1 SriovIBNetwork", "resourceName: r, linkState: enable"),
 		`"vf":{"linkState":"Enable"}`, `"plugin":"ib-sriov"`,
 	},
+	"bridge of a virtual machine": {
+		definition("red/a", "bridge.network.kubevirt.io/br1",
+			"{type: cnv-bridge, bridge: br1, macspoofchk: true, ipMasq: true, vlanTrunk: [{id: 5}, {minID: 7, maxID: 9}]}"),
+		`"bridgePort":{"spoofCheck":true,"trunk":["5","7-9"]}`, `!"create":true`, "bridge.network.kubevirt.io/br1",
+	},
 	"quota": {
 		definition("red/a", "x/r", "{type: sriov}") + object("v1 ResourceQuota", "hard: {requests.x/r: 4}"),
 		"add r.networkdriver.cilium.io.deviceclass.resource.k8s.io/devices: 4",
@@ -322,6 +327,7 @@ var failures = map[string]string{
 	policy("p", "numVfs: 5"):                                                 "is repeated",
 	sharedRDMAPolicy:                                                         "only with an interface",
 
+	definition("red/a", "", "{type: bridge, ipMasq: true, ipam: {type: dhcp}}"): "does not masquerade",
 	pluginConfig(`{,}`): "is not valid JSON",
 	definition("red/l", "x/r", "{type: sriov, vlan: 1}") + definition("red/m", "x/r", "{type: sriov, vlan: 2}") +
 		definition("red/b", "", bondConfig) + deployment("l,m,b"): "differ in their VLAN",

@@ -44,6 +44,8 @@ func (c *converter) readMainPlugin(a *attachment, f *fields) {
 		a.readHostDevice(f)
 	case pluginMacvlan, pluginIPvlan, pluginVLAN:
 		a.readSubinterface(f, c.DefaultMaster)
+	case pluginBridge:
+		a.readBridge(f)
 	case pluginBond:
 		a.readBond(f)
 	default:
@@ -81,8 +83,7 @@ func (a *attachment) readHostDevice(f *fields) {
 		addressKey = "deviceID"
 	}
 	a.readDevice(f, addressKey)
-	ipam, _ := f.get("ipam").(map[string]any)
-	hasIPAM, keepsAll := !isEmpty(ipam["type"]), f.flag("useInterfaceNetwork")
+	hasIPAM, keepsAll := !isEmpty(valueAt(f.get("ipam"), "type")), f.flag("useInterfaceNetwork")
 	if hasIPAM && keepsAll {
 		f.fail("useInterfaceNetwork", "a NIC cannot have both its own addresses and those of ipam; remove one")
 	}

@@ -21,6 +21,7 @@ const (
 	managerSRIOV   = "sr-iov"
 	managerNetdev  = "netdev"
 	managerMacvlan = "macvlan"
+	managerBridge  = "bridge"
 	managerIPvlan  = "ipvlan"
 )
 
@@ -50,6 +51,8 @@ type pool struct {
 	mayBePhysical bool
 	// sharesRDMA lets claims use the parent's RDMA device.
 	sharesRDMA bool
+	// createsBridge makes the agent create a parent bridge that is missing.
+	createsBridge bool
 }
 
 func (p *pool) includePhysicalNICs() {
@@ -97,6 +100,10 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 			m.Macvlan = cmp.Or(m.Macvlan, &v2alpha1.MacvlanDeviceManagerConfig{Enabled: true})
 			m.Macvlan.Parents = append(m.Macvlan.Parents,
 				v2alpha1.MacvlanParent{IfName: parents[0], Mode: p.mode, Links: linksPerParent, RDMA: p.sharesRDMA})
+		case managerBridge:
+			m.Bridge = cmp.Or(m.Bridge, &v2alpha1.BridgeDeviceManagerConfig{Enabled: true})
+			m.Bridge.Parents = append(m.Bridge.Parents,
+				v2alpha1.BridgeParent{IfName: parents[0], Create: p.createsBridge, Links: linksPerParent})
 		case managerIPvlan:
 			m.IPvlan = cmp.Or(m.IPvlan, &v2alpha1.IPvlanDeviceManagerConfig{Enabled: true})
 			m.IPvlan.Parents = append(m.IPvlan.Parents,

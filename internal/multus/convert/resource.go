@@ -59,6 +59,7 @@ type parameters struct {
 	CNI           cniParameter      `json:"cni,omitzero"`
 	SysctlIPv4    map[string]string `json:"interfaceSysctlIPv4,omitempty"`
 	SysctlIPv6    map[string]string `json:"interfaceSysctlIPv6,omitempty"`
+	BridgePort    bridgePort        `json:"bridgePort,omitzero"`
 	Bond          *bondParameter    `json:"bond,omitempty"`
 	Driver        string            `json:"driver,omitempty"`
 	RDMA          bool              `json:"rdma,omitempty"`

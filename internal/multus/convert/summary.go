@@ -74,7 +74,7 @@ func (c *converter) judge(w *workload) {
 		case a.resource != nil && a.resource.poolCount == 0:
 			w.changes = append(w.changes, "it needs a pool named "+a.resource.name+", which the output lacks")
 		case a.source.changesPods || definition != nil && definition.changesPods:
-			w.changes = append(w.changes, "see the lines about its network "+s.Network.Name)
+			w.changes = append(w.changes, "see network "+s.Network.Name)
 		}
 		if s.DefaultRoute {
 			w.changes = append(w.changes, "despite default-route, the ranges of the Helm value clusterCIDRs stay on eth0")

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package oracle
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// difference is a fact that the plugins and the driver disagree on.
+type difference struct {
+	c *testCase
+	fact
+	plugins, driver facts
+}
+
+// intended recognizes the differences of the manual's list, by their names there.
+var intended = map[string]func(difference) bool{
+	"Cluster traffic": func(d difference) bool {
+		isCluster := d.name == serviceIP || d.from == podIPv4 || d.from == podIPv6
+		return d.topic == "lookup" && isCluster && strings.HasPrefix(d.driver[d.fact], "dev eth0 ")
+	},
+	"Bound sockets": func(d difference) bool {
+		return d.topic == "lookup" && d.plugin("sbr") != nil && strings.Contains(d.driver[d.fact], "dev "+d.ifName+" ")
+	},
+	"Sysctls": func(d difference) bool {
+		family, name, _ := strings.Cut(d.name, ".")
+		// Of the generated values, only that of send_redirects needs a change in conf/all.
+		return d.topic == "sysctl" && (strings.Contains(encode(d.c), family+".conf.all."+name+`"`) ||
+			d.ifName == "all" && name == "send_redirects" && strings.Contains(encode(d.c), name))
+	},
+	"Dynamic addresses": func(d difference) bool {
+		first := d.c.Attachments[0]
+		return (d.isRouting() || d.topic == "addresses") && slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
+			followsStaticIP := d.c.isListedTwice(first) && a.Element.Name == first.Element.Name && a.Element.IPs != nil
+			return a.ipam()["type"] == "host-local" && (followsStaticIP || strings.Contains(a.config(), secondRange))
+		})
+	},
+	"IPv6 multipath": func(d difference) bool {
+		if !d.isRouting() || !isIPv6(d.name) || !d.c.hasDefaultRoute() && !d.c.uses("sbr") && !d.c.uses("vrf") {
+			return false
+		}
+		for f, route := range d.plugins {
+			if f.topic == "route" && strings.Contains(route, "multipath") && route != d.driver[f] {
+				return true
+			}
+		}
+		return false
+	},
+	"One subnet twice": func(d difference) bool {
+		return d.isRouting() && slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
+			addsIPs := a.ipam()["addresses"] != nil && a.Element.IPs != nil && a.Plugins[0]["capabilities"] == nil
+			return a.plugin("sbr") != nil && addsIPs || a.plugin("sbr")["addSourceHints"] == true && d.c.isListedTwice(a)
+		})
+	},
+	"Type vlan": func(d difference) bool {
+		return d.topic == "link" && d.plugin("vlan") != nil && (d.name == "kind" || d.name == "mode")
+	},
+	"Mode l3s": func(d difference) bool {
+		return d.topic == "link" && d.name == "mode" && d.plugin("ipvlan")["mode"] == "l3s"
+	},
+	"Bridge ports": func(d difference) bool {
+		bridge := d.plugin("bridge")
+		return d.name == "vlan 1" && bridge["vlan"] != nil && d.driver[d.fact] == "" ||
+			bridge["disableContainerInterface"] == true && (d.name == "up" || d.name == "ipv6.disable_ipv6")
+	},
+	"Table numbers": func(d difference) bool { return d.name == "table" && d.ifName != "blue" },
+}
+
+func (d difference) isRouting() bool { return d.topic == "route" || d.topic == "lookup" }
+
+// intention returns the name of the intended difference, or "".
+func (d difference) intention() string {
+	for _, name := range slices.Sorted(maps.Keys(intended)) {
+		if intended[name](d) {
+			return name
+		}
+	}
+	return ""
+}
+
+// plugin returns the configuration of a plugin of the fact's interface, or nil.
+func (d difference) plugin(kind string) object {
+	for _, a := range d.c.Attachments {
+		if a.ifName == d.ifName {
+			return a.plugin(kind)
+		}
+	}
+	return nil
+}
+
+func TestManualListsTheDifferences(t *testing.T) {
+	page, err := os.ReadFile("../../Documentation/multus-annotations.md")
+	require.NoError(t, err)
+	_, table, _ := strings.Cut(string(page), "| Difference | With the driver |\n|---|---|\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	var listed []string
+	for row := range strings.Lines(table) {
+		listed = append(listed, strings.TrimSpace(strings.Split(row, "|")[1]))
+	}
+	require.ElementsMatch(t, slices.Collect(maps.Keys(intended)), listed)
+}
