@@ -21,6 +21,7 @@ import (
 	"slices"
 	"strings"
 
+	"go4.org/netipx"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
@@ -73,7 +74,8 @@ type converter struct {
 	ownPools    []*pool
 	attachments map[types.NamespacedName]*attachment
 	// allocated has the addresses that whereabouts has given out, sorted.
-	allocated []netip.Addr
+	allocated         []netip.Addr
+	allocatedBySubnet map[netip.Prefix][]netipx.IPRange
 	// workloads, quotas and nodes are those of the input.
 	workloads []*workload
 	quotas    []manifest.Object
@@ -145,6 +147,7 @@ func newConverter(options Options) *converter {
 		Options: options, resources: map[string]*resource{}, resourceNames: names{},
 		attachments: map[types.NamespacedName]*attachment{}, nvPools: map[nvPoolName]*nvPool{},
 		general: map[string]bool{}, definedBy: map[string]*source{},
+		allocatedBySubnet: map[netip.Prefix][]netipx.IPRange{},
 	}
 }
 

@@ -328,6 +328,8 @@ var failures = map[string]string{
 	sharedRDMAPolicy:                                                         "only with an interface",
 
 	definition("red/a", "", "{type: bridge, ipMasq: true, ipam: {type: dhcp}}"): "does not masquerade",
+	strings.Replace(pluginConfig(""), "ConfigMap", "Configmap", 1):              "not a ConfigMap",
+	policy("p", "resourceName: é, nicSelector: {vendor: 8086}"):                 "not the name of an extended resource",
 	pluginConfig(`{,}`): "is not valid JSON",
 	definition("red/l", "x/r", "{type: sriov, vlan: 1}") + definition("red/m", "x/r", "{type: sriov, vlan: 2}") +
 		definition("red/b", "", bondConfig) + deployment("l,m,b"): "differ in their VLAN",

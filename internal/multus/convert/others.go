@@ -69,6 +69,8 @@ func whyNotConverted(o manifest.Object) (reason string) {
 		return ""
 	case i >= 0 && networkKind.MatchString(name):
 		return fmt.Sprintf("check its apiVersion and kind; the converter reads %s of %s", kinds[i].Kind, kinds[i].Group)
+	case len(devicePluginKeys(o.Content["data"])) > 0:
+		return "it configures a device plugin, but is not a ConfigMap of v1; check its apiVersion and kind"
 	case name == "NetworkConfig" && group == "amd.com":
 		return "AMD's operator generates the device plugin's ConfigMap from it; convert that ConfigMap in its place"
 	case networkKind.MatchString(name), name == "Network" && group == "networking.gke.io",

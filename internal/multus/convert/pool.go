@@ -12,6 +12,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
@@ -64,6 +65,9 @@ func (p *pool) includePhysicalNICs() {
 // addPools adds the pools of one source, unless the source has failed or one of the pools is invalid.
 func (c *converter) addPools(pools ...*pool) {
 	for _, p := range pools {
+		if c.definedBy[p.resourceKey] != nil && len(validation.IsQualifiedName(p.resourceKey)) > 0 {
+			p.source.failf("%.64q is not the name of an extended resource", p.resourceKey)
+		}
 		alone := c.newClusterConfig(nodeGroup{equal: p.nodes})
 		p.addTo(&alone.Spec.Spec, "pool")
 		if err := validate(alone); err != nil {

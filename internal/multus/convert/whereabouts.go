@@ -32,18 +32,26 @@ func (c *converter) readWhereabouts(a *attachment, f *fields) {
 	advice := "The driver does not know the addresses that whereabouts has given out. " +
 		"To exclude them, pass --exclude-allocated or include the IPPools."
 	for _, s := range subnets {
-		i, _ := slices.BinarySearchFunc(c.allocated, s.cidr.Addr(), netip.Addr.Compare)
-		var inUse netipx.IPSetBuilder
-		for ; i < len(c.allocated) && s.cidr.Contains(c.allocated[i]); i++ {
-			inUse.Add(c.allocated[i])
+		for _, r := range c.allocatedIn(a, s) {
+			s.excluded.AddRange(r)
 			advice = "The addresses that whereabouts has given out are excluded. Stop it from allocating more, " +
 				"and convert again when its pods are gone."
 		}
-		for _, r := range a.limitExclusions(s, rangesOf(&inUse)) {
-			s.excluded.AddRange(r)
-		}
 	}
 	a.source.advise(advice)
+}
+
+// allocatedIn returns ranges that cover the addresses that whereabouts has given out in a subnet.
+func (c *converter) allocatedIn(a *attachment, s *subnet) []netipx.IPRange {
+	if c.allocatedBySubnet[s.cidr] == nil {
+		var inUse netipx.IPSetBuilder
+		i, _ := slices.BinarySearchFunc(c.allocated, s.cidr.Addr(), netip.Addr.Compare)
+		for ; i < len(c.allocated) && s.cidr.Contains(c.allocated[i]); i++ {
+			inUse.Add(c.allocated[i])
+		}
+		c.allocatedBySubnet[s.cidr] = a.limitExclusions(s, rangesOf(&inUse))
+	}
+	return c.allocatedBySubnet[s.cidr]
 }
 
 // limitExclusions reduces sorted ranges to as many as a subnet can exclude.

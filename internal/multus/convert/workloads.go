@@ -16,7 +16,6 @@ import (
 	apiresource "k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus"
@@ -203,7 +202,7 @@ func (c *converter) serveLimits() {
 	}
 	for _, p := range c.pools {
 		r := c.resources[p.resourceKey]
-		if !r.hasNetwork && c.definedBy[p.resourceKey] != nil && len(validation.IsQualifiedName(p.resourceKey)) == 0 {
+		if !r.hasNetwork && c.definedBy[p.resourceKey] != nil {
 			r.extendedName = cmp.Or(r.extendedName, p.resourceKey)
 		}
 		if r.extendedName != "" {
