@@ -6,6 +6,7 @@ package oracle
 import (
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +20,8 @@ type difference struct {
 	fact
 	plugins, driver facts
 }
+
+var subnetRoute = regexp.MustCompile(`"dst":"[^"]+/(24|64)"`)
 
 // intended recognizes the differences of the manual's list, by their names there.
 var intended = map[string]func(difference) bool{
@@ -56,7 +59,8 @@ var intended = map[string]func(difference) bool{
 	"One subnet twice": func(d difference) bool {
 		return d.isRouting() && slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
 			addsIPs := a.ipam()["addresses"] != nil && a.Element.IPs != nil && a.Plugins[0]["capabilities"] == nil
-			return a.plugin("sbr") != nil && addsIPs || a.plugin("sbr")["addSourceHints"] == true && d.c.isListedTwice(a)
+			repeatsRoute := d.c.isListedTwice(a) || subnetRoute.MatchString(a.config())
+			return a.plugin("sbr") != nil && addsIPs || a.plugin("sbr")["addSourceHints"] == true && repeatsRoute
 		})
 	},
 	"Type vlan": func(d difference) bool {
