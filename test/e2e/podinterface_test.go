@@ -153,7 +153,7 @@ func (e *T) testBondLosesMember() {
 	e.applyOpeningExample("bonds.md")
 	e.customPod(pod, e.node.Name(), "bonded", func(pod *corev1.Pod) {
 		withRestarts(pod)
-		pod.Spec.Containers[0].Command = []string{"sh", "-c", "mkfifo /tmp/exit; read line </tmp/exit"}
+		pod.Spec.Containers[0].Command = []string{"sh", "-c", "until [ -e /tmp/exit ]; do sleep 2; done"}
 	})
 	e.waitRunning(pod)
 	e.waitReachable(pod, lab.DHCPServerAddress)

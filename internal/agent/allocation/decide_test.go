@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -23,6 +25,15 @@ func TestDecide(t *testing.T) {
 	)
 	rows := func(rows ...*tables.DRAAllocation) []*tables.DRAAllocation { return rows }
 	in := func(d time.Duration) timer { return timer{due: now.Add(d)} }
+	// leased is a bond whose lease is to be renewed in a minute.
+	leased := func(runs [numSteps]run) claimState {
+		lease := &types.Lease{Renew: now.Add(time.Minute), Rebind: now.Add(2 * time.Minute), Expires: now.Add(time.Hour)}
+		row := &tables.DRAAllocation{Config: types.DeviceConfig{
+			Bond: &types.Bond{}, Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}, Lease: lease},
+		}}
+		return claimState{podInterface: interfaceState{podinterface.Of(rows(row))[0], runs}}
+	}
+	running, final := run{cancel: func() {}}, run{final: true}
 	for _, tt := range []struct {
 		name         string
 		state        claimState
@@ -32,6 +43,16 @@ func TestDecide(t *testing.T) {
 		step         Step
 		requeueAfter time.Duration
 	}{
+		{name: "a bond first chooses its members", state: leased([numSteps]run{}), step: StepFailOver},
+		{name: "a running step delays no other", state: leased([numSteps]run{StepFailOver: running}), step: StepProbe},
+		{
+			name: "a lease is renewed on time", requeueAfter: time.Minute,
+			state: leased([numSteps]run{StepFailOver: final, StepProbe: final}),
+		},
+		{
+			name: "a failed renewal waits half of the time that is left", requeueAfter: 90 * time.Second,
+			state: leased([numSteps]run{StepFailOver: final, StepProbe: final, StepLease: {began: now.Add(time.Minute)}}),
+		},
 		{name: "an absent claim needs nothing", phase: PhaseAbsent},
 		{name: "an attached claim needs nothing", state: claimState{rows: rows(attached, prepared)}, phase: PhaseAttached},
 		{

@@ -189,3 +189,44 @@ func TestHandOver(t *testing.T) {
 		require.True(t, p.Room.InPlace("second", "s2"))
 	})
 }
+
+// slowNode takes a second for each move, and can be used concurrently.
+type slowNode struct{ *oldNode }
+
+func (slowNode) CloseOtherGates([]kubetypes.UID) {}
+func (slowNode) KeepDescriptions()               {}
+
+func (slowNode) Attach(context.Context, string, types.Device, int, types.DeviceConfig) (*types.Attachment, error) {
+	time.Sleep(time.Second)
+	return &types.Attachment{IfName: "net1"}, nil
+}
+
+// attachTwo attaches two devices with the configuration to a pod whose network namespace does not exist.
+func attachTwo(t *testing.T, config types.DeviceConfig) error {
+	db := statedb.New()
+	allocations, err := tables.NewAllocationTable(db)
+	require.NoError(t, err)
+	metrics, err := attachments.NewMetrics(prometheus.NewRegistry())
+	require.NoError(t, err)
+	released := attachments.New(slog.New(slog.DiscardHandler), db, allocations, slowNode{&oldNode{}}, metrics)
+	require.NoError(t, released.Restore([]*tables.DRAAllocation{
+		{DeviceName: "a", PreparedDevice: linked{inventorytest.VF(0)}, PodUID: "pod", ClaimUID: "c", Config: config},
+		{DeviceName: "b", PreparedDevice: linked{inventorytest.VF(1)}, PodUID: "pod", ClaimUID: "c", Config: config},
+	}))
+	return released.Attach(t.Context(), attachments.Sandbox{ID: "s", PodUID: "pod", NetNS: "/nonexistent"})
+}
+
+func TestWorldMovesOneDeviceAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		require.NoError(t, attachTwo(t, types.DeviceConfig{}))
+		require.Equal(t, 2*time.Second, time.Since(start))
+	})
+}
+
+func TestWorldDoesNotAttachWithoutLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		config := types.DeviceConfig{Network: "lan", Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}}
+		require.ErrorContains(t, attachTwo(t, config), "network lan: get a lease")
+	})
+}
