@@ -150,6 +150,58 @@ spec:
                         description: enabled turns the manager on.
                         type: boolean
                     type: object
+                  ipoib:
+                    description: ipoib configures the manager of IPoIB child interfaces.
+                    properties:
+                      enabled:
+                        default: false
+                        description: enabled turns the manager on.
+                        type: boolean
+                      parents:
+                        description: parents lists the parent interfaces.
+                        items:
+                          description: IPoIBParent is an InfiniBand port on which
+                            the agent creates child interfaces.
+                          properties:
+                            ifName:
+                              description: ifName names the port's own IPoIB interface.
+                                It must not be a child, a VF or a port of a bond.
+                              maxLength: 15
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'must be an interface name: 1 to 15 printable
+                                  ASCII characters without space, ''/'' and '':'',
+                                  not ''.'' or ''..'''
+                                rule: self.matches('^[!-.0-9;-~]+$') && self != '.'
+                                  && self != '..'
+                            links:
+                              default: 32
+                              description: links is the maximum number of children.
+                              format: int32
+                              maximum: 256
+                              minimum: 1
+                              type: integer
+                            mode:
+                              default: datagram
+                              description: mode is the children's transport. Recent
+                                ConnectX cards support only datagram.
+                              enum:
+                              - datagram
+                              - connected
+                              type: string
+                            rdma:
+                              description: rdma lets claims use the parent's RDMA
+                                device, which reaches all of the port's partitions.
+                              type: boolean
+                          required:
+                          - ifName
+                          type: object
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - ifName
+                        x-kubernetes-list-type: map
+                    type: object
                   ipvlan:
                     description: ipvlan configures the manager of ipvlan subinterfaces.
                     properties:
@@ -274,6 +326,23 @@ spec:
                         default: false
                         description: enabled turns the manager on.
                         type: boolean
+                      guidRange:
+                        description: |-
+                          guidRange provides the GUIDs of InfiniBand VFs that have none, on the PFs of ifaces and pfSelectors. Each PF
+                          reserves 256. Nodes can share a range, but clusters on one fabric cannot.
+                        properties:
+                          from:
+                            description: from is the first GUID, such as 02:00:00:00:00:00:00:00.
+                            pattern: ^(0x)?[0-9a-fA-F]{2}([:-]?[0-9a-fA-F]{2}){7}$
+                            type: string
+                          to:
+                            description: to is the last GUID.
+                            pattern: ^(0x)?[0-9a-fA-F]{2}([:-]?[0-9a-fA-F]{2}){7}$
+                            type: string
+                        required:
+                        - from
+                        - to
+                        type: object
                       ifaces:
                         description: ifaces configures PFs by name.
                         items:
@@ -554,6 +623,7 @@ spec:
                             - macvlan
                             - ipvlan
                             - bridge
+                            - ipoib
                             type: string
                           maxItems: 8
                           type: array

@@ -269,6 +269,7 @@ func testAPINames(t *testing.T, config *rest.Config) {
 	}
 	require.Equal(t, map[string][]string{
 		"ciliumnetworkdriveraddresses":             {"ndaddr"},
+		"ciliumnetworkdriverguidblocks":            {"ndguid"},
 		"ciliumnetworkdrivernetworks":              {"ndnet"},
 		"ciliumnetworkdrivernetworks/status":       nil,
 		"ciliumnetworkdrivernodeconfigs":           {"ndnc"},

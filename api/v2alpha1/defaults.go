@@ -43,6 +43,9 @@ func (s *CiliumNetworkDriverNodeConfigSpec) Default() {
 				p.Mode, p.Links = cmp.Or(p.Mode, macvlanModes[0]), cmp.Or(p.Links, defaultLinks)
 			}
 		}
+		if managers.IPoIB != nil {
+			managers.IPoIB.setDefaults()
+		}
 		if managers.IPvlan != nil {
 			for i := range managers.IPvlan.Parents {
 				p := &managers.IPvlan.Parents[i]

@@ -23,5 +23,10 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRDMA(path *field.Path) (errs fi
 	if s.RDMA != nil && s.RDMA.TrafficClass != nil {
 		errs = validateRange(path.Child("rdma", "trafficClass"), *s.RDMA.TrafficClass, 0, math.MaxUint8)
 	}
-	return errs
+	key := path.Child("partitionKey")
+	if s.PartitionKey == 0x8000 {
+		errs = append(errs,
+			field.Invalid(key, s.PartitionKey, "0x8000 is only the membership bit: add the partition's number"))
+	}
+	return append(errs, validateRange(key, s.PartitionKey, 0, math.MaxUint16)...)
 }

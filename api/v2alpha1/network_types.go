@@ -179,6 +179,15 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	RDMA *NetworkRDMA `json:"rdma,omitempty"`
 
+	// partitionKey is the InfiniBand partition of IPoIB children, such as 0x8001. It defaults to the parent's. If it is
+	// set, other devices are refused.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=65535
+	// +kubebuilder:validation:XValidation:rule="self != 32768",message="0x8000 is only the membership bit: add the partition's number"
+	PartitionKey int32 `json:"partitionKey,omitempty"`
+
 	// interface holds settings of the interface in the pod. Unset fields keep the pod's values, except acceptRA.
 	//
 	// +optional

@@ -26,6 +26,12 @@ type SRIOVDeviceManagerConfig struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=16
 	PFSelectors []SRIOVPFSelector `json:"pfSelectors,omitempty"`
+
+	// guidRange provides the GUIDs of InfiniBand VFs that have none, on the PFs of ifaces and pfSelectors. Each PF
+	// reserves 256. Nodes can share a range, but clusters on one fabric cannot.
+	//
+	// +optional
+	GUIDRange *GUIDRange `json:"guidRange,omitempty"`
 }
 
 // SRIOVDeviceConfig configures one physical function.

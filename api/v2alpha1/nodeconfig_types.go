@@ -123,6 +123,11 @@ type CiliumNetworkDriverDeviceManagerConfig struct {
 	// +optional
 	Netdev *NetdevDeviceManagerConfig `json:"netdev,omitempty"`
 
+	// ipoib configures the manager of IPoIB child interfaces.
+	//
+	// +optional
+	IPoIB *IPoIBDeviceManagerConfig `json:"ipoib,omitempty"`
+
 	// macvlan configures the manager of macvlan subinterfaces.
 	//
 	// +optional
@@ -373,7 +378,7 @@ type CiliumNetworkDriverDeviceFilter struct {
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=8
-	// +kubebuilder:validation:items:Enum=sr-iov;dummy;netdev;macvlan;ipvlan;bridge
+	// +kubebuilder:validation:items:Enum=sr-iov;dummy;netdev;macvlan;ipvlan;bridge;ipoib
 	DeviceManagers []string `json:"deviceManagers,omitempty"`
 
 	// ifNames matches the interface name on the host, or the last known one for a VF in a pod. Subinterfaces never

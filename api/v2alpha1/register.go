@@ -57,6 +57,8 @@ func addKnownTypes(scheme *runtime.Scheme) error {
 		&CiliumNetworkDriverNodeConfigList{},
 		&CiliumNetworkDriverClusterConfig{},
 		&CiliumNetworkDriverClusterConfigList{},
+		&CiliumNetworkDriverGUIDBlock{},
+		&CiliumNetworkDriverGUIDBlockList{},
 		&CiliumNetworkDriverNetwork{},
 		&CiliumNetworkDriverNetworkList{},
 		&CiliumNetworkDriverPrefixSet{},

@@ -152,7 +152,7 @@ var (
 )
 
 // deviceManagers are the managers that a filter may name.
-var deviceManagers = []string{"sr-iov", "dummy", "netdev", "macvlan", "ipvlan", "bridge"}
+var deviceManagers = []string{"sr-iov", "dummy", "netdev", "macvlan", "ipvlan", "bridge", "ipoib"}
 
 // Allowed modes of subinterfaces. The first of each list is the default.
 var (
@@ -261,6 +261,9 @@ func (m *CiliumNetworkDriverDeviceManagerConfig) validate(path *field.Path) fiel
 		for i, p := range m.Macvlan.Parents {
 			errs = append(errs, validateParent(parentsPath.Index(i), p.IfName, p.Mode, p.Links, macvlanModes, parents)...)
 		}
+	}
+	if m.IPoIB != nil {
+		errs = append(errs, m.IPoIB.validate(path.Child("ipoib"))...)
 	}
 	if m.IPvlan != nil {
 		parentsPath := path.Child("ipvlan", "parents")

@@ -213,7 +213,7 @@ func TestNextHopsAreNotAllocated(t *testing.T) {
 func TestRulesOnOldestServer(t *testing.T) {
 	env := environment.MustBaseEnvSet(version.MajorMinor(1, 33))
 	for _, kind := range []string{v2alpha1.NodeConfigKind, v2alpha1.ClusterConfigKind, v2alpha1.NetworkKind,
-		v2alpha1.AddressKind, v2alpha1.PrefixSetKind} {
+		v2alpha1.AddressKind, v2alpha1.GUIDBlockKind, v2alpha1.PrefixSetKind} {
 		requireRulesCompile(t, env, newServer(t, kind).structural, kind, true)
 	}
 }

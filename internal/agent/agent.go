@@ -37,6 +37,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
+	"github.com/cilium/networkdriver/internal/agent/guids"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/agent/nodeconfig"
@@ -103,6 +104,7 @@ type Agent struct {
 	configs    *nodeconfig.Watcher
 	statuses   *nodeconfig.StatusWriter
 	networks   *ipam.Client
+	guids      guids.Blocks
 	metrics    *metrics
 	// silent lists the PFs that report no counters for VFs with a userspace driver.
 	silent *watchable.Value[[]string]
@@ -160,6 +162,10 @@ func New(p Params) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
+	guidBlocks, err := guids.New(p.RESTConfig, p.Config.NodeName)
+	if err != nil {
+		return nil, err
+	}
 	events := nodestatus.NewEvents(p.Clientset, p.Config.NodeName)
 	statuses := nodeconfig.NewStatusWriter(p.Logger, configClient, p.Config.NodeName, events.ConditionChanged)
 	statuses.OnForeignCRD(func(err error) { events.WarnNode(nodestatus.ReasonForeignCRD, err.Error()) })
@@ -173,6 +179,7 @@ func New(p Params) (*Agent, error) {
 		configs:    nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe),
 		statuses:   statuses,
 		networks:   networkClient,
+		guids:      guidBlocks,
 		metrics:    metrics,
 		silent:     silent,
 		started:    make(chan struct{}),

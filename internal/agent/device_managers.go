@@ -32,7 +32,7 @@ func (a *Agent) newManagers(log *slog.Logger, state nodeState, devices *inventor
 			make: kind.Start(types.Node{
 				Logger: log, SysfsPath: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath,
 				Addresses: a.node.addresses, Prepared: state.prepared, Shared: state.shared, Pools: state.pools.get,
-				PreparedShares: state.preparedShares,
+				PreparedShares: state.preparedShares, ReserveGUIDs: a.guids.Reserve,
 			}),
 		}
 		runners, managers = append(runners, runner), append(managers, runner.make(nil))

@@ -38,6 +38,8 @@ type Card struct {
 
 	// InfiniBand cards have IPoIB interfaces unless NoIPoIB is set, which stands for a node without that module.
 	InfiniBand, NoIPoIB bool
+	// NoGUIDs leaves new InfiniBand VFs as the firmware creates them: without a GUID, and with their link disabled.
+	NoGUIDs bool
 	// Switchdev gives each VF a representor, which alone controls the VF's link.
 	Switchdev bool
 

@@ -113,6 +113,9 @@ func (n *Node) addVF() {
 	if n.Card.InitialMAC {
 		f.entry.MAC, f.entry.Pinned = n.randomMAC(), true
 	}
+	if n.Card.NoGUIDs {
+		f.entry.LinkState = linkDisable
+	}
 	if n.Card.Switchdev {
 		f.entry.LinkState = linkDisable
 		f.representor = n.addLink(n.pf, fmt.Sprint("rep", id), n.randomMAC(), fmt.Sprint("pf0vf", id))

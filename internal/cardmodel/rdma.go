@@ -28,6 +28,9 @@ func (n *Node) addRDMA(f *function) {
 			f.rdma.guid = clearedGUID
 		}
 	}
+	if n.Card.NoGUIDs && f != n.pf {
+		f.rdma.guid = formatGUID(f.entry.GUID)
+	}
 	n.write(f.path("infiniband_verbs", fmt.Sprint("uverbs", f.id+1), "ibdev"), f.rdma.name)
 	n.showRDMA(f)
 }

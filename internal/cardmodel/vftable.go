@@ -27,6 +27,8 @@ type Entry struct {
 	Trust, SpoofCheck bool
 	LinkState         uint32
 	MinRate, MaxRate  int
+	// GUID is the node and port GUID of an InfiniBand VF, or 0 if none was set.
+	GUID uint64
 }
 
 // Entry returns a VF's entry, even during a reset.
@@ -117,6 +119,7 @@ func (n *Node) PFMessage() []byte {
 func (n *Node) addEntry(info *nl.RtAttr, vf uint32, e Entry) {
 	if n.Card.InfiniBand {
 		e.MAC = n.pf.link.MAC
+		info.AddRtAttr(nl.IFLA_VF_IB_NODE_GUID, (&nl.VfGUID{Vf: vf, GUID: e.GUID}).Serialize())
 	}
 	mac := nl.VfMac{Vf: vf}
 	address, _ := net.ParseMAC(e.MAC)

@@ -3,7 +3,12 @@
 
 package rtlink
 
-import "net"
+import (
+	"encoding/binary"
+	"net"
+
+	"github.com/vishvananda/netlink/nl"
+)
 
 // SetVFVLAN sets a VF's VLAN ID (0 for none), priority and tag EtherType (0 for 802.1Q). It returns the kernel's error.
 func (c *Conn) SetVFVLAN(pfIndex, vf, vlan, qos, proto int) error {
@@ -64,4 +69,15 @@ func (c *Conn) SetVFRates(pfIndex, vf, minTx, maxTx int) error {
 		return err
 	}
 	return h.LinkSetVfRate(byIndex(pfIndex), vf, minTx, maxTx)
+}
+
+// SetVFGUID sets an InfiniBand VF's port GUID and then its node GUID. It returns the kernel's error.
+func (c *Conn) SetVFGUID(pfIndex, vf int, guid uint64) error {
+	h, err := c.library()
+	for _, which := range []int{nl.IFLA_VF_IB_PORT_GUID, nl.IFLA_VF_IB_NODE_GUID} {
+		if err == nil {
+			err = h.LinkSetVfGUID(byIndex(pfIndex), vf, binary.BigEndian.AppendUint64(nil, guid), which)
+		}
+	}
+	return err
 }

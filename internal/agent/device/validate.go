@@ -81,6 +81,9 @@ func (i Info) validateNetwork(cfg types.DeviceConfig) error {
 	case tag.VLAN != 0 && !i.Supports("vlan"):
 		return fmt.Errorf("network: %s is VLAN %d, but %s cannot be confined to a VLAN; request a VF or use an untagged network",
 			cfg.Network, tag.VLAN, i.Noun)
+	case cfg.Joined != nil && cfg.Joined.PartitionKey != 0 && i.Manager != types.DeviceManagerTypeIPoIB:
+		return fmt.Errorf("network: %s has a partitionKey, which the driver cannot give to %s; request an IPoIB child, "+
+			"or remove the key and let the subnet manager assign the partition", cfg.Network, i.Noun)
 	case tag.VLAN < 0 || tag.VLAN > types.MaxVLAN:
 		return fmt.Errorf("vlan: %d is not in 0..%d", tag.VLAN, types.MaxVLAN)
 	case i.isVF() && cfg.LinkSettings().Promiscuous && !ptr.Deref(cfg.Rights().Trust, false):

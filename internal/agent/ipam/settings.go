@@ -75,6 +75,7 @@ func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 	if vf := spec.VF; vf != nil {
 		n.VF = types.VFRights{Trust: vf.Trust, SpoofCheck: vf.SpoofCheck, LinkState: vf.LinkState, MinTxRate: toInt(vf.MinTxRate), MaxTxRate: toInt(vf.MaxTxRate)}
 	}
+	n.PartitionKey = uint16(spec.PartitionKey)
 	if spec.RDMA != nil && spec.RDMA.TrafficClass != nil {
 		n.TrafficClass = new(uint8(*spec.RDMA.TrafficClass))
 	}

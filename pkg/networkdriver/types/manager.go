@@ -24,6 +24,8 @@ const (
 	DeviceManagerTypeIPvlan DeviceManagerType = "ipvlan"
 	// DeviceManagerTypeBridge manages Linux bridges.
 	DeviceManagerTypeBridge DeviceManagerType = "bridge"
+	// DeviceManagerTypeIPoIB manages the child interfaces of InfiniBand ports.
+	DeviceManagerTypeIPoIB DeviceManagerType = "ipoib"
 )
 
 func (t DeviceManagerType) String() string { return string(t) }

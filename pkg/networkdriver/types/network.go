@@ -36,6 +36,8 @@ type Network struct {
 	VF VFRights `json:"vf,omitzero"`
 	// TrafficClass is the RoCE traffic class, or nil. Read it through [DeviceConfig.TrafficClass].
 	TrafficClass *uint8 `json:"trafficClass,omitempty"`
+	// PartitionKey is the partition of an IPoIB child, or 0 for the parent's.
+	PartitionKey uint16 `json:"partitionKey,omitempty"`
 	// Interface holds the sysctls of the interface in the pod.
 	Interface InterfaceSettings `json:"interface,omitzero"`
 	// Link holds the other settings of the interface in the pod, or is nil.

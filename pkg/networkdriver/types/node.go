@@ -4,6 +4,7 @@
 package types
 
 import (
+	"context"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -28,6 +29,9 @@ type Node struct {
 	Shared func(device string) bool
 	// PreparedShares returns the shares of all devices that are prepared for claims.
 	PreparedShares func() []Prepared
+	// ReserveGUIDs returns the first GUID of the block for a PF's VFs from the index firstVF on. The block is unique in
+	// the cluster, and the same in each call with the same arguments.
+	ReserveGUIDs func(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error)
 	// Pools returns the currently configured pools.
 	Pools func() []v2alpha1.CiliumNetworkDriverDevicePoolConfig
 }

@@ -258,6 +258,13 @@ deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0}]}, ipvl
 		Field: "deviceManagerConfigs.macvlan.parents[0].ifName"},
 	{Name: "unknown mode of macvlan", YAML: `deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0, mode: passthru}]}}`,
 		Field: "deviceManagerConfigs.macvlan.parents[0].mode"},
+	{Name: "InfiniBand", YAML: `
+deviceManagerConfigs:
+  ipoib: {enabled: true, parents: [{ifName: ib0}]}
+  sriov: {enabled: true, guidRange: {from: "0x0200000000000000", to: "0200:0000:00FF:FFFF"}}
+pools: [{name: shared, filter: {deviceManagers: [ipoib]}}]`},
+	{Name: "unknown mode of IPoIB", YAML: `deviceManagerConfigs: {ipoib: {parents: [{ifName: ib0, mode: L2}]}}`,
+		Field: "deviceManagerConfigs.ipoib.parents[0].mode"},
 	{Name: "unknown mode of ipvlan", YAML: `deviceManagerConfigs: {ipvlan: {enabled: true, parents: [{ifName: eth0, mode: l2}]}}`,
 		Field: "deviceManagerConfigs.ipvlan.parents[0].mode"},
 	{Name: "no links", YAML: `deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0, links: 0}]}}`,

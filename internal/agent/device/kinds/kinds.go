@@ -21,5 +21,6 @@ func All() []device.Kind {
 		subinterface.IPvlan(),
 		netdev.Kind(),
 		subinterface.Bridge(),
+		subinterface.IPoIB(),
 	}
 }

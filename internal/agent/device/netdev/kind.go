@@ -51,6 +51,11 @@ func neededBy(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) map[string]st
 			needed[p.IfName] = "is a subinterface parent (deviceManagerConfigs.macvlan.parents)"
 		}
 	}
+	if all.IPoIB != nil && all.IPoIB.Enabled {
+		for _, p := range all.IPoIB.Parents {
+			needed[p.IfName] = "is a subinterface parent (deviceManagerConfigs.ipoib.parents)"
+		}
+	}
 	if all.IPvlan != nil && all.IPvlan.Enabled {
 		for _, p := range all.IPvlan.Parents {
 			needed[p.IfName] = "is a subinterface parent (deviceManagerConfigs.ipvlan.parents)"

@@ -106,6 +106,9 @@ type kernel interface {
 	SetVFLinkState(pfIndex, vf int, state string) error
 	// SetVFRates takes Mbit/s, 0 for none.
 	SetVFRates(pfIndex, vf, minTx, maxTx int) error
+	// VFGUIDs returns the node GUIDs in the VF table of an InfiniBand PF. SetVFGUID is [rtlink.Conn.SetVFGUID].
+	VFGUIDs(pfIndex int) (map[int]uint64, error)
+	SetVFGUID(pfIndex, vf int, guid uint64) error
 	// WatchLinks calls ready once it is subscribed to link events, and changed with the index of each interface whose
 	// change may concern a VF. It returns when the context ends or events were lost.
 	WatchLinks(ctx context.Context, ready func(), changed func(index int)) error

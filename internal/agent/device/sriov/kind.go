@@ -24,8 +24,8 @@ func Kind() device.Kind {
 		func(node types.Node) func(*v2alpha1.SRIOVDeviceManagerConfig) device.Manager {
 			p := Params{
 				Logger: node.Logger, SysfsPath: node.SysfsPath, NodeIPs: node.Addresses, Prepared: node.Prepared, Selected: node.Selected,
-				Shared: node.Shared,
-				PFs:    &PFLocks{}, Drivers: &Drivers{}, Speeds: &nic.Speeds{}, Work: NewPFWork(), Owners: ownership.NICs{Dir: nicowner.Default},
+				Shared: node.Shared, ReserveGUIDs: node.ReserveGUIDs,
+				PFs: &PFLocks{}, Drivers: &Drivers{}, Speeds: &nic.Speeds{}, Work: NewPFWork(), Owners: ownership.NICs{Dir: nicowner.Default},
 			}
 			return func(config *v2alpha1.SRIOVDeviceManagerConfig) device.Manager {
 				params := p

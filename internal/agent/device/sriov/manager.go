@@ -55,6 +55,8 @@ type Params struct {
 	Speeds *nic.Speeds
 	// Work tracks the creation of VFs. Successive managers share it. It may be nil.
 	Work *PFWork
+	// ReserveGUIDs is [types.Node.ReserveGUIDs]. It may be nil if Config has no range of GUIDs.
+	ReserveGUIDs func(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error)
 }
 
 // Manager is the device manager of SR-IOV virtual functions.
@@ -109,6 +111,7 @@ func newManager(p Params, k kernel) *Manager {
 		m.speeds = &nic.Speeds{}
 	}
 	m.provisioner = &provisioner{Manager: m, write: nicsysfs.SetAttribute, work: p.Work, shared: p.Shared}
+	m.provisioner.reserveGUIDs = p.ReserveGUIDs
 	if p.Work == nil {
 		m.provisioner.work = NewPFWork()
 	}

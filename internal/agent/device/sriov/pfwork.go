@@ -53,6 +53,9 @@ type pfState struct {
 	// created, resized and raised record the last failure to create VFs, the last failure to recreate them, and the last
 	// attempt to set the MTU.
 	created, resized, raised attempt
+	// guidFailure is the last failure to assign GUIDs. guidsComplete is true if the last attempt has succeeded.
+	guidFailure   attempt
+	guidsComplete bool
 }
 
 // finding is a state of a PF other than Configured. field names the field that cannot be applied, if there is one.

@@ -48,6 +48,8 @@ type provisioner struct {
 	work   *PFWork
 	// shared is [Params.Shared].
 	shared func(name string) bool
+	// reserveGUIDs is [Params.ReserveGUIDs].
+	reserveGUIDs func(ctx context.Context, from v2alpha1.GUIDRange, pfAddr string, firstVF int) (uint64, error)
 	// write writes a sysfs attribute.
 	write func(path, value string) error
 }
@@ -87,7 +89,8 @@ func (p *provisioner) provision(ctx context.Context) (pfs []v2alpha1.PFStatus, p
 func (p *provisioner) apply(ctx context.Context, pf *pfState, t target) result {
 	mtu := p.applyMTU(ctx, pf, t)
 	vfs, withdraw := p.applyVFCount(ctx, pf, t)
-	found := slices.DeleteFunc(slices.Compact([]finding{mtu, vfs}), func(f finding) bool { return f == finding{} })
+	found := slices.Compact([]finding{mtu, vfs, p.applyGUIDs(ctx, pf, t)})
+	found = slices.DeleteFunc(found, func(f finding) bool { return f == finding{} })
 	if len(found) == 0 {
 		found = []finding{{state: v2alpha1.PFConfigured}}
 	}

@@ -97,8 +97,7 @@ func (s sysfs) missingGUID(vf *virtFn) string {
 	if !vf.pf.infiniBand || !s.lacksNodeGUID(vf.addr) {
 		return ""
 	}
-	return fmt.Sprintf("it has no InfiniBand GUID: run ip link set %s vf %d node_guid GUID port_guid GUID, and rebind its driver",
-		cmp.Or(vf.pf.ifName, "PF"), vf.id)
+	return "it has no InfiniBand GUID: set sriov.guidRange, and name its PF in sriov.ifaces or sriov.pfSelectors"
 }
 
 // usedByNode returns why the node needs the VF's interface, or "". dev may be nil. A default route of a policy routing

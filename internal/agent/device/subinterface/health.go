@@ -28,6 +28,9 @@ func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) (
 		}
 		watched[o.parent.Attrs().Index], watched[o.lower().Attrs().Index] = true, true
 		faults[i] = o.faults(o.config.MTU())
+		if fault, found := o.partitionFault(); found {
+			faults[i] = append(faults[i], fault)
+		}
 		if fault, found := o.modeFault(); found {
 			faults[i] = append(faults[i], fault)
 		}

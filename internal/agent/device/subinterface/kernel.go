@@ -191,6 +191,11 @@ func (k kernel) create(
 			return 0, err
 		}
 		err = h.AddLink(&netlink.Macvlan{LinkAttrs: attrs, Mode: macvlanModes[l.placement.Mode]})
+	} else if k.isForIPoIB() {
+		var child netlink.Link
+		if child, err = l.ipoibChild(attrs, lower, cfg); err == nil {
+			err = h.AddLink(child)
+		}
 	} else {
 		if err := k.checkMode(ctx, h, lower, l.mode()); err != nil {
 			return 0, err

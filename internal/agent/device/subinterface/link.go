@@ -39,10 +39,12 @@ type placement struct {
 }
 
 func traitsOf(manager types.DeviceManagerType) device.Traits {
-	if manager == types.DeviceManagerTypeBridge {
+	switch manager {
+	case types.DeviceManagerTypeBridge:
 		return device.Traits{Manager: manager, Noun: "a bridge port", Parameters: portParameters}
-	}
-	if manager == types.DeviceManagerTypeIPvlan {
+	case types.DeviceManagerTypeIPoIB:
+		return device.Traits{Manager: manager, Noun: "an IPoIB child", Parameters: ipoibParameters}
+	case types.DeviceManagerTypeIPvlan:
 		return device.Traits{Manager: manager, Noun: "an ipvlan subinterface", Parameters: ipvlanParameters}
 	}
 	return device.Traits{Manager: manager, Noun: "a macvlan subinterface", Parameters: macvlanParameters}
@@ -59,6 +61,7 @@ func (l *link) Info() device.Info {
 	return device.Info{
 		Traits: traitsOf(l.manager), Name: l.name, KernelIfName: hostName(l.name), ShareOf: l.of, RDMAName: l.rdma.Name,
 		CheckConfig: l.checkConfig, ReadLink: l.identity, ReadHostState: l.hostState, ReadRDMAPort: l.rdmaPort,
+		LinkType: l.kernel.linkType(),
 	}
 }
 
@@ -84,6 +87,8 @@ func (l *link) checkConfig(cfg types.DeviceConfig) error {
 	case cfg.VLAN() != 0 && l.placement != nil && l.placement.Mode == "L3":
 		return fmt.Errorf("vlan: the node routes for L3 subinterfaces of %s and is not in VLAN %d; "+
 			"ask an administrator to use mode L2 for this parent", l.placement.Parent, cfg.VLAN())
+	case cfg.UsesDHCP() && l.kernel.isForIPoIB():
+		return fmt.Errorf("network: %s uses DHCP, which the driver does not support on InfiniBand; use subnets", cfg.Network)
 	case cfg.UsesDHCP() && l.placement != nil && l.placement.Mode == "L3":
 		return fmt.Errorf("network: %s uses DHCP, but L3 subinterfaces of %s cannot broadcast; "+
 			"ask an administrator to use mode L2 for this parent", cfg.Network, l.placement.Parent)

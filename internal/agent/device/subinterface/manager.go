@@ -140,7 +140,10 @@ func nameOf(kind types.DeviceManagerType, ifName string) string {
 	return name
 }
 
-// DevicesOn returns the device names that a NIC has as a macvlan parent and as an ipvlan parent.
+// DevicesOn returns the device names that a NIC has as a parent of each kind.
 func DevicesOn(ifName string) []string {
-	return []string{nameOf(types.DeviceManagerTypeMacvlan, ifName), nameOf(types.DeviceManagerTypeIPvlan, ifName)}
+	return []string{
+		nameOf(types.DeviceManagerTypeMacvlan, ifName), nameOf(types.DeviceManagerTypeIPvlan, ifName),
+		nameOf(types.DeviceManagerTypeIPoIB, ifName),
+	}
 }

@@ -39,6 +39,8 @@ func (m mode) String() string { return fmt.Sprintf("%s mode %s", m.kind, m.name)
 // modeOf returns the mode that the kernel reports for an interface.
 func modeOf(l netlink.Link) mode {
 	switch l := l.(type) {
+	case *netlink.IPoIB:
+		return mode{types.DeviceManagerTypeIPoIB, l.Mode.String()}
 	case *netlink.Macvtap:
 		return modeOf(&l.Macvlan)
 	case *netlink.IPVtap:

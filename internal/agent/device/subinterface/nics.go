@@ -133,7 +133,9 @@ func (k kernel) unsuitable(l netlink.Link, names map[int]string) string {
 		return "is a " + l.Type() + " link itself"
 	}
 	switch {
-	case attrs.RawFlags&unix.IFF_LOOPBACK != 0 || attrs.EncapType != "ether":
+	case k.isForIPoIB() && !isIPoIBPort(l):
+		return "is not the IPoIB interface of an InfiniBand port (for a child, name its port and set partitionKey)"
+	case !k.isForIPoIB() && (attrs.RawFlags&unix.IFF_LOOPBACK != 0 || attrs.EncapType != "ether"):
 		return "is no Ethernet interface"
 	case strings.HasPrefix(attrs.Alias, aliasPrefix):
 		return "was created by the driver, which gives it to a pod or removes it"

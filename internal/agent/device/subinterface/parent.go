@@ -31,7 +31,7 @@ type parent struct {
 func (p *parent) Info() device.Info {
 	return device.Info{
 		Traits: traitsOf(p.manager), Name: p.name(), KernelIfName: p.kernelName, AltNames: p.altNames, MTU: p.mtu,
-		PCI: p.hardware.topology, RDMAName: p.hardware.rdma.Name,
+		PCI: p.hardware.topology, RDMAName: p.hardware.rdma.Name, LinkType: p.kernel.linkType(),
 		// The ports of a bond or bridge may have VFs, which are on the same L2 segment as the subinterfaces.
 		Ports:  append([]string{p.kernelName}, p.ports...),
 		Shares: p.Links, NewShare: p.newShare,

@@ -381,6 +381,18 @@ spec:
                       rule: self.all(key, key.size() > 0 && key.size() <= 317)
                 type: object
                 x-kubernetes-map-type: atomic
+              partitionKey:
+                description: |-
+                  partitionKey is the InfiniBand partition of IPoIB children, such as 0x8001. It defaults to the parent's. If it is
+                  set, other devices are refused.
+                format: int32
+                maximum: 65535
+                minimum: 1
+                type: integer
+                x-kubernetes-validations:
+                - message: '0x8000 is only the membership bit: add the partition''s
+                    number'
+                  rule: self != 32768
               policyRouting:
                 description: |-
                   policyRouting gives each device its own routing table for traffic from its addresses, so that two devices in one

@@ -73,7 +73,7 @@ spec:
     - apiGroups: [cilium.io]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE, DELETE]
-      resources: [ciliumnetworkdriveraddresses, ciliumnetworkdriverprefixsets]
+      resources: [ciliumnetworkdriveraddresses, ciliumnetworkdriverguidblocks, ciliumnetworkdriverprefixsets]
   {{- include "network-driver.agentCondition" . }}
   variables:
   {{- include "network-driver.agentNode" . }}
