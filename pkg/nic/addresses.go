@@ -4,11 +4,9 @@
 package nic
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -147,46 +145,6 @@ func (a Address) Validate() error {
 		return fmt.Errorf("address %s: label %.64q, scope %d or flags %#x", a.Local, a.Label, a.Scope, a.Flags)
 	}
 	return nil
-}
-
-// RestoreAddresses adds the addresses that a link lacks, with their lifetimes reduced by the elapsed seconds. It
-// continues after a failure, and it removes no address.
-func (p *Place) RestoreAddresses(index int, want []Address, elapsed uint32) error {
-	have, err := p.Addresses(index)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, a := range inOrderOfAdding(want) {
-		if a.Temporary || slices.ContainsFunc(have, a.Same) {
-			continue
-		}
-		out, alive := a.ToKernel(elapsed)
-		if !alive {
-			continue
-		}
-		// EEXIST is expected: a link that has just come up may have generated its link-local address since it was read.
-		if err := p.AddAddr(index, &out); err != nil && !errors.Is(err, unix.EEXIST) {
-			errs = append(errs, fmt.Errorf("add address %s/%d: %w", a.Local, a.PrefixLen, err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// inOrderOfAdding returns the order in which to add addresses so that the kernel lists them in the given order. The
-// kernel lists IPv4 addresses oldest first, and the oldest is its subnet's primary address. It lists IPv6 addresses
-// newest first.
-func inOrderOfAdding(addrs []Address) []Address {
-	var four, six []Address
-	for _, a := range addrs {
-		if a.Local.Is4() {
-			four = append(four, a)
-		} else {
-			six = append(six, a)
-		}
-	}
-	slices.Reverse(six)
-	return append(four, six...)
 }
 
 // ForRoutes converts addresses to the input of [policyroute.Derive].

@@ -3,12 +3,7 @@
 
 package nic
 
-import (
-	"fmt"
-	"slices"
-
-	"golang.org/x/sys/unix"
-)
+import "fmt"
 
 // Addressing holds a NIC's addresses and routes on the host. The kernel drops them when the NIC moves.
 type Addressing struct {
@@ -20,19 +15,6 @@ type Addressing struct {
 
 // Age returns how many seconds ago the addresses and routes were read.
 func (a Addressing) Age() uint32 { return Elapsed(a.Read, SinceBoot()) }
-
-// ForRestore returns the addresses with duplicate address detection disabled for those that are a route's source, so
-// that the routes can be added at once. The kernel refuses an IPv6 source address until the detection has finished,
-// which needs a carrier and takes a second.
-func (a Addressing) ForRestore() []Address {
-	addrs := slices.Clone(a.Addresses)
-	for i, addr := range addrs {
-		if addr.Local.Is6() && slices.ContainsFunc(a.Routes, func(r Route) bool { return r.Src == addr.Local }) {
-			addrs[i].Flags |= unix.IFA_F_NODAD
-		}
-	}
-	return addrs
-}
 
 // Validate rejects addresses and routes that the kernel could not have reported.
 func (a Addressing) Validate() error {

@@ -56,19 +56,6 @@ func (p *Place) OwnRoutes(index int) ([]Route, error) {
 	return routes, err
 }
 
-// SharedRoutes maps a link's index to the destination of a multipath route through that link that nobody would add
-// again. The kernel deletes such an IPv4 route entirely when one of its links leaves.
-func (p *Place) SharedRoutes() (map[int]netip.Prefix, error) {
-	found, err := p.keptRoutes()
-	shared := map[int]netip.Prefix{}
-	for _, r := range found {
-		for _, hop := range r.MultiPath {
-			shared[hop.LinkIndex] = routeOf(r).To
-		}
-	}
-	return shared, err
-}
-
 // keptRoutes returns the unicast routes of all tables whose protocol is in keptProtocols.
 func (p *Place) keptRoutes() ([]netlink.Route, error) {
 	var routes []netlink.Route
@@ -117,29 +104,6 @@ func routeOf(r netlink.Route) Route {
 // error, but a route that another link has causes an error. AddOwnRoutes continues after a failure.
 func (p *Place) AddOwnRoutes(index int, routes []Route) error {
 	return p.addRoutes(index, routes, p.AddRoute)
-}
-
-// RestoreRoutes is like [Place.AddOwnRoutes] for a link that had the routes in this namespace before. It appends an
-// IPv4 route after other links' routes to the same destination, which the NICs of one fabric usually have. It does not
-// append an IPv6 route, because the kernel would merge the routes into one multipath route.
-func (p *Place) RestoreRoutes(index int, routes []Route) error {
-	have, err := p.OwnRoutes(index)
-	if err != nil {
-		return err
-	}
-	// Skip routes that the node's tools have added again. They may differ in an attribute that is not recorded, and
-	// would then exist twice.
-	routes = slices.DeleteFunc(slices.Clone(routes), func(r Route) bool {
-		return slices.ContainsFunc(have, func(o Route) bool {
-			return o.To == r.To && o.Table == r.Table && o.Via == r.Via && o.Metric == r.Metric
-		})
-	})
-	return p.addRoutes(index, routes, func(r *netlink.Route) error {
-		if r.Dst.IP.To4() != nil {
-			return p.AppendRoute(r)
-		}
-		return p.AddRoute(r)
-	})
 }
 
 func (p *Place) addRoutes(index int, routes []Route, add func(*netlink.Route) error) error {

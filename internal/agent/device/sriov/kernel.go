@@ -20,6 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/kernel/linkconfig"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -225,7 +226,9 @@ func (k rtnetlink) Addressing(index int) (nic.Addressing, error) {
 }
 
 func (k rtnetlink) RestoreAddresses(index int, want nic.Addressing) error {
-	return k.with(func(host *nic.Place) error { return host.RestoreAddresses(index, want.Addresses, want.Age()) })
+	return k.withLink(index, func(host *nic.Place, found netlink.Link) error {
+		return linkconfig.FromAddressing(want, nil).AddAddresses(host.Conn, found)
+	})
 }
 
 func (k rtnetlink) Restore(index int, want nic.State) error {
