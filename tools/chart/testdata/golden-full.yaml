@@ -1063,6 +1063,10 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [list, watch]
+# The agent reserves the GUIDs of InfiniBand VFs.
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverguidblocks]
+  verbs: [list, create]
 # The agent checks that the driver's CRDs have all fields. It selects them by label, which RBAC cannot express.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
@@ -2474,7 +2478,7 @@ spec:
     - apiGroups: [cilium.io]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE, DELETE]
-      resources: [ciliumnetworkdriveraddresses, ciliumnetworkdriverprefixsets]
+      resources: [ciliumnetworkdriveraddresses, ciliumnetworkdriverguidblocks, ciliumnetworkdriverprefixsets]
   matchConditions:
   - name: is-agent
     expression: request.userInfo.username == 'system:serviceaccount:kube-system:cilium-network-driver'

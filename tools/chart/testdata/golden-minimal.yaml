@@ -73,6 +73,10 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs]
   verbs: [list, watch]
+# The agent reserves the GUIDs of InfiniBand VFs.
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverguidblocks]
+  verbs: [list, create]
 # The agent checks that the driver's CRDs have all fields. It selects them by label, which RBAC cannot express.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
