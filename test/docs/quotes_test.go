@@ -31,6 +31,7 @@ var foreignNames = strings.Fields(`
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox CreateContainerError
 	addSourceHints bpf.vlanBypass cleanState
 	bnxt_re fail_over_mac lacp_rate xmit_hash_policy plugin_request_timeout max_bonds ib_umad ib_write_bw mlx5_ib spc_t
+	port_rcv_data port_xmit_data port_xmit_wait rcvd_bytes send_err sent_bytes
 `)
 
 var generatedPages = []string{"Documentation/api.md", "Documentation/helm-values.md"}

@@ -201,13 +201,23 @@ func TestQueries(t *testing.T) {
 				if m.Value == ".*" || m.Value == "" {
 					continue
 				}
-				require.Contains(t, explanation(t, string(reference), s.Name), m.Value, "%s: %s has no such value of %s", q.where, s.Name, m.Name)
-				if m.Type == labels.MatchEqual {
-					if values[s.Name] == nil {
-						values[s.Name] = map[string][]string{}
-					}
-					values[s.Name][m.Name] = append(values[s.Name][m.Name], m.Value)
+				row := explanation(t, string(reference), s.Name)
+				var matched []string
+				switch m.Type {
+				case labels.MatchRegexp:
+					matched = slices.DeleteFunc(strings.Split(row, "`"), func(value string) bool {
+						return strings.Contains(value, " ") || !m.Matches(value)
+					})
+				case labels.MatchEqual:
+					matched = []string{m.Value}
 				}
+				if m.Type != labels.MatchRegexp || len(matched) == 0 {
+					require.Contains(t, row, m.Value, "%s: %s has no such value of %s", q.where, s.Name, m.Name)
+				}
+				if values[s.Name] == nil {
+					values[s.Name] = map[string][]string{}
+				}
+				values[s.Name][m.Name] = append(values[s.Name][m.Name], matched...)
 			}
 		}
 	}
