@@ -79,7 +79,8 @@ func (s Selection) check(earlier []Selection) error {
 	for _, other := range earlier {
 		switch {
 		case other.Interface == s.Interface:
-			return fmt.Errorf("network %s already has the interface %.64q; choose another name", other.Network, s.Interface)
+			return fmt.Errorf("network %s already has the interface %.64q; choose another name", other.Network,
+				s.Interface)
 		case other.takesDefaultRoute(netip.Addr.Is4) && s.takesDefaultRoute(netip.Addr.Is4),
 			other.takesDefaultRoute(netip.Addr.Is6) && s.takesDefaultRoute(netip.Addr.Is6):
 			return fmt.Errorf("network %s already has the default route; keep one default-route", other.Network)

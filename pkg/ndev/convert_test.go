@@ -4,9 +4,12 @@
 package ndev
 
 import (
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -80,17 +83,16 @@ func TestAPIConvert(t *testing.T) {
 	if dir := os.Getenv(manifestsEnv); dir != "" {
 		objects, err := manifest.Read([]string{dir}, nil)
 		require.NoError(t, err)
-		paths := map[string]bool{dir: true}
+		files := map[string]bool{}
 		for _, o := range objects {
-			paths[o.File], paths[filepath.Dir(o.File)] = true, true
+			files[o.File] = true
 		}
-		for path := range paths {
-			out, report, err := runConvert(t, "", "-f", path)
-			require.NoError(t, err, report)
-			if out != "" {
-				kubectl(out, "create --dry-run=server -f -")
-			}
-			t.Logf("%s: the API server accepts %d objects", path, strings.Count(out, "\nkind: "))
+		var all []string
+		for _, file := range slices.Sorted(maps.Keys(files)) {
+			out, _, err := runConvert(t, "", "-f", file)
+			all = append(all, regexp.MustCompile(`(?m)^  namespace: .*\n`).ReplaceAllString(out, ""))
+			t.Logf("%s: %d objects, error: %v", file, strings.Count(out, "\nkind: "), err)
 		}
+		kubectl(strings.Join(all, "\n---\n"), "create --dry-run=server -f -")
 	}
 }

@@ -40,10 +40,11 @@ var intended = map[string]func(difference) bool{
 	},
 	"Dynamic addresses": func(d difference) bool {
 		first := d.c.Attachments[0]
-		return (d.isRouting() || d.topic == "addresses") && slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
-			followsStaticIP := d.c.isListedTwice(first) && a.Element.Name == first.Element.Name && a.Element.IPs != nil
-			return a.ipam()["type"] == "host-local" && (followsStaticIP || strings.Contains(a.config(), secondRange))
-		})
+		return (d.isRouting() || d.topic == "addresses") &&
+			slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
+				followsStaticIP := d.c.isListedTwice(first) && a.Element.Name == first.Element.Name && a.Element.IPs != nil
+				return a.ipam()["type"] == "host-local" && (followsStaticIP || strings.Contains(a.config(), secondRange))
+			})
 	},
 	"IPv6 multipath": func(d difference) bool {
 		if !d.isRouting() || !isIPv6(d.name) || !d.c.hasDefaultRoute() && !d.c.uses("sbr") && !d.c.uses("vrf") {

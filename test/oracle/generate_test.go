@@ -87,7 +87,8 @@ func (c *testCase) uses(plugin string) bool {
 }
 
 func (c *testCase) isListedTwice(a *attachment) bool {
-	return slices.ContainsFunc(c.Attachments, func(o *attachment) bool { return o != a && o.Element.Name == a.Element.Name })
+	return slices.ContainsFunc(c.Attachments,
+		func(o *attachment) bool { return o != a && o.Element.Name == a.Element.Name })
 }
 
 // secondRange ends the subnet from which host-local gives a pod its second IPv4 address.
@@ -124,7 +125,8 @@ func generate(seed uint64, modules bool) *testCase {
 		a := g.attachment(i + 1)
 		if i > 0 && g.chance(25) { // The pod lists a network twice.
 			if first := c.Attachments[0]; isRepeatable(first) {
-				a = &attachment{Element: element{Name: first.Element.Name}, Plugins: first.Plugins, prefixes: first.prefixes}
+				a = &attachment{Element: element{Name: first.Element.Name}, Plugins: first.Plugins,
+					prefixes: first.prefixes}
 			}
 		}
 		g.element(a, i+1)
@@ -285,7 +287,8 @@ func (g generator) hostLocal(a *attachment) object {
 func (g generator) routes(a *attachment) (routes []object) {
 	for range pick(g, 0, 1, 1, 2, 3) {
 		prefix := pick(g, a.prefixes...)
-		r := object{"dst": pick(g, "0.0.0.0/0", "0.0.0.0/0", "172.20.0.0/16", "172.20.0.0/16", "172.20.5.5/32", "10.0.0.0/8",
+		r := object{"dst": pick(g, "0.0.0.0/0", "0.0.0.0/0", "172.20.0.0/16", "172.20.0.0/16", "172.20.5.5/32",
+			"10.0.0.0/8",
 			"224.0.0.0/4", prefix+"0/24")}
 		if isIPv6(prefix) {
 			r["dst"] = pick(g, "::/0", "2001:db8:20::/48", "2001:db8:20::/48", prefix+"/64")

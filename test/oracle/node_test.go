@@ -136,7 +136,10 @@ func (s *sandbox) enter(f func() error) error {
 }
 
 func (s *sandbox) setSysctl(name, value string) error {
-	return s.enter(func() error { return os.WriteFile("/proc/sys/"+strings.ReplaceAll(name, ".", "/"), []byte(value), 0) })
+	return s.enter(func() error {
+		return os.WriteFile("/proc/sys/"+strings.ReplaceAll(name, ".", "/"), []byte(value),
+			0)
+	})
 }
 
 func (s *sandbox) link(name string) netlink.Link {
@@ -209,5 +212,6 @@ func resetNode(t *testing.T) {
 	request.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
 	request.AddData(nl.NewRtAttr(unix.IFLA_GROUP, nl.Uint32Attr(group)))
 	_, err = request.Execute(unix.NETLINK_ROUTE, 0)
-	require.NoError(t, errors.Join(err, os.RemoveAll("/var/lib/cni"), os.RemoveAll("/run/cni"), os.RemoveAll("/run/cilium")))
+	require.NoError(t, errors.Join(err, os.RemoveAll("/var/lib/cni"), os.RemoveAll("/run/cni"),
+		os.RemoveAll("/run/cilium")))
 }

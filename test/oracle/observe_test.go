@@ -46,7 +46,8 @@ func (s *sandbox) observe(c *testCase) facts {
 		}
 		var texts []string
 		for _, a := range s.addresses(link) {
-			texts, origins = append(texts, fmt.Sprint(a.IPNet, " ", a.Broadcast)), append(origins, fact{from: a.IP.String()})
+			texts, origins = append(texts, fmt.Sprint(a.IPNet, " ", a.Broadcast)),
+				append(origins, fact{from: a.IP.String()})
 		}
 		if f[fact{topic: "addresses", ifName: name}] = fmt.Sprint(texts); len(texts) > 0 || link.Type() == "vrf" {
 			origins = append(origins, fact{ifName: name})
@@ -61,7 +62,8 @@ func (s *sandbox) observe(c *testCase) facts {
 		}
 	}
 	destinations := []string{
-		serviceIP, "198.51.100.1", "172.20.0.9", "172.20.5.5", "10.200.0.1", "239.1.1.1", "2001:db8:20::9", "2001:db8:99::9",
+		serviceIP, "198.51.100.1", "172.20.0.9", "172.20.5.5", "10.200.0.1", "239.1.1.1", "2001:db8:20::9",
+		"2001:db8:99::9",
 	}
 	for _, a := range c.Attachments {
 		for _, prefix := range a.prefixes {
@@ -82,7 +84,8 @@ func (s *sandbox) properties(link netlink.Link, names map[int]string) object {
 	attrs := link.Attrs()
 	p := object{
 		"kind": link.Type(), "mtu": attrs.MTU, "queue": attrs.TxQLen, "master": names[attrs.MasterIndex],
-		"up": attrs.RawFlags & unix.IFF_UP, "flags": attrs.RawFlags & (unix.IFF_PROMISC | unix.IFF_ALLMULTI | unix.IFF_NOARP),
+		"up":    attrs.RawFlags & unix.IFF_UP,
+		"flags": attrs.RawFlags & (unix.IFF_PROMISC | unix.IFF_ALLMULTI | unix.IFF_NOARP),
 	}
 	if mac := attrs.HardwareAddr.String(); strings.HasPrefix(mac, chosenMAC) {
 		p["mac"] = mac

@@ -25,8 +25,10 @@ func BuildPlugins(ctx context.Context, repository, dir, arch string) error {
 	} {
 		standard = append(standard, "github.com/containernetworking/plugins/plugins/"+name)
 	}
-	for module, packages := range map[string][]string{".": {"./cmd/amd-host-device"}, "test/lab/components/cni": standard} {
-		build := exec.CommandContext(ctx, "go", append([]string{"build", "-ldflags=-s -w", "-o", dir + "/"}, packages...)...)
+	for module, packages := range map[string][]string{".": {"./cmd/amd-host-device"},
+		"test/lab/components/cni": standard} {
+		build := exec.CommandContext(ctx, "go",
+			append([]string{"build", "-ldflags=-s -w", "-o", dir + "/"}, packages...)...)
 		build.Dir, build.Env = filepath.Join(repository, module), append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+arch)
 		if out, err := build.CombinedOutput(); err != nil {
 			return fmt.Errorf("build the CNI plugins: %w\n%s", err, out)

@@ -83,8 +83,10 @@ func TestMistakesAreCaught(t *testing.T) {
 		needs string
 		apply func(*types.DeviceConfig)
 	}{
-		"the driver's own sysctls":       {"", func(c *types.DeviceConfig) { c.CNI.Plugin = "" }},
-		"routes in the order of arrival": {`/16.*Element.*/16.*"Order":\[1,0`, func(c *types.DeviceConfig) { c.CNI.Before = nil }},
+		"the driver's own sysctls": {"", func(c *types.DeviceConfig) { c.CNI.Plugin = "" }},
+		"routes in the order of arrival": {
+			`/16.*Element.*/16.*"Order":\[1,0`, func(c *types.DeviceConfig) { c.CNI.Before = nil },
+		},
 		"sbr leaves the subnet in the main table": {"sbr", func(c *types.DeviceConfig) {
 			if sbr := c.CNI.SourceRouting; sbr != nil {
 				sbr.KeepSubnetRoutes = true

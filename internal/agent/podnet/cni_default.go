@@ -28,7 +28,8 @@ func (m *Mover) takeDefaultRoute(pod *nic.Place, exclusively bool) error {
 	if err != nil || primary == nil {
 		return err
 	}
-	routes, err := pod.Routes(netlink.FAMILY_ALL, &netlink.Route{LinkIndex: primary.Attrs().Index}, netlink.RT_FILTER_OIF)
+	routes, err := pod.Routes(netlink.FAMILY_ALL, &netlink.Route{LinkIndex: primary.Attrs().Index},
+		netlink.RT_FILTER_OIF)
 	if err != nil {
 		return err
 	}

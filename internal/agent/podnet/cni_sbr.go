@@ -73,7 +73,8 @@ func removeSubnetRoutes(pod *nic.Place, index int, addresses []netip.Prefix, wit
 }
 
 // fillSourceTable adds the routes for one of a link's addresses. Of two routes with the same key, the first one wins.
-func fillSourceTable(pod *nic.Place, index, table int, own netip.Prefix, all []netip.Prefix, routes []types.Route) error {
+func fillSourceTable(pod *nic.Place, index, table int, own netip.Prefix, all []netip.Prefix,
+	routes []types.Route) error {
 	for _, a := range all {
 		// In IPv6, the route to a subnet belongs to no particular address.
 		if a == own || a.Addr().Is6() && own.Addr().Is6() {

@@ -27,7 +27,7 @@ const (
 func (a *attachment) needsNetwork() bool {
 	s, link := a.spec, a.spec.Interface
 	return a.ipam != "" && a.ipam != ipamStatic || s.PolicyRouting != nil ||
-		s.VF != nil || s.VlanPriority != 0 || s.VlanProtocol != "" ||
+		s.VF != nil || s.VlanPriority != 0 || s.VlanProtocol != "" || s.PartitionKey != 0 ||
 		link != nil && (link.Promiscuous || link.AllMulticast || link.VRF != nil)
 }
 

@@ -174,7 +174,8 @@ func (c *converter) assignResource(a *attachment) {
 func (c *converter) addOwnPool(a *attachment) {
 	p := a.ownPool
 	for _, other := range c.ownPools {
-		sameParent := p.mode != "" && other.mode != "" && slices.Equal(other.filter.ParentIfNames, p.filter.ParentIfNames)
+		sameParent := p.mode != "" && other.mode != "" &&
+			slices.Equal(other.filter.ParentIfNames, p.filter.ParentIfNames)
 		if sameParent && other.mode != p.mode {
 			p.source.failf("a parent has one kind and mode, and %s uses %s as %s in mode %s", other.source.name,
 				p.filter.ParentIfNames[0], other.filter.DeviceManagers[0], other.mode)

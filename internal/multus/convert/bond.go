@@ -11,9 +11,13 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
+// Modes of the claim parameter bond.
+const activeBackup, lacp = "ActiveBackup", "802.3ad"
+
 func (a *attachment) readBond(f *fields) {
-	if mode := f.text("mode"); mode != "active-backup" {
-		f.fail("mode", "%.64q is not active-backup, the only mode that the driver supports", mode)
+	mode := map[string]string{"active-backup": activeBackup, "balance-xor": "BalanceXOR", lacp: lacp}[f.text("mode")]
+	if mode == "" {
+		f.fail("mode", "%.64q is not active-backup, balance-xor or 802.3ad", f.text("mode"))
 	}
 	if !f.flag("linksInContainer") {
 		f.fail("linksInContainer", "must be true; give each member its own network and list it in the pod's annotation")
@@ -31,13 +35,19 @@ func (a *attachment) readBond(f *fields) {
 	if f.text("miimon") != "100" {
 		f.changed("miimon", "the bond checks its members every 100 ms")
 	}
+	f.drop("ifname", "the interface in the pod's annotation names the bond")
+	f.changed("links", "the members are named after the bond, such as bond0_0")
+	a.parameters.Bond = &bondParameter{Mode: mode, AllowSamePF: mode == activeBackup}
+	const separate = "add a distinctAttribute constraint on pfName to the template"
+	if mode != activeBackup {
+		f.ignore("failOverMac")
+		f.changed("mode", "the bond hashes layers 3 and 4, and VFs must be of different PFs; to ensure that, "+separate)
+		return
+	}
+	a.source.remarkf("its members may still be on one PF; to separate them, " + separate)
 	if f.text("failOverMac") != "1" {
 		f.changed("failOverMac", "the bond has the MAC address of its active member, as with the value 1")
 	}
-	f.drop("ifname", "the interface in the pod's annotation names the bond")
-	f.changed("links", "the members are named after the bond, such as bond0_0, and may still be on one PF; "+
-		"to separate them, add a distinctAttribute constraint on pfName to the template")
-	a.parameters.Bond = &bondParameter{Mode: "ActiveBackup", AllowSamePF: true}
 }
 
 // adoptMembers gives a bond the VLAN and the VF settings of its members, because its claim configures them all.
@@ -61,6 +71,8 @@ func (c *converter) adoptMembers(bond *attachment, members []*attachment) {
 				members[0].name.Name, m.name.Name)
 		case m.plugin != pluginSRIOV && m.plugin != pluginHostDevice || r != nil && (r.rdma || r.driver != ""):
 			bond.source.failf("its member %s must be a VF or a NIC, without isRdma or vfio-pci", m.name.Name)
+		case m.plugin == pluginSRIOV && bond.parameters.Bond.Mode == lacp:
+			bond.source.failf("802.3ad needs physical NICs, but its member %s is a VF; use balance-xor", m.name.Name)
 		case m.ipam != "" || m.spec.MTU != 0 || m.spec.Interface != nil || m.parameters.MAC != "":
 			bond.source.notef("changed: the addresses, MTU and tuning of its member %s do not apply in the bond",
 				m.name.Name)

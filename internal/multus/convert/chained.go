@@ -45,7 +45,7 @@ func (a *attachment) link() *v2alpha1.NetworkInterface {
 func (a *attachment) readTuning(f *fields) {
 	a.spec.MTU = cmp.Or(f.number("mtu"), a.spec.MTU)
 	a.readMAC(f)
-	a.ignoresMAC = a.plugin == pluginIPvlan || a.plugin == pluginIPoIB || a.plugin == pluginIBSRIOV
+	a.ignoresMAC = a.hasFixedMAC()
 	if f.number("txQLen") > maxTxQueueLength {
 		f.fail("txQLen", "is more than %d", maxTxQueueLength)
 	}

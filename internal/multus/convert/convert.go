@@ -116,6 +116,7 @@ var kinds = []kind{
 	{schema.GroupKind{Group: operatorGroup, Kind: "SriovIBNetwork"}, (*converter).readSriovIBNetwork},
 	{schema.GroupKind{Group: nvidiaGroup, Kind: "MacvlanNetwork"}, (*converter).readMacvlanNetwork},
 	{schema.GroupKind{Group: nvidiaGroup, Kind: "HostDeviceNetwork"}, (*converter).readHostDeviceNetwork},
+	{schema.GroupKind{Group: nvidiaGroup, Kind: "IPoIBNetwork"}, (*converter).readIPoIBNetwork},
 }
 
 // Convert converts what it can and reports the rest. It returns an error only if it can produce nothing.
@@ -136,9 +137,8 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	c.noteUnusedNVPools()
 	c.noteQuotas(attachments)
-	networks := c.networks(attachments)
+	networks := c.networks(slices.Concat(attachments, c.unusedNVPools()))
 	return c.result(slices.Concat(configs, c.deviceClasses(), networks, c.templates(attachments)))
 }
 

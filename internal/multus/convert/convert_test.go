@@ -155,7 +155,8 @@ func deployment(networks string) string {
 // object returns the object red/a. Its type is an API version and a kind.
 func object(objectType, spec string) string {
 	version, kind, _ := strings.Cut(objectType, " ")
-	return fmt.Sprintf("---\n{apiVersion: %s, kind: %s, metadata: {namespace: red, name: a}, spec: {%s}}\n", version, kind, spec)
+	return fmt.Sprintf("---\n{apiVersion: %s, kind: %s, metadata: {namespace: red, name: a}, spec: {%s}}\n", version,
+		kind, spec)
 }
 
 var sharedRDMAPolicy = object("mellanox.com/v1alpha1 NicClusterPolicy",
@@ -180,10 +181,12 @@ var conversions = map[string][]string{
 		`"name":"b"}]`, `!"name":"a"}`, "resource openshift.io/b gets the devices of openshift.io/a",
 	},
 	"externally managed": {
-		policy("p", "resourceName: r, externallyManaged: true, nicSelector: {pfNames: [eth1]}"), `"sriov":{"enabled":true}`,
+		policy("p", "resourceName: r, externallyManaged: true, nicSelector: {pfNames: [eth1]}"),
+		`"sriov":{"enabled":true}`,
 	},
 	"another prefix": {
-		policy("p", "resourceName: r, nicSelector: {vendor: 15b3}") + definition("red/a", "nvidia.com/r", "{type: sriov}"),
+		policy("p", "resourceName: r, nicSelector: {vendor: 15b3}") +
+			definition("red/a", "nvidia.com/r", "{type: sriov}"),
 		`resourceName":"nvidia.com/r"`, `"deviceClassName":"r.networkdriver.cilium.io"`, "!configure a pool",
 	},
 	"names that collide": {
@@ -261,7 +264,8 @@ var conversions = map[string][]string{
 		`"pfSelectors":[{"ifNames":["eth1"],"resize":"WhenFree","vendorIDs":["15b3"],"vfCount":4}]`,
 	},
 	"two kinds on the VLANs of a NIC": {
-		definition("red/a", "", "{type: ipvlan, master: eth1.20}") + definition("red/b", "", "{type: macvlan, master: eth1}"),
+		definition("red/a", "", "{type: ipvlan, master: eth1.20}") +
+			definition("red/b", "", "{type: macvlan, master: eth1}"),
 		`"ipvlan":{"enabled":true,"parents":[{"ifName":"eth1.20"`, `!"vlan":20`,
 	},
 	"one range with different routes": {
@@ -278,11 +282,22 @@ var conversions = map[string][]string{
 			"{type: cnv-bridge, bridge: br1, macspoofchk: true, ipMasq: true, vlanTrunk: [{id: 5}, {minID: 7, maxID: 9}]}"),
 		`"bridgePort":{"spoofCheck":true,"trunk":["5","7-9"]}`, `!"create":true`, "bridge.network.kubevirt.io/br1",
 	},
+	"bond mode": {
+		definition("red/b", "", strings.Replace(bondConfig, "active-backup", "balance-xor", 1)),
+		`"bond":{"allowSamePF":false,"mode":"BalanceXOR"}`,
+	},
+	"pool alone": {object("nv-ipam.nvidia.com/v1alpha1 IPPool", "subnet: 10.0.0.0/24"), `"cidr":"10.0.0.0/24"`},
+	"IPoIB in a partition": {
+		object("mellanox.com/v1alpha1 IPoIBNetwork", "master: ib0.8005"), `"partitionKey":32773`,
+		`"ipoib":{"enabled":true,"parents":[{"ifName":"ib0"`,
+	},
 	"quota": {
 		definition("red/a", "x/r", "{type: sriov}") + object("v1 ResourceQuota", "hard: {requests.x/r: 4}"),
 		"add r.networkdriver.cilium.io.deviceclass.resource.k8s.io/devices: 4",
 	},
-	"unrelated template": {macvlan("{}") + "---\nx: {{ y }}", "ignored: a document that mentions no network is invalid: line 4"},
+	"unrelated template": {
+		macvlan("{}") + "---\nx: {{ y }}", "ignored: a document that mentions no network is invalid: line 4",
+	},
 }
 
 func TestConversions(t *testing.T) {
@@ -313,7 +328,7 @@ var failures = map[string]string{
 	definition("red/a", "x/r", "{type: sriov, vlan: 4095}"):                  "spec.vlan",
 	definition("red/a", "x/r", "{type: sriov, vlan: '010'}"):                 "leading zero",
 	definition("red/A", "x/r", "{type: sriov}"):                              "not the name of an object",
-	definition("red/a", "", "{type: bond, mode: 802.3ad}"):                   "not active-backup",
+	definition("red/a", "", "{type: bond, mode: balance-alb}"):               "not active-backup",
 	macvlan("{type: antrea}"):                                                `"antrea" is not whereabouts`,
 	macvlan("{type: host-local, subnet: 10.0.0.0/24, rangeEnd: 10.0.1.9}"):   "is not a range in 10.0.0.0/24",
 	macvlan("{type: static, addresses: [{address: 10.0.0.0/24}]}"):           "not a host of its subnet",
@@ -341,7 +356,8 @@ func TestFailures(t *testing.T) {
 		result := mustConvert(t, defaults(), input+good)
 		require.Equal(t, 1, result.Failed, input)
 		require.Regexp(t, "not converted: .*"+want, strings.Join(result.Report, "\n"))
-		require.Equal(t, "good", objectsOf[resourceapi.ResourceClaimTemplate](t, result, "ResourceClaimTemplate")[0].Name)
+		require.Equal(t, "good", objectsOf[resourceapi.ResourceClaimTemplate](t, result,
+			"ResourceClaimTemplate")[0].Name)
 	}
 }
 

@@ -4,11 +4,15 @@
 package convert
 
 import (
+	"cmp"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"go4.org/netipx"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 // The kinds of pool of NVIDIA's IPAM plugin.
@@ -22,12 +26,26 @@ type nvPool struct {
 	isUsed bool
 }
 
-func (c *converter) noteUnusedNVPools() {
-	for _, pool := range c.nvPools {
-		if !pool.isUsed {
-			pool.source.remarkf("not carried: no network of the input names this pool; include the one that does")
+// unusedNVPools returns an attachment for each pool that no network of the input names. It gets a network, but
+// no template.
+func (c *converter) unusedNVPools() (attachments []*attachment) {
+	for name, pool := range c.nvPools {
+		if pool.isUsed {
+			continue
+		}
+		a := &attachment{source: pool.source, name: types.NamespacedName{Name: name.name}, addressing: pool.addressing}
+		a.ipam, a.spec.NamespaceSelector = ipamNVIDIA, &v2alpha1.LabelSelector{}
+		if a.completeAddressing(); len(c.attachments) > 0 || c.NamespaceIsolation || len(a.cni.Routes) > 0 {
+			// A network for all pools could conflict with the others.
+			a.source.failf("no network of the input names this pool; include the one that does, or leave the pool out")
+		}
+		if !a.source.failed() {
+			a.source.remarkf("no network of the input names this pool, so it becomes an untagged network for all devices")
+			attachments = append(attachments, a)
 		}
 	}
+	slices.SortFunc(attachments, func(a, b *attachment) int { return cmp.Compare(a.source.name, b.source.name) })
+	return attachments
 }
 
 // readNVPool reads an IPPool of NVIDIA's IPAM plugin.

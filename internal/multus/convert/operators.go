@@ -16,7 +16,8 @@ import (
 
 // readGenerator reads what those kinds have in common. The function read gets the spec, unless the input has the
 // generated definition too.
-func (c *converter) readGenerator(root *fields, name types.NamespacedName, plugin string, read func(*attachment, *fields)) {
+func (c *converter) readGenerator(root *fields, name types.NamespacedName, plugin string,
+	read func(*attachment, *fields)) {
 	spec := root.child("spec")
 	name.Namespace = cmp.Or(spec.text("networkNamespace"), name.Namespace)
 	if other := c.attachments[name]; other != nil {
@@ -66,6 +67,10 @@ func (c *converter) readMacvlanNetwork(root *fields, name types.NamespacedName) 
 		a.spec.MTU = spec.number("mtu")
 		a.readSubinterface(spec, c.DefaultMaster)
 	})
+}
+
+func (c *converter) readIPoIBNetwork(root *fields, name types.NamespacedName) {
+	c.readGenerator(root, inDefaultNamespace(name), pluginIPoIB, (*attachment).readIPoIB)
 }
 
 func (c *converter) readHostDeviceNetwork(root *fields, name types.NamespacedName) {

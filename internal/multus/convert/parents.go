@@ -44,6 +44,19 @@ func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
 	a.setParent(manager, parent, mode)
 }
 
+// partitionInterface matches the kernel's name of an IPoIB child in a partition.
+var partitionInterface = regexp.MustCompile(`^(.+)\.([0-9a-f]{4})$`)
+
+func (a *attachment) readIPoIB(f *fields) {
+	parent := f.required("master")
+	if match := partitionInterface.FindStringSubmatch(parent); match != nil {
+		key, _ := strconv.ParseInt(match[2], 16, 32) // The pattern admits only numbers.
+		parent, a.spec.PartitionKey = match[1], int32(key)
+	}
+	a.setParent(managerIPoIB, parent, "datagram")
+	a.source.advise("IPoIB children use the mode datagram. If a parent is in the mode connected, change its entry.")
+}
+
 func readIPvlanMode(f *fields) string {
 	f.changed("type", "the agent refuses an ipvlan parent that has the node's address or default route")
 	mode := strings.ToUpper(cmp.Or(f.text("mode"), "l2"))
@@ -57,7 +70,9 @@ func readIPvlanMode(f *fields) string {
 func (a *attachment) setParent(manager, parent, mode string) {
 	a.ownPool = &pool{
 		source: a.source, resourceKey: manager + " " + parent, mode: mode, sharesRDMA: a.parameters.RDMA,
-		filter: v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: []string{manager}, ParentIfNames: []string{parent}},
+		filter: v2alpha1.CiliumNetworkDriverDeviceFilter{
+			DeviceManagers: []string{manager}, ParentIfNames: []string{parent},
+		},
 	}
 	a.source.advise(fmt.Sprintf("A parent serves at most %d pods of a node, and a node without it reports Degraded.",
 		linksPerParent))

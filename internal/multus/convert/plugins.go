@@ -46,6 +46,8 @@ func (c *converter) readMainPlugin(a *attachment, f *fields) {
 		a.readSubinterface(f, c.DefaultMaster)
 	case pluginBridge:
 		a.readBridge(f)
+	case pluginIPoIB:
+		a.readIPoIB(f)
 	case pluginBond:
 		a.readBond(f)
 	default:
@@ -72,6 +74,11 @@ func (a *attachment) setPlugin(plugin string) {
 
 // takesAnyNIC reports whether the plugin moves physical NICs as well as VFs.
 func (a *attachment) takesAnyNIC() bool { return a.plugin == pluginHostDevice || a.plugin == pluginAMD }
+
+// hasFixedMAC reports whether not even the plugin tuning can give the interface a MAC address.
+func (a *attachment) hasFixedMAC() bool {
+	return a.plugin == pluginIPvlan || a.plugin == pluginIPoIB || a.plugin == pluginIBSRIOV
+}
 
 func (a *attachment) movesHardware() bool {
 	return a.takesAnyNIC() || a.plugin == pluginSRIOV || a.plugin == pluginIBSRIOV
@@ -178,7 +185,7 @@ func (a *attachment) readMAC(f *fields) {
 	mac, err := net.ParseMAC(text)
 	switch {
 	case text == "":
-	case a.plugin == pluginIPvlan || a.plugin == pluginBond:
+	case a.hasFixedMAC() || a.plugin == pluginBond:
 		f.dropped("mac", "an interface of type %s cannot have its own MAC address", a.plugin)
 	case err != nil || len(mac) != 6 || mac[0]&1 != 0 || slices.Max(mac) == 0:
 		f.fail("mac", "%.64q is not a unicast MAC address", text)

@@ -23,6 +23,7 @@ const (
 	managerNetdev  = "netdev"
 	managerMacvlan = "macvlan"
 	managerBridge  = "bridge"
+	managerIPoIB   = "ipoib"
 	managerIPvlan  = "ipvlan"
 )
 
@@ -108,6 +109,10 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 			m.Bridge = cmp.Or(m.Bridge, &v2alpha1.BridgeDeviceManagerConfig{Enabled: true})
 			m.Bridge.Parents = append(m.Bridge.Parents,
 				v2alpha1.BridgeParent{IfName: parents[0], Create: p.createsBridge, Links: linksPerParent})
+		case managerIPoIB:
+			m.IPoIB = cmp.Or(m.IPoIB, &v2alpha1.IPoIBDeviceManagerConfig{Enabled: true})
+			m.IPoIB.Parents = append(m.IPoIB.Parents,
+				v2alpha1.IPoIBParent{IfName: parents[0], Mode: p.mode, Links: linksPerParent, RDMA: p.sharesRDMA})
 		case managerIPvlan:
 			m.IPvlan = cmp.Or(m.IPvlan, &v2alpha1.IPvlanDeviceManagerConfig{Enabled: true})
 			m.IPvlan.Parents = append(m.IPvlan.Parents,

@@ -98,7 +98,8 @@ func (a *attachment) placeRoutes() {
 		fits = fits && a.fitsNetwork(i)
 		if r.to.Bits() == 0 && r.table == 0 && !a.hasSourceTables() && !a.hasVRF() {
 			a.source.remarkf("%s: as with the CNI plugins, this route competes with the default route of eth0, and "+
-				"wins in IPv4 at the same metric; set the Helm value clusterCIDRs to keep the cluster on eth0", r.at.path)
+				"wins in IPv4 at the same metric; set the Helm value clusterCIDRs to keep the cluster on eth0",
+				r.at.path)
 		}
 	}
 	if fits || a.gatewayVaries() {

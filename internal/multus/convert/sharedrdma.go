@@ -21,7 +21,8 @@ func (c *converter) readSharedRDMA(f *fields) {
 	selectors.ignore(selectors.keys()...)
 	f.ignore("rdmaHcaMax")
 	c.definedBy[name] = f.source
-	c.sharedRDMA = append(c.sharedRDMA, sharedRDMA{f.source, name, append(f.texts("devices"), selectors.texts("ifNames")...)})
+	c.sharedRDMA = append(c.sharedRDMA,
+		sharedRDMA{f.source, name, append(f.texts("devices"), selectors.texts("ifNames")...)})
 }
 
 // shareRDMA replaces each shared RDMA resource by the attachments on its NICs.
@@ -34,7 +35,8 @@ func (c *converter) shareRDMA(attachments []*attachment) {
 			}
 		}
 		for _, a := range attachments {
-			isOnNIC := a.otherResource == r.name || slices.Contains(r.ifNames, a.parent()) || len(r.ifNames) == 0 && requested[a]
+			isOnNIC := a.otherResource == r.name || slices.Contains(r.ifNames, a.parent()) || len(r.ifNames) == 0 &&
+				requested[a]
 			if !isOnNIC || a.parent() == "" || a.plugin == pluginBridge || a.resourceName != "" {
 				continue
 			}

@@ -77,7 +77,8 @@ func (c *converter) judge(w *workload) {
 			w.changes = append(w.changes, "see network "+s.Network.Name)
 		}
 		if s.DefaultRoute {
-			w.changes = append(w.changes, "despite default-route, the ranges of the Helm value clusterCIDRs stay on eth0")
+			w.changes = append(w.changes,
+				"despite default-route, the ranges of the Helm value clusterCIDRs stay on eth0")
 		}
 	}
 }

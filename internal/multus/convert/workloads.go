@@ -49,7 +49,8 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 			pod.Annotations = nil // The runtime never called Multus for it.
 		}
 		var err error
-		if w.selections, err = multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace); err != nil {
+		w.selections, err = multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace)
+		if err != nil {
 			w.failf("the webhook will refuse its annotation: %v", err)
 		}
 		if pod.Annotations[multus.DefaultNetworkAnnotation] != "" {
@@ -117,11 +118,13 @@ func findPods(content map[string]any) (pods []*corev1.Pod) {
 
 func podSpec(value any) corev1.PodSpec {
 	spec := corev1.PodSpec{
-		HostNetwork: strings.EqualFold(textsAt(value)["hostNetwork"], "true"), SecurityContext: &corev1.PodSecurityContext{},
+		HostNetwork:     strings.EqualFold(textsAt(value)["hostNetwork"], "true"),
+		SecurityContext: &corev1.PodSecurityContext{},
 	}
 	for _, item := range listAt(value, "securityContext", "sysctls") {
 		s := textsAt(item)
-		spec.SecurityContext.Sysctls = append(spec.SecurityContext.Sysctls, corev1.Sysctl{Name: s["name"], Value: s["value"]})
+		spec.SecurityContext.Sysctls = append(spec.SecurityContext.Sysctls,
+			corev1.Sysctl{Name: s["name"], Value: s["value"]})
 	}
 	for _, item := range slices.Concat(listAt(value, "initContainers"), listAt(value, "containers")) {
 		limits := corev1.ResourceList{}
@@ -186,7 +189,8 @@ func (c *converter) serveLimits() {
 			switch {
 			case r == nil && c.definedBy[limit] != nil && c.definedBy[limit].failed():
 				w.failf("its resource %s is not converted", limit)
-			case slices.ContainsFunc(w.attachments, func(a *attachment) bool { return a == nil || a.resourceName == limit }):
+			case slices.ContainsFunc(w.attachments,
+				func(a *attachment) bool { return a == nil || a.resourceName == limit }):
 			case r == nil && c.definedBy[limit] != nil:
 				w.failf("only a network replaces its resource %s; add one to its annotation", limit)
 			case r == nil:

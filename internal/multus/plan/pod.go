@@ -100,7 +100,8 @@ func (p Plan) RemoveReplaced(pod *corev1.Pod) error {
 			return err
 		}
 		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, SysctlsAnnotation, string(moved))
-		security.Sysctls = slices.DeleteFunc(security.Sysctls, func(s corev1.Sysctl) bool { return p.sysctls[s.Name] != "" })
+		security.Sysctls = slices.DeleteFunc(security.Sysctls,
+			func(s corev1.Sysctl) bool { return p.sysctls[s.Name] != "" })
 	}
 	return removeResources(pod, p.Replaced)
 }
