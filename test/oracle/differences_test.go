@@ -64,6 +64,17 @@ var intended = map[string]func(difference) bool{
 			return a.plugin("sbr") != nil && addsIPs || a.plugin("sbr")["addSourceHints"] == true && repeatsRoute
 		})
 	},
+	"VRF isolation": func(d difference) bool {
+		vrfOf := func(ifName string) string {
+			if d.plugins[fact{topic: "link", ifName: ifName, name: "kind"}] == "vrf" {
+				return ifName
+			}
+			return d.plugins[fact{topic: "link", ifName: ifName, name: "master"}]
+		}
+		_, hop, _ := strings.Cut(d.plugins[d.fact], "dev ")
+		exit, _, _ := strings.Cut(hop, " ")
+		return d.topic == "lookup" && d.driver[d.fact] == unreachable && vrfOf(d.ifName) != "" && vrfOf(exit) == ""
+	},
 	"Type vlan": func(d difference) bool {
 		return d.topic == "link" && d.plugin("vlan") != nil && (d.name == "kind" || d.name == "mode")
 	},
