@@ -78,7 +78,7 @@ ip link set `+lab.Uplink+` up`)
 			require.Regexp(t, c.want, out)
 		})
 	}
-	e.Log(e.events("upf"), e.events("routed"))
+	require.NotContains(e, strings.Join(append(e.events("upf"), e.events("routed")...), "\n"), "not found")
 	e.mustShell("kubectl delete" + pods + "\n" + convert + " | kubectl delete --cascade=foreground -f -")
 
 	blocks, err := docs.Blocks(repository)

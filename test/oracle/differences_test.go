@@ -55,7 +55,11 @@ var intended = map[string]func(difference) bool{
 				return true
 			}
 		}
-		return false
+		// sbr deletes the multipath route in place of an equal route without a next hop.
+		return slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
+			config := a.config()
+			return a.plugin("sbr") != nil && max(strings.Count(config, `"::/0"`), strings.Count(config, "/48")) > 2
+		})
 	},
 	"One subnet twice": func(d difference) bool {
 		return d.isRouting() && slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
