@@ -53,11 +53,11 @@ func command() *cobra.Command {
 
 func statedbCommand(program func() *debugapi.Client) *cobra.Command {
 	return &cobra.Command{
-		Use: "statedb [TABLE]", Short: "Print all StateDB tables, or one, as JSON",
+		Use: "statedb [dump | TABLE]", Short: "Print all StateDB tables, or one, as JSON",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			var raw json.RawMessage
-			if len(args) == 0 {
+			if len(args) == 0 || args[0] == "dump" {
 				raw, err = program().Dump(cmd.Context())
 			} else {
 				raw, err = program().DumpTable(cmd.Context(), args[0])

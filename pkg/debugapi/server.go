@@ -7,6 +7,7 @@
 //	GET /dump          all StateDB tables, {"table": [rows]}
 //	GET /dump/TABLE    one table, {"table": [rows]}
 //	GET /query, /changes/TABLE  the rest of StateDB's own API
+//	GET /statedb/...   StateDB's API again, where Cilium's cilium-dbg expects it
 //	GET /config        the flags and their values, {"flag": "value"}
 //	GET /log           the last lines of the log, as text
 //	GET /version       the program's version, as text
@@ -55,7 +56,7 @@ var Cell = cell.Module(
 
 	cell.Config(Config{SocketPath: DefaultSocketPath}),
 	cell.Provide(func() *nodecheck.Slot { return &nodecheck.Slot{} }),
-	cell.Invoke(serve),
+	cell.Invoke(protectShellSocket, serve),
 )
 
 // Config specifies where the API listens.
@@ -86,6 +87,7 @@ func NewHandler(p Params) http.Handler {
 	db := p.DB
 	mux := http.NewServeMux()
 	mux.Handle("/", db.HTTPHandler())
+	mux.Handle("/statedb/", http.StripPrefix("/statedb", db.HTTPHandler()))
 	mux.HandleFunc("GET /dump/{table}", func(w http.ResponseWriter, r *http.Request) {
 		// StateDB would treat an unknown table as an empty one.
 		if name := r.PathValue("table"); db.GetTable(db.ReadTxn(), name) == nil {
@@ -156,6 +158,24 @@ func serve(c Config, p Params, lc cell.Lifecycle, log *slog.Logger) {
 	}.Append(lc, log)
 }
 
+// protectShellSocket fails the start if the shell's socket is in use, because Hive's shell would replace it.
+// The check precedes all start hooks, so it never finds the program's own shell.
+func protectShellSocket(settings cell.AllSettings) error {
+	const flag = "shell-sock-path"
+	if path, _ := settings[flag].(string); path != "" {
+		if conn, err := net.Dial("unix", path); err == nil {
+			conn.Close()
+			return fmt.Errorf("--%s: %w", flag, errInUse(path))
+		}
+	}
+	return nil
+}
+
+func errInUse(path string) error {
+	return fmt.Errorf("another process listens on %s: is the program running twice? Beside Cilium, which uses the "+
+		"same default paths, set both --socket-path and --shell-sock-path", path)
+}
+
 // listen replaces a stale socket left by a previous process, but refuses to replace one that is still in use.
 func listen(ctx context.Context, path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -165,7 +185,7 @@ func listen(ctx context.Context, path string) (net.Listener, error) {
 	switch conn, err := dialer.DialContext(ctx, "unix", path); {
 	case err == nil:
 		conn.Close()
-		return nil, fmt.Errorf("another process listens on %s: is the program running twice?", path)
+		return nil, errInUse(path)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("remove the stale socket: %w", err)
