@@ -98,6 +98,7 @@ type Agent struct {
 	Params
 	supervisor *supervisor
 	node       *ownNode
+	crds       *crdGuard
 	bootID     string
 	hostNetNS  os.FileInfo
 	events     *nodestatus.Events
@@ -124,6 +125,8 @@ type Agent struct {
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
 	waiting *nodestatus.Problem
 	tooOld  *nodestatus.Problem
+	// foreign is set while the CRDs are not usable.
+	foreign *nodestatus.Problem
 	// invalid is set if config is invalid. restart is set if a change in config needs a restart of the agent.
 	invalid *nodestatus.Problem
 	restart *nodestatus.Problem
@@ -154,6 +157,8 @@ func New(p Params) (*Agent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("register metrics: %w", err)
 	}
+	crds := &crdGuard{log: p.Logger, config: p.RESTConfig}
+	p.RESTConfig = crds.Protect(p.RESTConfig)
 	configClient, err := nodeconfig.NewClient(p.RESTConfig)
 	if err != nil {
 		return nil, err
@@ -173,6 +178,7 @@ func New(p Params) (*Agent, error) {
 		Params:     p,
 		supervisor: newSupervisor(p.Logger),
 		node:       newOwnNode(p.Logger, p.Clientset.CoreV1().Nodes(), p.Config.NodeName),
+		crds:       crds,
 		bootID:     strings.TrimSpace(string(bootID)),
 		hostNetNS:  hostNetNS,
 		events:     events,
@@ -244,6 +250,9 @@ func (a *Agent) run(ctx context.Context, health cell.Health) error {
 	var events <-chan nodeconfig.Event // nil until the cluster is known
 	for ctx.Err() == nil {
 		watch := statedb.NewWatchSet()
+		if events != nil && a.tooOld == nil {
+			a.followCRDs(ctx, watch)
+		}
 		a.report(watch, health)
 		waiting, cancel := context.WithCancel(ctx)
 		changed := make(chan struct{})
@@ -266,7 +275,7 @@ func (a *Agent) run(ctx context.Context, health cell.Health) error {
 				a.apply(ctx)
 			}
 		case <-patience.C:
-			a.startFromLast()
+			a.startFromLast("the API server has not answered since the agent started")
 		case <-changed:
 		}
 		cancel()

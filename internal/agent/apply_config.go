@@ -68,7 +68,10 @@ func (a *Agent) apply(ctx context.Context) {
 
 // startFromLast starts a session from the last applied node config, if there is one, so that pods with devices do not
 // wait for the API server. The config that the API server returns later is applied as a change.
-func (a *Agent) startFromLast() {
+func (a *Agent) startFromLast(cause string) {
+	if a.session != nil {
+		return
+	}
 	last, err := a.newJournal("").LastConfig()
 	if err != nil || last == nil {
 		if err != nil {
@@ -83,8 +86,8 @@ func (a *Agent) startFromLast() {
 		log.Error("The API server does not answer, and the saved node config is invalid for this version; the driver waits", "error", err)
 		return
 	}
-	a.last = &nodestatus.Problem{Reason: nodestatus.ReasonLastConfig, Message: fmt.Sprintf("running from the last node config, of generation %d: the API server has not answered since the agent started",
-		last.Config.Generation)}
+	a.last = &nodestatus.Problem{Reason: nodestatus.ReasonLastConfig, Message: fmt.Sprintf("running from the last node config, of generation %d: %s",
+		last.Config.Generation, cause)}
 	log.Warn("Running from the last node config", "reason", a.last.Message)
 	a.metrics.node.LastConfig.Set(1)
 	a.node.assume(last.Addresses)

@@ -75,7 +75,9 @@ func (a *Agent) Jobs() []job.Job {
 	jobs := []job.Job{
 		a.Job("node", a.node.Run),
 		a.Job("events", a.events.Run),
-		a.Job("node-config-watcher", a.configs.Run),
+		a.Job("crd-schemas", a.crds.run),
+		a.Job("node-config-watcher", a.crds.whileUsable(a.configs.Run)),
+		job.OneShot("cluster-cidrs", a.checkClusterCIDRs),
 		a.Job("node-config-status", a.statuses.Run),
 		job.Timer("link-names", a.repairLinkNames, repairInterval),
 		job.Timer("nic-owners", a.repairOwners, repairInterval),

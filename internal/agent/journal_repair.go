@@ -35,7 +35,7 @@ func (a *Agent) repairJournal(ctx context.Context, health cell.Health) error {
 			err = s.journal.Repair()
 		}
 		if lost := dirs.CheckMounts(); lost != nil {
-			a.Logger.Error("The agent exits; its next start restores the journal from the other copy", "reason", lost)
+			a.Logger.Error("The agent needs a restart, which restores the journal from the other copy", "reason", lost)
 			a.Shutdowner.Shutdown(hive.ShutdownWithError(fmt.Errorf("the agent must be restarted: %w", lost)))
 			<-ctx.Done()
 			return nil

@@ -30,7 +30,7 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	for _, f := range failures {
 		v.AddFailedJob(f.name, f.err)
 	}
-	for _, p := range []*nodestatus.Problem{a.tooOld, a.invalid} {
+	for _, p := range []*nodestatus.Problem{a.tooOld, a.invalid, a.foreign} {
 		if p != nil {
 			v.NotReady = append([]nodestatus.Problem{*p}, v.NotReady...)
 		}

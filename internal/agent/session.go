@@ -139,7 +139,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events},
 		},
 		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
-		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: guard.Permit, Events: a.events,
+		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(guard.Permit), Events: a.events,
 		Managers: managers, Observer: writer, Journal: book, Addresses: keeper, AdmitBySpec: guard.Admit,
 		Status: writer, MayUse: guard.MayUse,
 		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },

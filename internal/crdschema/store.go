@@ -13,7 +13,8 @@ import (
 	"github.com/cilium/networkdriver/internal/util/watchable"
 )
 
-const repair = "repair it with: helm upgrade RELEASE CHART -n NAMESPACE --reset-then-reuse-values " +
+// Repair is the end of a message about an unusable CRD.
+const Repair = "repair it with: helm upgrade RELEASE CHART -n NAMESPACE --reset-then-reuse-values " +
 	"--set crds.networkDriver=true --take-ownership --force-conflicts " +
 	"(without Helm: kubectl apply --server-side --force-conflicts -f api/crds)"
 
@@ -64,7 +65,7 @@ func (s *store) summary() State {
 			problem = "is missing, outdated or Cilium's own"
 		}
 		if problem != "" {
-			return State{Known: true, Problem: fmt.Sprintf("the CRD of %s %s; %s", kind, problem, repair)}
+			return State{Known: true, Problem: fmt.Sprintf("the CRD of %s %s; %s", kind, problem, Repair)}
 		}
 	}
 	return State{Known: true}

@@ -156,7 +156,7 @@ func startAgent(t *testing.T, configs http.Handler, objects ...runtime.Object) *
 
 // startAgentIn starts an agent that keeps all its files under dir.
 func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...runtime.Object) *testAgent {
-	server := httptest.NewServer(configs)
+	server := httptest.NewServer(withCRDs(configs))
 	t.Cleanup(server.Close)
 	clientset := fake.NewClientset(objects...)
 	clientset.PrependReactor("create", "resourceslices", fakecluster.DryRun)
@@ -189,6 +189,7 @@ func startAgentIn(t *testing.T, dir string, configs http.Handler, objects ...run
 	hive.AddConfigOverride(h, func(c *Config) {
 		c.EnableNetworkDriver, c.NodeName = true, testNode
 		c.AutoCreateCiliumNodeResource = false // the server has node configs only
+		c.ClusterCIDRs = "10.0.0.0/16"
 		c.CDISpecDir = filepath.Join(dir, "cdi")
 		c.NRISocketPath, c.KubeletRootDir, c.SysfsPath = filepath.Join(dir, "nri.sock"), dir, filepath.Join(dir, "sys")
 		c.JournalDir = filepath.Join(dir, "journal")

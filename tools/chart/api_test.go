@@ -141,7 +141,9 @@ func TestAPIChart(t *testing.T) {
 	t.Run("CiliumNodes", c.testCiliumNodes)
 	t.Run("DryRun", c.testDryRun)
 	t.Run("Policies", c.testPolicies)
+	t.Run("OperatorPolicy", c.testOperatorPolicy)
 	t.Run("Elsewhere", c.testElsewhere)
+	t.Run("ConfigsPolicy", c.testConfigsPolicy) // It replaces CRDs, so it runs last.
 }
 
 // testDryRun lets the API server check all objects of all value sets.
@@ -202,7 +204,8 @@ func (c *cluster) testCiliumNodes(t *testing.T) {
 		return names
 	}
 	makes := func() bool {
-		return strings.Contains(string(render(t, enabled(), Options{Cluster: c.config}).YAML()), "auto-create-cilium-node-resource")
+		const off = `auto-create-cilium-node-resource: "false"` // The flag is true by default.
+		return !strings.Contains(string(render(t, enabled(), Options{Cluster: c.config}).YAML()), off)
 	}
 	driver := []string{"ciliumnetworkdriveraddresses.cilium.io", "ciliumnetworkdriverclusterconfigs.cilium.io",
 		"ciliumnetworkdriverguidblocks.cilium.io", "ciliumnetworkdrivernetworks.cilium.io", "ciliumnetworkdrivernodeconfigs.cilium.io",

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -108,9 +109,7 @@ func TestGitOps(t *testing.T) {
 	require.Contains(t, crds(), stub)
 	require.Equal(t, crds(), crds(installed...), "the second sync changes nothing")
 	require.NotContains(t, crds(append(installed, "cilium.io/v2/CiliumEndpoint")...), stub, "Cilium was installed later")
-
-	_, err := Render(values, Options{APIVersions: []string{nodeConfig}})
-	require.ErrorContains(t, err, "CRDs of Cilium's own network driver")
+	require.Equal(t, crds(), crds(nodeConfig), "the CRDs of Cilium 1.21 are replaced")
 }
 
 // testBesideCilium checks what the chart learns from Cilium's objects.
@@ -119,18 +118,17 @@ func (c *cluster) testBesideCilium(t *testing.T) {
 	require.NoError(t, c.apply(t, "", metav1.PatchOptions{}, object(t, `
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: %s}
+metadata: {name: %s, labels: {io.cilium.k8s.crd.schema.version: 1.34.11}}
 spec:
   group: cilium.io
   names: {kind: CiliumNetworkDriverNodeConfig, plural: ciliumnetworkdrivernodeconfigs}
   scope: Cluster
   versions: [{name: v2alpha1, served: true, storage: true, subresources: {}, schema: {openAPIV3Schema: {type: object}}}]`, name)))
-	_, err := Render(enabled(), Options{Cluster: c.config})
-	require.ErrorContains(t, err, "kubectl delete crd ciliumnetworkdriverclusterconfigs.cilium.io "+name)
+	require.Contains(t, string(render(t, enabled(), Options{Cluster: c.config}).YAML()), "\n  name: "+name)
 	require.NoError(t, c.objects.Resource(definitionResource).Delete(t.Context(), name, metav1.DeleteOptions{}))
 	require.Eventually(t, func() bool {
-		_, err := Render(enabled(), Options{Cluster: c.config})
-		return err == nil
+		_, err := c.objects.Resource(definitionResource).Get(t.Context(), name, metav1.GetOptions{})
+		return apierrors.IsNotFound(err)
 	}, time.Minute, 100*time.Millisecond)
 
 	configs := c.CoreV1().ConfigMaps("kube-system")

@@ -35,7 +35,7 @@ logFormat: text
 
 crds:
   # Install the CRDs of the network driver: true, false, or auto, which skips CRDs that
-  # something else installed. Uninstalling the release keeps them.
+  # something other than Cilium installed. Uninstalling the release keeps them.
   networkDriver: auto
 
 # The operator reads node labels from CiliumNode objects, which Cilium normally creates.
@@ -49,6 +49,10 @@ admissionPolicies:
   agents: true
   # Reject claims, claim templates and DeviceClasses that have invalid parameters.
   parameters: true
+  # Reject the operator's writes to pods, EndpointSlices and claim templates that it does not manage.
+  operator: true
+  # Reject writes to ClusterConfigs and NodeConfigs while a foreign CRD would drop their restrictions.
+  configs: true
 
 # Create OpenShift's SecurityContextConstraints for the agent and the operator.
 securityContextConstraints: false

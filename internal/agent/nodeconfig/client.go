@@ -24,6 +24,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/crdschema"
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
@@ -31,9 +32,7 @@ import (
 var errReplaced = errors.New("the object was recreated under the same name")
 
 // errForeignCRD means that the object exists but has no status subresource.
-var errForeignCRD = errors.New("the NodeConfig CRD has no status, so it is the CRD of Cilium's own network driver, " +
-	"which drops this driver's fields: turn that driver off, save its objects, delete its two CRDs, " +
-	"and upgrade this driver's Helm release")
+var errForeignCRD = errors.New("the NodeConfig CRD has no status subresource; " + crdschema.Repair)
 
 // fieldManager owns the status fields that StatusWriter sets.
 const fieldManager = "cilium-network-driver-agent"

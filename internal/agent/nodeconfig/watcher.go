@@ -68,6 +68,7 @@ func (w *Watcher) Events() <-chan Event { return w.events }
 
 // Run watches until ctx is done. It is a Hive job, and reports to health what it is waiting for.
 func (w *Watcher) Run(ctx context.Context, health cell.Health) error {
+	w.synced = false // Another schema shows another spec under the same generation.
 	return w.follower.Run(ctx, health)
 }
 

@@ -63,6 +63,7 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 data:
+  auto-create-cilium-node-resource: "false"
   cdi-spec-dir: /var/run/cdi
   debug: "false"
   enable-network-driver: "true"
@@ -160,6 +161,11 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [list, watch]
+# The agent warns if clusterCIDRs omits an API server.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  resourceNames: [kubernetes]
+  verbs: [get]
 # The agent lists networks to find the one that a claim names and to detect conflicts.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]
@@ -495,7 +501,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
         # The agent reads its flags only at startup, so a change must replace the pods.
-        checksum/config: e25b694b3e71e41b82a6d51f8469b325f7a5b4acba000d0a8ad41a225e59fa86
+        checksum/config: 9fc4143f729d26fd47188a729debf27bc938e0985dd1a46dd08008ffd9b016b9
     spec:
       serviceAccountName: "cilium-network-driver"
       # The token is mounted explicitly below, so that the init containers do not get it.
@@ -1037,6 +1043,94 @@ spec:
       variables.oldDevices.filter(d, !(d.driver in ['networkdriver.cilium.io']))
     message: 'status.devices: the network driver''s agent may change entries of these drivers only: networkdriver.cilium.io'
 ---
+# Under a foreign CRD, any write would permanently drop the restrictions of a config's pools. The driver's CRDs have a
+# default for the field claims, so a pool lacks that field only under a foreign CRD.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-configs
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cilium.io]
+      apiVersions: ["*"]
+      operations: [CREATE, UPDATE]
+      resources:
+      - ciliumnetworkdriverclusterconfigs
+      - ciliumnetworkdriverclusterconfigs/status
+      - ciliumnetworkdrivernodeconfigs
+      - ciliumnetworkdrivernodeconfigs/status
+  validations:
+  - expression: dyn(object).?spec.?pools.or(dyn(object).?spec.?spec.?pools).orValue([]).all(p, has(p.claims))
+    message: >-
+      the CRD is not the network driver's, so this write would drop the pools' restrictions; repair it with:
+      helm upgrade network-driver CHART -n kube-system --reset-then-reuse-values
+      --set crds.networkDriver=true --take-ownership --force-conflicts
+---
+# RBAC grants the operator these resources in all namespaces. This policy limits it to the objects with its labels.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-operator
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    app.kubernetes.io/component: operator
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: ["", discovery.k8s.io, resource.k8s.io]
+      apiVersions: ["*"]
+      operations: [CREATE, UPDATE, DELETE]
+      resources: [pods, pods/status, endpointslices, resourceclaimtemplates, resourceclaims, resourceclaims/status]
+  matchConditions:
+  - name: is-operator
+    expression: request.userInfo.username == 'system:serviceaccount:kube-system:cilium-network-driver-operator'
+  variables:
+  - name: resource
+    expression: request.resource.resource
+  - name: states
+    expression: '[object, oldObject].filter(o, o != null)'
+  validations:
+  - expression: >-
+      variables.resource != 'endpointslices' || variables.states.all(o,
+        o.metadata.?labels[?'endpointslice.kubernetes.io/managed-by'].orValue('') == 'networkdriver.cilium.io')
+    message: the network driver's operator may write only the EndpointSlices that it manages
+  # kube-proxy ignores slices with this label.
+  - expression: >-
+      variables.resource != 'endpointslices' || object == null ||
+        object.metadata.?labels[?'service.kubernetes.io/headless'].hasValue()
+    message: the network driver's operator may write only the EndpointSlices of headless Services
+  - expression: >-
+      variables.resource == 'endpointslices' || variables.states.all(o,
+        o.metadata.?labels[?'networkdriver.cilium.io/multus-annotation'].hasValue() ||
+        variables.resource == 'resourceclaimtemplates' &&
+          o.metadata.?annotations[?'networkdriver.cilium.io/nad-digest'].hasValue())
+    message: the network driver's operator may write only the pods, claims and templates that it manages
+  - expression: >-
+      variables.resource != 'pods' || object == null || object.metadata.?labels == oldObject.metadata.?labels &&
+        object.metadata.?finalizers == oldObject.metadata.?finalizers &&
+        variables.states.all(o, o.metadata.?annotations.orValue({}).all(k,
+          k in ['k8s.v1.cni.cncf.io/network-status', 'networkdriver.cilium.io/allocated'] ||
+          object.metadata.?annotations[?k] == oldObject.metadata.?annotations[?k])) &&
+        variables.states.all(o, o.status.all(k, k == 'conditions' || object.status[?k] == oldObject.status[?k])) &&
+        object.status.?conditions.orValue([]).filter(c, !c.type.startsWith('networkdriver.cilium.io/')) ==
+          oldObject.status.?conditions.orValue([]).filter(c, !c.type.startsWith('networkdriver.cilium.io/'))
+    message: the network driver's operator may change only its own annotations and conditions of a pod
+---
 # What the agent would refuse when it prepares a claim is refused here when somebody writes it, with the same words.
 # What only the agent sees: a field given twice, a VLAN for a device that has none, and what class, claim and network
 # say together.
@@ -1466,6 +1560,37 @@ metadata:
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-configs
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+spec:
+  policyName: cilium-network-driver-configs
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-operator
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    app.kubernetes.io/component: operator
+spec:
+  policyName: cilium-network-driver-operator
   validationActions: [Deny]
 ---
 apiVersion: admissionregistration.k8s.io/v1

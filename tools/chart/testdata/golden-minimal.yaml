@@ -14,6 +14,7 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.4.0-dev
     app.kubernetes.io/component: agent
 data:
+  auto-create-cilium-node-resource: "false"
   cdi-spec-dir: /var/run/cdi
   debug: "false"
   enable-network-driver: "true"
@@ -81,6 +82,11 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   verbs: [list, watch]
+# The agent warns if clusterCIDRs omits an API server.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  resourceNames: [kubernetes]
+  verbs: [get]
 # The agent lists networks to find the one that a claim names and to detect conflicts.
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernetworks]
@@ -191,7 +197,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
         # The agent reads its flags only at startup, so a change must replace the pods.
-        checksum/config: d0ccbcf00b314479bf33a64b6c77df49194407c8c651ad7ebd4df06c21109c29
+        checksum/config: 1469b53515aec2272335f10792cfcc0010791c0822aca0486b9fb431f3503be9
     spec:
       serviceAccountName: "nics"
       # The token is mounted explicitly below, so that the init containers do not get it.
@@ -378,3 +384,50 @@ spec:
         hostPath:
           path: /proc/sys/net
           type: Directory
+---
+# Under a foreign CRD, any write would permanently drop the restrictions of a config's pools. The driver's CRDs have a
+# default for the field claims, so a pool lacks that field only under a foreign CRD.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-configs
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [cilium.io]
+      apiVersions: ["*"]
+      operations: [CREATE, UPDATE]
+      resources:
+      - ciliumnetworkdriverclusterconfigs
+      - ciliumnetworkdriverclusterconfigs/status
+      - ciliumnetworkdrivernodeconfigs
+      - ciliumnetworkdrivernodeconfigs/status
+  validations:
+  - expression: dyn(object).?spec.?pools.or(dyn(object).?spec.?spec.?pools).orValue([]).all(p, has(p.claims))
+    message: >-
+      the CRD is not the network driver's, so this write would drop the pools' restrictions; repair it with:
+      helm upgrade network-driver CHART -n kube-system --reset-then-reuse-values
+      --set crds.networkDriver=true --take-ownership --force-conflicts
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-configs
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+spec:
+  policyName: cilium-network-driver-configs
+  validationActions: [Deny]

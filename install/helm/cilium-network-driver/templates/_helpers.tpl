@@ -167,9 +167,7 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- if .Values.agent.prometheus.enabled -}}
 {{- $_ := set $config "prometheus-serve-addr" (printf ":%v" .Values.agent.prometheus.port) -}}
 {{- end -}}
-{{- if include "network-driver.ciliumNodes" . -}}
-{{- $_ := set $config "auto-create-cilium-node-resource" "true" -}}
-{{- end -}}
+{{- $_ := set $config "auto-create-cilium-node-resource" (include "network-driver.ciliumNodes" . | default "false") -}}
 {{- range $flag, $value := .Values.agent.extraConfig -}}
 {{- $_ := set $config $flag (include "network-driver.flag" $value) -}}
 {{- end -}}

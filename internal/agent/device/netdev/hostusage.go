@@ -89,7 +89,8 @@ func addCilium(view *hostnet.View, conn *rtlink.Conn, links []netlink.Link) erro
 			return fmt.Errorf("list the programs on %s: %w", a.Name, err)
 		}
 		if program != "" {
-			view.Add(a.Index, "is one of Cilium's devices, with its program "+program)
+			view.Add(a.Index, "is one of Cilium's devices, with its program "+program+
+				" (exclude it in Cilium's Helm value devices)")
 		}
 	}
 	return nil

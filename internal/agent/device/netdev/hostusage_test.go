@@ -72,7 +72,8 @@ func TestCiliumDevices(t *testing.T) {
 
 	attached, err := link.AttachTCX(link.TCXOptions{Interface: lo, Program: program, Attach: ebpf.AttachTCXIngress})
 	if err == nil { // a kernel with tcx
-		require.Equal(t, "is one of Cilium's devices, with its program cil_from_netdev", need())
+		require.Equal(t, "is one of Cilium's devices, with its program cil_from_netdev"+
+			" (exclude it in Cilium's Helm value devices)", need())
 		require.NoError(t, attached.Close())
 		require.Empty(t, need())
 	}
@@ -82,5 +83,5 @@ func TestCiliumDevices(t *testing.T) {
 		FilterAttrs: netlink.FilterAttrs{LinkIndex: lo, Parent: netlink.HANDLE_MIN_INGRESS, Priority: 1, Protocol: unix.ETH_P_ALL},
 		Fd:          program.FD(), Name: "cil_from_netdev-rail0", DirectAction: true,
 	}))
-	require.Equal(t, "is one of Cilium's devices, with its program cil_from_netdev-rail0", need())
+	require.Contains(t, need(), "with its program cil_from_netdev-rail0 ")
 }
