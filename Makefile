@@ -259,6 +259,16 @@ test-integration: $(LAB) ## Run the tests against a real kube-apiserver and etcd
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -count=1 -p 2 -run '^TestAPI' $(API)
 	cd tools && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../$(LAB) bin-dir) $(GOTEST) -count=1 -run '^TestAPI' ./chart
 
+# Cilium needs other versions of some libraries, so these two targets compile the Kubernetes packages a second time.
+.PHONY: lint-cilium
+lint-cilium: bin/lint ## Run go vet and staticcheck on the module integration/cilium.
+	cd integration/cilium && $(GO) mod tidy -diff && ../../bin/lint ./...
+
+.PHONY: test-cilium
+test-cilium: $(HELM) $(LAB) ## Test the cells in Cilium's Hive, and the chart beside Cilium's registration of CRDs.
+	$(LAB) build --control-plane
+	cd integration/cilium && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../../$(LAB) bin-dir) $(GOTEST) -count=1 ./...
+
 # The agent is built without SMALL here, because those flags compile every library a second time.
 .PHONY: lab-programs
 lab-programs: IMAGE_ARCHS = amd64

@@ -33,11 +33,13 @@ import (
 )
 
 // Cell is the network driver. [Params] lists what it needs from the application.
-var Cell = cell.Module(
+var Cell = cell.Group(cell.Config(defaultConfig), CellWithoutFlags)
+
+// CellWithoutFlags is [Cell] for an application that provides [Config] itself, starting from [DefaultConfig].
+var CellWithoutFlags = cell.Module(
 	"network-driver",
 	"Gives pods real network devices through DRA and NRI",
 
-	cell.Config(defaultConfig),
 	cell.ProvidePrivate(
 		tables.NewDeviceTable,
 		tables.NewAllocationTable, statedb.RWTable[*tables.DRAAllocation].ToTable,
@@ -77,7 +79,7 @@ type Params struct {
 }
 
 func register(p Params, allocations statedb.RWTable[*tables.DRAAllocation]) error {
-	if !p.Config.enabled() {
+	if !p.Config.Enabled() {
 		return nil
 	}
 	if err := addAgent(p, allocations); err != nil {

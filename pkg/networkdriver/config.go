@@ -67,5 +67,8 @@ var defaultConfig = Config{
 	AutoCreateCiliumNodeResource: true,
 }
 
-// enabled is true for either spelling of the flag.
-func (c Config) enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }
+// DefaultConfig returns the defaults of the flags.
+func DefaultConfig() Config { return defaultConfig }
+
+// Enabled is true for either spelling of the flag.
+func (c Config) Enabled() bool { return c.EnableNetworkDriver || c.EnableCiliumNetworkDriver }

@@ -185,6 +185,10 @@ var areas = []area{
 		name: "rails", tier: long, needsTwoRoots: true, tests: []string{"TestLongRails"},
 		paths: []string{agent + "ipam/prefixes.go", "operator/internal/prefixes/", "examples/rails.yaml"},
 	},
+	{
+		name: "cilium", tier: long, likeMain: true, tests: []string{"TestBesideCilium", "TestInsideCilium"},
+		paths: []string{"integration/cilium/", "internal/crdschema/"},
+	},
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
 	{name: "long-pod-interface", tier: long, likeMain: true, tests: []string{"TestLongPodInterface"}},

@@ -19,7 +19,7 @@ const e2eDir = "test/e2e"
 // stepsOutsideAreas are the steps of "make test-all" that are not an end-to-end area. "test" includes the main job.
 var stepsOutsideAreas = []string{
 	"test", "test-race", "test-simulation", "test-fuzz FUZZTIME=20s", "test-crash", "test-faults-short", "test-churn",
-	"test-matrix-turn", "test-lab",
+	"test-matrix-turn", "test-lab", "test-cilium",
 }
 
 // shardSteps returns the steps of one share of all tests. The shard has the form "i/n".
@@ -72,7 +72,8 @@ func changedPackages(root string, files []string) []string {
 		dir := path.Dir(file)
 		// The simulation and the end-to-end tests do not run with the race detector.
 		excluded := dir == e2eDir || dir == "test/simulation" || strings.Contains(file, "testdata/") ||
-			strings.HasPrefix(file, "tools/") || strings.HasPrefix(file, "test/lab/components/")
+			strings.HasPrefix(file, "tools/") || strings.HasPrefix(file, "test/lab/components/") ||
+			strings.HasPrefix(file, "integration/")
 		if path.Ext(file) != ".go" || excluded {
 			continue
 		}

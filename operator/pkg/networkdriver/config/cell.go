@@ -30,11 +30,13 @@ import (
 )
 
 // Cell creates node configs from cluster configs. [Params] lists its dependencies.
-var Cell = cell.Module(
+var Cell = cell.Group(cell.Config(defaultConfig), CellWithoutFlags)
+
+// CellWithoutFlags is [Cell] for an application that provides [Config] itself, starting from [DefaultConfig].
+var CellWithoutFlags = cell.Module(
 	"network-driver-config",
 	"Makes node configs from cluster configs",
 
-	cell.Config(defaultConfig),
 	cell.Provide(Config.ManagerSettings, runner.NewManager),
 	cell.ProvidePrivate(newTables),
 	cell.Invoke(register),
@@ -70,6 +72,9 @@ var defaultConfig = Config{
 	NetworkDriverAddressGracePeriod: 5 * time.Minute,
 	NetworkDriverAgentSelector:      "app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent",
 }
+
+// DefaultConfig returns the defaults of the flags.
+func DefaultConfig() Config { return defaultConfig }
 
 // Flags implements [cell.Flagger].
 func (c Config) Flags(flags *pflag.FlagSet) {
