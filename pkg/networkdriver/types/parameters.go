@@ -200,6 +200,8 @@ func parseObject(raw []byte, allowed ...string) (map[string]json.RawMessage, err
 		}
 		name, _ := t.(string)
 		switch last := len(allowed) - 1; {
+		case (name == "ipPool" || name == "ip-pool") && slices.Contains(allowed, "network"): // as in Cilium's own driver
+			return nil, fmt.Errorf("%s: is not supported; create a CiliumNetworkDriverNetwork and name it in network", name)
 		case !slices.Contains(allowed, name):
 			return nil, fmt.Errorf("unknown field %.64q, allowed are %s and %s", name, strings.Join(allowed[:last], ", "), allowed[last])
 		case fields[name] != nil:
