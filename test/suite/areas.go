@@ -170,7 +170,7 @@ var areas = []area{
 		paths: []string{"install/helm/", "tools/release/", agent + "journal/", "internal/kernel/ciliumbpf/", "cmd/install-cni/"},
 	},
 	{
-		name: "connectivity", tier: long, tests: []string{"TestConnectivity"},
+		name: "connectivity", tier: regular, tests: []string{"TestConnectivity"},
 		paths: []string{"internal/connectivity/", "pkg/ndev/connectivity.go", "cmd/cilium-dbg/probe.go"},
 	},
 	{name: "runtimes", tier: regular, likeMain: true, tests: []string{"TestRuntimes"}, paths: []string{agent + "nri/"}},
