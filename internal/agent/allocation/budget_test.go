@@ -86,7 +86,7 @@ func (s *slowServer) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // clientsOf returns the agent's two clients of the server.
-func clientsOf(t *testing.T, server http.RoundTripper) (background kubernetes.Interface, prompt apiclient.PriorityClient) {
+func clientsOf(t *testing.T, server http.RoundTripper) (background kubernetes.Interface, priority apiclient.PriorityClient) {
 	t.Helper()
 	config := filepath.Join(t.TempDir(), "kubeconfig")
 	require.NoError(t, os.WriteFile(config, []byte(`{"clusters": [{"name": "c", "cluster": {"server": "http://api.example"}}],
@@ -96,10 +96,10 @@ func clientsOf(t *testing.T, server http.RoundTripper) (background kubernetes.In
 			cfg.Transport = server
 			return cfg
 		}),
-		cell.Invoke(func(b kubernetes.Interface, p apiclient.PriorityClient) { background, prompt = b, p }))
+		cell.Invoke(func(b kubernetes.Interface, p apiclient.PriorityClient) { background, priority = b, p }))
 	hive.AddConfigOverride(h, func(c *apiclient.Config) { c.K8sKubeconfigPath = config })
 	require.NoError(t, h.Populate(slog.New(slog.DiscardHandler)))
-	return background, prompt
+	return background, priority
 }
 
 // After a reboot, kubelet prepares 100 claims at once while the agent's background client is rate-limited. All claims
@@ -122,12 +122,12 @@ func TestPrepareAfterReboot(t *testing.T) {
 					devices = append(devices, device)
 					server.claims[claim] = newClaim(claim, with("net", device), fromClaim(parameters))
 				}
-				background, prompt := clientsOf(t, server)
+				background, priority := clientsOf(t, server)
 				f := newFixture(t, devices...)
-				promptClaims := claimstatus.NewClaimClient(prompt.ResourceV1())
+				priorityClaims := claimstatus.NewClaimClient(priority.ResourceV1())
 				f.Dependencies.StatusWriter = claimstatus.NewWriter(claimstatus.WriterParams{
 					Logger: slog.New(slog.DiscardHandler), DB: f.DB, Allocations: f.Allocations,
-					Client: promptClaims, Background: claimstatus.NewClaimClient(background.ResourceV1()),
+					Client: priorityClaims, Background: claimstatus.NewClaimClient(background.ResourceV1()),
 					DriverName: testDriver, NodeName: testNode, BootID: testBoot,
 				})
 
@@ -140,7 +140,7 @@ func TestPrepareAfterReboot(t *testing.T) {
 				for claim := range server.claims {
 					calls.Go(func() {
 						// kubelet's plugin library first reads the claim, with the same client.
-						object, err := promptClaims.GetClaim(ctx, "default", claim)
+						object, err := priorityClaims.GetClaim(ctx, "default", claim)
 						if err == nil {
 							_, err = f.Prepare(ctx, object)
 						}

@@ -72,7 +72,7 @@ type Params struct {
 type Driver struct {
 	log       *slog.Logger
 	config    Config
-	prompt    kubernetes.Interface
+	priority  kubernetes.Interface
 	claims    Claims
 	reporter  *reporter
 	metadata  Metadata
@@ -98,7 +98,7 @@ func New(p Params) *Driver {
 		failing: map[string]error{}, dropped: map[string]error{},
 	}
 	return &Driver{
-		log: p.Logger, config: p.Config, prompt: p.Prompt, claims: p.Claims,
+		log: p.Logger, config: p.Config, priority: p.Prompt, claims: p.Claims,
 		metadata: p.Metadata, runtime: p.Runtime, state: state, metrics: p.Metrics, reporter: newReporter(p), writer: writer,
 		publisher: &publisher{
 			log: p.Logger, db: p.DB, devices: p.Devices, allocations: p.Allocations, faults: p.Faults,

@@ -80,7 +80,7 @@ func (d *Driver) startServer(ctx context.Context) (*server, error) {
 	s.helper, err = kubeletplugin.Start(klog.NewContext(ctx, logr.FromSlogHandler(d.log.Handler())), s.plugin, append(d.metadata.Options(),
 		kubeletplugin.DriverName(d.config.DriverName),
 		kubeletplugin.NodeName(d.config.NodeName),
-		kubeletplugin.KubeClient(d.prompt),
+		kubeletplugin.KubeClient(d.priority),
 		kubeletplugin.RegistrarDirectoryPath(filepath.Dir(registrar)),
 		kubeletplugin.PluginDataDirectoryPath(filepath.Dir(plugin)),
 		kubeletplugin.GRPCInterceptor(s.intercept),

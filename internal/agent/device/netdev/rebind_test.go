@@ -46,9 +46,9 @@ func TestVirtioIsFollowed(t *testing.T) {
 	require.NoError(t, err)
 	d := m.device(c)
 	d.Original = &Original{PermMAC: "02:00:00:00:00:01"}
-	spent, err := d.Spend(t.Context())
+	checkpoint, err := d.Spend(t.Context())
 	require.NoError(t, err)
-	d = spent.(*Device)
+	d = checkpoint.(*Device)
 	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio3"}, d.Link())
 
 	away := filepath.Join(h.root, "away")

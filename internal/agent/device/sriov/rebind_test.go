@@ -95,11 +95,11 @@ func TestRenewKeepsAddresses(t *testing.T) {
 	require.NoError(t, err)
 	own := nic.Addressing{Addresses: []nic.Address{{Local: netip.MustParseAddr("10.1.2.5"), PrefixLen: 31, Valid: nic.Forever, Preferred: nic.Forever}}}
 	node.kernel.addressing = map[int]nic.Addressing{node.indexOf(vfAddr): own}
-	spent, err := dev.(*Device).Spend(t.Context())
+	checkpoint, err := dev.(*Device).Spend(t.Context())
 	require.NoError(t, err)
-	note, err := spent.(*Device).MarshalNote()
+	note, err := checkpoint.(*Device).MarshalNote()
 	require.NoError(t, err)
-	require.NoError(t, spent.Renew(t.Context(), false))
+	require.NoError(t, checkpoint.Renew(t.Context(), false))
 
 	dev, err = m.RestoreDevice(note)
 	require.NoError(t, err)
