@@ -350,6 +350,16 @@ func (c *cluster) testPolicies(t *testing.T) {
 			},
 			"spec.node: the agent of node worker1 may not write an address of node worker2",
 		},
+		"prefixes of another node": {
+			func() error {
+				set := object(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverPrefixSet,
+  metadata: {name: fabric.worker2}, spec: {network: fabric, node: worker2}}`)
+				_, err := agent.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.PrefixSetResource)).
+					Create(t.Context(), set, metav1.CreateOptions{DryRun: dryRun})
+				return err
+			},
+			"spec.node: the agent of node worker1 may not write the prefixes of node worker2",
+		},
 		"delete an address of another node": {
 			func() error {
 				return agent.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource)).Delete(t.Context(), "storage.192.0.2.10", metav1.DeleteOptions{DryRun: dryRun})
