@@ -34,21 +34,23 @@ func TestLongRails(t *testing.T) {
 	e.mustShell("kubectl apply -f examples/rails.yaml")
 	addresses := e.awaitRailAddresses()
 	e.startRails(addresses)
-	e.runSteps([]step{
-		{"traffic", func(e *T) {
-			e.pod("node1", "node1", "rails")
-			e.pod("node2", "node2", "rails")
-			e.waitRunning("node1", "node2")
-			e.requireRailTraffic(addresses)
-		}},
-		{"agent restart", func(e *T) {
-			e.mustShell("kubectl -n kube-system delete pod " + e.agentPods()["node1"].Name + agentRolledOut)
-			e.requireRailTraffic(addresses)
-			e.deletePodsAndWaitForRelease("node1", "node2")
-		}},
+	for _, independent := range []step{
+		{"traffic", func(e *T) { e.testRailTraffic(addresses) }},
 		{"aligned", func(e *T) { e.testAlignedRails(addresses) }},
 		{"prefix of the PF", (*T).testPrefixOfPF},
-	})
+	} {
+		e.runSteps([]step{independent})
+	}
+}
+
+func (e *T) testRailTraffic(addresses railAddresses) {
+	e.atEnd(func() { e.deletePodsAndWaitForRelease("node1", "node2") })
+	e.pod("node1", "node1", "rails")
+	e.pod("node2", "node2", "rails")
+	e.waitRunning("node1", "node2")
+	e.requireRailTraffic(addresses)
+	e.mustShell("kubectl -n kube-system delete pod " + e.agentPods()["node1"].Name + agentRolledOut)
+	e.requireRailTraffic(addresses)
 }
 
 // awaitRailAddresses reads the nodes' prefixes with kubectl, as the administrator of the switches does.
@@ -92,7 +94,7 @@ func (e *T) startRails(addresses railAddresses) {
 }
 
 func (e *T) requireRailTraffic(addresses railAddresses) {
-	e.Log(e.mustInPod("node1", "ip -o address; ip rule; ip route show table all"))
+	e.Log(e.mustInPod("node1", "ip address; ip rule; ip route"))
 	for rail, own := range addresses["node1"] {
 		for family, address := range own {
 			peer := addresses["node2"][rail][family].Addr()
