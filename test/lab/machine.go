@@ -77,7 +77,7 @@ func (n *Node) startMachine(ctx context.Context) error {
 		"-device", "virtio-net-pci,romfile=,netdev=mgmt,mac="+n.managementMAC(),
 		"-virtfs", "local,path="+n.guestDir()+",mount_tag="+guest.ConfigTag+",security_model=none,multidevs=remap",
 		"-virtfs", "local,path="+n.lab.ShareDir()+",mount_tag="+guest.ShareTag+",security_model=none,readonly=on,multidevs=remap",
-		"-drive", "file="+n.diskPath()+",if=virtio,format=raw,cache=unsafe",
+		"-drive", "file="+n.diskPath()+",if=none,id=disk,format=raw,cache=unsafe",
 		"-device", "virtio-rng-pci",
 		"-qmp", "unix:"+n.monitorSocket()+",abstract=on,server=on,wait=off",
 	)
@@ -97,6 +97,8 @@ func (n *Node) startMachine(ctx context.Context) error {
 			"-device", u.nic().String(),
 		)
 	}
+	// Without a bus, QEMU would choose the second PCIe root, which accepts only bridges.
+	args = append(args, "-device", "virtio-blk-pci,drive=disk,bus=pcie.0")
 	command, env := arts.qemu(args...)
 	p, err := n.lab.spawner.Start(proc.Command{
 		Name: n.Name(), Args: command, Env: env, Log: n.qemuLog(),
