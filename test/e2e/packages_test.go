@@ -46,8 +46,8 @@ func TestPackagesOnNode(t *testing.T) {
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
 			// TestWatchLinks floods a link subscription, which overflows on a slow node. That test does not need the
-			// lab. TestConformanceOnNode runs the conformance suite.
-			output, status := runOnNode(t, n, pkg, "-test.v -test.skip='TestWatchLinks|Conformance'")
+			// lab. TestConformanceOnNode runs the conformance suite. The node has no FRR.
+			output, status := runOnNode(t, n, pkg, "-test.v -test.skip='TestWatchLinks|Conformance|FRR'")
 			failures = append(failures, failureLine.FindAllString(output, -1)...)
 			require.Zero(t, status, "%s", output)
 			require.Contains(t, output, "--- PASS")

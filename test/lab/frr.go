@@ -4,6 +4,7 @@
 package lab
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -42,13 +43,33 @@ type Rail struct {
 // StartRail moves the cables of a PF, Uplink or Uplink2, from the uplinks' switch to a new rail.
 func (l *Lab) StartRail(pf string, ports [2]RailPort) (*Rail, error) {
 	r := &Rail{}
-	if err := r.start(l.network, pf, ports); err != nil {
-		return nil, errors.Join(fmt.Errorf("starting the rail of %s: %w", pf, err), r.Stop())
+	var links [2]RailLink
+	for i, port := range ports {
+		u, err := port.Node.uplink(pf)
+		if err != nil {
+			return nil, err
+		}
+		links[i] = RailLink{NetNS: l.network.path(), Name: u.tap, Gateways: port.Gateways}
+		r.undo = append(r.undo, func() error { return l.network.addTap(u.tap, uplinkBridge) })
 	}
-	return r, nil
+	return r, r.Start(links)
 }
 
-// Stop stops the routers and returns the cables to the uplinks' switch.
+// RailLink is the far end of a node's cable: a link in the network namespace at the path NetNS.
+type RailLink struct {
+	NetNS, Name string
+	Gateways    []netip.Prefix
+}
+
+// Start makes each link the port of a new leaf. It needs no lab, and leaves nothing behind if it fails.
+func (r *Rail) Start(links [2]RailLink) error {
+	if err := r.start(links); err != nil {
+		return errors.Join(fmt.Errorf("starting the rail of %s: %w", links[0].Name, err), r.Stop())
+	}
+	return nil
+}
+
+// Stop stops the routers and returns the links to where they were.
 func (r *Rail) Stop() (err error) {
 	for _, undo := range slices.Backward(r.undo) {
 		err = errors.Join(err, undo())
@@ -64,42 +85,38 @@ func (r *Rail) Log() (log string) {
 	return log
 }
 
-func (r *Rail) start(lab network, pf string, ports [2]RailPort) error {
-	for i, port := range ports {
-		u, err := port.Node.uplink(pf)
+func (r *Rail) start(links [2]RailLink) error {
+	veth := &netlink.Veth{LinkAttrs: linkAttrs("leaf0"), PeerName: "leaf1"}
+	if err := netns.Do(links[0].NetNS, func() error { return netlink.LinkAdd(veth) }); err != nil {
+		return err
+	}
+	for i, link := range links {
+		name := "ndleaf-" + rand.Text()
+		if err := netns.Create(name); err != nil {
+			return err
+		}
+		r.undo = append(r.undo, func() error { return netns.Delete(name) })
+		leaf := netns.Path(name)
+		err := errors.Join(moveLink(fmt.Sprint("leaf", i), links[0].NetNS, leaf), moveLink(link.Name, link.NetNS, leaf))
 		if err != nil {
 			return err
 		}
-		leaf := network{Namespace: lab.Namespace + "-" + u.tap}
-		if err := errors.Join(netns.Delete(leaf.Namespace), netns.Create(leaf.Namespace)); err != nil {
-			return err
-		}
-		r.undo = append(r.undo, func() error { return netns.Delete(leaf.Namespace) })
-		if i == 0 {
-			veth := &netlink.Veth{LinkAttrs: linkAttrs("leaf0"), PeerName: "leaf1"}
-			if err := netns.Do(lab.path(), func() error { return netlink.LinkAdd(veth) }); err != nil {
-				return err
-			}
-		}
-		if err := errors.Join(lab.move(fmt.Sprint("leaf", i), leaf), lab.move(u.tap, leaf)); err != nil {
-			return err
-		}
-		r.undo = append(r.undo, func() error { return errors.Join(leaf.move(u.tap, lab), lab.addTap(u.tap, uplinkBridge)) })
-		if err := r.startFRR(leaf, i, u.tap, port.Gateways); err != nil {
+		r.undo = append(r.undo, func() error { return moveLink(link.Name, leaf, link.NetNS) })
+		if err := r.startFRR(leaf, i, link.Name, link.Gateways); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// move moves a link to another namespace.
-func (n network) move(name string, to network) error {
-	target, err := vnetns.GetFromPath(to.path())
+// moveLink moves a link between the network namespaces at two paths.
+func moveLink(name, from, to string) error {
+	target, err := vnetns.GetFromPath(to)
 	if err != nil {
 		return err
 	}
 	defer target.Close()
-	return netns.Do(n.path(), func() error {
+	return netns.Do(from, func() error {
 		link, err := netlink.LinkByName(name)
 		if err != nil {
 			return fmt.Errorf("moving %s: %w", name, err)
@@ -137,7 +154,7 @@ interface %[3]s
 `
 )
 
-func (r *Rail) startFRR(leaf network, number int, port string, gateways []netip.Prefix) error {
+func (r *Rail) startFRR(leaf string, number int, port string, gateways []netip.Prefix) error {
 	dir, err := os.MkdirTemp("", "frr")
 	if err != nil {
 		return err
@@ -146,7 +163,7 @@ func (r *Rail) startFRR(leaf network, number int, port string, gateways []netip.
 	if err := chownToFRR(dir); err != nil {
 		return err
 	}
-	spawner, err := proc.NewSpawner(leaf.path(), false)
+	spawner, err := proc.NewSpawner(leaf, false)
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func (i Interface) Name() string {
 	if link := i.Link(); link != nil {
 		return link.IfName
 	}
-	return cmp.Or(i.Config().BondName(), i.Config().PodIfName, i.Stored().PreparedDevice.KernelIfName(), i.ID())
+	return cmp.Or(i.Config().BondName(), i.Config().LinkName(), i.Stored().PreparedDevice.KernelIfName(), i.ID())
 }
 
 // Config returns the wanted addresses, routes and settings, including the lease.
