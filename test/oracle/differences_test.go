@@ -55,10 +55,10 @@ var intended = map[string]func(difference) bool{
 				return true
 			}
 		}
-		// sbr deletes the multipath route in place of an equal route without a next hop.
+		// Of the equal routes of one interface, sbr keeps the last that is not part of a multipath route.
 		return slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
 			config := a.config()
-			return a.plugin("sbr") != nil && max(strings.Count(config, `"::/0"`), strings.Count(config, "/48")) > 2
+			return a.plugin("sbr") != nil && max(strings.Count(config, `"::/0"`), strings.Count(config, "/48")) > 1
 		})
 	},
 	"One subnet twice": func(d difference) bool {
