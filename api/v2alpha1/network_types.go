@@ -168,6 +168,11 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	PolicyRouting *NetworkPolicyRouting `json:"policyRouting,omitempty"`
 
+	// policy makes the network enforce MultiNetworkPolicies. An empty object enables it.
+	//
+	// +optional
+	Policy *PolicyEnforcement `json:"policy,omitempty"`
+
 	// vf holds VF settings, which are restored on release. Unset fields keep the host's values. If any is set, devices
 	// other than VFs are refused.
 	//

@@ -84,6 +84,7 @@ func (s *CiliumNetworkDriverNetworkSpec) validate(path *field.Path) field.ErrorL
 	if s.MTU != 0 {
 		errs = append(errs, validateRange(path.Child("mtu"), s.MTU, minMTU, maxMTU)...)
 	}
+	errs = append(errs, s.Policy.validate(path.Child("policy"))...)
 	if s.VF != nil {
 		errs = append(errs, s.VF.validate(path.Child("vf"))...)
 	}

@@ -25,6 +25,9 @@ const (
 
 	AddressKind     = "CiliumNetworkDriverAddress"
 	AddressResource = "ciliumnetworkdriveraddresses"
+
+	PeerSetKind     = "CiliumNetworkDriverPeerSet"
+	PeerSetResource = "ciliumnetworkdriverpeersets"
 )
 
 // SchemeGroupVersion is the group and version of the types in this package.
@@ -65,6 +68,8 @@ func addKnownTypes(scheme *runtime.Scheme) error {
 		&CiliumNetworkDriverPrefixSetList{},
 		&CiliumNetworkDriverAddress{},
 		&CiliumNetworkDriverAddressList{},
+		&CiliumNetworkDriverPeerSet{},
+		&CiliumNetworkDriverPeerSetList{},
 	)
 	metav1.AddToGroupVersion(scheme, SchemeGroupVersion)
 	return nil

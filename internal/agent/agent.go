@@ -10,6 +10,7 @@
 //	ipam            allocates IP addresses               podnet       moves and configures links in pods
 //	journal         checkpoints devices on the node      claimstatus  writes the status of claims
 //	containerfiles  writes CDI specs and metadata files
+//	policy          enforces network policy in pods
 //	dhcp            obtains and renews DHCP leases       dad          detects duplicate addresses
 //
 // An [Agent] follows the NodeConfig. Once it knows the driver's name, it builds a session, which holds every component
@@ -31,6 +32,7 @@ import (
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
 	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
@@ -106,6 +108,7 @@ type Agent struct {
 	statuses   *nodeconfig.StatusWriter
 	networks   *ipam.Client
 	guids      guids.Blocks
+	policyAPI  dynamic.Interface
 	metrics    *metrics
 	// silent lists the PFs that report no counters for VFs with a userspace driver.
 	silent *watchable.Value[[]string]
@@ -171,6 +174,10 @@ func New(p Params) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
+	policyClient, err := dynamic.NewForConfig(p.RESTConfig)
+	if err != nil {
+		return nil, err
+	}
 	events := nodestatus.NewEvents(p.Clientset, p.Config.NodeName)
 	statuses := nodeconfig.NewStatusWriter(p.Logger, configClient, p.Config.NodeName, events.ConditionChanged)
 	statuses.OnForeignCRD(func(err error) { events.WarnNode(nodestatus.ReasonForeignCRD, err.Error()) })
@@ -186,6 +193,7 @@ func New(p Params) (*Agent, error) {
 		statuses:   statuses,
 		networks:   networkClient,
 		guids:      guidBlocks,
+		policyAPI:  policyClient,
 		metrics:    metrics,
 		silent:     silent,
 		started:    make(chan struct{}),

@@ -49,7 +49,7 @@ var sessionJobs = slices.Concat([]sessionJob{
 	{"last-config", (*session).keepConfig, true},
 	{"container-gate", func(s *session, ctx context.Context, _ cell.Health) error { return s.gate.Run(ctx) }, true},
 	{"device-metadata", func(s *session, ctx context.Context, _ cell.Health) error { return s.metadata.Run(ctx) }, true},
-	{"claim-queue", func(s *session, ctx context.Context, _ cell.Health) error { return s.Manager.Run(ctx) }, false},
+	{"claim-queue", (*session).runClaimQueue, false},
 	{"give-back", (*session).enableRelease, false},
 	{"quarantine", (*session).watchQuarantine, false},
 	{"addresses", (*session).keepAddresses, true},
@@ -110,6 +110,12 @@ func (a *Agent) repairLinkNames(ctx context.Context) error {
 	return nil
 }
 
+// runClaimQueue runs the background steps. It is the last job to stop that needs the watches of network policies.
+func (s *session) runClaimQueue(ctx context.Context, _ cell.Health) error {
+	defer s.enforcer.Close()
+	return s.Manager.Run(ctx)
+}
+
 // enableRelease allows background releases once the restored devices have been compared with the claims.
 func (s *session) enableRelease(ctx context.Context, _ cell.Health) error {
 	if wait(ctx, s.compared) {
@@ -153,9 +159,11 @@ func (s *session) watchQuarantine(ctx context.Context, _ cell.Health) error {
 // scanForDrift periodically compares the prepared devices with the kernel, from the moment that they are restored.
 func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 	_, restored := s.allocations.Initialized(s.db.ReadTxn())
-	s.Manager.Enable(allocation.StepRepair)
+	s.Manager.Enable(allocation.StepRepair, allocation.StepPolicy)
 	for ok := wait(ctx, restored); ok; ok = pause.For(ctx, driftScanInterval) {
 		s.Manager.ScanForDrift(ctx)
+		rows, _ := s.Manager.Executor.Rows()
+		s.enforcer.Scan(rows)
 		s.guard.Review(s.Hooks.Running())
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
 	"github.com/cilium/networkdriver/internal/agent/nri"
+	"github.com/cilium/networkdriver/internal/agent/policy"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 )
 
@@ -51,8 +52,9 @@ func registerMetrics(p Params, silent *watchable.Value[[]string]) (*metrics, err
 		RDMA: counters.ReadRDMA,
 		Open: func() (counters.Kernel, error) { return counters.OpenHost(p.Logger) },
 	})
+	drops := &policy.Drops{DB: p.DB, Allocations: p.Allocations}
 	for _, c := range slices.Concat(m.claims.Collectors(), m.dra.Collectors(), m.ipam.Collectors(),
-		m.health.Collectors(), m.node.Collectors(), []prometheus.Collector{traffic}) {
+		m.health.Collectors(), m.node.Collectors(), []prometheus.Collector{traffic, drops}) {
 		if err := p.Metrics.Register(c); err != nil {
 			return nil, err
 		}

@@ -27,6 +27,8 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/agent/nri"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/agent/policy"
+	"github.com/cilium/networkdriver/internal/kernel/firewall"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/internal/util/watchable"
@@ -55,6 +57,7 @@ type session struct {
 	metadata  *metadata.Files
 	keeper    *ipam.BackgroundKeeper
 	guard     *consumers.Guard
+	enforcer  *policy.Enforcer
 	health    *health.Monitor
 	nri       *nri.Plugin
 	kubelet   *dra.Driver
@@ -129,23 +132,32 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Probes: prober, Allocated: ipam.Replacer{Keeper: keeper.Keeper, Resolver: resolver},
 		Leased: dhcp.Step{Servers: servers}, Events: a.events,
 	}
+	enforcer := &policy.Enforcer{Logger: log, API: a.policyAPI, Firewall: firewall.Kernel{}, Pod: guard.PolicyPod}
+	permit := func(ctx context.Context, row *tables.DRAAllocation) error {
+		if err := guard.Permit(ctx, row); err != nil {
+			return err
+		}
+		return enforcer.Permit(ctx, row)
+	}
 	lifecycle := NewLifecycle(LifecycleParams{
 		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Config: a.Config,
 		DriverName: driver, BootID: a.bootID,
 		Node: executor.Dependencies{
 			Links: host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
 			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
-			AddressSteps: []executor.AddressStep{preventer}, EarlyGate: gate, Restarts: guard.Restarts,
+			AddressSteps: []executor.AddressStep{preventer}, Policies: enforcer, EarlyGate: gate, Restarts: guard.Restarts,
 			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events},
 		},
 		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
-		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(guard.Permit), Events: a.events,
+		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(permit), Events: a.events,
 		Managers: managers, Observer: writer, Journal: book, Addresses: keeper, AdmitBySpec: guard.Admit,
 		Status: writer, MayUse: guard.MayUse,
 		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 	})
 	lifecycle.Hooks.Environment, lifecycle.Hooks.PCIAddresses = files.Environment, state.pciAddresses
+	enforcer.Changed = lifecycle.Manager.PolicyChanged
+	guard.OnPodChange(enforcer.Changed)
 	monitor := health.New(health.Params{
 		Logger: log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
 		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: log}, Quarantine: state.quarantine,
@@ -168,7 +180,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 	return &session{
 		Lifecycle: lifecycle, nodeState: state, agent: a, log: log, spec: *spec,
 		inventory: devices, mover: host.Mover, announcer: host.Announcer, writer: writer, gate: gate, metadata: files,
-		keeper: keeper, guard: guard, health: monitor, nri: plugin, kubelet: kubelet,
+		keeper: keeper, guard: guard, enforcer: enforcer, health: monitor, nri: plugin, kubelet: kubelet,
 		configs: configs, managers: runners, fromLast: a.last != nil, compared: compared,
 	}
 }

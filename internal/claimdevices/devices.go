@@ -15,6 +15,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -40,6 +42,10 @@ type Device struct {
 	// Healthy is false while a health condition stops the device from passing traffic. The members of a bond count as
 	// healthy while at least one member is healthy.
 	Healthy bool
+	// Policy is how the network enforced policy when the device was prepared, or nil.
+	Policy *v2alpha1.PolicyEnforcement
+	// PolicyProblem is the condition PolicyEnforced if that is false, and otherwise zero.
+	PolicyProblem metav1.Condition
 }
 
 // Of returns the claim's devices that have an agent's record and are still allocated.
@@ -74,6 +80,12 @@ func newDevice(request string, record types.Record, status resourceapi.Allocated
 		Addresses: addresses(ptr.Deref(config.Joined, types.Network{}).Addresses, link.IPs),
 		Attached:  meta.IsStatusConditionTrue(status.Conditions, "Ready"),
 		Healthy:   passesTraffic(meta.FindStatusCondition(status.Conditions, "Healthy")),
+	}
+	if config.Joined != nil {
+		d.Policy = config.Joined.Policy
+	}
+	if meta.IsStatusConditionFalse(status.Conditions, netpolicy.ConditionPolicyEnforced) {
+		d.PolicyProblem = *meta.FindStatusCondition(status.Conditions, netpolicy.ConditionPolicyEnforced)
 	}
 	if d.Bond != "" {
 		d.Interface = config.LinkName()

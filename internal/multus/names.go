@@ -27,6 +27,8 @@ const (
 	// AddIPsAnnotation, with the value "true", adds a pod's ips to a template's addresses instead of replacing them, as
 	// the plugin static does without the capability ips.
 	AddIPsAnnotation = "networkdriver.cilium.io/add-ips"
+	// PolicyAnnotation on a NetworkAttachmentDefinition gives it a network that enforces policy in the named mode.
+	PolicyAnnotation = "networkdriver.cilium.io/policy"
 	// BondLinksAnnotation marks the template of a bond. It lists the interface names of the members, separated by
 	// commas.
 	BondLinksAnnotation = "networkdriver.cilium.io/bond-links"

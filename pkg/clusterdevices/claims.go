@@ -12,6 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
 // reasonBondDegraded marks a failed member whose bond still works.
@@ -81,6 +83,9 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		}
 		if c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
 			continue
+		}
+		if c.Reason == netpolicy.ReasonBypassable {
+			continue // The network has chosen to admit such pods, and the device works.
 		}
 		u.problems = append(u.problems, Problem{
 			Kind: "condition", Name: c.Type, Value: c.Reason, Effect: string(c.Status), Message: c.Message, Since: c.LastTransitionTime,

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
 // Finding describes a problem and its fix.
@@ -37,6 +38,7 @@ const (
 	seeNoDevices   = "troubleshoot.md#no-devices-in-the-slices"
 	seeCondition   = "troubleshoot.md#by-condition"
 	seeAgent       = "troubleshoot.md#agent-is-not-ready"
+	seePolicy      = "network-policy.md#failures-and-limits"
 	seeGate        = "troubleshoot.md#the-container-gate"
 	seeHealth      = "troubleshoot.md#a-device-is-unhealthy"
 	seeTerminating = "troubleshoot.md#pod-stays-in-terminating"
@@ -243,6 +245,8 @@ func (t *diagnoser) findInDevice(state *ClaimState, d *Device) {
 				"NoSchedule the pod keeps the device, so "+
 				"delete the pod to get another one",
 				"%s: taint %s", of, p)
+		case p.Name == netpolicy.ConditionPolicyEnforced:
+			t.missing(seePolicy, "follow the advice in the message", "%s: %s: %s", of, p.Value, p.Message)
 		case p.Name == conditionReady:
 			t.missing(seeNoInterface, "follow the advice in the message; the agent retries automatically", "%s: %s: %s",
 				of, p.Value, p.Message)

@@ -68,6 +68,7 @@ ResourceClaims and the driver's own resources. "kubectl ndev pod NAME" diagnoses
 	root.AddCommand(podCommand(config, print, streams, &options))
 	root.AddCommand(convertCommand(config, print, streams))
 	root.AddCommand(connectivityCommand(config, print, streams, &options.Driver))
+	root.AddCommand(policyCommand(config, print))
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
 	root.SetErr(streams.ErrOut)

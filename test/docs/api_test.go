@@ -59,8 +59,9 @@ func TestAPIDocs(t *testing.T) {
 		}
 		return nil
 	}
-	require.NoError(t, kubectl("", "apply", "--server-side", "-f", "api/crds"))
-	require.NoError(t, kubectl("", "wait", "--for=condition=Established", "--timeout=30s", "-f", "api/crds"))
+	const crds = "api/crds,install/helm/cilium-network-driver/files/multinetworkpolicy-crd.yaml"
+	require.NoError(t, kubectl("", "apply", "--server-side", "-f", crds))
+	require.NoError(t, kubectl("", "wait", "--for=condition=Established", "--timeout=30s", "-f", crds))
 	for _, namespace := range []string{"default", "tenant-red", "tenant-blue"} { // used by the examples
 		if namespace != "default" {
 			require.NoError(t, kubectl("", "create", "namespace", namespace))

@@ -193,6 +193,10 @@ var areas = []area{
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
 	{name: "long-pod-interface", tier: long, likeMain: true, tests: []string{"TestLongPodInterface"}},
 	{name: "long-waiting", tier: long, likeMain: true, tests: []string{"TestLongWaitingPods"}},
+	{
+		name: "policy", tier: long, tests: []string{"TestLongPolicy", "TestLongPolicyOnNode"},
+		paths: []string{agent + "policy/", "internal/netpolicy/", "internal/kernel/firewall/", "operator/internal/policies/"},
+	},
 	{name: "long-resize", tier: long, likeMain: true, tests: []string{"TestLongResize"}},
 	{
 		name: "multus", tier: long, tests: []string{"TestLongMultus"},

@@ -209,7 +209,7 @@ func (c *cluster) testCiliumNodes(t *testing.T) {
 	}
 	driver := []string{"ciliumnetworkdriveraddresses.cilium.io", "ciliumnetworkdriverclusterconfigs.cilium.io",
 		"ciliumnetworkdriverguidblocks.cilium.io", "ciliumnetworkdrivernetworks.cilium.io", "ciliumnetworkdrivernodeconfigs.cilium.io",
-		"ciliumnetworkdriverprefixsets.cilium.io"}
+		"ciliumnetworkdriverpeersets.cilium.io", "ciliumnetworkdriverprefixsets.cilium.io"}
 	require.Equal(t, append(slices.Clone(driver), "ciliumnodes.cilium.io"), crds(map[string]any{}), "the cluster has none")
 	require.True(t, makes())
 	require.Equal(t, driver, crds(map[string]any{"operator": map[string]any{"enabled": false}}), "nobody would read CiliumNodes")

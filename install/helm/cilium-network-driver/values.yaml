@@ -254,6 +254,12 @@ multusAnnotations:
     # Install the CRD of NADs, unless the cluster has it from elsewhere.
     installCRD: false
 
+networkPolicy:
+  # Let networks enforce MultiNetworkPolicies.
+  enabled: false
+  # Install the CRD of MultiNetworkPolicy, unless the cluster has it.
+  installCRD: true
+
 # The amd-host-device CNI plugin, for clusters that attach NICs through NetworkAttachmentDefinitions.
 amdHostDevice:
   # Copy the amd-host-device CNI plugin to each node that has an agent.

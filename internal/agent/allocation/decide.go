@@ -53,6 +53,8 @@ const (
 	StepRecheck
 	// StepFailOver moves a bond's traffic off its failed members, and back to those that work again.
 	StepFailOver
+	// StepPolicy brings the rules of an interface in line with its network policies.
+	StepPolicy
 	// StepLease renews an interface's DHCP lease, removes one that has ended, or obtains a new one.
 	StepLease
 	// StepProbe looks for other hosts that have an interface's addresses.
@@ -76,6 +78,7 @@ var policies = [numSteps]struct {
 	StepReleaseOrphan: {"release-orphan", 30 * time.Second, time.Minute, 10 * time.Minute},
 	StepRecheck:       {"recheck", 10 * time.Second, 20 * time.Second, 10 * time.Minute},
 	StepFailOver:      {"fail-over", 0, time.Second, 10 * time.Second},
+	StepPolicy:        {"policy", 0, 100 * time.Millisecond, 2 * time.Second},
 	StepLease:         {"lease", 0, 2 * time.Second, 30 * time.Second},
 	StepProbe:         {"probe", 0, time.Minute, time.Minute},
 }
@@ -115,6 +118,8 @@ type claimState struct {
 	schedule     schedule
 	// podInterface is set instead of rows if the decision is about one interface of the claim.
 	podInterface interfaceState
+	// policyOutdated is true if the rules of that interface may differ from its network policies.
+	policyOutdated bool
 }
 
 func (c claimState) phase() Phase {
@@ -174,6 +179,7 @@ func decide(c claimState, seen observed) decision {
 		StepReleaseOrphan: phase == PhasePrepared,
 		StepRecheck:       phase == PhaseQuarantined,
 		StepFailOver:      config.Bond != nil,
+		StepPolicy:        c.policyOutdated && c.podInterface.Members != nil,
 		StepLease:         config.UsesDHCP(),
 		StepProbe:         config.Detection() != v2alpha1.DetectionOff,
 	}

@@ -126,6 +126,8 @@ func (m *Manager) runInterfaceStep(ctx context.Context, step Step, i podinterfac
 	case StepFailOver: // The kernel may activate a failed member again, so the step repeats while there is one.
 		hasFailed := func(member *tables.DRAAllocation) bool { return failed.Has(member.DeviceName) }
 		return !slices.ContainsFunc(i.Present(), hasFailed), m.Executor.FailOver(ctx, i, failed)
+	case StepPolicy:
+		return false, m.Executor.UpdatePolicy(ctx, i)
 	case StepLease:
 		return false, m.Executor.MaintainLease(ctx, i)
 	default:

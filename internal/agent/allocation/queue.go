@@ -226,6 +226,7 @@ func (m *Manager) stateOf(key Key) (state claimState, ref tables.ClaimRef) {
 	}
 	if key.Interface != "" {
 		state.podInterface.Interface, _ = podinterface.Find(key.Interface, m.Executor.RowsOfClaim(key.Claim))
+		state.policyOutdated = m.Executor.PolicyOutdated(state.podInterface.Interface)
 		return state, ref
 	}
 	// The marker is set before the last row is deleted, so reading in this order cannot miss both.

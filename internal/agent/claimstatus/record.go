@@ -21,6 +21,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -50,6 +51,7 @@ type deviceStatus struct {
 	Reason  string
 	Message string
 	Health  deviceHealth
+	Policy  deviceHealth
 	// Conflicts is the message of the condition UniqueAddresses, or empty if the entry has no such condition.
 	Conflicts string
 	IfName    string
@@ -57,7 +59,7 @@ type deviceStatus struct {
 	IPs       []string
 }
 
-// deviceHealth is the content of the Healthy condition. An empty Status means that the entry has no such condition.
+// deviceHealth is the content of the condition Healthy or PolicyEnforced. Without a Status, the entry has none.
 type deviceHealth struct {
 	Status  metav1.ConditionStatus
 	Reason  string
@@ -153,6 +155,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		s.Message = "set up, and waiting for the pod's sandbox"
 	}
 	s.Message += unprobed(row)
+	s.Policy = policyOf(row)
 	s.Conflicts = truncate.UTF8(row.Probe.Conflicts, maxMessageLen)
 	if row.Error != "" {
 		s.Ready = metav1.ConditionFalse
@@ -197,6 +200,8 @@ func statusesIn(entries []resourceapi.AllocatedDeviceStatus, owner Owner) ([]dev
 				s.Ready, s.Reason, s.Message = c.Status, c.Reason, c.Message
 			case conditionHealthy:
 				s.Health = deviceHealth{c.Status, c.Reason, c.Message}
+			case netpolicy.ConditionPolicyEnforced:
+				s.Policy = deviceHealth{c.Status, c.Reason, c.Message}
 			case conditionUniqueAddresses:
 				s.Conflicts = c.Message
 			default:
@@ -228,6 +233,9 @@ func (s *deviceStatus) conditions() map[string]metav1.ConditionStatus {
 	}
 	if s.Conflicts != "" {
 		conditions[conditionUniqueAddresses] = metav1.ConditionFalse
+	}
+	if s.Policy.Status != "" {
+		conditions[netpolicy.ConditionPolicyEnforced] = s.Policy.Status
 	}
 	return conditions
 }
@@ -281,6 +289,14 @@ func applyConfigOf(claim tables.ClaimRef, driver string, statuses []deviceStatus
 				WithReason(reasonDuplicateAddress).
 				WithMessage(s.Conflicts).
 				WithLastTransitionTime(since[s.key()+"/"+conditionUniqueAddresses].at))
+		}
+		if s.Policy.Status != "" {
+			entry.WithConditions(metaapply.Condition().
+				WithType(netpolicy.ConditionPolicyEnforced).
+				WithStatus(s.Policy.Status).
+				WithReason(s.Policy.Reason).
+				WithMessage(s.Policy.Message).
+				WithLastTransitionTime(since[s.key()+"/"+netpolicy.ConditionPolicyEnforced].at))
 		}
 		if s.IfName != "" || s.MAC != "" || len(s.IPs) > 0 {
 			network := resourceapply.NetworkDeviceData()

@@ -46,6 +46,7 @@ type Dependencies struct {
 	*Host
 	executor.StatusWriter
 	executor.Addresses
+	executor.Policies
 }
 
 // NewNode returns a node whose inventory has the named devices.
@@ -64,7 +65,7 @@ func NewNode(t testing.TB, names ...string) *Node {
 			ByName: map[string]*types.Network{}, Classes: map[string][]string{},
 		},
 	}
-	n.Dependencies = &Dependencies{n.Host, n.Status, noAddresses{n.Host}}
+	n.Dependencies = &Dependencies{n.Host, n.Status, noAddresses{n.Host}, nil}
 	for _, name := range names {
 		n.AddDevice(&Device{Name: name})
 	}
@@ -79,7 +80,7 @@ func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.C
 	d := n.Dependencies
 	exec := executor.New(log, n.DB, n.Allocations, executor.Dependencies{
 		Links: d, Devices: d, Journal: d, Addresses: d, Status: d, Claims: d, Gate: d, Metadata: metadata{d},
-		Events: d, Clock: d,
+		Events: d, Clock: d, Policies: d,
 	}, metrics)
 	return exec, admission.New(admission.Params{
 		Logger: log, DB: n.DB, Devices: n.Devices, Allocations: n.Allocations, Node: exec,

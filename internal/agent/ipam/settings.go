@@ -86,6 +86,7 @@ func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 		n.Link = linkSettings(i)
 	}
 	n.DHCP = spec.DHCP
+	n.Policy = spec.Policy
 	if spec.DuplicateAddressDetection != v2alpha1.DetectionReport {
 		n.Detection = spec.DuplicateAddressDetection
 	}

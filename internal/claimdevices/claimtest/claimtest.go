@@ -31,6 +31,8 @@ type Device struct {
 	Detached bool
 	// Unhealthy, if set, is the reason of the condition Healthy.
 	Unhealthy types.Cause
+	// Policy is the spec.policy of the network.
+	Policy *v2alpha1.PolicyEnforcement
 }
 
 // Status returns the status of a claim whose devices are prepared for the pod. Device i has the PCI address
@@ -48,7 +50,7 @@ func Status(tb testing.TB, pod *corev1.Pod, devices ...Device) resourceapi.Resou
 			config.PodIfName, config.Bond, config.BondMember = d.Bond, &types.Bond{Mode: types.BondActiveBackup}, i
 		}
 		if d.Network != "" {
-			config.Joined = &types.Network{}
+			config.Joined = &types.Network{Policy: d.Policy}
 			for _, prefix := range d.Allocated {
 				config.Joined.Addresses = append(config.Joined.Addresses, netip.MustParsePrefix(prefix))
 			}

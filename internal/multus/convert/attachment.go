@@ -28,6 +28,8 @@ type attachment struct {
 	plugin string
 	// digest is the [Digest] of a NetworkAttachmentDefinition. Other kinds have none.
 	digest string
+	// policyMode is set if the attachment needs a network that enforces policy.
+	policyMode string
 
 	// resourceName is the extended resource that the attachment's pods request.
 	resourceName string
@@ -58,6 +60,7 @@ func (c *converter) readDefinition(root *fields, name types.NamespacedName) {
 	a := c.newAttachment(root.source, name)
 	object := manifest.Object{Content: root.values}
 	a.digest = Digest(object)
+	a.readPolicyMode(object)
 	a.resourceName = object.Text("metadata", "annotations", multus.ResourceNameAnnotation)
 	spec := root.child("spec")
 	if !spec.has("config") {

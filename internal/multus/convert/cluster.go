@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/tools/pager"
 
 	"github.com/cilium/networkdriver/internal/manifest"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
 // Cluster lists the input of a conversion in all namespaces. It sends no other requests.
@@ -41,6 +42,7 @@ func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 	for _, query := range []struct{ group, version, resource string }{
 		{operatorGroup, "v1", "sriovnetworknodepolicies"},
 		{operatorGroup, "v1", "sriovnetworks"},
+		{multusGroup, netpolicy.Resource.Version, netpolicy.Resource.Resource},
 		{multusGroup, "v1", "network-attachment-definitions"},
 		{nvIPAMGroup, "v1alpha1", "ippools"},
 		{operatorGroup, "v1", "sriovibnetworks"},

@@ -31,6 +31,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
 // Options supply what the input does not say.
@@ -117,6 +118,8 @@ var kinds = []kind{
 	{schema.GroupKind{Group: nvidiaGroup, Kind: "MacvlanNetwork"}, (*converter).readMacvlanNetwork},
 	{schema.GroupKind{Group: nvidiaGroup, Kind: "HostDeviceNetwork"}, (*converter).readHostDeviceNetwork},
 	{schema.GroupKind{Group: nvidiaGroup, Kind: "IPoIBNetwork"}, (*converter).readIPoIBNetwork},
+	// Policies refer to the attachments of all other kinds.
+	{netpolicy.Kind.GroupKind(), (*converter).readNetworkPolicy},
 }
 
 // Convert converts what it can and reports the rest. It returns an error only if it can produce nothing.
@@ -209,7 +212,8 @@ func noteMetadata(root *fields) {
 	for _, section := range []string{"labels", "annotations"} {
 		values, _ := metadata[section].(map[string]any)
 		keys := slices.DeleteFunc(slices.Sorted(maps.Keys(values)), func(key string) bool {
-			return key == multus.ResourceNameAnnotation || key == corev1.LastAppliedConfigAnnotation
+			return key == multus.ResourceNameAnnotation || key == corev1.LastAppliedConfigAnnotation ||
+				key == multus.PolicyAnnotation
 		})
 		if len(keys) > 0 {
 			root.source.remarkf("metadata.%s: not carried: %s", section, strings.Join(keys, ", "))

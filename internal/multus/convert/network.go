@@ -59,6 +59,7 @@ func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwo
 		ObjectMeta: metav1.ObjectMeta{Name: n.name, Annotations: n.annotations()},
 		Spec:       n.attachments[0].spec,
 	}
+	object.Spec.Policy = c.enforcement(n)
 	var pools []string
 	var namespaces []v2alpha1.LabelValue
 	anyPool := false

@@ -54,6 +54,8 @@ type DRAAllocation struct {
 	Probe ProbeResult `json:",omitzero"`
 	// Progress is what this run of the agent knows about the device's part in its pod's interface. It is not persisted.
 	Progress Progress `json:",omitzero"`
+	// Policy is the state of network policy while the device is in the pod. It is not persisted.
+	Policy PolicyState `json:",omitzero"`
 	// Held is true if the device has been in its pod, or may have been before the agent restarted. The pod then keeps
 	// the device for as long as the claim is reserved for it.
 	Held bool `json:",omitempty"`

@@ -42,6 +42,8 @@ type Network struct {
 	Interface InterfaceSettings `json:"interface,omitzero"`
 	// Link holds the other settings of the interface in the pod, or is nil.
 	Link *LinkSettings `json:"link,omitempty"`
+	// Policy is set if the network enforces MultiNetworkPolicies.
+	Policy *v2alpha1.PolicyEnforcement `json:"policy,omitempty"`
 	// DHCP is set if the IPv4 address comes from a DHCP server.
 	DHCP *v2alpha1.NetworkDHCP `json:"dhcp,omitempty"`
 	// Lease is the address from that server, or nil. [DeviceConfig.InPod] lists it among the addresses.

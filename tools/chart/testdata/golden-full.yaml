@@ -976,6 +976,40 @@ data:
          }
         }
        ]
+      },
+      {
+       "id": 22,
+       "type": "timeseries",
+       "title": "Packets dropped by network policy",
+       "description": "The 20 pods and directions with the most drops",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 24,
+        "x": 0,
+        "y": 72
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "pps",
+         "min": 0
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(20, sum by (namespace, pod, direction) (rate(cilium_networkdriver_policy_dropped_packets_total{node=~\"$node\"}[$__rate_interval])))",
+         "legendFormat": "{{namespace}}/{{pod}} {{direction}}",
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         }
+        }
+       ]
       }
      ]
     }
@@ -1005,6 +1039,7 @@ data:
   network-driver-map-group-label: example.com/rack
   network-driver-map-port: "12200"
   network-driver-multus-namespaces: kube-system,openshift-multus
+  network-driver-policies: "true"
   network-driver-refresh-interval: 5m
   network-driver-webhook-port: "9443"
   network-driver-write-burst: "100"
@@ -1095,6 +1130,55 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs/status]
   verbs: [patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cilium-network-driver-policies-agent
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    app.kubernetes.io/component: agent
+rules:
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverpeersets]
+  verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cilium-network-driver-policies-operator
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    app.kubernetes.io/component: operator
+rules:
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverpeersets]
+  verbs: [list, watch, create, update, delete]
+- apiGroups: [""]
+  resources: [pods, namespaces]
+  verbs: [list, watch]
+- apiGroups: [resource.k8s.io]
+  resources: [resourceclaims]
+  verbs: [list, watch]
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create, patch]
 ---
 # The device map also watches these resources while someone views it.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1271,6 +1355,9 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs, ciliumnetworkdrivernetworks, ciliumnetworkdriveraddresses]
   verbs: [get, list]
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list]
 # The diagnosis of a pod: its requests and its events.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates, deviceclasses]
@@ -1301,6 +1388,48 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: "cilium-network-driver"
+  namespace: "kube-system"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cilium-network-driver-policies-agent
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    app.kubernetes.io/component: agent
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cilium-network-driver-policies-agent
+subjects:
+- kind: ServiceAccount
+  name: "cilium-network-driver"
+  namespace: "kube-system"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cilium-network-driver-policies-operator
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    app.kubernetes.io/component: operator
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cilium-network-driver-policies-operator
+subjects:
+- kind: ServiceAccount
+  name: "cilium-network-driver-operator"
   namespace: "kube-system"
 ---
 # The device map needs the same permissions as "kubectl ndev".
@@ -1953,7 +2082,7 @@ spec:
         example.com/team: net
       annotations:
         kubectl.kubernetes.io/default-container: cilium-operator
-        checksum/config: 5e5ab04d41976bb219f9e4027e5c0c950af41220a63eefff0cfed88a62814cb2
+        checksum/config: c1f461942d836381e0a6d2996e2751b86323a283d01b81c64b7269b188a4c815
         example.com/note: operator
     spec:
       serviceAccountName: "cilium-network-driver-operator"

@@ -51,6 +51,8 @@ operator:
   podLabels: {example.com/team: net}
   extraEnv:
   - {name: GOMAXPROCS, value: "1"}
+networkPolicy:
+  enabled: true
 multusAnnotations:
   enabled: true
 amdHostDevice:

@@ -196,6 +196,9 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- $_ := set $config "network-driver-map-port" (toString .Values.operator.map.port) -}}
 {{- $_ := set $config "network-driver-map-group-label" .Values.operator.map.groupLabel -}}
 {{- end -}}
+{{- if (.Values.networkPolicy).enabled -}}
+{{- $_ := set $config "network-driver-policies" "true" -}}
+{{- end -}}
 {{- if not (.Values.services).enabled -}}
 {{- $_ := set $config "network-driver-services" "false" -}}
 {{- end -}}

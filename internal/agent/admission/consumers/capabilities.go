@@ -41,17 +41,24 @@ type container struct {
 	has  capability
 	// ephemeral is true for an ephemeral container, and idle for an ephemeral container that is not running.
 	ephemeral, idle bool
+	privileged      bool
+}
+
+func newContainer(pod *corev1.Pod, name string, s *corev1.SecurityContext) container {
+	return container{name: name, has: capabilityOf(pod, s), privileged: s != nil && ptr.Deref(s.Privileged, false)}
 }
 
 func containersOf(pod *corev1.Pod) (all []container) {
 	for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
-		all = append(all, container{name: c.Name, has: capabilityOf(pod, c.SecurityContext)})
+		all = append(all, newContainer(pod, c.Name, c.SecurityContext))
 	}
 	for _, c := range pod.Spec.EphemeralContainers {
 		runs := slices.ContainsFunc(pod.Status.EphemeralContainerStatuses, func(s corev1.ContainerStatus) bool {
 			return s.Name == c.Name && s.State.Running != nil
 		})
-		all = append(all, container{name: c.Name, has: capabilityOf(pod, c.SecurityContext), ephemeral: true, idle: !runs})
+		added := newContainer(pod, c.Name, c.SecurityContext)
+		added.ephemeral, added.idle = true, !runs
+		all = append(all, added)
 	}
 	return all
 }
@@ -148,6 +155,9 @@ func (g *Guard) Permit(ctx context.Context, row *tables.DRAAllocation) error {
 
 // permitLate checks a container that was added after Permit, or a container whose pod gets the device by reassignment.
 func (g *Guard) permitLate(pod spec, name string, row *tables.DRAAllocation) error {
+	if err := checkStrictPolicy(pod, name, row); err != nil {
+		return err
+	}
 	i := slices.IndexFunc(pod.containers, func(c container) bool { return c.name == name })
 	if i >= 0 {
 		if c := pod.containers[i]; c.ephemeral {

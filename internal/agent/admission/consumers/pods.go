@@ -18,6 +18,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/lru"
 
+	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
@@ -48,6 +49,7 @@ func (u use) wants(request string) bool {
 type spec struct {
 	uses       []use
 	containers []container
+	policy     netpolicy.Pod
 	// restarts is the result of [restartsAll].
 	restarts bool
 }
@@ -57,7 +59,7 @@ func specOf(pod *corev1.Pod) spec {
 	if len(uses) == 0 {
 		return spec{}
 	}
-	return spec{uses: uses, containers: containersOf(pod), restarts: restartsAll(pod)}
+	return spec{uses: uses, containers: containersOf(pod), policy: netpolicy.PodOf(pod), restarts: restartsAll(pod)}
 }
 
 // usesOf returns the pod's claims, including the one for its extended resources. All claims have names by the time that
@@ -117,6 +119,8 @@ func (g *Guard) Assume(pods []*corev1.Pod) {
 
 // store is a reflector's store of pods.
 type store struct {
+	changed func(namespace string) // may be nil
+
 	mu    sync.Mutex             // guards the fields below
 	specs map[kubetypes.UID]spec // nil until the pods were listed
 	// ended holds the [administrator] of each terminating or deleted pod with claims, by UID. The map is created on
@@ -143,6 +147,7 @@ func (s *store) Add(object any) error { return s.Update(object) }
 func (s *store) Resync() error        { return nil }
 
 func (s *store) Update(object any) error {
+	defer s.notify(object)
 	pod := object.(*corev1.Pod)
 	kept := specOf(pod)
 	s.mu.Lock()
@@ -164,6 +169,7 @@ func (s *store) Delete(object any) error {
 }
 
 func (s *store) Replace(objects []any, _ string) error {
+	defer s.notify(objects...)
 	specs := map[kubetypes.UID]spec{}
 	for _, object := range objects {
 		pod := object.(*corev1.Pod)

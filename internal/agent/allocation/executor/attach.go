@@ -134,6 +134,9 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s Sandbox) error 
 		return err
 	}
 	e.closeGates(filter(moves, func(m *move) bool { return m.now.Attachment != nil }))
+	if err := e.protect(moves, s); err != nil {
+		return err
+	}
 	concurrently(moves, func(m *move) { e.moveIn(ctx, m, s) })
 	if err := firstError(moves); err != nil {
 		return err
@@ -165,6 +168,9 @@ func (e *Executor) moveIn(ctx context.Context, m *move, s Sandbox) {
 	config, incomplete := configWithMAC(m.now), e.configuresAfterMove(m.now)
 	if incomplete {
 		config = withoutAddresses(config)
+	}
+	if m.filteredAs != "" {
+		config.PodIfName = m.filteredAs // the host may have renamed a link that would keep its name
 	}
 	attachment, err := e.deps.Links.Attach(ctx, s.NetNS, m.now.PreparedDevice, m.link, config)
 	if errors.Is(err, podnet.ErrLinkGone) {

@@ -38,6 +38,8 @@ type Dependencies struct {
 	// to restart each of the pod's containers after a failure.
 	EarlyGate EarlyGate
 	Restarts  func(pod kubetypes.UID) bool
+	// Policies is needed only for networks that enforce policy.
+	Policies Policies
 	// RefusedHandlers are the runtime handlers whose pods get no devices.
 	RefusedHandlers Handlers
 }

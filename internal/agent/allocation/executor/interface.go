@@ -44,6 +44,12 @@ var errInterfaceChanged = errors.New("the interface has left its pod or has othe
 // The result describes the interface afterwards. It is valid, even with an error, if it has members.
 func (e *Executor) apply(ctx context.Context, i podinterface.Interface, former types.DeviceConfig,
 ) (podinterface.Interface, error) {
+	if addsAddress(i, former.Lease()) {
+		var err error
+		if i, err = e.enforcePolicy(i.Link().NetNS, i); err != nil {
+			return podinterface.Interface{}, err
+		}
+	}
 	link, config, member := i.Link(), i.Config(), i.Present()[0]
 	lease := config.Lease()
 	steerErr := e.steer(i)

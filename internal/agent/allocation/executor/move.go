@@ -22,6 +22,8 @@ type move struct {
 	link int
 	// absent is true if the link was looked for and is not in place in any of the pod's sandboxes.
 	absent bool
+	// filteredAs is the interface name for which rules are installed, if any.
+	filteredAs string
 	// setUpAgain is true if the device had to be set up again.
 	setUpAgain bool
 	// wrongVLAN is true if the device is in a VLAN other than the claim's and the agent could not correct that.

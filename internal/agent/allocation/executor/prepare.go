@@ -75,6 +75,9 @@ func (c *Claim) setUp(ctx context.Context, plan Plan) error {
 		if prepared != nil {
 			done = append(done, prepared)
 		}
+		if err == nil {
+			err = c.exec.fetchPolicy(ctx, prepared)
+		}
 		if err != nil {
 			return c.rollBack(ctx, plan.Claim, done,
 				fmt.Errorf("request %q: set up device %s: %w", row.Request, row.DeviceName, err))

@@ -8,8 +8,9 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/cilium/networkdriver/operator/internal/podnetworks"
+	"github.com/cilium/networkdriver/operator/internal/policies"
 	"github.com/cilium/networkdriver/operator/internal/services"
 )
 
-// Cell maintains Services on a second network, and turns the Multus annotations of pods into claims.
-var Cell = cell.Group(services.Cell, podnetworks.Cell)
+// Cell maintains Services and policies on a second network, and turns the Multus annotations of pods into claims.
+var Cell = cell.Group(services.Cell, podnetworks.Cell, policies.Cell)

@@ -393,6 +393,29 @@ spec:
                 - message: '0x8000 is only the membership bit: add the partition''s
                     number'
                   rule: self != 32768
+              policy:
+                description: policy makes the network enforce MultiNetworkPolicies.
+                  An empty object enables it.
+                properties:
+                  attachments:
+                    description: |-
+                      attachments lists the NetworkAttachmentDefinitions that the network replaces, as namespace/name. A policy for
+                      one of them applies to the network.
+                    items:
+                      pattern: ^[-a-z0-9]{1,63}/[-.a-z0-9]{1,253}$
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: set
+                  mode:
+                    description: |-
+                      mode decides about pods that can bypass the rules with VFIO, RDMA, NET_ADMIN, NET_RAW or a privileged container.
+                      BestEffort, the default, reports them in the claim's status. Strict refuses them.
+                    enum:
+                    - BestEffort
+                    - Strict
+                    type: string
+                type: object
               policyRouting:
                 description: |-
                   policyRouting gives each device its own routing table for traffic from its addresses, so that two devices in one

@@ -1,0 +1,62 @@
+{{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
+{{- /* Copyright Authors of Cilium */ -}}
+{{- if and (include "network-driver.enabled" .) (.Values.networkPolicy).enabled }}
+{{- if not .Values.operator.enabled }}
+{{- fail "networkPolicy.enabled needs the operator: set operator.enabled=true" }}
+{{- end }}
+{{- $crd := .Files.Get "files/multinetworkpolicy-crd.yaml" | fromYaml }}
+{{- $existing := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" $crd.metadata.name }}
+{{- $annotated := dig "metadata" "annotations" dict $existing }}
+{{- $ours := and (eq (get $annotated "meta.helm.sh/release-name") .Release.Name) (eq (get $annotated "meta.helm.sh/release-namespace") .Release.Namespace) }}
+{{- if and (ne (toString .Values.networkPolicy.installCRD) "false") (or (not $existing) $ours) }}
+{{- $_ := set $crd.metadata "annotations" (include "network-driver.keep" . | fromYaml) }}
+{{- $_ := set $crd.metadata "labels" (include "network-driver.labels" . | fromYaml) }}
+---
+{{ toYaml $crd }}
+{{- end }}
+{{- range $component := list "agent" "operator" }}
+{{- $labels := include "network-driver.componentLabels" (dict "root" $ "component" $component) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: cilium-network-driver-policies-{{ $component }}
+  labels:
+    {{- $labels | nindent 4 }}
+rules:
+- apiGroups: [k8s.cni.cncf.io]
+  resources: [multi-networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverpeersets]
+{{- if eq $component "agent" }}
+  verbs: [get, list, watch]
+{{- else }}
+  verbs: [list, watch, create, update, delete]
+- apiGroups: [""]
+  resources: [pods, namespaces]
+  verbs: [list, watch]
+- apiGroups: [resource.k8s.io]
+  resources: [resourceclaims]
+  verbs: [list, watch]
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [create, patch]
+{{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: cilium-network-driver-policies-{{ $component }}
+  labels:
+    {{- $labels | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: cilium-network-driver-policies-{{ $component }}
+subjects:
+- kind: ServiceAccount
+  name: {{ (get $.Values $component).serviceAccount.name | quote }}
+  namespace: {{ $.Release.Namespace | quote }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package consumers
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// bypass returns how the container can get around network policy and how to prevent that, or "".
+func (c container) bypass() string {
+	switch {
+	case c.privileged:
+		return fmt.Sprintf("container %s is privileged: remove securityContext.privileged", c.name)
+	case c.has == netAdmin:
+		return fmt.Sprintf("container %s has NET_ADMIN: remove it from securityContext.capabilities.add", c.name)
+	case c.has == netRaw:
+		return fmt.Sprintf("container %s has NET_RAW: name it in securityContext.capabilities.drop", c.name)
+	}
+	return ""
+}
+
+// PolicyPod describes a pod with claims for network policy, and names a container that can bypass the rules.
+func (g *Guard) PolicyPod(uid kubetypes.UID) (pod netpolicy.Pod, bypass string, known bool) {
+	kept, _ := g.pods.of(uid)
+	for _, c := range kept.containers {
+		if bypass == "" && !c.idle {
+			bypass = c.bypass()
+		}
+	}
+	return kept.policy, bypass, len(kept.uses) > 0
+}
+
+// OnPodChange sets a function that gets the namespace of each changed pod with claims. Call it before [Guard.Follow].
+func (g *Guard) OnPodChange(changed func(namespace string)) { g.pods.changed = changed }
+
+// notify reports changed pods. The caller must not hold the store's lock.
+func (s *store) notify(pods ...any) {
+	for _, object := range pods {
+		if pod := object.(*corev1.Pod); s.changed != nil && len(usesOf(pod)) > 0 {
+			s.changed(pod.Namespace)
+		}
+	}
+}
+
+// checkStrictPolicy checks a starting container, which may have been added after its pod's claim was prepared.
+func checkStrictPolicy(pod spec, name string, row *tables.DRAAllocation) error {
+	if row.Enforcement() == nil {
+		return nil
+	}
+	bypass := fmt.Sprintf("the agent has not yet read the capabilities of container %s: wait for the next attempt", name)
+	if i := slices.IndexFunc(pod.containers, func(c container) bool { return c.name == name }); i >= 0 {
+		bypass = pod.containers[i].bypass()
+	}
+	return netpolicy.CheckStrict(row.Config.Network, row.Enforcement(), bypass)
+}

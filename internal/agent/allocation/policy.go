@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+// PolicyChanged reports that the network policy of interfaces in a namespace may be outdated.
+func (m *Manager) PolicyChanged(namespace string) {
+	rows, _ := m.Executor.Rows()
+	for _, row := range rows {
+		if row.ClaimNamespace == namespace && row.Enforcement() != nil {
+			for _, key := range keysOf(row, rows) {
+				m.enqueue(key, nil)
+			}
+		}
+	}
+}

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package claimstatus
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/util/truncate"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// policyOf returns the content of the condition PolicyEnforced, which only a device in a pod has.
+func policyOf(row *tables.DRAAllocation) deviceHealth {
+	if row.Attachment == nil || row.Policy.Reason == "" {
+		return deviceHealth{}
+	}
+	status := metav1.ConditionFalse
+	if row.Policy.Reason == netpolicy.ReasonEnforced {
+		status = metav1.ConditionTrue
+	}
+	return deviceHealth{status, row.Policy.Reason, truncate.UTF8(row.Policy.Message, maxMessageLen)}
+}

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package firewall
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+	"sigs.k8s.io/yaml"
+)
+
+var seeds = flag.Uint64("seeds", 25, "number of random sets of policies")
+
+func TestRandomPolicies(t *testing.T) {
+	s := newSegment(t, cluster)
+	verdicts := map[bool]int{}
+	for seed := range *seeds {
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s.tb = t
+			policies := randomPolicies(rand.New(rand.NewPCG(seed, 0)))
+			t.Log(strings.Join(policies, "\n"))
+			e := evaluator{s.namespaces, map[string][]networkingv1.NetworkPolicySpec{}}
+			for _, text := range policies {
+				var spec networkingv1.NetworkPolicySpec
+				require.NoError(t, yaml.UnmarshalStrict([]byte("{"+text[2:]+"}"), &spec))
+				e.policies[text[:1]] = append(e.policies[text[:1]], spec)
+			}
+			s.enforce(policies...)
+			s.requireAll(func(p probe) bool {
+				allowed := e.passes(p, "Egress") && e.passes(p, "Ingress")
+				verdicts[allowed]++
+				return allowed
+			})
+		}) {
+			return
+		}
+	}
+	t.Logf("%d probes allowed, %d denied", verdicts[true], verdicts[false])
+}
+
+func randomPolicies(r *rand.Rand) (policies []string) {
+	pick := func(choices ...string) string { return choices[r.IntN(len(choices))] }
+	list := func(most int, item func() string) string {
+		items := make([]string, r.IntN(most+1))
+		for i := range items {
+			items[i] = item()
+		}
+		return "[" + strings.Join(items, ", ") + "]"
+	}
+	selector := func(key string, values ...string) string {
+		return pick("{}", fmt.Sprintf("{matchLabels: {%s: %s}}", key, pick(values...)),
+			fmt.Sprintf("{matchExpressions: [{key: %s, operator: %s, values: [%s, %s]}]}",
+				key, pick("In", "NotIn"), pick(values...), pick(values...)),
+			fmt.Sprintf("{matchExpressions: [{key: %s, operator: %s}]}", pick(key, "other"), pick("Exists", "DoesNotExist")))
+	}
+	pods := func() string { return "podSelector: " + selector("pod", "a", "b", "c") }
+	namespaces := func() string { return "namespaceSelector: " + selector("ns", "x", "w", "z") }
+	block := func(all, base string, bits int) string {
+		cidr := func() string { return fmt.Sprintf("'%s%d/%d'", base, r.IntN(8), bits-r.IntN(3)) }
+		return fmt.Sprintf("ipBlock: {cidr: %s, except: %s}", pick(all, cidr()), list(2, cidr))
+	}
+	peer := func() string {
+		return "{" + pick(pods(), namespaces(), pods()+", "+namespaces(),
+			block("0.0.0.0/0", "192.0.2.", 32), block("'::/0'", "2001:db8::", 128)) + "}"
+	}
+	port := func() string {
+		first := 79 + r.IntN(4)
+		return "{" + pick("", "protocol: TCP, ", "protocol: UDP, ", "protocol: UDP, ", "protocol: SCTP, ") +
+			pick("", "port: web", "port: dns", fmt.Sprint("port: ", first),
+				fmt.Sprintf("port: %d, endPort: %d", first, first+r.IntN(3))) + "}"
+	}
+	rules := func(field string) string {
+		return list(3, func() string { return fmt.Sprintf("{%s: %s, ports: %s}", field, list(3, peer), list(3, port)) })
+	}
+	for range 2 + r.IntN(5) {
+		policies = append(policies, fmt.Sprintf("%s: %s, policyTypes: [%s], ingress: %s, egress: %s",
+			pick("x", "x", "w", "z"), pods(), pick("", "Ingress", "Egress", "Ingress, Egress"), rules("from"), rules("to")))
+	}
+	return policies
+}
+
+// evaluator applies the definition of NetworkPolicy to one probe. It must use neither package netpolicy nor the
+// libraries with which that package matches labels and addresses.
+type evaluator struct {
+	namespaces map[string]map[string]string
+	policies   map[string][]networkingv1.NetworkPolicySpec
+}
+
+func (e evaluator) passes(p probe, direction networkingv1.PolicyType) bool {
+	self, other, address := p.to, p.from, p.source
+	if direction == "Egress" {
+		self, other, address = p.from, p.to, p.target
+	}
+	inCIDR := func(cidr string) bool {
+		_, network, _ := net.ParseCIDR(cidr)
+		return network.Contains(address.AsSlice())
+	}
+	isPeer := func(peer networkingv1.NetworkPolicyPeer) bool {
+		switch {
+		case peer.IPBlock != nil:
+			return inCIDR(peer.IPBlock.CIDR) && !slices.ContainsFunc(peer.IPBlock.Except, inCIDR)
+		case other.namespace == "" || peer.PodSelector != nil && !selects(*peer.PodSelector, other.labels):
+			return false
+		case peer.NamespaceSelector == nil:
+			return other.namespace == self.namespace
+		}
+		return selects(*peer.NamespaceSelector, e.namespaces[other.namespace])
+	}
+	isPort := func(port networkingv1.NetworkPolicyPort) bool {
+		switch {
+		case string(ptr.Deref(port.Protocol, "TCP")) != p.protocol:
+			return false
+		case port.Port == nil:
+			return true
+		case port.Port.StrVal != "":
+			return p.to.namespace != "" && int(p.to.ports[p.protocol+"/"+port.Port.StrVal]) == p.port
+		}
+		return int(port.Port.IntVal) <= p.port && p.port <= int(ptr.Deref(port.EndPort, port.Port.IntVal))
+	}
+	isolated, allowed := false, false
+	try := func(of networkingv1.PolicyType, peers []networkingv1.NetworkPolicyPeer, ports []networkingv1.NetworkPolicyPort) {
+		allowed = allowed || of == direction &&
+			(len(peers) == 0 || slices.ContainsFunc(peers, isPeer)) && (len(ports) == 0 || slices.ContainsFunc(ports, isPort))
+	}
+	for _, spec := range e.policies[self.namespace] {
+		byDefault := len(spec.PolicyTypes) == 0 && (direction == "Ingress" || len(spec.Egress) > 0)
+		if !selects(spec.PodSelector, self.labels) || !byDefault && !slices.Contains(spec.PolicyTypes, direction) {
+			continue
+		}
+		isolated = true
+		for _, rule := range spec.Ingress {
+			try("Ingress", rule.From, rule.Ports)
+		}
+		for _, rule := range spec.Egress {
+			try("Egress", rule.To, rule.Ports)
+		}
+	}
+	return !isolated || allowed
+}
+
+func selects(selector metav1.LabelSelector, labels map[string]string) bool {
+	for key, value := range selector.MatchLabels {
+		if labels[key] != value {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(selector.MatchExpressions, func(r metav1.LabelSelectorRequirement) bool {
+		value, exists := labels[r.Key]
+		in := slices.Contains(r.Values, value)
+		return !map[string]bool{"In": in, "NotIn": !in, "Exists": exists, "DoesNotExist": !exists}[string(r.Operator)]
+	})
+}

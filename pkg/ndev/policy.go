@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/cli-runtime/pkg/genericclioptions"
+	"k8s.io/client-go/dynamic"
+
+	"github.com/cilium/networkdriver/internal/netpolicy/reach"
+	"github.com/cilium/networkdriver/pkg/clusterdevices"
+)
+
+func policyCommand(config *genericclioptions.ConfigFlags, print *printing) *cobra.Command {
+	return &cobra.Command{
+		Use:   "policy FROM TO PORT[/PROTOCOL]",
+		Short: "Explain whether network policy lets one pod connect to another",
+		Long: `Evaluates the MultiNetworkPolicies of both ends for each network and IP family that they share. FROM and TO
+are [NAMESPACE/]POD, or the address of a host outside the cluster. The command sends no packet. What you may not read is
+reported as unknown. The exit status is 0 if at least one path is allowed.`,
+		Example: `  kubectl ndev policy team-a/app team-b/db 5432
+  kubectl ndev policy app 192.0.2.53 53/UDP -o json`,
+		Args: cobra.ExactArgs(3),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			restConfig, err := config.ToRESTConfig()
+			if err != nil {
+				return err
+			}
+			var c reach.Cluster
+			if c.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace(); err != nil {
+				return err
+			}
+			if c.API, err = dynamic.NewForConfig(restConfig); err != nil {
+				return err
+			}
+			paths, err := c.Explain(cmd.Context(), args[0], args[1], args[2])
+			if err == nil {
+				err = print.policyPaths(cmd.OutOrStdout(), paths)
+			}
+			if err == nil && !slices.ContainsFunc(paths, func(p reach.Path) bool { return p.Verdict == reach.Allowed }) {
+				return errors.New("no path is known to be allowed")
+			}
+			return err
+		},
+	}
+}
+
+func (p *printing) policyPaths(w io.Writer, paths []reach.Path) error {
+	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&struct {
+		APIVersion string       `json:"apiVersion"`
+		Kind       string       `json:"kind"`
+		Paths      []reach.Path `json:"paths"`
+	}{clusterdevices.APIVersion, "PolicyVerdict", paths})
+	if err != nil {
+		return err
+	}
+	if printed, err := p.object(w, &unstructured.Unstructured{Object: content}); printed {
+		return err
+	}
+	describe := func(s reach.Side) string {
+		text := fmt.Sprintf("%s: %s", s.Verdict, s.Reason)
+		if len(s.Policies) > 0 {
+			text += " (" + strings.Join(s.Policies, ", ") + ")"
+		}
+		if s.Note != "" {
+			text += "; the agent reports: " + s.Note
+		}
+		return clusterdevices.Safe(text)
+	}
+	for _, path := range paths {
+		if _, err := fmt.Fprintf(w, "%s -> %s on network %s: %s\n  egress   %s\n  ingress  %s\n", path.From, path.To,
+			clusterdevices.Safe(path.Network), path.Verdict, describe(path.Egress), describe(path.Ingress)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

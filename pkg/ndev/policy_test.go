@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
+)
+
+func TestPolicyCommand(t *testing.T) {
+	api := newFakeAPI(t, os.DevNull)
+	add := func(resource, kind string, object runtime.Object) {
+		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
+		require.NoError(t, err)
+		content["apiVersion"], content["kind"] = "v1", kind
+		api.objects[resource] = append(api.objects[resource], &unstructured.Unstructured{Object: content})
+	}
+	for name, address := range map[string]string{"app": "192.0.2.1/24", "db": "192.0.2.2/24"} {
+		meta := metav1.ObjectMeta{Name: name, UID: kubetypes.UID(name), Labels: map[string]string{"team": name}}
+		add("namespaces", "Namespace", &corev1.Namespace{ObjectMeta: meta})
+		meta.Namespace = name
+		pod := &corev1.Pod{ObjectMeta: meta}
+		pod.Spec.Containers = []corev1.Container{{Ports: []corev1.ContainerPort{{Name: "sql", ContainerPort: 5432}}}}
+		add("pods", "Pod", pod)
+		add("resourceclaims", "ResourceClaim", &resourceapi.ResourceClaim{ObjectMeta: meta,
+			Status: claimtest.Status(t, pod, claimtest.Device{
+				Request: "net", Network: "blue", Interface: "net1", Allocated: []string{address},
+				Policy: &v2alpha1.PolicyEnforcement{},
+			})})
+	}
+	api.objects["multi-networkpolicies"] = []*unstructured.Unstructured{
+		policytest.Object(t, "db", "closed", "blue", "policyTypes: [Ingress, Egress]"),
+		policytest.Object(t, "db", "other", "red", "ingress: [{}]"),
+		policytest.Object(t, "db", "sql", "blue", "ingress: [{ports: [{port: sql}], "+
+			"from: [{namespaceSelector: {matchLabels: {team: app}}}, {ipBlock: {cidr: 10.0.0.0/8}}]}]"),
+	}
+	for _, c := range []struct {
+		from, to, port, denied, want string
+		allowed                      bool
+	}{
+		{"app/app", "db/db", "sql", "", "192.0.2.1 -> 192.0.2.2 on network blue: allowed\n" +
+			"  egress   allowed: no policy isolates the pod\n  ingress  allowed: a rule matches (db/sql)\n", true},
+		{"app/app", "db/db", "5432/udp", "", "no rule matches (db/closed, db/sql)", false},
+		{"db/db", "app/app", "80", "", "egress   denied", false},
+		{"10.1.1.1", "db/db", "5432", "", "a rule matches (db/sql)", true},
+		{"app/app", "db/db", "5432", "namespaces", "unknown: you may not read the labels of namespace app", false},
+		{"app/app", "db/db", "5432", "multi-networkpolicies", "unknown: you may not list", false},
+		{"app/app", "db/db", "5432", "pods", "read pod app/app", false},
+		{"app/app", "db/db", "65536", "", "neither in 1..65535", false},
+		{"app/app", "2001:db8::1", "80", "", "no addresses of one IP family", false},
+	} {
+		api.denied = map[string]bool{c.denied: true}
+		stdout, stderr, err := api.run("policy", c.from, c.to, c.port)
+		require.Contains(t, stdout+stderr, c.want)
+		require.Equal(t, c.allowed, err == nil, c)
+	}
+	stdout, _, err := api.run("policy", "app", "db/db", "sql", "-n", "app", "-o", "jsonpath={.paths[0].ingress.policies}")
+	require.NoError(t, err)
+	require.JSONEq(t, `["db/sql"]`, stdout)
+}
