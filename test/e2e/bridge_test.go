@@ -16,7 +16,10 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-const bridgeFiles = "test/e2e/testdata/bridge/"
+const (
+	bridgeFiles      = "test/e2e/testdata/bridge/"
+	applyBridgedPods = "kubectl apply -f " + bridgeFiles + "pods.yaml"
+)
 
 // TestLongBridge runs workloads that are written for Multus on the bridges of two nodes, without a convert step.
 func TestLongBridge(t *testing.T) {
@@ -37,10 +40,13 @@ ip link set `+lab.Uplink+` up master br0 && ip link set br0 up && bridge vlan ad
 	}
 	e.followLiveNADsPage()
 	idle := e.networks()
+	e.startBridgedPods()
+	e.runSteps([]step{{"Pods", (*T).checkBridgedPods}})
 	e.runSteps([]step{
-		{"Pods", (*T).startBridgedPods},
 		{"Install", func(e *T) { e.releaseInVLAN(10, "blue", "red") }},
 		{"Upgrade", func(e *T) { e.releaseInVLAN(20, "red", "blue") }},
+	})
+	e.runSteps([]step{
 		{"KilledAgent", func(e *T) {
 			e.killAgentOfBridge()
 			e.mustShell("helm uninstall app")
@@ -71,20 +77,22 @@ func (e *T) followLiveNADsPage() {
 }
 
 func (e *T) startBridgedPods() {
-	apply := "kubectl apply -f " + bridgeFiles + "pods.yaml"
 	e.eventually("the webhook", func() string {
-		if out, err := e.Shell(e.ctx, repository, apply, nil); err != nil {
+		if out, err := e.Shell(e.ctx, repository, applyBridgedPods, nil); err != nil {
 			return fmt.Sprint(out, e.events("blue"), e.events("local"), e.events("nic"))
 		}
 		return ""
 	})
 	e.waitRunning("blue", "red")
+}
+
+func (e *T) checkBridgedPods() {
 	ready := e.mustShell("kubectl wait --for=condition=Ready --timeout=1m pod/blue -o yaml")
 	assert.Contains(e, ready, multus.NetworkStatusAnnotation)
 	assert.NotContains(e, ready, "nodeAffinity", "a pod on shared parents keeps its nodeName")
 	assert.NotContains(e, fmt.Sprint(e.events("blue"), e.events("red")), "FailedResourceClaimCreation")
 	assert.Contains(e, e.mustInPod("red", "cat /proc/1/environ"), "PCIDEVICE_EXAMPLE_COM_NIC=0000:")
-	e.Log(e.mustShell(apply + "; kubectl get events --sort-by=.metadata.creationTimestamp"))
+	e.Log(e.mustShell(applyBridgedPods + "; kubectl get events --sort-by=.metadata.creationTimestamp"))
 	e.requireUnreachable("blue", e.reportedAddress("red", "default/red"))
 }
 
