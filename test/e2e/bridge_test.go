@@ -66,8 +66,8 @@ func (e *T) followLiveNADsPage() {
 		case b.Lang == docs.Shell:
 			e.mustShell("kubectl apply -f " + bridgeFiles + "cluster.yaml\n" + b.Text)
 		default:
-			e.mustShell(`helm install network-driver "$CHART" -n kube-system --set networkDriver.enabled=true -f - <<END` +
-				"\n" + b.Text + "\nEND" + rolledOut)
+			e.mustShell(`helm install network-driver "$CHART" -n kube-system --set networkDriver.enabled=true` +
+				" -f - <<END\n" + b.Text + "\nEND" + rolledOut)
 		}
 	}
 	e.mustShell("kubectl apply -f " + bridgeFiles + "networks.yaml")

@@ -51,7 +51,7 @@ func NewDefinition(nad manifest.Object, classes []resourceapi.DeviceClass, optio
 		return nil, errors.New(a.source.failure)
 	}
 	if a.needsNetwork() {
-		d.Network = a.spec.DeepCopy()
+		d.Network = c.networkObject(&network{attachments: []*attachment{a}}).Spec.DeepCopy()
 		d.Network.Pools = pools
 	}
 	for _, line := range a.source.report() {

@@ -71,7 +71,8 @@ func setup(shared manager.Manager, settings Settings, options controller.Options
 		return handler.EnqueueRequestsFromMapFunc(func(ctx context.Context, o client.Object) (all []reconcile.Request) {
 			nads := &unstructured.UnstructuredList{}
 			nads.SetGroupVersionKind(groupVersion.WithKind(kind + "List"))
-			if err := r.cache.List(ctx, nads, client.InNamespace(namespace(o)), client.UnsafeDisableDeepCopy); err != nil {
+			err := r.cache.List(ctx, nads, client.InNamespace(namespace(o)), client.UnsafeDisableDeepCopy)
+			if err != nil {
 				mgr.GetLogger().Error(err, "Cannot list NetworkAttachmentDefinitions")
 			}
 			for i := range nads.Items {
@@ -80,8 +81,8 @@ func setup(shared manager.Manager, settings Settings, options controller.Options
 			return all
 		})
 	}
-	users := handler.EnqueueRequestsFromMapFunc(func(_ context.Context, network client.Object) (all []reconcile.Request) {
-		for _, user := range usersOf(network) {
+	users := handler.EnqueueRequestsFromMapFunc(func(_ context.Context, n client.Object) (all []reconcile.Request) {
+		for _, user := range usersOf(n) {
 			all = append(all, reconcile.Request{NamespacedName: user})
 		}
 		return all
@@ -89,8 +90,8 @@ func setup(shared manager.Manager, settings Settings, options controller.Options
 	return builder.ControllerManagedBy(mgr).Named("multus-definitions").WithOptions(options).
 		For(newNAD()).
 		Watches(&resourceapi.ResourceClaimTemplate{}, &handler.EnqueueRequestForObject{}).
-		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, users, builder.WithPredicates(
-			predicate.Or[client.Object](predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{}))).
+		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, users, builder.WithPredicates(predicate.Or[client.Object](
+			predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{}))).
 		Watches(&resourceapi.DeviceClass{}, in(func(client.Object) string { return metav1.NamespaceAll })).
 		Watches(newNamespace(), in(client.Object.GetName), builder.WithPredicates(predicate.LabelChangedPredicate{})).
 		Complete(r)

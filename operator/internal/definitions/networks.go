@@ -38,7 +38,8 @@ func (r *reconciler) chooseNetwork(ctx context.Context, now *state, wanted *netw
 		return nil, fmt.Errorf("create its network: %w", err)
 	}
 	for i := range now.networks {
-		if n := &now.networks[i]; len(wanted.Subnets) > 0 && len(usersOf(n)) > 0 && sameSettings(n.Spec, defaulted.Spec) {
+		n := &now.networks[i]
+		if len(wanted.Subnets) > 0 && len(usersOf(n)) > 0 && sameSettings(n.Spec, defaulted.Spec) {
 			return n.DeepCopy(), nil
 		}
 	}
@@ -77,8 +78,8 @@ func (r *reconciler) allWant(ctx context.Context, nads []client.ObjectKey, wante
 	})
 }
 
-// checkOverlap refuses a network that would conflict with another one. In a conflict the older network wins, so a tenant
-// could otherwise disable a newer network by editing a NAD. The error does not name that network.
+// checkOverlap refuses a network that would conflict with another one. In a conflict the older network wins, so a
+// tenant could otherwise disable a newer network by editing a NAD. The error does not name that network.
 func (r *reconciler) checkOverlap(ctx context.Context, n *network, all []network) error {
 	nodes, segments := &nodeconfigs.List{}, l2segment.NewTable()
 	if err := r.nodeConfigs.List(ctx, nodes, client.UnsafeDisableDeepCopy); err != nil {

@@ -134,7 +134,8 @@ func (r *reconciler) apply(ctx context.Context, key client.ObjectKey, s *source)
 	if err := r.write(ctx, now, d); err != nil {
 		return err
 	}
-	r.report(s, corev1.EventTypeNormal, reasonConverted, fmt.Sprintf("New pods get generation %d", s.nad.GetGeneration()))
+	r.report(s, corev1.EventTypeNormal, reasonConverted,
+		fmt.Sprintf("New pods get generation %d", s.nad.GetGeneration()))
 	if len(d.Notes) > 0 {
 		r.report(s, corev1.EventTypeWarning, reasonChanged, strings.Join(d.Notes, "\n"))
 	}

@@ -3,8 +3,8 @@
 
 // Package parents allocates shares of macvlan, ipvlan and bridge parents for pods that bypass the scheduler.
 //
-// It never allocates an exclusive device, which the scheduler could give to another claim at the same time. For a share,
-// such a race only exceeds the parent's capacity, which the agent enforces.
+// It never allocates an exclusive device, which the scheduler could give to another claim at the same time. For a
+// share, such a race only exceeds the parent's capacity, which the agent enforces.
 package parents
 
 import (

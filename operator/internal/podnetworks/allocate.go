@@ -41,7 +41,8 @@ type allocationReconciler struct {
 }
 
 func addAllocationReconciler(ctx context.Context, mgr manager.Manager, objects client.Reader) error {
-	if err := mgr.GetFieldIndexer().IndexField(ctx, &resourceapi.ResourceClaim{}, nodeField, allocatedNodes); err != nil {
+	err := mgr.GetFieldIndexer().IndexField(ctx, &resourceapi.ResourceClaim{}, nodeField, allocatedNodes)
+	if err != nil {
 		return fmt.Errorf("index claims by node: %w", err)
 	}
 	return builder.ControllerManagedBy(mgr).Named("multus-allocation").WithOptions(controllerOptions()).

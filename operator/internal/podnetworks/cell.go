@@ -8,7 +8,7 @@
 //
 //  1. A mutating webhook, which every replica serves, derives a template from the labeled one and the pod's values. It
 //     adds an entry with that template's name to the pod.
-//  2. The webhook or the leader creates the template in the pod's namespace. The leader deletes it when no pod names it.
+//  2. The webhook or the leader creates the template in the pod's namespace. The leader deletes unused ones.
 //  3. Kubernetes creates the claim. The pod stays Pending until then, so it never starts without its networks.
 //  4. The scheduler allocates the claim, or the leader does if the pod has kept its spec.nodeName.
 //  5. The leader copies what the agent reports in the claim to the annotation k8s.v1.cni.cncf.io/network-status, and
@@ -94,7 +94,7 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.StringSlice("network-driver-multus-namespaces", c.NetworkDriverMultusNamespaces,
 		"Namespaces in which a DaemonSet of Multus makes the webhook refuse annotated pods")
 	flags.String("network-driver-nad-namespaces", c.NetworkDriverNADNamespaces,
-		"Label selector of the namespaces whose NetworkAttachmentDefinitions are converted continuously; empty means none")
+		"Label selector of the namespaces whose NetworkAttachmentDefinitions stay converted; empty means none")
 	flags.Bool("network-driver-nad-isolation", c.NetworkDriverNADIsolation,
 		"Restrict such a definition to the pods of its namespace, unless that is the namespace default")
 }

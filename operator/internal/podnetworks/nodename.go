@@ -66,8 +66,8 @@ func isScheduledTo(pod *corev1.Pod, node string) bool {
 		return false
 	}
 	required := affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution
-	return required != nil &&
-		slices.ContainsFunc(required.NodeSelectorTerms, func(t corev1.NodeSelectorTerm) bool { return requiresNode(t, node) })
+	return required != nil && slices.ContainsFunc(required.NodeSelectorTerms,
+		func(t corev1.NodeSelectorTerm) bool { return requiresNode(t, node) })
 }
 
 func requiresNode(term corev1.NodeSelectorTerm, node string) bool {

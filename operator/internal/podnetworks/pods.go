@@ -23,7 +23,9 @@ type ownClaim struct {
 }
 
 // generatedClaims returns a pod's generated claims, once Kubernetes has created them all.
-func generatedClaims(ctx context.Context, c client.Reader, pod *corev1.Pod) (claims []ownClaim, complete bool, _ error) {
+func generatedClaims(
+	ctx context.Context, c client.Reader, pod *corev1.Pod,
+) (claims []ownClaim, complete bool, _ error) {
 	statuses := pod.Status.ResourceClaimStatuses
 	for _, entry := range pod.Spec.ResourceClaims {
 		if !plan.IsGenerated(entry) {

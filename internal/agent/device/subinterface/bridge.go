@@ -113,7 +113,7 @@ func (p port) ensureBridge(h *rtlink.Conn) (*netlink.Bridge, error) {
 	}
 	if err == nil && p.needsFiltering() && !filtersVLANs(bridge) {
 		if err := bridgeport.EnableVLANFiltering(h, bridge.Index); err != nil {
-			return nil, fmt.Errorf("turn on VLAN filtering of %s, which needs CONFIG_BRIDGE_VLAN_FILTERING: %w", name, err)
+			return nil, fmt.Errorf("filter the VLANs of %s, which needs CONFIG_BRIDGE_VLAN_FILTERING: %w", name, err)
 		}
 		bridge.VlanFiltering = new(true)
 	}

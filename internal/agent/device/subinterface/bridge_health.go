@@ -66,7 +66,8 @@ func (m bridgeManager) Check(_ context.Context, devices []types.Prepared) []erro
 	drifts := m.eachPort(devices, func(_ int, o observedPort) error { return o.drift() })
 	for i, drift := range drifts {
 		if l, ok := device.From(devices[i].Device).(*link); ok && drift != nil {
-			drifts[i] = device.RepairableDrift{Reason: drift.Error(), Cause: drift, Repair: port{l, devices[i].Config}.repair}
+			p := port{l, devices[i].Config}
+			drifts[i] = device.RepairableDrift{Reason: drift.Error(), Cause: drift, Repair: p.repair}
 		}
 	}
 	return drifts
