@@ -187,5 +187,6 @@ func Digest(nad manifest.Object) string {
 	if json.Unmarshal([]byte(config), &parsed) == nil {
 		config = fmt.Sprint(parsed) // The keys of maps are printed in order.
 	}
-	return shortHash(config + nad.Text("metadata", "annotations", multus.ResourceNameAnnotation))
+	return shortHash(config + nad.Text("metadata", "annotations", multus.ResourceNameAnnotation) +
+		nad.Text("metadata", "annotations", multus.PolicyAnnotation))
 }

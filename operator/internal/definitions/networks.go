@@ -4,6 +4,7 @@
 package definitions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -46,8 +48,27 @@ func (r *reconciler) chooseNetwork(ctx context.Context, now *state, wanted *netw
 	if len(now.joined) > 0 && r.allWant(ctx, othersOf(now.joined[0], now.key), wanted) {
 		present := now.joined[0].DeepCopy()
 		chosen.ObjectMeta, chosen.Spec.NamespaceSelector = present.ObjectMeta, present.Spec.NamespaceSelector
+		if old, next := present.Spec.Policy, chosen.Spec.Policy; old != nil && next != nil {
+			next.Attachments = sets.List(sets.New(old.Attachments...).Insert(next.Attachments...))
+		}
 	}
 	return chosen, r.checkOverlap(ctx, chosen, now.networks)
+}
+
+// checkPolicy refuses a change that would end or weaken the enforcement of policies, which an administrator or
+// kubectl ndev convert may have turned on. wanted is nil if the NAD needs no network.
+func (s *state) checkPolicy(wanted *networkSpec) error {
+	mode := ""
+	if wanted != nil && wanted.Policy != nil {
+		mode = wanted.Policy.Mode
+	}
+	for _, n := range s.joined {
+		if p := n.Spec.Policy; p != nil && (mode == "" || p.Mode == v2alpha1.PolicyStrict && mode != p.Mode) {
+			return fmt.Errorf("its network enforces policies; add the annotation %s=%s, or ask an administrator to "+
+				"change the network's spec.policy", multus.PolicyAnnotation, cmp.Or(p.Mode, v2alpha1.PolicyBestEffort))
+		}
+	}
+	return nil
 }
 
 // freeName returns a name that reveals nothing about the NAD. A recreated NAD gets the same name, and so the addresses

@@ -148,6 +148,9 @@ func (r *reconciler) write(ctx context.Context, now *state, d *convert.Definitio
 		return errors.New("a ResourceClaimTemplate with its name is managed by someone else; " +
 			"delete that template, or apply the output of kubectl ndev convert again")
 	}
+	if err := now.checkPolicy(d.Network); err != nil {
+		return err
+	}
 	var chosen *network
 	name := ""
 	if d.Network != nil {
