@@ -29,6 +29,12 @@ func (c *Conn) Routes(family int, filter *netlink.Route, mask uint64) ([]netlink
 		func(h *netlink.Handle) ([]netlink.Route, error) { return h.RouteListFiltered(family, filter, mask) })
 }
 
+// Neighbors returns the IPv4 and IPv6 neighbors of a link.
+func (c *Conn) Neighbors(index int) ([]netlink.Neigh, error) {
+	return list(c, "neighbors",
+		func(h *netlink.Handle) ([]netlink.Neigh, error) { return h.NeighList(index, netlink.FAMILY_ALL) })
+}
+
 // Rules returns the routing rules of a family.
 func (c *Conn) Rules(family int) ([]netlink.Rule, error) {
 	return list(c, "rules", func(h *netlink.Handle) ([]netlink.Rule, error) { return h.RuleList(family) })

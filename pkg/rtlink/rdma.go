@@ -115,3 +115,15 @@ func (r *RDMA) RemoveSoft(name string) error {
 	}
 	return nil
 }
+
+// RDMAUsers returns the number of user contexts of each RDMA device in the calling thread's namespace, by name.
+func RDMAUsers() (map[string]uint64, error) {
+	users := map[string]uint64{}
+	return users, retry(func() error {
+		devices, err := netlink.RdmaResourceList()
+		for _, d := range devices {
+			users[d.Name] = d.RdmaResourceSummaryEntries["ctx"]
+		}
+		return err
+	})
+}

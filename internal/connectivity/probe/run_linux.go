@@ -6,6 +6,7 @@ package probe
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"os"
 	"slices"
@@ -15,6 +16,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 const (
@@ -28,7 +31,12 @@ func Run(r Request) (Response, error) {
 	if err != nil {
 		return Response{}, fmt.Errorf("find interface %q: %w", r.Interface, err)
 	}
-	link, err := readLink(device)
+	conn, err := rtlink.DialPath(slog.New(slog.DiscardHandler), "")
+	if err != nil {
+		return Response{}, err
+	}
+	defer conn.Close()
+	link, err := readLink(conn, device)
 	if err != nil {
 		return Response{}, fmt.Errorf("read interface %s: %w", r.Interface, err)
 	}
@@ -47,8 +55,8 @@ func Run(r Request) (Response, error) {
 		running.Go(func() { results[i].Largest = sockets[i].largest(t.MTU, r.Wait) })
 	}
 	running.Wait()
-	neighbors, err := netlink.NeighList(device.Attrs().Index, netlink.FAMILY_ALL)
-	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+	neighbors, err := conn.Neighbors(device.Attrs().Index)
+	if err != nil {
 		return Response{}, fmt.Errorf("list the neighbors of %s: %w", r.Interface, err)
 	}
 	for i, t := range r.Targets {
@@ -59,9 +67,9 @@ func Run(r Request) (Response, error) {
 	return Response{link, results}, nil
 }
 
-func readLink(device netlink.Link) (Link, error) {
+func readLink(conn *rtlink.Conn, device netlink.Link) (Link, error) {
 	link := Link{MTU: min(device.Attrs().MTU, maxSize)}
-	addresses, err := netlink.AddrList(device, netlink.FAMILY_ALL)
+	addresses, err := conn.Addrs(device.Attrs().Index)
 	if err != nil {
 		return link, err
 	}
@@ -70,7 +78,7 @@ func readLink(device netlink.Link) (Link, error) {
 			link.Addresses = append(link.Addresses, prefix)
 		}
 	}
-	routes, err := netlink.RouteListFiltered(netlink.FAMILY_ALL,
+	routes, err := conn.Routes(netlink.FAMILY_ALL,
 		&netlink.Route{LinkIndex: device.Attrs().Index, Type: unix.RTN_UNICAST},
 		netlink.RT_FILTER_OIF|netlink.RT_FILTER_TYPE|netlink.RT_FILTER_TABLE)
 	for _, r := range routes {

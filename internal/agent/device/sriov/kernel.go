@@ -156,14 +156,7 @@ func (k rtnetlink) CheckUnshared(ctx context.Context, index int, searched []netn
 	})
 }
 
-func (rtnetlink) RDMAUsers() (map[string]uint64, error) {
-	devices, err := netlink.RdmaResourceList()
-	users := map[string]uint64{}
-	for _, d := range devices {
-		users[d.Name] = d.RdmaResourceSummaryEntries["ctx"]
-	}
-	return users, err
-}
+func (rtnetlink) RDMAUsers() (map[string]uint64, error) { return rtlink.RDMAUsers() }
 
 func (k rtnetlink) Shared(ctx context.Context, searched []netnamespace.ID) (shared map[int]string, err error) {
 	err = k.with(func(host *nic.Place) error {
