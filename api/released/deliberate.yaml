@@ -333,3 +333,14 @@
     the validation rule "isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked() || self.matches('^[^ -]+ *-
     *[^ -]+$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^ -]+$'))" is new or changed
   reason: The rule accepts more, so that it fits the cost budget with 256 subnets. The operator checks the rest.
+- from: v0.3.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec.interface.sysctlIPv6
+  what: >-
+    the validation rule "self.all(k, k in ['accept_dad', 'accept_ra', 'accept_ra_defrtr', 'accept_ra_pinfo',
+    'accept_ra_rt_info_max_plen', 'accept_ra_rt_info_min_plen', 'accept_ra_rtr_pref', 'accept_redirects',
+    'accept_source_route', 'addr_gen_mode', 'autoconf', 'dad_transmits', 'disable_ipv6', 'forwarding', 'hop_limit',
+    'ignore_routes_with_linkdown', 'keep_addr_on_down', 'ndisc_notify', 'proxy_ndp', 'router_solicitations',
+    'use_tempaddr'])" is new or changed
+  reason: The rule accepts three more sysctls.

@@ -114,7 +114,7 @@ func (h Host) Restore(ctx context.Context, link netlink.Link, c *Config, setting
 				"nic", link.Attrs().Name, "part", part, "error", err)
 		}
 	}
-	warn("sysctls", c.restoreSysctls(ctx, conn, link, h.Sysctls))
+	warn("sysctls", c.RestoreSysctls(ctx, conn, link, h.Sysctls))
 	if err := c.AddAddresses(conn, link); err != nil {
 		return errors.Join(err, h.Place.RestoreSettings(link, settings))
 	}

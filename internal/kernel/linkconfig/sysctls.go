@@ -126,10 +126,10 @@ func hasOwnSecret(root, ifName string) bool {
 	return mode == stablePrivacy && secret != usual
 }
 
-// restoreSysctls restores the sysctls and the IPv6 token of a link that is back on the host. It continues after a
-// failure. Call it before adding addresses: the link has come up with the default sysctls, so restoreSysctls may
+// RestoreSysctls restores the sysctls and the IPv6 token of a link that is back on the host. It continues after a
+// failure. Call it before adding addresses: the link has come up with the default sysctls, so RestoreSysctls may
 // have to restart IPv6 on the link to remove what the kernel has configured since then.
-func (c *Config) restoreSysctls(ctx context.Context, conn *rtlink.Conn, link netlink.Link, root string) error {
+func (c *Config) RestoreSysctls(ctx context.Context, conn *rtlink.Conn, link netlink.Link, root string) error {
 	attrs := link.Attrs()
 	file := func(key string) string { return sysctlPath(root, attrs.Name, key) }
 	token, err := readToken(conn, attrs.Index)
