@@ -207,7 +207,7 @@ var areas = []area{
 	{
 		name: "bridge", tier: long, tests: []string{"TestLongBridge"},
 		paths: []string{
-			devices + "subinterface/bridge", "internal/kernel/bridgeport/", "operator/internal/definitions/",
+			devices + "subinterface/bridge*.go", "internal/kernel/bridgeport/", "operator/internal/definitions/",
 			"operator/internal/parents/", "Documentation/live-nads.md",
 		},
 	},
