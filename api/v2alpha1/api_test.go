@@ -270,6 +270,9 @@ func testAPINames(t *testing.T, config *rest.Config) {
 	require.Equal(t, map[string][]string{
 		"ciliumnetworkdriveraddresses":             {"ndaddr"},
 		"ciliumnetworkdriverguidblocks":            {"ndguid"},
+		"ciliumnetworkdriverpeersets":              {"ndpeers"},
+		"ciliumnetworkdriverprefixsets":            {"ndprefix"},
+		"ciliumnetworkdriverprefixsets/status":     nil,
 		"ciliumnetworkdrivernetworks":              {"ndnet"},
 		"ciliumnetworkdrivernetworks/status":       nil,
 		"ciliumnetworkdrivernodeconfigs":           {"ndnc"},

@@ -5,6 +5,7 @@ package chart
 
 import (
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -76,6 +77,16 @@ func TestNoValue(t *testing.T) {
 			without := map[string]any{name: nil}
 			for _, outer := range slices.Backward(path) {
 				without = map[string]any{outer: without}
+			}
+			// The values of release 0.3.0 lack these two policies, which must then be on.
+			if slices.Equal(path, []string{"admissionPolicies"}) && (name == "configs" || name == "operator") {
+				on := map[string]any{"enabled": true}
+				without["networkDriver"] = on
+				want, wantErr := Render(map[string]any{"networkDriver": on}, Options{})
+				got, err := Render(without, Options{})
+				require.NoError(t, errors.Join(wantErr, err), here)
+				require.Equal(t, want, got, here)
+				continue
 			}
 			_, err := Render(without, Options{})
 			if mayLack[name] {

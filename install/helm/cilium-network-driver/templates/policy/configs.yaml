@@ -1,6 +1,6 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
-{{- if and (include "network-driver.enabled" .) .Values.admissionPolicies.configs }}
+{{- if and (include "network-driver.enabled" .) (dig "configs" true .Values.admissionPolicies) }}
 {{- $labels := include "network-driver.labels" . }}
 ---
 # Under a foreign CRD, any write would permanently drop the restrictions of a config's pools. The driver's CRDs have a

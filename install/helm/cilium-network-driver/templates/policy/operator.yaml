@@ -1,6 +1,6 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
-{{- if and (include "network-driver.enabled" .) .Values.operator.enabled .Values.admissionPolicies.operator }}
+{{- if and (include "network-driver.enabled" .) .Values.operator.enabled (dig "operator" true .Values.admissionPolicies) }}
 {{- $labels := include "network-driver.componentLabels" (dict "root" . "component" "operator") }}
 ---
 # RBAC grants the operator these resources in all namespaces. This policy limits it to the objects with its labels.
