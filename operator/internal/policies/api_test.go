@@ -29,6 +29,7 @@ import (
 	"github.com/cilium/networkdriver/operator/internal/apitest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // installedRules is a firewall that keeps the rules of each network namespace.
@@ -40,6 +41,11 @@ func (r installedRules) Install(netns string, table firewall.Table) (firewall.Ge
 	r[netns] = table.Rules
 	return 1, nil
 }
+
+// linked is a device with a kernel interface.
+type linked struct{ types.Device }
+
+func (linked) Link() nic.Identity { return nic.PCI("0000:03:10.0") }
 
 // join creates a pod with the label role=name, and a claim that is prepared on the network blue.
 func join(t *testing.T, c *apitest.Cluster, name, address string) (*corev1.Pod, *tables.DRAAllocation) {
@@ -61,7 +67,7 @@ func join(t *testing.T, c *apitest.Cluster, name, address string) (*corev1.Pod, 
 		claimtest.Device{Request: "net", Network: "blue", Allocated: []string{address}, Policy: joined.Policy})
 	require.NoError(t, c.Status().Update(t.Context(), claim))
 	return pod, &tables.DRAAllocation{
-		ClaimNamespace: pod.Namespace, PodName: name, PodUID: pod.UID, PreparedDevice: inventorytest.VF(0),
+		ClaimNamespace: pod.Namespace, PodName: name, PodUID: pod.UID, PreparedDevice: linked{inventorytest.VF(0)},
 		Config: types.DeviceConfig{Network: "blue", Joined: joined},
 	}
 }
