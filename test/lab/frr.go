@@ -4,9 +4,11 @@
 package lab
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"os/user"
@@ -18,6 +20,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 	vnetns "github.com/vishvananda/netns"
+	kubewait "k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/cilium/networkdriver/test/lab/internal/netns"
 	"github.com/cilium/networkdriver/test/lab/internal/proc"
@@ -187,8 +190,21 @@ func (r *Rail) startFRR(leaf string, number int, port string, gateways []netip.P
 		}
 		r.daemons = append(r.daemons, process)
 		r.undo = append(r.undo, func() error { return process.Stop(time.Second) })
+		if err := awaitZebra(filepath.Join(dir, "zserv")); err != nil {
+			return fmt.Errorf("waiting for zebra's socket: %w\n%s", err, r.Log())
+		}
 	}
 	return nil
+}
+
+// awaitZebra waits until zebra listens. A bgpd that starts earlier opens its sessions without knowing the interfaces,
+// and then permanently discards their IPv6 routes.
+func awaitZebra(socket string) error {
+	return kubewait.PollUntilContextTimeout(context.Background(), 20*time.Millisecond, time.Minute, true,
+		func(context.Context) (bool, error) {
+			conn, err := net.Dial("unix", socket)
+			return err == nil && conn.Close() == nil, nil
+		})
 }
 
 // chownToFRR gives a directory to the user that FRR's daemons change to.

@@ -81,7 +81,12 @@ func TestRailsThroughFRR(t *testing.T) {
 		}
 		routers := &lab.Rail{}
 		require.NoError(t, routers.Start(links))
-		t.Cleanup(func() { assert.NoError(t, routers.Stop()) })
+		t.Cleanup(func() {
+			if t.Failed() {
+				t.Log(routers.Log())
+			}
+			assert.NoError(t, routers.Stop())
+		})
 	}
 	require.Len(t, addresses[1], 4)
 	for i, to := range addresses[1] {
