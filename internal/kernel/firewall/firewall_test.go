@@ -178,7 +178,8 @@ func TestLabStacks(t *testing.T) {
 	vrf := []string{"link add name red up type vrf table 10", "link set net1 master red"}
 	for name, stack := range map[string][]string{
 		"plain": plain, "bond": bond, "vrf": append(plain, vrf...), "bond in vrf": append(bond, vrf...),
-		"macvlan": {"link set lower up", "link add net1 link lower type macvlan"},
+		// Unlike a real parent, this one is in the pod, where it would answer ARP requests for net1.
+		"macvlan": {"link set lower up arp off", "link add net1 link lower type macvlan"},
 		"ipvlan":  {"link set lower up", "link add net1 link lower type ipvlan mode l2"},
 	} {
 		t.Run(name, func(t *testing.T) {
