@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
@@ -55,16 +56,18 @@ cat /sys/class/net/` + bond + `/bonding/slaves`
 const (
 	kindManagers = `
     netdev: {enabled: true}
+    bridge: {enabled: true, parents: [{ifName: br-pods, create: true}]}
     macvlan: {enabled: true, parents: [{ifName: PF, mode: bridge, links: LINKS}]}
     ipvlan: {enabled: true, parents: [{ifName: ` + bond + `, mode: L2, links: LINKS}]}`
 	kindPools = `
   - {name: netdev, filter: {deviceManagers: [netdev], ifNames: [` + lab.Uplink2 + `], policyRouted: true}}
+  - {name: bridge, filter: {deviceManagers: [bridge]}}
   - {name: macvlan, filter: {deviceManagers: [macvlan]}}
   - {name: ipvlan, filter: {deviceManagers: [ipvlan]}}`
 )
 
-// kindTemplate is a format for a DeviceClass and a claim template. Its arguments are the name, the pool and the
-// parameters.
+// kindTemplate is a format for a DeviceClass and a claim template. Its arguments are the name, the pool, the
+// parameters and the number of devices.
 const kindTemplate = `
 ---
 apiVersion: resource.k8s.io/v1
@@ -75,7 +78,7 @@ spec: {selectors: [{cel: {expression: 'device.driver == "DRIVER" && device.attri
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata: {name: %[1]s, namespace: NAMESPACE}
-spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: %[2]s}}],
+spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: %[2]s, count: %[4]d}}],
   config: [{opaque: {driver: DRIVER, parameters: {podIfName: net0, %[3]s}}}]}}}
 `
 
@@ -100,11 +103,11 @@ func withKinds(manifest string) string {
 	return strings.Replace(manifest, pools, managers+pools+kindPools, 1) +
 		fmt.Sprintf(kindNetwork, netMacvlan, "macvlan", macvlanVLAN, "10.6.0") +
 		fmt.Sprintf(kindNetwork, netIPvlan, "ipvlan", 0, "10.4.0") +
-		fmt.Sprintf(kindTemplate, physicalNIC, "netdev", "keepAddresses: true") +
-		fmt.Sprintf(kindTemplate, netMacvlan, "macvlan", "network: "+netMacvlan) +
-		fmt.Sprintf(kindTemplate, netIPvlan, "ipvlan", "network: "+netIPvlan) +
-		fmt.Sprintf(kindTemplate, "macvlan", "macvlan", fmt.Sprint("vlan: ", firstVLAN)) +
-		fmt.Sprintf(kindTemplate, "ipvlan", "ipvlan", "addresses: [10.4.0.2/24]")
+		fmt.Sprintf(kindTemplate, physicalNIC, "netdev", "keepAddresses: true", 1) +
+		fmt.Sprintf(kindTemplate, netMacvlan, "macvlan", "network: "+netMacvlan, 1) +
+		fmt.Sprintf(kindTemplate, netIPvlan, "ipvlan", "network: "+netIPvlan, 1) +
+		fmt.Sprintf(kindTemplate, "macvlan", "macvlan", fmt.Sprint("vlan: ", firstVLAN), 1) +
+		fmt.Sprintf(kindTemplate, "ipvlan", "ipvlan", "addresses: [10.4.0.2/24]", 1) + featureObjects()
 }
 
 // kindPods cover each kind of device. Two of the pods have macvlan subinterfaces in the same VLAN.
@@ -118,36 +121,42 @@ var kindPoints = []crashpoint.Point{
 	crashpoint.SetupAfter, crashpoint.AttachMoved, crashpoint.DetachMoved, crashpoint.FreeBefore, crashpoint.FreeAfter,
 }
 
-// kindJobs returns the faults for physical NICs and subinterfaces. A crash point fires only for the first device that
-// reaches it, so each kind of device has its own job.
+// kindJobs returns the faults for physical NICs and subinterfaces.
 func kindJobs() []job {
-	var jobs []job
+	return inKindsCluster("kinds", slices.Concat(
+		killJobs(physicalNIC, "physical NIC", 0, kindPoints), killJobs(netMacvlan, "macvlan", 1, kindPoints),
+		killJobs(netIPvlan, "ipvlan", 2, kindPoints), podJobs("all kinds", kindPods),
+		[]job{{fault: "30 pods", description: "all kinds, churn", rounds: 1, run: kindChurn}}))
+}
+
+// killJobs kills the agent at each point under one pod, because a crash point fires only for the first device that
+// reaches it. The offset varies the pods' shapes.
+func killJobs(template, description string, offset int, points []crashpoint.Point) (jobs []job) {
 	for i, p := range places {
-		if !slices.Contains(kindPoints, p.point) {
-			continue
-		}
-		for k, of := range []struct{ template, description string }{{physicalNIC, "physical NIC"},
-			{netMacvlan, "macvlan"}, {netIPvlan, "ipvlan"}} {
-			jobs = append(jobs, job{fault: kill, description: of.description + ", " + p.description, rounds: 4,
+		if slices.Contains(points, p.point) {
+			jobs = append(jobs, job{fault: kill, description: description + ", " + p.description, rounds: 4,
 				run: func(ctx context.Context, b *bench, number int) error {
 					return b.interrupt(ctx, p, kill, number,
-						[]kind{{template: of.template, shape: shapes[(i+k+number)%len(shapes)]}})
+						[]kind{{template: template, shape: shapes[(i+offset+number)%len(shapes)]}})
 				}})
 		}
 	}
-	jobs = append(jobs,
-		job{fault: "pods deleted by force", description: "all kinds, agent down", rounds: 3,
-			run: forcedDeletion(true, 0, kindPods)},
-		job{fault: "sandbox killed", description: "all kinds, agent up", rounds: 3,
-			run: recreateSandboxes(false, kindPods)},
-		job{fault: "sandbox killed", description: "all kinds, agent down", rounds: 3,
-			run: recreateSandboxes(true, kindPods)},
-		job{fault: "30 pods", description: "all kinds, churn", rounds: 1, run: kindChurn},
-		job{fault: "power cut", description: "all kinds, while pods run", rounds: 1,
-			run: rebooted((*lab.Node).Reset, kindPods)},
-	)
+	return jobs
+}
+
+// podJobs returns the faults that hit all of the pods at once.
+func podJobs(of string, pods []kind) []job {
+	return []job{
+		{fault: "pods deleted by force", description: of + ", agent down", rounds: 3, run: forcedDeletion(true, 0, pods)},
+		{fault: "sandbox killed", description: of + ", agent up", rounds: 3, run: recreateSandboxes(false, pods)},
+		{fault: "sandbox killed", description: of + ", agent down", rounds: 3, run: recreateSandboxes(true, pods)},
+		{fault: "power cut", description: of + ", while pods run", rounds: 1, run: rebooted((*lab.Node).Reset, pods)},
+	}
+}
+
+func inKindsCluster(group string, jobs []job) []job {
 	for i := range jobs {
-		jobs[i].group, jobs[i].kinds = "kinds", true
+		jobs[i].group, jobs[i].kinds = group, true
 	}
 	return jobs
 }
@@ -161,13 +170,19 @@ func kindChurn(ctx context.Context, b *bench, _ int) error {
 	})
 }
 
-// booted recreates the directories and the NIC configuration that a reboot removes.
+// booted recreates the directories and the NIC configuration that a reboot removes, and starts the operator.
 func (b *bench) booted(ctx context.Context) error {
 	_, err := b.node.Run(ctx, "mkdir -p "+seenDir+" "+crashDir)
-	if err == nil && b.kinds {
-		_, err = b.node.Run(ctx, configureNICs)
+	if err != nil || !b.kinds {
+		return err
 	}
-	return err
+	if _, err := b.node.Run(ctx, configureNICs); err != nil {
+		return err
+	}
+	if state, err := b.node.Process(ctx, deploy.Operator); err == nil && state.Running {
+		return nil
+	}
+	return b.StartOperator(ctx, b.node, policiesFlag)
 }
 
 // nics returns the output of showNICs, or an empty string if the bench has no physical NIC or parents.
@@ -177,6 +192,9 @@ func (b *bench) nics(ctx context.Context) (string, error) {
 	}
 	return b.node.Run(ctx, showNICs)
 }
+
+const showInterface = "ip -d address show dev " + ifName + "; ip route show table all; ip rule; " +
+	"echo members: $(ip -o link show master " + ifName + " | wc -l)"
 
 // lacks describes what is missing from a pod's device, or returns an empty string. A physical NIC must have its
 // addresses and routes. A subinterface must have its address and the parent that puts it in the right VLAN.
@@ -194,7 +212,11 @@ func (b *bench) lacks(ctx context.Context, pod string) string {
 	case strings.Contains(pod, netIPvlan):
 		want, parent = []string{"ipvlan mode l2", "inet 10.4.0.1"}, bond
 	default:
-		return ""
+		i := slices.IndexFunc(features, func(f feature) bool { return strings.Contains(pod, f.template) })
+		if i < 0 {
+			return ""
+		}
+		want = slices.Clone(features[i].shows)
 	}
 	if parent != "" {
 		index, err := b.node.Run(ctx, "cat /sys/class/net/"+parent+"/ifindex")
@@ -203,7 +225,7 @@ func (b *bench) lacks(ctx context.Context, pod string) string {
 		}
 		want = append(want, ifName+"@if"+index+":")
 	}
-	out, err := b.inPod(ctx, pod, "ip -d address show dev "+ifName+"; ip route show table all; ip rule")
+	out, err := b.inPod(ctx, pod, showInterface)
 	if err != nil {
 		return err.Error()
 	}

@@ -12,12 +12,11 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -92,6 +91,9 @@ func (b *bench) create(ctx context.Context, name string, k kind) error {
 	look := "cd /sys/class/net && echo *"
 	if template == "vfio" {
 		look = "cd /dev/vfio && echo * | sed 's/[0-9][0-9]* vfio/" + ifName + "/'"
+	}
+	if template == netPolicy {
+		look = isFiltered + " && " + look + " || echo no filtered interface"
 	}
 	container := func(of, then string, lists bool) corev1.Container {
 		c := corev1.Container{

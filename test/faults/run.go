@@ -57,6 +57,13 @@ func tryInCluster(ctx context.Context, o options, kinds bool, jobs []job, r *rep
 	if err != nil {
 		return err
 	}
+	if kinds {
+		server, failure := serveFeatures(ctx, c, cluster.State)
+		if failure != nil {
+			return failure
+		}
+		defer func() { err = errors.Join(err, server.Stop()) }()
+	}
 	var benches []*bench
 	for _, n := range l.Nodes() {
 		b := newBench(c, n, o)

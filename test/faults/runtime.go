@@ -226,6 +226,7 @@ func recreateSandboxes(agentDown bool, pods []kind) func(context.Context, *bench
 		}
 		for _, row := range rows {
 			if mine[row.Pod] {
+				delete(mine, row.Pod) // a bond has several rows
 				if _, err := b.node.Run(ctx, "ctr -n k8s.io tasks kill -s SIGKILL "+row.Sandbox); err != nil {
 					return err
 				}

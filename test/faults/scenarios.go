@@ -30,6 +30,8 @@ use the Helm chart, without its startup and readiness probes.`},
 	{"kinds", "Physical NICs and subinterfaces", `These rounds use a physical NIC that keeps its IP addresses, macvlan
 subinterfaces in a VLAN on the PF, and ipvlan subinterfaces on a bond. They also compare the addresses and routes of the
 NIC, in the pod and on the host, and those of the parents. Each parent has a subinterface of a witness pod.`},
+	{"features", "Bonds, leases, bridges, rail prefixes and policy", `These rounds run on the same node, with an operator.
+A container under a policy counts as having its device only if its first packet is dropped.`},
 	{versions, "Other Kubernetes versions", ""},
 }
 
@@ -37,7 +39,9 @@ NIC, in the pod and on the host, and those of the parents. Each parent has a sub
 const versions = "versions"
 
 // allJobs returns every job. churnPods is the number of pods in the single-node churn.
-func allJobs(churnPods int) []job { return slices.Concat(matrix(), scenarios(churnPods), kindJobs()) }
+func allJobs(churnPods int) []job {
+	return slices.Concat(matrix(), scenarios(churnPods), featureJobs(), kindJobs())
+}
 
 // scenarios returns the faults that do not use the crash point matrix.
 func scenarios(churnPods int) []job {
