@@ -9,9 +9,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/test/cputime"
 )
 
-// TestSandbox reads one pod's times from a containerd log that mentions two pods and stops the sandbox twice.
+// TestSandbox reads one pod's times from a containerd log that mentions two pods and a failed attempt.
 func TestSandbox(t *testing.T) {
 	log := strings.ReplaceAll(`time="2026-12-24T10:00:01.000000000Z" level=info msg="RunPodSandbox for name:'a' uid:'uid-a' namespace:'default'"
 time="2026-12-24T10:00:01.200000000Z" level=error msg="RunPodSandbox for name:'a' uid:'uid-a' namespace:'default' failed, error" error="none"
@@ -20,20 +22,18 @@ time="2026-12-24T10:00:02.100000000Z" level=info msg="RunPodSandbox for name:'b'
 time="2026-12-24T10:00:02.250000000Z" level=info msg="RunPodSandbox for name:'a' uid:'uid-a' namespace:'default' returns sandbox id 'aaa0'"
 time="2026-12-24T10:00:02.500000000Z" level=info msg="RunPodSandbox for name:'b' uid:'uid-b' namespace:'default' returns sandbox id 'bbb0'"
 goroutine 1 [running]:
-time="2026-12-24T10:00:03.000000000Z" level=info msg="StopPodSandbox for 'aaa0'"
-time="2026-12-24T10:00:03.100000000Z" level=info msg="TearDown network for sandbox 'aaa0' successfully"
+time="2026-12-24T10:00:03.000000000Z" level=info msg="CreateContainer within sandbox 'aaa0'"
+time="2026-12-24T10:00:03.125000000Z" level=info msg="CreateContainer within sandbox 'aaa0' returns container id 'ccc0'"
+time="2026-12-24T10:00:04.000000000Z" level=info msg="StartContainer for 'ccc0'"
 `, "'", `\"`)
-	const last = `time="2026-12-24T10:00:03.125000000Z" level=info msg="StopPodSandbox for \"aaa0\" returns successfully"
-time="2026-12-24T10:00:04.000000000Z" level=info msg="StopPodSandbox for \"aaa0\""
-time="2026-12-24T10:00:04.001000000Z" level=info msg="StopPodSandbox for \"aaa0\" returns successfully"
-`
+	const last = `time="2026-12-24T10:00:04.500000000Z" level=info msg="StartContainer for \"ccc0\" returns successfully"`
 	var l podResult
-	require.ErrorContains(t, l.sandbox([]byte(log), "uid-a"), "lacks sandbox events of pod uid-a")
+	require.ErrorContains(t, l.sandbox([]byte(log), "uid-a"), "lacks the end of StartContainer for ccc0")
 	require.NoError(t, l.sandbox([]byte(log+last), "uid-a"))
-	assert.Equal(t, podResult{RunSandbox: 0.25, StopSandbox: 0.125}, l)
+	assert.Equal(t, podResult{RunSandbox: 0.25, CreateContainer: 0.125, StartContainer: 0.5}, l)
 }
 
-// TestAgent checks that the agent's times are summed over all results and stages, and that a missing operation is an
+// TestAgent checks that the agent's times are averaged over all results and stages, and that a missing operation is an
 // error.
 func TestAgent(t *testing.T) {
 	before, err := parse(`process_resident_memory_bytes 5e+07
@@ -55,14 +55,14 @@ cilium_networkdriver_move_duration_seconds_count{operation="detach"} 1
 	now, err := parse(done)
 	require.NoError(t, err)
 	var l podResult
-	require.ErrorContains(t, l.agent(before, now, withVF), "the pod's unprepare")
+	require.ErrorContains(t, l.agent(before, now, kinds[0]), "the pod's unprepare")
 	now, err = parse(done + `cilium_networkdriver_claim_operation_duration_seconds_sum{operation="unprepare"} 0.125
 cilium_networkdriver_claim_operation_duration_seconds_count{operation="unprepare"} 1
 `)
 	require.NoError(t, err)
 	l = podResult{}
-	require.NoError(t, l.agent(before, now, withVF))
-	assert.Equal(t, podResult{Prepare: 1.25, Unprepare: 0.125, Attach: 0.5, Detach: 0.25, Memory: 6e7}, l)
+	require.NoError(t, l.agent(before, now, kinds[0]))
+	assert.Equal(t, podResult{Prepare: 0.625, Unprepare: 0.125, Attach: 0.5, Detach: 0.25, Memory: 6e7}, l)
 }
 
 // TestRequests checks that only the agent's requests are counted, without watches and events.
@@ -76,22 +76,20 @@ func TestRequests(t *testing.T) {
 {"stage":"Resp`)))
 }
 
-// TestTable checks that the table has medians, and has ratios only if two builds were measured.
 func TestTable(t *testing.T) {
 	f := results{}
 	for i := range 9 {
-		f.add(thisBuild, withVF, podResult{Start: 2, RunSandbox: 0.3 + 0.01*float64(i)})
-		f.add(noDriver, plain, podResult{Start: 1.5})
+		f.add(thisBuild, "vf", podResult{
+			Start: 2, RunSandbox: 0.3 + 0.01*float64(i), CPU: cputime.Times{"driver": 0.5, "runc": 1}, EndCPU: cputime.Times{"driver": 0.2},
+		})
+		f.add(emptyDriver, "vf", podResult{Start: 1.6, CPU: cputime.Times{"runc": 1}})
+		f.add(kernelAlone, "vf", podResult{CPU: cputime.Times{"driver": 0.1}})
 	}
-	assert.Contains(t, f.table(), "| Median | VF, with the driver | no claim, without the driver |\n")
-	assert.Contains(t, f.table(), "| pod created until Running, ms | 2000 | 1500 |\n")
-	assert.Contains(t, f.table(), "| RunPodSandbox, ms | 340 | |\n")
-	assert.NotContains(t, f.table(), "ratio")
-	for i := range 9 {
-		f.add(otherBuild, withVF, podResult{Start: 1, RunSandbox: 0.3 + 0.01*float64(i)})
+	for _, want := range []string{
+		"| - RunPodSandbox, with the attach | 340 | | |\n", "| - kubelet, around these calls | 1660 | 1600 | |\n",
+		"This build: 1.25 of the empty driver's start time", "400 ms until Running, 600 ms until gone",
+	} {
+		assert.Contains(t, f.table(), want)
 	}
-	assert.Contains(t, f.table(), "| pod created until Running | 2.00 (2.00 to 2.00) | | |\n")
-	assert.Contains(t, f.table(), "| RunPodSandbox | 1.00 (1.00 to 1.00) | | |\n")
-	f.add(thisBuild, plain, podResult{Start: 1.6})
-	assert.Contains(t, f.table(), "without a claim, with the driver: 1.25 (1.25 to 1.25)\n")
+	assert.NotContains(t, f.table(), otherBuild)
 }

@@ -4,7 +4,9 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
+	"io"
 	"log/slog"
 	"time"
 
@@ -16,8 +18,27 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// kernelTimes holds how long the kernel took for each request, in seconds.
-type kernelTimes struct{ SetVLAN, In, Out, ClearVLAN float64 }
+// bareFlag makes this program run on a node and measure the kernel's moves.
+const bareFlag = "bare"
+
+// printKernel writes the results of [measureKernel] as JSON.
+func printKernel(w io.Writer, vf string, times int) error {
+	took, err := measureKernel(vf, times)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(w).Encode(took)
+}
+
+// ownCPU returns the seconds of CPU time that this process has used.
+func ownCPU() float64 {
+	var used unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &used) // every Linux has this clock
+	return time.Duration(used.Nano()).Seconds()
+}
+
+// kernelTimes holds the seconds of CPU time for giving a VF to a pod, and for taking it back.
+type kernelTimes struct{ In, Out float64 }
 
 // measureKernel repeatedly sets a VF's VLAN, moves the VF into a new network namespace, renames it, brings it up and
 // then undoes all that. These are the kernel requests that any driver needs for a pod with a VF.
@@ -67,32 +88,29 @@ func attachAndDetach(hostConn *rtlink.Conn, host, pod *netnamespace.Namespace, p
 	if err != nil {
 		return kernelTimes{}, err
 	}
-	start := time.Now()
+	start := ownCPU()
 	if err := hostConn.SetVFVLAN(pf, number, vlan, 0, unix.ETH_P_8021Q); err != nil {
 		return kernelTimes{}, err
 	}
-	took := kernelTimes{SetVLAN: time.Since(start).Seconds()}
-	start = time.Now()
 	if err := hostConn.Change(vf.Attrs().Index,
 		rtlink.Change{To: pod, Name: podIfName, Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
 		return kernelTimes{}, err
 	}
-	took.In = time.Since(start).Seconds()
+	took := kernelTimes{In: ownCPU() - start}
 	inPod, err := podConn.ByName(podIfName)
 	if err != nil {
 		return kernelTimes{}, err
 	}
-	start = time.Now()
+	start = ownCPU()
 	// Restore the original up or down state on the host.
 	if err := podConn.Change(inPod.Attrs().Index,
 		rtlink.Change{To: host, Name: name, Flags: vf.Attrs().RawFlags & unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
 		return kernelTimes{}, err
 	}
-	took.Out, start = time.Since(start).Seconds(), time.Now()
 	if err := hostConn.SetVFVLAN(pf, number, 0, 0, unix.ETH_P_8021Q); err != nil {
 		return kernelTimes{}, err
 	}
-	took.ClearVLAN = time.Since(start).Seconds()
+	took.Out = ownCPU() - start
 	return took, nil
 }
 

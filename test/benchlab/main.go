@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command benchlab measures how much time the driver adds to a pod's start and deletion, on an emulated node with real
-// Kubernetes, containerd and an SR-IOV NIC. In one cluster it alternates between pods with a VF, with a dummy device
-// and without a claim, pods without the driver, and the floor that no agent can avoid. With --compare, it also
-// measures the agent of another build. It prints a table.
+// Command benchlab measures what the driver adds to a pod's start, on an emulated node with real Kubernetes, containerd
+// and an SR-IOV NIC. In one cluster it alternates between the driver, an empty DRA driver and, with --compare, the
+// agent of another build. For each kind of pod, it prints a timeline and the node's CPU time by process.
 //
 // Run it from the root of the repository with `make bench-lab`.
 package main
@@ -17,7 +16,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,22 +37,25 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.programs, "programs", "bin", "directory of the driver's binaries")
-	flag.StringVar(&o.compare, "compare", "", "directory with another build's agent to compare against")
-	flag.StringVar(&o.kinds, "kinds", strings.Join(kinds, ","), "comma-separated kinds of pods to measure")
-	flag.IntVar(&o.rounds, "rounds", 8, "number of times that each setup is measured")
-	flag.IntVar(&o.pods, "pods", 4, "number of pods of each kind for each setup and round")
+	flag.StringVar(&o.compare, "compare", "", "directory with another build's agent and gate hook to compare against")
+	flag.StringVar(&o.kinds, "kinds", kindNames(), "comma-separated kinds of pods to measure")
+	flag.IntVar(&o.rounds, "rounds", 4, "number of times that each setup is measured")
+	flag.IntVar(&o.pods, "pods", 4, "number of single pods for each setup and round; larger kinds run less often")
 	flag.StringVar(&o.out, "out", filepath.Join("_out", "bench-lab"),
 		"directory for the table, the results of each pod and the cluster's state")
 	flag.BoolVar(&o.keep, "keep", false, "reuse a running cluster, and leave the cluster running")
-	bareVF := flag.String(bareFlag, "", "internal: measure only the floor, on this node and with the named VF")
-	kubeconfig := flag.String(kubeconfigFlag, "", "internal: the agent's kubeconfig on this node")
+	bareVF := flag.String(bareFlag, "", "internal: measure only the kernel's moves, on this node and with the named VF")
+	emptyOn := flag.String(emptyFlag, "", "internal: run as the empty driver on the named node")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	defer stop()
 	var err error
-	if *bareVF != "" {
-		err = measureFloor(ctx, os.Stdout, *bareVF, *kubeconfig, o.pods)
-	} else {
+	switch {
+	case *bareVF != "":
+		err = printKernel(os.Stdout, *bareVF, o.pods)
+	case *emptyOn != "":
+		err = runEmptyDriver(ctx, *emptyOn)
+	default:
 		err = run(ctx, o)
 	}
 	if err != nil {

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,124 +14,160 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/test/cputime"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// The kinds of pods. Each is also the name of a claim template.
-const (
-	withVF    = "vf"
-	withDummy = "dummy"
-	plain     = "none"
-)
+// kind is a group of pods that start at once.
+type kind struct {
+	name, title string
+	// pods is their number, and vfs is the number of VFs in each.
+	pods, vfs int
+	// every is the number of single pods for each measurement of this kind.
+	every int
+}
 
-var kinds = []string{withVF, withDummy, plain}
+var kinds = []kind{
+	{"vf", "One pod with a VF", 1, 1, 1}, {"pods", "Seven pods at once", vfCount, 1, 4},
+	{"vfs", "One pod with seven VFs", 1, vfCount, 2}, {"none", "A pod without a claim", 1, 0, 2},
+}
+
+func kindNames() string {
+	var names []string
+	for _, k := range kinds {
+		names = append(names, k.name)
+	}
+	return strings.Join(names, ",")
+}
 
 const (
+	vfCount   = 7
 	podIfName = "net0"
 	vlan      = 1001
 	// waitTimeout limits how long a pod may take to start or to disappear. Kubelet can take 90 seconds to retry.
 	waitTimeout = 3 * time.Minute
 )
 
-// manifest returns the NodeConfig, the DeviceClasses and the claim templates.
+// manifest returns the NodeConfig, the network, and a DeviceClass and claim templates for each driver.
 func manifest(node string) string {
-	return strings.NewReplacer("NODE", node, "PF", lab.Uplink, "DRIVER", v2alpha1.DefaultDriverName, "IFNAME",
-		podIfName, "VLAN", fmt.Sprint(vlan)).Replace(`
+	all := fmt.Sprintf(`
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNodeConfig
-metadata: {name: NODE}
+metadata: {name: %s}
 spec:
-  deviceManagerConfigs:
-    sriov: {enabled: true, ifaces: [{ifName: PF, vfCount: 7}]}
-    dummy: {enabled: true, count: 4}
-  pools:
-  - {name: sriov-pool, filter: {deviceManagers: [sr-iov], pfNames: [PF]}}
-  - {name: fast-net, filter: {deviceManagers: [dummy]}}
+  deviceManagerConfigs: {sriov: {enabled: true, ifaces: [{ifName: %s, vfCount: %d}]}}
+  pools: [{name: sriov-pool, filter: {deviceManagers: [sr-iov]}}]
+---
+apiVersion: cilium.io/v2alpha1
+kind: CiliumNetworkDriverNetwork
+metadata: {name: bench}
+spec: {namespaceSelector: {}, vlan: %d, subnets: [{cidr: 10.77.0.0/16}]}`, node, lab.Uplink, vfCount, vlan)
+	for _, driver := range []string{v2alpha1.DefaultDriverName, emptyDriverName} {
+		all += fmt.Sprintf(`
 ---
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
-metadata: {name: vf}
-spec: {selectors: [{cel: {expression: 'device.driver == "DRIVER" && device.attributes["DRIVER"].pool == "sriov-pool"'}}]}
----
-apiVersion: resource.k8s.io/v1
-kind: DeviceClass
-metadata: {name: dummy}
-spec: {selectors: [{cel: {expression: 'device.driver == "DRIVER" && device.attributes["DRIVER"].pool == "fast-net"'}}]}
----
-apiVersion: resource.k8s.io/v1
-kind: ResourceClaimTemplate
-metadata: {name: vf}
-spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: vf}}],
-  config: [{opaque: {driver: DRIVER, parameters: {podIfName: IFNAME, vlan: VLAN}}}]}}}
+metadata: {name: %[1]s}
+spec:
+  selectors: [{cel: {expression: 'device.driver == "%[1]s"'}}]
+  config: [{opaque: {driver: %[1]s, parameters: {network: bench}}}]`, driver)
+		for _, count := range []int{1, vfCount} {
+			all += fmt.Sprintf(`
 ---
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
-metadata: {name: dummy}
-spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: dummy}}],
-  config: [{opaque: {driver: DRIVER, parameters: {podIfName: IFNAME}}}]}}}
-`)
+metadata: {name: %[1]s%[2]d}
+spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: %[1]s, count: %[2]d}}]}}}`, driver, count)
+		}
+	}
+	return all
 }
 
-// measurePod creates and deletes one pod, the only one on the node, and returns the times.
-func (b *bench) measurePod(ctx context.Context, kind string) (podResult, error) {
+// measure creates and deletes the pods of a kind, the only ones on the node. The timeline is that of the last to run.
+func (b *bench) measure(ctx context.Context, k kind) (podResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*waitTimeout)
 	defer cancel()
 	before, err := b.read(ctx)
 	if err != nil {
 		return podResult{}, err
 	}
-	b.pods++
-	name := fmt.Sprintf("bench-%s-%d", kind, b.pods)
 	pods := b.Client.CoreV1().Pods(metav1.NamespaceDefault)
-	events, err := pods.Watch(ctx, metav1.ListOptions{FieldSelector: "metadata.name=" + name})
+	events, err := pods.Watch(ctx, metav1.ListOptions{})
 	if err != nil {
 		return podResult{}, err
 	}
 	defer events.Stop()
-
-	start := time.Now()
-	if err := b.create(ctx, name, kind); err != nil {
-		return podResult{}, err
-	}
-	pod, err := wait(events, "runs", func(e watch.Event,
-		p *corev1.Pod) bool {
-		return p.Status.Phase == corev1.PodRunning
-	})
+	l, last, err := b.start(ctx, k, events)
 	if err != nil {
-		return podResult{}, errors.Join(err, b.warnings(name))
+		return l, errors.Join(err, b.warnings())
 	}
-	l := podResult{Start: time.Since(start).Seconds()}
-	start = time.Now()
-	if err := pods.Delete(ctx, name, metav1.DeleteOptions{}); err != nil {
-		return podResult{}, err
+	running, err := cputime.Read(ctx, b.node)
+	if err != nil {
+		return l, err
 	}
-	if _, err := wait(events, "is gone", func(e watch.Event,
-		_ *corev1.Pod) bool {
-		return e.Type == watch.Deleted
-	}); err != nil {
-		return podResult{}, err
+	start := time.Now()
+	if err := pods.DeleteCollection(ctx, metav1.DeleteOptions{}, metav1.ListOptions{}); err != nil {
+		return l, err
+	}
+	isGone := func(e watch.Event, _ *corev1.Pod) bool { return e.Type == watch.Deleted }
+	if _, err := await(events, k.pods, "is gone", isGone); err != nil {
+		return l, err
 	}
 	l.End = time.Since(start).Seconds()
-	return l, b.complete(ctx, &l, before, string(pod.UID), kind)
+	gone, err := cputime.Read(ctx, b.node)
+	if err != nil {
+		return l, err
+	}
+	l.CPU, l.EndCPU = running.Since(before.cpu), gone.Since(running)
+	err = b.complete(ctx, &l, before, string(last), k)
+	return l, err
+}
+
+// start creates the pods and waits until all of them run. It returns the UID of the last one.
+func (b *bench) start(ctx context.Context, k kind, events watch.Interface) (podResult, kubetypes.UID, error) {
+	start := time.Now()
+	for range k.pods {
+		if err := b.create(ctx, k); err != nil {
+			return podResult{}, "", err
+		}
+	}
+	claimed, bound := map[kubetypes.UID]float64{}, map[kubetypes.UID]float64{}
+	last, err := await(events, k.pods, "runs", func(_ watch.Event, p *corev1.Pod) bool {
+		now := time.Since(start).Seconds()
+		if len(p.Status.ResourceClaimStatuses) == len(p.Spec.ResourceClaims) {
+			claimed[p.UID] = cmp.Or(claimed[p.UID], now)
+		}
+		if p.Spec.NodeName != "" {
+			bound[p.UID] = cmp.Or(bound[p.UID], now)
+		}
+		return p.Status.Phase == corev1.PodRunning
+	})
+	l := podResult{Start: time.Since(start).Seconds(), Controller: claimed[last], Scheduler: bound[last] - claimed[last]}
+	return l, last, err
 }
 
 // create creates a pod. It retries while the API server refuses pods because a new namespace has no ServiceAccount yet.
-func (b *bench) create(ctx context.Context, name, kind string) error {
+func (b *bench) create(ctx context.Context, k kind) error {
+	b.pods++
 	pod := &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("bench-%s-%d", k.name, b.pods)},
 		Spec: corev1.PodSpec{
-			RestartPolicy: corev1.RestartPolicyNever,
 			Containers: []corev1.Container{{Name: "app", Image: lab.TestImage, ImagePullPolicy: corev1.PullIfNotPresent,
 				// The command exits on SIGTERM, so that the results do not include the grace period.
 				Command: []string{"sh", "-c", "trap 'exit 0' TERM; sleep 1000000 & wait"}}},
 		},
 	}
-	if kind != plain {
-		pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "net", ResourceClaimTemplateName: ptr.To(kind)}}
+	if k.vfs > 0 {
+		template := fmt.Sprint(v2alpha1.DefaultDriverName, k.vfs)
+		if b.current == emptyDriver {
+			template = fmt.Sprint(emptyDriverName, k.vfs)
+		}
+		pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "net", ResourceClaimTemplateName: &template}}
 		pod.Spec.Containers[0].Resources.Claims = []corev1.ResourceClaim{{Name: "net"}}
 	}
 	for {
@@ -142,31 +179,32 @@ func (b *bench) create(ctx context.Context, name, kind string) error {
 	}
 }
 
-// wait returns the pod as soon as an event satisfies the condition.
-func wait(events watch.Interface, what string, is func(watch.Event, *corev1.Pod) bool) (*corev1.Pod, error) {
+// await waits until a number of pods have satisfied the condition, and returns the UID of the last one.
+func await(events watch.Interface, count int, what string, is func(watch.Event, *corev1.Pod) bool) (kubetypes.UID, error) {
+	done := sets.New[kubetypes.UID]()
 	late := time.After(waitTimeout)
 	for {
 		select {
 		case e, ok := <-events.ResultChan():
 			pod, isPod := e.Object.(*corev1.Pod)
 			if !ok || !isPod {
-				return nil, fmt.Errorf("the watch closed before the pod %s: %v", what, e.Object)
+				return "", fmt.Errorf("the watch closed before the pod %s: %v", what, e.Object)
 			}
-			if is(e, pod) {
-				return pod, nil
+			if is(e, pod) && done.Insert(pod.UID).Len() == count {
+				return pod.UID, nil
 			}
 		case <-late:
-			return nil, fmt.Errorf("timed out after %v waiting until the pod %s", waitTimeout, what)
+			return "", fmt.Errorf("timed out after %v waiting until the pod %s", waitTimeout, what)
 		}
 	}
 }
 
-// warnings returns the warning events of a pod as an error.
-func (b *bench) warnings(pod string) error {
+// warnings returns the warning events of the pods as an error.
+func (b *bench) warnings() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	list, err := b.Client.CoreV1().Events(metav1.NamespaceDefault).List(ctx,
-		metav1.ListOptions{FieldSelector: "involvedObject.name=" + pod + ",type=Warning"})
+		metav1.ListOptions{FieldSelector: "type=Warning"})
 	if err != nil {
 		return err
 	}

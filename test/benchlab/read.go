@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cilium/networkdriver/test/cputime"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
@@ -24,6 +25,7 @@ import (
 type mark struct {
 	runtime, audit int64 // the logs' sizes
 	agent          counters
+	cpu            cputime.Times
 }
 
 // read returns the current log sizes and counters.
@@ -38,12 +40,15 @@ func (b *bench) read(ctx context.Context) (mark, error) {
 		*size = info.Size()
 	}
 	var err error
-	m.agent, err = b.counters(ctx)
+	if m.agent, err = b.counters(ctx); err != nil {
+		return m, err
+	}
+	m.cpu, err = cputime.Read(ctx, b.node)
 	return m, err
 }
 
 // complete adds the measurements from containerd's log, the agent's metrics and the audit log to a pod's result.
-func (b *bench) complete(ctx context.Context, l *podResult, before mark, podUID, kind string) error {
+func (b *bench) complete(ctx context.Context, l *podResult, before mark, podUID string, k kind) error {
 	deadline := time.Now().Add(waitTimeout)
 	for {
 		log, err := since(b.node.Log(lab.Containerd), before.runtime)
@@ -54,7 +59,7 @@ func (b *bench) complete(ctx context.Context, l *podResult, before mark, podUID,
 		if err != nil {
 			return err
 		}
-		err = errors.Join(l.sandbox(log, podUID), l.agent(before.agent, now, kind))
+		err = errors.Join(l.sandbox(log, podUID), l.agent(before.agent, now, k))
 		if err == nil {
 			break
 		}
@@ -87,44 +92,45 @@ func since(path string, size int64) ([]byte, error) {
 // Containerd logs each call from kubelet twice: on arrival and on completion.
 var (
 	logTime = regexp.MustCompile(`^time="([^"]+)"`)
-	idOf    = regexp.MustCompile(`returns sandbox id \\?"([0-9a-f]+)`)
+	idOf    = regexp.MustCompile(`returns \w+ id \\?"([0-9a-f]+)`)
 )
 
-// sandbox reads how long the runtime took to start and stop the pod's sandbox. Kubelet calls StopPodSandbox several
-// times, and the first call does the work.
+// sandbox reads how long the runtime took for each call of a pod's start. Each call names the result of the one before.
 func (l *podResult) sandbox(log []byte, podUID string) error {
-	var run, ran, stop, stopped time.Time
-	id := ""
+	id := podUID
+	for _, call := range []struct {
+		name  string
+		takes *float64
+	}{{"RunPodSandbox", &l.RunSandbox}, {"CreateContainer", &l.CreateContainer}, {"StartContainer", &l.StartContainer}} {
+		var err error
+		if *call.takes, id, err = findCall(log, call.name, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findCall returns the seconds that the successful attempt of a call took, and the ID that it returned, if any.
+func findCall(log []byte, name, id string) (seconds float64, result string, _ error) {
+	var began time.Time
 	for line := range strings.Lines(string(log)) {
 		m := logTime.FindStringSubmatch(line)
-		if m == nil {
+		if m == nil || !strings.Contains(line, `msg="`+name) || !strings.Contains(line, id) {
 			continue
 		}
 		at, err := time.Parse(time.RFC3339Nano, m[1])
 		if err != nil {
-			return fmt.Errorf("containerd's log: %w", err)
+			return 0, "", fmt.Errorf("containerd's log: %w", err)
 		}
-		switch {
-		case strings.Contains(line, "RunPodSandbox for") && strings.Contains(line, podUID):
+		if strings.Contains(line, " returns ") {
 			if m := idOf.FindStringSubmatch(line); m != nil {
-				ran, id = at, m[1]
-			} else if !strings.Contains(line, "level=error") {
-				run = at // keep the start of the last attempt
+				result = m[1]
 			}
-		case id == "" || !strings.Contains(line, id) || !strings.Contains(line, "StopPodSandbox"):
-		case strings.Contains(line, "returns successfully"):
-			if stopped.IsZero() {
-				stopped = at
-			}
-		case stop.IsZero():
-			stop = at
+			return at.Sub(began).Seconds(), result, nil
 		}
+		began = at
 	}
-	if run.IsZero() || ran.IsZero() || stop.IsZero() || stopped.IsZero() {
-		return fmt.Errorf("containerd's log lacks sandbox events of pod %s: RunPodSandbox %v to %v, StopPodSandbox %v to %v", podUID, run, ran, stop, stopped)
-	}
-	l.RunSandbox, l.StopSandbox = ran.Sub(run).Seconds(), stopped.Sub(stop).Seconds()
-	return nil
+	return 0, "", fmt.Errorf("containerd's log lacks the end of %s for %s", name, id)
 }
 
 // counters holds selected metrics of the agent, with keys such as "prepare sum".
@@ -135,7 +141,7 @@ var sample = regexp.MustCompile(`(?m)^(?:cilium_networkdriver_(?:claim_operation
 
 // counters reads the agent's metrics. It returns nil if the current setup has no agent.
 func (b *bench) counters(ctx context.Context) (counters, error) {
-	if b.current == noDriver || b.current == "" {
+	if b.current == emptyDriver {
 		return nil, nil
 	}
 	text, err := b.Metrics(ctx, b.node)
@@ -157,13 +163,13 @@ func parse(metrics string) (counters, error) {
 	return c, nil
 }
 
-// agent reads how long the agent took for the pod's claim.
-func (l *podResult) agent(before, now counters, kind string) error {
+// agent reads how long the agent took for each operation, on average.
+func (l *podResult) agent(before, now counters, k kind) error {
 	if now == nil {
 		return nil
 	}
 	l.Memory = now["process_resident_memory_bytes"]
-	if kind == plain {
+	if k.vfs == 0 {
 		return nil
 	}
 	for _, o := range []struct {
@@ -173,7 +179,7 @@ func (l *podResult) agent(before, now counters, kind string) error {
 		if now[o.name+" count"] == before[o.name+" count"] {
 			return fmt.Errorf("the agent's metrics do not include the pod's %s", o.name)
 		}
-		*o.takes = now[o.name+" sum"] - before[o.name+" sum"]
+		*o.takes = (now[o.name+" sum"] - before[o.name+" sum"]) / (now[o.name+" count"] - before[o.name+" count"])
 	}
 	return nil
 }

@@ -12,36 +12,64 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/cilium/networkdriver/test/cputime"
 )
 
 // podResult holds the times for one pod in seconds, and the agent's memory afterwards in bytes. A field that does not
 // apply is 0.
 type podResult struct {
-	Start, End              float64 // from created to Running, and from deleted to gone, as seen in the API
-	RunSandbox, StopSandbox float64 // measured by containerd
-	Prepare, Unprepare      float64 // the agent's handling of kubelet's calls
-	Attach, Detach          float64 // the agent's handling of NRI calls; included in the sandbox times
-	Requests                float64 // the agent's requests to the API server
-	Memory                  float64
+	Start, End                                  float64 // from created to Running, and from deleted to gone, as seen in the API
+	Controller, Scheduler                       float64 // until the pod has its claim, and from then until it has a node
+	RunSandbox, CreateContainer, StartContainer float64 // measured by containerd
+	Prepare, Unprepare                          float64 // the agent's handling of kubelet's calls
+	Attach, Detach                              float64 // the agent's handling of NRI calls; included in the sandbox times
+	Requests                                    float64 // the agent's requests to the API server
+	Memory                                      float64
+	CPU, EndCPU                                 cputime.Times // the node's, during Start and End
 }
 
-// rows defines the rows of the table.
-var rows = []struct {
-	title  string
-	digits int
-	of     func(podResult) float64
-}{
-	{"pod created until Running, ms", 0, func(l podResult) float64 { return 1000 * l.Start }},
-	{"pod deleted until gone, ms", 0, func(l podResult) float64 { return 1000 * l.End }},
-	{"RunPodSandbox, ms", 0, func(l podResult) float64 { return 1000 * l.RunSandbox }},
-	{"StopPodSandbox, ms", 0, func(l podResult) float64 { return 1000 * l.StopSandbox }},
-	{"Prepare, ms", 1, func(l podResult) float64 { return 1000 * l.Prepare }},
-	{"Unprepare, ms", 1, func(l podResult) float64 { return 1000 * l.Unprepare }},
-	{"attach, ms", 1, func(l podResult) float64 { return 1000 * l.Attach }},
-	{"detach, ms", 1, func(l podResult) float64 { return 1000 * l.Detach }},
-	{"the agent's API requests", 0, func(l podResult) float64 { return l.Requests }},
-	{"the agent's memory, MiB", 1, func(l podResult) float64 { return l.Memory / (1 << 20) }},
+// row is a row of a table.
+type row struct {
+	title string
+	scale float64
+	of    func(podResult) float64
 }
+
+func rows() []row {
+	all := []row{
+		{"Created until Running, ms", 1000, startTime},
+		{"- claim controller", 1000, func(l podResult) float64 { return l.Controller }},
+		{"- scheduler", 1000, func(l podResult) float64 { return l.Scheduler }},
+		{"- Prepare", 1000, func(l podResult) float64 { return l.Prepare }},
+		{"- RunPodSandbox, with the attach", 1000, func(l podResult) float64 { return l.RunSandbox }},
+		{"- CreateContainer, with CDI", 1000, func(l podResult) float64 { return l.CreateContainer }},
+		{"- StartContainer, with the gate hook", 1000, func(l podResult) float64 { return l.StartContainer }},
+		{"- kubelet, around these calls", 1000, func(l podResult) float64 {
+			return l.Start - l.Controller - l.Scheduler - l.Prepare - l.RunSandbox - l.CreateContainer - l.StartContainer
+		}},
+		{"CPU time until Running, ms", 1000, startCPU},
+	}
+	for _, p := range cputime.Processes {
+		all = append(all, row{"- " + p.Title, 1000, func(l podResult) float64 { return l.CPU[p.Title] }})
+	}
+	all = append(all, row{"CPU time until gone, ms", 1000, lifeCPU})
+	for _, p := range cputime.Processes {
+		all = append(all, row{"- " + p.Title, 1000, func(l podResult) float64 { return l.CPU[p.Title] + l.EndCPU[p.Title] }})
+	}
+	return append(all, []row{
+		{"Deleted until gone, ms", 1000, func(l podResult) float64 { return l.End }},
+		{"Attach, ms", 1000, func(l podResult) float64 { return l.Attach }},
+		{"Detach, ms", 1000, func(l podResult) float64 { return l.Detach }},
+		{"Unprepare, ms", 1000, func(l podResult) float64 { return l.Unprepare }},
+		{"The agent's API requests", 1, func(l podResult) float64 { return l.Requests }},
+		{"The agent's memory, MiB", 1.0 / (1 << 20), func(l podResult) float64 { return l.Memory }},
+	}...)
+}
+
+func startTime(l podResult) float64 { return l.Start }
+func startCPU(l podResult) float64  { return l.CPU.Total() }
+func lifeCPU(l podResult) float64   { return l.CPU.Total() + l.EndCPU.Total() }
 
 // results holds the pod results in chronological order, by setup and kind of pod.
 type results map[string]map[string][]podResult
@@ -63,81 +91,47 @@ func (f results) save(dir string) error {
 		os.WriteFile(filepath.Join(dir, "table.md"), []byte(f.table()), 0o644))
 }
 
-// table returns the medians, with a column for each setup and kind of pod. If two builds were measured, a table of
-// ratios follows.
+// table returns a table of medians for each kind of pod, with a column for each setup.
 func (f results) table() string {
-	type column struct{ setup, kind string }
-	var columns []column
-	for _, setup := range []string{thisBuild, noDriver, floor, otherBuild} {
-		for _, kind := range kinds {
-			if len(f[setup][kind]) > 0 {
-				columns = append(columns, column{setup, kind})
-			}
-		}
-	}
 	var b strings.Builder
-	b.WriteString("| Median |")
-	for _, c := range columns {
-		fmt.Fprintf(&b, " %s, %s |", titles[c.kind], c.setup)
-	}
-	b.WriteString("\n|" + strings.Repeat("---|", len(columns)+1) + "\n")
-	for _, r := range rows {
-		fmt.Fprintf(&b, "| %s |", r.title)
-		for _, c := range columns {
-			if m := median(valuesOf(f[c.setup][c.kind], r.of)); m != 0 {
-				fmt.Fprintf(&b, " %.*f |", r.digits, m)
-			} else {
+	for _, k := range kinds {
+		setups := slices.DeleteFunc([]string{thisBuild, otherBuild, emptyDriver, kernelAlone},
+			func(setup string) bool { return len(f[setup][k.name]) == 0 })
+		if len(setups) == 0 {
+			continue
+		}
+		fmt.Fprintf(&b, "\n| %s, median of %d | %s |\n|%s\n", k.title, len(f[thisBuild][k.name]),
+			strings.Join(setups, " | "), strings.Repeat("---|", len(setups)+1))
+		for _, r := range rows() {
+			fmt.Fprintf(&b, "| %s |", r.title)
+			for _, setup := range setups {
+				if m := median(valuesOf(f[setup][k.name], r.of)); m != 0 {
+					fmt.Fprintf(&b, " %.0f", r.scale*m)
+				}
 				b.WriteString(" |")
 			}
+			b.WriteString("\n")
 		}
-		b.WriteString("\n")
+		f.ratios(&b, k.name)
 	}
-	b.WriteString("| pods |")
-	for _, c := range columns {
-		fmt.Fprintf(&b, " %d |", len(f[c.setup][c.kind]))
-	}
-	b.WriteString("\n")
-	if len(f[otherBuild]) > 0 {
-		f.ratios(&b)
-	}
-	f.startRatio(&b)
 	return b.String()
 }
 
-// startRatio writes how much longer a pod with a VF takes to start than a pod without a claim.
-func (f results) startRatio(b *strings.Builder) {
-	start := func(l podResult) float64 { return l.Start }
+// ratios compares each build with the floor, which is the empty driver plus the kernel's moves.
+func (f results) ratios(b *strings.Builder, kind string) {
 	for _, setup := range []string{thisBuild, otherBuild} {
-		with, without := valuesOf(f[setup][withVF], start), valuesOf(f[setup][plain], start)
-		if len(with) > 0 && len(without) > 0 {
-			low, high := interval(with, without)
-			fmt.Fprintf(b, "\nPod start with a VF to that without a claim, %s: %.2f (%.2f to %.2f)\n",
-				setup, median(with)/median(without), low, high)
+		starts, empty := valuesOf(f[setup][kind], startTime), valuesOf(f[emptyDriver][kind], startTime)
+		if len(starts) == 0 {
+			continue
 		}
-	}
-}
-
-var titles = map[string]string{withVF: "VF", withDummy: "dummy", plain: "no claim"}
-
-// ratios writes the ratio of this build's medians to the other build's.
-func (f results) ratios(b *strings.Builder) {
-	b.WriteString("\n| This build to the other one, ratio of medians (95 % interval) |")
-	for _, kind := range kinds {
-		fmt.Fprintf(b, " %s |", titles[kind])
-	}
-	b.WriteString("\n|" + strings.Repeat("---|", len(kinds)+1) + "\n")
-	for _, r := range rows {
-		fmt.Fprintf(b, "| %s |", strings.TrimSuffix(r.title, ", ms"))
-		for _, kind := range kinds {
-			mine, others := valuesOf(f[thisBuild][kind], r.of), valuesOf(f[otherBuild][kind], r.of)
-			if median(others) == 0 {
-				b.WriteString(" |")
-				continue
-			}
-			low, high := interval(mine, others)
-			fmt.Fprintf(b, " %.2f (%.2f to %.2f) |", median(mine)/median(others), low, high)
+		aboveFloor := func(cpu func(podResult) float64) float64 {
+			of := func(setup string) float64 { return 1000 * median(valuesOf(f[setup][kind], cpu)) }
+			return of(setup) - of(emptyDriver) - of(kernelAlone)
 		}
-		b.WriteString("\n")
+		low, high := interval(starts, empty)
+		fmt.Fprintf(b, "\n%s: %.2f of the empty driver's start time (95%% interval: %.2f to %.2f).\n"+
+			"CPU time above the floor: %.0f ms until Running, %.0f ms until gone.\n",
+			setup, median(starts)/median(empty), low, high, aboveFloor(startCPU), aboveFloor(lifeCPU))
 	}
 }
 

@@ -4,8 +4,10 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,20 +16,26 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/cilium/networkdriver/test/cputime"
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
 // The setups that are measured in turn.
 const (
-	floor      = "the floor"
-	noDriver   = "without the driver"
-	thisBuild  = "with the driver"
-	otherBuild = "with the other build"
+	kernelAlone = "Kernel's moves"
+	emptyDriver = "Empty driver"
+	thisBuild   = "This build"
+	otherBuild  = "Other build"
 )
 
-// otherAgent is the name of the other build's binary on the nodes.
-const otherAgent = "other-agent"
+// The names of the drivers' programs on the node share a prefix, by which their CPU time is found.
+const (
+	otherAgent, selfOnNode = deploy.Agent + "-other", deploy.Agent + "-empty"
+	otherHook              = "networkdriver-hook-other"
+)
 
 // bench is a node on which pods are measured.
 type bench struct {
@@ -35,57 +43,68 @@ type bench struct {
 	node *lab.Node
 	seen results
 
+	kinds   []kind
 	turns   []turn
 	current string // the active setup
 	pods    int    // number of pods created, used for unique names
 }
 
-// turn describes one setup: the agent that runs and the kinds of pods to measure.
+// turn describes one setup and the driver that runs in it.
 type turn struct {
 	setup string
-	agent []string // command line, nil for none
-	kinds []string // of pods
+	agent []string // command line
 }
 
 // prepare configures the node and selects the setups.
 func (b *bench) prepare(ctx context.Context, o options) error {
+	for name := range strings.SplitSeq(o.kinds, ",") {
+		i := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name })
+		if i < 0 {
+			return fmt.Errorf("unknown kind of pod %q; use one of %s", name, kindNames())
+		}
+		b.kinds = append(b.kinds, kinds[i])
+	}
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	if err := b.ShareProgram(self, bareFlag); err != nil {
+	if err := b.InstallProgram(ctx, self, selfOnNode); err != nil {
 		return err
 	}
-	chosen := strings.Split(o.kinds, ",")
-	for _, kind := range chosen {
-		if !slices.Contains(kinds, kind) {
-			return fmt.Errorf("unknown kind of pod %q; use one of %s", kind, strings.Join(kinds, ", "))
-		}
+	b.turns = []turn{
+		{thisBuild, deploy.AgentCommand(b.node)},
+		{emptyDriver, []string{deploy.Program(selfOnNode), "--" + emptyFlag, b.node.Name()}},
 	}
-	command := deploy.AgentCommand(b.node)
-	b.turns = []turn{{setup: thisBuild, agent: command, kinds: chosen}}
 	if o.compare != "" {
-		program := filepath.Join(o.compare, deploy.Agent)
-		flags, err := knownFlags(ctx, program, command[1:])
-		if err != nil {
+		if err := b.addOtherBuild(ctx, o.compare); err != nil {
 			return err
 		}
-		if err := b.InstallProgram(ctx, program, otherAgent); err != nil {
-			return err
-		}
-		b.turns = append(b.turns, turn{setup: otherBuild,
-			agent: append([]string{deploy.Program(otherAgent)}, flags...), kinds: chosen})
 	}
-	if slices.Contains(chosen, plain) {
-		b.turns = append(b.turns, turn{setup: noDriver, kinds: []string{plain}})
+	if err := cputime.Start(ctx, b.node); err != nil {
+		return err
 	}
 	if err := b.Apply(ctx, []byte(manifest(b.node.Name()))); err != nil {
 		return err
 	}
-	if err := b.createFloorClaim(ctx); err != nil {
-		return fmt.Errorf("create the claim for the floor: %w", err)
+	// Agents list addresses until the operator has checked the network. It then stops, to leave the node's CPU alone.
+	if err := b.StartOperator(ctx, b.node); err != nil {
+		return err
 	}
-	return b.activate(ctx, b.turns[0]) // the agent creates the VFs
+	if out, err := b.Shell(ctx, ".", "kubectl wait ndnet --all --for=condition=Ready --timeout=2m", nil); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return b.StopOperator(ctx, b.node)
+}
+
+func (b *bench) addOtherBuild(ctx context.Context, dir string) error {
+	program := filepath.Join(dir, deploy.Agent)
+	flags, err := knownFlags(ctx, program, deploy.AgentCommand(b.node, "--gate-hook-path="+deploy.Program(otherHook))[1:])
+	if err != nil {
+		return err
+	}
+	b.turns = append(b.turns, turn{otherBuild, append([]string{deploy.Program(otherAgent)}, flags...)})
+	return errors.Join(b.InstallProgram(ctx, program, otherAgent),
+		b.InstallProgram(ctx, filepath.Join(dir, filepath.Base(deploy.HookPath)), otherHook))
 }
 
 // knownFlags returns the flags that another build of the agent supports.
@@ -111,19 +130,21 @@ func (b *bench) round(ctx context.Context, number, pods int) error {
 		if err := b.activate(ctx, t); err != nil {
 			return fmt.Errorf("begin the turn %q: %w", t.setup, err)
 		}
-		if t.agent == nil {
-			if err := b.addFloor(ctx, pods); err != nil {
-				fmt.Fprintln(os.Stderr, "benchlab: the table lacks this round's floor:", err)
+		if t.setup == emptyDriver {
+			if err := b.addKernel(ctx, pods); err != nil {
+				return fmt.Errorf("measure the kernel's moves: %w", err)
 			}
 		}
 		for i := range pods {
-			for k := range t.kinds {
-				kind := t.kinds[(i+k)%len(t.kinds)]
-				l, err := b.measurePod(ctx, kind)
-				if err != nil {
-					return fmt.Errorf("pod of kind %q, %s: %w", kind, t.setup, err)
+			for _, k := range b.kinds {
+				if i%k.every != 0 {
+					continue
 				}
-				b.seen.add(t.setup, kind, l)
+				l, err := b.measure(ctx, k)
+				if err != nil {
+					return fmt.Errorf("%s, %s: %w", k.title, t.setup, err)
+				}
+				b.seen.add(t.setup, k.name, l)
 			}
 		}
 	}
@@ -140,42 +161,41 @@ func (b *bench) activate(ctx context.Context, t turn) error {
 			return err
 		}
 	}
-	if t.agent != nil {
-		if err := b.node.Start(ctx, deploy.Agent, t.agent...); err != nil {
-			return err
-		}
-	}
-	b.current = t.setup
-	deadline := time.Now().Add(waitTimeout)
-	for { // wait until the agent responds
-		_, err := b.counters(ctx)
-		if err == nil {
-			break
-		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			return err
-		}
-		time.Sleep(time.Second)
-	}
-	_, err := b.measurePod(ctx, t.kinds[0])
-	return err
-}
-
-// addFloor measures the floor on the node, with a VF that no pod uses.
-func (b *bench) addFloor(ctx context.Context, times int) error {
-	command := deploy.AgentCommand(b.node)
-	kubeconfig := slices.IndexFunc(command, func(arg string) bool { return strings.HasPrefix(arg, "--"+kubeconfigFlag) })
-	out, err := b.node.Run(ctx, fmt.Sprintf("%s --%s %sv0 --pods %d %s", filepath.Join(lab.ShareDir, bareFlag), bareFlag,
-		lab.Uplink, times, command[kubeconfig]))
+	kubeletLog, err := os.Stat(b.node.Log(lab.Kubelet))
 	if err != nil {
 		return err
 	}
-	var floors []podResult
-	if err := json.Unmarshal([]byte(out), &floors); err != nil {
+	if err := b.node.Start(ctx, deploy.Agent, t.agent...); err != nil {
+		return err
+	}
+	b.current = t.setup
+	// Kubelet would retry a pod that comes before the driver's registration only after a minute.
+	err = wait.PollUntilContextTimeout(ctx, time.Second, waitTimeout, false, func(context.Context) (bool, error) {
+		log, err := since(b.node.Log(lab.Kubelet), kubeletLog.Size())
+		return bytes.Contains(log, []byte("RegisterPlugin started")), err
+	})
+	if err != nil {
+		return fmt.Errorf("wait for the registration with kubelet: %w", err)
+	}
+	_, err = b.measure(ctx, kinds[0])
+	return err
+}
+
+// addKernel measures the kernel's moves on the node, with a VF that no pod uses.
+func (b *bench) addKernel(ctx context.Context, times int) error {
+	out, err := b.node.Run(ctx, fmt.Sprintf("%s --%s %sv0 --pods %d", deploy.Program(selfOnNode), bareFlag, lab.Uplink, times))
+	if err != nil {
+		return err
+	}
+	var moves []kernelTimes
+	if err := json.Unmarshal([]byte(out), &moves); err != nil {
 		return fmt.Errorf("%.200q: %w", out, err)
 	}
-	for _, f := range floors {
-		b.seen.add(floor, withVF, f)
+	for _, m := range moves {
+		for _, k := range b.kinds {
+			n, driver := float64(k.pods*k.vfs), cputime.Processes[0].Title
+			b.seen.add(kernelAlone, k.name, podResult{CPU: cputime.Times{driver: n * m.In}, EndCPU: cputime.Times{driver: n * m.Out}})
+		}
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/test/cputime"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
@@ -62,6 +63,13 @@ func TestLongWaitingPods(t *testing.T) {
 
 // medianStart starts and deletes pods without a claim, in turn. None of them may get a warning.
 func (e *T) medianStart(prefix string) time.Duration {
+	require.NoError(e, cputime.Start(e.ctx, e.node))
+	readCPU := func() cputime.Times {
+		used, err := cputime.Read(e.ctx, e.node)
+		require.NoError(e, err)
+		return used
+	}
+	before, start := readCPU(), time.Now()
 	var times []time.Duration
 	for i := range 7 {
 		name, began := fmt.Sprint(prefix, i), time.Now()
@@ -72,6 +80,6 @@ func (e *T) medianStart(prefix string) time.Duration {
 		e.mustShell("kubectl delete pod --grace-period=1 " + name)
 	}
 	slices.Sort(times)
-	e.Logf("%s: %v", prefix, times)
+	e.Logf("%s: %v; CPU seconds in %v: %v", prefix, times, time.Since(start).Round(time.Second), readCPU().Since(before))
 	return times[len(times)/2]
 }
