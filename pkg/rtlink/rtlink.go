@@ -198,13 +198,13 @@ func linkRequest(msgType, flags, index int) (*nl.NetlinkRequest, *nl.IfInfomsg) 
 
 // ByIndex returns the link with the given index, or nil if there is none.
 func (c *Conn) ByIndex(index int) (netlink.Link, error) {
-	req, _ := linkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK, index)
+	req, _ := linkRequest(unix.RTM_GETLINK, 0, index)
 	return c.get(req, fmt.Sprintf("link with index %d", index))
 }
 
 // ByName returns the link that has the name as its interface name or as an alternative name, or nil if there is none.
 func (c *Conn) ByName(name string) (netlink.Link, error) {
-	req, _ := linkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK, 0)
+	req, _ := linkRequest(unix.RTM_GETLINK, 0, 0)
 	attr := unix.IFLA_IFNAME // this attribute finds alternative names too
 	if len(name) >= unix.IFNAMSIZ {
 		attr = unix.IFLA_ALT_IFNAME // the name is too long for IFLA_IFNAME

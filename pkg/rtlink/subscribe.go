@@ -4,52 +4,54 @@
 package rtlink
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"syscall"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
 )
 
 // Subscribe calls changed for every link in a namespace that is added, changed or removed. It returns an error when the
 // context is cancelled or the kernel has dropped events. An empty path means the calling thread's namespace. Subscribe
 // calls ready once it receives events, so a caller that lists the links after that misses no change.
 func Subscribe(ctx context.Context, path string, ready func(), changed func(netlink.Link)) error {
-	// lost holds the library's error. After a failed receive, the library stops and closes updates.
-	lost := make(chan error, 1)
-	opts := netlink.LinkSubscribeOptions{ErrorCallback: func(err error) {
-		select {
-		case lost <- err:
-		default:
+	return SubscribeRaw(ctx, path, ready, func(m syscall.NetlinkMessage) {
+		link, err := netlink.LinkDeserialize(new(unix.NlMsghdr(m.Header)), m.Data)
+		if err == nil {
+			changed(link)
 		}
-	}}
+	})
+}
+
+// SubscribeRaw is [Subscribe] without the decoding, which costs far more than the event itself.
+func SubscribeRaw(ctx context.Context, path string, ready func(), changed func(syscall.NetlinkMessage)) (err error) {
+	ns := netns.None()
 	if path != "" {
-		ns, err := netns.GetFromPath(path)
-		if err != nil {
+		if ns, err = netns.GetFromPath(path); err != nil {
 			return fmt.Errorf("open network namespace %s: %w", path, err)
 		}
 		defer func() { _ = ns.Close() }()
-		opts.Namespace = &ns
 	}
-	updates, done := make(chan netlink.LinkUpdate), make(chan struct{})
-	if err := netlink.LinkSubscribeWithOptions(updates, done, opts); err != nil {
-		close(done)
+	socket, err := nl.SubscribeAt(ns, netns.None(), unix.NETLINK_ROUTE, unix.RTNLGRP_LINK)
+	if err != nil {
 		return fmt.Errorf("subscribe to link events: %w", err)
 	}
-	stop := context.AfterFunc(ctx, func() { close(done) })
+	defer socket.Close()
+	defer context.AfterFunc(ctx, socket.Close)()
 	ready()
-	for u := range updates {
-		changed(u.Link)
-	}
-	if !stop() {
-		return ctx.Err()
-	}
-	close(done)
-	select {
-	case err := <-lost:
-		return fmt.Errorf("link events: %w", err)
-	default:
-		return errors.New("the subscription to link events ended")
+	for {
+		messages, from, err := socket.Receive()
+		for _, m := range messages {
+			if from.Pid == nl.PidKernel && len(m.Data) >= unix.SizeofIfInfomsg {
+				changed(m)
+			}
+		}
+		if err != nil {
+			return cmp.Or(ctx.Err(), fmt.Errorf("link events: %w", err))
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // Link holds the properties of a network interface that this package needs.
@@ -22,6 +23,8 @@ type Link struct {
 	Master int
 	// Lower is the index of the link in the same namespace that this link is stacked on, or 0.
 	Lower int
+	// AltNames has the alternative names, each ended by a zero byte. A slice would make the type incomparable.
+	AltNames string
 }
 
 // Address is an IP address of an interface.
@@ -54,7 +57,8 @@ type Source interface {
 
 // View is a snapshot of the node's own network.
 type View struct {
-	reasons map[int]string
+	reasons  map[int]string
+	altNames map[int]string
 	// policy holds the links that carry a default route in a policy table.
 	policy map[int]bool
 	// learned holds the links that carry a learned default route in the main or default table.
@@ -97,8 +101,9 @@ func Scan(src Source, nodeIPs []netip.Addr) (*View, error) {
 		}
 	}
 	names := make(map[int]string, len(links))
+	v.altNames = make(map[int]string, len(links))
 	for _, l := range links {
-		names[l.Index] = l.Name
+		names[l.Index], v.altNames[l.Index] = l.Name, l.AltNames
 	}
 	for _, l := range links {
 		if l.Master != 0 {
@@ -145,3 +150,8 @@ func (v *View) Need(index int) string {
 // Configured is like [View.Need] but also ignores learned default routes, because a link that has just returned from a
 // pod is still on its tenant's L2 segment, where any host can cause such a route.
 func (v *View) Configured(index int) string { return v.reasons[index] }
+
+// AltNames returns the alternative names of a link.
+func (v *View) AltNames(index int) []string {
+	return slices.Collect(strings.FieldsFuncSeq(v.altNames[index], func(r rune) bool { return r == 0 }))
+}

@@ -34,11 +34,17 @@ func linkOf(msg []byte) (Link, error) {
 		switch {
 		case attr == unix.IFLA_IFNAME:
 			l.Name = unix.ByteSliceToString(value)
+		case attr == unix.IFLA_PROP_LIST:
+			for property, name := range rtlink.Walk(value) {
+				if property == unix.IFLA_ALT_IFNAME {
+					l.AltNames += string(name)
+				}
+			}
 		case attr == unix.IFLA_MASTER && len(value) >= 4:
 			l.Master = int(nl.NativeEndian().Uint32(value))
 		case attr == unix.IFLA_LINK && len(value) >= 4:
 			l.Lower = int(nl.NativeEndian().Uint32(value))
-		case attr == unix.IFLA_LINK_NETNSID, attr == unix.IFLA_LINKINFO && hasPeer(value):
+		case attr == unix.IFLA_LINK_NETNSID, attr == unix.IFLA_LINKINFO && HasPeer(value):
 			below = false
 		}
 	}
@@ -48,7 +54,8 @@ func linkOf(msg []byte) (Link, error) {
 	return l, nil
 }
 
-func hasPeer(linkInfo []byte) bool {
+// HasPeer reports whether IFLA_LINKINFO is that of a link whose IFLA_LINK names its peer and not a lower device.
+func HasPeer(linkInfo []byte) bool {
 	for attr, value := range rtlink.Walk(linkInfo) {
 		if attr == unix.IFLA_INFO_KIND {
 			kind := unix.ByteSliceToString(value)

@@ -278,7 +278,11 @@ func (k *fakeKernel) set(l link) { k.with(func() { k.links[l.index] = l }) }
 func (k *fakeKernel) Links() ([]hostnet.Link, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return nil, k.scanErr
+	var links []hostnet.Link
+	for index, l := range k.links {
+		links = append(links, hostnet.Link{Index: index, AltNames: strings.Join(l.AltNames, "\x00")})
+	}
+	return links, k.scanErr
 }
 
 func (k *fakeKernel) DefaultRoutes() ([]hostnet.DefaultRoute, error) {

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -27,8 +28,8 @@ type port struct {
 	twice map[string]bool
 }
 
-// Examine implements [device.Manager]. It queries each PF once. It rereads a PF's VF table only if fresh is true,
-// because that can involve the card's firmware.
+// Examine implements [device.Manager]. It queries each PF once. It rereads a PF's VF table only if fresh is true
+// or the cached table shows a condition, because that can involve the card's firmware.
 func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh bool) ([][]types.Fault, []error) {
 	faults, errs := make([][]types.Fault, len(devices)), make([]error, len(devices))
 	ports, pfErrors := map[string]*port{}, map[string]error{} // keyed by PF name
@@ -56,6 +57,9 @@ func (m *Manager) Examine(ctx context.Context, devices []types.Prepared, fresh b
 		}
 		if faults[i], errs[i] = m.faultsOn(pf, d, p.Config); errs[i] != nil {
 			continue
+		}
+		if !fresh && slices.ContainsFunc(faults[i], func(f types.Fault) bool { return f.Of == types.OfVF }) {
+			return m.Examine(ctx, devices, true) // a claim may have changed the table
 		}
 		var driver *types.Fault
 		if driver, errs[i] = bound.fault(d, p.Config); driver != nil {

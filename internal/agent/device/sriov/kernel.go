@@ -130,6 +130,8 @@ type rtnetlink struct {
 	// namespace's sysfs mount.
 	netns, sysfs string
 	socketCache  *socketCache
+	// prepared is [Params.Prepared].
+	prepared func(name string) bool
 }
 
 func (k rtnetlink) with(do func(*nic.Place) error) error {
@@ -306,27 +308,6 @@ func (k rtnetlink) SetVFRates(pfIndex, vf, minTx, maxTx int) error {
 
 // linkStates maps the kernel's VF link states (IFLA_VF_LINK_STATE_AUTO and so on) to their names in the API.
 var linkStates = []string{v2alpha1.LinkStateAuto, v2alpha1.LinkStateEnable, v2alpha1.LinkStateDisable}
-
-func (k rtnetlink) WatchLinks(ctx context.Context, ready func(), changed func(index int)) error {
-	return rtlink.Subscribe(ctx, k.netns, ready, func(l netlink.Link) {
-		if !concernsVF(l) {
-			return
-		}
-		changed(l.Attrs().Index)
-		if lower := l.Attrs().ParentIndex; lower != 0 { // the lower interface gets no event when an upper one changes namespace
-			changed(lower)
-		}
-	})
-}
-
-// concernsVF is false for virtual interfaces without a parent, such as those of pods, which change constantly on a busy
-// node.
-func concernsVF(l netlink.Link) bool {
-	if l.Attrs().ParentDevBus == "pci" {
-		return true
-	}
-	return l.Attrs().ParentIndex != 0 && l.Type() != "veth" && l.Type() != "netkit"
-}
 
 func parseVFs(msg []byte) (map[int]VFSettings, error) {
 	vfs, err := rtlink.ParseVFs(msg, parseVF)

@@ -94,13 +94,6 @@ func FuzzParseVFs(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, msg []byte) { _, _ = parseVFs(msg) })
 }
 
-func TestConcernsVF(t *testing.T) {
-	require.True(t, concernsVF(&netlink.Device{LinkAttrs: netlink.LinkAttrs{ParentDev: "0000:03:10.0", ParentDevBus: "pci"}}))
-	require.True(t, concernsVF(&netlink.Vlan{LinkAttrs: netlink.LinkAttrs{ParentIndex: 3}}))
-	require.False(t, concernsVF(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{ParentIndex: 3}}))
-	require.False(t, concernsVF(&netlink.Bridge{}))
-}
-
 func TestRtnetlink(t *testing.T) {
 	testenv.Privileged(t)
 	// The thread is never unlocked, so that nothing else runs in the namespace.
@@ -130,6 +123,7 @@ func TestRtnetlink(t *testing.T) {
 	view, err := k.HostNetwork(nil)
 	require.NoError(t, err)
 	require.Empty(t, view.Reason(bridge.Index))
+	require.Equal(t, l.AltNames, view.AltNames(bridge.Index))
 
 	require.NoError(t, k.SetUp(bridge.Index))
 	l, err = k.Link(bridge.Index)

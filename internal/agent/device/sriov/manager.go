@@ -81,7 +81,7 @@ var _ device.Manager = (*Manager)(nil)
 
 // New returns a manager that works on the network namespace it is called from.
 func New(p Params) *Manager {
-	return newManager(p, rtnetlink{log: p.Logger, sysfs: p.SysfsPath, socketCache: &socketCache{}})
+	return newManager(p, rtnetlink{log: p.Logger, sysfs: p.SysfsPath, socketCache: &socketCache{}, prepared: p.Prepared})
 }
 
 func newManager(p Params, k kernel) *Manager {

@@ -52,9 +52,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			continue
 		default:
 			d = m.device(vf)
-			if d.facts, err = m.filterFactsOf(vf, pfFacts); err != nil {
-				return types.Snapshot{}, err
-			}
+			d.facts = m.filterFactsOf(vf, view, pfFacts)
 			if was := m.drivers.originalOf(addr); was != nil && vf.pf.reachable() && !was.wasRecreated() {
 				s.Devices = append(s.Devices, device.Row(d.WithPrepared(was)))
 				continue
