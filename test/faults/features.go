@@ -36,7 +36,8 @@ var features = []feature{
 		"vlan: 1007, subnets: [{cidr: 10.7.0.0/24}]", "bond: {mode: ActiveBackup, allowSamePF: true}",
 		[]string{"bond mode active-backup", "inet 10.7.0.", "members: 2"},
 	},
-	{"net-lease", "lease", "macvlan", 1, "dhcp: {}", "", []string{"inet 10.77.9.", "dynamic"}},
+	// The policy isolates this network too, and must let the lease's renewal pass.
+	{"net-lease", "lease", "macvlan", 1, "dhcp: {}, policy: {}", "", []string{"inet 10.77.9.", "dynamic"}},
 	{
 		"net-bridge", "bridge", "bridge", 1,
 		"vlan: 1008, subnets: [{cidr: 10.8.0.0/24}]", "bridgePort: {spoofCheck: true}",
@@ -62,7 +63,7 @@ func featureObjects() string {
 ---
 apiVersion: k8s.cni.cncf.io/v1beta1
 kind: MultiNetworkPolicy
-metadata: {name: isolate, namespace: NAMESPACE, annotations: {k8s.v1.cni.cncf.io/policy-for: ` + netPolicy + `}}
+metadata: {name: isolate, namespace: NAMESPACE, annotations: {k8s.v1.cni.cncf.io/policy-for: "net-lease,` + netPolicy + `"}}
 spec: {podSelector: {}, policyTypes: [Ingress, Egress]}`
 	for _, f := range features {
 		all += fmt.Sprintf(`
