@@ -6,6 +6,7 @@ package allocation
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -279,7 +280,7 @@ func TestPrepareRollsBack(t *testing.T) {
 		kept      []string // devices whose rows stay
 		withdrawn bool
 	}{
-		{name: "first setup", fail: []string{"setup a"}, calls: []string{"setup a"},
+		{name: "first setup", fail: []string{"setup a"}, calls: []string{"setup a", "setup b", "setup c", "free c", "free b"},
 			err: `request "ra": set up device a: boom`},
 		{name: "third setup", fail: []string{"setup c"}, calls: []string{"setup a", "setup b", "setup c", "free b", "free a"},
 			err: `request "rc": set up device c: boom`},
@@ -305,7 +306,9 @@ func TestPrepareRollsBack(t *testing.T) {
 			require.EqualError(t, err, "prepare claim default/x: "+tt.err)
 			require.ErrorIs(t, err, boom)
 			require.False(t, admission.IsPermanent(err))
-			require.Equal(t, tt.calls, f.Host.TakeCalls())
+			calls := f.Host.TakeCalls()
+			slices.Sort(calls[:3]) // the devices are set up side by side
+			require.Equal(t, tt.calls, calls)
 			var kept []string
 			for _, row := range f.Rows() {
 				kept = append(kept, row.DeviceName)

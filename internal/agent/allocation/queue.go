@@ -72,6 +72,11 @@ func (m *Manager) Enable(steps ...Step) {
 
 // Run runs the background steps until the context ends. It queues a claim whenever one of the claim's rows changes.
 func (m *Manager) Run(ctx context.Context) error {
+	changes, err := m.Executor.Changes()
+	if err != nil {
+		return fmt.Errorf("follow table %s: %w", tables.AllocationTableName, err)
+	}
+	defer changes.Close()
 	queue := workqueue.NewTypedDelayingQueue[Key]()
 	m.mu.Lock()
 	m.queue = queue
@@ -85,15 +90,20 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 
 	sandboxEnded := m.Executor.SandboxEnded()
-	rows, changed := m.Executor.Rows()
+	known := map[kubetypes.UID][]*tables.DRAAllocation{}
 	m.enqueueAll()
 	for {
+		claims, changed := m.Executor.ChangedClaims(changes)
+		for _, claim := range claims {
+			rows := m.Executor.RowsOfClaim(claim)
+			m.enqueueChanged(known[claim], rows)
+			m.enqueueChanged(rows, known[claim])
+			if known[claim] = rows; len(rows) == 0 {
+				delete(known, claim)
+			}
+		}
 		select {
 		case <-changed:
-			before := rows
-			rows, changed = m.Executor.Rows()
-			m.enqueueChanged(before, rows)
-			m.enqueueChanged(rows, before)
 		case <-sandboxEnded:
 			sandboxEnded = m.Executor.SandboxEnded()
 			current, _ := m.Executor.Rows()

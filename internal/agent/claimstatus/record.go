@@ -192,7 +192,7 @@ func statusesIn(entries []resourceapi.AllocatedDeviceStatus, owner Owner) ([]dev
 		}
 		s := deviceStatus{Pool: entry.Pool, Device: entry.Device, Share: kubetypes.UID(ptr.Deref(entry.ShareID, ""))}
 		if entry.Data != nil {
-			s.Data = sortedKeys(entry.Data.Raw)
+			s.Data = string(entry.Data.Raw)
 		}
 		for _, c := range entry.Conditions {
 			switch c.Type {

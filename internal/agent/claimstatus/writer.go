@@ -471,6 +471,9 @@ func equalStatuses(a, b []deviceStatus) bool {
 	return slices.EqualFunc(a, b, func(x, y deviceStatus) bool {
 		ips := slices.Equal(x.IPs, y.IPs) // an empty list and nil both mean no addresses
 		x.IPs, y.IPs = nil, nil
+		if x.Data != y.Data {
+			x.Data, y.Data = sortedKeys([]byte(x.Data)), sortedKeys([]byte(y.Data))
+		}
 		return ips && reflect.DeepEqual(x, y)
 	})
 }

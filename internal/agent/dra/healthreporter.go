@@ -21,7 +21,7 @@ const (
 	// reportInterval is the longest time between two reports. Kubelet considers a device's health unknown after 30
 	// seconds without a report.
 	reportInterval = 20 * time.Second
-	// reportPause is the shortest time between two reports, because each report queries the PFs.
+	// reportPause is the shortest time between two reports, because kubelet writes each to its disk.
 	reportPause = time.Second
 )
 
@@ -49,25 +49,43 @@ func newReporter(p Params) *reporter {
 	return &reporter{p.DB, p.Allocations, p.Faults, p.Health, p.Config.NodeName}
 }
 
-// run reports immediately, after each change, and every [reportInterval], until the context is done. It queries the
-// kernel before each report. If that fails it sends no report, so that kubelet eventually marks the health as unknown.
-// If no device is prepared, the report is empty.
+// run queries the kernel and reports, immediately and then every [reportInterval], until the context is done. If the
+// query fails it sends no report, so that kubelet eventually marks the health as unknown. If no device is prepared, the
+// report is empty.
 func (r *reporter) run(ctx context.Context, reports chan<- kubeletplugin.DeviceHealthReport) {
 	for ctx.Err() == nil {
-		again, cancel := context.WithTimeout(ctx, reportInterval)
-		unknown, err := r.health.Look(again)
+		interval, cancel := context.WithTimeout(ctx, reportInterval)
+		if unknown, err := r.health.Look(interval); err == nil {
+			r.follow(interval, unknown, reports)
+		} else { // the health checker logs its own errors
+			_, watch := r.report(nil)
+			awaitChange(interval, watch)
+		}
+		cancel()
+	}
+}
+
+// follow sends a report, and another whenever its content changes. With devices of unknown health, it returns at the
+// first change instead, so that they are checked again.
+func (r *reporter) follow(ctx context.Context, unknown map[string]error, reports chan<- kubeletplugin.DeviceHealthReport) {
+	same := func(a, b kubeletplugin.DeviceHealth) bool { a.LastUpdated = b.LastUpdated; return a == b }
+	var last *kubeletplugin.DeviceHealthReport
+	for ctx.Err() == nil && (last == nil || len(unknown) == 0) {
 		report, watch := r.report(unknown)
-		if err == nil {
+		if last == nil || !slices.EqualFunc(last.Devices, report.Devices, same) {
 			select {
 			case reports <- report:
 			case <-ctx.Done():
 			}
 		}
-		// The health checker logs its own errors.
-		pause.For(again, reportPause)
-		_, _ = watch.Wait(again, debounceTime)
-		cancel()
+		last = &report
+		awaitChange(ctx, watch)
 	}
+}
+
+func awaitChange(ctx context.Context, watch *statedb.WatchSet) {
+	pause.For(ctx, reportPause)
+	_, _ = watch.Wait(ctx, debounceTime)
 }
 
 // report returns the health of the prepared devices, and a watch set that fires when it may have changed.

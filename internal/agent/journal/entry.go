@@ -67,24 +67,31 @@ func decode(data []byte) (*Entry, error) {
 	if err := strictjson.Unmarshal(data, e); err != nil {
 		return nil, err
 	}
-	switch {
-	case e.Version != version:
-		return nil, fmt.Errorf("version: %d is not supported, only %d", e.Version, version)
-	case len(validation.IsDNS1123Label(e.Name)) > 0:
-		return nil, fmt.Errorf("name: %.64q is not a valid device name", e.Name)
-	case e.Driver == "" || e.Pool == "" || e.BootID == "" || e.Manager == "" || e.ClaimNamespace == "" || e.ClaimName == "" ||
-		e.ClaimUID == "" || e.PodUID == "":
-		return nil, errors.New("driver, pool, bootID, manager, claimNamespace, claimName, claimUID and podUID are required")
-	case len(e.Device) == 0 || string(e.Device) == "null":
-		return nil, errors.New("device: is missing")
-	}
-	if e.Quarantine != "" {
-		return nil, errors.New("quarantine: must not be set in a file")
-	}
-	if err := e.Config.Check(); err != nil {
-		return nil, fmt.Errorf("config.%w", err)
+	if err := e.check(); err != nil {
+		return nil, err
 	}
 	return e, nil
+}
+
+func (e *Entry) check() error {
+	switch {
+	case e.Version != version:
+		return fmt.Errorf("version: %d is not supported, only %d", e.Version, version)
+	case len(validation.IsDNS1123Label(e.Name)) > 0:
+		return fmt.Errorf("name: %.64q is not a valid device name", e.Name)
+	case e.Driver == "" || e.Pool == "" || e.BootID == "" || e.Manager == "" || e.ClaimNamespace == "" || e.ClaimName == "" ||
+		e.ClaimUID == "" || e.PodUID == "":
+		return errors.New("driver, pool, bootID, manager, claimNamespace, claimName, claimUID and podUID are required")
+	case len(e.Device) == 0 || string(e.Device) == "null":
+		return errors.New("device: is missing")
+	}
+	if e.Quarantine != "" {
+		return errors.New("quarantine: must not be set in a file")
+	}
+	if err := e.Config.Check(); err != nil {
+		return fmt.Errorf("config.%w", err)
+	}
+	return nil
 }
 
 // Claim returns the claim that owns the device.

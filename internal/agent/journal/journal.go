@@ -203,7 +203,7 @@ func (j *Journal) Save(row *tables.DRAAllocation, committed bool) error {
 		err = fmt.Errorf("it has %d bytes, at most %d are allowed", len(data), maxSize)
 	}
 	if err == nil {
-		_, err = decode(data)
+		err = e.check()
 	}
 	if err != nil {
 		return fmt.Errorf("invalid journal entry for device %s: %w", row.DeviceName, err)

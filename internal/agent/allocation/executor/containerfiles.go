@@ -119,6 +119,9 @@ func (e *Executor) Redescribe(ctx context.Context, uid kubetypes.UID) error {
 		return err
 	}
 	defer claim.Unlock()
+	if !slices.ContainsFunc(claim.Rows(), func(r *tables.DRAAllocation) bool { return r.Attachment != nil }) {
+		return nil // the attach updates the files
+	}
 	return e.updateMetadata([]kubetypes.UID{uid}, nil)
 }
 

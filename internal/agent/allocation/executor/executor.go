@@ -23,6 +23,7 @@ import (
 
 	"github.com/cilium/statedb"
 	kubetypes "k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/internal/util/watchable"
@@ -78,6 +79,24 @@ func New(log *slog.Logger, db *statedb.DB, table statedb.RWTable[*tables.DRAAllo
 func (e *Executor) Rows() ([]*tables.DRAAllocation, <-chan struct{}) {
 	rows, changed := e.table.AllWatch(e.db.ReadTxn())
 	return statedb.Collect(rows), changed
+}
+
+// Changes returns an iterator over the changes of the rows. The caller must close it.
+func (e *Executor) Changes() (statedb.ChangeIterator[*tables.DRAAllocation], error) {
+	txn := e.db.WriteTxn(e.table)
+	defer txn.Commit()
+	return e.table.Changes(txn)
+}
+
+// ChangedClaims returns the claims whose rows have changed since the last call, and a channel that is closed at the
+// next change.
+func (e *Executor) ChangedClaims(changes statedb.ChangeIterator[*tables.DRAAllocation]) ([]kubetypes.UID, <-chan struct{}) {
+	claims := sets.New[kubetypes.UID]()
+	batch, more := changes.Next(e.db.ReadTxn())
+	for change := range batch {
+		claims.Insert(change.Object.ClaimUID)
+	}
+	return sets.List(claims), more
 }
 
 // RowsOfClaim returns the claim's prepared devices without taking the claim's lock.

@@ -4,6 +4,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,7 +61,7 @@ func (c *Claim) releaseStale(ctx context.Context, stale []*tables.DRAAllocation)
 }
 
 func (c *Claim) setUp(ctx context.Context, plan Plan) error {
-	var rows, done []*tables.DRAAllocation
+	var rows []*tables.DRAAllocation
 	for _, row := range plan.Keep {
 		kept := row.With(func(r *tables.DRAAllocation) { r.Releasing = false })
 		if row.Releasing {
@@ -70,22 +71,13 @@ func (c *Claim) setUp(ctx context.Context, plan Plan) error {
 		}
 		rows = append(rows, kept)
 	}
-	for _, row := range plan.SetUp {
-		prepared, err := c.exec.setUp(ctx, row)
-		if prepared != nil {
-			done = append(done, prepared)
-		}
-		if err == nil {
-			err = c.exec.fetchPolicy(ctx, prepared)
-		}
-		if err != nil {
-			return c.rollBack(ctx, plan.Claim, done,
-				fmt.Errorf("request %q: set up device %s: %w", row.Request, row.DeviceName, err))
-		}
+	done, err := c.exec.setUpAll(ctx, plan.SetUp)
+	if err != nil {
+		return c.rollBack(ctx, plan.Claim, done, err)
 	}
 	rows = append(rows, done...)
 	crashpoint.Here(crashpoint.StatusBefore)
-	err := c.exec.deps.Status.Apply(ctx, plan.Claim, rows)
+	err = c.exec.deps.Status.Apply(ctx, plan.Claim, rows)
 	crashpoint.Here(crashpoint.StatusAfter)
 	if err != nil {
 		err = stage.In("status", fmt.Errorf("record the devices in the claim's status: %w", err))
@@ -146,6 +138,22 @@ func (c *Claim) rollBack(ctx context.Context, claim tables.ClaimRef, done []*tab
 	return cause
 }
 
+// setUpAll sets the devices up side by side. It returns the first error, and the devices that then need a release.
+func (e *Executor) setUpAll(ctx context.Context, rows []*tables.DRAAllocation) ([]*tables.DRAAllocation, error) {
+	done, errs := make([]*tables.DRAAllocation, len(rows)), make([]error, len(rows))
+	concurrently(rows, func(row *tables.DRAAllocation) {
+		i := slices.Index(rows, row)
+		var err error
+		if done[i], err = e.setUp(ctx, row); err == nil {
+			err = e.fetchPolicy(ctx, done[i])
+		}
+		if err != nil {
+			errs[i] = fmt.Errorf("request %q: set up device %s: %w", row.Request, row.DeviceName, err)
+		}
+	})
+	return slices.DeleteFunc(done, func(row *tables.DRAAllocation) bool { return row == nil }), cmp.Or(errs...)
+}
+
 // setUp writes the device's original state to the journal, allocates its addresses and sets it up. After a failure it
 // returns the row if the caller has to release the device, and nil if nothing is left behind.
 func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*tables.DRAAllocation, error) {
@@ -162,11 +170,20 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 	// fails, and the next agent would release a device whose entry is not committed.
 	existing := e.existing(row)
 	committed := existing != nil && !existing.Releasing
-	checkpoint := func(row *tables.DRAAllocation) error { return e.deps.Journal.Save(row, committed) }
-	if err := checkpoint(row); err != nil {
-		return nil, stage.In("journal", err)
+	saved := false
+	var saveErr error
+	checkpoint := func(row *tables.DRAAllocation) error {
+		saveErr = e.deps.Journal.Save(row, committed)
+		saved = saved || saveErr == nil
+		return saveErr
 	}
 	taken, err := e.deps.Addresses.Allocate(ctx, row, checkpoint)
+	if err == nil && !saved { // an address would have written the entry
+		err = checkpoint(row)
+	}
+	if saveErr != nil && !saved {
+		return nil, stage.In("journal", saveErr)
+	}
 	if errors.Is(err, ipam.ErrUnavailable) {
 		e.deps.Events.Warn(podOf(row), ReasonWaitsForAddress, err.Error())
 	}
