@@ -25,7 +25,7 @@ func TestLongOracle(t *testing.T) {
 	defer os.RemoveAll(dir)
 	require.NoError(t, oracle.BuildPlugins(t.Context(), repository, dir, cluster.Arch()))
 	output, status := runOnNode(t, cluster.Nodes()[0], "test/oracle",
-		"-test.v -test.run=SameAsPlugins -modules -plugins="+path.Join(lab.ShareDir, "plugins"))
+		"-test.v -test.run=SameAsPlugins -test.timeout=30m -modules -plugins="+path.Join(lab.ShareDir, "plugins"))
 	t.Log(output)
 	require.Zero(t, status)
 	require.Contains(t, output, "Compared 200 cases")
