@@ -6,7 +6,6 @@ package allocation
 import (
 	"context"
 	"errors"
-	"slices"
 	"testing"
 	"time"
 
@@ -306,9 +305,7 @@ func TestPrepareRollsBack(t *testing.T) {
 			require.EqualError(t, err, "prepare claim default/x: "+tt.err)
 			require.ErrorIs(t, err, boom)
 			require.False(t, admission.IsPermanent(err))
-			calls := f.Host.TakeCalls()
-			slices.Sort(calls[:3]) // the devices are set up side by side
-			require.Equal(t, tt.calls, calls)
+			require.Equal(t, tt.calls, f.Host.TakeCalls())
 			var kept []string
 			for _, row := range f.Rows() {
 				kept = append(kept, row.DeviceName)
@@ -342,20 +339,21 @@ func TestPrepareRollsBack(t *testing.T) {
 	}
 }
 
-// Prepare rolls back even if kubelet has cancelled the call.
+// A slow device does not delay the next one, and Prepare rolls back even if kubelet has cancelled the call.
 func TestPrepareRollsBackAfterCancellation(t *testing.T) {
 	f := newFixture(t, "a", "b")
-	f.Host.Block["setup b"] = make(chan struct{})
+	f.Host.Block["setup a"] = make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() {
 		_, err := f.Prepare(ctx, newClaim("c", with("ra", "a"), with("rb", "b")))
 		done <- err
 	}()
+	require.Eventually(t, f.Host.Seen("setup a"), waitFor, tick)
 	require.Eventually(t, f.Host.Seen("setup b"), waitFor, tick)
 	cancel()
 	require.ErrorIs(t, <-done, context.Canceled)
-	require.Equal(t, []string{"setup a", "setup b", "free a"}, f.Host.TakeCalls())
+	require.Equal(t, []string{"setup a", "setup b", "free b"}, f.Host.TakeCalls())
 	require.False(t, f.Host.FreeCancelled, "Free must get a context that has not ended")
 	require.Empty(t, f.Rows())
 }

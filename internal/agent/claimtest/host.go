@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -61,7 +62,7 @@ func (h *Host) TakeCalls() []string {
 	defer h.Mu.Unlock()
 	calls := h.Calls
 	h.Calls = nil
-	return calls
+	return testenv.SortRuns(calls, "setup ")
 }
 
 // Seen returns a condition that is true once the call has been recorded.

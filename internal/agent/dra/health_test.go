@@ -216,6 +216,7 @@ func TestHealthReports(t *testing.T) {
 		b := kubeletplugin.DeviceHealth{PoolName: testNode + "/fast", DeviceName: "b", Health: kubeletplugin.HealthStatusHealthy}
 		report, _ := next()
 		require.Equal(t, []kubeletplugin.DeviceHealth{a, b}, report.Devices)
+		setFaults(t, db, faults, "unprepared", types.CauseNoCarrier) // this changes no report
 		report, after := next()
 		require.Equal(t, []kubeletplugin.DeviceHealth{a, b}, report.Devices)
 		require.Equal(t, reportInterval, after)
@@ -226,6 +227,7 @@ func TestHealthReports(t *testing.T) {
 		report, after = next()
 		require.Equal(t, []kubeletplugin.DeviceHealth{a, b}, report.Devices)
 		require.LessOrEqual(t, after, debounceTime)
+		require.Equal(t, 2, health.count(), "a change does not query the kernel")
 
 		health.fail(map[string]error{"b": errors.New("its PF does not answer")}, nil)
 		b.Health, b.Message = kubeletplugin.HealthStatusUnknown, "its PF does not answer"

@@ -23,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -140,7 +141,7 @@ func (w *fakeNode) takeCalls() []string {
 	defer w.mu.Unlock()
 	calls := w.calls
 	w.calls = nil
-	return calls
+	return testenv.SortRuns(calls, "setup ")
 }
 
 // hold makes the call wait until the returned function is called.
