@@ -95,7 +95,10 @@ func (e *T) packets(pod string) (received, sent int) {
 // containerLog returns the log of the pod's container.
 func (e *T) containerLog(pod string) string {
 	e.Helper()
-	return e.onNode(e.podNode(pod), fmt.Sprintf("cat /var/log/pods/%s_%s_*/app/*.log", e.ns, pod))
+	// The log of an earlier pod with this name may still exist.
+	p, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
+	require.NoError(e, err)
+	return e.onNode(e.Node(p.Spec.NodeName), fmt.Sprintf("cat /var/log/pods/*_%s/app/*.log", p.UID))
 }
 
 // waitForPackets waits until testpmd in the pod has received at least the given number of packets.
