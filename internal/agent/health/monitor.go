@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -127,9 +128,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	defer watching.Wait()
 	defer cancel()
 	links := make(chan struct{}, 1)
-	for _, e := range m.Examiners {
-		watching.Go(func() { rescan.Follow(ctx, m.Logger, e.WatchLinks, links) })
-	}
+	unwatched := maps.Clone(m.Examiners)
 
 	full := time.NewTicker(examineInterval)
 	defer full.Stop()
@@ -138,6 +137,13 @@ func (m *Monitor) Run(ctx context.Context) error {
 		seen := m.observe(ctx, fresh)
 		if ctx.Err() != nil {
 			break
+		}
+		// A manager without devices needs no link events, of which each pod causes many.
+		for _, manager := range seen.examined {
+			if e, found := unwatched[manager]; found {
+				delete(unwatched, manager)
+				watching.Go(func() { rescan.Follow(ctx, m.Logger, e.WatchLinks, links) })
+			}
 		}
 		m.reportFailedMembers(seen)
 		until := m.update(seen)

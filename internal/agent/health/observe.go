@@ -21,6 +21,8 @@ type observation struct {
 	// missing.
 	unknown map[string]error
 	err     error
+	// examined lists the managers that had devices to examine.
+	examined []types.DeviceManagerType
 	// bondPeers is the result of [bondPeers].
 	bondPeers map[string][]string
 	// changes are closed when an input of the observation changes.
@@ -142,6 +144,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	for manager, examiner := range m.Examiners {
 		if e := byManager[manager]; e != nil {
 			s.examine(ctx, examiner, e, fresh)
+			s.examined = append(s.examined, manager)
 		}
 	}
 	m.examinePods(s, prepared, fresh)
