@@ -4,7 +4,9 @@
 package oracle
 
 import (
+	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"regexp"
 	"slices"
@@ -20,6 +22,8 @@ type difference struct {
 	fact
 	plugins, driver facts
 }
+
+var routeDestination = regexp.MustCompile(`"dst":"([^"]+)"`)
 
 var subnetRoute = regexp.MustCompile(`"dst":"[^"]+/(24|64)"`)
 
@@ -78,6 +82,23 @@ var intended = map[string]func(difference) bool{
 		_, hop, _ := strings.Cut(d.plugins[d.fact], "dev ")
 		exit, _, _ := strings.Cut(hop, " ")
 		return d.topic == "lookup" && d.driver[d.fact] == unreachable && vrfOf(d.ifName) != "" && vrfOf(exit) == ""
+	},
+	"Equal routes in a VRF": func(d difference) bool {
+		destination, _, _ := strings.Cut(d.name, "/")
+		target, err := netip.ParseAddr(destination)
+		seen := map[string]bool{}
+		for _, a := range d.c.Attachments {
+			for _, to := range routeDestination.FindAllStringSubmatch(a.config(), -1) {
+				if vrf := a.plugin("vrf"); vrf != nil && err == nil && netip.MustParsePrefix(to[1]).Contains(target) {
+					key := fmt.Sprint(vrf["vrfname"], to[1])
+					if seen[key] {
+						return d.isRouting() && d.driver[d.fact] != unreachable
+					}
+					seen[key] = true
+				}
+			}
+		}
+		return false
 	},
 	"Type vlan": func(d difference) bool {
 		return d.topic == "link" && d.plugin("vlan") != nil && (d.name == "kind" || d.name == "mode")

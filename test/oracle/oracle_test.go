@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/internal/testenv"
@@ -73,6 +74,17 @@ func TestSameAsPlugins(t *testing.T) {
 		require.Less(t, refused, 20+tried/4, "the plugins must accept most cases")
 	}
 	t.Logf("Compared %d cases; the plugins refused %d more. Cases by intended difference: %v", *cases, refused, counts)
+}
+
+// TestRareCases runs seeds beyond the standard ones: an IPv6 multipath route beside equal direct routes, the gateways
+// of sbr with several addresses, and a default route through one of several subnets.
+func TestRareCases(t *testing.T) {
+	testenv.Privileged(t)
+	for _, seed := range []uint64{581, 846, 863, 999, 1025, 1130} {
+		unlisted, _, err := compare(t, generate(seed, false), nil)
+		require.NoError(t, err)
+		assert.Empty(t, unlisted, "seed %d", seed)
+	}
 }
 
 // TestMistakesAreCaught shows that the generator and the comparison notice a wrong sysctl, route order and table.

@@ -53,6 +53,25 @@ func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network
 	return &joined, nil
 }
 
+// withSubnetsOfRouters returns a copy of the network that allocates from the subnet of each route's router, if it has
+// that subnet. Under Multus, a pod has an address in every subnet, so it can name any of their routers.
+func withSubnetsOfRouters(n *types.Network, routes []types.Route) *types.Network {
+	if n.Offer == nil {
+		return n
+	}
+	joined, offer := *n, *n.Offer
+	for _, r := range routes {
+		hasRouter := func(s types.Subnet) bool { return s.Prefix.Contains(r.Via) }
+		if slices.ContainsFunc(offer.Subnets, hasRouter) {
+			offer.Subnets = slices.DeleteFunc(slices.Clone(offer.Subnets), func(s types.Subnet) bool {
+				return s.Prefix.Addr().Is4() == r.Via.Is4() && !hasRouter(s)
+			})
+		}
+	}
+	joined.Offer = &offer
+	return &joined
+}
+
 // withoutAddresses returns a copy of the network without addresses. It is for the members of a bond other than the one
 // that owns the bond's addresses.
 func withoutAddresses(n *types.Network) *types.Network {

@@ -33,5 +33,8 @@ func adaptNetwork(config types.DeviceConfig, network *types.Network) (*types.Net
 	if err != nil {
 		return nil, err
 	}
+	if config.CNI != nil {
+		network = withSubnetsOfRouters(network, config.Routes)
+	}
 	return withPreferredRoutes(network, config.Routes)
 }

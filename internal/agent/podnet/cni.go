@@ -142,6 +142,7 @@ func restoreRouteOrder(pod *nic.Place, index int, later []string) error {
 	if err != nil {
 		return err
 	}
+	routes = splitIPv6Multipath(routes)
 	key := func(r netlink.Route) string { return fmt.Sprint(r.Table, r.Dst, r.Priority) }
 	own := map[string]bool{}
 	for _, r := range routes {
@@ -170,9 +171,33 @@ func restoreRouteOrder(pod *nic.Place, index int, later []string) error {
 	return nil
 }
 
+// splitIPv6Multipath returns a route for each next hop, as the interfaces added them. The kernel has merged them.
+func splitIPv6Multipath(routes []netlink.Route) (single []netlink.Route) {
+	for _, r := range routes {
+		if r.Family != netlink.FAMILY_V6 || len(r.MultiPath) == 0 {
+			single = append(single, r)
+			continue
+		}
+		for _, hop := range r.MultiPath {
+			r.LinkIndex, r.Gw, r.Flags, r.MultiPath = hop.LinkIndex, hop.Gw, hop.Flags, nil
+			single = append(single, r)
+		}
+	}
+	return single
+}
+
 // addAgain deletes and adds the listed routes of one link, and keeps their order.
 func addAgain(pod *nic.Place, routes []netlink.Route) error {
-	for _, r := range slices.Backward(routes) {
+	// IPv4 puts a new route first. IPv6 puts it last, and a deletion without a gateway hits the link's first route.
+	var ordered []netlink.Route
+	for _, r := range routes {
+		if r.Family == netlink.FAMILY_V6 {
+			ordered = append(ordered, r)
+		} else {
+			ordered = slices.Insert(ordered, 0, r)
+		}
+	}
+	for _, r := range ordered {
 		add := pod.PrependRoute
 		if r.Protocol == unix.RTPROT_KERNEL {
 			add = pod.AppendRoute

@@ -31,16 +31,13 @@ func sourceRouting(config types.DeviceConfig) *types.SourceRouting {
 // routeBySource gives each address of a link a rule and a table with those of the routes that the address can use.
 func routeBySource(pod *nic.Place, index int, config types.DeviceConfig, routes []types.Route) error {
 	sbr, addresses := sourceRouting(config), config.InPod().Addresses
-	for _, gateway := range config.CNI.Gateways {
-		routes = append(routes, types.Route{To: netip.PrefixFrom(gateway, 0).Masked(), Via: gateway}.Resolve(addresses))
-	}
 	positions := map[int]int{}
 	for _, a := range addresses {
 		family := familyOf(a.Addr())
 		table := cmp.Or(sbr.Table, firstSourceTable+(index*tablesPerLink+positions[family])%firstSourceTable)
 		positions[family]++
 		if sbr.Table == 0 {
-			if err := fillSourceTable(pod, index, table, a, addresses, routes); err != nil {
+			if err := fillSourceTable(pod, index, table, a, addresses, routesOf(a, config, routes)); err != nil {
 				return err
 			}
 		}
@@ -72,6 +69,25 @@ func removeSubnetRoutes(pod *nic.Place, index int, addresses []netip.Prefix, wit
 	return nil
 }
 
+// routesOf returns the routes that one of a link's addresses can use, followed by the default routes of sbr.
+func routesOf(own netip.Prefix, config types.DeviceConfig, routes []types.Route) []types.Route {
+	all := config.InPod().Addresses
+	usable := func(routes []types.Route) []types.Route {
+		return slices.DeleteFunc(slices.Clone(routes), func(r types.Route) bool {
+			hasNextHop := func(a netip.Prefix) bool { return a.Contains(r.Via) }
+			return !hasNextHop(own) && slices.ContainsFunc(all, hasNextHop)
+		})
+	}
+	through := func(gateways []netip.Addr) (routes []types.Route) {
+		for _, gateway := range gateways {
+			routes = append(routes, types.Route{To: netip.PrefixFrom(gateway, 0).Masked(), Via: gateway}.Resolve(all))
+		}
+		return routes
+	}
+	routes = slices.Concat(usable(routes), through(sourceRouting(config).Gateways), usable(through(config.CNI.Gateways)))
+	return slices.DeleteFunc(routes, func(r types.Route) bool { return r.To.Addr().Is4() != own.Addr().Is4() })
+}
+
 // fillSourceTable adds the routes for one of a link's addresses. Of two routes with the same key, the first one wins.
 func fillSourceTable(pod *nic.Place, index, table int, own netip.Prefix, all []netip.Prefix,
 	routes []types.Route) error {
@@ -88,10 +104,6 @@ func fillSourceTable(pod *nic.Place, index, table int, own netip.Prefix, all []n
 		}
 	}
 	for _, r := range routes {
-		hasNextHop := func(a netip.Prefix) bool { return a.Contains(r.Via) }
-		if r.To.Addr().Is4() != own.Addr().Is4() || !hasNextHop(own) && slices.ContainsFunc(all, hasNextHop) {
-			continue
-		}
 		if err := ignoreExisting(addRoute(pod, kernelRoute(r, index, table))); err != nil {
 			return routeError(r, err)
 		}

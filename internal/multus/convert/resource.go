@@ -82,8 +82,9 @@ type cniParameter struct {
 }
 
 type sourceRouting struct {
-	Table            int32 `json:"table,omitempty"`
-	KeepSubnetRoutes bool  `json:"keepSubnetRoutes,omitempty"`
+	Table            int32        `json:"table,omitempty"`
+	KeepSubnetRoutes bool         `json:"keepSubnetRoutes,omitempty"`
+	Gateways         []netip.Addr `json:"gateways,omitempty"`
 }
 
 type bondParameter struct {

@@ -69,7 +69,7 @@ func (a *attachment) readSourceRouting(f *fields) {
 		if gateway := f.parseAddress("gateways", text); !ipspec.IsUnicast(gateway) {
 			f.fail("gateways", "%.64q is not the address of a router", text)
 		} else if sbr.Table == 0 {
-			a.addDefaultRoute(gateway, gateway, f)
+			sbr.Gateways = append(sbr.Gateways, gateway)
 		}
 	}
 }
@@ -147,10 +147,16 @@ func (a *attachment) placeRoutesInNetwork() {
 	if a.routes = kept; a.hasSourceTables() {
 		a.spec.PolicyRouting = &v2alpha1.NetworkPolicyRouting{}
 		for _, s := range a.subnets {
+			for _, gateway := range a.cni.SourceRouting.Gateways {
+				if gateway.Is4() == s.cidr.Addr().Is4() {
+					a.addDefaultRoute(gateway, gateway, nil)
+				}
+			}
 			if s.hasGateway() {
 				a.addDefaultRoute(s.cidr.Addr(), netip.Addr{}, nil)
 			}
 		}
+		a.cni.SourceRouting.Gateways = nil
 	}
 	for _, r := range a.routes {
 		a.spec.Routes = append(a.spec.Routes,

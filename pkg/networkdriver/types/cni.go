@@ -57,6 +57,8 @@ type SourceRouting struct {
 	Table int `json:"table,omitempty"`
 	// KeepSubnetRoutes leaves the routes to the addresses' subnets in the main table too.
 	KeepSubnetRoutes bool `json:"keepSubnetRoutes,omitempty"`
+	// Gateways has at most one router for each IP family. It serves all addresses, in place of their own gateways.
+	Gateways []netip.Addr `json:"gateways,omitempty"`
 }
 
 // CNISettings returns the parameter cni, or zero.
@@ -94,7 +96,11 @@ func (c CNIConfig) withRoutes(n *Network) *Network {
 
 // overridesNetwork reports whether c sets something that a pool for networks reserves for the administrator.
 func (c CNIConfig) overridesNetwork() bool {
-	return len(c.Gateways)+len(c.Routes) > 0 || c.TxQueueLength != nil
+	return len(c.Gateways)+len(c.sourceGateways())+len(c.Routes) > 0 || c.TxQueueLength != nil
+}
+
+func (c CNIConfig) sourceGateways() []netip.Addr {
+	return ptr.Deref(c.SourceRouting, SourceRouting{}).Gateways
 }
 
 func parseCNI(raw json.RawMessage) (*CNIConfig, error) {
@@ -112,6 +118,9 @@ func parseCNI(raw json.RawMessage) (*CNIConfig, error) {
 	}
 	// A stored configuration has no empty lists, and must equal the parsed one.
 	c.Gateways, c.Routes, c.Before = slices.Concat(c.Gateways), slices.Concat(c.Routes), slices.Concat(c.Before)
+	if c.SourceRouting != nil {
+		c.SourceRouting.Gateways = slices.Concat(c.SourceRouting.Gateways)
+	}
 	return c, nil
 }
 
@@ -135,6 +144,8 @@ func (c CNIConfig) check() error {
 		return fmt.Errorf("plugin: %.64q is not one of %s", c.Plugin, strings.Join(cniPlugins, ", "))
 	case len(c.Gateways) > MaxAddresses || slices.ContainsFunc(c.Gateways, isNoRouter):
 		return fmt.Errorf("gateways: must be at most %d unicast addresses", MaxAddresses)
+	case len(c.sourceGateways()) > 2 || slices.ContainsFunc(c.sourceGateways(), isNoRouter):
+		return errors.New("sourceRouting.gateways: must be at most 2 unicast addresses")
 	case len(c.Before) > maxCNIInterfaces || slices.ContainsFunc(c.Before, isNoName):
 		return fmt.Errorf("before: must be at most %d names of interfaces other than eth0", maxCNIInterfaces)
 	case length < 0 || length > maxTxQueueLength:
