@@ -41,7 +41,7 @@ func SubscribeRaw(ctx context.Context, path string, ready func(), changed func(s
 		return fmt.Errorf("subscribe to link events: %w", err)
 	}
 	defer socket.Close()
-	defer context.AfterFunc(ctx, socket.Close)()
+	defer context.AfterFunc(ctx, func() { socket.Close() })() // in Cilium's version of the library, Close has a result
 	ready()
 	for {
 		messages, from, err := socket.Receive()
