@@ -21,10 +21,17 @@ type diagnosis struct {
 	findings
 	// isolated holds the ports that reach nothing, by node and IP family.
 	isolated map[[2]string][]*port
+	// ownGateways holds the gateways that only one port has, as on a routed rail, by port and IP family.
+	ownGateways map[portFamily]netip.Addr
+}
+
+type portFamily struct {
+	*port
+	family string
 }
 
 func diagnose(network string, ports []*port, groups []*group) *Report {
-	d := diagnosis{findings{}, map[[2]string][]*port{}}
+	d := diagnosis{findings{}, map[[2]string][]*port{}, map[portFamily]netip.Addr{}}
 	for _, g := range groups {
 		g.recordOutcomes()
 		// Each step removes the ports that it has explained.
@@ -123,6 +130,11 @@ func (g *group) removeSuspects(passed func(*check) bool) (all []suspects) {
 }
 
 func (d diagnosis) explainPeers(g *group) {
+	for gateway, ports := range g.portsByGateway(func(*check) bool { return true }) {
+		if len(ports) == 1 {
+			d.ownGateways[portFamily{ports[0], g.family()}] = gateway
+		}
+	}
 	for _, s := range g.removeSuspects((*check).reaches) {
 		for _, p := range s.ports {
 			p.Peers = Failed
@@ -158,16 +170,20 @@ func (d diagnosis) explainIsolated() {
 			continue
 		}
 		for _, p := range ports {
-			d.add(Isolated, family, []*port{p}, "%s reaches no other node; check the switch port", p.vlan())
+			advice := "the switch port"
+			if gateway, found := d.ownGateways[portFamily{p, family}]; found {
+				advice += fmt.Sprint(", and that it has the gateway address ", gateway)
+			}
+			d.add(Isolated, family, []*port{p}, "%s reaches no other node; check %s", p.vlan(), advice)
 		}
 	}
 }
 
-// failedGateways returns the ports that have a failed check, by gateway.
-func (g *group) failedGateways(failed func(*check) bool) map[netip.Addr][]*port {
+// portsByGateway returns the ports that have a matching check of a gateway.
+func (g *group) portsByGateway(matches func(*check) bool) map[netip.Addr][]*port {
 	ports := map[netip.Addr][]*port{}
 	for _, c := range g.checks {
-		if c.to == nil && failed(c) {
+		if c.to == nil && matches(c) {
 			ports[c.Address] = append(ports[c.Address], c.from)
 		}
 	}
@@ -175,7 +191,7 @@ func (g *group) failedGateways(failed func(*check) bool) map[netip.Addr][]*port 
 }
 
 func (d diagnosis) explainGateways(g *group) {
-	for gateway, ports := range g.failedGateways(func(c *check) bool { return !c.reaches() }) {
+	for gateway, ports := range g.portsByGateway(func(c *check) bool { return !c.reaches() }) {
 		advice := "the router's address and its interface"
 		if ports[0].Peers != Passed {
 			advice = "the switch port and the router"
@@ -215,7 +231,7 @@ func (d diagnosis) explainMTU(g *group) {
 			lost(s.ports, "the links between their switch and "+namesOf(s.from))
 		}
 	}
-	for gateway, ports := range g.failedGateways(func(c *check) bool { return !c.passesFullMTU() }) {
+	for gateway, ports := range g.portsByGateway(func(c *check) bool { return !c.passesFullMTU() }) {
 		lost(ports, fmt.Sprint("gateway ", gateway, " and the path to it"))
 	}
 }

@@ -104,6 +104,10 @@ func TestDiagnosis(t *testing.T) {
 		"two nodes and no gateway": {2, func(_ *fabric, r []*jack) { r[0].segment, r[1].segment = -1, -2 },
 			[]string{"Unreachable" + both + "node1 eth0, node2 eth0: VLAN 1001 does not pass between them"}},
 		"one family": {3, func(_ *fabric, r []*jack) { r[2].noIPv6 = true }, []string{"Isolated [IPv6] node2 eth0:"}},
+		"a routed port without its gateway": {3, func(f *fabric, r []*jack) {
+			gateway := netip.MustParseAddr("fd00::99")
+			f.ports[1].link.NextHops, f.jacks[gateway], r[2].noIPv6 = []netip.Addr{gateway}, r[0], true
+		}, []string{"node2 eth0: VLAN 1001 reaches no other node; check the switch port, and that it has the gateway address fd00::99"}},
 		"one pair": {4, func(_ *fabric, r []*jack) { r[1].blocks = r[3] },
 			[]string{"Unreachable" + both + "node1 eth0, node3 eth0:"}},
 		"one rack": {7, func(_ *fabric, r []*jack) { r[1].segment, r[2].segment = -1, -1 },

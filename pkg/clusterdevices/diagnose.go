@@ -327,7 +327,7 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 		if n := t.networks[name]; n != nil {
 			state.Found, state.VLAN, state.Pools = true, n.Spec.Vlan, n.Spec.AllowedPools()
 			state.Used, state.Free, state.Conditions = n.Status.UsedAddresses, n.Status.FreeAddresses, n.Status.Conditions
-			state.FreeByFamily = n.Status.Free
+			state.FreeByFamily, state.DHCP = n.Status.Free, n.Spec.DHCP != nil
 		}
 		t.Networks = append(t.Networks, state)
 	}

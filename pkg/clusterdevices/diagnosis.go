@@ -101,6 +101,8 @@ type NetworkState struct {
 	Found bool     `json:"found"`
 	VLAN  int32    `json:"vlan,omitempty"`
 	Pools []string `json:"pools,omitempty"`
+	// DHCP is true if a server assigns the IPv4 addresses, which the driver does not count.
+	DHCP bool `json:"dhcp,omitempty"`
 	// Used and Free count the network's addresses.
 	Used int64 `json:"used,omitempty"`
 	Free int64 `json:"free,omitempty"`

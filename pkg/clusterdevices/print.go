@@ -131,8 +131,11 @@ func (p page) network(n *NetworkState) {
 		p.line("\nNetwork %s: not found", n.Name)
 		return
 	}
-	p.line("\nNetwork %s: VLAN %d, pools %s, %d addresses used, %s free", n.Name, n.VLAN, cmp.Or(strings.Join(n.Pools, ", "), "all"),
-		n.Used, cmp.Or(n.FreeByFamily, fmt.Sprint(n.Free)))
+	addresses := fmt.Sprintf("%d addresses used, %s free", n.Used, cmp.Or(n.FreeByFamily, fmt.Sprint(n.Free)))
+	if n.DHCP && n.Used == 0 && n.Free == 0 {
+		addresses = "addresses from DHCP"
+	}
+	p.line("\nNetwork %s: VLAN %d, pools %s, %s", n.Name, n.VLAN, cmp.Or(strings.Join(n.Pools, ", "), "all"), addresses)
 	p.conditions(n.Conditions)
 	for _, a := range n.Addresses {
 		p.line("  address  %s, %s on %s", a.Address, a.State, a.Node)

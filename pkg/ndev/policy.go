@@ -46,6 +46,9 @@ reported as unknown. The exit status is 0 if at least one path is allowed.`,
 			if err == nil {
 				err = print.policyPaths(cmd.OutOrStdout(), paths)
 			}
+			if err == nil && len(paths) > 0 && !slices.ContainsFunc(paths, func(p reach.Path) bool { return p.Verdict != reach.Denied }) {
+				return errors.New("network policy denies the connection")
+			}
 			if err == nil && !slices.ContainsFunc(paths, func(p reach.Path) bool { return p.Verdict == reach.Allowed }) {
 				return errors.New("no path is known to be allowed")
 			}

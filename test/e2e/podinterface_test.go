@@ -106,7 +106,7 @@ func (e *T) testSlowAttach() {
 	require.NoError(e, err)
 	require.Greater(e, started, opened)
 	e.Logf("the container started %.2f s after the attach", started-opened)
-	e.waitForOutput("kubectl ndev pod "+name, "net1 is Up, next step: renew the lease")
+	e.waitForOutput("kubectl ndev pod "+name, "net1 is Up, next step: renew the lease", "addresses from DHCP")
 }
 
 // testLeasedDefaultRoute also checks that a container that lists no claim waits for the attach.
