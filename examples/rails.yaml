@@ -4,6 +4,7 @@
 # Adapt: the PFs (ens1f0, ens2f0) and the subnets.
 #
 # Two routed rails with IPv4 and IPv6. "kubectl get ndprefix" shows the prefix for each port of your switches.
+# Run "kubectl ndev connectivity rails" before you start pods, because it needs a free VF on each rail.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverClusterConfig
 metadata:
