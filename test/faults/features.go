@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cilium/networkdriver/internal/crashpoint"
@@ -66,12 +67,15 @@ kind: MultiNetworkPolicy
 metadata: {name: isolate, namespace: NAMESPACE, annotations: {k8s.v1.cni.cncf.io/policy-for: "net-lease,` + netPolicy + `"}}
 spec: {podSelector: {}, policyTypes: [Ingress, Egress]}`
 	for _, f := range features {
+		if !strings.Contains(f.network, "rails:") { // rails name their pools
+			f.network += ", pools: [" + f.pool + "]"
+		}
 		all += fmt.Sprintf(`
 ---
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
 metadata: {name: %s}
-spec: {namespaceSelector: {}, pools: [%s], %s}`, f.template, f.pool, f.network)
+spec: {namespaceSelector: {}, %s}`, f.template, f.network)
 		all += fmt.Sprintf(kindTemplate, f.template, f.pool, "network: "+f.template+", "+f.parameters, f.devices)
 	}
 	return all
