@@ -173,7 +173,8 @@ spec: {spec: {devices: {requests: [{name: net, exactly: {deviceClassName: vf}}],
 // prepare configures the node for fault injection, using the agent that is already installed.
 func (b *bench) prepare(ctx context.Context) error {
 	b.agentInPod = b.agentIsPod(ctx)
-	fill := strings.NewReplacer("NAMESPACE", b.ns, "NODE", b.node.Name(), "PF", lab.Uplink, "VFS", fmt.Sprint(vfCount),
+	fill := strings.NewReplacer("allowSamePF", "allowSamePF", // no placeholder
+		"NAMESPACE", b.ns, "NODE", b.node.Name(), "PF", lab.Uplink, "VFS", fmt.Sprint(vfCount),
 		"DUMMIES", fmt.Sprint(dummyCount), "DRIVER", driverName, "NET_VF", netVF, "NET_DUMMY", netDummy, "NET_VLAN", fmt.Sprint(netVLAN))
 	manifest := objects + networkObjects
 	for _, vlan := range vlans {
