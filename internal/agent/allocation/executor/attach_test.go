@@ -290,6 +290,7 @@ func TestSynchronizeRecordsWhatFails(t *testing.T) {
 		f.at(a, "", "")
 		clear(f.node.fail)
 	}
+	require.Equal(t, []string{pod.PodName + " " + ReasonFailedAttach}, f.node.events)
 	f.Synchronize(t.Context(), []Sandbox{pod})
 	f.at(a, pod.NetNS, "s1")
 	require.Empty(t, f.row("a").Error)

@@ -96,9 +96,10 @@ func (e *Executor) attachMissing(ctx context.Context, rows []*tables.DRAAllocati
 	}
 	err := e.attempts.run(ctx, target,
 		func(ctx context.Context) error { return e.attachRows(ctx, rows, target, Caller{}) })
-	if errors.Is(err, errSandboxStopped) {
+	if err == nil || errors.Is(err, errSandboxStopped) {
 		return nil
 	}
+	e.deps.Events.Warn(target, ReasonFailedAttach, err.Error()) // kubelet reports only the closed gate
 	return err
 }
 
