@@ -18,11 +18,20 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
+// groupDaemons puts the node's daemons into one cgroup, as systemd does. In the root cgroup, each of their threads
+// weighs more than all pods together, and a busy node leaves the agent no time to answer the runtime.
+const groupDaemons = `set -e; cd /sys/fs/cgroup; mkdir -p system.slice
+for pid in $(cat cgroup.procs); do
+	read name </proc/$pid/comm || continue
+	case $name in kubelet | containerd*) echo $pid >system.slice/cgroup.procs ;; esac
+done 2>/dev/null; grep -q . system.slice/cgroup.procs`
+
 // TestLongWaitingPods measures the start of pods without a claim beside 20 pods that wait for DHCP, and then beside the
 // same pods when they run. Half of the 20 list their claim in a container.
 func TestLongWaitingPods(t *testing.T) {
 	const count = 20
 	e := startChart(t)
+	e.onNode(e.node, groupDaemons)
 	e.configure(e.node.Name(), subinterfaceSpec(v2alpha1.CiliumNetworkDriverDeviceManagerConfig{
 		Macvlan: &v2alpha1.MacvlanDeviceManagerConfig{
 			Enabled: true, Parents: []v2alpha1.MacvlanParent{{IfName: lab.Uplink, Links: count}},
