@@ -128,6 +128,8 @@ func (l agentRun) CheckNetNS(string) error                         { return nil 
 func (l agentRun) Validate(types.Device, types.DeviceConfig) error { return nil }
 
 func (l agentRun) Snapshot(_ context.Context, dev types.Device, _ types.DeviceConfig) (types.Device, error) {
+	l.crashNode.mu.Lock()
+	defer l.crashNode.mu.Unlock()
 	d := dev.(vf)
 	if d.Original == nil {
 		d.Original = new(l.vlan[d.Name])

@@ -21,11 +21,11 @@ func (w *fakeNode) Snapshot(_ context.Context, dev types.Device, _ types.DeviceC
 
 // Save records for each device whether its entry is committed.
 func (w *fakeNode) Save(row *tables.DRAAllocation, committed bool) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if err := w.fail["note "+row.DeviceName]; err != nil {
 		return err
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	w.journaled[row.DeviceName] = committed
 	w.notedIndex = row.PreparedDevice.Link().Index
 	return nil
@@ -49,11 +49,11 @@ func (w *fakeNode) ClaimsToReprepare() (marked []tables.ClaimRef) {
 }
 
 func (w *fakeNode) Remove(row *tables.DRAAllocation) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if err := w.fail["forget "+row.DeviceName]; err != nil {
 		return err
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	delete(w.journaled, row.DeviceName)
 	return nil
 }
