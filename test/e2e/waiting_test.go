@@ -19,7 +19,7 @@ import (
 )
 
 // groupDaemons puts the node's daemons into one cgroup, as systemd does. In the root cgroup, each of their threads
-// weighs more than all pods together, and a busy node leaves the agent no time to answer the runtime.
+// weighs more than all pods together, including the agent.
 const groupDaemons = `set -e; cd /sys/fs/cgroup; mkdir -p system.slice
 for pid in $(cat cgroup.procs); do
 	read name </proc/$pid/comm || continue
