@@ -21,7 +21,7 @@ const (
 	// reportInterval is the longest time between two reports. Kubelet considers a device's health unknown after 30
 	// seconds without a report.
 	reportInterval = 20 * time.Second
-	// reportPause is the shortest time between two reports, because kubelet writes each to its disk.
+	// reportPause is the shortest time between two reports, so that a burst of changes causes only one.
 	reportPause = time.Second
 )
 

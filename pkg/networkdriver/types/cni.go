@@ -146,6 +146,8 @@ func (c CNIConfig) check() error {
 		return fmt.Errorf("gateways: must be at most %d unicast addresses", MaxAddresses)
 	case len(c.sourceGateways()) > 2 || slices.ContainsFunc(c.sourceGateways(), isNoRouter):
 		return errors.New("sourceRouting.gateways: must be at most 2 unicast addresses")
+	case len(c.sourceGateways()) == 2 && c.sourceGateways()[0].Is4() == c.sourceGateways()[1].Is4():
+		return errors.New("sourceRouting.gateways: both are in one IP family; remove one")
 	case len(c.Before) > maxCNIInterfaces || slices.ContainsFunc(c.Before, isNoName):
 		return fmt.Errorf("before: must be at most %d names of interfaces other than eth0", maxCNIInterfaces)
 	case length < 0 || length > maxTxQueueLength:
