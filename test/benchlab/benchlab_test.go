@@ -80,14 +80,16 @@ func TestTable(t *testing.T) {
 	f := results{}
 	for i := range 9 {
 		f.add(thisBuild, "vf", podResult{
-			Start: 2, RunSandbox: 0.3 + 0.01*float64(i), CPU: cputime.Times{"driver": 0.5, "runc": 1}, EndCPU: cputime.Times{"driver": 0.2},
+			Start: 2, RunSandbox: 0.3 + 0.01*float64(i),
+			// The machine runs at half speed.
+			CPU: cputime.Times{"driver": 1, "kubelet": 0.2, "shim": 2}, EndCPU: cputime.Times{"driver": 0.4},
 		})
-		f.add(emptyDriver, "vf", podResult{Start: 1.6, CPU: cputime.Times{"runc": 1}})
+		f.add(emptyDriver, "vf", podResult{Start: 1.6, CPU: cputime.Times{"shim": 1}})
 		f.add(kernelAlone, "vf", podResult{CPU: cputime.Times{"driver": 0.1}})
 	}
 	for _, want := range []string{
 		"| - RunPodSandbox, with the attach | 340 | | |\n", "| - kubelet, around these calls | 1660 | 1600 | |\n",
-		"This build: 1.25 of the empty driver's start time", "400 ms until Running, 600 ms until gone",
+		"This build: 1.25 of the empty driver's start time", "700 ms on the node, 600 ms in the driver",
 	} {
 		assert.Contains(t, f.table(), want)
 	}

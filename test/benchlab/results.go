@@ -55,7 +55,7 @@ func rows() []row {
 	}
 	all = append(all, row{"CPU time until gone, ms", 1000, lifeCPU})
 	for _, p := range cputime.Processes {
-		all = append(all, row{"- " + p.Title, 1000, func(l podResult) float64 { return l.CPU[p.Title] + l.EndCPU[p.Title] }})
+		all = append(all, row{"- " + p.Title, 1000, func(l podResult) float64 { return l.cpuOf(p.Title) }})
 	}
 	return append(all, []row{
 		{"Deleted until gone, ms", 1000, func(l podResult) float64 { return l.End }},
@@ -70,6 +70,10 @@ func rows() []row {
 func startTime(l podResult) float64 { return l.Start }
 func startCPU(l podResult) float64  { return l.CPU.Total() }
 func lifeCPU(l podResult) float64   { return l.CPU.Total() + l.EndCPU.Total() }
+func driverCPU(l podResult) float64 { return l.cpuOf("driver") + l.cpuOf("gate hook") }
+
+// cpuOf returns the CPU time of one of [cputime.Processes] from the pod's creation until it is gone.
+func (l podResult) cpuOf(process string) float64 { return l.CPU[process] + l.EndCPU[process] }
 
 // results holds the pod results in chronological order, by setup and kind of pod.
 type results map[string]map[string][]podResult
@@ -124,15 +128,22 @@ func (f results) ratios(b *strings.Builder, kind string) {
 		if len(starts) == 0 {
 			continue
 		}
-		aboveFloor := func(cpu func(podResult) float64) float64 {
-			of := func(setup string) float64 { return 1000 * median(valuesOf(f[setup][kind], cpu)) }
-			return of(setup) - of(emptyDriver) - of(kernelAlone)
-		}
 		low, high := interval(starts, empty)
 		fmt.Fprintf(b, "\n%s: %.2f of the empty driver's start time (95%% interval: %.2f to %.2f).\n"+
-			"CPU time above the floor: %.0f ms until Running, %.0f ms until gone.\n",
-			setup, median(starts)/median(empty), low, high, aboveFloor(startCPU), aboveFloor(lifeCPU))
+			"CPU time above the floor at equal speed: %.0f ms on the node, %.0f ms in the driver and its hook.\n",
+			setup, median(starts)/median(empty), low, high,
+			1000*f.aboveFloor(setup, kind, lifeCPU), 1000*f.aboveFloor(setup, kind, driverCPU))
 	}
+}
+
+// aboveFloor returns the median seconds of CPU time that a setup needs more than the floor. The speed of a shared
+// machine varies by more than that, so each result is scaled by containerd's shims, whose work no driver changes.
+func (f results) aboveFloor(setup, kind string, cpu func(podResult) float64) float64 {
+	shims := func(l podResult) float64 { return l.cpuOf("shim") }
+	usual := median(valuesOf(f[emptyDriver][kind], shims))
+	scaled := func(l podResult) float64 { return cpu(l) * usual / shims(l) }
+	return median(valuesOf(f[setup][kind], scaled)) - median(valuesOf(f[emptyDriver][kind], scaled)) -
+		median(valuesOf(f[kernelAlone][kind], cpu))
 }
 
 func valuesOf(pods []podResult, of func(podResult) float64) []float64 {
