@@ -55,6 +55,8 @@ func TestPolicyCommand(t *testing.T) {
 			"  egress   allowed: no policy isolates the pod\n  ingress  allowed: a rule matches (db/sql)\n", true},
 		{"app/app", "db/db", "5432/udp", "", "no rule matches (db/closed, db/sql)", false},
 		{"db/db", "app/app", "80", "", "egress   denied", false},
+		{"db/db", "app/app", "80", "", "network policy denies the connection", false},
+		{"app/app", "db/db", "5432", "namespaces", "no path is known to be allowed", false},
 		{"10.1.1.1", "db/db", "5432", "", "a rule matches (db/sql)", true},
 		{"app/app", "db/db", "5432", "namespaces", "unknown: you may not read the labels of namespace app", false},
 		{"app/app", "db/db", "5432", "multi-networkpolicies", "unknown: you may not list", false},

@@ -71,6 +71,8 @@ func TestExamine(t *testing.T) {
 	require.Equal(t, [][]types.Fault{{{Cause: types.CauseNoCarrier, Of: types.OfVF,
 		Message: "its physical function keeps its link down: ip link set ens1f0 vf 0 state auto"}, twice}, {twice}}, examine(true))
 	node.kernel.with(func() { node.kernel.vfs[pf] = map[int]VFSettings{0: {}, 1: {}} })
+	faults, _ := m.Examine(t.Context(), all, false)
+	require.Equal(t, none, faults, "a condition in the cached table must be checked again")
 
 	// A prepared VF is also unhealthy without its driver. Settings that the claim requested do not count as problems.
 	all[0] = prepared(t, d, types.DeviceConfig{})
