@@ -81,8 +81,8 @@ func (s nodeState) pciAddresses(pod kubetypes.UID) map[string]string {
 
 // shared reports whether any claim has a share of the device.
 func (s nodeState) shared(device string) bool {
-	for row := range s.allocations.All(s.db.ReadTxn()) {
-		if row.DeviceName != device && row.Inventoried() == device {
+	for row := range s.allocations.List(s.db.ReadTxn(), tables.AllocationsOf(device)) {
+		if row.DeviceName != device {
 			return true
 		}
 	}

@@ -181,6 +181,12 @@ var (
 		FromKey:    uidKey,
 		FromString: index.FromString,
 	}
+	allocationClaimNameIndex = statedb.Index[*DRAAllocation, string]{
+		Name:       "claim",
+		FromObject: func(a *DRAAllocation) index.KeySet { return index.NewKeySet(index.String(a.Claim())) },
+		FromKey:    index.String,
+		FromString: index.FromString,
+	}
 	allocationDeviceIndex = statedb.Index[*DRAAllocation, string]{
 		Name:       "device-name",
 		FromObject: func(a *DRAAllocation) index.KeySet { return index.NewKeySet(index.String(a.DeviceName)) },
@@ -204,6 +210,8 @@ var (
 	AllocationByKey = allocationKeyIndex.Query
 	// AllocationsByClaim queries by claim UID.
 	AllocationsByClaim = allocationClaimIndex.Query
+	// AllocationsByClaimName queries by "namespace/name". The rows can belong to successive claims of that name.
+	AllocationsByClaimName = allocationClaimNameIndex.Query
 	// AllocationsByDevice queries by device name.
 	AllocationsByDevice = allocationDeviceIndex.Query
 	// AllocationsOf queries by the device's name in the inventory. For a shared device it returns all shares.
@@ -217,5 +225,5 @@ func uidKey(uid kubetypes.UID) index.Key { return index.String(string(uid)) }
 // NewAllocationTable registers the table of prepared devices.
 func NewAllocationTable(db *statedb.DB) (statedb.RWTable[*DRAAllocation], error) {
 	return statedb.NewTable(db, AllocationTableName, allocationKeyIndex, allocationClaimIndex, allocationDeviceIndex, allocationInventoryIndex,
-		allocationPodIndex)
+		allocationPodIndex, allocationClaimNameIndex)
 }

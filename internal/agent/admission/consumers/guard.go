@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"iter"
 	"os"
 	"slices"
 
@@ -138,14 +137,10 @@ func (g *Guard) permitDeleted(s executor.Sandbox, container string) error {
 // rowsOf returns the prepared devices of the named claim in the sandbox's namespace. If the pod has some of these
 // devices, the remaining devices belong to an earlier claim of that name and are left out.
 func (g *Guard) rowsOf(s executor.Sandbox, claim string) []*tables.DRAAllocation {
-	among := func(rows iter.Seq2[*tables.DRAAllocation, statedb.Revision]) []*tables.DRAAllocation {
-		return statedb.Collect(statedb.Filter(rows, func(row *tables.DRAAllocation) bool {
-			return row.ClaimNamespace == s.PodNamespace && row.ClaimName == claim
-		}))
-	}
-	txn := g.DB.ReadTxn()
-	if own := among(g.Allocations.List(txn, tables.AllocationsByPod(s.PodUID))); len(own) > 0 {
+	rows := statedb.Collect(g.Allocations.List(g.DB.ReadTxn(), tables.AllocationsByClaimName(s.PodNamespace+"/"+claim)))
+	own := slices.DeleteFunc(slices.Clone(rows), func(row *tables.DRAAllocation) bool { return row.PodUID != s.PodUID })
+	if len(own) > 0 {
 		return own
 	}
-	return among(g.Allocations.All(txn))
+	return rows
 }

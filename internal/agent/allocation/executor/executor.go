@@ -18,7 +18,6 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/cilium/statedb"
@@ -54,8 +53,6 @@ type Executor struct {
 	locks keylock.Locks[kubetypes.UID]
 	// attempts has the attaches that are in progress.
 	attempts attempts
-	// pods is the set of pods that have rows. A table query would dominate the cost of a pod without a claim.
-	pods atomic.Pointer[map[kubetypes.UID]struct{}]
 	// sandboxEnded fires when a pod that has a Releasing device loses a sandbox.
 	sandboxEnded watchable.Signal
 	// restored marks the table as initialized.
@@ -67,12 +64,10 @@ func New(log *slog.Logger, db *statedb.DB, table statedb.RWTable[*tables.DRAAllo
 	metrics *Metrics) *Executor {
 	txn := db.WriteTxn(table)
 	defer txn.Commit()
-	e := &Executor{
+	return &Executor{
 		log: log, db: db, table: table, deps: deps, metrics: metrics,
 		restored: table.RegisterInitializer(txn, "restore"),
 	}
-	e.indexPods(txn)
-	return e
 }
 
 // Rows returns all prepared devices, and a channel that is closed when they change.
@@ -130,9 +125,9 @@ func (e *Executor) Validate(dev types.Device, config types.DeviceConfig) error {
 }
 
 // HasDevices reports whether the pod has a prepared device. Every sandbox event on the node calls it, so it costs one
-// map lookup.
+// index lookup.
 func (e *Executor) HasDevices(pod kubetypes.UID) bool {
-	_, ok := (*e.pods.Load())[pod]
+	_, _, ok := e.table.Get(e.db.ReadTxn(), tables.AllocationsByPod(pod))
 	return ok
 }
 
@@ -272,19 +267,9 @@ func (e *Executor) update(changes ...change) error {
 		changed = true
 	}
 	if changed {
-		e.indexPods(txn)
 		txn.Commit()
 	}
 	return nil
-}
-
-// indexPods rebuilds the set of pods that have rows. The caller must hold the write transaction.
-func (e *Executor) indexPods(txn statedb.ReadTxn) {
-	pods := map[kubetypes.UID]struct{}{}
-	for row := range e.table.All(txn) {
-		pods[row.PodUID] = struct{}{}
-	}
-	e.pods.Store(&pods)
 }
 
 // edit changes the table's version of the row and returns the result. It returns nil if the row does not exist.

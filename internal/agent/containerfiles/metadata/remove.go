@@ -59,7 +59,8 @@ func (f *Files) removeAll(dirs func(string) bool, specs func(kubetypes.UID) bool
 // Kubelet can unprepare a claim that a pod still uses, and its call for an earlier claim of the same name can arrive
 // late.
 func (f *Files) removeDir(path string) error {
-	for row := range f.Allocations.All(f.DB.ReadTxn()) {
+	claim := strings.Replace(filepath.Base(path), "_", "/", 1) // a namespace has no underscore
+	for row := range f.Allocations.List(f.DB.ReadTxn(), tables.AllocationsByClaimName(claim)) {
 		if f.dirOf(row.ClaimRef()) == path {
 			return nil
 		}
