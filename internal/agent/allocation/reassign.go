@@ -39,8 +39,11 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 		}
 	}
 	mayWait := func(s executor.Sandbox) bool { return m.MayUse == nil || m.MayUse(s, ref.Name) }
-	if !reprepare && !slices.ContainsFunc(sandboxes, mayWait) {
-		return nil // A claim that needs to be prepared again is read even if no pod waits, to detect its deletion.
+	// A released claim is read even if no pod waits, to detect its deletion. The first attempt leaves that out, because
+	// it often falls into an ordinary Unprepare.
+	mayBeDeleted := state.phase() == PhaseReleased && state.schedule[StepReassign].delay > 0
+	if !mayBeDeleted && !slices.ContainsFunc(sandboxes, mayWait) {
+		return nil
 	}
 	readCtx, cancel := context.WithTimeout(ctx, reassignTimeout)
 	defer cancel()

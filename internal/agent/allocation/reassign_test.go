@@ -323,6 +323,22 @@ func TestMarkerOfDeletedClaimIsCleared(t *testing.T) {
 	require.Empty(t, h.Host.NeedsReprepare)
 }
 
+// Kubelet calls Unprepare about a second after the detach, just when the first reassignment is due.
+func TestNoReadDuringUnprepare(t *testing.T) {
+	h := newReassigning(t, "a")
+	claim := newClaim("c", with("net", "a"), forPod("first"))
+	first := h.prepareAndRun(claim, "first", "s1")
+	h.Host.StopSandbox("s1")
+	require.NoError(t, h.Executor.Detach(t.Context(), first))
+	h.wait(1)
+	require.NoError(t, h.Unprepare(t.Context(), claim.UID))
+	h.wait(1)
+	h.Unprepared([]kubetypes.UID{claim.UID})
+	h.wait(30)
+	reads, _ := h.api.Counts()
+	require.Zero(t, reads)
+}
+
 // The agent completes a reassignment that its previous run began by releasing the former pod's devices.
 func TestReassignInterruptedByAgentExit(t *testing.T) {
 	h := newReassigning(t, "a")
