@@ -81,6 +81,24 @@ func TestBondIsInPlaceWhileOneMemberIs(t *testing.T) {
 	require.Same(t, lease, f.bond().Config().Lease(), "a member that returns does not disturb the lease")
 }
 
+// The pod was force-deleted while the agent was down, and a PF reset has put the first member back on the host.
+func TestBondKeepsItsAddressesWhileAMemberIsInThePod(t *testing.T) {
+	f := newBondFixture(t)
+	for _, row := range f.rows() {
+		f.insert(row.With(func(r *tables.DRAAllocation) { r.Attachment, r.Releasing = nil, true }))
+	}
+	f.node.put(f.a.ID, "")
+	claim, running := f.row("a").ClaimUID, []Sandbox{f.pod}
+	sandboxesOf := func(kubetypes.UID) ([]Sandbox, error) { return running, nil }
+	require.ErrorContains(t, f.RetryRelease(t.Context(), claim, sandboxesOf), "its bond still has device b")
+	require.Len(t, f.rows(), 2)
+
+	running = nil
+	f.node.put(f.b.ID, "")
+	require.NoError(t, f.RetryRelease(t.Context(), claim, sandboxesOf))
+	require.Empty(t, f.rows())
+}
+
 func TestRestartWithoutFirstMember(t *testing.T) {
 	f := newBondFixture(t)
 	for _, row := range f.rows() {

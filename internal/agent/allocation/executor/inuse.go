@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -54,6 +55,19 @@ func (c *Claim) MayLeave(ctx context.Context, sandboxesOf SandboxesOf) error {
 		}
 	}
 	return nil
+}
+
+// mayFree returns an error if the device or its addresses may be in a running sandbox. Any member keeps a bond's addresses
+// in use, and [Claim.clearInterface] cannot remove them from a bond whose place is unknown after a restart.
+func (c *Claim) mayFree(ctx context.Context, row *tables.DRAAllocation, sandboxesOf SandboxesOf) error {
+	if i := podinterface.Containing(row, c.Rows()); i.ID() == row.DeviceName && i.Link() == nil {
+		for _, member := range i.Members[1:] {
+			if err := c.exec.mayLeave(ctx, member, sandboxesOf); err != nil {
+				return fmt.Errorf("its bond still has device %s: %w", member.DeviceName, err)
+			}
+		}
+	}
+	return c.exec.mayLeave(ctx, row, sandboxesOf)
 }
 
 // mayLeave returns an error if the device is in a running sandbox. After a restart, the sandbox of a device without a

@@ -199,7 +199,7 @@ func (e *Executor) RetryRelease(ctx context.Context, uid kubetypes.UID, sandboxe
 		if !row.Releasing {
 			continue
 		}
-		if err := e.mayLeave(ctx, row, sandboxesOf); err != nil {
+		if err := claim.mayFree(ctx, row, sandboxesOf); err != nil {
 			errs = append(errs, fmt.Errorf("claim %s: device %s of pod %s: %w", row.Claim(), row.DeviceName, row.Pod(), err))
 			continue
 		}
