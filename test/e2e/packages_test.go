@@ -46,8 +46,9 @@ func TestPackagesOnNode(t *testing.T) {
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {
 			// TestWatchLinks floods a link subscription, which overflows on a slow node. That test does not need the
-			// lab. TestConformanceOnNode runs the conformance suite. The node has no FRR.
-			output, status := runOnNode(t, n, pkg, "-test.v -test.skip='TestWatchLinks|Conformance|FRR'")
+			// lab. TestConformanceOnNode runs the conformance suite. The node has no FRR, and the bridge of its kernel
+			// cannot play the switch of TestStaleSwitchEntryIsNoConflict.
+			output, status := runOnNode(t, n, pkg, "-test.v -test.skip='TestWatchLinks|Conformance|FRR|StaleSwitchEntry'")
 			failures = append(failures, failureLine.FindAllString(output, -1)...)
 			require.Zero(t, status, "%s", output)
 			require.Contains(t, output, "--- PASS")
