@@ -107,7 +107,10 @@ func TestSecondPodWhileAgentIsDown(t *testing.T) {
 	e.sharedClaim()
 	e.requireViolationIsDetected()
 	shared := corev1.PodResourceClaim{Name: "net", ResourceClaimName: ptr.To("shared")}
-	e.checkingPod("one", shared, "dum0", nil)
+	// Kubelet can unprepare twice for a pod without a grace period: in its periodic cleanup, and when the pod has
+	// stopped. In 1.34, the second time takes the claim from the one pod that remains.
+	graceful := func(p *corev1.Pod) { p.Spec.TerminationGracePeriodSeconds = ptr.To[int64](1) }
+	e.checkingPod("one", shared, "dum0", graceful)
 	e.waitRunning("one")
 	require.Empty(e, e.interfaceProblem("one", "dum0"))
 	// With -q, grep succeeds on a match even if the previous pod's bundle is removed while grep reads it.
@@ -140,7 +143,10 @@ func TestSecondPodWhileAgentIsDown(t *testing.T) {
 
 	e.deletePods("init", "sidecar", "never")
 	// The gate does not stop a container that does not list the claim, but its pod gets an event.
-	e.podWithSharedClaim("unlisted", func(p *corev1.Pod) { p.Spec.Containers[0].Resources.Claims = nil })
+	e.podWithSharedClaim("unlisted", func(p *corev1.Pod) {
+		graceful(p)
+		p.Spec.Containers[0].Resources.Claims = nil
+	})
 	e.waitRunning("unlisted")
 	e.startAgent(n)
 	e.waitForEvent("unlisted", "RunsWithoutDevice: ", "is in use by pod "+e.ns+"/one")
