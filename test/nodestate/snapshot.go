@@ -26,7 +26,8 @@ type Snapshot struct {
 	Network Network
 	// Drivers are the drivers of the VFs, by PCI address.
 	Drivers map[string]string
-	// Namespaces counts the named network namespaces. Containers counts the containers, including sandboxes.
+	// Namespaces counts the named network namespaces. Containers counts the containers and sandboxes that have a process.
+	// Their bundle directories are no measure, because containerd can leave one behind when a shim times out.
 	Namespaces, Containers int
 	// Files lists the files in the driver's directories, kubelet's plugin directories and the CDI directory. It also
 	// has the checksums of journal entries and CDI specs.
@@ -58,7 +59,8 @@ type Row struct {
 // script prints five sections, separated by lines of "==".
 const script = showLinks + `; echo; echo ==
 set --; for vf in /sys/class/net/*/device/virtfn*; do [ -e "$vf" ] && set -- "$@" "$vf" "$vf/driver"; done; [ $# = 0 ] || readlink -f "$@"; echo ==
-ls /run/netns 2>/dev/null | wc -l; ls /run/containerd/io.containerd.runtime.v2.task/k8s.io 2>/dev/null | wc -l; echo ==
+ls /run/netns 2>/dev/null | wc -l
+grep -sl 'populated 1' /sys/fs/cgroup/kubepods/pod*/*/cgroup.events /sys/fs/cgroup/kubepods/*/pod*/*/cgroup.events | wc -l; echo ==
 find /run/cilium /run/cdi /var/lib/kubelet/plugins /var/lib/kubelet/plugins_registry ! -type d ! -path '*/crashpoints/*' -printf '%y %m %p\n' 2>/dev/null
 sha256sum /run/cilium/networkdriver/*.json /run/cdi/*.json 2>/dev/null; echo ==
 cat /var/lib/kubelet/dra_manager_state 2>/dev/null; true`
