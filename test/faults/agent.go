@@ -125,7 +125,7 @@ func (b *bench) disarm(ctx context.Context) error {
 
 // reached waits until the agent has reached the crash point.
 func (b *bench) reached(ctx context.Context, p crashpoint.Point) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		if _, err := b.node.ReadFile(ctx, filepath.Join(crashDir, string(p)+crashpoint.Reached)); err == nil {
