@@ -27,7 +27,7 @@ type Snapshot struct {
 	// Drivers are the drivers of the VFs, by PCI address.
 	Drivers map[string]string
 	// Namespaces counts the named network namespaces. Containers counts the containers and sandboxes that have a process.
-	// Their bundle directories are no measure, because containerd can leave one behind when a shim times out.
+	// It is read from cgroups, because containerd can leave a bundle directory behind when a shim times out.
 	Namespaces, Containers int
 	// Files lists the files in the driver's directories, kubelet's plugin directories and the CDI directory. It also
 	// has the checksums of journal entries and CDI specs.
