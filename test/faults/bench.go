@@ -14,12 +14,11 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/test/deploy"
@@ -235,6 +234,10 @@ func (b *bench) stableSnapshot(ctx context.Context) (nodestate.Snapshot, string)
 	}
 	if n := len(second.Slices[b.node.Name()+"/sriov-pool"]); n != vfCount {
 		return second, fmt.Sprintf("%d VFs are published", n)
+	}
+	// A baseline that counts no containers would hide every leaked one.
+	if second.Namespaces > 0 && second.Containers == 0 {
+		return second, "the node has pod network namespaces, but no container was found in /sys/fs/cgroup/kubepods"
 	}
 	if i := slices.IndexFunc(second.Files, isClaimMarker); i >= 0 {
 		return second, "the marker of an unprepared claim still exists: " + second.Files[i]
