@@ -311,7 +311,9 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 
 	ctx, stopWaiting := context.WithCancel(ctx)
 	defer stopWaiting()
-	finished, _ := h.await(ctx, "synchronize with the runtime", h.patience(), func() error {
+	// The list is the runtime's largest request, and follows a timeout if the node is overloaded. A late answer fails
+	// the connection, and no container is checked until the next one, so most of the time is left for the transfer.
+	finished, _ := h.await(ctx, "synchronize with the runtime", h.patience()/2, func() error {
 		h.pods.SynchronizeFor(context.WithoutCancel(ctx), all, stopWaiting)
 		return nil
 	}, func(error) {})

@@ -221,18 +221,19 @@ func TestSlowDetachGoesOn(t *testing.T) {
 }
 
 func TestSlowSynchronizeContinuesInBackground(t *testing.T) {
-	f := newFixture(t)
-	f.hooks.timeout.Store(int64(20 * time.Millisecond))
-	f.pods.prepare("pod")
-	release := f.pods.hold("synchronize")
-	pod := newSandbox("pod", "s1")
-	_, err := f.hooks.Synchronize(t.Context(), []*api.PodSandbox{pod}, nil)
-	require.NoError(t, err)
-	require.Contains(t, f.hooks.Stuck(0), "synchronize with the runtime")
-	require.Empty(t, f.pods.where("pod"))
-	release()
-	f.hooks.Wait()
-	require.Equal(t, "s1", f.pods.where("pod"))
+	synctest.Test(t, func(t *testing.T) {
+		f, start := newFixture(t), time.Now()
+		f.pods.prepare("pod")
+		release := f.pods.hold("synchronize")
+		_, err := f.hooks.Synchronize(t.Context(), []*api.PodSandbox{newSandbox("pod", "s1")}, nil)
+		require.NoError(t, err)
+		require.Less(t, time.Since(start), time.Second, "an overloaded node needs most of the runtime's two seconds")
+		require.Contains(t, f.hooks.Stuck(0), "synchronize with the runtime")
+		require.Empty(t, f.pods.where("pod"))
+		release()
+		f.hooks.Wait()
+		require.Equal(t, "s1", f.pods.where("pod"))
+	})
 }
 
 type noMetadata struct{ executor.Metadata }
