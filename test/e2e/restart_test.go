@@ -124,7 +124,7 @@ func TestAgentDiesBeforeSandbox(t *testing.T) {
 	e.pod("gated", n.Name(), "dummy")
 	e.customPod("strict", n.Name(), "dummy", func(pod *corev1.Pod) {
 		notListed(pod)
-		pod.Annotations = map[string]string{"required-plugins.noderesource.dev": "[networkdriver]"}
+		requireNRIPlugin(pod)
 	})
 	waitForRows(4)
 	// Wait until kubelet has stored the Prepare results too. Otherwise it would call Prepare again, which needs the
@@ -330,4 +330,9 @@ func TestUnreadableRecord(t *testing.T) {
 	e.pod("again", e.node.Name(), "again")
 	e.waitRunning("again")
 	e.deletePods("again")
+}
+
+// requireNRIPlugin makes containerd refuse the pod's containers while the agent is not connected.
+func requireNRIPlugin(pod *corev1.Pod) {
+	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, "required-plugins.noderesource.dev", "[networkdriver]")
 }

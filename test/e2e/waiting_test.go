@@ -27,7 +27,8 @@ for pid in $(cat cgroup.procs); do
 done 2>/dev/null; grep -q . system.slice/cgroup.procs`
 
 // TestLongWaitingPods measures the start of pods without a claim beside 20 pods that wait for DHCP, and then beside the
-// same pods when they run. Half of the 20 list their claim in a container.
+// same pods when they run. Half of the 20 list their claim in a container. The others require the NRI plugin, because
+// the retries fill the node's CPU, and containerd may then disconnect the agent.
 func TestLongWaitingPods(t *testing.T) {
 	const count = 20
 	e := startChart(t)
@@ -40,12 +41,14 @@ func TestLongWaitingPods(t *testing.T) {
 	e.class("shared", "shared")
 	e.network("lan", `{namespaceSelector: {}, dhcp: {}}`)
 	e.networkTemplate("lan", "shared", "lan", `{"network": %q, "podIfName": "net1"}`)
+	runtimeLog := e.markLog(e.node, lab.Containerd)
 	var pods []string
 	for i := range count {
 		pods = append(pods, fmt.Sprint("waiting", i))
 		e.customPod(pods[i], e.node.Name(), "lan", func(pod *corev1.Pod) {
 			if i%2 == 0 {
 				pod.Spec.Containers[0].Resources.Claims = nil
+				requireNRIPlugin(pod)
 			}
 			if i < count/2 {
 				withRestarts(pod)
@@ -57,17 +60,32 @@ func TestLongWaitingPods(t *testing.T) {
 		e.waitForEvent(pod, "no DHCP server answered")
 	}
 	waiting := e.medianStart("beside-waiting")
-	require.False(e, slices.ContainsFunc(pods, func(pod string) bool {
-		p, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
-		require.NoError(e, err)
-		return p.Status.ContainerStatuses[0].State.Running != nil
-	}), "a container has started without a lease")
+	e.requireHeldBack(pods, runtimeLog)
 
 	server, err := cluster.StartDHCPServer(t.TempDir(), "--no-ping")
 	require.NoError(e, err)
 	e.stopAtEnd(server)
 	e.mustShell("kubectl wait pods --all --for=condition=Ready --timeout=6m")
 	e.Logf("waiting / running: %.2f", waiting.Seconds()/e.medianStart("beside-running").Seconds())
+}
+
+// requireHeldBack checks that the pods' containers do not run. For each CreateContainer request that it gives up on,
+// containerd may start one container that does not list its claim.
+func (e *T) requireHeldBack(pods []string, runtimeLog logMark) {
+	var started []string
+	for _, name := range pods {
+		pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, name, metav1.GetOptions{})
+		require.NoError(e, err)
+		if pod.Status.ContainerStatuses[0].State.Running != nil {
+			require.Empty(e, pod.Spec.Containers[0].Resources.Claims, "%s has passed the gate without a lease", name)
+			started = append(started, name)
+		}
+	}
+	const closed = "closing plugin"
+	e.Logf("disconnects: %d; failed reconnects: %d; started without a lease: %v", len(e.matchingLogLines(runtimeLog, closed)),
+		len(e.matchingLogLines(runtimeLog, "failed to synchronize plugin")), started)
+	require.LessOrEqual(e, len(started), len(e.matchingLogLines(runtimeLog, closed, "handle CreateContainer")),
+		"the agent has let a container start without a lease")
 }
 
 // medianStart starts and deletes pods without a claim, in turn. None of them may get a warning.
