@@ -82,6 +82,8 @@ type Monitor struct {
 	devices    map[string]conditions
 	carriers   carriers
 	unknownLog logonce.Problems[string]
+	// passedShares names the shares in which ExamineShare has found nothing since the last full examination.
+	passedShares sets.Set[string]
 }
 
 // New returns a monitor that does nothing until [Monitor.Run] is called.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -72,6 +74,9 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	reports, reportsChanged := m.Reports.AllWatch(txn)
 	quarantined, quarantineChanged := m.Quarantine()
 	s.changes = [4]<-chan struct{}{devicesChanged, allocationsChanged, reportsChanged, quarantineChanged}
+	if fresh {
+		m.passedShares = sets.New[string]()
+	}
 
 	skipped, reported := map[string]types.Skipped{}, map[types.DeviceManagerType]bool{}
 	for report := range reports {
@@ -129,13 +134,7 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 		}
 		share := types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment}
 		enlist(row.Manager, name, share)
-		if m.ExamineShare != nil {
-			faults, err := m.ExamineShare(share)
-			s.add(name, faults...)
-			if err != nil {
-				s.unknown[name] = err
-			}
-		}
+		m.examineShare(s, name, share)
 	}
 	for name, why := range quarantined {
 		s.add(name, types.Fault{Cause: types.CauseQuarantined, Of: types.OfVF, Message: "it is quarantined: " + why})
@@ -150,6 +149,21 @@ func (m *Monitor) observe(ctx context.Context, fresh bool) *observation {
 	m.examinePods(s, prepared, fresh)
 	s.omitInherited(prepared)
 	return s
+}
+
+// examineShare adds the result of [Params.ExamineShare], which queries the kernel. A share that has passed is skipped
+// until the next full examination, so that a change to one claim does not cause a query for every share.
+func (m *Monitor) examineShare(s *observation, name string, share types.Prepared) {
+	if m.ExamineShare == nil || m.passedShares.Has(name) {
+		return
+	}
+	faults, err := m.ExamineShare(share)
+	s.add(name, faults...)
+	if err != nil {
+		s.unknown[name] = err
+	} else if len(faults) == 0 {
+		m.passedShares.Insert(name)
+	}
 }
 
 func isShare(row *tables.DRAAllocation) bool { return row.Inventoried() != row.DeviceName }

@@ -4,6 +4,7 @@
 package health
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,5 +47,35 @@ func TestShare(t *testing.T) {
 		require.Equal(t, map[string][]string{"nic-0": {"PFDown"}}, settled())
 		w.observe("nic-0")
 		require.Empty(t, settled())
+	})
+}
+
+// Each new share costs one query, whatever the number of other shares. A later fault still shows.
+func TestNewShareDoesNotQueryOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const shares = 20
+		w := newWorld(t, "nic")
+		var queries int
+		var faults []types.Fault
+		w.room.ExamineShare = func(types.Prepared) (found []types.Fault, _ error) {
+			w.with(func() { queries, found = queries+1, faults })
+			return found, nil
+		}
+		w.run()
+		for i := range shares {
+			name := fmt.Sprint("nic-", i)
+			txn := w.db.WriteTxn(w.allocations)
+			_, _, err := w.allocations.Insert(txn,
+				&tables.DRAAllocation{DeviceName: name, PreparedDevice: shareOfNIC{&inventorytest.Device{Name: name}}})
+			require.NoError(t, err)
+			txn.Commit()
+			time.Sleep(2 * batchDelay)
+		}
+		w.with(func() {
+			require.Equal(t, shares, queries)
+			faults = []types.Fault{fault(types.CauseVLANFiltered)}
+		})
+		time.Sleep(examineInterval + debounceDelay)
+		require.Len(t, w.causes(), shares)
 	})
 }
