@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -156,6 +157,27 @@ func TestAddressStepFails(t *testing.T) {
 		require.Empty(t, f.row("a").Error)
 		require.Equal(t, errConflict.Error(), f.row("b").Error)
 		require.True(t, f.row("b").PodFault)
+	})
+}
+
+// A runtime on an overloaded node reconnects every few seconds.
+func TestReconnectsDoNotRepeatAttachThatWaitsForNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempts atomic.Int32
+		f, _, _ := newStepFixture(t, func(ctx context.Context, row *tables.DRAAllocation, _ func(*types.Network) error) error {
+			if row.DeviceName == "a" {
+				attempts.Add(1)
+			}
+			<-ctx.Done()
+			return errors.New("no server answered")
+		})
+		for range 10 {
+			go f.Synchronize(t.Context(), []Sandbox{newSandbox("pod", "s1")})
+			time.Sleep(7 * time.Second)
+		}
+		time.Sleep(MoveTimeout)
+		require.EqualValues(t, 1, attempts.Load())
+		require.Len(t, f.ScanForDrift(t.Context()), 1, "the work queue must find the pod")
 	})
 }
 

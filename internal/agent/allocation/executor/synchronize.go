@@ -83,6 +83,11 @@ func (e *Executor) syncPod(ctx context.Context, uid kubetypes.UID, sandboxes []S
 	freeSlot()
 	if slices.ContainsFunc(missing, e.waitsForNetwork) {
 		stopWaiting()
+		// The work queue retries an attach that has failed. On an overloaded node the runtime reconnects faster than
+		// such attaches end, so they would pile up, and their load would make the next connection time out too.
+		if slices.ContainsFunc(missing, func(row *tables.DRAAllocation) bool { return row.Error != "" }) {
+			return err
+		}
 	}
 	return errors.Join(err, e.attachMissing(ctx, missing, sandboxes))
 }
