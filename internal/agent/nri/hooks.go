@@ -311,8 +311,8 @@ func (h *Hooks) Synchronize(ctx context.Context, pods []*api.PodSandbox, contain
 
 	ctx, stopWaiting := context.WithCancel(ctx)
 	defer stopWaiting()
-	// The list is the runtime's largest request, and follows a timeout if the node is overloaded. A late answer fails
-	// the connection, and no container is checked until the next one, so most of the time is left for the transfer.
+	// Leave most of the runtime's timeout for transferring the list, which is slow on an overloaded node. If the answer
+	// is late, the runtime disconnects the agent and creates containers without asking it.
 	finished, _ := h.await(ctx, "synchronize with the runtime", h.patience()/2, func() error {
 		h.pods.SynchronizeFor(context.WithoutCancel(ctx), all, stopWaiting)
 		return nil

@@ -24,7 +24,8 @@ const syncParallel = 4
 // Synchronize reconciles the table and the kernel with the runtime's sandboxes, to make up for events missed while the
 // driver was down. It records devices that are in a sandbox or that their pod moved elsewhere, attaches devices that
 // belong in a sandbox, and returns devices of deleted sandboxes to the host network namespace. Prepared devices whose
-// pod has no sandbox yet stay unchanged. Failures are logged and recorded in the rows.
+// pod has no sandbox yet stay unchanged. Failures are logged and recorded in the rows. A failed attach that waits for
+// the network is left to [Executor.RepairPod].
 func (e *Executor) Synchronize(ctx context.Context, sandboxes []Sandbox) {
 	e.SynchronizeFor(ctx, sandboxes, func() {})
 }
