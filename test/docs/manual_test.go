@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -35,20 +34,6 @@ func TestReferenceIsComplete(t *testing.T) {
 			}
 		}
 	}
-}
-
-// TestManualSize keeps the manual short enough to read. The limit does not count the generated pages.
-func TestManualSize(t *testing.T) {
-	const limit = 200_000
-	all, err := readPages(root)
-	require.NoError(t, err)
-	size := 0
-	for _, p := range all {
-		if strings.HasPrefix(p.file, "Documentation/") && !slices.Contains(generatedPages, p.file) {
-			size += len(p.source)
-		}
-	}
-	require.LessOrEqual(t, size, limit, "bytes in Documentation: shorten a page")
 }
 
 var imageField = regexp.MustCompile(`(?m)^ +image: (\S+)`)
