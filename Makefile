@@ -203,7 +203,7 @@ golden: ## Update the chart's golden files and the page of Helm values after an 
 .PHONY: test-compat
 test-compat: ## Check that the API, flags, Helm values, metrics, CRDs and stored formats of the last release still work.
 	$(GOTEST) ./test/compat/...
-	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice
+	$(GOTEST) -run '^TestCompat' ./pkg/hostdevice ./internal/kernel/linkconfig
 	cd tools && $(GOTEST) -count=1 $(COMPAT_TOOLS)
 	@$(MAKE) --no-print-directory test-released-simulation
 

@@ -58,13 +58,36 @@ func TestCDISpec(t *testing.T) {
 	})
 }
 
+func decodeGateFile(t *testing.T, s sample) gatehook.Place {
+	var place gatehook.Place
+	require.NoError(t, json.Unmarshal(s.data, &place), unreadable)
+	decoded, err := json.Marshal(place)
+	require.NoError(t, err)
+	require.JSONEq(t, string(s.data), string(decoded), unreadable)
+	return place
+}
+
+func TestGateFileOfBond(t *testing.T) {
+	eachSample(t, "gate-bond/*.json", func(t *testing.T, s sample) {
+		require.NotEmpty(t, decodeGateFile(t, s).Bonds, unreadable)
+	})
+}
+
+// A spec that was written during an attach must not count as an open gate after the agent's restart.
+func TestEarlyCDISpec(t *testing.T) {
+	eachSample(t, "cdi-early/*.json", func(t *testing.T, s sample) {
+		root := t.TempDir()
+		path := write(t, s.data, root, "cdi", s.name())
+		files := newCDIFiles(t, root)
+		require.False(t, files.WasOpened(claimUID, "sandbox1"), unreadable)
+		files.CloseOtherGates(nil)
+		require.NoFileExists(t, path, unreadable)
+	})
+}
+
 func TestGateFile(t *testing.T) {
 	eachSample(t, "gate/*.json", func(t *testing.T, s sample) {
-		var place gatehook.Place
-		require.NoError(t, json.Unmarshal(s.data, &place), unreadable)
-		decoded, err := json.Marshal(place)
-		require.NoError(t, err)
-		require.JSONEq(t, string(s.data), string(decoded), unreadable)
+		place := decodeGateFile(t, s)
 
 		// The ID of the test's network namespace differs from host to host.
 		ns, err := netnamespace.Open(ownNetNS)

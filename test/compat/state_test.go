@@ -14,6 +14,8 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/pkg/networkdriver/childlink"
 	"github.com/cilium/networkdriver/pkg/networkdriver/dummy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/journal"
@@ -41,7 +43,10 @@ func openJournal(t *testing.T, samples ...sample) *journal.Journal {
 
 // restoreDevice decodes a device with its manager. The sysfs is empty, so all that is known comes from the data.
 func restoreDevice(t *testing.T, manager types.DeviceManagerType, data []byte) types.Device {
-	for _, kind := range []types.Kind{sriov.Kind(), netdev.Kind(), dummy.Kind(), childlink.Macvlan(), childlink.IPvlan()} {
+	for _, kind := range []types.Kind{
+		sriov.Kind(), netdev.Kind(), dummy.Kind(), childlink.Macvlan(), childlink.IPvlan(),
+		device.ToKind(subinterface.Bridge()), device.ToKind(subinterface.IPoIB()),
+	} {
 		if kind.Type == manager {
 			device, err := kind.Start(types.Node{Logger: logger, SysfsPath: t.TempDir()})(nil).RestoreDevice(data)
 			require.NoError(t, err, unreadable)

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
@@ -29,9 +29,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
   annotations:
     example.com/owner: net
@@ -45,9 +45,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
   annotations:
     example.com/owner: net
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 type: Opaque
 ---
@@ -78,9 +78,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 data:
   auto-create-cilium-node-resource: "true"
@@ -107,9 +107,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     grafana_dashboard: "1"
   annotations:
     grafana_folder: Network
@@ -1024,9 +1024,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 data:
   debug: "true"
@@ -1057,9 +1057,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 rules:
 # The agent watches its Node's addresses and labels. The Node also owns the ResourceSlices.
@@ -1139,9 +1139,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1159,9 +1159,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [k8s.cni.cncf.io]
@@ -1189,9 +1189,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [resource.k8s.io]
@@ -1206,9 +1206,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1249,9 +1249,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [cilium.io]
@@ -1308,9 +1308,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1340,9 +1340,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: viewer
 rules:
 # The list of devices and their claims.
@@ -1377,9 +1377,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1398,9 +1398,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1419,9 +1419,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1441,9 +1441,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1462,9 +1462,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1483,9 +1483,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1504,9 +1504,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1525,9 +1525,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1547,9 +1547,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [""]
@@ -1571,9 +1571,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [events.k8s.io]
@@ -1590,9 +1590,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 rules:
 - apiGroups: [coordination.k8s.io]
@@ -1619,9 +1619,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1641,9 +1641,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1663,9 +1663,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -1685,9 +1685,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   clusterIP: None
@@ -1710,9 +1710,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 spec:
   clusterIP: None
@@ -1735,9 +1735,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 spec:
   selector:
@@ -1758,9 +1758,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   selector:
@@ -2057,9 +2057,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 spec:
   replicas: 3
@@ -2204,9 +2204,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 webhooks:
 - name: multus-annotations.networkdriver.cilium.io
@@ -2263,9 +2263,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2291,9 +2291,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2319,9 +2319,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     release: prometheus
 spec:
   groups:
@@ -2465,9 +2465,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
     release: prometheus
 spec:
@@ -2493,9 +2493,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
     release: prometheus
 spec:
@@ -2522,9 +2522,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2563,9 +2563,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2601,9 +2601,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2636,9 +2636,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   failurePolicy: Fail
@@ -2691,9 +2691,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -2722,9 +2722,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 spec:
   failurePolicy: Fail
@@ -2780,9 +2780,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -3145,9 +3145,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceslices
@@ -3161,9 +3161,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-nodes
@@ -3177,9 +3177,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-addresses
@@ -3193,9 +3193,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: agent
 spec:
   policyName: cilium-network-driver-resourceclaims
@@ -3209,9 +3209,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
 spec:
   policyName: cilium-network-driver-configs
   validationActions: [Deny]
@@ -3224,9 +3224,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
     app.kubernetes.io/component: operator
 spec:
   policyName: cilium-network-driver-operator
@@ -3240,9 +3240,9 @@ metadata:
     app.kubernetes.io/name: cilium-network-driver
     app.kubernetes.io/instance: "network-driver"
     app.kubernetes.io/part-of: cilium-network-driver
-    app.kubernetes.io/version: "0.4.0-dev"
+    app.kubernetes.io/version: "0.5.0-dev"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: cilium-network-driver-0.4.0-dev
+    helm.sh/chart: cilium-network-driver-0.5.0-dev
 spec:
   policyName: cilium-network-driver-parameters
   validationActions: [Deny]
