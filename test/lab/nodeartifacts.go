@@ -55,6 +55,7 @@ var extraModules = []string{
 	"nf_conntrack", "xt_addrtype", "xt_comment", "xt_conntrack", "xt_mark", "xt_MASQUERADE", "xt_nat", "xt_tcpudp", "xt_multiport",
 	"iptable_nat", "iptable_filter", "team", "ifb", "sch_ingress", "cls_bpf", "act_mirred", "vfio_iommu_type1", "xfrm_user", "nlmon",
 	"crc32_generic", "ib_umad", "rdma_rxe", "rdma_ucm", "vhost_net",
+	"nf_conntrack_bridge", "nft_meta_bridge",
 }
 
 // bootModules are what the initial RAM disk needs to find the disk.
