@@ -146,6 +146,9 @@ func (p port) createPair(h *rtlink.Conn, bridge *netlink.Bridge) (netlink.Link, 
 	if isOurBridge(bridge.Attrs()) {
 		pair.MTU = cmp.Or(p.config.MTU(), defaultVethMTU)
 	}
+	if p.config.CNISettings().Plugin == "bridge" && p.config.MTU() == 0 { // The plugin ignores the bridge's MTU.
+		pair.PeerMTU = uint32(min(pair.MTU, defaultVethMTU))
+	}
 	if err := h.AddLink(pair); err != nil {
 		return nil, err
 	}
