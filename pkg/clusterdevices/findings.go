@@ -223,12 +223,7 @@ func (t *diagnoser) findReservation(state *ClaimState, claim *resourceapi.Resour
 func (t *diagnoser) findInDevice(state *ClaimState, d *Device) {
 	of := fmt.Sprintf("claim %s, device %s", state.PodClaim, d.Device)
 	if d.State == StateAllocated {
-		do := "check the FailedPrepareDynamicResources events for the cause; kubelet retries every 60 to 90 seconds"
-		if !slices.ContainsFunc(t.Events, func(e Event) bool { return e.Reason == "FailedPrepareDynamicResources" }) {
-			do = "wait for kubelet to start the pod; if it does not, check that kubelet and the driver's agent run " +
-				"on node " + t.pod.Spec.NodeName
-		}
-		t.missing(seePrepare, do, "%s: it is allocated, but the node has not prepared it", of)
+		t.findUnprepared(of)
 	}
 	if d.Use.state == "Prepared" {
 		t.missing(seeCreating, "check the pod's events; the pod waits while the agent is down or disconnected from NRI",
@@ -256,6 +251,31 @@ func (t *diagnoser) findInDevice(state *ClaimState, d *Device) {
 				"%s: condition %s: %s", of, p, p.Message)
 		}
 	}
+}
+
+// findUnprepared explains a device that its node has not prepared, by the latest event that gives a cause.
+func (t *diagnoser) findUnprepared(of string) {
+	const what = "%s: it is allocated, but the node has not prepared it"
+	do := "wait for kubelet to start the pod; if it does not, check that kubelet and the driver's agent run " +
+		"on node " + t.pod.Spec.NodeName
+	waitsFor := ""
+	for _, e := range t.Events {
+		switch e.Reason {
+		case "WaitsForAddress":
+			waitsFor = e.Message
+		case "FailedPrepareDynamicResources":
+			do = "check the FailedPrepareDynamicResources events for the cause; kubelet retries every 60 to 90 seconds"
+			if !strings.Contains(e.Message, waitsFor) { // Kubelet repeats the agent's message if the wait fails.
+				waitsFor = ""
+			}
+		}
+	}
+	if waitsFor == "" {
+		t.missing(seePrepare, do, what, of)
+		return
+	}
+	t.missing(seePrepare, "follow the advice in the message, or delete pods that hold addresses: kubectl get ndaddr",
+		what+", because the pod waits for an address: %s", of, waitsFor)
 }
 
 func (t *diagnoser) findOnNode() {

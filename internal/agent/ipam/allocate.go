@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -97,7 +96,7 @@ func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, er
 			full = append(full, subnet.Prefix.String())
 		}
 		if len(full) > 0 {
-			return nil, fmt.Errorf("%w in %s", errFull, strings.Join(full, ", "))
+			return nil, a.fullError(full)
 		}
 	}
 	return a.with(a.addrs, a.subnets), nil

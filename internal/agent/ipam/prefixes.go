@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -123,6 +124,19 @@ func (o *ownPrefixes) partsOf(subnet v2alpha1.NetworkSubnet, parent string) (par
 		return nil, fmt.Errorf("%w in %s: %s", errNoPrefix, subnet.CIDR, o.whyUnassigned(subnet.Source()))
 	}
 	return parts, nil
+}
+
+// fullError reports the subnets that have no address for the device. A network with perNode subnets can have free
+// addresses on other nodes, so the error then names the remedy.
+func (a *allocation) fullError(subnets []string) error {
+	err := fmt.Errorf("%w in %s", errFull, strings.Join(subnets, ", "))
+	if !a.network.Offer.PerNode {
+		return err
+	}
+	return fmt.Errorf("%w: node %s has used up its prefix, which a change of perNode.prefixLength does not enlarge; "+
+		"run the pod on another node, or add a free prefix of the subnet to spec.prefixes of %s %s "+
+		"(with the source Parent, give the parent a larger prefix)",
+		err, a.node, v2alpha1.PrefixSetKind, v2alpha1.NewPrefixSet(a.row.Config.Network, a.node).Name)
 }
 
 const smallParentFix = "give the interface a larger prefix, or claim the physical NIC with keepAddresses"

@@ -201,3 +201,12 @@ func BenchmarkPlan(b *testing.B) {
 		plan(s)
 	}
 }
+
+func TestNodeGetsAnAdditionalListedPrefix(t *testing.T) {
+	s := newState(t, `{subnets: [{cidr: 10.0.0.0/24, perNode: {prefixLength: 30}}]}`, "a")
+	s.requireResult(t, "a:[10.0.0.0/30]", "Assigned")
+	s.change(t, `{subnets: [{cidr: 10.0.0.0/24, perNode: {prefixLength: 27}}]}`)
+	set := s.sets["a"]
+	set.Spec.Prefixes = append(set.Spec.Prefixes, v2alpha1.NodePrefix{CIDR: "10.0.0.32/27"})
+	s.requireResult(t, "a:[10.0.0.0/30 10.0.0.32/27]", "Assigned")
+}
