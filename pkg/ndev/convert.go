@@ -42,7 +42,8 @@ from files or from all namespaces of the cluster. Prints ClusterConfigs, DeviceC
 and changes nothing in the cluster. Include your workloads and Nodes. Files may have %d MiB together.
 
 Standard error names every field that is not carried or whose meaning changes, and ends with a summary of the workloads.
-If an object cannot be converted or a workload will not start, the command prints the rest and exits with status 1.`, manifest.MaxMiB),
+If an object cannot be converted, a route is lost or a workload will not start, the command prints the rest and exits
+with status 1.`, manifest.MaxMiB),
 		Example: `  kubectl ndev convert > converted.yaml    # from the cluster
   kubectl ndev convert -f manifests/       # from the YAML and JSON files below a directory
   helm template . | kubectl ndev convert -f -`,
@@ -118,6 +119,9 @@ func (p *printing) conversion(streams genericiooptions.IOStreams, result convert
 	}
 	if result.Failed > 0 {
 		return fmt.Errorf(`the output is incomplete; see the %d lines with "not converted"`, result.Failed)
+	}
+	if result.Incomplete > 0 {
+		return fmt.Errorf(`%d of the networks have lost routes or a plugin; see the lines with "lost"`, result.Incomplete)
 	}
 	if result.Stopped > 0 {
 		return fmt.Errorf("%d of the workloads will not start; see the summary", result.Stopped)

@@ -51,6 +51,14 @@ items:
 	require.Contains(t, report, `spec.config.\x1b[2J: not carried`, "the terminal gets no control characters")
 }
 
+func TestConvertFailsIfAPluginIsLost(t *testing.T) {
+	const input = `{apiVersion: k8s.cni.cncf.io/v1, kind: NetworkAttachmentDefinition, metadata: {name: a},
+  spec: {config: '{"plugins": [{"type": "macvlan", "master": "eth1"}, {"type": "router"}]}'}}`
+	out, _, err := runConvert(t, input, "-f", "-")
+	require.ErrorContains(t, err, "1 of the networks have lost routes or a plugin")
+	require.Contains(t, out, "kind: ResourceClaimTemplate")
+}
+
 // TestAPIConvert checks that a cluster gives the same objects as files do, and that a real API server accepts them.
 func TestAPIConvert(t *testing.T) {
 	bin := testenv.KubeBin(t)

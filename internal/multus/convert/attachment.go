@@ -26,6 +26,8 @@ type attachment struct {
 	name   types.NamespacedName
 	// plugin is the type of the main CNI plugin.
 	plugin string
+	// cniName is the name in the CNI configuration. If it is empty, Multus passes that of the definition.
+	cniName string
 	// digest is the [Digest] of a NetworkAttachmentDefinition. Other kinds have none.
 	digest string
 	// policyMode is set if the attachment needs a network that enforces policy.
@@ -72,11 +74,9 @@ func (c *converter) readDefinition(root *fields, name types.NamespacedName) {
 		plugins = []*fields{config}
 	}
 	for _, f := range append(plugins, config) {
-		f.ignore("logLevel", "logFile", "description", "disableCheck", "disableGC", "cniVersions")
-		if hasName, hasVersion := f.has("name"), f.has("cniVersion"); hasName || hasVersion {
-			c.general["The fields name and cniVersion of CNI configurations are not needed and not carried."] = true
-		}
+		f.ignore("name", "cniVersion", "cniVersions", "logLevel", "logFile", "description", "disableCheck", "disableGC")
 	}
+	a.cniName = config.text("name")
 	c.readMainPlugin(a, plugins[0])
 	a.readMainCapabilities(plugins[0].child("capabilities"))
 	c.readIPAM(a, plugins[0].child("ipam"))

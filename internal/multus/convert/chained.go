@@ -5,8 +5,10 @@ package convert
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"k8s.io/utils/ptr"
 
@@ -25,12 +27,28 @@ func (a *attachment) readChainedPlugin(f *fields) {
 		a.link().VRF = &v2alpha1.NetworkVRF{Name: f.text("vrfname"), Table: f.number("table")}
 	case plugin == "rdma" && a.movesHardware():
 		a.parameters.RDMA = true
+	case plugin == "route-override":
+		a.readRouteOverride(f)
 	default:
-		f.ignore(f.keys()...)
-		f.dropped("", "the driver has no equivalent of the plugin %.64q", plugin)
+		dropPlugin(f, plugin)
 		return
 	}
 	readCapabilities(f.child("capabilities"))
+}
+
+// dropPlugin reports a chained plugin that the driver lacks, with the settings that it had.
+func dropPlugin(f *fields, plugin string) {
+	what := fmt.Sprintf("the driver has no equivalent of the plugin %.64q", plugin)
+	if settings := f.unreadKeys(); len(settings) > 0 {
+		what += " and its settings " + strings.Join(settings, ", ")
+	}
+	f.ignore(f.keys()...)
+	// These plugins change neither addresses nor routes.
+	if slices.Contains([]string{"bandwidth", "firewall", "portmap", "rdma"}, plugin) {
+		f.dropped("", "%s", what)
+	} else {
+		f.lost("", "%s; if the pods do not depend on it, remove it", what)
+	}
 }
 
 // readCapabilities reads what a pod's annotation may set. Multus passes ips and mac even without a capability.

@@ -111,7 +111,7 @@ type distinctPods map[string]bool
 // keep accepts an unfinished pod with a network or an extended resource, unless an equal pod of its owner came first.
 func (seen distinctPods) keep(o *unstructured.Unstructured) bool {
 	pods, phase := findPods(o.Object), corev1.PodPhase(textsAt(o.Object, "status")["phase"])
-	if len(pods) == 0 || len(pods[0].Annotations)+len(limitsOf(pods[0])) == 0 ||
+	if len(pods) == 0 || len(pods[0].pod.Annotations)+len(pods[0].limits) == 0 ||
 		phase == corev1.PodSucceeded || phase == corev1.PodFailed {
 		return false
 	}
@@ -119,7 +119,7 @@ func (seen distinctPods) keep(o *unstructured.Unstructured) bool {
 	if controller := metav1.GetControllerOf(o); controller != nil {
 		owner = controller.UID
 	}
-	key := fmt.Sprint(owner, pods[0].Annotations, limitsOf(pods[0]))
+	key := fmt.Sprint(owner, pods[0].pod.Annotations, pods[0].limits)
 	isNew := !seen[key]
 	seen[key] = true
 	return isNew

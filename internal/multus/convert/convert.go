@@ -54,11 +54,13 @@ type Options struct {
 type Result struct {
 	// Objects are in an order in which they can be applied.
 	Objects []*unstructured.Unstructured
-	// Report names each object and field that was not converted or whose meaning changed. It quotes the input
-	// unescaped.
+	// Report names each object and field that was not converted or whose meaning changed, and ends with general
+	// advice. It quotes the input unescaped.
 	Report []string
 	// Failed counts the objects that could not be converted.
 	Failed int
+	// Incomplete counts the objects that are converted, but have lost routes or a plugin with unknown effects.
+	Incomplete int
 	// Summary says which workloads will start, and Stopped counts those that will not.
 	Summary []string
 	Stopped int
@@ -84,6 +86,8 @@ type converter struct {
 	// definedBy maps each extended resource of the input to an object that defines it, converted or not.
 	definedBy  map[string]*source
 	sharedRDMA []sharedRDMA
+	// bindingHasDefinition has the binding plugins that the input registers with KubeVirt.
+	bindingHasDefinition map[string]bool
 	// nvPools are the pools of nv-ipam.
 	nvPools map[nvPoolName]*nvPool
 	// general holds the lines of the report that concern no single object.
@@ -136,6 +140,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 			"plugin; check their apiVersion and kind")
 	}
 	attachments := c.completeAttachments()
+	c.provideGUIDs(attachments)
 	configs, err := c.clusterConfigs()
 	if err != nil {
 		return Result{}, err
@@ -149,7 +154,7 @@ func newConverter(options Options) *converter {
 	return &converter{
 		Options: options, resources: map[string]*resource{}, resourceNames: names{},
 		attachments: map[types.NamespacedName]*attachment{}, nvPools: map[nvPoolName]*nvPool{},
-		general: map[string]bool{}, definedBy: map[string]*source{},
+		general: map[string]bool{}, definedBy: map[string]*source{}, bindingHasDefinition: map[string]bool{},
 		allocatedBySubnet: map[netip.Prefix][]netipx.IPRange{},
 	}
 }
@@ -243,12 +248,20 @@ func (c *converter) result(objects []runtime.Object) (Result, error) {
 			result.Failed++
 			continue
 		}
+		if s.isIncomplete {
+			result.Incomplete++
+		}
 		for _, advice := range s.advice {
 			c.general[advice] = true
 		}
 	}
-	result.Report = append(result.Report, slices.Sorted(maps.Keys(c.general))...)
 	c.summarize(&result, objects)
+	if len(c.general) > 0 {
+		result.Report = append(result.Report, "General advice:")
+	}
+	for _, advice := range slices.Sorted(maps.Keys(c.general)) {
+		result.Report = append(result.Report, "  "+advice)
+	}
 	return result, nil
 }
 

@@ -117,7 +117,7 @@ func TestSample(t *testing.T) {
 	reordered, err := Convert(objects, defaults())
 	require.NoError(t, err)
 	require.Equal(t, result.Objects, reordered.Objects)
-	require.Contains(t, reordered.Report, "Other objects are ignored: 1 ConfigMap.")
+	require.Contains(t, reordered.Report, "  Other objects are ignored: 1 ConfigMap.")
 }
 
 // definition returns a NetworkAttachmentDefinition. Its configuration is given as YAML.
@@ -149,7 +149,7 @@ func pluginConfig(resources string) string {
 
 func deployment(networks string) string {
 	return "---\n{kind: Deployment, metadata: {name: d, namespace: red}, spec: {template: {metadata: {annotations: " +
-		"{k8s.v1.cni.cncf.io/networks: '" + networks + "'}}}}}\n"
+		"{k8s.v1.cni.cncf.io/networks: '" + networks + "'}}, spec: {containers: [{name: c}]}}}}\n"
 }
 
 // object returns the object red/a. Its type is an API version and a kind.
@@ -303,18 +303,8 @@ var conversions = map[string][]string{
 func TestConversions(t *testing.T) {
 	for name, c := range conversions {
 		t.Run(name, func(t *testing.T) {
-			result := mustConvert(t, defaults(), c[0])
-			output, err := json.Marshal(result.Objects)
-			require.NoError(t, err)
-			text := string(output) + "\n" + strings.Join(result.Report, "\n")
-			require.Zero(t, result.Failed, text)
-			for _, want := range c[1:] {
-				if unwanted, isAbsent := strings.CutPrefix(want, "!"); isAbsent {
-					require.NotContains(t, text, unwanted)
-				} else {
-					require.Contains(t, text, want)
-				}
-			}
+			result := has(c[0], c[1:]...).require(t)
+			require.Zero(t, result.Failed, result.Report)
 		})
 	}
 }

@@ -115,7 +115,7 @@ func readPluginSelector(f *fields, resourceKey string) *pool {
 	}
 	p.class = readClass(f, hasUserspace && len(kernelDrivers) == 0)
 	for _, linkType := range f.texts("linkTypes") {
-		attribute, isKnown := map[string]string{"ether": "ethernet", "infiniband": "infiniband"}[linkType]
+		attribute, isKnown := map[string]string{"ether": "ethernet", "infiniband": linkInfiniBand}[linkType]
 		if !isKnown {
 			f.fail("linkTypes", "%.64q is not ether or infiniband", linkType)
 		}

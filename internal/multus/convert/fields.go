@@ -19,8 +19,10 @@ import (
 type source struct {
 	name  string
 	notes []string
-	// changesPods is true if a note concerns what the object's pods get.
-	changesPods bool
+	// changes are the notes that concern what the object's pods get.
+	changes []string
+	// isIncomplete is true if the object is converted without something that its pods' traffic depends on.
+	isIncomplete bool
 	// advice applies to every object of this sort, so the report has it once.
 	advice []string
 	// failure is the first reason why the object cannot be converted.
@@ -30,7 +32,7 @@ type source struct {
 
 // notef reports a change that pods can notice.
 func (s *source) notef(format string, args ...any) {
-	s.changesPods = true
+	s.changes = append(s.changes, fmt.Sprintf(format, args...))
 	s.remarkf(format, args...)
 }
 
@@ -95,6 +97,12 @@ func (f *fields) dropped(key, format string, args ...any) {
 	f.source.notef("%s: not carried: %s", f.pathOf(key), fmt.Sprintf(format, args...))
 }
 
+// lost is like dropped, for a field without which traffic may take another path or none. The command then fails.
+func (f *fields) lost(key, format string, args ...any) {
+	f.source.isIncomplete = true
+	f.source.notef("%s: lost: %s", f.pathOf(key), fmt.Sprintf(format, args...))
+}
+
 // drop is like dropped, but only if the field is set.
 func (f *fields) drop(key, reason string) {
 	if f.has(key) {
@@ -113,12 +121,14 @@ func (f *fields) ignore(keys ...string) {
 	}
 }
 
+// unreadKeys returns the keys that have a value and that nothing has read.
+func (f *fields) unreadKeys() []string {
+	return slices.DeleteFunc(f.keys(), func(key string) bool { return f.read[key] || isEmpty(f.values[key]) })
+}
+
 func (f *fields) noteUnread() {
 	asked := slices.Sorted(maps.Keys(f.read))
-	for _, key := range f.keys() {
-		if f.read[key] || isEmpty(f.values[key]) {
-			continue
-		}
+	for _, key := range f.unreadKeys() {
 		reason := "the driver has no such setting"
 		if i := slices.IndexFunc(asked, func(known string) bool {
 			return f.values[known] == nil && simplify(known) == simplify(key)

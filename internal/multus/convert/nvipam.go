@@ -83,7 +83,12 @@ func (c *converter) readNVIPAM(a *attachment, f *fields) {
 	} else if poolType != "" && !strings.EqualFold(poolType, nvIPPool) {
 		f.fail("poolType", "%.64q is neither ippool nor cidrpool", poolType)
 	}
-	for name := range strings.SplitSeq(f.text("poolName"), ",") {
+	f.ignore("daemonSocket", "daemonCallTimeoutSeconds", "confDir", "logFile", "logLevel")
+	if f.flag("forcePoolName") {
+		f.required("poolName")
+	}
+	// The plugin's default is the name of the network.
+	for name := range strings.SplitSeq(cmp.Or(f.text("poolName"), a.cniName, a.name.Name), ",") {
 		pool := c.nvPools[nvPoolName{kind, strings.TrimSpace(name)}]
 		if pool == nil {
 			f.fail("poolName", "the input has no valid %s %.64q of nv-ipam; include it", kind, name)

@@ -91,6 +91,22 @@ func (c *converter) readNICPolicy(root *fields, _ types.NamespacedName) {
 	}
 	spec.drop("nodeAffinity", "every node gets the pools; add a nodeSelector to the ClusterConfig")
 	spec.drop("ibKubernetes", "the driver does not configure the subnet manager")
+	noteReplacedSections(spec)
 	spec.ignore(spec.keys()...)
-	root.source.remarkf("its device plugins are converted; keep the operator for what else it installs, such as drivers")
+}
+
+// noteReplacedSections names the sections of a NicClusterPolicy that install what the driver replaces.
+func noteReplacedSections(spec *fields) {
+	for key, reason := range map[string]string{
+		"secondaryNetwork":       "when you switch, because the webhook refuses annotated pods while Multus runs",
+		"sriovDevicePlugin":      "when you switch, because the driver publishes the same devices",
+		"rdmaSharedDevicePlugin": "when you switch, if all its resources are converted",
+		"nvIpam":                 "when no pod of Multus is left",
+	} {
+		if spec.has(key) {
+			spec.source.remarkf("%s: remove this section %s", spec.pathOf(key), reason)
+		}
+	}
+	spec.source.advise("Keep NVIDIA's Network Operator only for the sections that the report does not name, " +
+		"such as ofedDriver.")
 }

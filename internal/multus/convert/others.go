@@ -32,6 +32,9 @@ func (c *converter) readOthers(objects []manifest.Object) {
 	slices.SortStableFunc(objects, func(a, b manifest.Object) int {
 		return cmp.Compare(c.nameOf(a).String(), c.nameOf(b).String())
 	})
+	for _, o := range objects {
+		c.readBindingPlugins(o)
+	}
 	ignored := map[string]int{}
 	for _, o := range objects {
 		isWorkload := c.readWorkloads(o)
@@ -46,11 +49,12 @@ func (c *converter) readOthers(objects []manifest.Object) {
 			c.nodes = append(c.nodes, textsAt(o.Content, "metadata", "labels"))
 		case kind == "ResourceQuota":
 			c.quotas = append(c.quotas, o)
-		case !isWorkload:
+		case !isWorkload && !c.noteReferences(o):
 			ignored[cmp.Or(kind, "without a kind")]++
 		}
 	}
-	c.learnFromWorkloads()
+	c.learnPrefixes()
+	c.findBondMembers()
 	var counts []string
 	for _, kind := range slices.Sorted(maps.Keys(ignored)) {
 		counts = append(counts, fmt.Sprintf("%d %.64s", ignored[kind], kind))

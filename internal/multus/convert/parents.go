@@ -16,6 +16,16 @@ import (
 // vlanInterface matches the usual name of a VLAN interface on an interface that is not in a VLAN itself.
 var vlanInterface = regexp.MustCompile(`^([^.]+)\.([1-9][0-9]{0,3})$`)
 
+// splitVLAN turns a name such as eth1.10 into eth1 and 10.
+func splitVLAN(name string) (lower string, vlan int32, isVLAN bool) {
+	match := vlanInterface.FindStringSubmatch(name)
+	if match == nil {
+		return "", 0, false
+	}
+	number, _ := strconv.ParseInt(match[2], 10, 32) // The pattern admits only numbers.
+	return match[1], int32(number), true
+}
+
 // readSubinterface reads the plugins macvlan, ipvlan and vlan.
 func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
 	parent := cmp.Or(f.text("master"), defaultMaster)
@@ -35,13 +45,32 @@ func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
 		a.spec.Vlan = f.number("vlanId")
 		f.changed("type", "the pod gets a macvlan interface in the VLAN, with its own MAC address")
 	}
-	if match := vlanInterface.FindStringSubmatch(parent); match != nil && a.plugin != pluginVLAN && mode != "L3" {
-		vlan, _ := strconv.ParseInt(match[2], 10, 32) // The pattern admits only numbers.
-		parent, a.spec.Vlan = match[1], int32(vlan)
+	if lower, vlan, isVLAN := splitVLAN(parent); isVLAN && a.plugin != pluginVLAN && mode != "L3" {
+		parent, a.spec.Vlan = lower, vlan
 		a.source.advise("A master such as eth1.10 is taken as VLAN 10 of eth1. " +
 			"The agent creates the VLAN interface if it is missing.")
 	}
 	a.setParent(manager, parent, mode)
+}
+
+// virtualInterface matches the usual names of interfaces that are no hardware.
+var virtualInterface = regexp.MustCompile(
+	`\.[0-9a-f]+$|^(bond|br|bridge|dummy|geneve|gre|ipvlan|macvlan|tap|team|tun|veth|virbr|vlan|vxlan|wg)([-_0-9]|$)`)
+
+// replaceVirtualDevice reads a host-device configuration for an interface that the driver cannot move, because it is no
+// hardware. A macvlan interface can replace a VLAN interface.
+func (a *attachment) replaceVirtualDevice(f *fields, keepsAddresses bool) {
+	name := f.text("device")
+	parent, vlan, isVLAN := splitVLAN(name)
+	if !isVLAN || vlan > maxVLAN || keepsAddresses {
+		f.fail("device", "%.64q is the name of a virtual interface, and the driver moves only physical NICs and VFs; "+
+			"use a macvlan on it, or set pciBusID if it is hardware", name)
+		return
+	}
+	a.plugin, a.spec.Vlan = pluginVLAN, vlan
+	a.setParent(managerMacvlan, parent, "bridge")
+	f.changed("device", "in place of %s itself, each pod gets a macvlan interface in VLAN %d of %s, with its own MAC "+
+		"address", name, vlan, parent)
 }
 
 // partitionInterface matches the kernel's name of an IPoIB child in a partition.
@@ -76,6 +105,9 @@ func (a *attachment) setParent(manager, parent, mode string) {
 	}
 	a.source.advise(fmt.Sprintf("A parent serves at most %d pods of a node, and a node without it reports Degraded.",
 		linksPerParent))
+	a.source.advise("The pools of parents allow pods the capability NET_ADMIN (podCapabilities: NetAdmin), as Multus " +
+		"did. With it, a pod on a macvlan or ipvlan parent can read other pods' traffic. " +
+		"If no pod needs it, change the value to NetRaw.")
 }
 
 // parent returns the name of the attachment's parent, or "".

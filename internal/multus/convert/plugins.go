@@ -89,8 +89,12 @@ func (a *attachment) readHostDevice(f *fields) {
 	if a.plugin == pluginAMD && f.has("deviceID") {
 		addressKey = "deviceID"
 	}
-	a.readDevice(f, addressKey)
 	hasIPAM, keepsAll := !isEmpty(valueAt(f.get("ipam"), "type")), f.flag("useInterfaceNetwork")
+	if a.resourceName == "" && virtualInterface.MatchString(f.text("device")) {
+		a.replaceVirtualDevice(f, keepsAll || !hasIPAM && a.plugin == pluginAMD)
+		return
+	}
+	a.readDevice(f, addressKey)
 	if hasIPAM && keepsAll {
 		f.fail("useInterfaceNetwork", "a NIC cannot have both its own addresses and those of ipam; remove one")
 	}
@@ -124,7 +128,7 @@ func (a *attachment) readInfiniBandVF(f *fields, linkStateKey string) {
 		a.spec.VF = &v2alpha1.NetworkVF{LinkState: state}
 	}
 	a.parameters.RDMA = f.flag("rdmaIsolation")
-	const fix = "set sriov.guidRange, and add those GUIDs to the partition in the subnet manager"
+	const fix = "add the GUIDs of the VFs to the partition in the subnet manager"
 	if f.flag("ibKubernetesEnabled") {
 		f.dropped("ibKubernetesEnabled", "pods get no GUID of their own; %s", fix)
 	}
@@ -177,7 +181,8 @@ func (a *attachment) readDevice(f *fields, addressKey string) {
 		return
 	}
 	a.ownPool = &pool{source: a.source, resourceKey: "device " + device[0], filter: filter}
-	a.source.remarkf("changed: every node publishes its device %s, unless the node's own network uses it", device[0])
+	a.source.remarkf("changed: every node publishes its device %s if that is a physical NIC or a VF, unless the "+
+		"node's own network uses it", device[0])
 }
 
 func (a *attachment) readMAC(f *fields) {

@@ -20,6 +20,7 @@ func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 	p := &pool{
 		source: root.source, resourceKey: c.ResourcePrefix + "/" + name, nodes: map[string]string{},
 		priority: spec.number("priority"), mtu: spec.number("mtu"),
+		isPolicy: true, linkType: strings.ToLower(spec.text("linkType")),
 		filter: v2alpha1.CiliumNetworkDriverDeviceFilter{
 			DeviceManagers: []string{managerSRIOV}, VendorIDs: nic.texts("vendor"), PfDeviceIDs: nic.texts("deviceID"),
 			PfNames: nic.texts("pfNames"), PfPciAddrs: nic.texts("rootDevices"),
@@ -49,7 +50,7 @@ func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 	}
 	p.class = readClass(spec, deviceType == vfioDriver)
 	if !spec.flag("externallyManaged") {
-		p.declarePFs(count)
+		p.declarePFs(count, p.mtu)
 		root.source.advise("The agent drains no node. It changes the number of VFs when no VF of the PF is in use.")
 	}
 	notePolicy(spec)
@@ -57,19 +58,23 @@ func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 	c.addPools(p)
 }
 
-// declarePFs makes the agent create the VFs and set the MTU, on the PFs that match all selectors.
-func (p *pool) declarePFs(count int32) {
+// declarePFs makes the agent create the VFs and set the MTU, on the PFs that match all selectors. Zero leaves
+// either as it is.
+func (p *pool) declarePFs(count, mtu int32) {
+	resize := ""
+	if count > 0 {
+		resize = v2alpha1.ResizeWhenFree
+	}
 	f, names := p.filter, withoutVFRanges(p.filter.PfNames)
 	if len(f.VendorIDs)+len(f.PfDeviceIDs)+len(f.PfPciAddrs) > 0 {
 		p.pfs = &v2alpha1.SRIOVPFSelector{
 			VendorIDs: f.VendorIDs, DeviceIDs: f.PfDeviceIDs, PciAddrs: withoutVFRanges(f.PfPciAddrs), IfNames: names,
-			VfCount: count, MTU: p.mtu, Resize: v2alpha1.ResizeWhenFree,
+			VfCount: count, MTU: mtu, Resize: resize,
 		}
 		return
 	}
 	for _, name := range names {
-		p.ifaces = append(p.ifaces,
-			v2alpha1.SRIOVDeviceConfig{IfName: name, VfCount: count, MTU: p.mtu, Resize: v2alpha1.ResizeWhenFree})
+		p.ifaces = append(p.ifaces, v2alpha1.SRIOVDeviceConfig{IfName: name, VfCount: count, MTU: mtu, Resize: resize})
 	}
 }
 
@@ -95,5 +100,8 @@ func notePolicy(spec *fields) {
 	if mode := spec.text("eSwitchMode"); mode != "" && mode != "legacy" {
 		spec.dropped("eSwitchMode", "the agent does not change the mode; set it with devlink when the node boots")
 	}
-	spec.drop("linkType", "the agent does not change the link type in the card's firmware")
+	if spec.has("linkType") {
+		spec.source.advise("A card keeps the linkType that the operator wrote to its firmware. " +
+			"The agent does not set it on new cards.")
+	}
 }

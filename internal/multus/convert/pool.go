@@ -47,6 +47,11 @@ type pool struct {
 	ifaces   []v2alpha1.SRIOVDeviceConfig
 	// pfs selects the PFs to configure by more than their names.
 	pfs *v2alpha1.SRIOVPFSelector
+	// isPolicy is true if a SriovNetworkNodePolicy defines the pool. linkType is that of the policy, in lower case.
+	isPolicy bool
+	linkType string
+	// guids is set if the agent gives the VFs their InfiniBand GUIDs.
+	guids *v2alpha1.GUIDRange
 	// mode is the mode of a macvlan or ipvlan parent.
 	mode string
 	// mayBePhysical is true if the device plugin's selector also matched physical NICs.
@@ -127,6 +132,7 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 
 // addPFs adds the pool's PFs. As with the operator, policies that divide a PF get the highest VF count and MTU.
 func (p *pool) addPFs(sriov *v2alpha1.SRIOVDeviceManagerConfig) {
+	sriov.GUIDRange = cmp.Or(sriov.GUIDRange, p.guids)
 	for _, pf := range p.ifaces {
 		i := slices.IndexFunc(sriov.Ifaces, func(o v2alpha1.SRIOVDeviceConfig) bool { return o.IfName == pf.IfName })
 		if i < 0 {
@@ -135,6 +141,7 @@ func (p *pool) addPFs(sriov *v2alpha1.SRIOVDeviceManagerConfig) {
 		}
 		known := &sriov.Ifaces[i]
 		known.VfCount, known.MTU = max(known.VfCount, pf.VfCount), max(known.MTU, pf.MTU)
+		known.Resize = cmp.Or(known.Resize, pf.Resize)
 	}
 	if p.pfs == nil {
 		return
@@ -144,10 +151,16 @@ func (p *pool) addPFs(sriov *v2alpha1.SRIOVDeviceManagerConfig) {
 			slices.Equal(known.DeviceIDs, p.pfs.DeviceIDs) && slices.Equal(known.PciAddrs, p.pfs.PciAddrs) &&
 			slices.Equal(known.IfNames, p.pfs.IfNames) {
 			known.VfCount, known.MTU = max(known.VfCount, p.pfs.VfCount), max(known.MTU, p.pfs.MTU)
+			known.Resize = cmp.Or(known.Resize, p.pfs.Resize)
 			return
 		}
 	}
-	sriov.PFSelectors = append(sriov.PFSelectors, *p.pfs)
+	// The first matching selector applies, so one that creates no VFs must not hide another.
+	at := len(sriov.PFSelectors)
+	for p.pfs.VfCount > 0 && at > 0 && sriov.PFSelectors[at-1].VfCount == 0 {
+		at--
+	}
+	sriov.PFSelectors = slices.Insert(sriov.PFSelectors, at, *p.pfs)
 }
 
 // clusterConfigs returns one ClusterConfig for each group of nodes that have the same pools.

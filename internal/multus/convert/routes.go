@@ -24,16 +24,20 @@ type route struct {
 
 func (a *addressing) readRoutes(f *fields) {
 	for _, item := range f.children("routes") {
-		r := route{
-			to: item.parsePrefix("dst", item.text("dst")).Masked(), via: item.router("gw"),
-			metric: item.number("priority"), table: item.table("table"), at: item,
-		}
-		if r.via.IsValid() && r.via.Is4() != r.to.Addr().Is4() {
-			item.fail("gw", "is not in the IP family of dst")
-		}
-		item.ignore("scope") // The agent derives it from the next hop.
+		r := readRoute(item)
+		r.metric, r.table = item.number("priority"), item.table("table")
 		a.routes = append(a.routes, r)
 	}
+}
+
+// readRoute reads the destination and the next hop of a route.
+func readRoute(f *fields) route {
+	r := route{to: f.parsePrefix("dst", f.text("dst")).Masked(), via: f.router("gw"), at: f}
+	if r.via.IsValid() && r.via.Is4() != r.to.Addr().Is4() {
+		f.fail("gw", "is not in the IP family of dst")
+	}
+	f.ignore("scope") // The agent derives it from the next hop.
+	return r
 }
 
 // router returns the address of a router, which may be unset or all zero.
@@ -141,7 +145,7 @@ func (a *attachment) placeRoutesInNetwork() {
 		if a.fitsNetwork(i) {
 			kept = append(kept, r)
 		} else {
-			r.at.dropped("", "a network with several gateways cannot have this route")
+			r.at.lost("", "a network with several gateways cannot have this route; add it in an init container")
 		}
 	}
 	if a.routes = kept; a.hasSourceTables() {

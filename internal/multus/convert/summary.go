@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -16,6 +15,20 @@ import (
 // PodChecker runs the checks of the webhook and of the agent.
 type PodChecker interface {
 	Check(pod *corev1.Pod) (warnings []string, err error)
+}
+
+// verdict is a section of the summary.
+type verdict struct {
+	count int
+	lines []string
+}
+
+// add lists a workload, with a line for each distinct detail.
+func (v *verdict) add(title string, details ...string) {
+	v.count, v.lines = v.count+1, append(v.lines, "  "+title)
+	for _, detail := range slices.Compact(slices.Sorted(slices.Values(details))) {
+		v.lines = append(v.lines, "    "+detail)
+	}
 }
 
 // summarize judges the workloads. Call it after the sources have written their reports.
@@ -28,7 +41,7 @@ func (c *converter) summarize(result *Result, objects []runtime.Object) {
 	if c.NewChecker != nil {
 		checker = c.NewChecker(objects)
 	}
-	var unchanged, changed, stopped []string
+	var unchanged, changed, doubtful, stopped verdict
 	for _, w := range c.workloads {
 		if c.judge(w); w.failure == "" && checker != nil {
 			warnings, err := checker.Check(w.pod)
@@ -39,21 +52,27 @@ func (c *converter) summarize(result *Result, objects []runtime.Object) {
 				result.Report = append(result.Report, w.name+": "+warning)
 			}
 		}
-		switch slices.Sort(w.changes); {
+		switch {
 		case w.failure != "":
-			stopped = append(stopped, "  will not start: "+w.name+": "+w.failure)
+			stopped.add("will not start: " + w.name + ": " + w.failure)
+		case len(w.doubts) > 0:
+			doubtful.add("may start: "+w.name, slices.Concat(w.doubts, w.changes)...)
 		case len(w.changes) > 0:
-			changed = append(changed, "  will change: "+w.name+": "+strings.Join(slices.Compact(w.changes), "; "))
+			changed.add("will change: "+w.name, w.changes...)
 		default:
-			unchanged = append(unchanged, "  will start: "+w.name)
+			unchanged.add("will start: " + w.name)
 		}
 	}
 	head := fmt.Sprintf("Summary of the workloads: %d will start, %d will start with changes, %d will not start.",
-		len(unchanged), len(changed), len(stopped))
+		unchanged.count, changed.count, stopped.count)
+	if doubtful.count > 0 {
+		head += fmt.Sprintf(" %d more passed the checks, but depend on something that was not checked.", doubtful.count)
+	}
 	if checker == nil {
 		head += " For the checks of the webhook and the agent, run this command on Linux."
 	}
-	result.Summary, result.Stopped = slices.Concat([]string{head}, unchanged, changed, stopped), len(stopped)
+	result.Summary = slices.Concat([]string{head}, unchanged.lines, changed.lines, doubtful.lines, stopped.lines)
+	result.Stopped = stopped.count
 }
 
 // judge applies what the converter knows about a workload's networks.
@@ -68,17 +87,40 @@ func (c *converter) judge(w *workload) {
 		definition := c.definedBy[cmp.Or(key, a.resourceName)]
 		switch {
 		case a.source.failed():
-			w.failf("its network %s is not converted", s.Network)
+			w.failf("its network %s is not converted: %s", s.Network, a.source.failure)
 		case definition != nil && definition.failed() && a.resource.poolCount == 0:
-			w.failf("its resource %s is not converted", a.resourceName)
+			w.failf("its resource %s is not converted: %s", a.resourceName, definition.failure)
 		case a.resource != nil && a.resource.poolCount == 0:
 			w.changes = append(w.changes, "it needs a pool named "+a.resource.name+", which the output lacks")
-		case a.source.changesPods || definition != nil && definition.changesPods:
-			w.changes = append(w.changes, "see network "+s.Network.Name)
 		}
+		w.addChanges("network "+s.Network.Name, a.source)
+		c.addResourceChanges(w, a.resourceName)
 		if s.DefaultRoute {
 			w.changes = append(w.changes,
 				"despite default-route, the ranges of the Helm value clusterCIDRs stay on eth0")
 		}
+	}
+	for _, limit := range w.limits {
+		c.addResourceChanges(w, limit)
+	}
+}
+
+// addResourceChanges adds the changes of all objects that define an extended resource.
+func (c *converter) addResourceChanges(w *workload, name string) {
+	key := cmp.Or(c.findResource(name), name)
+	if c.definedBy[key] == nil {
+		return
+	}
+	w.addChanges("resource "+name, c.definedBy[key])
+	for _, p := range c.pools {
+		if p.resourceKey == key {
+			w.addChanges("resource "+name, p.source)
+		}
+	}
+}
+
+func (w *workload) addChanges(subject string, from *source) {
+	for _, change := range from.changes {
+		w.changes = append(w.changes, subject+": "+change)
 	}
 }

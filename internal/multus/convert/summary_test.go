@@ -79,7 +79,7 @@ func TestSummary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			result := mustConvert(t, defaults(), c.input)
-			require.Len(t, result.Summary, 2)
+			require.Greater(t, len(result.Summary), 1)
 			require.Contains(t, result.Summary[1], c.verdict+": ")
 			require.Equal(t, c.verdict == stops, result.Stopped == 1)
 			output, err := json.Marshal(result.Objects)

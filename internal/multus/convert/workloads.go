@@ -7,10 +7,10 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	apiresource "k8s.io/apimachinery/pkg/api/resource"
@@ -34,6 +34,10 @@ type workload struct {
 	// failure is the first known reason why its pods will not start.
 	failure string
 	changes []string
+	// doubts are reasons why its pods may not start, which the converter cannot check.
+	doubts []string
+	// bindings are the binding plugins of a KubeVirt machine.
+	bindings []string
 }
 
 func (w *workload) failf(format string, args ...any) {
@@ -42,9 +46,10 @@ func (w *workload) failf(format string, args ...any) {
 
 // readWorkloads reports whether an object has workloads.
 func (c *converter) readWorkloads(o manifest.Object) (found bool) {
-	for _, pod := range findPods(o.Content) {
-		pod.Namespace = cmp.Or(c.nameOf(o).Namespace, metav1.NamespaceDefault)
-		w := &workload{name: describe(o), pod: pod, limits: limitsOf(pod)}
+	doubts := sync.OnceValue(func() []string { return doubtsAbout(o) })
+	for _, w := range findPods(o.Content) {
+		pod := w.pod
+		w.name, pod.Namespace = describe(o)+w.name, cmp.Or(c.nameOf(o).Namespace, metav1.NamespaceDefault)
 		if pod.Spec.HostNetwork {
 			pod.Annotations = nil // The runtime never called Multus for it.
 		}
@@ -56,14 +61,17 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 		if pod.Annotations[multus.DefaultNetworkAnnotation] != "" {
 			w.failf("the driver cannot replace its primary network")
 		}
+		c.checkBindingPlugins(w)
 		isOurs := func(limit string) bool { return c.definedBy[cmp.Or(c.findResource(limit), limit)] != nil }
-		if len(w.selections) == 0 && w.failure == "" && !slices.ContainsFunc(w.limits, isOurs) {
+		if len(w.selections)+len(w.bindings) == 0 && w.failure == "" && !slices.ContainsFunc(w.limits, isOurs) {
 			continue
 		}
 		for _, s := range w.selections {
 			w.attachments = append(w.attachments, c.findAttachment(s.Network, o))
-			c.general["Pods keep their annotation. They need the Helm value multusAnnotations.enabled."] = true
+			c.general["Pods keep their annotation. They need the Helm value multusAnnotations.enabled, and Multus must "+
+				"be removed, also from any chart or operator that installs it."] = true
 		}
+		w.doubts = append(w.doubts, doubts()...)
 		c.workloads, found = append(c.workloads, w), true
 	}
 	return found
@@ -83,21 +91,34 @@ func (c *converter) findAttachment(name types.NamespacedName, user manifest.Obje
 }
 
 // findPods returns the pods and pod templates at any depth of an object of any kind. Annotations elsewhere, as in the
-// values of a chart, and the networks of a KubeVirt machine count as pods too.
-func findPods(content map[string]any) (pods []*corev1.Pod) {
-	add := func(annotations map[string]string, spec any) {
+// values of a chart, and the networks of a KubeVirt machine or of Rook count as pods too. The name of a result is only
+// what distinguishes it within the object.
+func findPods(content map[string]any) (pods []*workload) {
+	otherSysctls := sync.OnceValue(func() map[string]any { return sysctlsIn(content) })
+	add := func(annotations map[string]string, spec any) *workload {
 		maps.DeleteFunc(annotations, func(key, _ string) bool {
 			return key != multus.NetworksAnnotation && key != multus.DefaultNetworkAnnotation
 		})
-		pods = append(pods, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}, Spec: podSpec(spec)})
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Annotations: annotations}, Spec: podSpec(spec)}
+		pods = append(pods, &workload{pod: pod, limits: limitsOf(pod)})
+		return pods[len(pods)-1]
 	}
 	walk(content, func(m map[string]any) bool {
 		_, isAnnotations := m[multus.NetworksAnnotation].(string)
 		switch {
-		case len(listAt(m, "spec", "containers")) > 0:
+		case len(listAt(m, "spec", "containers")) > 0, m["kind"] == "Pod" && m["metadata"] != nil:
 			add(textsAt(m, "metadata", "annotations"), m["spec"])
 		case isAnnotations:
-			add(textsAt(m), nil)
+			add(textsAt(m), otherSysctls()).doubts = []string{
+				"only its annotation and sysctls were checked; to have the rest checked, include the rendered pod",
+			}
+		case m["provider"] == "multus" && m["selectors"] != nil:
+			selectors := textsAt(m, "selectors")
+			for _, role := range slices.Sorted(maps.Keys(selectors)) {
+				w := add(map[string]string{multus.NetworksAnnotation: selectors[role]}, nil)
+				w.name = " (" + role + " network)"
+				w.doubts = []string{"only its network was checked; to have the rest checked, include a pod of Ceph"}
+			}
 		case m["domain"] != nil && len(listAt(m, "networks")) > 0:
 			annotations := map[string]string{}
 			for _, network := range listAt(m, "networks") {
@@ -107,7 +128,7 @@ func findPods(content map[string]any) (pods []*corev1.Pod) {
 					annotations[multus.NetworksAnnotation] += n["networkName"] + ","
 				}
 			}
-			add(annotations, nil)
+			add(annotations, nil).bindings = bindingPlugins(m)
 		default:
 			return true
 		}
@@ -149,18 +170,13 @@ func limitsOf(pod *corev1.Pod) (names []string) {
 	return slices.Compact(names)
 }
 
-// learnFromWorkloads gives the attachments what only their pods know: a resource's prefix, and a bond's members.
-func (c *converter) learnFromWorkloads() {
+// findBondMembers gives each bond its members, which only its pods name.
+func (c *converter) findBondMembers() {
 	members := map[*attachment][]*attachment{}
 	for _, w := range c.workloads {
 		for _, a := range w.attachments {
 			if a == nil {
 				continue
-			}
-			for _, limit := range w.limits {
-				if a.prefixIsGuessed && path.Base(limit) == path.Base(a.resourceName) {
-					a.resourceName, a.prefixIsGuessed = limit, false
-				}
 			}
 			for i, m := range w.attachments {
 				if m != nil && !m.source.failed() && slices.Contains(a.bondLinks, w.selections[i].Interface) &&
@@ -173,10 +189,6 @@ func (c *converter) learnFromWorkloads() {
 	for _, a := range c.attachments {
 		if a.plugin == pluginBond {
 			c.adoptMembers(a, members[a])
-		}
-		if a.prefixIsGuessed {
-			a.source.remarkf("a claim replaces the pods' limit %s; if they use another prefix, include a pod or pass "+
-				"--resource-prefix", a.resourceName)
 		}
 	}
 }
@@ -207,7 +219,7 @@ func (c *converter) serveLimits() {
 	for _, p := range c.pools {
 		r := c.resources[p.resourceKey]
 		if !r.hasNetwork && c.definedBy[p.resourceKey] != nil {
-			r.extendedName = cmp.Or(r.extendedName, p.resourceKey)
+			r.extendedName = cmp.Or(r.extendedName, r.device)
 		}
 		if r.extendedName != "" {
 			if !r.hasNetwork {

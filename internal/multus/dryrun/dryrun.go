@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -74,6 +75,14 @@ type Device struct {
 	Config types.DeviceConfig
 }
 
+// sharesMAC reports whether two interfaces of one parent have the same MAC address in a VLAN. The devices of other
+// classes can be on different NICs.
+func (d Device) sharesMAC(other Device) bool {
+	hasParent := slices.Contains([]string{"macvlan", "vlan", "bridge"}, d.Config.CNISettings().Plugin)
+	return hasParent && d.Class == other.Class && d.Config.MAC != "" && d.Config.MAC == other.Config.MAC &&
+		!admission.InDifferentVLANs(d.Config, other.Config)
+}
+
 // Check is [Cluster.Admit] without the devices.
 func (c *Cluster) Check(pod *corev1.Pod) (warnings []string, err error) {
 	_, warnings, err = c.Admit(pod)
@@ -121,6 +130,9 @@ func (c *Cluster) prepare(template *resourceapi.ResourceClaimTemplate, earlier [
 		if d.Config, err = c.join(d.Config, template.Namespace, earlier); err != nil {
 			return d, err
 		}
+	}
+	if slices.ContainsFunc(earlier, d.sharesMAC) {
+		return d, fmt.Errorf("mac: the pod has %s twice in one VLAN of a parent; choose another address", d.Config.MAC)
 	}
 	if d.Config.Driver != "" {
 		err = d.Config.CheckUserspace()

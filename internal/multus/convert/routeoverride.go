@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// readRouteOverride reads the plugin route-override, which edits the routes that the earlier plugins have added.
+func (a *attachment) readRouteOverride(f *fields) {
+	if a.hasSourceTables() || a.hasVRF() {
+		f.ignore(f.keys()...)
+		f.lost("", "after sbr or vrf, route-override edits the main table, where the driver then adds no route; "+
+			"add the routes in an init container")
+		return
+	}
+	f.ignore("skipcheck")
+	if f.has("args") {
+		f.lost("args", "write its settings in the plugin's own fields")
+	}
+	a.deleteRoutes(f)
+	for _, item := range f.children("addroutes") {
+		a.addOverridingRoute(item)
+	}
+}
+
+func (a *attachment) deleteRoutes(f *fields) {
+	flushesAll, flushesDefault := f.flag("flushroutes"), f.flag("flushgateway")
+	var deleted []netip.Prefix
+	for _, item := range f.children("delroutes") {
+		item.ignore("gw") // The plugin compares only the destination.
+		deleted = append(deleted, item.parsePrefix("dst", item.text("dst")).Masked())
+	}
+	hasGateway := len(a.cni.Gateways) > 0 || slices.ContainsFunc(a.subnets, (*subnet).hasGateway)
+	a.routes = slices.DeleteFunc(a.routes, func(r route) bool {
+		hasNextHop := r.via.IsValid() && !r.via.IsUnspecified() || !r.via.IsValid() && hasGateway
+		isDefault := r.to.Bits() == 0
+		if flushesAll {
+			return r.table == 0 && (hasNextHop || isDefault)
+		}
+		return r.table == 0 && (flushesDefault && isDefault || slices.Contains(deleted, r.to))
+	})
+	switch dhcp := a.spec.DHCP; {
+	case dhcp == nil:
+	case flushesAll:
+		dhcp.UseRoutes = false
+	case slices.ContainsFunc(deleted, func(to netip.Prefix) bool { return to.Bits() > 0 }):
+		f.lost("delroutes", "the agent adds all routes of a lease or none; to get none, set flushroutes")
+	case flushesDefault || len(deleted) > 0:
+		f.changed("", "the default route of the lease stays, behind that of eth0; to remove it, set flushroutes")
+	}
+}
+
+// addOverridingRoute follows the plugin, which replaces no route, and uses no gateway unless the route names one.
+func (a *attachment) addOverridingRoute(f *fields) {
+	r := readRoute(f)
+	if !r.via.IsValid() {
+		r.via = netip.PrefixFrom(r.to.Addr(), 0).Masked().Addr()
+	}
+	switch {
+	case r.to.Bits() == 0 && r.to.Addr().Is4():
+		a.source.remarkf("%s: has no effect, as with the plugin, because eth0 has a default route; "+
+			"to move it, write default-route in the pod's annotation", f.path)
+	case !slices.ContainsFunc(a.routes, r.hasSameKey):
+		a.routes = append(a.routes, r)
+	}
+}
