@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/blueprint"
 	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus"
 )
@@ -199,19 +200,14 @@ func (c *converter) addOwnPool(a *attachment) {
 func (c *converter) templates(attachments []*attachment) []runtime.Object {
 	var templates []runtime.Object
 	for _, a := range attachments {
-		t := &resourceapi.ResourceClaimTemplate{
-			ObjectMeta: metav1.ObjectMeta{Namespace: a.name.Namespace, Name: a.name.Name},
-		}
-		t.SetGroupVersionKind(resourceapi.SchemeGroupVersion.WithKind("ResourceClaimTemplate"))
+		t := blueprint.Template(a.name.Namespace, a.name.Name)
 		metav1.SetMetaDataLabel(&t.ObjectMeta, multus.AttachmentLabel, "true")
 		devices := &t.Spec.Spec.Devices
 		if a.plugin == pluginBond {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.BondLinksAnnotation, strings.Join(a.bondLinks, ","))
 			devices.Requests = []resourceapi.DeviceRequest{} // The pod's annotation names the members.
 		} else {
-			devices.Requests = []resourceapi.DeviceRequest{{
-				Name: "net", Exactly: &resourceapi.ExactDeviceRequest{DeviceClassName: a.resource.className()},
-			}}
+			devices.Requests = blueprint.OneDevice(a.resource.className())
 		}
 		if a.resourceName != "" {
 			metav1.SetMetaDataAnnotation(&t.ObjectMeta, multus.ResourceNameAnnotation, a.resourceName)

@@ -29,6 +29,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/blueprint"
 	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/netpolicy"
@@ -229,18 +230,11 @@ func noteMetadata(root *fields) {
 func (c *converter) result(objects []runtime.Object) (Result, error) {
 	var result Result
 	for _, object := range objects {
-		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
+		content, err := blueprint.Manifest(object)
 		if err != nil {
 			return Result{}, err
 		}
-		// The API server fills in these fields.
-		for _, path := range []string{
-			"status", "spec.metadata", "spec.spec.draRegistrationRetryInterval", "spec.spec.draRegistrationTimeout",
-			"spec.spec.draRegistrationMaxAttempts",
-		} {
-			unstructured.RemoveNestedField(content, strings.Split(path, ".")...)
-		}
-		result.Objects = append(result.Objects, &unstructured.Unstructured{Object: content})
+		result.Objects = append(result.Objects, content)
 	}
 	for _, s := range c.sources {
 		result.Report = append(result.Report, s.report()...)

@@ -9,11 +9,11 @@ import (
 	"slices"
 
 	"go4.org/netipx"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/blueprint"
 )
 
 // network groups the attachments that share a network.
@@ -54,11 +54,8 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 }
 
 func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwork {
-	object := &v2alpha1.CiliumNetworkDriverNetwork{
-		TypeMeta:   metav1.TypeMeta{APIVersion: v2alpha1.SchemeGroupVersion.String(), Kind: v2alpha1.NetworkKind},
-		ObjectMeta: metav1.ObjectMeta{Name: n.name, Annotations: n.annotations()},
-		Spec:       n.attachments[0].spec,
-	}
+	object := blueprint.Network(n.name, n.attachments[0].spec)
+	object.Annotations = n.annotations()
 	object.Spec.Policy = c.enforcement(n)
 	var pools []string
 	var namespaces []v2alpha1.LabelValue
@@ -75,9 +72,7 @@ func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwo
 		object.Spec.Pools = pools
 	}
 	if !slices.ContainsFunc(n.attachments, c.isGlobal) {
-		object.Spec.NamespaceSelector = &v2alpha1.LabelSelector{MatchExpressions: []v2alpha1.LabelSelectorRequirement{{
-			Key: corev1.LabelMetadataName, Operator: metav1.LabelSelectorOpIn, Values: slices.Compact(namespaces),
-		}}}
+		object.Spec.NamespaceSelector = blueprint.Namespaces(slices.Compact(namespaces))
 	}
 	return object
 }

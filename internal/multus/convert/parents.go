@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/blueprint"
 )
 
 // vlanInterface matches the usual name of a VLAN interface on an interface that is not in a VLAN itself.
@@ -104,7 +105,7 @@ func (a *attachment) setParent(manager, parent, mode string) {
 		},
 	}
 	a.source.advise(fmt.Sprintf("A parent serves at most %d pods of a node, and a node without it reports Degraded.",
-		linksPerParent))
+		blueprint.LinksPerParent))
 	a.source.advise("The pools of parents allow pods the capability NET_ADMIN (podCapabilities: NetAdmin), as Multus " +
 		"did. With it, a pod on a macvlan or ipvlan parent can read other pods' traffic. " +
 		"If no pod needs it, change the value to NetRaw.")

@@ -15,23 +15,21 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/blueprint"
 )
 
 // Names of device managers in a pool's filter.
 const (
-	managerSRIOV   = "sr-iov"
-	managerNetdev  = "netdev"
-	managerMacvlan = "macvlan"
-	managerBridge  = "bridge"
-	managerIPoIB   = "ipoib"
-	managerIPvlan  = "ipvlan"
+	managerSRIOV   = blueprint.SRIOV
+	managerNetdev  = blueprint.Netdev
+	managerMacvlan = blueprint.Macvlan
+	managerBridge  = blueprint.Bridge
+	managerIPoIB   = blueprint.IPoIB
+	managerIPvlan  = blueprint.IPvlan
 )
 
 // maxPools is the API's limit for a node and for a network.
 const maxPools = 32
-
-// linksPerParent is kubelet's default limit of pods, because the CNI plugins had no limit.
-const linksPerParent = 110
 
 // pool is a part of a resource, with the configuration that its nodes need for it.
 type pool struct {
@@ -100,28 +98,12 @@ func (p *pool) addTo(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec, name stri
 	config := v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: name, Filter: &p.filter}
 	m, parents := spec.DeviceManagerConfigs, p.filter.ParentIfNames
 	for _, manager := range p.filter.DeviceManagers {
-		switch manager {
-		case managerSRIOV:
-			m.SRIOV = cmp.Or(m.SRIOV, &v2alpha1.SRIOVDeviceManagerConfig{Enabled: true})
+		switch blueprint.Enable(m, manager); {
+		case manager == managerSRIOV:
 			p.addPFs(m.SRIOV)
-		case managerNetdev:
-			m.Netdev = &v2alpha1.NetdevDeviceManagerConfig{Enabled: true}
-		case managerMacvlan:
-			m.Macvlan = cmp.Or(m.Macvlan, &v2alpha1.MacvlanDeviceManagerConfig{Enabled: true})
-			m.Macvlan.Parents = append(m.Macvlan.Parents,
-				v2alpha1.MacvlanParent{IfName: parents[0], Mode: p.mode, Links: linksPerParent, RDMA: p.sharesRDMA})
-		case managerBridge:
-			m.Bridge = cmp.Or(m.Bridge, &v2alpha1.BridgeDeviceManagerConfig{Enabled: true})
-			m.Bridge.Parents = append(m.Bridge.Parents,
-				v2alpha1.BridgeParent{IfName: parents[0], Create: p.createsBridge, Links: linksPerParent})
-		case managerIPoIB:
-			m.IPoIB = cmp.Or(m.IPoIB, &v2alpha1.IPoIBDeviceManagerConfig{Enabled: true})
-			m.IPoIB.Parents = append(m.IPoIB.Parents,
-				v2alpha1.IPoIBParent{IfName: parents[0], Mode: p.mode, Links: linksPerParent, RDMA: p.sharesRDMA})
-		case managerIPvlan:
-			m.IPvlan = cmp.Or(m.IPvlan, &v2alpha1.IPvlanDeviceManagerConfig{Enabled: true})
-			m.IPvlan.Parents = append(m.IPvlan.Parents,
-				v2alpha1.IPvlanParent{IfName: parents[0], Mode: p.mode, Links: linksPerParent, RDMA: p.sharesRDMA})
+		case manager != managerNetdev:
+			blueprint.AddParent(m, manager,
+				blueprint.Parent{IfName: parents[0], Mode: p.mode, Create: p.createsBridge, RDMA: p.sharesRDMA})
 		}
 	}
 	if len(parents) > 0 {

@@ -12,13 +12,11 @@ import (
 	"path"
 	"reflect"
 	"slices"
-	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/blueprint"
 )
 
 const vfioDriver = "vfio-pci"
@@ -95,9 +93,7 @@ type bondParameter struct {
 // opaque returns the parameters as a configuration for the driver, or false if none is set.
 func (c *converter) opaque(p parameters) (resourceapi.DeviceConfiguration, bool) {
 	raw, _ := json.Marshal(p) // Marshaling cannot fail for these field types.
-	return resourceapi.DeviceConfiguration{Opaque: &resourceapi.OpaqueDeviceConfiguration{
-		Driver: c.DriverName, Parameters: runtime.RawExtension{Raw: raw},
-	}}, string(raw) != "{}"
+	return blueprint.Parameters(c.DriverName, raw), string(raw) != "{}"
 }
 
 // resource returns the resource with a key, and creates it if needed. Its name omits the key's prefix.
@@ -173,30 +169,22 @@ func (r *resource) poolNames() []string {
 	return names
 }
 
-func (r *resource) className() string { return r.name + "." + v2alpha1.DefaultDriverName }
+func (r *resource) className() string { return blueprint.ClassName(r.name) }
 
 func (c *converter) deviceClasses() []runtime.Object {
 	var classes []runtime.Object
 	for _, r := range slices.SortedFunc(maps.Values(c.resources), func(a, b *resource) int {
 		return cmp.Compare(a.name, b.name)
 	}) {
-		attributes := fmt.Sprintf("device.attributes[%q]", c.DriverName)
-		conditions := []string{
-			fmt.Sprintf("device.driver == %q", c.DriverName), attributes + ".pool in " + celList(r.poolNames()),
-		}
+		var conditions []string
 		if r.rdma {
-			conditions = append(conditions, attributes+".?rdma.orValue(false)")
+			conditions = append(conditions, "?rdma.orValue(false)")
 		}
 		if len(r.linkTypes) > 0 {
-			conditions = append(conditions, attributes+`.?linkType.orValue("") in `+celList(r.linkTypes))
+			conditions = append(conditions, `?linkType.orValue("") in `+blueprint.CELList(r.linkTypes))
 		}
-		class := &resourceapi.DeviceClass{
-			TypeMeta:   metav1.TypeMeta{APIVersion: resourceapi.SchemeGroupVersion.String(), Kind: "DeviceClass"},
-			ObjectMeta: metav1.ObjectMeta{Name: r.className(), Annotations: r.annotations()},
-			Spec: resourceapi.DeviceClassSpec{Selectors: []resourceapi.DeviceSelector{{
-				CEL: &resourceapi.CELDeviceSelector{Expression: strings.Join(conditions, " &&\n")},
-			}}},
-		}
+		class := blueprint.DeviceClass(r.className(), c.DriverName, r.poolNames(), conditions...)
+		class.Annotations = r.annotations()
 		if r.extendedName != "" {
 			class.Spec.ExtendedResourceName = &r.extendedName
 		}
@@ -207,6 +195,3 @@ func (c *converter) deviceClasses() []runtime.Object {
 	}
 	return classes
 }
-
-// celList quotes names that need no escaping.
-func celList(names []string) string { return `["` + strings.Join(names, `", "`) + `"]` }
