@@ -283,7 +283,7 @@ func TestProvisionProblems(t *testing.T) {
 		"more than wanted":    {"4", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 1}, "vfCount", "PF ens1f0: 1 VFs are wanted and it has 4"},
 		"above the limit":     {"0", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 200}, "vfCount", "PF ens1f0: 200 VFs are wanted, it supports at most 7"},
 		"negative":            {"0", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: -1}, "vfCount", "PF ens1f0: -1 VFs"},
-		"unknown PF":          {"0", v2alpha1.SRIOVDeviceConfig{IfName: "nosuch0", VfCount: 4}, "ifName", "PF nosuch0: the node has no interface of this name"},
+		"unknown PF":          {"0", v2alpha1.SRIOVDeviceConfig{IfName: "nosuch0", VfCount: 4}, "ifName", "PF nosuch0: the node has no interface of this name (candidates: ens1f0, ens2f0)"},
 		"no PF":               {"0", v2alpha1.SRIOVDeviceConfig{IfName: "plain0", VfCount: 4}, "ifName", "PF plain0: the interface is not an SR-IOV physical function"},
 		"path":                {"0", v2alpha1.SRIOVDeviceConfig{IfName: "../net/ens1f0", VfCount: 4}, "ifName", `"../net/ens1f0" contains '/', which an interface name must not`},
 		"no count, some":      {"4", v2alpha1.SRIOVDeviceConfig{IfName: pfName, VfCount: 0}, "", ""},

@@ -9,8 +9,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -95,11 +95,12 @@ func (l *lab) testProvisioned(t *testing.T) {
 	require.Equal(t, l.pfAddr, pf.parent)
 
 	// The first scan does not wait for VFs to be created.
-	wanted := []types.Problem{{Field: "sriov.ifaces[1].ifName", Message: "PF nosuch0: the node has no interface of this name"}}
 	l.waitFor(t, "the problem", func(map[string]*Device, map[string]string) bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		return reflect.DeepEqual(wanted, l.last.Problems)
+		problems := l.last.Problems
+		return len(problems) == 1 && problems[0].Field == "sriov.ifaces[1].ifName" &&
+			strings.HasPrefix(problems[0].Message, "PF nosuch0: the node has no interface of this name")
 	})
 
 	// Other counts are refused without a write, so the VFs stay the same ones.

@@ -62,7 +62,7 @@ func (p *provisioner) targets() []target {
 		}}
 		switch err := p.findByName(&t); {
 		case err != nil:
-			t.unusable = t.failed("ifName", "%v", err)
+			t.unusable = t.failed("ifName", "%v %s", err, device.Candidates(p.sysfs.pfNames()))
 		case entryOf[t.addr] != "":
 			t.unusable = t.failed("ifName", "%s already configures this PF (%s); remove one entry", entryOf[t.addr], t.addr)
 		default:
@@ -195,6 +195,17 @@ func (s sysfs) networkPFs() ([]device.PCI, error) {
 		}
 	}
 	return pfs, err
+}
+
+// pfNames returns the interface names of the PFs that it can read.
+func (s sysfs) pfNames() (names []string) {
+	pfs, _ := s.networkPFs()
+	for _, pf := range pfs {
+		if dev, _ := s.netdev(pf.Address); dev != nil {
+			names = append(names, dev.name)
+		}
+	}
+	return names
 }
 
 // identify reads what a selector compares. A value is empty if it cannot be read, and then matches nothing.

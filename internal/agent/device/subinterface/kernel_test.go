@@ -201,11 +201,11 @@ func TestScan(t *testing.T) {
 		problems[p.Field] = p.Message
 	}
 	require.Equal(t, map[string]string{
-		"macvlan.parents[1].ifName": "lo is no Ethernet interface, so that it cannot have macvlan links",
-		"macvlan.parents[2].ifName": "none is not an interface of the node",
-		"macvlan.parents[3].ifName": "port is a port of br0, so that it cannot have macvlan links",
-		"macvlan.parents[4].ifName": "mv is a macvlan link itself, so that it cannot have macvlan links",
-		"macvlan.parents[6].ifName": "dummy0 was created by the driver, which gives it to a pod or removes it, so that it cannot have macvlan links",
+		"macvlan.parents[1].ifName": "lo is no Ethernet interface, so that it cannot have macvlan links (candidates: br0)",
+		"macvlan.parents[2].ifName": "none is not an interface of the node (candidates: br0)",
+		"macvlan.parents[3].ifName": "port is a port of br0, so that it cannot have macvlan links (candidates: br0)",
+		"macvlan.parents[4].ifName": "mv is a macvlan link itself, so that it cannot have macvlan links (candidates: br0)",
+		"macvlan.parents[6].ifName": "dummy0 was created by the driver, which gives it to a pod or removes it, so that it cannot have macvlan links (candidates: br0)",
 	}, problems)
 	require.Len(t, s.Skipped, 6)
 	require.Equal(t, types.Skipped{Device: "macvlan-portpeer", Reason: "its parent portpeer is down: ip link set portpeer up", Cause: types.CausePFDown, Of: types.OfPF},

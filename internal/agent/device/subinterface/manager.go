@@ -84,7 +84,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			continue
 		}
 		if !ok {
-			problem("ifName", "is not an interface of the node")
+			problem("ifName", "is not an interface of the node "+device.Candidates(candidatesOf(nics)))
 			skip(types.Fault{Cause: types.CauseLinkMissing, Of: types.OfPF,
 				Message: "its parent " + p.IfName + " is not there"})
 			continue
@@ -96,7 +96,8 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		}
 		configured[found.attrs.Index] = p.IfName
 		if found.unsuitable != "" {
-			problem("ifName", fmt.Sprintf("%s, so that it cannot have %s links", found.unsuitable, m.kind))
+			problem("ifName", fmt.Sprintf("%s, so that it cannot have %s links %s", found.unsuitable, m.kind,
+				device.Candidates(candidatesOf(nics))))
 			skip(types.Fault{Message: fmt.Sprintf("its parent %s %s", p.IfName, found.unsuitable)})
 			continue
 		}

@@ -24,6 +24,8 @@ import (
 // nicInfo describes a NIC that may become a parent.
 type nicInfo struct {
 	attrs *netlink.LinkAttrs
+	// kind is the link type, such as "bond".
+	kind string
 	// uppers are the host's interfaces on top of the NIC.
 	uppers []netlink.Link
 	// ports are the physical NICs below a bond or bridge.
@@ -85,11 +87,22 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 		for _, name := range append([]string{attrs.Name}, attrs.AltNames...) {
 			nics[name] = nicInfo{
 				attrs: attrs, uppers: uppers[attrs.Index], ports: ports[attrs.Index], unsuitable: unsuitable,
-				cards: cards, uplinks: uplinks[attrs.Index],
+				cards: cards, uplinks: uplinks[attrs.Index], kind: l.Type(),
 			}
 		}
 	}
 	return nics, nil
+}
+
+// candidatesOf names the interfaces that a user may have meant as a parent. It omits those of pods and tunnels.
+func candidatesOf(nics map[string]nicInfo) (names []string) {
+	for name, n := range nics {
+		if name == n.attrs.Name && n.unsuitable == "" &&
+			slices.Contains([]string{"device", "bond", "team", "bridge", "vlan", "ipoib"}, n.kind) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // portsOf maps the index of each bond and bridge to the names of its direct and indirect ports of the given link type.

@@ -95,10 +95,23 @@ func (n Node) whyEmpty(f *filter, assignment Assignment) string {
 		return fmt.Sprintf("%sthe nearest, %s, is not published: %s", prefix, skipped[i].Device, skipped[i].Reason)
 	}
 	message := cmp.Or(nearestMiss(f, n.Devices), "the pool's device managers have found none")
+	if len(f.IfNames) > 0 && len(f.DeviceManagers) > 0 {
+		message += " " + device.Candidates(n.ifNames(f.DeviceManagers))
+	}
 	if len(skipped) > 0 {
 		message += "; skippedDevices lists those that are not published"
 	}
 	return prefix + message
+}
+
+// ifNames returns the values of a filter's ifNames that would match a device of these managers.
+func (n Node) ifNames(managers []string) (names []string) {
+	for _, info := range infosOf(n.Devices) {
+		if slices.Contains(managers, info.Manager.String()) && !info.IsShared() && info.KernelIfName != "" {
+			names = append(names, info.KernelIfName)
+		}
+	}
+	return names
 }
 
 // mentions reports whether the filter names the skipped device, or an interface that the reason is about.

@@ -79,6 +79,17 @@ func TestExplainFilter(t *testing.T) {
 	}
 }
 
+func TestExplainListsPhysicalNICs(t *testing.T) {
+	node := typicalNode()
+	for _, name := range []string{"eth2", "eth1"} {
+		info := device.Info{Traits: device.Traits{Manager: "netdev"}, Name: name, KernelIfName: name}
+		node.Devices = append(node.Devices,
+			&tables.DRADevice{Name: name, Manager: info.Manager, Dev: device.Row(described{info: info})})
+	}
+	wrong := pool("p", &filter{DeviceManagers: []string{"netdev"}, IfNames: []string{"eth9"}})
+	require.Contains(t, Explain([]v2alpha1.CiliumNetworkDriverDevicePoolConfig{wrong}, node)["p"], "(candidates: eth1, eth2)")
+}
+
 func TestExplainSettings(t *testing.T) {
 	all := pool("a", &filter{})
 	all.Mode, all.FaultEffect = v2alpha1.ModeAllocateOnly, v2alpha1.FaultEffectNoExecute
