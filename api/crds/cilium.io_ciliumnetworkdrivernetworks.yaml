@@ -131,6 +131,11 @@ spec:
                 description: dhcp gets the IPv4 address from a DHCP server instead
                   of subnets. An empty object enables it.
                 properties:
+                  sendHostname:
+                    description: |-
+                      sendHostname sends the pod's host name to the server (option 12), so that the site's DNS can resolve it. The host
+                      name is the pod's spec.hostname, or else its name.
+                    type: boolean
                   useRoutes:
                     description: useRoutes adds the routes that the server sends.
                     type: boolean

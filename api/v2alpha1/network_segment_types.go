@@ -24,4 +24,10 @@ type NetworkDHCP struct {
 	//
 	// +optional
 	UseRoutes bool `json:"useRoutes,omitempty"`
+
+	// sendHostname sends the pod's host name to the server (option 12), so that the site's DNS can resolve it. The host
+	// name is the pod's spec.hostname, or else its name.
+	//
+	// +optional
+	SendHostname bool `json:"sendHostname,omitempty"`
 }

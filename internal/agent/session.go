@@ -128,6 +128,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 	resolver := ipam.NewResolver(a.networks, a.node.labels, state.sharedSegment)
 	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: node, AddressesOf: hostnet.InterfaceAddresses(log)}
 	servers, prober := dhcp.NewClient(log, clusterCIDRs), dad.Prober{Logger: log}
+	servers.Hostnames = consumers.Hostnames(guard)
 	preventer := &dad.Preventer{
 		Probes: prober, Allocated: ipam.Replacer{Keeper: keeper.Keeper, Resolver: resolver},
 		Leased: dhcp.Step{Servers: servers}, Events: a.events,

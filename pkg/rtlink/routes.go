@@ -5,6 +5,8 @@ package rtlink
 
 import (
 	"errors"
+	"fmt"
+	"net/netip"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -31,4 +33,27 @@ func (c *Conn) DeleteRoute(route *netlink.Route) error {
 		return err
 	}
 	return nil
+}
+
+// LookUpRoute returns the route that the kernel would use for a destination, as "ip route get fibmatch" does, or nil if
+// the destination is unreachable. If index is not 0, the lookup is that of a socket that is bound to that link.
+func (c *Conn) LookUpRoute(to netip.Addr, index int) (*netlink.Route, error) {
+	h, err := c.library()
+	if err != nil {
+		return nil, err
+	}
+	routes, err := h.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{OifIndex: index, FIBMatch: true})
+	// EACCES and EINVAL are the results of prohibit and blackhole routes.
+	for _, unreachable := range []error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL} {
+		if errors.Is(err, unreachable) {
+			return nil, nil
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("look up the route to %s in %s: %w", to, c.netns, err)
+	}
+	if len(routes) == 0 {
+		return nil, nil
+	}
+	return &routes[0], nil
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"go4.org/netipx"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
@@ -51,6 +52,9 @@ var (
 
 // Client implements [Servers] on the real kernel.
 type Client struct {
+	// Hostnames returns a pod's host name, or "" while the pod is unknown. If it is nil, the pod's name is used.
+	Hostnames func(pod kubetypes.UID) string
+
 	log *slog.Logger
 	// clusterCIDRs are kept out of the servers' routes. The field may be nil.
 	clusterCIDRs *netipx.IPSet
@@ -85,12 +89,13 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 	// A server gives a reserved address to a new pod only if it takes that pod for the former one. Without an
 	// identifier, the MAC address identifies the client (RFC 2131, 4.2).
 	t.byMAC = row.Config.MAC != ""
+	t.hostname = c.hostname(row)
 	a := &acquisition{transaction: t, config: row.Config, own: own, problem: errNoAnswer}
 	for delay := time.Duration(0); ; delay = restartDelay { // another client may just have taken the first offer
 		lease, err := c.tryInTurn(ctx, a)
 		switch {
 		case lease != nil:
-			lease.ByMAC, lease.Routes = t.byMAC, c.outsideCluster(row, lease.Routes)
+			lease.ByMAC, lease.Hostname, lease.Routes = t.byMAC, t.hostname, c.outsideCluster(row, lease.Routes)
 			return lease, nil
 		case err != nil && ctx.Err() == nil:
 			return nil, err
@@ -192,6 +197,7 @@ func (c *Client) Renew(ctx context.Context, row *tables.DRAAllocation) (*types.L
 		return nil, err
 	}
 	defer t.Close()
+	t.hostname = c.hostname(row)
 	// The first failure is not final if the server may know the client in another way.
 	if deadline, ok := ctx.Deadline(); ok && identityUnknown(row) {
 		firstHalf, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
@@ -236,7 +242,7 @@ func (t *transaction) renew(ctx context.Context, held *types.Lease) (*types.Leas
 	})
 	switch {
 	case lease != nil:
-		lease.Address, lease.Routes, lease.ByMAC = held.Address, held.Routes, t.byMAC
+		lease.Address, lease.Routes, lease.ByMAC, lease.Hostname = held.Address, held.Routes, t.byMAC, t.hostname
 		return lease, nil
 	case err != nil && ctx.Err() == nil:
 		return nil, err

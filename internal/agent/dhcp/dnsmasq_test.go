@@ -30,9 +30,9 @@ func startDnsmasq(t *testing.T, netns string) (awaitLog func(text string, count 
 	log, err := os.Create(filepath.Join(dir, "log"))
 	require.NoError(t, err)
 	defer log.Close()
-	testenv.IP(t, netns, "address add 192.0.2.1/24 dev lan")
+	testenv.IP(t, netns, "address replace 192.0.2.1/24 dev lan")
 	cmd := testenv.Command(t, netns, testenv.Dnsmasq(t),
-		"--no-daemon", "--conf-file=/dev/null", "--port=0", "--no-ping",
+		"--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--domain=home.test", "--no-ping",
 		"--interface=lan", "--dhcp-authoritative", "--dhcp-range=192.0.2.50,192.0.2.99,2m",
 		"--dhcp-host="+reservedMAC+",192.0.2.7",
 		"--dhcp-leasefile="+filepath.Join(dir, "leases"),

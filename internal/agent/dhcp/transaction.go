@@ -51,6 +51,9 @@ type transaction struct {
 	// byMAC omits that identifier.
 	byMAC bool
 	began time.Time
+
+	// hostname is sent unless it is empty.
+	hostname string
 }
 
 // begin opens a transaction on the row's interface.
@@ -105,6 +108,9 @@ func (t *transaction) send(r request) error {
 	if asks {
 		message.UpdateOption(dhcpv4.OptParameterRequestList(
 			dhcpv4.OptionSubnetMask, dhcpv4.OptionClasslessStaticRoute, dhcpv4.OptionRouter))
+	}
+	if t.hostname != "" {
+		message.UpdateOption(dhcpv4.OptHostName(t.hostname))
 	}
 	from, to, mac := netip.IPv4Unspecified(), ipv4(net.IPv4bcast), packet.Broadcast()
 	if r.from.IsValid() {

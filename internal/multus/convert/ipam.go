@@ -58,9 +58,7 @@ func (c *converter) readIPAM(a *attachment, f *fields) {
 	case ipamStatic:
 		a.readStatic(f)
 	case ipamDHCP:
-		a.spec.DHCP = &v2alpha1.NetworkDHCP{UseRoutes: true}
-		f.changed("type", "the agent is the DHCP client, so the server sees other client IDs; "+
-			"its default route wins only if the pod's annotation has default-route")
+		a.readDHCP(f)
 		return
 	default:
 		f.fail("type", "%.64q is not whereabouts, host-local, nv-ipam, static or dhcp; use one of them", a.ipam)

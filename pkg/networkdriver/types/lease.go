@@ -23,6 +23,9 @@ type Lease struct {
 	Renew   time.Time `json:"renew"`
 	Rebind  time.Time `json:"rebind"`
 	Expires time.Time `json:"expires"`
+	// Hostname is the name that the server got with the last request, if the network sends one. A restarted agent may
+	// have to renew the lease before it can read the pod.
+	Hostname string `json:"hostname,omitempty"`
 	// ByMAC is true if the server is known to identify the client by its MAC address alone. It is not stored, because
 	// release 0.3.0 would refuse the journal entry.
 	ByMAC bool `json:"-"`

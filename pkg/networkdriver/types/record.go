@@ -35,11 +35,16 @@ const (
 	// RecordVersionExtended marks a record whose configuration has any field that release 0.3.0 lacks. That release
 	// refuses the record for its version and the journal entry for the field, and so leaves the device alone.
 	RecordVersionExtended = 8
+	// RecordVersion9 marks a record with a setting that release 0.4.0 does not know, such as dhcp.sendHostname. That
+	// release refuses the record for its version and the journal entry for the field, and so leaves the device alone.
+	RecordVersion9 = 9
 )
 
 // RecordVersionOf returns the version in which a device with the configuration is recorded.
 func RecordVersionOf(cfg DeviceConfig) int {
 	switch {
+	case cfg.needsVersion9():
+		return RecordVersion9
 	case !cfg.fitsVersion7():
 		return RecordVersionExtended
 	case cfg.needsVersionLink():
@@ -57,6 +62,10 @@ func RecordVersionOf(cfg DeviceConfig) int {
 	default:
 		return RecordVersion
 	}
+}
+
+func (c DeviceConfig) needsVersion9() bool {
+	return c.Joined != nil && c.Joined.DHCP != nil && c.Joined.DHCP.SendHostname
 }
 
 func (c DeviceConfig) needsVersionLink() bool {

@@ -50,6 +50,7 @@ type spec struct {
 	uses       []use
 	containers []container
 	policy     netpolicy.Pod
+	hostname   string
 	// restarts is the result of [restartsAll].
 	restarts bool
 }
@@ -59,7 +60,10 @@ func specOf(pod *corev1.Pod) spec {
 	if len(uses) == 0 {
 		return spec{}
 	}
-	return spec{uses: uses, containers: containersOf(pod), policy: netpolicy.PodOf(pod), restarts: restartsAll(pod)}
+	return spec{
+		uses: uses, containers: containersOf(pod), policy: netpolicy.PodOf(pod), hostname: hostnameOf(pod),
+		restarts: restartsAll(pod),
+	}
 }
 
 // usesOf returns the pod's claims, including the one for its extended resources. All claims have names by the time that
