@@ -188,15 +188,10 @@ func (m *Mover) bringUp(
 	if err := pod.ChangeInPlace(attrs.Index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
 		return fmt.Errorf("bring link %q up in %s: %w", attrs.Name, pod.NS.Path, err)
 	}
-	if err := m.configure(pod, attrs.Index, config, resuming); err != nil {
+	if err := m.configure(pod, *attrs, config, resuming); err != nil {
 		return err
 	}
-	for _, family := range preferredFamilies(config) {
-		if err := m.addPreferredRules(pod, family); err != nil {
-			return err
-		}
-	}
-	return m.copyHostAddressing(pod, link, dev, config, resuming)
+	return m.copyHostAddressing(pod, link, dev, config)
 }
 
 // describeAttachment returns the attachment of a link, including its current addresses. Member 0 of a bond stands for

@@ -5,19 +5,17 @@ package podnet
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // This file and those with the prefix cni_ configure a link with the parameter cni. test/oracle compares the result
@@ -63,73 +61,31 @@ func (m *Mover) withKeptAddresses(dev types.Device, config types.DeviceConfig) t
 	return config
 }
 
-// configureLikeCNI is [Mover.configure] for a link with the parameter cni. It is idempotent.
-func (m *Mover) configureLikeCNI(pod *nic.Place, index int, config types.DeviceConfig) error {
-	// The routes of the pod's other links change too.
-	unlock, err := m.podLocks.Lock(context.Background(), pod.NS.ID)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	n, cni := config.InPod(), config.CNI
-	if cni.TxQueueLength != nil {
-		if err := pod.Change(index, rtlink.Change{TxQLen: new(uint32(*cni.TxQueueLength))}); err != nil {
-			return podConflict{fmt.Errorf("set cni.txQueueLength: %w", err)}
-		}
-	}
-	for _, a := range n.Addresses {
-		if err := ignoreExisting(addAddress(pod, index, a)); err != nil {
-			return err
-		}
-	}
-	sbr, vrf := sourceRouting(config), vrfTable(config.LinkSettings().VRF)
+// routeLikeCNI plans the routes of a link with the parameter cni.
+func (p *plan) routeLikeCNI(config types.DeviceConfig, eth0 primary, cluster *netipx.IPSet) {
+	sbr, replace := sourceRouting(config), config.CNI.ReplaceDefaultRoutes
 	var bySource []types.Route
-	for _, r := range n.Routes {
+	for _, r := range config.InPod().Routes {
 		if sbr != nil && sbr.Table == 0 && r.Table == 0 && !r.Preferred {
 			bySource = append(bySource, r)
 			continue
 		}
-		r.Table = cmp.Or(r.Table, vrf)
-		if err := m.addCNIRoute(pod, index, r, cni.ReplaceDefaultRoutes); err != nil {
-			return err
+		route := p.kernelRoute(r, cmp.Or(r.Table, vrfTable(config.LinkSettings().VRF), unix.RT_TABLE_MAIN))
+		if r.Preferred && replace {
+			route.Table = unix.RT_TABLE_MAIN
 		}
+		if r.To.Bits() == 0 && route.Table == unix.RT_TABLE_MAIN {
+			if replace && !r.Preferred {
+				continue
+			}
+			p.takeDefaultRoute(eth0, cluster, replace)
+			eth0 = primary{} // once is enough
+		}
+		p.route(prepend, route)
 	}
 	if sbr != nil {
-		if err := routeBySource(pod, index, config, bySource); err != nil {
-			return err
-		}
+		p.routeBySource(config, bySource)
 	}
-	if n.RailIfName != "" { // without rails, the main table stays as sbr leaves it
-		if err := addRailRoutes(pod, index, n.Routes); err != nil {
-			return err
-		}
-	}
-	return restoreRouteOrder(pod, index, cni.Before)
-}
-
-// addCNIRoute adds a route that is not in the table of an address.
-func (m *Mover) addCNIRoute(pod *nic.Place, index int, r types.Route, replaceDefaultRoutes bool) error {
-	route := kernelRoute(r, index, cmp.Or(r.Table, unix.RT_TABLE_MAIN))
-	if r.Preferred && replaceDefaultRoutes {
-		route.Table = unix.RT_TABLE_MAIN
-	}
-	if r.To.Bits() == 0 && route.Table == unix.RT_TABLE_MAIN {
-		if replaceDefaultRoutes && !r.Preferred {
-			return nil
-		}
-		if err := m.takeDefaultRoute(pod, replaceDefaultRoutes); err != nil {
-			return fmt.Errorf("take the default route from %s: %w", primaryInterface, err)
-		}
-	}
-	err := pod.PrependRoute(route)
-	if r.Via.IsValid() && isUnreachableGateway(err) { // another route hides the subnet, or sbr has removed it
-		route.Flags = unix.RTNH_F_ONLINK
-		err = pod.PrependRoute(route)
-	}
-	if ignoreExisting(err) != nil {
-		return routeError(r, err)
-	}
-	return nil
 }
 
 // restoreRouteOrder adds the routes of the later interfaces again if they compete with a route of the link. The kernel
@@ -214,11 +170,4 @@ func addAgain(pod *nic.Place, routes []netlink.Route) error {
 		}
 	}
 	return nil
-}
-
-func ignoreExisting(err error) error {
-	if errors.Is(err, unix.EEXIST) {
-		return nil
-	}
-	return err
 }

@@ -5,7 +5,6 @@ package podnet
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -13,7 +12,6 @@ import (
 
 	"github.com/cilium/networkdriver/internal/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
-	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // The table of an address is firstSourceTable, plus tablesPerLink times its link's index, plus the address's position
@@ -29,44 +27,34 @@ func sourceRouting(config types.DeviceConfig) *types.SourceRouting {
 }
 
 // routeBySource gives each address of a link a rule and a table with those of the routes that the address can use.
-func routeBySource(pod *nic.Place, index int, config types.DeviceConfig, routes []types.Route) error {
-	sbr, addresses := sourceRouting(config), config.InPod().Addresses
-	positions := map[int]int{}
-	for _, a := range addresses {
+func (p *plan) routeBySource(config types.DeviceConfig, routes []types.Route) {
+	sbr, positions := sourceRouting(config), map[int]int{}
+	for _, a := range p.addresses {
 		family := familyOf(a.Addr())
-		table := cmp.Or(sbr.Table, firstSourceTable+(index*tablesPerLink+positions[family])%firstSourceTable)
+		table := cmp.Or(sbr.Table, firstSourceTable+(p.link.Index*tablesPerLink+positions[family])%firstSourceTable)
 		positions[family]++
 		if sbr.Table == 0 {
-			if err := fillSourceTable(pod, index, table, a, addresses, routesOf(a, config, routes)); err != nil {
-				return err
-			}
+			p.fillSourceTable(table, a, routesOf(a, config, routes))
 		}
-		if err := selectTable(pod, index, table, a.Addr()); err != nil {
-			return err
-		}
+		p.selectTable(table, a.Addr())
 	}
-	if sbr.Table != 0 || config.CNI.SourceRouting == nil {
-		return nil
+	if sbr.Table == 0 && config.CNI.SourceRouting != nil {
+		p.removeSubnetRoutes(sbr.KeepSubnetRoutes)
 	}
-	return removeSubnetRoutes(pod, index, addresses, sbr.KeepSubnetRoutes)
 }
 
 // removeSubnetRoutes removes the kernel's routes from the main table. With withSource, routes that name the address as
 // their source replace them.
-func removeSubnetRoutes(pod *nic.Place, index int, addresses []netip.Prefix, withSource bool) error {
-	for _, a := range addresses {
-		route := subnetRoute(index, unix.RT_TABLE_MAIN, a.Addr(), a.Masked())
-		route.Protocol = unix.RTPROT_KERNEL
-		err := pod.DeleteRoute(route)
-		if err == nil && withSource {
-			route.Protocol, route.Src = unix.RTPROT_BOOT, a.Addr().AsSlice()
-			err = ignoreExisting(pod.PrependRoute(route))
-		}
-		if err != nil {
-			return fmt.Errorf("move the route to %s out of the main table: %w", a.Masked(), err)
+func (p *plan) removeSubnetRoutes(withSource bool) {
+	for _, a := range p.addresses {
+		route := p.subnetRoute(unix.RT_TABLE_MAIN, a.Addr(), a.Masked())
+		replacement := *route
+		route.Protocol, replacement.Src = unix.RTPROT_KERNEL, a.Addr().AsSlice()
+		p.route(remove, route)
+		if withSource {
+			p.route(prepend, &replacement)
 		}
 	}
-	return nil
 }
 
 // routesOf returns the routes that one of a link's addresses can use, followed by the default routes of sbr.
@@ -89,24 +77,18 @@ func routesOf(own netip.Prefix, config types.DeviceConfig, routes []types.Route)
 }
 
 // fillSourceTable adds the routes for one of a link's addresses. Of two routes with the same key, the first one wins.
-func fillSourceTable(pod *nic.Place, index, table int, own netip.Prefix, all []netip.Prefix,
-	routes []types.Route) error {
-	for _, a := range all {
+func (p *plan) fillSourceTable(table int, own netip.Prefix, routes []types.Route) {
+	for _, a := range p.addresses {
 		// In IPv6, the route to a subnet belongs to no particular address.
 		if a == own || a.Addr().Is6() && own.Addr().Is6() {
-			route := subnetRoute(index, table, a.Addr(), a.Masked())
+			route := p.subnetRoute(table, a.Addr(), a.Masked())
 			if a.Addr().Is6() {
 				route.Priority = ipspec.SubnetMetricIPv6
 			}
-			if err := ignoreExisting(pod.AddRoute(route)); err != nil {
-				return fmt.Errorf("add route to %s to table %d: %w", a.Masked(), table, err)
-			}
+			p.route(addIfMissing, route)
 		}
 	}
 	for _, r := range routes {
-		if err := ignoreExisting(addRoute(pod, kernelRoute(r, index, table))); err != nil {
-			return routeError(r, err)
-		}
+		p.route(addIfMissing, p.kernelRoute(r, table))
 	}
-	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"path/filepath"
 	"slices"
 
@@ -70,8 +69,7 @@ func (m *Mover) copyHostSysctls(ns *netnamespace.Namespace, name string, dev typ
 // copyHostAddressing adds the host's addresses, routes and neighbors to a link that is up in the pod. Routes from the
 // host's policy tables, and the routes that the network derives, go into the link's own table, which serves traffic
 // from the link's addresses.
-func (m *Mover) copyHostAddressing(
-	pod *nic.Place, link netlink.Link, dev types.Device, config types.DeviceConfig, resuming bool,
+func (m *Mover) copyHostAddressing(pod *nic.Place, link netlink.Link, dev types.Device, config types.DeviceConfig,
 ) error {
 	if !config.KeepAddresses {
 		return nil
@@ -94,12 +92,12 @@ func (m *Mover) copyHostAddressing(
 	case err != nil || len(derived) == 0 && !own.HasRoutesIn(table):
 		return err
 	}
+	p := plan{link: *link.Attrs()}
 	for _, a := range addrs {
-		subnet := a.Subnet()
-		err := policyRoute(pod, index, table, a.Local, subnet)
-		if err != nil && !(resuming && errors.Is(err, unix.EEXIST)) {
-			return fmt.Errorf("keep address %s: %w", netip.PrefixFrom(a.Local, a.PrefixLen), err)
-		}
+		p.routeByPolicy(table, a.Local, a.Subnet())
+	}
+	if err := p.apply(pod, false); err != nil {
+		return fmt.Errorf("keep the host's addresses: %w", err)
 	}
 	return pod.AddOwnRoutes(index, derived)
 }

@@ -57,55 +57,49 @@ func familyOf(a netip.Addr) int {
 	return netlink.FAMILY_V4
 }
 
-// addPreferredRules makes the preferred routes of a family take effect. It is idempotent.
-func (m *Mover) addPreferredRules(pod *nic.Place, family int) error {
-	if m.cfg.ClusterCIDRs == nil {
-		return podConflict{ErrNoClusterCIDRs}
+// primary describes the interface that the pod's CNI plugin has created. It is zero if the pod has none.
+type primary struct {
+	addresses []netip.Addr
+	// routes are its routes in the main table.
+	routes []netlink.Route
+}
+
+func readPrimary(pod *nic.Place) (eth0 primary, _ error) {
+	link, err := pod.ByName(primaryInterface)
+	if err != nil || link == nil {
+		return eth0, err
 	}
-	rules, err := m.clusterRules(pod, family, exceptionPriority, unix.RT_TABLE_MAIN)
+	found, err := pod.Addrs(link.Attrs().Index)
 	if err != nil {
-		return err
+		return eth0, err
 	}
-	specific := newRule(family, exceptionPriority, unix.RT_TABLE_MAIN)
-	specific.SuppressPrefixlen = 0
-	// The rule for the preferred table comes last, so that the cluster stays reachable throughout.
-	return addRules(pod, append(rules, specific, newRule(family, preferredPriority, preferredTable)))
+	for _, a := range found {
+		if addr, ok := netipx.FromStdIP(a.IP); ok && a.Scope != unix.RT_SCOPE_LINK {
+			eth0.addresses = append(eth0.addresses, addr)
+		}
+	}
+	eth0.routes, err = pod.Routes(netlink.FAMILY_ALL, &netlink.Route{LinkIndex: link.Attrs().Index},
+		netlink.RT_FILTER_OIF)
+	return eth0, err
 }
 
 // clusterRules returns the rules that select a table for the cluster's ranges and for packets from eth0's addresses.
-func (m *Mover) clusterRules(pod *nic.Place, family, priority, table int) (rules []*netlink.Rule, err error) {
+func (eth0 primary) clusterRules(cluster *netipx.IPSet, family, priority, table int) (rules []*netlink.Rule) {
 	add := func() *netlink.Rule {
 		rules = append(rules, newRule(family, priority, table))
 		return rules[len(rules)-1]
 	}
-	for _, cidr := range cmp.Or(m.cfg.ClusterCIDRs, &netipx.IPSet{}).Prefixes() {
+	for _, cidr := range cmp.Or(cluster, &netipx.IPSet{}).Prefixes() {
 		if familyOf(cidr.Addr()) == family {
 			add().Dst = netipx.PrefixIPNet(cidr)
 		}
 	}
-	primary, err := primaryAddresses(pod)
-	for _, a := range primary {
+	for _, a := range eth0.addresses {
 		if familyOf(a) == family {
 			add().Src = netipx.AddrIPNet(a)
 		}
 	}
-	return rules, err
-}
-
-// primaryAddresses returns the addresses of the interface that the pod's CNI plugin has created.
-func primaryAddresses(pod *nic.Place) ([]netip.Addr, error) {
-	link, err := pod.ByName(primaryInterface)
-	if err != nil || link == nil {
-		return nil, err
-	}
-	found, err := pod.Addrs(link.Attrs().Index)
-	var addrs []netip.Addr
-	for _, a := range found {
-		if addr, ok := netipx.FromStdIP(a.IP); ok && a.Scope != unix.RT_SCOPE_LINK {
-			addrs = append(addrs, addr)
-		}
-	}
-	return addrs, err
+	return rules
 }
 
 // removePreferredRules removes the rules of a family, unless another interface still has a preferred route.

@@ -19,8 +19,8 @@ import (
 
 // RemoveAddress removes an address and its routing rule from an attached interface, if the interface has them.
 func (m *Mover) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
-	return m.changeAttached(a, func(pod *nic.Place, index int) error {
-		if err := pod.DeleteAddr(index, &netlink.Addr{IPNet: netipx.PrefixIPNet(address)}); err != nil {
+	return m.changeAttached(a, func(pod *nic.Place, link netlink.LinkAttrs) error {
+		if err := pod.DeleteAddr(link.Index, &netlink.Addr{IPNet: netipx.PrefixIPNet(address)}); err != nil {
 			return fmt.Errorf("remove address %s: %w", address, err)
 		}
 		return removeRules(pod, []netip.Addr{address.Addr()})
@@ -37,16 +37,16 @@ func (m *Mover) ApplyLease(a *types.Attachment, config types.DeviceConfig) error
 	if seconds <= 0 {
 		return errors.New("the lease has expired already")
 	}
-	return m.changeAttached(a, func(pod *nic.Place, index int) error {
+	return m.changeAttached(a, func(pod *nic.Place, link netlink.LinkAttrs) error {
 		address := &netlink.Addr{IPNet: netipx.PrefixIPNet(lease.Address), ValidLft: seconds, PreferedLft: seconds}
-		if err := pod.ReplaceAddr(index, address); err != nil {
+		if err := pod.ReplaceAddr(link.Index, address); err != nil {
 			return fmt.Errorf("add address %s: %w", lease.Address, err)
 		}
-		return m.configure(pod, index, config, true)
+		return m.configure(pod, link, config, true)
 	})
 }
 
-func (m *Mover) changeAttached(a *types.Attachment, change func(pod *nic.Place, index int) error) error {
+func (m *Mover) changeAttached(a *types.Attachment, change func(*nic.Place, netlink.LinkAttrs) error) error {
 	host, err := m.openHost()
 	if err != nil {
 		return err
@@ -61,5 +61,5 @@ func (m *Mover) changeAttached(a *types.Attachment, change func(pod *nic.Place, 
 	if err != nil {
 		return err
 	}
-	return change(pod, link.Attrs().Index)
+	return change(pod, *link.Attrs())
 }

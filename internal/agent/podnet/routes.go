@@ -5,8 +5,9 @@ package podnet
 
 import (
 	"cmp"
-	"errors"
+	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -16,13 +17,104 @@ import (
 	"github.com/cilium/networkdriver/internal/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
+// configure adds the network's addresses, routes and rules to a link that is up in the pod. See [plan.apply] for
+// resuming.
+func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.DeviceConfig, resuming bool) error {
+	// The routes of the pod's other links may change too.
+	unlock, err := m.podLocks.Lock(context.Background(), pod.NS.ID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	cni, eth0 := config.CNISettings(), primary{}
+	if cni.TxQueueLength != nil {
+		if err := pod.Change(link.Index, rtlink.Change{TxQLen: new(uint32(*cni.TxQueueLength))}); err != nil {
+			return podConflict{fmt.Errorf("set cni.txQueueLength: %w", err)}
+		}
+	}
+	if slices.ContainsFunc(config.InPod().Routes, func(r types.Route) bool { return r.Preferred || r.To.Bits() == 0 }) {
+		if eth0, err = readPrimary(pod); err != nil {
+			return err
+		}
+	}
+	p, err := planFor(link, config, eth0, m.cfg.ClusterCIDRs)
+	if err != nil {
+		return err
+	}
+	if err := p.apply(pod, resuming || config.CNI != nil); err != nil {
+		return err
+	}
+	return restoreRouteOrder(pod, link.Index, cni.Before)
+}
+
+// planFor returns the plan for a link. cluster may be nil.
+func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cluster *netipx.IPSet) (*plan, error) {
+	n := config.InPod()
+	p := &plan{link: link, addresses: n.Addresses}
+	if config.CNI != nil {
+		p.routeLikeCNI(config, eth0, cluster)
+	} else {
+		p.routeNetwork(n, vrfTable(config.LinkSettings().VRF))
+	}
+	// A socket without a source address matches no rule, and would reach the other nodes of a rail through eth0.
+	for _, r := range n.Routes {
+		if r.AlsoInMain && (config.CNI == nil || n.RailIfName != "") { // without rails, sbr decides on the main table
+			r.Metric = firstTable + link.Index // two devices can be on one rail
+			p.route(addIfMissing, p.kernelRoute(r, 0))
+		}
+	}
+	for _, family := range preferredFamilies(config) {
+		if cluster == nil {
+			return nil, podConflict{ErrNoClusterCIDRs}
+		}
+		p.rules = slices.Concat(p.rules, eth0.clusterRules(cluster, family, exceptionPriority, unix.RT_TABLE_MAIN),
+			[]*netlink.Rule{specificRule(family, exceptionPriority), newRule(family, preferredPriority, preferredTable)})
+	}
+	return p, nil
+}
+
+// routeNetwork plans the routes of a link without the parameter cni. table is that of the link's VRF, or 0.
+func (p *plan) routeNetwork(n *types.Network, table int) {
+	if n.PolicyRouting {
+		table = firstTable + p.link.Index
+		for _, a := range n.Addresses {
+			p.routeByPolicy(table, a.Addr(), a.Masked())
+		}
+	}
+	for _, r := range n.Routes {
+		p.route(addOrFail, p.kernelRoute(r, table))
+	}
+}
+
+// routeByPolicy selects the table for the address, and adds the route to the address's subnet to that table.
+func (p *plan) routeByPolicy(table int, from netip.Addr, subnet netip.Prefix) {
+	p.route(addIfMissing, p.subnetRoute(table, from, subnet))
+	p.selectTable(table, from)
+}
+
+// selectTable selects a table for traffic from an address, and for sockets that are bound to the link.
+func (p *plan) selectTable(table int, from netip.Addr) {
+	bound := newRule(familyOf(from), boundPriority, table)
+	bound.OifName = p.link.Name
+	p.rules = append(p.rules, ruleFrom(from, table), bound)
+}
+
+func (p *plan) subnetRoute(table int, from netip.Addr, subnet netip.Prefix) *netlink.Route {
+	route := p.kernelRoute(types.Route{To: subnet}, table)
+	if from.Is4() {
+		route.Src = from.AsSlice()
+	}
+	return route
+}
+
 // kernelRoute returns the request for a resolved route. table is the link's table, or 0 for the main table.
-func kernelRoute(r types.Route, index, table int) *netlink.Route {
+func (p *plan) kernelRoute(r types.Route, table int) *netlink.Route {
 	route := &netlink.Route{
-		LinkIndex: index, Dst: netipx.PrefixIPNet(r.To), Gw: r.Via.AsSlice(), Table: cmp.Or(table, unix.RT_TABLE_MAIN),
-		Priority: r.Metric, Family: familyOf(r.To.Addr()),
+		LinkIndex: p.link.Index, Dst: netipx.PrefixIPNet(r.To), Gw: r.Via.AsSlice(),
+		Table: cmp.Or(table, unix.RT_TABLE_MAIN), Priority: r.Metric, Family: familyOf(r.To.Addr()),
 	}
 	if r.OnLink {
 		route.Flags = unix.RTNH_F_ONLINK
@@ -38,38 +130,4 @@ func kernelRoute(r types.Route, index, table int) *netlink.Route {
 		route.Table, route.Priority = unix.RT_TABLE_LOCAL, cmp.Or(r.Metric, ipspec.SubnetMetricIPv6-1)
 	}
 	return route
-}
-
-func addRoute(pod *nic.Place, route *netlink.Route) error {
-	err := pod.AddRoute(route)
-	if errors.Is(err, unix.EHOSTUNREACH) && route.Family == netlink.FAMILY_V6 {
-		// IPv6 refuses a next hop in the subnet if another route leads to a part of the subnet that contains the next
-		// hop.
-		route.Flags = unix.RTNH_F_ONLINK
-		err = pod.AddRoute(route)
-	}
-	return err
-}
-
-// linkHasRoute reports whether the route's table has the route on the route's link.
-func linkHasRoute(pod *nic.Place, route *netlink.Route) bool {
-	found, err := pod.Routes(route.Family, route, netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE)
-	return err == nil && slices.ContainsFunc(found, func(r netlink.Route) bool {
-		return r.Dst.String() == route.Dst.String() && r.Gw.Equal(route.Gw)
-	})
-}
-
-// routeError describes the kernel's refusal of a route, and says what to write instead.
-func routeError(r types.Route, err error) error {
-	switch {
-	case errors.Is(err, unix.EEXIST) && r.To.Bits() == 0 && !r.Preferred:
-		return podConflict{fmt.Errorf("route to %s: the pod has one already; "+
-			"write preferred: true to use this route instead, or metric: 2000 to add it as a fallback", r.To)}
-	case errors.Is(err, unix.EEXIST):
-		return podConflict{fmt.Errorf("route to %s: the pod has one already; give this route another metric", r.To)}
-	case r.Via.IsValid() && isUnreachableGateway(err):
-		return podConflict{fmt.Errorf("add route to %s via %s: %w; "+
-			"choose a next hop that is a router on this link, and not on another interface of the pod", r.To, r.Via, err)}
-	}
-	return fmt.Errorf("add route to %s: %w", r.To, err)
 }

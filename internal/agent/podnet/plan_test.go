@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+// lines describes the plan's rules and routes, in the order in which they are applied.
+func (p *plan) lines() (lines []string) {
+	tables := map[int]string{
+		unix.RT_TABLE_MAIN: "main", preferredTable: "preferred", primaryTable: "primary",
+		firstTable + p.link.Index: "link", firstSourceTable + p.link.Index*tablesPerLink: "source", 7: "vrf",
+	}
+	unset := strings.NewReplacer(" from <nil>", "", " to <nil>", "", " via <nil>", "", " src <nil>", "", ` oif ""`, "",
+		" suppress -1", "", " metric 0", "")
+	for _, r := range p.rules {
+		lines = append(lines, unset.Replace(fmt.Sprintf("rule %d from %s to %s oif %q suppress %d: %s",
+			r.Priority, r.Src, r.Dst, r.OifName, r.SuppressPrefixlen, tables[r.Table])))
+	}
+	actions := map[routeAction]string{addOrFail: "add", addIfMissing: "ensure", prepend: "prepend", remove: "remove"}
+	for _, c := range p.routes {
+		lines = append(lines, unset.Replace(fmt.Sprintf("%s %s via %s dev %d src %s metric %d: %s", actions[c.action],
+			c.route.Dst, c.route.Gw, c.route.LinkIndex, c.route.Src, c.route.Priority, tables[c.route.Table])))
+	}
+	return lines
+}
+
+func TestPlans(t *testing.T) {
+	var builder netipx.IPSetBuilder
+	builder.AddPrefix(netip.MustParsePrefix("10.96.0.0/12"))
+	cluster, err := builder.IPSet()
+	require.NoError(t, err)
+	everything := route("0.0.0.0/0", "192.0.2.1", 0)
+	eth0 := primary{
+		addresses: []netip.Addr{netip.MustParseAddr("10.244.1.5")},
+		routes: []netlink.Route{{
+			Family: netlink.FAMILY_V4, Table: unix.RT_TABLE_MAIN, LinkIndex: 2,
+			Dst: netipx.PrefixIPNet(everything.To), Gw: net.ParseIP("169.254.1.1"),
+		}},
+	}
+	favored, rail := everything, route("10.0.0.0/16", "192.0.2.1", 0)
+	favored.Preferred, rail.AlsoInMain = true, true
+	for name, c := range map[string]struct {
+		network types.Network
+		cni     *types.CNIConfig
+		want    []string
+	}{
+		"a route": {
+			types.Network{Routes: []types.Route{everything}}, nil, []string{"add 0.0.0.0/0 via 192.0.2.1 dev 3: main"},
+		},
+		"a VRF": {
+			types.Network{Routes: []types.Route{everything}, Link: &types.LinkSettings{VRF: types.VRF{Name: "a", Table: 7}}},
+			nil, []string{"add 0.0.0.0/0 via 192.0.2.1 dev 3: vrf"},
+		},
+		"a rail": {types.Network{Routes: []types.Route{rail}, PolicyRouting: true}, nil, []string{
+			"rule 1000 from 192.0.2.10/32: link",
+			`rule 1001 oif "net1": link`,
+			"ensure 192.0.2.0/24 dev 3 src 192.0.2.10: link",
+			"add 10.0.0.0/16 via 192.0.2.1 dev 3: link",
+			"ensure 10.0.0.0/16 via 192.0.2.1 dev 3 metric 1048579: main",
+		}},
+		"a preferred route": {types.Network{Routes: []types.Route{favored}}, nil, []string{
+			"rule 1100 to 10.96.0.0/12: main",
+			"rule 1100 from 10.244.1.5/32: main",
+			"rule 1100 suppress 0: main",
+			"rule 1101: preferred",
+			"add 0.0.0.0/0 via 192.0.2.1 dev 3: preferred",
+		}},
+		"the default-route of Multus": {
+			types.Network{Routes: []types.Route{everything, favored}}, &types.CNIConfig{ReplaceDefaultRoutes: true},
+			[]string{
+				"rule 1200 suppress 0: main",
+				"rule 1201 to 10.96.0.0/12: primary",
+				"rule 1201 from 10.244.1.5/32: primary",
+				"ensure 0.0.0.0/0 via 169.254.1.1 dev 2: primary",
+				"remove 0.0.0.0/0 via 169.254.1.1 dev 2: main",
+				"prepend 0.0.0.0/0 via 192.0.2.1 dev 3: main",
+			},
+		},
+		"sbr": {
+			types.Network{Routes: []types.Route{everything}}, &types.CNIConfig{SourceRouting: &types.SourceRouting{}},
+			[]string{
+				"rule 1000 from 192.0.2.10/32: source",
+				`rule 1001 oif "net1": source`,
+				"ensure 192.0.2.0/24 dev 3 src 192.0.2.10: source",
+				"ensure 0.0.0.0/0 via 192.0.2.1 dev 3: source",
+				"remove 192.0.2.0/24 dev 3 src 192.0.2.10: main",
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.network.Addresses = []netip.Prefix{netip.MustParsePrefix("192.0.2.10/24")}
+			config := types.DeviceConfig{Network: "lan", Joined: &c.network, CNI: c.cni}
+			p, err := planFor(netlink.LinkAttrs{Index: 3, Name: "net1"}, config, eth0, cluster)
+			require.NoError(t, err)
+			require.Equal(t, c.network.Addresses, p.addresses)
+			require.Equal(t, c.want, p.lines())
+		})
+	}
+}
