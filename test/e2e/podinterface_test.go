@@ -111,7 +111,8 @@ func (e *T) testSlowAttach() {
 
 // testLeasedDefaultRoute also checks that a container that lists no claim waits for the attach.
 func (e *T) testLeasedDefaultRoute() {
-	e.applyOpeningExample("interfaces.md")
+	e.applyOpeningExample("dhcp.md", "leased", "no-routes", "useRoutes: true, ", "")
+	e.applyOpeningExample("interfaces.md", "leased", "no-routes")
 	e.customPod("router", e.node.Name(), "outside", func(pod *corev1.Pod) {
 		withRestarts(pod)
 		c := &pod.Spec.Containers[0]

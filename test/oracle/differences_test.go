@@ -33,6 +33,14 @@ var intended = map[string]func(difference) bool{
 		isCluster := d.name == serviceIP || d.from == podIPv4 || d.from == podIPv6
 		return d.topic == "lookup" && isCluster && strings.HasPrefix(d.driver[d.fact], "dev eth0 ")
 	},
+	"The pod's own node": func(d difference) bool {
+		isNode := slices.ContainsFunc(d.c.Attachments, func(a *attachment) bool {
+			prefix, found := strings.CutSuffix(d.name, nodeHost)
+			return found && a.Plugins[0]["master"] != nil && slices.Contains(a.prefixes, prefix) &&
+				!strings.HasPrefix(d.from, prefix)
+		})
+		return d.topic == "lookup" && d.c.NodeOnLAN && isNode && strings.HasPrefix(d.driver[d.fact], "dev eth0 ")
+	},
 	"Bound sockets": func(d difference) bool {
 		return d.topic == "lookup" && d.plugin("sbr") != nil && strings.Contains(d.driver[d.fact], "dev "+d.ifName+" ")
 	},

@@ -72,6 +72,8 @@ type testCase struct {
 	Attachments []*attachment
 	// DualStack gives eth0 an IPv6 address and default route.
 	DualStack bool
+	// NodeOnLAN gives the parents of subinterfaces the address nodeHost in each of their pods' subnets.
+	NodeOnLAN bool
 	// Sysctls are those of the pod's securityContext.
 	Sysctls []corev1.Sysctl
 	// Order is the order in which the agent attaches the devices.
@@ -90,6 +92,9 @@ func (c *testCase) isListedTwice(a *attachment) bool {
 	return slices.ContainsFunc(c.Attachments,
 		func(o *attachment) bool { return o != a && o.Element.Name == a.Element.Name })
 }
+
+// nodeHost ends the node's addresses.
+const nodeHost = "200"
 
 // secondRange ends the subnet from which host-local gives a pod its second IPv4 address.
 const secondRange = ".16.0/24"
@@ -118,6 +123,7 @@ func generate(seed uint64, modules bool) *testCase {
 	g := generator{Rand: rand.New(rand.NewPCG(seed, 0)), modules: modules}
 	g.macvlanMode, g.ipvlanMode = pick(g, "", "bridge", "private", "vepa"), pick(g, "", "l2", "l2", "l3", "l3s")
 	c := &testCase{DualStack: g.chance(30), Order: g.Perm(pick(g, 1, 1, 2, 2, 3))}
+	c.NodeOnLAN = seed%4 == 0
 	if modules {
 		c.Order = g.Perm(pick(g, 1, 1, 2)) // Emulated nodes are slow.
 	}

@@ -119,6 +119,12 @@ func inSandbox(t *testing.T, c *testCase, attach func(*sandbox) error) (facts, e
 				addNodeLink(t, name, a.HostAddresses)
 			}
 		}
+		if parent, isSet := a.Plugins[0]["master"].(string); isSet && c.NodeOnLAN {
+			for _, prefix := range a.prefixes {
+				address := &netlink.Addr{IPNet: netlink.NewIPNet(net.ParseIP(prefix + nodeHost))}
+				require.NoError(t, netlink.AddrReplace(addNodeLink(t, parent, nil), address))
+			}
+		}
 	}
 	if err := attach(s); err != nil {
 		return nil, err

@@ -67,7 +67,7 @@ func (s *sandbox) observe(c *testCase) facts {
 	}
 	for _, a := range c.Attachments {
 		for _, prefix := range a.prefixes {
-			destinations = append(destinations, prefix+"40", prefix+"200")
+			destinations = append(destinations, prefix+"40", prefix+nodeHost)
 		}
 	}
 	for _, lookup := range origins {

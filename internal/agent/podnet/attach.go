@@ -134,7 +134,7 @@ func (m *Mover) attach(
 	}
 	// Whatever is left in the pod carries no traffic, so a failure to remove it does not stop the link's return to the
 	// host.
-	undoErr := errors.Join(m.moveBack(host, pod, before), m.removeLeftovers(pod, dev, config))
+	undoErr := errors.Join(m.moveBack(host, pod, before), m.removeLeftovers(host, pod, dev, config))
 	if undoErr == nil {
 		undoErr = m.returnRDMA(host, pod, dev, before)
 	}
@@ -190,6 +190,11 @@ func (m *Mover) bringUp(
 	}
 	if err := m.configure(pod, *attrs, config, resuming); err != nil {
 		return err
+	}
+	if isSubinterface(dev.Link().Kind) {
+		if err := m.inPod(pod.NS.Path, m.routeToNode); err != nil {
+			return err
+		}
 	}
 	return m.copyHostAddressing(pod, link, dev, config)
 }

@@ -87,26 +87,23 @@ func (m *Mover) detach(ctx context.Context, netnsPath string, dev types.Device) 
 // and VRF if it was their last port. It is not an error if the path is empty or the namespace no longer exists.
 func (m *Mover) RemoveRules(netnsPath string, dev types.Device, config types.DeviceConfig) error {
 	leavesNothing := len(ruleSources(dev, config)) == 0 && len(preferredFamilies(config)) == 0 &&
-		config.Bond == nil && config.LinkSettings().VRF.Name == ""
+		config.Bond == nil && config.LinkSettings().VRF.Name == "" && !isSubinterface(dev.Link().Kind)
 	if netnsPath == "" || leavesNothing {
 		return nil
 	}
-	host, err := m.openHost()
-	if err != nil {
-		return err
-	}
-	defer host.Close()
-	pod, err := m.openPod(netnsPath, host.NS.ID)
+	err := m.inPod(netnsPath, func(host, pod *nic.Place) error { return m.removeLeftovers(host, pod, dev, config) })
 	if errors.Is(err, netnamespace.ErrNone) {
 		return nil
-	} else if err != nil {
-		return err
 	}
-	defer pod.Close()
-	return m.removeLeftovers(pod, dev, config)
+	return err
 }
 
-func (m *Mover) removeLeftovers(pod *nic.Place, dev types.Device, config types.DeviceConfig) error {
+func (m *Mover) removeLeftovers(host, pod *nic.Place, dev types.Device, config types.DeviceConfig) error {
+	if isSubinterface(dev.Link().Kind) {
+		if err := m.routeToNode(host, pod); err != nil {
+			return err
+		}
+	}
 	if name := config.BondName(); name != "" {
 		if err := m.removeUnusedMaster(pod, "bond", name); err != nil {
 			return err

@@ -15,7 +15,6 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/linkconfig"
-	"github.com/cilium/networkdriver/internal/osthread"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -52,10 +51,7 @@ func (m *Mover) copyHostSysctls(ns *netnamespace.Namespace, name string, dev typ
 	if len(files) == 0 {
 		return
 	}
-	err := osthread.Run(func() (err error) {
-		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
-		}
+	err := inNamespace(ns, func() (err error) {
 		for _, file := range slices.Sorted(maps.Keys(files)) {
 			err = errors.Join(err, linkconfig.SetSysctl(filepath.Join(m.cfg.NetSysctls, file), files[file]))
 		}

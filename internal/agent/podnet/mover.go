@@ -129,6 +129,21 @@ func (m *Mover) openPod(path string, host netnamespace.ID) (*nic.Place, error) {
 	return pod, nil
 }
 
+// inPod calls use with the network namespaces of the host and of a pod.
+func (m *Mover) inPod(path string, use func(host, pod *nic.Place) error) error {
+	host, err := m.openHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	pod, err := m.openPod(path, host.NS.ID)
+	if err != nil {
+		return err
+	}
+	defer pod.Close()
+	return use(host, pod)
+}
+
 func attachment(netnsPath string, link netlink.Link, ips []string) *types.Attachment {
 	attrs := link.Attrs()
 	return &types.Attachment{

@@ -19,7 +19,7 @@ import (
 
 // RemoveAddress removes an address and its routing rule from an attached interface, if the interface has them.
 func (m *Mover) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
-	return m.changeAttached(a, func(pod *nic.Place, link netlink.LinkAttrs) error {
+	return m.changeAttached(a, func(_, pod *nic.Place, link netlink.LinkAttrs) error {
 		if err := pod.DeleteAddr(link.Index, &netlink.Addr{IPNet: netipx.PrefixIPNet(address)}); err != nil {
 			return fmt.Errorf("remove address %s: %w", address, err)
 		}
@@ -37,29 +37,25 @@ func (m *Mover) ApplyLease(a *types.Attachment, config types.DeviceConfig) error
 	if seconds <= 0 {
 		return errors.New("the lease has expired already")
 	}
-	return m.changeAttached(a, func(pod *nic.Place, link netlink.LinkAttrs) error {
+	return m.changeAttached(a, func(host, pod *nic.Place, link netlink.LinkAttrs) error {
 		address := &netlink.Addr{IPNet: netipx.PrefixIPNet(lease.Address), ValidLft: seconds, PreferedLft: seconds}
 		if err := pod.ReplaceAddr(link.Index, address); err != nil {
 			return fmt.Errorf("add address %s: %w", lease.Address, err)
 		}
-		return m.configure(pod, link, config, true)
+		if err := m.configure(pod, link, config, true); err != nil {
+			return err
+		}
+		return m.routeToNode(host, pod)
 	})
 }
 
-func (m *Mover) changeAttached(a *types.Attachment, change func(*nic.Place, netlink.LinkAttrs) error) error {
-	host, err := m.openHost()
-	if err != nil {
-		return err
-	}
-	defer host.Close()
-	pod, err := m.openPod(a.NetNS, host.NS.ID)
-	if err != nil {
-		return err
-	}
-	defer pod.Close()
-	link, err := packet.Find(pod.Conn, a)
-	if err != nil {
-		return err
-	}
-	return change(pod, *link.Attrs())
+func (m *Mover) changeAttached(a *types.Attachment, change func(host, pod *nic.Place, link netlink.LinkAttrs) error,
+) error {
+	return m.inPod(a.NetNS, func(host, pod *nic.Place) error {
+		link, err := packet.Find(pod.Conn, a)
+		if err != nil {
+			return err
+		}
+		return change(host, pod, *link.Attrs())
+	})
 }

@@ -58,8 +58,7 @@ func sysctls(name string, config types.DeviceConfig) map[string]string {
 	return files
 }
 
-// writeSysctls writes the sysctls of an interface in a network namespace. The files show the namespace of the thread
-// that opens them, so the writing thread enters the namespace first.
+// writeSysctls writes the sysctls of an interface in a network namespace.
 func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, config types.DeviceConfig) error {
 	files := sysctls(name, config)
 	// Some sysctls need changes to the pod's other interfaces, which may be arriving at the same time.
@@ -68,10 +67,7 @@ func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, config typ
 		return err
 	}
 	defer unlock()
-	err = osthread.Run(func() error {
-		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
-		}
+	err = inNamespace(ns, func() error {
 		for _, file := range slices.Sorted(maps.Keys(files)) {
 			err := os.WriteFile(filepath.Join(m.cfg.NetSysctls, file), []byte(files[file]), 0)
 			if errors.Is(err, os.ErrNotExist) && strings.HasPrefix(file, "ipv6/") {
@@ -93,4 +89,15 @@ func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, config typ
 		return fmt.Errorf("set the sysctls of interface %s: %w", name, err)
 	}
 	return nil
+}
+
+// inNamespace calls use on a thread in a network namespace. Sysctl files show the namespace of the thread that opens
+// them.
+func inNamespace(ns *netnamespace.Namespace, use func() error) error {
+	return osthread.Run(func() error {
+		if err := unix.Setns(ns.FD, unix.CLONE_NEWNET); err != nil {
+			return fmt.Errorf("enter network namespace %q: %w", ns.Path, err)
+		}
+		return use()
+	})
 }

@@ -176,6 +176,9 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 			continue
 		}
 		for i, err := range checker.Check(ctx, devices) {
+			if err == nil {
+				err = podnet.NodeRouteDrift(h.Mover, devices[i].Device, devices[i].Attachment)
+			}
 			errs[places[i]] = err
 		}
 	}

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// healthyMacvlan is a subinterface and its manager, which finds no drift.
+type healthyMacvlan struct{ types.Device }
+
+func (healthyMacvlan) Link() nic.Identity { return nic.Identity{Kind: "macvlan"} }
+
+func (healthyMacvlan) Check(_ context.Context, devices []types.Prepared) []error {
+	return make([]error, len(devices))
+}
+
+func TestNewAddressOfParentIsDrift(t *testing.T) {
+	node, pod := testenv.NetNS(t), testenv.NetNS(t)
+	testenv.IP(t, node, "link add name nic up type veth", "link add link nic name net1 netns "+pod+" type macvlan",
+		"link add name lxc up type veth peer name eth0 netns "+pod)
+	testenv.IP(t, pod, "link set eth0 up", "address add 10.244.1.5/24 dev eth0", "route add default via 10.244.1.1",
+		"link set net1 up", "address add 192.0.2.10/24 dev net1")
+	host := NewHost(HostParams{
+		Mover:    podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: node}),
+		Checkers: map[types.DeviceManagerType]DriftChecker{types.DeviceManagerTypeMacvlan: healthyMacvlan{}},
+	})
+	rows := []*tables.DRAAllocation{{
+		Manager: types.DeviceManagerTypeMacvlan, PreparedDevice: healthyMacvlan{},
+		Attachment: &types.Attachment{NetNS: pod},
+	}}
+	require.NoError(t, host.Check(t.Context(), rows)[0])
+
+	testenv.IP(t, node, "address add 192.0.2.2/24 dev nic")
+	drift, found := errors.AsType[device.RepairableDrift](host.Check(t.Context(), rows)[0])
+	require.True(t, found)
+	require.NoError(t, drift.Repair(t.Context()))
+	require.Contains(t, testenv.IP(t, pod, "route get 192.0.2.2"), "via 10.244.1.1 dev eth0")
+	require.NoError(t, host.Check(t.Context(), rows)[0])
+}

@@ -1,0 +1,276 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// A subinterface cannot exchange frames with its parent. If the parent has an address in the pod's subnet, the route to
+// that subnet would cut the pod off from its node, even for replies from eth0. A rule for each such address therefore
+// selects a table with the next hop of eth0, and the kernel then chooses the source address of eth0 too.
+//
+// Packets from the subinterface's own addresses are exempt. The pod's CNI plugin would drop them on eth0, whereas a
+// switch with hairpin forwarding delivers them.
+//
+// The rules follow from the kernel's state alone, so they also cover addresses from SLAAC or from the pod itself.
+const (
+	nodeTable = primaryTable - 1
+	// These priorities come after the tables of single links, and before the rules for default routes.
+	exemptPriority = rulePriority + 50
+	nodePriority   = exemptPriority + 1
+)
+
+// hiddenAddress is an address of the node that the pod would try to reach through a subinterface of its holder.
+type hiddenAddress struct {
+	node netip.Addr
+	// exempt are the subinterface's addresses of the same family.
+	exempt []netip.Addr
+}
+
+func isSubinterface(kind string) bool { return kind == "macvlan" || kind == "ipvlan" }
+
+// NodeRouteDrift returns a [device.RepairableDrift] if the device is a subinterface whose pod needs other routes to its
+// node, for example because the parent's address has changed. It changes nothing, and returns nil for a pod that it
+// cannot read.
+func NodeRouteDrift(m *Mover, dev types.Device, a *types.Attachment) error {
+	if a == nil || a.Moved || !isSubinterface(dev.Link().Kind) {
+		return nil
+	}
+	var outdated bool
+	err := m.inPod(a.NetNS, func(host, pod *nic.Place) error {
+		_, stale, missing, err := m.compareNodeRules(host, pod)
+		outdated = len(stale)+len(missing) > 0
+		return err
+	})
+	if err != nil || !outdated {
+		return nil
+	}
+	return device.RepairableDrift{
+		Reason: "the pod's routes to its node no longer match the addresses of the parent and the pod",
+		Repair: func(context.Context) error { return m.inPod(a.NetNS, m.routeToNode) },
+	}
+}
+
+// routeToNode updates the rules and routes by which the pod reaches the parents of all its subinterfaces.
+func (m *Mover) routeToNode(host, pod *nic.Place) error {
+	unlock, err := m.podLocks.Lock(context.Background(), pod.NS.ID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	hidden, stale, missing, err := m.compareNodeRules(host, pod)
+	if err != nil || len(stale)+len(missing) == 0 {
+		return err
+	}
+	for _, rule := range stale {
+		if err := pod.DeleteRule(rule); err != nil {
+			return fmt.Errorf("remove the rule for the node's former address %s: %w", rule.Dst, err)
+		}
+	}
+	routes, err := pod.Routes(netlink.FAMILY_ALL, &netlink.Route{}, netlink.RT_FILTER_TABLE)
+	if err != nil {
+		return err
+	}
+	eth0, err := pod.ByName(primaryInterface)
+	if err != nil || eth0 == nil {
+		return err
+	}
+	// The routes come before the rules, whose presence shows that the work is done. A pod that has broken the next hop
+	// of eth0 must not mark its node as Degraded.
+	if err := planNodeRoutes(hidden, routes, eth0.Attrs().Index).apply(pod, false); errors.Is(err, ErrPodConflict) {
+		m.log.Warn("A pod cannot reach its node, because the next hop of its eth0 is unusable",
+			"netns", pod.NS.Path, "error", err)
+	} else if err != nil {
+		return fmt.Errorf("route to the node through %s: %w", primaryInterface, err)
+	}
+	return (&plan{rules: missing}).apply(pod, false)
+}
+
+// planNodeRoutes returns the changes that leave one route for each hidden address in the node's table. routes are all
+// routes of the pod, and eth0 is the index of that interface.
+func planNodeRoutes(hidden []hiddenAddress, routes []netlink.Route, eth0 int) *plan {
+	p := &plan{}
+	routes = slices.DeleteFunc(splitIPv6Multipath(routes), func(r netlink.Route) bool {
+		return r.LinkIndex != eth0 || r.Dst == nil
+	})
+	for _, r := range routes {
+		isNeeded := func(h hiddenAddress) bool { return r.Dst.Contains(h.node.AsSlice()) }
+		if r.Flags = 0; r.Table == nodeTable && !slices.ContainsFunc(hidden, isNeeded) {
+			p.route(remove, &r)
+		}
+	}
+	slices.SortStableFunc(routes, func(a, b netlink.Route) int {
+		return cmp.Or(slices.Compare(b.Dst.Mask, a.Dst.Mask), cmp.Compare(a.Priority, b.Priority))
+	})
+	for _, h := range hidden {
+		i := slices.IndexFunc(routes, func(r netlink.Route) bool {
+			return (r.Table == unix.RT_TABLE_MAIN || r.Table == primaryTable) && r.Dst.Contains(h.node.AsSlice())
+		})
+		if i >= 0 {
+			route := routes[i] // the copy keeps the MTU that an overlay needs
+			route.Table, route.Dst, route.Flags = nodeTable, netipx.AddrIPNet(h.node), route.Flags&unix.RTNH_F_ONLINK
+			p.route(prepend, &route)
+		}
+	}
+	return p
+}
+
+// compareNodeRules returns the pod's hidden addresses, the rules that it no longer needs, and those that it lacks. It
+// lists no routes, of which a router's pod can have a million.
+func (m *Mover) compareNodeRules(host, pod *nic.Place,
+) (hidden []hiddenAddress, stale, missing []*netlink.Rule, _ error) {
+	hidden, err := m.hiddenAddresses(host, pod)
+	if err != nil {
+		return nil, nil, nil, fmt.Errorf("find the node's addresses that the pod cannot reach: %w", err)
+	}
+	rules, err := pod.Rules(netlink.FAMILY_ALL)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	var present []*netlink.Rule
+	for _, r := range rules {
+		if r.Protocol == ruleProtocol && (r.Priority == exemptPriority || r.Priority == nodePriority) {
+			present = append(present, &r)
+		}
+	}
+	wanted := nodeRules(hidden)
+	return hidden, withoutRules(present, wanted), withoutRules(wanted, present), nil
+}
+
+func nodeRules(hidden []hiddenAddress) (rules []*netlink.Rule) {
+	for _, h := range hidden {
+		for _, own := range h.exempt {
+			rule := newRule(familyOf(h.node), exemptPriority, unix.RT_TABLE_MAIN)
+			rule.Src, rule.Dst = netipx.AddrIPNet(own), netipx.AddrIPNet(h.node)
+			rules = append(rules, rule)
+		}
+		rule := newRule(familyOf(h.node), nodePriority, nodeTable)
+		rule.Dst = netipx.AddrIPNet(h.node)
+		rules = append(rules, rule)
+	}
+	return rules
+}
+
+func withoutRules(rules, others []*netlink.Rule) []*netlink.Rule {
+	key := func(r *netlink.Rule) string { return fmt.Sprint(r.Priority, r.Src, r.Dst) }
+	known := map[string]bool{}
+	for _, r := range others {
+		known[key(r)] = true
+	}
+	return slices.DeleteFunc(slices.Clone(rules), func(r *netlink.Rule) bool { return known[key(r)] })
+}
+
+// hiddenAddresses returns the hidden addresses of all subinterfaces of the pod, in the families that eth0 has.
+func (m *Mover) hiddenAddresses(host, pod *nic.Place) (hidden []hiddenAddress, _ error) {
+	links, err := pod.List()
+	eth0 := slices.IndexFunc(links, func(l netlink.Link) bool { return l.Attrs().Name == primaryInterface })
+	if err != nil || eth0 < 0 {
+		return nil, err
+	}
+	ofHost, err := host.Addrs(0)
+	candidates := slices.DeleteFunc(slices.Clone(links), func(l netlink.Link) bool {
+		return l == links[eth0] || !isSubinterface(l.Type()) || routedLink(l, links) == 0 ||
+			len(unicast(ofHost, l.Attrs().ParentIndex, netlink.FAMILY_ALL)) == 0
+	})
+	if err != nil || len(candidates) == 0 {
+		return nil, err
+	}
+	hostID, idErr := pod.NamespaceID(host.NS)
+	ofPod, err := pod.Addrs(0)
+	if err := errors.Join(idErr, err); err != nil {
+		return nil, err
+	}
+	for _, link := range candidates {
+		if link.Attrs().NetNsID != hostID {
+			continue // the pod has created the link on a parent of its own
+		}
+		routed := routedLink(link, links)
+		for _, node := range unicast(ofHost, link.Attrs().ParentIndex, netlink.FAMILY_ALL) {
+			if len(unicast(ofPod, links[eth0].Attrs().Index, familyOf(node))) == 0 {
+				continue
+			}
+			route, err := pod.LookUpRoute(node, routed)
+			if err != nil {
+				return nil, err
+			}
+			own := unicast(ofPod, routed, familyOf(node))
+			own = own[:min(len(own), types.MaxAddresses)] // a pod can add any number
+			// A router on the LAN forwards packets to the parent.
+			if route != nil && route.LinkIndex == routed && route.Gw == nil && !m.hasDirectPath(host, link, own) {
+				hidden = append(hidden, hiddenAddress{node, own})
+			}
+		}
+	}
+	return hidden, nil
+}
+
+// routedLink returns the index of the link that has a subinterface's addresses, which is its bond if it has one. The
+// result is 0 in a VRF or a bridge.
+func routedLink(link netlink.Link, all []netlink.Link) int {
+	for _, master := range all {
+		if master.Type() == "bond" && master.Attrs().Index == link.Attrs().MasterIndex {
+			link = master
+		}
+	}
+	if link.Attrs().MasterIndex != 0 {
+		return 0
+	}
+	return link.Attrs().Index
+}
+
+// unicast returns a link's addresses of a family, without link-local ones.
+func unicast(all []netlink.Addr, index, family int) (addrs []netip.Addr) {
+	for _, a := range all {
+		addr, _ := netipx.FromStdIP(a.IP)
+		if a.LinkIndex == index && addr.IsGlobalUnicast() && (family == netlink.FAMILY_ALL || family == familyOf(addr)) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
+// hasDirectPath reports whether the node reaches the subinterface's addresses through a macvlan of its own, which also
+// answers for the parent's addresses. It does so only in IPv4, and only without arp_ignore. An error counts as false,
+// because the path through eth0 works in either case.
+func (m *Mover) hasDirectPath(host *nic.Place, link netlink.Link, own []netip.Addr) bool {
+	isSibling := func(l netlink.Link) bool {
+		macvlan, ok := l.(*netlink.Macvlan)
+		return ok && macvlan.Mode == netlink.MACVLAN_MODE_BRIDGE && macvlan.ParentIndex == link.Attrs().ParentIndex
+	}
+	if len(own) == 0 || !own[0].Is4() || !isSibling(link) {
+		return false
+	}
+	route, _ := host.LookUpRoute(own[0], 0)
+	if route == nil || route.Gw != nil {
+		return false
+	}
+	sibling, _ := host.ByIndex(route.LinkIndex)
+	if !isSibling(sibling) {
+		return false
+	}
+	var ofAll, ofSibling int
+	err := inNamespace(host.NS, func() (err error) {
+		arpIgnore := confSysctl{filepath.Join(m.cfg.NetSysctls, "ipv4/conf"), "arp_ignore"}
+		if ofAll, err = arpIgnore.read("all"); err == nil {
+			ofSibling, err = arpIgnore.read(sibling.Attrs().Name)
+		}
+		return err
+	})
+	return err == nil && ofAll == 0 && ofSibling == 0
+}
