@@ -63,7 +63,7 @@ type Client struct {
 	turns keylock.Locks[string]
 
 	begin         func(*tables.DRAAllocation) (*transaction, error)
-	nodeAddresses func() ([]netip.Addr, error)
+	nodeAddresses func() ([]netip.Prefix, error)
 }
 
 // NewClient returns a Client.
@@ -71,7 +71,7 @@ func NewClient(log *slog.Logger, clusterCIDRs *netipx.IPSet) *Client {
 	return &Client{
 		log: log, clusterCIDRs: clusterCIDRs,
 		begin:         func(row *tables.DRAAllocation) (*transaction, error) { return begin(log, row) },
-		nodeAddresses: hostnet.OwnAddresses(log),
+		nodeAddresses: hostnet.OwnPrefixes(log),
 	}
 }
 
@@ -90,7 +90,7 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 	// identifier, the MAC address identifies the client (RFC 2131, 4.2).
 	t.byMAC = row.Config.MAC != ""
 	t.hostname = c.hostname(row)
-	a := &acquisition{transaction: t, config: row.Config, own: own, problem: errNoAnswer}
+	a := &acquisition{transaction: t, config: row.Config, own: own, cluster: c.clusterCIDRs, problem: errNoAnswer}
 	for delay := time.Duration(0); ; delay = restartDelay { // another client may just have taken the first offer
 		lease, err := c.tryInTurn(ctx, a)
 		switch {
@@ -131,7 +131,9 @@ func (c *Client) AwaitCarrier(ctx context.Context, a *types.Attachment) error {
 type acquisition struct {
 	*transaction
 	config types.DeviceConfig
-	own    []netip.Addr
+	// own are the node's addresses, with their prefix lengths. cluster may be nil.
+	own     []netip.Prefix
+	cluster *netipx.IPSet
 	// problem is the best known reason why there is no lease.
 	problem error
 }
@@ -176,9 +178,8 @@ func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
 // usable returns the reply's lease. If the device cannot use it, usable records why and returns nil.
 func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 	lease, err := r.lease(sent)
-	// A pod with an address of the node could intercept the node's traffic.
-	if err == nil && slices.Contains(a.own, lease.Address.Addr()) {
-		err = fmt.Errorf("server %s offered %s, which is an address of the node", lease.Server, lease.Address)
+	if err == nil {
+		err = a.checkOverlap(lease)
 	}
 	if err == nil {
 		lease.Routes, err = r.wantedRoutes(a.config, lease.Address, a.index)
@@ -188,6 +189,36 @@ func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 		return nil
 	}
 	return lease
+}
+
+// checkOverlap refuses a lease that would take traffic from the node, or cluster traffic from the pod's eth0.
+func (a *acquisition) checkOverlap(lease *types.Lease) error {
+	// A pod with an address of the node could intercept the node's traffic.
+	if slices.ContainsFunc(a.own, func(own netip.Prefix) bool { return own.Addr() == lease.Address.Addr() }) {
+		return fmt.Errorf("server %s offered %s, which is an address of the node", lease.Server, lease.Address)
+	}
+	// The cluster's ranges include those of the nodes, whose own LAN is a normal place for a pod.
+	onNodeLAN := slices.ContainsFunc(a.own, func(own netip.Prefix) bool { return covers(own, lease.Address) })
+	if a.cluster == nil || onNodeLAN || !subnetInMainTable(a.config) {
+		return nil
+	}
+	for _, cidr := range a.cluster.Prefixes() {
+		if covers(lease.Address, cidr) {
+			return fmt.Errorf("server %s offered %s, whose subnet covers the cluster's range %s of the Helm value "+
+				"clusterCIDRs", lease.Server, lease.Address, cidr)
+		}
+	}
+	return nil
+}
+
+func covers(outer, inner netip.Prefix) bool {
+	return outer.Bits() <= inner.Bits() && outer.Overlaps(inner)
+}
+
+// subnetInMainTable reports whether the route to the interface's subnet serves the pod's unbound sockets.
+func subnetInMainTable(config types.DeviceConfig) bool {
+	sbr := config.CNISettings().SourceRouting
+	return config.LinkSettings().VRF.Name == "" && (sbr == nil || sbr.Table != 0 || sbr.KeepSubnetRoutes)
 }
 
 // Renew implements [Servers]. The lease keeps its subnet and routes, so that a renewal never disturbs the pod.

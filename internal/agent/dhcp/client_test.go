@@ -92,7 +92,7 @@ func (s *server) client() *Client {
 		begin: func(*tables.DRAAllocation) (*transaction, error) {
 			return &transaction{conn: s, index: 3, client: "pod/vf", began: time.Now()}, nil
 		},
-		nodeAddresses: func() ([]netip.Addr, error) { return []netip.Addr{nodeAddress}, nil },
+		nodeAddresses: func() ([]netip.Prefix, error) { return []netip.Prefix{netip.PrefixFrom(nodeAddress, 24)}, nil },
 	}
 }
 

@@ -54,6 +54,8 @@ type transaction struct {
 
 	// hostname is sent unless it is empty.
 	hostname string
+	// seconds is the field secs of the last message.
+	seconds uint16
 }
 
 // begin opens a transaction on the row's interface.
@@ -96,9 +98,13 @@ type request struct {
 }
 
 func (t *transaction) send(r request) error {
+	// The request for an offer repeats the value, so that relays choose the same servers (RFC 2131, 3.1).
+	if r.kind != dhcpv4.MessageTypeRequest || r.from.IsValid() {
+		t.seconds = uint16(time.Since(t.began).Seconds())
+	}
 	message := &dhcpv4.DHCPv4{
 		OpCode: dhcpv4.OpcodeBootRequest, HWType: iana.HWTypeEthernet, TransactionID: t.id, ClientHWAddr: t.mac,
-		NumSeconds: uint16(time.Since(t.began).Seconds()), Options: dhcpv4.OptionsFromList(r.options...),
+		NumSeconds: t.seconds, Options: dhcpv4.OptionsFromList(r.options...),
 	}
 	message.UpdateOption(dhcpv4.OptMessageType(r.kind))
 	if !t.byMAC {

@@ -29,9 +29,21 @@ func OwnAddresses(log *slog.Logger) func() ([]netip.Addr, error) {
 	}
 }
 
+// OwnPrefixes is [OwnAddresses] with prefix lengths.
+func OwnPrefixes(log *slog.Logger) func() ([]netip.Prefix, error) {
+	return func() ([]netip.Prefix, error) {
+		conn, err := rtlink.DialPath(log, "")
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		return prefixesOf(conn, 0)
+	}
+}
+
 // InterfaceAddresses returns a function that reads the addresses of one interface, with their prefix lengths.
 func InterfaceAddresses(log *slog.Logger) func(name string) ([]netip.Prefix, error) {
-	return func(name string) (addrs []netip.Prefix, err error) {
+	return func(name string) ([]netip.Prefix, error) {
 		conn, err := rtlink.DialPath(log, "")
 		if err != nil {
 			return nil, err
@@ -41,15 +53,20 @@ func InterfaceAddresses(log *slog.Logger) func(name string) ([]netip.Prefix, err
 		if link == nil || err != nil {
 			return nil, err
 		}
-		found, err := conn.Addrs(link.Attrs().Index)
-		for _, a := range found {
-			if a.IPNet == nil {
-				continue
-			}
-			if addr, ok := netipx.FromStdIPNet(a.IPNet); ok {
-				addrs = append(addrs, addr)
-			}
-		}
-		return addrs, err
+		return prefixesOf(conn, link.Attrs().Index)
 	}
+}
+
+// prefixesOf returns the addresses of a link, or of all links if the index is 0.
+func prefixesOf(conn *rtlink.Conn, index int) (addrs []netip.Prefix, _ error) {
+	found, err := conn.Addrs(index)
+	for _, a := range found {
+		if a.IPNet == nil {
+			continue
+		}
+		if addr, ok := netipx.FromStdIPNet(a.IPNet); ok {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs, err
 }
