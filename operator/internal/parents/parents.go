@@ -58,6 +58,21 @@ func StripSlice(object any) (any, error) {
 	return stripped, nil
 }
 
+// StripClaim returns what an [Allocator] needs to know about another claim: the shares that it has.
+func StripClaim(claim *resourceapi.ResourceClaim) *resourceapi.ResourceClaim {
+	stripped := &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{
+		Namespace: claim.Namespace, Name: claim.Name, ResourceVersion: claim.ResourceVersion,
+	}}
+	if allocation := claim.Status.Allocation; allocation != nil {
+		shares := slices.DeleteFunc(slices.Clone(allocation.Devices.Results),
+			func(r resourceapi.DeviceRequestAllocationResult) bool { return len(r.ConsumedCapacity) == 0 })
+		if len(shares) > 0 {
+			stripped.Status.Allocation = &resourceapi.AllocationResult{Devices: resourceapi.DeviceAllocationResult{Results: shares}}
+		}
+	}
+	return stripped
+}
+
 // Allocator runs the scheduler's algorithm on the parents of one node.
 type Allocator struct {
 	objects  client.Reader
@@ -71,33 +86,39 @@ func NewAllocator(objects client.Reader) Allocator {
 
 // CanServe reports whether the node has parents for all claims, even if they are full or unhealthy at the moment.
 func (a Allocator) CanServe(ctx context.Context, node string, claims []*resourceapi.ResourceClaim) bool {
-	_, err := a.search(ctx, node, claims, structured.Features{}, structured.NewConsumedCapacityCollection())
+	_, err := a.search(ctx, node, claims, structured.Features{}, structured.NewConsumedCapacityCollection(), nil)
 	return err == nil
 }
 
-// Allocate returns an allocation for each claim. others are the node's allocated claims, as far as they are known.
+// Allocate returns an allocation for each claim. others are all allocated claims of the node.
 func (a Allocator) Allocate(
 	ctx context.Context, node string, claims []*resourceapi.ResourceClaim, others []resourceapi.ResourceClaim,
+	rules []resourceapi.DeviceTaintRule,
 ) ([]resourceapi.AllocationResult, error) {
 	used := structured.NewConsumedCapacityCollection()
 	for i := range others {
 		for _, r := range others[i].Status.Allocation.Devices.Results {
-			id := structured.MakeDeviceID(r.Driver, r.Pool, r.Device)
-			used.Insert(structured.NewDeviceConsumedCapacity(id, r.ConsumedCapacity))
+			if !ptr.Deref(r.AdminAccess, false) { // The scheduler does not count such a share either.
+				id := structured.MakeDeviceID(r.Driver, r.Pool, r.Device)
+				used.Insert(structured.NewDeviceConsumedCapacity(id, r.ConsumedCapacity))
+			}
 		}
 	}
-	return a.search(ctx, node, claims, structured.Features{DeviceTaints: true}, used)
+	return a.search(ctx, node, claims, structured.Features{DeviceTaints: true}, used, rules)
 }
 
 func (a Allocator) search(
 	ctx context.Context, node string, claims []*resourceapi.ResourceClaim, features structured.Features,
-	used structured.ConsumedCapacityCollection,
+	used structured.ConsumedCapacityCollection, rules []resourceapi.DeviceTaintRule,
 ) ([]resourceapi.AllocationResult, error) {
 	published, classes := &resourceapi.ResourceSliceList{}, &resourceapi.DeviceClassList{}
 	err := errors.Join(a.objects.List(ctx, published, client.MatchingFields{NodeField: node}),
 		a.objects.List(ctx, classes, client.UnsafeDisableDeepCopy))
 	if err != nil {
 		return nil, err
+	}
+	for i := range published.Items {
+		applyTaints(&published.Items[i].Spec, rules)
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
@@ -110,9 +131,26 @@ func (a Allocator) search(
 	results, err := allocator.Allocate(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}, claims)
 	if err == nil && len(results) == 0 {
 		err = errors.New("the node has no matching parent that is healthy and has a free link; " +
-			"check it with kubectl ndev, or raise links in the NodeConfig")
+			"check it with kubectl ndev, look for a DeviceTaintRule, or raise links in the NodeConfig")
 	}
 	return results, err
+}
+
+// applyTaints does what the scheduler's tracker of slices does. That tracker needs a watch of the rules, which would
+// never start before Kubernetes 1.37.
+func applyTaints(slice *resourceapi.ResourceSliceSpec, rules []resourceapi.DeviceTaintRule) {
+	matches := func(selected *string, name string) bool { return selected == nil || *selected == name }
+	for _, rule := range rules {
+		s := rule.Spec.DeviceSelector
+		if s == nil || !matches(s.Driver, slice.Driver) || !matches(s.Pool, slice.Pool.Name) {
+			continue
+		}
+		for i := range slice.Devices {
+			if d := &slice.Devices[i]; matches(s.Device, d.Name) {
+				d.Taints = append(d.Taints, rule.Spec.Taint)
+			}
+		}
+	}
 }
 
 func pointers[T any](items []T) []*T {

@@ -7,18 +7,24 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/tools/events"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller/controllerutil"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
+	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/operator/internal/parents"
 )
@@ -30,12 +36,17 @@ const (
 	// nodeField indexes allocated claims by node.
 	nodeField = "allocatedNode"
 
+	// cachePoll and cacheTimeout apply to the wait for an allocation to reach the cache.
+	cachePoll, cacheTimeout = 5 * time.Millisecond, 30 * time.Second
+
 	reasonAllocationFailed = "FailedNetworkAllocation"
 )
 
 // allocationReconciler does the scheduler's work for the generated claims of a pod that has kept its spec.nodeName.
 type allocationReconciler struct {
+	// client reads all claims, which have passed [stripForeignClaim].
 	client  client.Client
+	api     client.Reader
 	parents parents.Allocator
 	events  events.EventRecorder
 }
@@ -45,12 +56,27 @@ func addAllocationReconciler(ctx context.Context, mgr manager.Manager, objects c
 	if err != nil {
 		return fmt.Errorf("index claims by node: %w", err)
 	}
-	return builder.ControllerManagedBy(mgr).Named("multus-allocation").WithOptions(controllerOptions()).
+	options := controllerOptions()
+	options.MaxConcurrentReconciles = 1 // Two workers could allocate the same link.
+	return builder.ControllerManagedBy(mgr).Named("multus-allocation").WithOptions(options).
 		For(&corev1.Pod{}).
 		Owns(&resourceapi.ResourceClaim{}).
 		Complete(&allocationReconciler{
-			mgr.GetClient(), parents.NewAllocator(objects), mgr.GetEventRecorder("cilium-operator"),
+			mgr.GetClient(), mgr.GetAPIReader(), parents.NewAllocator(objects), mgr.GetEventRecorder("cilium-operator"),
 		})
+}
+
+// stripForeignClaim is a cache transform. Of a claim that the webhook has not generated, it keeps only the shares.
+func stripForeignClaim(object any) (any, error) {
+	claim, ok := object.(*resourceapi.ResourceClaim)
+	if !ok {
+		return object, nil
+	}
+	if claim.Labels[plan.GeneratedLabel] != "true" {
+		return parents.StripClaim(claim), nil
+	}
+	claim.ManagedFields = nil
+	return claim, nil
 }
 
 func allocatedNodes(claim client.Object) (nodes []string) {
@@ -102,7 +128,11 @@ func (r *allocationReconciler) allocate(ctx context.Context, pod *corev1.Pod, al
 	if err != nil || len(claims) == 0 {
 		return err
 	}
-	results, err := r.parents.Allocate(ctx, pod.Spec.NodeName, claims, others.Items)
+	rules, err := r.taintRules(ctx)
+	if err != nil {
+		return err
+	}
+	results, err := r.parents.Allocate(ctx, pod.Spec.NodeName, claims, others.Items, rules)
 	if err != nil {
 		return err
 	}
@@ -120,8 +150,35 @@ func (r *allocationReconciler) allocate(ctx context.Context, pod *corev1.Pod, al
 		if err := r.client.Status().Patch(ctx, claim, unallocated); err != nil {
 			return err
 		}
+		if err := r.awaitCache(ctx, claim); err != nil {
+			return fmt.Errorf("wait for the allocation of claim %s to be observed: %w", claim.Name, err)
+		}
 	}
 	return nil
+}
+
+// taintRules returns no rules if Kubernetes does not serve them, or if the operator has the RBAC rules of release 0.4.
+func (r *allocationReconciler) taintRules(ctx context.Context) ([]resourceapi.DeviceTaintRule, error) {
+	rules := &resourceapi.DeviceTaintRuleList{}
+	switch err := r.api.List(ctx, rules); {
+	case apierrors.IsForbidden(err):
+		log.FromContext(ctx).Error(err, "Ignoring DeviceTaintRules; allow the operator to list them")
+	case client.IgnoreNotFound(err) != nil && !meta.IsNoMatchError(err):
+		return nil, fmt.Errorf("list DeviceTaintRules: %w", err)
+	}
+	return rules.Items, nil
+}
+
+// awaitCache waits until the cache has an allocation, so that the next pod's allocation counts it.
+func (r *allocationReconciler) awaitCache(ctx context.Context, claim *resourceapi.ResourceClaim) error {
+	return wait.PollUntilContextTimeout(ctx, cachePoll, cacheTimeout, true, func(ctx context.Context) (bool, error) {
+		cached := &resourceapi.ResourceClaim{}
+		if err := r.client.Get(ctx, client.ObjectKeyFromObject(claim), cached); err != nil {
+			return true, client.IgnoreNotFound(err)
+		}
+		order, err := resourceversion.CompareResourceVersion(cached.ResourceVersion, claim.ResourceVersion)
+		return order >= 0, err
+	})
 }
 
 func lockedPatch(claim *resourceapi.ResourceClaim) client.Patch {

@@ -253,6 +253,9 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	mgr, err := runner.Selecting(mgr, cache.Options{
 		DefaultLabelSelector: labels.Set{plan.GeneratedLabel: "true"}.AsSelector(),
 		DefaultTransform:     cache.TransformStripManagedFields(),
+		ByObject: map[client.Object]cache.ByObject{ // Every claim can hold a link of a parent.
+			&resourceapi.ResourceClaim{}: {Label: labels.Everything(), Transform: stripForeignClaim},
+		},
 	})
 	if err != nil {
 		return err

@@ -105,6 +105,9 @@ rules:
   resources: [resourceclaims, resourceclaims/status, resourceclaims/binding]
   verbs: [patch]
 - apiGroups: [resource.k8s.io]
+  resources: [devicetaintrules]
+  verbs: [list]
+- apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates]
   verbs: [list, watch, create, delete]
 # The operator detects whether Multus runs.
