@@ -25,7 +25,7 @@ const (
 	DigestAnnotation = "networkdriver.cilium.io/nad-digest"
 	// DefinitionsAnnotation lists the NADs that share a network, as NAMESPACE/NAME.
 	DefinitionsAnnotation = "networkdriver.cilium.io/nads"
-	// LiveLabel, with the value "true", marks what the operator has written, and will delete with the NADs.
+	// LiveLabel, with the value "true", marks the templates and networks that the operator has written.
 	LiveLabel = "networkdriver.cilium.io/live-nad"
 )
 

@@ -29,6 +29,9 @@ type Definition struct {
 	Network *v2alpha1.CiliumNetworkDriverNetworkSpec
 	// Notes name the fields that are not carried or change their meaning. They quote the input unescaped.
 	Notes []string
+	// Sharing is the result that [Convert] has if another NAD uses the same subnets. Its template has the routes and the
+	// MTU. It is nil without subnets.
+	Sharing *Definition
 
 	converter  *converter
 	attachment *attachment
@@ -40,12 +43,23 @@ func NewDefinition(nad manifest.Object, classes []resourceapi.DeviceClass, optio
 	if len(nad.Text("spec", "config")) > maxLiveConfig {
 		return nil, fmt.Errorf("spec.config: must have at most %d bytes", maxLiveConfig)
 	}
+	d, err := newDefinition(nad, classes, options, false)
+	if err == nil && len(d.attachment.subnets) > 0 {
+		d.Sharing, _ = newDefinition(nad, classes, options, true) // The NAD is valid without this form.
+	}
+	return d, err
+}
+
+func newDefinition(
+	nad manifest.Object, classes []resourceapi.DeviceClass, options Options, sharesSubnets bool,
+) (*Definition, error) {
 	c := newConverter(options)
 	root := c.newSource("").open("", nad.Content, false)
 	root.ignore("apiVersion", "kind", "metadata", "status")
 	c.readDefinition(root, c.nameOf(nad))
 	d := &Definition{converter: c, attachment: c.attachments[c.nameOf(nad)]}
 	a := d.attachment
+	a.sharesSubnets = sharesSubnets
 	pools := d.chooseClass(classes)
 	if c.completeAttachments(); a.source.failed() {
 		return nil, errors.New(a.source.failure)

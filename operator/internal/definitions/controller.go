@@ -4,8 +4,13 @@
 // Package definitions converts NetworkAttachmentDefinitions (NADs) continuously, as kubectl ndev convert does once.
 //
 // A NAD gets a ResourceClaimTemplate of the same name, and usually a network, which NADs with equal settings share. It
-// never gets pools or DeviceClasses: it must use a class that the administrator has published for its namespace. The
-// output of kubectl ndev convert stays as it is until its NAD changes, because that command had more input.
+// never gets pools or DeviceClasses: it must use a class that the administrator has published for its namespace.
+//
+// [newPlan] computes all wanted networks and templates from the present objects, and the reconciler applies the
+// difference. The past counts only in three ways: a network stays while it has addresses, a NAD that is in effect stays
+// in effect when an overlapping one appears, and a refused NAD keeps its previous version.
+//
+// The operator never deletes a network of the administrator, and never changes which namespaces it selects.
 package definitions
 
 import (
@@ -17,16 +22,17 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
+	"sigs.k8s.io/controller-runtime/pkg/event"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 )
@@ -41,23 +47,24 @@ type Settings struct {
 	Namespaces labels.Selector
 	// Isolation restricts a NAD outside the namespace default to the pods of its own namespace.
 	Isolation bool
+	// Policies makes all of the operator's networks enforce MultiNetworkPolicies.
+	Policies bool
 }
 
 // Component returns the controller, which waits until the cluster has the CRD of NADs.
-func Component(settings Settings, restConfig *rest.Config, options controller.Options) runner.Component {
-	options.MaxConcurrentReconciles = 1 // NADs share networks.
+func Component(settings Settings, restConfig *rest.Config) runner.Component {
 	return runner.Component{
 		Name:  "definitions",
 		Needs: runner.Served(restConfig, groupVersion.WithResource("network-attachment-definitions")),
-		Setup: func(_ context.Context, mgr manager.Manager) error { return setup(mgr, settings, options) },
+		Setup: func(_ context.Context, mgr manager.Manager) error { return setup(mgr, settings) },
 	}
 }
 
-func setup(shared manager.Manager, settings Settings, options controller.Options) error {
+func setup(shared manager.Manager, settings Settings) error {
 	mgr, err := runner.Selecting(shared, cache.Options{
 		DefaultTransform: cache.TransformStripManagedFields(),
 		ByObject: map[client.Object]cache.ByObject{
-			&resourceapi.ResourceClaimTemplate{}: {Label: labels.Set{multus.AttachmentLabel: "true"}.AsSelector()},
+			&template{}: {Label: labels.Set{multus.AttachmentLabel: "true"}.AsSelector()},
 		},
 	})
 	if err != nil {
@@ -65,35 +72,27 @@ func setup(shared manager.Manager, settings Settings, options controller.Options
 	}
 	r := &reconciler{
 		Settings: settings, cache: mgr.GetCache(), nodeConfigs: shared.GetCache(), api: mgr.GetAPIReader(),
-		writer: mgr.GetClient(), events: mgr.GetEventRecorder("cilium-operator"),
+		writer: mgr.GetClient(), dryRunner: client.NewDryRunClient(mgr.GetClient()),
+		reporter: reporter{events: mgr.GetEventRecorder("cilium-operator")}, rejected: map[client.ObjectKey]rejection{},
 	}
-	in := func(namespace func(client.Object) string) handler.EventHandler {
-		return handler.EnqueueRequestsFromMapFunc(func(ctx context.Context, o client.Object) (all []reconcile.Request) {
-			nads := &unstructured.UnstructuredList{}
-			nads.SetGroupVersionKind(groupVersion.WithKind(kind + "List"))
-			err := r.cache.List(ctx, nads, client.InNamespace(namespace(o)), client.UnsafeDisableDeepCopy)
-			if err != nil {
-				mgr.GetLogger().Error(err, "Cannot list NetworkAttachmentDefinitions")
-			}
-			for i := range nads.Items {
-				all = append(all, reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&nads.Items[i])})
-			}
-			return all
-		})
-	}
-	users := handler.EnqueueRequestsFromMapFunc(func(_ context.Context, n client.Object) (all []reconcile.Request) {
-		for _, user := range usersOf(n) {
-			all = append(all, reconcile.Request{NamespacedName: user})
-		}
-		return all
+	pass := handler.EnqueueRequestsFromMapFunc(func(context.Context, client.Object) []reconcile.Request {
+		return []reconcile.Request{{}}
 	})
-	return builder.ControllerManagedBy(mgr).Named("multus-definitions").WithOptions(options).
-		For(newNAD()).
-		Watches(&resourceapi.ResourceClaimTemplate{}, &handler.EnqueueRequestForObject{}).
-		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, users, builder.WithPredicates(predicate.Or[client.Object](
-			predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{}))).
-		Watches(&resourceapi.DeviceClass{}, in(func(client.Object) string { return metav1.NamespaceAll })).
-		Watches(newNamespace(), in(client.Object.GetName), builder.WithPredicates(predicate.LabelChangedPredicate{})).
+	// The status of a network changes with every pod.
+	statusChanged := predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
+		a, b := e.ObjectOld.(*network), e.ObjectNew.(*network)
+		return a.UID != b.UID || countsAddresses(a) != countsAddresses(b) || isConflicting(a) != isConflicting(b) ||
+			refusesClaims(a) != refusesClaims(b)
+	}}
+	limiter := workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](firstRetry, lastRetry)
+	return builder.ControllerManagedBy(mgr).Named("multus-definitions").
+		WithOptions(controller.Options{RateLimiter: limiter}).
+		Watches(newNAD(), pass).
+		Watches(&template{}, pass).
+		Watches(&network{}, pass, builder.WithPredicates(predicate.Or[client.Object](statusChanged,
+			predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{}, predicate.LabelChangedPredicate{}))).
+		Watches(&resourceapi.DeviceClass{}, pass).
+		Watches(newNamespace(), pass, builder.WithPredicates(predicate.LabelChangedPredicate{})).
 		Complete(r)
 }
 

@@ -6,211 +6,223 @@ package definitions
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
-	"strings"
+	"time"
 
-	corev1 "k8s.io/api/core/v1"
-	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/client-go/tools/events"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
-
-	"github.com/cilium/networkdriver/internal/manifest"
-	"github.com/cilium/networkdriver/internal/multus"
-	"github.com/cilium/networkdriver/internal/multus/convert"
-	"github.com/cilium/networkdriver/internal/util/truncate"
 )
 
 const (
-	reasonConverted = "Converted"
-	reasonChanged   = "ConvertedWithChanges"
-	reasonFailed    = "NotConverted"
-	// maxEventLen is the API's limit for the message of an event.
-	maxEventLen = 1024
+	// One pass writes at most changesPerNamespace templates for a namespace, and deletes at most deletionsPerPass
+	// objects of a kind, so that one tenant's backlog does not delay the others.
+	changesPerNamespace, deletionsPerPass = 16, 32
+	// firstRetry and lastRetry limit the time after which a NAD that the API server has rejected is tried again.
+	firstRetry, lastRetry = 500 * time.Millisecond, time.Minute
 )
 
+var errPostponed = errors.New("its namespace has had its share of this pass")
+
+// reconciler applies the difference between the plan and the cluster. One pass covers all NADs, as they share networks.
 type reconciler struct {
 	Settings
 	// cache shows whether there is work. Changes are based on api, because the cache may lack the previous change.
 	cache, nodeConfigs, api client.Reader
-	writer                  client.Writer
-	events                  events.EventRecorder
+	writer, dryRunner       client.Writer
+	reporter                reporter
+
+	// converted and rejected only save work. The wanted state does not depend on them.
+	converted map[client.ObjectKey]*nad
+	rejected  map[client.ObjectKey]rejection
 }
 
-// source is a NAD of a selected namespace, with the classes that it may use.
-type source struct {
-	nad     *unstructured.Unstructured
-	classes []resourceapi.DeviceClass
+// rejection is the API server's answer to the objects of one version of a NAD.
+type rejection struct {
+	err     error
+	version string
+	at      time.Time
+	delay   time.Duration
 }
 
-// Reconcile implements [reconcile.Reconciler]. The request names a NAD.
-func (r *reconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
-	key := request.NamespacedName
-	s, err := r.read(ctx, key)
+// Reconcile implements [reconcile.Reconciler]. The request is empty.
+func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.Result, error) {
+	c, err := r.read(ctx, r.cache)
 	if err != nil {
 		return reconcile.Result{}, err
 	}
-	if s == nil {
-		return reconcile.Result{}, r.remove(ctx, key)
+	// No watch reports that the nodes' L2 segments have changed, or that an event is about to expire.
+	result, p := reconcile.Result{RequeueAfter: lastRetry}, newPlan(r.Settings, c, r.blocked(c))
+	if c.differsFrom(p) {
+		if c, err = r.read(ctx, r.api); err != nil {
+			return reconcile.Result{}, err
+		}
+		if p = r.admit(ctx, c, changesPerNamespace); p.postpones() && !slices.ContainsFunc(p.outcomes, c.needsTemplate) {
+			p = r.admit(ctx, c, math.MaxInt) // These NADs can only change together.
+		}
+		err = r.apply(ctx, c, p)
+		// Each write causes another pass. Without one, a network may be waiting for its status to count an address.
+		result.RequeueAfter = firstRetry
 	}
-	if err = r.apply(ctx, key, s); err != nil && !apierrors.IsConflict(err) {
-		r.report(s, corev1.EventTypeWarning, reasonFailed, "This version has no effect: "+err.Error())
+	if ctx.Err() == nil {
+		r.reporter.report(r.Settings, p, time.Now())
 	}
-	return reconcile.Result{}, err
+	if err != nil {
+		return reconcile.Result{}, err
+	}
+	for _, rejected := range r.rejected {
+		result.RequeueAfter = min(result.RequeueAfter, rejected.delay)
+	}
+	return result, nil
 }
 
-func (r *reconciler) report(s *source, eventType, reason, message string) {
-	// The recorder merges events that differ only in their message, so the action identifies the message.
-	r.events.Eventf(s.nad, nil, eventType, reason, "Convert-"+digest(message), "%s", truncate.UTF8(message, maxEventLen))
+func (c *cluster) differsFrom(p *plan) bool {
+	return len(p.obsolete) > 0 || slices.ContainsFunc(p.outcomes, c.needsTemplate) ||
+		slices.ContainsFunc(p.networks, c.lacks) || slices.ContainsFunc(p.unused, c.needsCleanup)
 }
 
-// read returns nil if the NAD does not exist or does not count.
-func (r *reconciler) read(ctx context.Context, key client.ObjectKey) (*source, error) {
-	nad, namespace, classes := newNAD(), newNamespace(), &resourceapi.DeviceClassList{}
-	err := cmp.Or(r.cache.Get(ctx, key, nad), r.cache.Get(ctx, client.ObjectKey{Name: key.Namespace}, namespace))
-	if err != nil || !r.Namespaces.Matches(labels.Set(namespace.Labels)) {
-		return nil, client.IgnoreNotFound(err)
-	}
-	if err := r.cache.List(ctx, classes); err != nil {
-		return nil, err
-	}
-	slices.SortFunc(classes.Items, func(a, b resourceapi.DeviceClass) int { return cmp.Compare(a.Name, b.Name) })
-	return &source{nad, slices.DeleteFunc(classes.Items, func(c resourceapi.DeviceClass) bool {
-		allowed := multus.SplitList(c.Annotations[multus.ClassNamespacesAnnotation])
-		return !slices.Contains(allowed, key.Namespace) && !slices.Contains(allowed, "*")
-	})}, nil
+func (c *cluster) lacks(n *network) bool { return !slices.Contains(c.networks, n) }
+
+func (c *cluster) needsTemplate(o *outcome) bool {
+	return o.refusal == nil && o.template != c.templates[o.key]
 }
 
-func (r *reconciler) convert(s *source) (*convert.Definition, error) {
-	return convert.NewDefinition(s.object(), s.classes, convert.Options{NamespaceIsolation: r.Isolation})
+func (c *cluster) needsCleanup(unused *network) bool {
+	return c.lacks(unused) || !countsAddresses(unused)
 }
 
-func (s *source) object() manifest.Object { return manifest.Object{Content: s.nad.Object} }
+func (p *plan) postpones() bool {
+	return slices.ContainsFunc(p.outcomes, func(o *outcome) bool { return errors.Is(o.refusal, errPostponed) })
+}
 
-// mayKeep reports whether the classes of a template are still published for the NAD.
-func (s *source) mayKeep(template *resourceapi.ResourceClaimTemplate) bool {
-	for _, request := range template.Spec.Spec.Devices.Requests {
-		if request.Exactly == nil || !slices.ContainsFunc(s.classes, func(c resourceapi.DeviceClass) bool {
-			return c.Name == request.Exactly.DeviceClassName
-		}) {
-			return false
+// blocked returns the rejections that are not to be tried again yet, and forgets the outdated ones.
+func (r *reconciler) blocked(c *cluster) map[client.ObjectKey]error {
+	blocked := map[client.ObjectKey]error{}
+	maps.DeleteFunc(r.rejected, func(_ client.ObjectKey, old rejection) bool { return time.Since(old.at) > 3*lastRetry })
+	for _, nad := range c.nads {
+		if last := r.rejected[nad.key]; last.version == nad.version && time.Since(last.at) < last.delay {
+			blocked[nad.key] = last.err
 		}
 	}
-	return len(s.classes) > 0
+	return blocked
 }
 
-// apply brings the NAD's objects up to date. After a failure, pods go on using the previous version.
-func (r *reconciler) apply(ctx context.Context, key client.ObjectKey, s *source) error {
-	cached, err := readState(ctx, r.cache, key)
-	if err != nil {
-		return err
-	}
-	if t := cached.template; t != nil && !isLive(t) &&
-		t.Annotations[multus.DigestAnnotation] == convert.Digest(s.object()) {
-		return nil
-	}
-	d, err := r.convert(s)
-	if err != nil {
-		if cached.template == nil || !s.mayKeep(cached.template) {
-			err = errors.Join(err, r.remove(ctx, key))
+// admit returns a plan that has passed a dry run. A template's spec is immutable, so the working one has to be deleted
+// before its successor is created, and must not be if admission would reject the successor.
+func (r *reconciler) admit(ctx context.Context, c *cluster, limit int) *plan {
+	blocked, passed, changes := r.blocked(c), map[client.ObjectKey]string{}, map[string]int{}
+	for {
+		p, before := newPlan(r.Settings, c, blocked), len(blocked)
+		for _, o := range p.outcomes {
+			if !c.needsTemplate(o) || passed[o.key] == digestOf(o.template) {
+				continue
+			}
+			if passed[o.key] == "" {
+				changes[o.key.Namespace]++
+			}
+			if passed[o.key] == "" && changes[o.key.Namespace] > limit {
+				blocked[o.key] = errPostponed
+			} else if err := r.dryRun(ctx, c, o); err != nil {
+				delay := min(max(2*r.rejected[o.key].delay, firstRetry), lastRetry)
+				blocked[o.key], r.rejected[o.key] = err, rejection{err, o.version, time.Now(), delay}
+			} else {
+				passed[o.key] = digestOf(o.template)
+				delete(r.rejected, o.key)
+			}
 		}
-		return err
+		if len(blocked) == before {
+			return p
+		}
 	}
-	if cached.isCurrent(d) {
+}
+
+func (r *reconciler) dryRun(ctx context.Context, c *cluster, o *outcome) error {
+	// Admission precedes the check of the name.
+	switch err := r.dryRunner.Create(ctx, o.template.DeepCopy()); {
+	case apierrors.IsAlreadyExists(err) && c.templates[o.key] == nil:
+		return errForeignTemplate
+	case client.IgnoreAlreadyExists(err) != nil:
+		return fmt.Errorf("create its ResourceClaimTemplate: %w", err)
+	case o.network == nil || !c.lacks(o.network):
 		return nil
 	}
-	now, err := readState(ctx, r.api, key)
-	if err != nil || now.isCurrent(d) {
+	if err := writeNetwork(ctx, r.dryRunner, o.network); !isOutdated(err) {
 		return err
-	}
-	if err := r.write(ctx, now, d); err != nil {
-		return err
-	}
-	r.report(s, corev1.EventTypeNormal, reasonConverted,
-		fmt.Sprintf("New pods get generation %d", s.nad.GetGeneration()))
-	if len(d.Notes) > 0 {
-		r.report(s, corev1.EventTypeWarning, reasonChanged, strings.Join(d.Notes, "\n"))
 	}
 	return nil
 }
 
-// write orders its steps so that a template never names a missing network, and a retry completes what has failed.
-func (r *reconciler) write(ctx context.Context, now *state, d *convert.Definition) (err error) {
-	if now.template != nil && now.template.Annotations[multus.DigestAnnotation] == "" {
-		return errors.New("a ResourceClaimTemplate with its name is managed by someone else; " +
-			"delete that template, or apply the output of kubectl ndev convert again")
-	}
-	if err := now.checkPolicy(d.Network); err != nil {
-		return err
-	}
-	var chosen *network
-	name := ""
-	if d.Network != nil {
-		if chosen, err = r.chooseNetwork(ctx, now, d.Network); err != nil {
-			return err
-		}
-		name = chosen.Name
-	}
-	template := liveTemplate(d, name)
-	// A template's spec is immutable, so the old one has to go first. Admission precedes the check of the name.
-	err = r.writer.Create(ctx, template.DeepCopy(), client.DryRunAll)
-	if apierrors.IsInvalid(err) || now.template == nil && err != nil {
-		return err
-	}
-	if chosen != nil {
-		if err := r.writeNetwork(ctx, chosen, append(othersOf(chosen, now.key), now.key)); err != nil {
-			return err
+// apply orders the writes so that no template names a missing network. It records a failure in the NADs' outcomes.
+func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
+	var errs []error
+	failed := map[*network]error{}
+	for _, n := range p.networks {
+		if c.lacks(n) {
+			failed[n] = writeNetwork(ctx, r.writer, n)
+			errs = append(errs, failed[n])
 		}
 	}
-	if err := r.deleteTemplate(ctx, now); err != nil {
-		return err
+	stillUsed := map[string]bool{}
+	for _, o := range p.outcomes {
+		err := failed[o.network]
+		if err == nil && c.needsTemplate(o) {
+			err = r.replaceTemplate(ctx, c.templates[o.key], o.template)
+			errs = append(errs, err)
+		}
+		if err != nil {
+			o.refusal, stillUsed[networkOf(c.templates[o.key])] = cmp.Or(o.refusal, err), true
+		}
 	}
-	if err := r.writer.Create(ctx, template); err != nil {
+	for _, t := range p.obsolete[:min(len(p.obsolete), deletionsPerPass)] {
+		errs = append(errs, r.deleteTemplate(ctx, t))
+	}
+	unused := slices.DeleteFunc(p.unused, func(n *network) bool { return stillUsed[n.Name] || !c.needsCleanup(n) })
+	for _, n := range unused[:min(len(unused), deletionsPerPass)] {
+		switch {
+		case !c.hasAddresses(n):
+			err := r.writer.Delete(ctx, n, client.Preconditions{ResourceVersion: &n.ResourceVersion})
+			errs = append(errs, client.IgnoreNotFound(err))
+		case c.lacks(n):
+			errs = append(errs, writeNetwork(ctx, r.writer, n))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func writeNetwork(ctx context.Context, writer client.Writer, n *network) (err error) {
+	if n.ResourceVersion == "" {
+		err = writer.Create(ctx, n.DeepCopy())
+	} else {
+		err = writer.Update(ctx, n.DeepCopy())
+	}
+	if err != nil {
+		return fmt.Errorf("write its network: %w", err)
+	}
+	return nil
+}
+
+func (r *reconciler) replaceTemplate(ctx context.Context, present, wanted *template) error {
+	if err := r.deleteTemplate(ctx, present); err != nil {
+		return fmt.Errorf("delete its previous ResourceClaimTemplate: %w", err)
+	}
+	if err := r.writer.Create(ctx, wanted.DeepCopy()); err != nil {
 		return fmt.Errorf("create its ResourceClaimTemplate: %w", err)
 	}
-	return r.leaveNetworks(ctx, now, func(n *network) bool { return n.Name != name })
+	return nil
 }
 
-// remove deletes what the operator has written for a NAD. Running pods keep their devices.
-func (r *reconciler) remove(ctx context.Context, key client.ObjectKey) error {
-	if cached, err := readState(ctx, r.cache, key); err != nil || !cached.hasLiveObjects() {
-		return err
-	}
-	now, err := readState(ctx, r.api, key)
-	if err != nil || !now.hasLiveObjects() {
-		return err
-	}
-	if err := r.deleteTemplate(ctx, now); err != nil {
-		return err
-	}
-	return r.leaveNetworks(ctx, now, func(n *network) bool { return isLive(n) })
-}
-
-func (r *reconciler) deleteTemplate(ctx context.Context, now *state) error {
-	if now.template == nil {
+func (r *reconciler) deleteTemplate(ctx context.Context, t *template) error {
+	if t == nil {
 		return nil
 	}
-	return client.IgnoreNotFound(r.writer.Delete(ctx, now.template, client.Preconditions{UID: &now.template.UID}))
+	return client.IgnoreNotFound(r.writer.Delete(ctx, t, client.Preconditions{UID: &t.UID}))
 }
 
-// liveTemplate returns a template whose digest covers the whole result of the conversion.
-func liveTemplate(d *convert.Definition, network string) *resourceapi.ResourceClaimTemplate {
-	template := d.Template(network)
-	metav1.SetMetaDataLabel(&template.ObjectMeta, multus.LiveLabel, "true")
-	encoded, _ := json.Marshal([]any{template, d.Network}) // Marshaling cannot fail for API types.
-	metav1.SetMetaDataAnnotation(&template.ObjectMeta, multus.DigestAnnotation, digest(string(encoded)))
-	return template
-}
-
-func digest(text string) string {
-	hash := sha256.Sum256([]byte(text))
-	return fmt.Sprintf("%x", hash[:8])
+// isOutdated reports whether a write has failed only because someone else was faster.
+func isOutdated(err error) bool {
+	return apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) || apierrors.IsNotFound(err)
 }

@@ -117,16 +117,7 @@ func (c cluster) attach(t *testing.T, pod *corev1.Pod, devices ...claimtest.Devi
 
 // createClaim does what Kubernetes does for a new pod with one claim.
 func (c cluster) createClaim(t *testing.T, pod *corev1.Pod) *resourceapi.ResourceClaim {
-	template := c.awaitTemplates(t, pod)[0]
-	claim := &resourceapi.ResourceClaim{ObjectMeta: template.Spec.ObjectMeta, Spec: template.Spec.Spec}
-	claim.Namespace, claim.Name = pod.Namespace, pod.Name
-	claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))}
-	require.NoError(t, c.Create(t.Context(), claim))
-	pod.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{
-		{Name: pod.Spec.ResourceClaims[0].Name, ResourceClaimName: &claim.Name},
-	}
-	require.NoError(t, c.Status().Update(t.Context(), pod))
-	return claim
+	return c.createClaimFrom(t, pod, &c.awaitTemplates(t, pod)[0])
 }
 
 // requireStatus waits until the pod's network status lists the primary network and then the given JSON objects.

@@ -50,6 +50,7 @@ import (
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/fairqueue"
 	"github.com/cilium/networkdriver/operator/internal/parents"
+	"github.com/cilium/networkdriver/operator/internal/policies"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/internal/webhookcert"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
@@ -109,6 +110,7 @@ type params struct {
 	RESTConfig  *rest.Config
 	Health      *health.Checks
 	Controllers *runner.Manager `optional:"true"`
+	Policies    policies.Config `optional:"true"`
 }
 
 func register(p params) error {
@@ -153,11 +155,13 @@ func newOperator(p params) (*operator, error) {
 	o.Controllers = election.Manager(p.Controllers, p.Operator, p.Logger, p.Jobs, p.RESTConfig)
 	o.Controllers.Add(runner.Component{Name: "multus", Lease: objectName, Setup: o.setup})
 	if text := p.Config.NetworkDriverNADNamespaces; text != "" {
-		settings := definitions.Settings{Isolation: p.Config.NetworkDriverNADIsolation}
+		settings := definitions.Settings{
+			Isolation: p.Config.NetworkDriverNADIsolation, Policies: p.Policies.NetworkDriverPolicies,
+		}
 		if settings.Namespaces, err = labels.Parse(text); err != nil {
 			return nil, fmt.Errorf("--network-driver-nad-namespaces: %w", err)
 		}
-		o.Controllers.Add(definitions.Component(settings, p.RESTConfig, controllerOptions()))
+		o.Controllers.Add(definitions.Component(settings, p.RESTConfig))
 	}
 	p.Jobs.Add(job.OneShot("multus-annotations", o.run))
 	return o, errors.Join(clientscheme.AddToScheme(o.scheme), v2alpha1.AddToScheme(o.scheme))

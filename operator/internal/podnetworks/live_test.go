@@ -6,7 +6,6 @@ package podnetworks
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -65,11 +64,7 @@ func (c cluster) awaitNetworks(t *testing.T, want ...string) (names []string) {
 }
 
 func TestAPILiveNADs(t *testing.T) {
-	c, ctx := startCluster(t), t.Context()
-	permissions, err := os.ReadFile("../../../install/kubernetes/live-nads.yaml")
-	require.NoError(t, err)
-	c.Apply(t, permissions)
-	c.config.NetworkDriverNADNamespaces, c.config.NetworkDriverNADIsolation = "tenant", true
+	c, ctx := startLiveCluster(t, "tenant"), t.Context()
 	stop := c.startOperator(t)
 
 	t.Log("A migration has converted one NAD. Its class serves other NADs once it is published.")
@@ -136,13 +131,21 @@ func TestAPILiveNADs(t *testing.T) {
 	require.True(t, apierrors.IsNotFound(c.Get(ctx, client.ObjectKeyFromObject(replica), replica)))
 	require.NoError(t, c.Get(ctx, client.ObjectKeyFromObject(bare), bare))
 
-	t.Log("The operator cleans up after what happened while it was down.")
+	t.Log("The operator cleans up after what happened while it was down, but deletes no converted network.")
 	stop()
 	require.NoError(t, c.Delete(ctx, migrated))
 	publish("blue")
 	c.startOperator(t)
-	c.awaitNetworks(t, "blue/lan 10.2.0.0/23")
+	c.awaitNetworks(t, "red/old 10.1.0.0/23", "blue/lan 10.2.0.0/23")
 	for _, name := range []string{"old", "lan", "late"} {
 		c.awaitAdmission(t, name, "is not available")
 	}
+
+	t.Log("The operator also cleans up after the CRD of NADs.")
+	crd := &unstructured.Unstructured{Object: map[string]any{
+		"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+		"metadata": map[string]any{"name": "network-attachment-definitions.k8s.cni.cncf.io"},
+	}}
+	require.NoError(t, c.Delete(ctx, crd))
+	c.awaitNetworks(t, "red/old 10.1.0.0/23")
 }

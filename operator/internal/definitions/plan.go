@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package definitions
+
+import (
+	"errors"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/cilium/networkdriver/internal/multus/convert"
+)
+
+var errForeignTemplate = errors.New("a ResourceClaimTemplate with its name is managed by someone else; " +
+	"delete that template, or apply the output of kubectl ndev convert again")
+
+// plan is the wanted state. Where that is the present state, it has the cluster's own object.
+type plan struct {
+	// networks has all networks that are in use or are the administrator's.
+	networks []*network
+	// unused are the operator's networks without NADs, as they are to stay until their last address is released.
+	unused []*network
+	// outcomes has an entry for each NAD.
+	outcomes []*outcome
+	// obsolete are the operator's templates that no NAD needs any more.
+	obsolete []*template
+}
+
+// outcome is what new pods of a NAD get.
+type outcome struct {
+	*nad
+	// template and network may be nil. If refusal is set, they are those of the previous version.
+	template *template
+	network  *network
+	// form is nil unless the operator converts the NAD's present version.
+	form    *convert.Definition
+	refusal error
+}
+
+// newPlan computes the wanted networks and templates from the present objects. It treats the NADs in blocked as refused.
+//
+// At first it assumes that every changed NAD gives up its previous version, so that NADs can exchange or divide their
+// ranges. A NAD that turns out to be refused keeps that version, and the others are placed again around it.
+func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error) *plan {
+	p := &placer{Settings: s, cluster: c, byName: map[string]*network{}, ownOf: map[string]*network{}}
+	yielding := c.yielding()
+	for _, n := range c.networks {
+		if yielding[n] {
+			continue
+		}
+		p.byName[n.Name] = n
+		for _, name := range listed(n) {
+			if isOwn(n) {
+				p.ownOf[name] = n
+			}
+		}
+	}
+	result := &plan{}
+	for _, nad := range c.nads {
+		// The output of kubectl ndev convert stays until its NAD changes, because that command had more input.
+		if t := c.templates[nad.key]; t != nil && !isLive(t) && digestOf(t) == nad.digest {
+			result.outcomes = append(result.outcomes, &outcome{nad: nad, template: t, network: p.byName[networkOf(t)]})
+		} else {
+			p.requests = append(p.requests, p.newRequest(nad, blocked[nad.key]))
+		}
+	}
+	for p.place(); p.holdPreviousVersions(); {
+		p.place()
+	}
+	p.complete(result)
+	for n := range yielding {
+		result.unused = append(result.unused, s.forNADs(n, nil))
+	}
+	return result
+}
+
+// yielding returns the operator's networks that give way to an overlapping one of the administrator, or to an older one
+// after their pools have turned out to be on one L2 segment. A network stays while it has addresses.
+func (c *cluster) yielding() map[*network]bool {
+	yielding := map[*network]bool{}
+	for _, newer := range c.networks {
+		if !isConflicting(newer) {
+			continue
+		}
+		for _, older := range c.networks {
+			loser := newer
+			if !isOwn(newer) {
+				loser = older
+			}
+			if older.OlderThan(newer) && isOwn(loser) && c.overlap(newer, older) && !c.hasAddresses(loser) {
+				yielding[loser] = true
+			}
+		}
+	}
+	return yielding
+}
+
+func (c *cluster) overlap(a, b *network) bool { return a.HasOverlap([]network{*b}, c.segments) }
+
+// request is a NAD that the operator has to convert.
+type request struct {
+	*nad
+	// invalid is the reason why it is refused whatever the other NADs ask for.
+	invalid error
+	// previous is the present template, if pods may go on using it.
+	previous *template
+	// current is the network that the NAD is on, or nil.
+	current *network
+	// hasChanged is false if the present template was converted from this version.
+	hasChanged bool
+	// least is the enforcement that a change must keep.
+	least enforcement
+	// holds is true if the placement must assume that pods go on using previous.
+	holds bool
+
+	// These are the result of the placement.
+	form    *convert.Definition
+	slot    *slot
+	refusal error
+}
+
+func (p *placer) newRequest(nad *nad, blocked error) *request {
+	t := p.templates[nad.key]
+	name := networkOf(t)
+	r := &request{nad: nad, invalid: nad.err, current: p.ownOf[nad.key.String()]}
+	switch {
+	case r.invalid != nil:
+	case t != nil && digestOf(t) == "":
+		r.invalid = errForeignTemplate
+	default:
+		r.invalid = blocked
+	}
+	r.hasChanged = !slices.ContainsFunc(nad.forms, func(d *convert.Definition) bool {
+		return digestOf(liveTemplate(d, name)) == digestOf(t)
+	})
+	// Tenants can write templates, so the network has to confirm what the template says.
+	n := p.byName[name]
+	if n != nil && (isOwn(n) && lists(n, nad.key) && isLive(t) || !isOwn(n) && selects(n, nad.namespaceLabels)) {
+		r.current = n
+		// BestEffort on the operator's network may be only the cluster's default.
+		if e := enforcementOf(&n.Spec); e == strict || !isOwn(n) {
+			r.least = e
+		}
+	}
+	if t != nil && (!isLive(t) || nad.mayUseClasses(t) && (name == "" || n != nil && r.current == n)) {
+		r.previous = t
+	}
+	r.holds = r.invalid != nil && r.needsCurrent()
+	return r
+}
+
+// needsCurrent reports whether the previous version uses the current network.
+func (r *request) needsCurrent() bool {
+	return r.current != nil && networkOf(r.previous) == r.current.Name && (isLive(r.previous) || !isOwn(r.current))
+}
+
+// holdPreviousVersions reports whether the last placement has refused a NAD whose network it had taken for free.
+func (p *placer) holdPreviousVersions() (again bool) {
+	for _, r := range p.requests {
+		if r.refusal != nil && !r.holds && r.needsCurrent() {
+			r.holds, again = true, true
+		}
+	}
+	return again
+}
+
+// complete adds the objects that follow from the placement.
+func (p *placer) complete(result *plan) {
+	users := map[*slot][]client.ObjectKey{}
+	for _, r := range p.requests {
+		if r.refusal != nil && r.needsCurrent() {
+			r.slot = p.slotOf[r.current]
+		}
+		users[r.slot] = append(users[r.slot], r.key)
+	}
+	for _, s := range p.slots {
+		if isOwn(s.wanted) {
+			s.wanted = p.forNADs(s.wanted, users[s])
+		}
+		if equality.Semantic.DeepEqual(s.wanted, s.present) {
+			s.wanted = s.present
+		}
+		if isOwn(s.wanted) && len(users[s]) == 0 {
+			result.unused = append(result.unused, s.wanted)
+		} else {
+			result.networks = append(result.networks, s.wanted)
+		}
+	}
+	needed := map[client.ObjectKey]bool{}
+	for _, r := range p.requests {
+		o, name := &outcome{nad: r.nad, template: r.previous, form: r.form, refusal: r.refusal}, ""
+		if r.slot != nil {
+			o.network, name = r.slot.wanted, r.slot.wanted.Name
+		}
+		if r.form != nil {
+			if o.template = liveTemplate(r.form, name); digestOf(o.template) == digestOf(p.templates[r.key]) {
+				o.template = p.templates[r.key]
+			}
+		}
+		result.outcomes, needed[r.key] = append(result.outcomes, o), o.template != nil
+	}
+	for key, t := range p.templates {
+		if isLive(t) && !needed[key] {
+			result.obsolete = append(result.obsolete, t)
+		}
+	}
+}
