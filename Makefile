@@ -28,6 +28,7 @@ NODES ?= 1
 FUZZTIME ?= 1m
 CRASH ?= 50x20
 STEPS ?= 1000000
+SEEDS ?= $(if $(SEED),1,200)
 BASE ?= origin/main
 SHARD ?= 1/1
 CHART := install/helm/cilium-network-driver
@@ -258,6 +259,12 @@ test-integration: $(LAB) ## Run the tests against a real kube-apiserver and etcd
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -count=1 -p 2 -run '^TestAPI' $(API)
 	cd tools && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../$(LAB) bin-dir) $(GOTEST) -count=1 -run '^TestAPI' ./chart
+
+.PHONY: test-model
+test-model: $(LAB) ## Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.
+	$(LAB) build --control-plane
+	NETWORKDRIVER_MODEL_SEEDS=$(SEEDS) NETWORKDRIVER_MODEL_SEED=$(SEED) NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) \
+		$(GOTEST) -count=1 -timeout 60m -run '^TestAPIModel$$' ./operator/internal/podnetworks
 
 # Cilium needs other versions of some libraries, so these two targets compile the Kubernetes packages a second time.
 .PHONY: lint-cilium
