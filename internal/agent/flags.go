@@ -39,6 +39,7 @@ type Config struct {
 	RefusedRuntimeHandlers    string
 	CiliumVLANBypass          bool
 	ClusterCIDRs              string
+	ReportUnenforcedPolicies  bool
 
 	AutoCreateCiliumNodeResource bool
 }

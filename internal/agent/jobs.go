@@ -159,7 +159,7 @@ func (s *session) watchQuarantine(ctx context.Context, _ cell.Health) error {
 // scanForDrift periodically compares the prepared devices with the kernel, from the moment that they are restored.
 func (s *session) scanForDrift(ctx context.Context, _ cell.Health) error {
 	_, restored := s.allocations.Initialized(s.db.ReadTxn())
-	s.Manager.Enable(allocation.StepRepair, allocation.StepPolicy)
+	s.Manager.Enable(allocation.StepRepair, allocation.StepPolicy, allocation.StepAudit)
 	for ok := wait(ctx, restored); ok; ok = pause.For(ctx, driftScanInterval) {
 		s.Manager.ScanForDrift(ctx)
 		rows, _ := s.Manager.Executor.Rows()

@@ -134,6 +134,10 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Leased: dhcp.Step{Servers: servers}, Events: a.events,
 	}
 	enforcer := &policy.Enforcer{Logger: log, API: a.policyAPI, Firewall: firewall.Kernel{}, Pod: guard.PolicyPod}
+	var audit func(*tables.DRAAllocation) tables.PolicyState
+	if a.Config.ReportUnenforcedPolicies {
+		enforcer.Audits, audit = true, enforcer.Audit
+	}
 	permit := func(ctx context.Context, row *tables.DRAAllocation) error {
 		if err := guard.Permit(ctx, row); err != nil {
 			return err
@@ -144,7 +148,8 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Config: a.Config,
 		DriverName: driver, BootID: a.bootID,
 		Node: executor.Dependencies{
-			Links: host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
+			AuditPolicy: audit,
+			Links:       host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
 			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
 			AddressSteps: []executor.AddressStep{preventer}, Policies: enforcer, EarlyGate: gate, Restarts: guard.Restarts,
 			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events},

@@ -4,6 +4,7 @@
 // Package netpolicy defines what MultiNetworkPolicies mean, for the agent, the operator and kubectl ndev.
 //
 //	Parse        reads one policy
+//	Attachments  decides which networks a policy names
 //	NewScope     collects the policies of one namespace for one network, and applies the limits
 //	Scope.Peers  resolves their selectors to addresses; the operator stores the result in peer sets
 //	Scope.Rules  computes what one pod may do; the agent installs the result
@@ -46,11 +47,14 @@ const ForAnnotation = "k8s.v1.cni.cncf.io/policy-for"
 const (
 	ConditionPolicyEnforced = "PolicyEnforced"
 
-	ReasonEnforced      = "Enforced"
-	ReasonBypassable    = "Bypassable"
-	ReasonPolicyRefused = "PolicyRefused"
-	ReasonAddressHeld   = "AddressHeld"
-	ReasonRulesOutdated = "RulesOutdated"
+	ReasonEnforced          = "Enforced"
+	ReasonBypassable        = "Bypassable"
+	ReasonPolicyRefused     = "PolicyRefused"
+	ReasonAddressHeld       = "AddressHeld"
+	ReasonRulesOutdated     = "RulesOutdated"
+	ReasonNotEnforced       = "NotEnforced"
+	ReasonBridgeNotFiltered = "BridgeNotFiltered"
+	ReasonBridgeBlocked     = "BridgeBlocked"
 )
 
 // Direction is the direction of a connection, as seen from the selected pod.
@@ -73,6 +77,8 @@ type Policy struct {
 	// Invalid is the reason why the policy allows nothing, or nil.
 	Invalid error
 
+	// forKey identifies the entries of For.
+	forKey   string
 	pods     labels.Selector
 	isolates [Directions]bool
 	rules    [Directions][]rule
@@ -101,6 +107,7 @@ func Parse(object *unstructured.Unstructured) *Policy {
 		For:  strings.Fields(strings.ReplaceAll(object.GetAnnotations()[ForAnnotation], ",", " ")),
 		pods: labels.Everything(), isolates: [Directions]bool{true, true}, size: 1,
 	}
+	p.forKey = digest(fmt.Sprintf("%q", slices.Compact(slices.Sorted(slices.Values(p.For)))))
 	var spec networkingv1.NetworkPolicySpec
 	raw, err := json.Marshal(object.Object["spec"])
 	if err == nil {
@@ -158,6 +165,9 @@ func (p *Policy) addRule(d Direction, field string, peers []networkingv1.Network
 		parsed, err := parsePeer(written)
 		if err != nil {
 			return fmt.Errorf("%s[%d]: %w", field, i, err)
+		}
+		if s := parsed.selector; s != nil {
+			s.remoteKey = digest(s.key + p.forKey)
 		}
 		r.peers = append(r.peers, parsed)
 	}
@@ -239,24 +249,6 @@ func ParseProtocol(text string) (corev1.Protocol, error) {
 		return protocol, nil
 	}
 	return "", fmt.Errorf("%.64q is not TCP, UDP or SCTP", text)
-}
-
-// Attachment returns the namespace/name of the NetworkAttachmentDefinition that an entry of For can mean.
-func (p *Policy) Attachment(entry string) string {
-	if strings.Contains(entry, "/") {
-		return entry
-	}
-	return p.Namespace + "/" + entry
-}
-
-// Means reports whether an entry of For names the network, or one of the attachments that the network replaces.
-func (p *Policy) Means(entry, network string, attachments []string) bool {
-	return entry == network || slices.Contains(attachments, p.Attachment(entry))
-}
-
-// IsFor reports whether the policy applies to the network.
-func (p *Policy) IsFor(network string, attachments []string) bool {
-	return slices.ContainsFunc(p.For, func(entry string) bool { return p.Means(entry, network, attachments) })
 }
 
 // Selects reports whether the policy selects a pod of its own namespace.

@@ -68,22 +68,59 @@ func TestInvalidPolicyLeavesOthersAlone(t *testing.T) {
 }
 
 func TestPolicyFor(t *testing.T) {
+	attachments := netpolicy.Attachments{}
+	attachments.Add("blue", "x/own", "default/shared")
+	attachments.Add("red", "y/blue")
 	for annotation, want := range map[string]bool{
 		"blue": true, "red, blue": true, "own": true, "x/own": true, "default/shared,": true,
 		"": false, "shared": false, "default/own": false, "default/blue": false,
 	} {
 		p := netpolicy.Parse(policytest.Object(t, "x", "p", annotation, ""))
-		require.Equal(t, want, p.IsFor("blue", []string{"x/own", "default/shared"}), annotation)
+		require.Equal(t, want, attachments.IsFor(p, "blue"), annotation)
+	}
+	p := netpolicy.Parse(policytest.Object(t, "y", "p", "blue", ""))
+	require.Equal(t, []string{"red"}, attachments.Networks(p, "blue"), "a listed definition hides a network's name")
+}
+
+func TestGap(t *testing.T) {
+	pod := netpolicy.Pod{Networks: `[{"name": "a"}, {"name": "b", "namespace": "y", "interface": "bond0"}]`}
+	require.Equal(t, "x/a", pod.Attachment("x", "net1", ""))
+	require.Equal(t, "y/b", pod.Attachment("x", "net1", "bond0"))
+	require.Empty(t, pod.Attachment("x", "net3", ""))
+	attachments := netpolicy.Attachments{"x/listed": {"blue"}}
+	for _, c := range []struct {
+		names, spec string
+		device      netpolicy.Device
+		want        string
+	}{
+		{"blue", "", netpolicy.Device{Network: "blue", Enforcing: true}, ""},
+		{"red", "", netpolicy.Device{Network: "blue"}, ""},
+		{"red", "", netpolicy.Device{}, ""},
+		{"blue", "podSelector: {matchLabels: {a: b}}", netpolicy.Device{Network: "blue"}, ""},
+		{"a,blue", "", netpolicy.Device{Network: "blue", Enforcing: true, Attachment: "x/a"}, ""},
+		{"blue", "", netpolicy.Device{Network: "blue"}, "joined network blue while that had no spec.policy: recreate"},
+		{"listed", "", netpolicy.Device{Network: "blue"}, "joined network blue"},
+		{"a", "", netpolicy.Device{Attachment: "x/a"}, "x/a had no network"},
+		{"a", "", netpolicy.Device{Network: "blue", Attachment: "x/a"}, "attachments, and then recreate the pod$"},
+		{"x/a", "", netpolicy.Device{Network: "blue", Enforcing: true, Attachment: "x/a"}, "spec.policy.attachments$"},
+	} {
+		p := netpolicy.Parse(policytest.Object(t, "x", "p", c.names, c.spec))
+		if err := attachments.Gap([]*netpolicy.Policy{p}, pod, c.device); c.want == "" {
+			require.NoError(t, err, c)
+		} else {
+			require.Regexp(t, c.want, err, c)
+		}
 	}
 }
 
 // Agents and operators of different releases meet during an upgrade.
 func TestStoredNamesStay(t *testing.T) {
 	peers, err := scopeOf(t, "ingress: [{from: [{podSelector: {matchLabels: {a: b}}, namespaceSelector: {}}]}]").
-		Peers([]netpolicy.Namespace{{Pods: map[netip.Addr]netpolicy.Pod{
+		Peers(map[string]netpolicy.Network{"blue": {Namespaces: []netpolicy.Namespace{{Pods: map[netip.Addr]netpolicy.Pod{
 			netip.MustParseAddr("192.0.2.1"): {Labels: map[string]string{"a": "b"}},
-		}}})
+		}}}}})
 	require.NoError(t, err)
 	require.Equal(t, []string{"741d30be31c16691"}, peers[0].Selectors)
+	require.Equal(t, "blue.x.attachments", netpolicy.AttachmentSetName("blue", "x"))
 	require.Equal(t, "blue.owners-37", netpolicy.OwnerSetName("blue", "192.0.2.1"))
 }

@@ -10,6 +10,10 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/kubevirt"
+	"github.com/cilium/networkdriver/internal/multus"
 )
 
 // AnyProtocol in a [PortRange] matches all IP packets.
@@ -61,11 +65,15 @@ func (n NamedPorts) resolve(keys []string) (ports []PortRange) {
 type Pod struct {
 	Labels labels.Set
 	Ports  NamedPorts
+	// Networks is the annotation from which the pod got its claims, if any.
+	Networks string
+	// VM identifies the virtual machine that the pod runs, if any.
+	VM types.UID
 }
 
 // PodOf describes a pod. As for a Service, the first port of a name counts, and sidecars come last.
 func PodOf(pod *corev1.Pod) Pod {
-	p := Pod{Labels: pod.Labels}
+	p := Pod{Labels: pod.Labels, Networks: multus.AdmittedNetworks(pod.Annotations), VM: kubevirt.Of(pod).UID}
 	for i, c := range slices.Concat(pod.Spec.Containers, pod.Spec.InitContainers) {
 		sidecar := c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
 		for _, port := range c.Ports {

@@ -143,8 +143,12 @@ func (c *compiler) allow(peers []peer, ports []PortRange) {
 	for _, peer := range peers {
 		if peer.block != nil {
 			c.grants = append(c.grants, &grant{peer.block.Ranges(), slices.Clone(ports)})
-		} else if g := c.bySelector[peer.selector.key]; g != nil {
-			g.ports = append(g.ports, ports...)
+			continue
+		}
+		for _, key := range []string{peer.selector.key, peer.selector.remoteKey} {
+			if g := c.bySelector[key]; g != nil {
+				g.ports = append(g.ports, ports...)
+			}
 		}
 	}
 }
@@ -159,7 +163,7 @@ func (c *compiler) allowNamed(r rule) {
 			if p.block != nil {
 				return p.block.ContainsRange(d.ranges[0])
 			}
-			return slices.Contains(d.Selectors, p.selector.key)
+			return slices.Contains(d.Selectors, p.selector.key) || slices.Contains(d.Selectors, p.selector.remoteKey)
 		}) {
 			d.ports = mergePorts(append(d.ports, NamedPorts(d.Ports).resolve(r.named)...))
 		}

@@ -6,10 +6,8 @@ package netpolicy
 import (
 	"cmp"
 	"crypto/sha256"
+	"errors"
 	"fmt"
-	"hash/crc32"
-	"maps"
-	"net/netip"
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -33,6 +31,8 @@ type selector struct {
 	// key identifies the selector in peer sets. It depends only on the selector, so an agent never combines a changed
 	// policy with the addresses of its former version. Agents and operators of all releases must agree on it.
 	key string
+	// remoteKey replaces key for addresses on the policy's other networks, so it also depends on [Policy.For].
+	remoteKey string
 	// namespaces is nil for the policy's own namespace.
 	namespaces, pods labels.Selector
 }
@@ -49,9 +49,11 @@ func parseSelector(namespaces, pods *metav1.LabelSelector) (s *selector, err err
 		}
 		text += canonical(s.namespaces)
 	}
-	s.key = fmt.Sprintf("%.8x", sha256.Sum256([]byte(text)))
+	s.key = digest(text)
 	return s, nil
 }
+
+func digest(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
 
 // canonical differs from String in that it also orders several requirements for one label.
 func canonical(s labels.Selector) string {
@@ -71,21 +73,21 @@ type Scope struct {
 	// Refused is the reason why none of the policies allows anything, or nil.
 	Refused error
 
-	selectors map[string]*selector
+	network     string
+	attachments Attachments
+	selectors   map[string]*selector
 	// named has the port names of egress rules. A value is true if the name applies to pods that no selector matches.
 	named map[string]bool
 }
 
 // NewScope picks the policies for a network from those of one namespace.
-func NewScope(policies []*Policy, network string, attachments []string) Scope {
-	return scopeOf(slices.DeleteFunc(slices.Clone(policies), func(p *Policy) bool {
-		return !p.IsFor(network, attachments)
-	}))
-}
-
-func scopeOf(policies []*Policy) Scope {
+func NewScope(policies []*Policy, network string, attachments Attachments) Scope {
+	policies = slices.DeleteFunc(slices.Clone(policies), func(p *Policy) bool { return !attachments.IsFor(p, network) })
 	slices.SortFunc(policies, func(a, b *Policy) int { return cmp.Compare(a.Name, b.Name) })
-	s := Scope{Policies: policies, selectors: map[string]*selector{}, named: map[string]bool{}}
+	s := Scope{
+		Policies: policies, network: network, attachments: attachments,
+		selectors: map[string]*selector{}, named: map[string]bool{},
+	}
 	size := 0
 	for _, p := range policies {
 		size += p.size
@@ -102,11 +104,16 @@ func scopeOf(policies []*Policy) Scope {
 			}
 		}
 	}
-	if len(s.selectors) > MaxSelectors {
-		s.Refused = fmt.Errorf("the namespace's policies have %d distinct peer selectors, at most %d are allowed: "+
-			"give the peers a common label", len(s.selectors), MaxSelectors)
-	}
+	s.Refused = checkSelectors(s.selectors)
 	return s
+}
+
+func checkSelectors(selectors map[string]*selector) error {
+	if len(selectors) <= MaxSelectors {
+		return nil
+	}
+	return fmt.Errorf("the namespace's policies have %d distinct peer selectors, at most %d are allowed: "+
+		"give the peers a common label", len(selectors), MaxSelectors)
 }
 
 func (s Scope) collect(d Direction, r rule) {
@@ -122,92 +129,30 @@ func (s Scope) collect(d Direction, r rule) {
 	}
 }
 
-// Namespace holds one namespace's addresses on a network.
-type Namespace struct {
-	Name   string
-	Labels labels.Set
-	Pods   map[netip.Addr]Pod
-}
-
-// Peers returns the addresses that the policies refer to, sorted. An error refuses the whole scope.
-func (s Scope) Peers(namespaces []Namespace) ([]v2alpha1.PolicyPeer, error) {
-	if s.Refused != nil {
-		return nil, s.Refused
-	}
-	var peers []v2alpha1.PolicyPeer
-	keys, matches := slices.Sorted(maps.Keys(s.selectors)), 0
-	for _, namespace := range namespaces {
-		var selectors []*selector
-		for _, key := range keys {
-			sel := s.selectors[key]
-			if sel.namespaces == nil && namespace.Name == s.Policies[0].Namespace ||
-				sel.namespaces != nil && sel.namespaces.Matches(namespace.Labels) {
-				selectors = append(selectors, sel)
-			}
-		}
-		if len(selectors) == 0 && len(s.named) == 0 {
-			continue
-		}
-		for addr, pod := range namespace.Pods {
-			peer := s.match(pod, selectors)
-			if n := len(peer.Selectors) + len(peer.Ports); n > 0 {
-				peer.Address = addr.String()
-				peers, matches = append(peers, peer), matches+n
-			}
-			if matches > MaxMatches {
-				return nil, fmt.Errorf("the selectors and port names of the namespace's policies match more than %d "+
-					"addresses in total: narrow them, or use ipBlock", MaxMatches)
-			}
-		}
-	}
-	slices.SortFunc(peers, func(a, b v2alpha1.PolicyPeer) int { return cmp.Compare(a.Address, b.Address) })
-	return peers, nil
-}
-
-func (s Scope) match(pod Pod, selectors []*selector) (peer v2alpha1.PolicyPeer) {
-	for _, sel := range selectors {
-		if sel.pods.Matches(pod.Labels) {
-			peer.Selectors = append(peer.Selectors, sel.key)
-		}
-	}
-	for key, number := range pod.Ports {
-		if anyPod, used := s.named[key]; anyPod || used && len(peer.Selectors) > 0 {
-			if peer.Ports == nil {
-				peer.Ports = NamedPorts{}
-			}
-			peer.Ports[key] = number
-		}
-	}
-	return peer
-}
-
 // Each returns a scope for each policy, to find out which of them decides.
 func (s Scope) Each() []Scope {
 	each := make([]Scope, len(s.Policies))
 	for i, p := range s.Policies {
-		each[i] = scopeOf([]*Policy{p})
+		each[i] = NewScope([]*Policy{p}, s.network, s.attachments)
 		each[i].Refused = s.Refused
 	}
 	return each
 }
 
+// SelectsPeers reports whether the policy has a peer selector in the direction.
+func (p *Policy) SelectsPeers(d Direction) bool {
+	return p.hasSelector(d, func(*selector) bool { return true })
+}
+
 // ReadsNamespaceLabels reports whether the labels of a peer's namespace can matter in the direction.
 func (p *Policy) ReadsNamespaceLabels(d Direction) bool {
+	return p.hasSelector(d, func(s *selector) bool { return s.namespaces != nil && !s.namespaces.Empty() })
+}
+
+func (p *Policy) hasSelector(d Direction, test func(*selector) bool) bool {
 	return slices.ContainsFunc(p.rules[d], func(r rule) bool {
-		return slices.ContainsFunc(r.peers, func(p peer) bool {
-			return p.selector != nil && p.selector.namespaces != nil && !p.selector.namespaces.Empty()
-		})
+		return slices.ContainsFunc(r.peers, func(p peer) bool { return p.selector != nil && test(p.selector) })
 	})
-}
-
-// PeerSetName names the object that lists an address for a namespace. Shards keep each write small.
-func PeerSetName(network, namespace, address string) string {
-	return fmt.Sprintf("%s.%s.%x", network, namespace, crc32.ChecksumIEEE([]byte(address))%16)
-}
-
-// OwnerSetName names the object that records the pod of an address while any peer set lists that address.
-func OwnerSetName(network, address string) string {
-	return fmt.Sprintf("%s.owners-%02x", network, crc32.ChecksumIEEE([]byte(address))%256)
 }
 
 // CheckStrict returns an error if a pod has a way around the rules that the network does not tolerate.
@@ -218,3 +163,6 @@ func CheckStrict(network string, enforcement *v2alpha1.PolicyEnforcement, bypass
 	return fmt.Errorf("network %s refuses pods that can bypass its policies, and %s, or set the network's "+
 		"spec.policy.mode to %s", network, bypass, v2alpha1.PolicyBestEffort)
 }
+
+// ErrOpenGuest refuses the pod of a virtual machine on a Strict network.
+var ErrOpenGuest = errors.New("the frames of the pod's virtual machine cannot be filtered")

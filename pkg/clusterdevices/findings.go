@@ -38,7 +38,7 @@ const (
 	seeNoDevices   = "troubleshoot.md#no-devices-in-the-slices"
 	seeCondition   = "troubleshoot.md#by-condition"
 	seeAgent       = "troubleshoot.md#agent-is-not-ready"
-	seePolicy      = "network-policy.md#failures-and-limits"
+	seePolicy      = "network-policy.md#check-the-result"
 	seeGate        = "troubleshoot.md#the-container-gate"
 	seeHealth      = "troubleshoot.md#a-device-is-unhealthy"
 	seeTerminating = "troubleshoot.md#pod-stays-in-terminating"

@@ -85,7 +85,7 @@ func (a *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	refuse := func(err *apierrors.StatusError) { answer(int(err.ErrStatus.Code), err.Status()) }
-	if a.denied[resource] {
+	if a.denied[resource] || namespace == "" && a.denied[resource+" in all namespaces"] {
 		refuse(apierrors.NewForbidden(schema.GroupResource{Resource: resource}, "", errors.New("the user may not")))
 		return
 	}

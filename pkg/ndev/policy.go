@@ -4,6 +4,7 @@
 package ndev
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -24,9 +25,13 @@ func policyCommand(config *genericclioptions.ConfigFlags, print *printing) *cobr
 	return &cobra.Command{
 		Use:   "policy FROM TO PORT[/PROTOCOL]",
 		Short: "Explain whether network policy lets one pod connect to another",
-		Long: `Evaluates the MultiNetworkPolicies of both ends for each network and IP family that they share. FROM and TO
-are [NAMESPACE/]POD, or the address of a host outside the cluster. The command sends no packet. What you may not read is
-reported as unknown. The exit status is 0 if at least one path is allowed.`,
+		Long: `Evaluates the MultiNetworkPolicies of both ends, for each network and IP family that they share. If they share no
+network, it evaluates all pairs of their addresses. The command sends no packet, and does not check that there is a route.
+
+FROM and TO are [NAMESPACE/]POD or an IP address. An address stands for the pod that has it, or else for a host outside
+the cluster. PORT is a number or the name of a port of TO. PROTOCOL is TCP, UDP or SCTP, and the default is TCP.
+
+What you may not read is reported as unknown. The exit status is 0 if at least one path is allowed.`,
 		Example: `  kubectl ndev policy team-a/app team-b/db 5432
   kubectl ndev policy app 192.0.2.53 53/UDP -o json`,
 		Args: cobra.ExactArgs(3),
@@ -79,9 +84,20 @@ func (p *printing) policyPaths(w io.Writer, paths []reach.Path) error {
 		}
 		return clusterdevices.Safe(text)
 	}
+	end := func(address, pod string) string {
+		if pod == "" {
+			return address
+		}
+		return address + " (" + pod + ")"
+	}
 	for _, path := range paths {
-		if _, err := fmt.Fprintf(w, "%s -> %s on network %s: %s\n  egress   %s\n  ingress  %s\n", path.From, path.To,
-			clusterdevices.Safe(path.Network), path.Verdict, describe(path.Egress), describe(path.Ingress)); err != nil {
+		where := "on network " + cmp.Or(path.Network, "<none>")
+		if path.ToNetwork != "" {
+			where = "from network " + cmp.Or(path.Network, "<none>") + " to network " + path.ToNetwork
+		}
+		title := end(path.From, path.FromPod) + " -> " + end(path.To, path.ToPod) + " " + where
+		if _, err := fmt.Fprintf(w, "%s: %s\n  egress   %s\n  ingress  %s\n", clusterdevices.Safe(title), path.Verdict,
+			describe(path.Egress), describe(path.Ingress)); err != nil {
 			return err
 		}
 	}

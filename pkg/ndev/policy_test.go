@@ -4,6 +4,7 @@
 package ndev
 
 import (
+	"cmp"
 	"os"
 	"testing"
 
@@ -20,7 +21,7 @@ import (
 	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
 )
 
-func TestPolicyCommand(t *testing.T) {
+func policyCluster(t *testing.T) *fakeAPI {
 	api := newFakeAPI(t, os.DevNull)
 	add := func(resource, kind string, object runtime.Object) {
 		content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
@@ -28,7 +29,8 @@ func TestPolicyCommand(t *testing.T) {
 		content["apiVersion"], content["kind"] = "v1", kind
 		api.objects[resource] = append(api.objects[resource], &unstructured.Unstructured{Object: content})
 	}
-	for name, address := range map[string]string{"app": "192.0.2.1/24", "db": "192.0.2.2/24"} {
+	for name, address := range map[string]string{"app": "192.0.2.1/24", "db": "192.0.2.2/24", "far": "192.0.2.3/24"} {
+		network := cmp.Or(map[string]string{"far": "green"}[name], "blue")
 		meta := metav1.ObjectMeta{Name: name, UID: kubetypes.UID(name), Labels: map[string]string{"team": name}}
 		add("namespaces", "Namespace", &corev1.Namespace{ObjectMeta: meta})
 		meta.Namespace = name
@@ -37,23 +39,40 @@ func TestPolicyCommand(t *testing.T) {
 		add("pods", "Pod", pod)
 		add("resourceclaims", "ResourceClaim", &resourceapi.ResourceClaim{ObjectMeta: meta,
 			Status: claimtest.Status(t, pod, claimtest.Device{
-				Request: "net", Network: "blue", Interface: "net1", Allocated: []string{address},
+				Request: "net", Network: network, Interface: "net1", Allocated: []string{address},
 				Policy: &v2alpha1.PolicyEnforcement{},
 			})})
 	}
+	red := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "red"}}
+	red.Spec.Policy = &v2alpha1.PolicyEnforcement{Attachments: []string{"far/green"}}
+	add(v2alpha1.NetworkResource, v2alpha1.NetworkKind, red)
 	api.objects["multi-networkpolicies"] = []*unstructured.Unstructured{
+		policytest.Object(t, "db", "wide", "blue,green", "ingress: [{ports: [{port: 81}], from: [{namespaceSelector: {}}]}]"),
+		policytest.Object(t, "far", "shadowed", "green", ""),
 		policytest.Object(t, "db", "closed", "blue", "policyTypes: [Ingress, Egress]"),
 		policytest.Object(t, "db", "other", "red", "ingress: [{}]"),
 		policytest.Object(t, "db", "sql", "blue", "ingress: [{ports: [{port: sql}], "+
 			"from: [{namespaceSelector: {matchLabels: {team: app}}}, {ipBlock: {cidr: 10.0.0.0/8}}]}]"),
 	}
+	return api
+}
+
+func TestPolicyCommand(t *testing.T) {
+	api := policyCluster(t)
 	for _, c := range []struct {
 		from, to, port, denied, want string
 		allowed                      bool
 	}{
-		{"app/app", "db/db", "sql", "", "192.0.2.1 -> 192.0.2.2 on network blue: allowed\n" +
+		{"app/app", "db/db", "sql", "", "192.0.2.1 (app/app) -> 192.0.2.2 (db/db) on network blue: allowed\n" +
 			"  egress   allowed: no policy isolates the pod\n  ingress  allowed: a rule matches (db/sql)\n", true},
-		{"app/app", "db/db", "5432/udp", "", "no rule matches (db/closed, db/sql)", false},
+		{"app/app", "db/db", "5432/udp", "", "no rule matches (db/closed, db/sql, db/wide)", false},
+		{"app/app", "192.0.2.2", "80", "", "192.0.2.2 (db/db) on network blue: denied", false},
+		{"192.0.2.1", "192.0.2.2", "sql", "", "a rule matches (db/sql)", true},
+		{"app/app", "192.0.2.9", "80", "", "no pod has the address", true},
+		{"far/far", "db/db", "81", "", "from network green to network blue: allowed", true},
+		{"far/far", "db/db", "5432", "", "from network green to network blue: denied", false},
+		{"app/app", "far/far", "80", "", "ingress  allowed: no policy isolates the pod", true},
+		{"app/app", "far/far", "80", v2alpha1.NetworkResource, "as far as the pods' claims show", false},
 		{"db/db", "app/app", "80", "", "egress   denied", false},
 		{"db/db", "app/app", "80", "", "network policy denies the connection", false},
 		{"app/app", "db/db", "5432", "namespaces", "no path is known to be allowed", false},
@@ -72,4 +91,15 @@ func TestPolicyCommand(t *testing.T) {
 	stdout, _, err := api.run("policy", "app", "db/db", "sql", "-n", "app", "-o", "jsonpath={.paths[0].ingress.policies}")
 	require.NoError(t, err)
 	require.JSONEq(t, `["db/sql"]`, stdout)
+}
+
+func TestPolicyCommandWithinOneNamespace(t *testing.T) {
+	api := policyCluster(t)
+	api.denied = map[string]bool{"resourceclaims in all namespaces": true}
+	stdout, _, err := api.run("policy", "app/app", "192.0.2.2", "80")
+	require.ErrorContains(t, err, "no path is known to be allowed")
+	require.Contains(t, stdout, "the address may belong to a pod")
+	stdout, _, err = api.run("policy", "db/db", "192.0.2.2", "80")
+	require.NoError(t, err)
+	require.Contains(t, stdout, "a pod can always reach itself")
 }

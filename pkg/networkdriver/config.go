@@ -29,6 +29,7 @@ type Config struct {
 	RefusedRuntimeHandlers    string
 	CiliumVLANBypass          bool
 	ClusterCIDRs              string
+	ReportUnenforcedPolicies  bool
 
 	AutoCreateCiliumNodeResource bool
 }
@@ -50,6 +51,7 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.String("refused-runtime-handlers", c.RefusedRuntimeHandlers, "Comma-separated shell patterns of the runtime handlers whose pods get no devices, because they do not use the pod's network namespace")
 	flags.Bool("cilium-vlan-bypass", c.CiliumVLANBypass, "Do not report VLANFiltered on macvlan and ipvlan parents; set this if Cilium passes all VLANs")
 	flags.String("cluster-cidrs", c.ClusterCIDRs, "Comma-separated node, pod and Service ranges, which stay reachable by eth0 in a pod with a preferred route")
+	flags.Bool("report-unenforced-policies", c.ReportUnenforcedPolicies, "Report in a claim if a MultiNetworkPolicy selects its pod on a network that does not enforce it")
 	flags.Bool("allow-shared-rdma", c.AllowSharedRDMA, "Give NICs' RDMA devices to pods although the kernel shares them among network namespaces; for pods that trust each other")
 	flags.String("renew-interfaces", c.RenewInterfaces, "When to rebind the driver of a released VF or physical NIC, to delete links that a pod stacked on it: auto (after pods with NET_ADMIN), always or never")
 	flags.Bool("auto-create-cilium-node-resource", c.AutoCreateCiliumNodeResource, "Create the node's CiliumNode and copy the Node's labels to it; disable if Cilium is installed")

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
@@ -20,15 +21,23 @@ import (
 // Addresses on the network of examples/network-policy.yaml.
 const dbAddress, appAddress, strangerAddress, lateAddress = "10.77.51.1", "10.77.51.2", "10.77.51.3", "10.77.51.4"
 
-// TestLongPolicyOnNode runs the packet tests that need SCTP, bonds or VRFs.
+// TestLongPolicyOnNode runs the packet tests that need SCTP, bonds, VRFs or connection tracking for bridges.
 func TestLongPolicyOnNode(t *testing.T) {
 	needsLab(t)
 	n := cluster.Nodes()[0]
-	_, err := n.Run(t.Context(), "modprobe bonding max_bonds=0")
+	_, err := n.Run(t.Context(), "modprobe bonding max_bonds=0 && modprobe br_netfilter")
 	require.NoError(t, err)
-	output, status := runOnNode(t, n, "internal/kernel/firewall", "-test.v -test.run='TestLabStacks|TestOtherPaths'")
-	require.Zero(t, status, "%s", output)
+	defer func() {
+		_, err := n.Run(t.Context(), "modprobe -r br_netfilter")
+		assert.NoError(t, err)
+	}()
+	const tests = "TestLabStacks|TestOtherPaths|TestBridgedGuest|TestGuestFrames|TestOnePortAtBothEnds|TestRandomPolicies"
+	output, status := runOnNode(t, n, "internal/kernel/firewall",
+		"-test.v -test.run='"+tests+"' -seeds=6 -test.bench=Throughput -test.benchtime=600x")
+	t.Log(output)
+	require.Zero(t, status)
 	require.Contains(t, output, "--- PASS: TestLabStacks")
+	require.NotRegexp(t, "--- SKIP|the kernel has no|the kernel cannot", output)
 }
 
 // TestLongPolicy enforces the manual's example between VFs on two nodes.

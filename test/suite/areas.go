@@ -194,7 +194,7 @@ var areas = []area{
 	{name: "long-pod-interface", tier: long, likeMain: true, tests: []string{"TestLongPodInterface"}},
 	{name: "long-waiting", tier: long, likeMain: true, tests: []string{"TestLongWaitingPods"}},
 	{
-		name: "policy", tier: long, tests: []string{"TestLongPolicy", "TestLongPolicyOnNode"},
+		name: "policy", tier: long, tests: []string{"TestLongPolicy", "TestLongPolicyOnNode", "TestLongPolicyCases"},
 		paths: []string{agent + "policy/", "internal/netpolicy/", "internal/kernel/firewall/", "operator/internal/policies/"},
 	},
 	{name: "long-resize", tier: long, likeMain: true, tests: []string{"TestLongResize"}},

@@ -51,6 +51,8 @@ const (
 	StepReleaseOrphan
 	// StepRecheck tries again to restore a quarantined device.
 	StepRecheck
+	// StepAudit reports the policies that select a pod but that the networks of its devices do not enforce.
+	StepAudit
 	// StepFailOver moves a bond's traffic off its failed members, and back to those that work again.
 	StepFailOver
 	// StepPolicy brings the rules of an interface in line with its network policies.
@@ -77,6 +79,7 @@ var policies = [numSteps]struct {
 	StepReassign:      {"reassign", time.Second, 2 * time.Second, 10 * time.Second},
 	StepReleaseOrphan: {"release-orphan", 30 * time.Second, time.Minute, 10 * time.Minute},
 	StepRecheck:       {"recheck", 10 * time.Second, 20 * time.Second, 10 * time.Minute},
+	StepAudit:         {"audit", 0, 100 * time.Millisecond, 2 * time.Second},
 	StepFailOver:      {"fail-over", 0, time.Second, 10 * time.Second},
 	StepPolicy:        {"policy", 0, 100 * time.Millisecond, 2 * time.Second},
 	StepLease:         {"lease", 0, 2 * time.Second, 30 * time.Second},
@@ -120,6 +123,8 @@ type claimState struct {
 	podInterface interfaceState
 	// policyOutdated is true if the rules of that interface may differ from its network policies.
 	policyOutdated bool
+	// auditOutdated is true if the rows report other unenforced policies than there are.
+	auditOutdated bool
 }
 
 func (c claimState) phase() Phase {
@@ -178,6 +183,7 @@ func decide(c claimState, seen observed) decision {
 		StepReassign:      outOfPod || c.mustReprepare(),
 		StepReleaseOrphan: phase == PhasePrepared,
 		StepRecheck:       phase == PhaseQuarantined,
+		StepAudit:         c.auditOutdated,
 		StepFailOver:      config.Bond != nil,
 		StepPolicy:        c.policyOutdated && c.podInterface.Members != nil,
 		StepLease:         config.UsesDHCP(),

@@ -40,7 +40,11 @@ type fixture struct {
 
 func newFixture(t testing.TB, devices ...string) *fixture {
 	t.Helper()
-	node, log := claimtest.NewNode(t, devices...), slog.New(slog.DiscardHandler)
+	return fixtureOn(claimtest.NewNode(t, devices...))
+}
+
+func fixtureOn(node *claimtest.Node) *fixture {
+	log := slog.New(slog.DiscardHandler)
 	exec, checker := node.NewComponents(log)
 	return &fixture{Node: node, Manager: New(Params{
 		Logger: log, Executor: exec, Admission: checker, Metrics: NewMetrics(),

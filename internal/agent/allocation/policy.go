@@ -7,7 +7,7 @@ package allocation
 func (m *Manager) PolicyChanged(namespace string) {
 	rows, _ := m.Executor.Rows()
 	for _, row := range rows {
-		if row.ClaimNamespace == namespace && row.Enforcement() != nil {
+		if row.ClaimNamespace == namespace && m.Executor.FollowsPolicy(row) {
 			for _, key := range keysOf(row, rows) {
 				m.enqueue(key, nil)
 			}

@@ -28,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -42,11 +43,24 @@ type policyFixture struct {
 	namespace, bypass string
 	generation        atomic.Uint32
 	tables            sync.Map
+	// pod is returned for all pods, with a label. bridged has the last table of the bridge family.
+	pod     netpolicy.Pod
+	bridged atomic.Pointer[firewall.Table]
+	// kernel guards the error of each layer, and whether all links are ports of a bridge.
+	kernel sync.Mutex
+	lacks  map[firewall.Layer]error
+	isPort bool
 }
 
-func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) {
+func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) { auditedTest(t, false, test) }
+
+func auditedTest(t *testing.T, audits bool, test func(*testing.T, *policyFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &policyFixture{fixture: newFixture(t), namespace: newClaim("a").Namespace}
+		f, node := &policyFixture{namespace: newClaim("a").Namespace}, claimtest.NewNode(t)
+		if audits {
+			node.AuditPolicy = func(row *tables.DRAAllocation) tables.PolicyState { return f.enforcer.Audit(row) }
+		}
+		f.fixture, node.Host.IfIndex = fixtureOn(node), 7
 		f.AddDevice(&claimtest.Device{Name: "a", Kernel: "eth1"})
 		f.AddDevice(&claimtest.Device{Name: "b", Kernel: "eth2"})
 		f.api = fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
@@ -55,9 +69,11 @@ func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) {
 		f.api.PrependReactor("get", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return f.apiDown.Load(), nil, errors.New("connection refused")
 		})
-		f.enforcer = &policy.Enforcer{Logger: f.Logger, API: f.api, Firewall: f, Changed: f.PolicyChanged,
+		f.enforcer = &policy.Enforcer{Logger: f.Logger, API: f.api, Firewall: f, Changed: f.PolicyChanged, Audits: audits,
 			Pod: func(uid kubetypes.UID) (netpolicy.Pod, string, bool) {
-				return netpolicy.Pod{Labels: map[string]string{"pod": string(uid[len(uid)-1:])}}, f.bypass, true
+				pod := f.pod
+				pod.Labels = map[string]string{"pod": string(uid[len(uid)-1:])}
+				return pod, f.bypass, true
 			}}
 		t.Cleanup(func() { synctest.Wait(); f.enforcer.Close() })
 		f.Dependencies.Policies, f.Admission.Permit = f.enforcer, f.enforcer.Permit
@@ -65,7 +81,7 @@ func policyTest(t *testing.T, test func(*testing.T, *policyFixture)) {
 			Policy: &v2alpha1.PolicyEnforcement{}, Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/24")},
 		}
 		f.generation.Store(1)
-		f.run(StepPolicy)
+		f.run(StepPolicy, StepAudit)
 		test(t, f)
 	})
 }
@@ -75,11 +91,40 @@ func (f *policyFixture) Generation(string) (firewall.Generation, error) {
 }
 
 func (f *policyFixture) Install(_ string, table firewall.Table) (firewall.Generation, error) {
+	if table.Layer != firewall.IP {
+		f.kernel.Lock()
+		defer f.kernel.Unlock()
+		if err := f.lacks[table.Layer]; err != nil {
+			return 0, err
+		}
+		f.bridged.Store(&table)
+		return firewall.Generation(f.generation.Add(1)), nil
+	}
 	if err := f.Host.Enter(f.T.Context(), "filter "+table.Interface); err != nil {
 		return 0, err
 	}
 	f.tables.Store(table.Interface, table)
 	return firewall.Generation(f.generation.Add(1)), nil
+}
+
+func (f *policyFixture) Master(string, int) (firewall.Master, error) {
+	f.kernel.Lock()
+	defer f.kernel.Unlock()
+	return firewall.Master{IsBridge: f.isPort}, nil
+}
+
+func (f *policyFixture) setKernel(lacks map[firewall.Layer]error, isPort bool) {
+	f.kernel.Lock()
+	defer f.kernel.Unlock()
+	f.lacks, f.isPort = lacks, isPort
+}
+
+// scanned returns the state of device a after a scan.
+func (f *policyFixture) scanned() tables.PolicyState {
+	f.enforcer.Scan(f.Rows())
+	time.Sleep(policies[StepPolicy].limit)
+	synctest.Wait()
+	return f.Row("a").Policy
 }
 
 func (f *policyFixture) accepts(ifName string, port uint16) bool {
@@ -88,8 +133,10 @@ func (f *policyFixture) accepts(ifName string, port uint16) bool {
 	return table.(firewall.Table).Rules[netpolicy.Ingress].Allows(netip.MustParseAddr("192.0.2.9"), "TCP", port)
 }
 
-func (f *policyFixture) addPolicy(name, spec string) {
-	object := policytest.Object(f.T, f.namespace, name, "blue", spec)
+func (f *policyFixture) addPolicy(name, spec string) { f.addPolicyFor("blue", name, spec) }
+
+func (f *policyFixture) addPolicyFor(networks, name, spec string) {
+	object := policytest.Object(f.T, f.namespace, name, networks, spec)
 	require.NoError(f.T, f.api.Tracker().Create(netpolicy.Resource, object, f.namespace))
 }
 

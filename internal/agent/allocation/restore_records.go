@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 	apiclient "github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -142,9 +143,12 @@ func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation) 
 	if strings.HasPrefix(recorded.RailIfName, now.RailIfName+"-") {
 		recorded.RailIfName = now.RailIfName // a further device on the rail
 	}
+	now.Policy = netpolicy.VisibleTo(row.ClaimNamespace, now.Policy)
+	recorded.Policy = netpolicy.VisibleTo(row.ClaimNamespace, recorded.Policy)
 	if !reflect.DeepEqual(now, recorded) {
 		return fmt.Errorf("the record differs from network %s as it is now", row.Config.Network)
 	}
+	row.Config.Joined.Policy = found[0].Policy // the record has only a part of the attachments
 	return r.Addresses.CheckOwnership(ctx, row)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // policyOf returns the content of the condition PolicyEnforced, which only a device in a pod has.
@@ -21,4 +22,14 @@ func policyOf(row *tables.DRAAllocation) deviceHealth {
 		status = metav1.ConditionTrue
 	}
 	return deviceHealth{status, row.Policy.Reason, truncate.UTF8(row.Policy.Message, maxMessageLen)}
+}
+
+// publicConfig returns the device's configuration as the claim's namespace may read it. Tenants can share a network.
+func publicConfig(row *tables.DRAAllocation) types.DeviceConfig {
+	config := row.Config
+	if row.Enforcement() != nil {
+		config.Joined = new(*config.Joined)
+		config.Joined.Policy = netpolicy.VisibleTo(row.ClaimNamespace, row.Enforcement())
+	}
+	return config
 }

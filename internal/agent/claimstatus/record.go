@@ -110,7 +110,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 		PodUID:  row.PodUID,
 		BootID:  bootID,
 		Journal: journal,
-		Config:  row.Config.WithLease(nil), // otherwise, every renewal would write the claim
+		Config:  publicConfig(row).WithLease(nil), // otherwise, every renewal would write the claim
 		Device:  device,
 	})
 	if err != nil {

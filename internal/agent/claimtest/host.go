@@ -23,6 +23,8 @@ import (
 
 // Host is the machine that the fake devices change. It implements most of the executor's dependencies.
 type Host struct {
+	// IfIndex is the index that each link gets in its pod.
+	IfIndex          int
 	Mu               sync.Mutex               // guards the fields below
 	VLANs            map[string]int           // keyed by device
 	Calls            []string                 // such as "setup a", "free a" and "return a"
@@ -97,7 +99,7 @@ func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, _ int
 	if err := h.Enter(ctx, "attach "+dev.IfName()+" "+netns); err != nil {
 		return nil, err
 	}
-	return &types.Attachment{IfName: config.PodIfName}, nil
+	return &types.Attachment{IfName: config.PodIfName, IfIndex: h.IfIndex}, nil
 }
 func (h *Host) Locate(context.Context, string, types.Device) (podnet.Location, error) {
 	return podnet.Location{}, errors.New("not expected")

@@ -39,6 +39,8 @@ type Node struct {
 	Status       *Status
 	Networks     *Networks
 	Dependencies *Dependencies
+	// AuditPolicy takes effect in [Node.NewComponents].
+	AuditPolicy func(*tables.DRAAllocation) tables.PolicyState
 }
 
 // Dependencies implements the executor's dependencies. A test can replace the status writer and IPAM at any time.
@@ -80,7 +82,7 @@ func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.C
 	d := n.Dependencies
 	exec := executor.New(log, n.DB, n.Allocations, executor.Dependencies{
 		Links: d, Devices: d, Journal: d, Addresses: d, Status: d, Claims: d, Gate: d, Metadata: metadata{d},
-		Events: d, Clock: d, Policies: d,
+		Events: d, Clock: d, Policies: d, AuditPolicy: n.AuditPolicy,
 	}, metrics)
 	return exec, admission.New(admission.Params{
 		Logger: log, DB: n.DB, Devices: n.Devices, Allocations: n.Allocations, Node: exec,

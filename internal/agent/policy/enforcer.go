@@ -4,7 +4,8 @@
 // Package policy keeps the rules of the node's pod interfaces in line with their MultiNetworkPolicies. It runs no loop
 // that changes a pod: the executor calls [Enforcer.Enforce] during an attach, and in a step of the claim queue.
 //
-// It watches only the namespaces that have a pod on an enforcing network on this node.
+// It watches only the namespaces that have a pod on an enforcing network on this node, or with [Enforcer.Audits] a pod
+// with any device.
 package policy
 
 import (
@@ -45,6 +46,7 @@ var errNotRead = errors.New("the agent has not read the pod, its namespace's pol
 type Firewall interface {
 	Install(netns string, table firewall.Table) (firewall.Generation, error)
 	Generation(netns string) (firewall.Generation, error)
+	Master(netns string, index int) (firewall.Master, error)
 }
 
 // Enforcer computes and installs the rules of interfaces. Set all exported fields before the first call.
@@ -56,6 +58,8 @@ type Enforcer struct {
 	Pod func(kubetypes.UID) (pod netpolicy.Pod, bypass string, known bool)
 	// Changed reports that interfaces in a namespace may be [Enforcer.Outdated].
 	Changed func(namespace string)
+	// Audits must be true if [Enforcer.Audit] is used.
+	Audits bool
 
 	installing keylock.Locks[string]
 
@@ -76,9 +80,12 @@ type memory struct {
 	usedAt time.Time
 	// cleared has the addresses that no peer set lists for another pod.
 	cleared []netip.Addr
+	// isPort is true if a scan has found the interface in a bridge. Scans look only while that is not filtered.
+	isPort bool
 	// The fields below describe the last successful call of Enforce. generation is 0 if the rules may be damaged.
 	input      input
 	table      firewall.Table
+	bridge     bridgeState
 	state      tables.PolicyState
 	generation firewall.Generation
 }
@@ -92,6 +99,10 @@ type input struct {
 	pod     netpolicy.Pod
 	bypass  string
 	changes uint64
+	// link is zero until the interface is complete.
+	link link
+	// hasGuest is true if the pod is known to bridge the interface.
+	hasGuest bool
 }
 
 func (e *Enforcer) recall(row *tables.DRAAllocation) memory {
@@ -178,10 +189,10 @@ func (e *Enforcer) Fetch(ctx context.Context, i podinterface.Interface) error {
 	var cleared []netip.Addr
 	for _, addr := range addressesOf(i) {
 		if !slices.Contains(e.recall(row).cleared, addr) {
-			owner, err := ownerOf(ctx, e.API, row.Config.Network, addr.String())
+			owners, err := ownersOf(ctx, e.API, row.Config.Network, addr.String())
 			if err != nil {
 				return err
-			} else if owner != "" && owner != string(row.PodUID) {
+			} else if len(owners) > 0 && !slices.Contains(owners, string(row.PodUID)) {
 				continue
 			}
 		}
@@ -210,8 +221,8 @@ func addressesOf(i podinterface.Interface) (addrs []netip.Addr) {
 func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, complete bool) {
 	row := i.Stored()
 	w, last := e.watch(row.ClaimNamespace), e.recall(row)
-	in = input{netns: netns, changes: w.changes.Load(), table: firewall.Table{
-		Interface: i.Name(), Addresses: addressesOf(i), InVRF: row.Config.LinkSettings().VRF.Name != "",
+	in = input{netns: netns, changes: w.changes.Load(), link: linkOf(i), table: firewall.Table{
+		Name: tableName(i), Interface: i.Name(), Addresses: addressesOf(i), InVRF: row.Config.LinkSettings().VRF.Name != "",
 		CheckSource: row.Enforcement().Mode == v2alpha1.PolicyStrict,
 	}}
 	if i.IsBond() {
@@ -225,50 +236,76 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, co
 	if in.pod, in.bypass, complete = e.Pod(row.PodUID); !complete && last.input.netns != "" {
 		in.pod, in.bypass, complete = last.input.pod, last.input.bypass, true // a force-deleted pod may still run
 	}
+	in.hasGuest = in.pod.VM != "" || last.isPort
 	return in, complete && w.listed()
+}
+
+// tableName stays the same if an interface is renamed in its pod, provided that the claim has named it.
+func tableName(i podinterface.Interface) string {
+	return cmp.Or(i.Config().BondName(), i.Config().LinkName(), i.Name())
 }
 
 // Outdated reports whether an interface in a pod needs Fetch and Enforce. It reads only memory.
 func (e *Enforcer) Outdated(i podinterface.Interface) bool {
 	in, _ := e.inputOf(i.Link().NetNS, i)
 	last := e.recall(i.Stored())
-	return in.held || last.generation == 0 || last.state != i.Stored().Policy || !reflect.DeepEqual(in, last.input)
+	return in.held || last.generation == 0 || last.bridge.retry || last.state != i.Stored().Policy || !reflect.DeepEqual(in, last.input)
 }
 
-// Enforce installs the rules of an interface, which need not be in the network namespace yet. It never waits for the API
-// server. After an error, the former rules stay. The caller must hold the lock of the interface's claim.
+// Enforce installs the rules of an interface, which need not be in the network namespace yet. Once it is there, they
+// also cover bridged frames. Enforce never waits for the API server. After an error, the former rules stay. The caller
+// must hold the lock of the interface's claim.
 func (e *Enforcer) Enforce(netns string, i podinterface.Interface) (tables.PolicyState, error) {
 	row := i.Stored()
 	if !hasLink(row) {
-		return stateOf(row, input{}, nil, nil), nil
+		return findings{bypass: deviceBypass(row)}.state(), nil
 	}
 	in, complete := e.inputOf(netns, i)
 	if !complete {
 		return tables.PolicyState{}, errNotRead
 	}
-	scope, peers := e.watch(row.ClaimNamespace).scope(row.Config.Network, row.Enforcement().Attachments)
-	table := in.table
-	rules, refusal := scope.Rules(in.pod, peers)
-	if table.Rules = rules; in.held {
+	w, table := e.watch(row.ClaimNamespace), in.table
+	found := findings{table: &table, held: in.held, hasGuest: in.hasGuest, bypass: cmp.Or(deviceBypass(row), in.bypass)}
+	found.gap = w.gap(row, in.pod)
+	if table.Rules, found.refusal = w.rules(row, in.pod); in.held {
 		table.Rules = netpolicy.Rules{{Isolated: true}, {Isolated: true}}
+	}
+	if in.pod.VM != "" {
+		table.Index = in.link.index // KubeVirt renames the link
 	}
 	// The interfaces of a pod can belong to different claims, but they share the generation.
 	unlock, _ := e.installing.Lock(context.Background(), netns) // only a context can make it fail
 	defer unlock()
 	last := e.recall(row)
 	generation, err := e.Firewall.Generation(netns)
-	if err == nil && (generation != last.generation || netns != last.input.netns || !reflect.DeepEqual(table, last.table)) {
-		before := generation
-		if generation, err = e.Firewall.Install(netns, table); err == nil {
-			e.installed(netns, before, generation)
+	if generation != last.generation || netns != last.input.netns {
+		last.table, last.bridge = firewall.Table{}, bridgeState{}
+	}
+	install := func(wanted, present firewall.Table) error {
+		if reflect.DeepEqual(wanted, present) {
+			return nil
 		}
+		next, err := e.Firewall.Install(netns, wanted)
+		if err == nil {
+			e.installed(netns, generation, next)
+			generation = next
+		}
+		return err
+	}
+	if err == nil {
+		err = install(table, last.table)
+	}
+	if err == nil && in.link != (link{}) {
+		found.bridge, err = e.coverBridge(in, table, last.bridge, install)
 	}
 	if err != nil {
 		e.remember(row, func(m *memory) { m.generation = 0 })
 		return tables.PolicyState{}, err
 	}
-	state := stateOf(row, in, &rules, refusal)
-	e.remember(row, func(m *memory) { m.input, m.table, m.state, m.generation = in, table, state, generation })
+	state := found.state()
+	e.remember(row, func(m *memory) {
+		m.input, m.table, m.bridge, m.state, m.generation = in, table, found.bridge, state, generation
+	})
 	return state, nil
 }
 
@@ -284,50 +321,29 @@ func (e *Enforcer) installed(netns string, before, after firewall.Generation) {
 	}
 }
 
-// stateOf reports the most urgent fact as the reason, and always names a bypass. rules is nil without an interface.
-func stateOf(row *tables.DRAAllocation, in input, rules *netpolicy.Rules, refusal error) tables.PolicyState {
-	s := tables.PolicyState{Reason: netpolicy.ReasonEnforced}
-	bypass := cmp.Or(deviceBypass(row), in.bypass)
-	if bypass != "" {
-		s.Reason = netpolicy.ReasonBypassable
-	}
-	switch word := map[bool]string{false: "open", true: "isolated"}; {
-	case rules == nil:
-		s.Message = "nothing is filtered"
-	case in.held:
-		s.Reason, s.Message = netpolicy.ReasonAddressHeld, "all traffic is blocked until no policy lists the "+
-			"interface's addresses for a former pod; if this lasts, check that the operator is running"
-	case refusal != nil:
-		s.Reason, s.Message = netpolicy.ReasonPolicyRefused, refusal.Error()
-	default:
-		s.Message = fmt.Sprintf("ingress is %s, egress is %s",
-			word[rules[netpolicy.Ingress].Isolated], word[rules[netpolicy.Egress].Isolated])
-	}
-	if bypass != "" {
-		s.Message += "; the pod can bypass policies because " + bypass
-	}
-	return s
-}
-
-// Scan marks the interfaces in whose network namespace another program has changed nftables, and forgets what the
-// prepared devices no longer need.
+// Scan marks the interfaces in whose network namespace another program has changed nftables, and those whose bridged
+// frames need another attempt. It forgets what the prepared devices no longer need.
 func (e *Enforcer) Scan(rows []*tables.DRAAllocation) {
 	for _, row := range rows {
+		if row.Enforcement() != nil || e.Audits && row.Attachment != nil {
+			e.watch(row.ClaimNamespace)
+		}
 		if row.Enforcement() == nil {
 			continue
 		}
-		e.watch(row.ClaimNamespace)
 		last, damaged := e.recall(row), false
 		if last.generation != 0 {
 			current, err := e.Firewall.Generation(last.input.netns)
 			damaged = err == nil && current != last.generation
 		}
+		isPort, retry := e.scanBridge(last)
 		e.remember(row, func(m *memory) {
+			m.isPort, m.bridge.retry = isPort, retry
 			if damaged && m.generation == last.generation {
 				m.generation = 0
 			}
 		})
-		if damaged {
+		if damaged || retry || isPort != last.isPort {
 			e.Changed(row.ClaimNamespace)
 		}
 	}

@@ -54,7 +54,7 @@ func (c *Drops) read() (series []prometheus.Metric) {
 		if row.Enforcement() == nil || i.Link() == nil {
 			continue
 		}
-		drops, err := firewall.Kernel{}.Drops(i.Link().NetNS, i.Name())
+		drops, err := firewall.Kernel{}.Drops(i.Link().NetNS, tableName(i))
 		if err != nil {
 			continue // the sandbox has just stopped
 		}

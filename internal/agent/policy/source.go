@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/pkg/client"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 var peerSets = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.PeerSetResource)
@@ -34,7 +36,7 @@ var peerSets = v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.PeerSetResource
 // namespaceWatch follows the policies and peer sets of one namespace.
 type namespaceWatch struct {
 	policies store[*netpolicy.Policy]
-	sets     store[v2alpha1.CiliumNetworkDriverPeerSetSpec]
+	sets     store[peerSet]
 	// changes counts the changes of both stores.
 	changes atomic.Uint64
 	stop    func()
@@ -67,26 +69,59 @@ func watchNamespace(log *slog.Logger, api dynamic.Interface, namespace string, c
 
 func (w *namespaceWatch) listed() bool { return w.policies.listed() && w.sets.listed() }
 
-// scope returns the policies for a network, and the addresses that the operator has found for them.
-func (w *namespaceWatch) scope(network string, attachments []string) (s netpolicy.Scope, peers []v2alpha1.PolicyPeer) {
-	s = netpolicy.NewScope(w.policies.all(), network, attachments)
+// attachments returns what the operator has published about the namespace, and what the device's network listed when
+// the device was prepared. The latter needs no operator.
+func (w *namespaceWatch) attachments(row *tables.DRAAllocation) netpolicy.Attachments {
+	attachments := netpolicy.Attachments{}
 	for _, set := range w.sets.all() {
-		if set.Network != network {
+		attachments.Add(set.Network, set.attachments...)
+	}
+	if enforcement := row.Enforcement(); enforcement != nil {
+		attachments.Add(row.Config.Network, enforcement.Attachments...)
+	}
+	return attachments
+}
+
+// rules returns the rules of a pod's device. The error explains why they allow less than the policies ask for.
+func (w *namespaceWatch) rules(row *tables.DRAAllocation, pod netpolicy.Pod) (netpolicy.Rules, error) {
+	scope := netpolicy.NewScope(w.policies.all(), row.Config.Network, w.attachments(row))
+	var peers []v2alpha1.PolicyPeer
+	for _, set := range w.sets.all() {
+		if set.Network != row.Config.Network {
 			continue
 		}
 		if peers = append(peers, set.Peers...); set.Refused != "" {
-			s.Refused = errors.New(set.Refused)
+			scope.Refused = errors.New(set.Refused)
 		}
 	}
-	return s, peers
+	return scope.Rules(pod, peers)
 }
 
-func parseSet(object *unstructured.Unstructured) v2alpha1.CiliumNetworkDriverPeerSetSpec {
+// gap returns an error if a policy is meant for a pod's device but is not enforced there.
+func (w *namespaceWatch) gap(row *tables.DRAAllocation, pod netpolicy.Pod) error {
+	policies := w.policies.all()
+	if len(policies) == 0 {
+		return nil
+	}
+	return w.attachments(row).Gap(policies, pod, netpolicy.Device{
+		Network: row.Config.Network, Enforcing: row.Enforcement() != nil,
+		Attachment: pod.Attachment(row.ClaimNamespace, row.Request, row.Config.BondName()),
+	})
+}
+
+// peerSet is the content of a peer set.
+type peerSet struct {
+	v2alpha1.CiliumNetworkDriverPeerSetSpec
+	attachments []string
+}
+
+func parseSet(object *unstructured.Unstructured) peerSet {
 	var set v2alpha1.CiliumNetworkDriverPeerSet
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, &set); err != nil {
 		set.Spec.Refused = fmt.Sprintf("peer set %s is damaged: %v", object.GetName(), err)
 	}
-	return set.Spec
+	isComma := func(r rune) bool { return r == ',' }
+	return peerSet{set.Spec, strings.FieldsFunc(set.Annotations[netpolicy.AttachmentsAnnotation], isComma)}
 }
 
 // listPolicies reads the current policies of a namespace.
@@ -98,20 +133,20 @@ func listPolicies(ctx context.Context, api dynamic.Interface, namespace string) 
 	return list, client.Unanswered(err)
 }
 
-// ownerOf returns the UID of the pod for which peer sets may list the address, or "".
-func ownerOf(ctx context.Context, api dynamic.Interface, network, address string) (string, error) {
+// ownersOf returns the UIDs of the pods for which peer sets may list the address.
+func ownersOf(ctx context.Context, api dynamic.Interface, network, address string) (pods []string, _ error) {
 	object, err := api.Resource(peerSets).Get(ctx, netpolicy.OwnerSetName(network, address), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		return "", nil
+		return nil, nil
 	} else if err != nil {
-		return "", fmt.Errorf("check whether policies list address %s for another pod: %w", address, client.Unanswered(err))
+		return nil, fmt.Errorf("check whether policies list address %s for another pod: %w", address, client.Unanswered(err))
 	}
 	for _, peer := range parseSet(object).Peers {
 		if peer.Address == address {
-			return peer.Pod, nil
+			pods = append(pods, peer.Pod)
 		}
 	}
-	return "", nil
+	return pods, nil
 }
 
 // store is a reflector's store of parsed objects. It replaces its contents at once after a new list, so that readers

@@ -5,7 +5,6 @@ package firewall
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"math"
 	"net/netip"
@@ -21,6 +20,7 @@ import (
 
 // hooks are the base chains. Prerouting and postrouting see forwarded packets too, and the real interface in a VRF.
 // Their priorities lie outside of NAT, so the rules see the addresses and ports that are on the network.
+// The bridge family numbers its hooks alike. There the priorities follow connection tracking and precede br_netfilter.
 var hooks = map[string]struct {
 	number   nftables.ChainHook
 	priority nftables.ChainPriority
@@ -28,6 +28,8 @@ var hooks = map[string]struct {
 	"receive": {unix.NF_INET_PRE_ROUTING, -190},
 	"send":    {unix.NF_INET_POST_ROUTING, 190},
 	"source":  {unix.NF_INET_LOCAL_OUT, 0},
+	// A bridge does not tell a guest's frames from others until it has chosen their port.
+	"guest-source": {unix.NF_INET_POST_ROUTING, 180},
 }
 
 // elementsPerMessage keeps a list of set elements within the 16-bit length of a netlink attribute.
@@ -36,6 +38,7 @@ const elementsPerMessage = 400
 // builder queues the transaction for one table.
 type builder struct {
 	*conn
+	t Table
 	// suffix distinguishes the chains and sets from those that they replace.
 	suffix string
 	sets   uint32
@@ -44,19 +47,42 @@ type builder struct {
 
 func counterName(d netpolicy.Direction) string { return d.String() + "-drops" }
 
-func (b *builder) build(t Table) {
+func (b *builder) build() {
 	b.AddTable(b.table)
-	var peers [netpolicy.Directions][]*nftables.Set
 	for d := range netpolicy.Directions {
 		b.AddObj(&nftables.CounterObj{Table: b.table, Name: counterName(d)})
-		peers[d] = b.peerMaps(d, t.Rules[d])
 	}
-	inbound := b.packets("inbound", netpolicy.Ingress, netpolicy.Egress, family.source, peers)
-	outbound := b.packets("outbound", netpolicy.Egress, netpolicy.Ingress, family.destination, peers)
+	switch b.t.Layer {
+	case IP:
+		b.buildIP()
+	case Bridge:
+		b.buildBridge()
+	case ClosedBridge:
+		b.rule(b.hook("receive"), indexed(expr.MetaKeyIIF, b.t.Index), drop(netpolicy.Ingress))
+		b.rule(b.hook("send"), indexed(expr.MetaKeyOIF, b.t.Index), drop(netpolicy.Egress))
+	}
+}
 
-	receive, send := b.hook("receive"), b.hook("send")
-	b.rule(receive, named(expr.MetaKeyIIFNAME, t.Interface), goTo(inbound))
-	b.rule(send, named(expr.MetaKeyOIFNAME, t.Interface), goTo(outbound))
+func (b *builder) buildIP() {
+	t := b.t
+	inbound, outbound := b.policy()
+	receive, send, source := b.hook("receive"), b.hook("send"), b.hook("source")
+	if t.CheckSource {
+		b.acceptOwnSources(source)
+	}
+	match := func(in, out part) {
+		b.rule(receive, in, goTo(inbound))
+		b.rule(send, out, goTo(outbound))
+		for _, f := range families {
+			if t.CheckSource && t.hasAddress(f) {
+				b.rule(source, out, b.only(f), drop(netpolicy.Egress))
+			}
+		}
+	}
+	match(named(expr.MetaKeyIIFNAME, t.Interface), named(expr.MetaKeyOIFNAME, t.Interface))
+	if t.Index != 0 {
+		match(indexed(expr.MetaKeyIIF, t.Index), indexed(expr.MetaKeyOIF, t.Index))
+	}
 	for _, member := range t.Members {
 		b.rule(receive, named(expr.MetaKeyIIFNAME, member), drop(netpolicy.Ingress))
 		b.rule(send, named(expr.MetaKeyOIFNAME, member), drop(netpolicy.Egress))
@@ -64,36 +90,56 @@ func (b *builder) build(t Table) {
 	if !t.InVRF {
 		b.rule(receive, named(expr.MetaKeyIIFNAME, "lo"), accept())
 		for _, addr := range t.Addresses {
-			b.rule(receive, familyOf(addr).destination(), equals(addr.AsSlice()...), goTo(inbound))
+			b.rule(receive, b.destination(familyOf(addr)), equals(addr.AsSlice()...), goTo(inbound))
 		}
-	}
-	if source := b.hook("source"); t.CheckSource {
-		b.checkSource(source, t)
 	}
 }
 
-// packets adds the chain for the packets that travel one way. They belong to connections in the direction forward, or
-// are replies in connections in the direction reverse. Every packet is checked, so a new policy also ends the
-// connections that it forbids.
+func (t Table) hasAddress(f family) bool {
+	return slices.ContainsFunc(t.Addresses, func(addr netip.Addr) bool { return familyOf(addr) == f })
+}
+
+// policy adds the chains that apply the rules to the packets of the interface.
+func (b *builder) policy() (inbound, outbound *nftables.Chain) {
+	var peers [netpolicy.Directions][]*nftables.Set
+	for d := range netpolicy.Directions {
+		peers[d] = b.peerMaps(d, b.t.Rules[d])
+	}
+	return b.packets("inbound", netpolicy.Ingress, netpolicy.Egress, b.source, peers),
+		b.packets("outbound", netpolicy.Egress, netpolicy.Ingress, b.destination, peers)
+}
+
+// packets adds the chain for the packets that travel one way. A packet passes if the direction forward allows it, or if
+// it is a reply in a connection that the direction reverse allows. Every packet is checked, so a new policy also ends
+// the connections that it forbids.
 func (b *builder) packets(name string, forward, reverse netpolicy.Direction, peer func(family) part,
 	peers [netpolicy.Directions][]*nftables.Set) *nftables.Chain {
-	chain, replies := b.chain(name), b.chain(name+"-replies")
-	b.rule(chain, icmpv6(130, 136), accept()) // MLD and neighbor discovery, without redirects
-	b.rule(chain, icmpv6(143, 143), accept()) // MLDv2
-	b.rule(chain, transport(unix.IPPROTO_IGMP), accept())
+	chain := b.chain(name)
 	// An open pod tracks connections too. Otherwise its first policy could not tell which side had opened them.
-	b.rule(chain, related(), accept())
-	b.rule(chain, flows(reply), goTo(replies))
-	decide := func(chain *nftables.Chain, d netpolicy.Direction) {
+	b.rule(chain, inState(expr.CtStateBitRELATED), accept()) // ICMP errors
+	if peers[forward] == nil {
+		return chain
+	}
+	acceptAllowed := func(chain *nftables.Chain, d netpolicy.Direction) {
 		for i, set := range peers[d] {
 			b.rule(chain, peer(families[i]), lookup(set))
 		}
-		if peers[d] != nil {
-			b.rule(chain, drop(d))
+		if peers[d] == nil {
+			b.rule(chain, accept())
 		}
 	}
-	decide(chain, forward)
-	decide(replies, reverse)
+	replies := b.chain(name + "-replies")
+	acceptAllowed(replies, reverse)
+
+	b.rule(chain, icmpv6(130, 136), accept()) // MLD and neighbor discovery, without redirects
+	b.rule(chain, icmpv6(143, 143), accept()) // MLDv2
+	b.rule(chain, transport(unix.IPPROTO_IGMP), accept())
+	acceptAllowed(chain, forward)
+	b.rule(chain, isReply(), jumpTo(replies))
+	b.rule(chain, isReply(), drop(reverse))
+	// With one UDP port at both ends, as in GTP or SIP, the kernel takes whoever happened to send first for the client.
+	b.rule(chain, transport(unix.IPPROTO_UDP), inState(expr.CtStateBitESTABLISHED), equalPorts(), jumpTo(replies))
+	b.rule(chain, drop(forward))
 	return chain
 }
 
@@ -104,7 +150,7 @@ func (b *builder) peerMaps(d netpolicy.Direction, filter netpolicy.Filter) (sets
 	}
 	verdicts := make([]*expr.Verdict, len(filter.Classes))
 	for i, ports := range filter.Classes {
-		verdicts[i] = b.class(fmt.Sprintf("%s-ports%d", d, i), ports)
+		verdicts[i] = b.class(d, fmt.Sprintf("%s-ports%d", d, i), ports)
 	}
 	for _, f := range families {
 		var elements []nftables.SetElement
@@ -125,49 +171,46 @@ func (b *builder) peerMaps(d netpolicy.Direction, filter netpolicy.Filter) (sets
 	return sets
 }
 
-// class returns the verdict that accepts connections to the ports.
-func (b *builder) class(name string, ports []netpolicy.PortRange) *expr.Verdict {
+// class returns the verdict that accepts the packets to the ports, and those from the ports that travel the other way.
+func (b *builder) class(d netpolicy.Direction, name string, ports []netpolicy.PortRange) *expr.Verdict {
 	if ports[0].Protocol == netpolicy.AnyProtocol {
 		return &expr.Verdict{Kind: expr.VerdictAccept}
 	}
-	chain := b.chain(name)
+	chain, toServer, toClient := b.chain(name), arriving(), leaving()
+	if d == netpolicy.Egress {
+		toServer, toClient = toClient, toServer
+	}
 	for _, p := range protocols {
 		ranges := slices.DeleteFunc(slices.Clone(ports), func(r netpolicy.PortRange) bool { return r.Protocol != p.name })
 		if len(ranges) > 0 {
 			allowed := b.amongPorts(fmt.Sprintf("%s-%s", name, p.name), ranges)
-			b.rule(chain, flows(original), transport(p.number), header(destinationPort, 2), allowed, accept())
-			b.rule(chain, flows(reply), transport(p.number), header(sourcePort, 2), allowed, accept())
+			b.rule(chain, toServer, transport(p.number), header(destinationPort, 2), allowed, accept())
+			b.rule(chain, toClient, transport(p.number), header(sourcePort, 2), allowed, accept())
 		}
 	}
 	return &expr.Verdict{Kind: expr.VerdictJump, Chain: chain.Name}
 }
 
 func (b *builder) amongPorts(name string, ranges []netpolicy.PortRange) part {
-	key := func(port uint16) []byte { return binary.BigEndian.AppendUint16(nil, port) }
 	if len(ranges) == 1 {
-		return between(key(ranges[0].First), key(ranges[0].Last))
+		return between(bigEndian(ranges[0].First), bigEndian(ranges[0].Last))
 	}
 	var elements []nftables.SetElement
 	for _, r := range ranges {
-		elements = append(elements, nftables.SetElement{Key: key(r.First)})
+		elements = append(elements, nftables.SetElement{Key: bigEndian(r.First)})
 		if r.Last < math.MaxUint16 {
-			elements = append(elements, nftables.SetElement{Key: key(r.Last + 1), IntervalEnd: true})
+			elements = append(elements, nftables.SetElement{Key: bigEndian(r.Last + 1), IntervalEnd: true})
 		}
 	}
 	return lookup(b.set(&nftables.Set{Name: name, KeyType: nftables.TypeInetService}, elements))
 }
 
-// checkSource keeps the pod from posing as a peer. With IP_FREEBIND, that needs no capability.
-func (b *builder) checkSource(chain *nftables.Chain, t Table) {
-	ipv6 := familyOf(netip.IPv6Unspecified())
-	b.rule(chain, ipv6.source(), within(netip.MustParsePrefix("fe80::/10")), accept())
-	for _, addr := range append([]netip.Addr{netip.IPv6Unspecified()}, t.Addresses...) {
-		b.rule(chain, familyOf(addr).source(), equals(addr.AsSlice()...), accept())
-	}
-	for _, f := range families {
-		if slices.ContainsFunc(t.Addresses, func(addr netip.Addr) bool { return familyOf(addr) == f }) {
-			b.rule(chain, named(expr.MetaKeyOIFNAME, t.Interface), f.only(), drop(netpolicy.Egress))
-		}
+// acceptOwnSources begins a chain that keeps the pod from posing as a peer. With IP_FREEBIND, posing needs no
+// capability.
+func (b *builder) acceptOwnSources(chain *nftables.Chain) {
+	b.rule(chain, b.source(ipv6), linkLocal(), accept())
+	for _, addr := range append([]netip.Addr{netip.IPv6Unspecified()}, b.t.Addresses...) {
+		b.rule(chain, b.source(familyOf(addr)), equals(addr.AsSlice()...), accept())
 	}
 }
 

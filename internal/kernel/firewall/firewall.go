@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package firewall installs network policy in a pod's network namespace, as one nftables table for each interface.
+// Package firewall installs network policy in a pod's network namespace. Each interface has two nftables tables: one
+// for the pod's own IP stack, and one for the frames that a bridge in the pod forwards, for example to a virtual machine.
 package firewall
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -21,10 +23,27 @@ import (
 // socketBuffer holds the largest transaction and the kernel's echo of it. It is a limit, and reserves no memory.
 const socketBuffer = 128 << 20
 
-// Table is the wanted state of one interface, which need not exist yet.
+// Layer selects the traffic that a table sees.
+type Layer int
+
+const (
+	// IP is what the pod's IP stack sends, receives or routes.
+	IP Layer = iota
+	// Bridge is what passes the interface while it is a port of a bridge.
+	Bridge
+	// ClosedBridge replaces Bridge with a table that drops all frames, and therefore needs no connection tracking.
+	ClosedBridge
+)
+
+// Table is the wanted state of one interface in one layer. The interface need not exist yet.
 type Table struct {
+	Layer Layer
+	// Name identifies the tables of an interface that may have been renamed. The default is Interface.
+	Name string
 	// Interface is the name of the interface in the pod.
 	Interface string
+	// Index is the interface's index, which survives a rename. Only the layer IP can do without it.
+	Index int
 	// Members are the interfaces under a bond. A socket can bind to them, so they must not carry IP by themselves.
 	Members []string
 	// Addresses are the interface's addresses. Linux accepts packets for them on any interface unless InVRF is set.
@@ -33,6 +52,34 @@ type Table struct {
 	// CheckSource drops packets that the pod sends from other addresses of the same families.
 	CheckSource bool
 	Rules       netpolicy.Rules
+}
+
+// id returns the table's family and name.
+func (t Table) id() *nftables.Table {
+	id := &nftables.Table{Family: nftables.TableFamilyBridge, Name: "cilium-policy-" + cmp.Or(t.Name, t.Interface)}
+	if t.Layer == IP {
+		id.Family = nftables.TableFamilyINet
+	}
+	return id
+}
+
+// The errors of [Kernel.Install] for a kernel that cannot filter bridged frames.
+var (
+	ErrNoBridgeFamily    = errors.New("the node's kernel lacks the bridge family of nftables (module nft_meta_bridge)")
+	ErrNoBridgeConntrack = errors.New("the node's kernel lacks the module nf_conntrack_bridge")
+)
+
+// missingFeature returns what the kernel lacks if that explains the error, and otherwise nil.
+func missingFeature(layer Layer, err error) error {
+	switch unknown := errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP); {
+	case layer == IP && unknown:
+		return fmt.Errorf("%w; the node's kernel needs the modules nf_tables and nft_ct", err)
+	case unknown:
+		return ErrNoBridgeFamily
+	case layer == Bridge && errors.Is(err, unix.EPROTO):
+		return ErrNoBridgeConntrack
+	}
+	return nil
 }
 
 // Generation changes with every nftables transaction in a network namespace.
@@ -47,18 +94,18 @@ type Kernel struct{}
 // Install replaces the rules of an interface in one transaction. They are intact for as long as [Kernel.Generation]
 // equals the result.
 func (Kernel) Install(netns string, t Table) (Generation, error) {
-	c, err := dial(netns, t.Interface)
+	c, err := dial(netns, t.id())
 	if err != nil {
 		return 0, err
 	}
 	defer c.close()
 	installed, err := c.update(t)
-	if err != nil {
+	if err != nil && !errors.Is(err, unix.EPROTO) {
 		// Someone may have changed the table in a way that an update cannot undo. A new socket has no unread replies.
 		installed, err = recreate(netns, t)
 	}
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
-		err = fmt.Errorf("%w; the node's kernel needs the modules nf_tables and nft_ct", err)
+	if missing := missingFeature(t.Layer, err); missing != nil {
+		return 0, missing
 	}
 	if err != nil {
 		return 0, fmt.Errorf("install nftables table %s: %w", c.table.Name, err)
@@ -93,7 +140,7 @@ func (c *conn) update(t Table) (Generation, error) {
 }
 
 func recreate(netns string, t Table) (Generation, error) {
-	c, err := dial(netns, t.Interface)
+	c, err := dial(netns, t.id())
 	if err != nil {
 		return 0, err
 	}
@@ -109,8 +156,8 @@ func recreate(netns string, t Table) (Generation, error) {
 }
 
 func (c *conn) commit(t Table, before Generation) error {
-	b := &builder{conn: c, suffix: fmt.Sprintf("-g%d", before+1)}
-	if b.build(t); b.err != nil {
+	b := &builder{conn: c, t: t, suffix: fmt.Sprintf("-g%d", before+1)}
+	if b.build(); b.err != nil {
 		return b.err
 	}
 	err := c.Flush()
@@ -142,7 +189,7 @@ func (c *conn) contents() (chains []*nftables.Chain, sets []*nftables.Set, err e
 
 // Generation returns the current generation of a network namespace.
 func (Kernel) Generation(netns string) (Generation, error) {
-	c, err := dial(netns, "")
+	c, err := dial(netns, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -150,38 +197,43 @@ func (Kernel) Generation(netns string) (Generation, error) {
 	return c.generation()
 }
 
-// Drops returns the counters of an interface.
-func (Kernel) Drops(netns, ifName string) (drops Drops, err error) {
-	c, err := dial(netns, ifName)
+// Drops returns the counters of the tables with a [Table.Name].
+func (Kernel) Drops(netns, name string) (drops Drops, err error) {
+	c, err := dial(netns, nil)
 	if err != nil {
 		return drops, err
 	}
 	defer c.close()
-	objects, err := c.GetObjects(c.table)
-	for _, object := range objects {
-		for d := range netpolicy.Directions {
-			if counter, ok := object.(*nftables.CounterObj); ok && counter.Name == counterName(d) {
-				drops[d] = counter.Packets
+	for _, layer := range []Layer{IP, Bridge} {
+		objects, err := c.GetObjects(Table{Layer: layer, Name: name}.id()) // a missing table has no objects
+		if err != nil {
+			return drops, err
+		}
+		for _, object := range objects {
+			for d := range netpolicy.Directions {
+				if counter, ok := object.(*nftables.CounterObj); ok && counter.Name == counterName(d) {
+					drops[d] += counter.Packets
+				}
 			}
 		}
 	}
-	return drops, err
+	return drops, nil
 }
 
-// conn is a connection for the table of one interface.
+// conn is a connection for one table.
 type conn struct {
 	*nftables.Conn
 	socket *netlink.Conn
 	table  *nftables.Table
 }
 
-func dial(netns, ifName string) (*conn, error) {
+func dial(netns string, table *nftables.Table) (*conn, error) {
 	ns, err := netnamespace.Open(netns)
 	if err != nil {
 		return nil, err
 	}
 	defer ns.Close()
-	c := &conn{table: &nftables.Table{Family: nftables.TableFamilyINet, Name: "cilium-policy-" + ifName}}
+	c := &conn{table: table}
 	keep := func(socket *netlink.Conn) error { c.socket = socket; return nil }
 	c.Conn, err = nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(ns.FD), nftables.WithSockOptions(keep))
 	if err != nil {

@@ -170,23 +170,29 @@ func TestUpdatesAreAtomic(t *testing.T) {
 		"a policy ends the connections that it forbids")
 }
 
-// TestLabStacks needs a kernel with SCTP, bonds and VRFs.
+// TestLabStacks needs a kernel with SCTP, bonds, VRFs and connection tracking for bridges.
 func TestLabStacks(t *testing.T) {
 	testenv.LabPF(t)
 	plain := []string{"link set lower name net1"}
 	bond := []string{"link add net1 type bond mode active-backup", "link set lower master net1"}
+	bridge := []string{"link add net1 type bridge mcast_snooping 0", "link set lower up master net1"}
 	vrf := []string{"link add name red up type vrf table 10", "link set net1 master red"}
 	for name, stack := range map[string][]string{
 		"plain": plain, "bond": bond, "vrf": append(plain, vrf...), "bond in vrf": append(bond, vrf...),
 		// Unlike a real parent, this one is in the pod, where it would answer ARP requests for net1.
 		"macvlan": {"link set lower up arp off", "link add net1 link lower type macvlan"},
 		"ipvlan":  {"link set lower up", "link add net1 link lower type ipvlan mode l2"},
+		"bridge":  bridge, "bridge with netfilter": bridge,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSegment(t, "x/a x/b", stack...)
 			for _, h := range s.hosts {
 				if h.table.InVRF = strings.Contains(name, "vrf"); strings.Contains(name, "bond") {
 					h.table.Members = []string{"lower"}
+				}
+				if strings.HasPrefix(name, "bridge") { // the pod has moved its addresses to a bridge
+					h.table.Name, h.table.Interface, h.port = "net1", "lower", "lower"
+					h.useBridgeNetfilter(t, name != "bridge")
 				}
 			}
 			if name == "plain" {
@@ -226,7 +232,7 @@ func TestManyPeersReadBack(t *testing.T) {
 	table, peers := manyPeers(2000)
 	_, err := Kernel{}.Install(netns, table)
 	require.NoError(t, err)
-	c, err := dial(netns, "net1")
+	c, err := dial(netns, table.id())
 	require.NoError(t, err)
 	defer c.close()
 	sets, err := c.GetSets(c.table)
@@ -260,8 +266,13 @@ func BenchmarkInstallManyPeers(b *testing.B) {
 
 // BenchmarkThroughput sends TCP over veth, in packets of the MTU's size. Each rule has its own peer and port.
 func BenchmarkThroughput(b *testing.B) {
+	b.Run("pod", func(b *testing.B) { benchmarkThroughput(b, "x/a") })
+	b.Run("guest", func(b *testing.B) { benchmarkThroughput(b, "x/a+guest") })
+}
+
+func benchmarkThroughput(b *testing.B, receiver string) {
 	transfer := func(rules int) testenv.Step {
-		s := newSegment(b, "x/a /outside", "link set lower name net1", "link set net1 gso_max_segs 1")
+		s := newSegment(b, receiver+" /outside", "link set lower name net1", "link set net1 gso_max_segs 1")
 		var others strings.Builder
 		for i := 1; i < rules; i++ {
 			fmt.Fprintf(&others, "{from: [{ipBlock: {cidr: 10.%d.%d.0/25}}], ports: [{port: %d}]}, ", i/256, i%256, i)
@@ -269,6 +280,7 @@ func BenchmarkThroughput(b *testing.B) {
 		if rules > 0 {
 			s.enforce("x: ingress: [" + others.String() + "{from: [{ipBlock: {cidr: 192.0.2.2/32}}], ports: [{port: 5000}]}]")
 		}
+		s.needBridgeConntrack()
 		client, server := connect(b, s.hosts[1], s.hosts[0])
 		buffer := make([]byte, 32<<10)
 		return func() func() {

@@ -21,26 +21,44 @@ import (
 
 var seeds = flag.Uint64("seeds", 25, "number of random sets of policies")
 
+// The networks share a subnet. Two of them have the names of NetworkAttachmentDefinitions.
+var randomNetworks, randomDefinitions = []string{"n", "m", "k"}, []string{"x/n", "x/m", "w/n", "w/m", "z/n"}
+
 func TestRandomPolicies(t *testing.T) {
-	s := newSegment(t, cluster)
+	s := newSegment(t, "x/a x/b x/c+guest w/a w/b+netfilter w/c z/a /outside")
+	s.enforce()
+	s.pinNeighbors()
+	for _, h := range s.pods() {
+		for _, name := range []string{"timeout", "timeout_stream"} {
+			require.NoError(t, h.sysctl(t, "netfilter/nf_conntrack_udp_"+name, "3600"))
+		}
+	}
+	open := func(p probe) bool { return !p.from.closed && !p.to.closed }
+	s.require(open, s.flows()...) // from now on, each pod takes one end of each flow for its client
 	verdicts := map[bool]int{}
 	for seed := range *seeds {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s.tb = t
-			policies := randomPolicies(rand.New(rand.NewPCG(seed, 0)))
-			t.Log(strings.Join(policies, "\n"))
-			e := evaluator{s.namespaces, map[string][]networkingv1.NetworkPolicySpec{}}
-			for _, text := range policies {
-				var spec networkingv1.NetworkPolicySpec
-				require.NoError(t, yaml.UnmarshalStrict([]byte("{"+text[2:]+"}"), &spec))
-				e.policies[text[:1]] = append(e.policies[text[:1]], spec)
+			r := rand.New(rand.NewPCG(seed, 0))
+			s.attachments = map[string][]string{}
+			for _, definition := range randomDefinitions {
+				if i := r.IntN(len(randomNetworks) + 1); i < len(randomNetworks) {
+					s.attachments[randomNetworks[i]] = append(s.attachments[randomNetworks[i]], definition)
+				}
 			}
+			for _, h := range s.pods() {
+				h.network = randomNetworks[max(0, r.IntN(len(randomNetworks)+1)-1)]
+				t.Logf("%s/%s is on %s, which lists %s", h.namespace, h.name, h.network, s.attachments[h.network])
+			}
+			policies := randomPolicies(r)
+			t.Log(strings.Join(policies, "\n"))
+			e := newEvaluator(t, s, policies)
 			s.enforce(policies...)
-			s.requireAll(func(p probe) bool {
-				allowed := e.passes(p, "Egress") && e.passes(p, "Ingress")
+			s.require(func(p probe) bool {
+				allowed := open(p) && e.allows(p)
 				verdicts[allowed]++
 				return allowed
-			})
+			}, append(s.probes(s.protocols, probedPorts...), s.flows()...)...)
 		}) {
 			return
 		}
@@ -66,7 +84,7 @@ func randomPolicies(r *rand.Rand) (policies []string) {
 	pods := func() string { return "podSelector: " + selector("pod", "a", "b", "c") }
 	namespaces := func() string { return "namespaceSelector: " + selector("ns", "x", "w", "z") }
 	block := func(all, base string, bits int) string {
-		cidr := func() string { return fmt.Sprintf("'%s%d/%d'", base, r.IntN(8), bits-r.IntN(3)) }
+		cidr := func() string { return fmt.Sprintf("'%s%d/%d'", base, r.IntN(9), bits-r.IntN(3)) }
 		return fmt.Sprintf("ipBlock: {cidr: %s, except: %s}", pick(all, cidr()), list(2, cidr))
 	}
 	peer := func() string {
@@ -74,7 +92,7 @@ func randomPolicies(r *rand.Rand) (policies []string) {
 			block("0.0.0.0/0", "192.0.2.", 32), block("'::/0'", "2001:db8::", 128)) + "}"
 	}
 	port := func() string {
-		first := 79 + r.IntN(4)
+		first := 79 + r.IntN(5)
 		return "{" + pick("", "protocol: TCP, ", "protocol: UDP, ", "protocol: UDP, ", "protocol: SCTP, ") +
 			pick("", "port: web", "port: dns", fmt.Sprint("port: ", first),
 				fmt.Sprintf("port: %d, endPort: %d", first, first+r.IntN(3))) + "}"
@@ -82,9 +100,11 @@ func randomPolicies(r *rand.Rand) (policies []string) {
 	rules := func(field string) string {
 		return list(3, func() string { return fmt.Sprintf("{%s: %s, ports: %s}", field, list(3, peer), list(3, port)) })
 	}
-	for range 2 + r.IntN(5) {
-		policies = append(policies, fmt.Sprintf("%s: %s, policyTypes: [%s], ingress: %s, egress: %s",
-			pick("x", "x", "w", "z"), pods(), pick("", "Ingress", "Egress", "Ingress, Egress"), rules("from"), rules("to")))
+	name := func() string { return pick("n", "n", pick(randomNetworks...), pick(randomDefinitions...)) }
+	for range 3 + r.IntN(6) {
+		policies = append(policies, fmt.Sprintf("%s for %s: %s, policyTypes: [%s], ingress: %s, egress: %s",
+			pick("x", "x", "w", "z"), pick(name(), name()+","+name(), name()+","+name()+","+name()), pods(),
+			pick("", "Ingress", "Egress", "Ingress, Egress"), rules("from"), rules("to")))
 	}
 	return policies
 }
@@ -93,7 +113,43 @@ func randomPolicies(r *rand.Rand) (policies []string) {
 // libraries with which that package matches labels and addresses.
 type evaluator struct {
 	namespaces map[string]map[string]string
-	policies   map[string][]networkingv1.NetworkPolicySpec
+	policies   map[string][]evaluatedPolicy
+}
+
+type evaluatedPolicy struct {
+	networkingv1.NetworkPolicySpec
+	networks map[string]bool
+}
+
+func newEvaluator(t *testing.T, s *segment, policies []string) evaluator {
+	e := evaluator{s.namespaces, map[string][]evaluatedPolicy{}}
+	for _, text := range policies {
+		head, spec, _ := strings.Cut(text, ":")
+		namespace, names, _ := strings.Cut(head, " for ")
+		p := evaluatedPolicy{networks: map[string]bool{}}
+		require.NoError(t, yaml.UnmarshalStrict([]byte("{"+spec+"}"), &p.NetworkPolicySpec))
+		for name := range strings.SplitSeq(names, ",") {
+			meant := name
+			for network, listed := range s.attachments {
+				if slices.Contains(listed, name) || slices.Contains(listed, namespace+"/"+name) {
+					meant = network
+				}
+			}
+			p.networks[meant] = true
+		}
+		e.policies[namespace] = append(e.policies[namespace], p)
+	}
+	return e
+}
+
+// allows reports whether both ends pass a probe. In a flow with one port at both ends, either end can be the client.
+func (e evaluator) allows(p probe) bool {
+	if p.port != sharedPort {
+		return e.passes(p, "Egress") && e.passes(p, "Ingress")
+	}
+	back := p
+	back.from, back.to, back.source, back.target = p.to, p.from, p.target, p.source
+	return (e.passes(p, "Egress") || e.passes(back, "Ingress")) && (e.passes(p, "Ingress") || e.passes(back, "Egress"))
 }
 
 func (e evaluator) passes(p probe, direction networkingv1.PolicyType) bool {
@@ -105,11 +161,18 @@ func (e evaluator) passes(p probe, direction networkingv1.PolicyType) bool {
 		_, network, _ := net.ParseCIDR(cidr)
 		return network.Contains(address.AsSlice())
 	}
+	policies := slices.DeleteFunc(slices.Clone(e.policies[self.namespace]),
+		func(p evaluatedPolicy) bool { return !p.networks[self.network] })
+	// The ports of a pod have names only on the networks that these policies name.
+	hasNames := p.to.namespace != "" &&
+		slices.ContainsFunc(policies, func(policy evaluatedPolicy) bool { return policy.networks[p.to.network] })
+	var spec evaluatedPolicy
 	isPeer := func(peer networkingv1.NetworkPolicyPeer) bool {
 		switch {
 		case peer.IPBlock != nil:
 			return inCIDR(peer.IPBlock.CIDR) && !slices.ContainsFunc(peer.IPBlock.Except, inCIDR)
-		case other.namespace == "" || peer.PodSelector != nil && !selects(*peer.PodSelector, other.labels):
+		case other.namespace == "" || !spec.networks[other.network],
+			peer.PodSelector != nil && !selects(*peer.PodSelector, other.labels):
 			return false
 		case peer.NamespaceSelector == nil:
 			return other.namespace == self.namespace
@@ -123,7 +186,7 @@ func (e evaluator) passes(p probe, direction networkingv1.PolicyType) bool {
 		case port.Port == nil:
 			return true
 		case port.Port.StrVal != "":
-			return p.to.namespace != "" && int(p.to.ports[p.protocol+"/"+port.Port.StrVal]) == p.port
+			return hasNames && int(p.to.ports[p.protocol+"/"+port.Port.StrVal]) == p.port
 		}
 		return int(port.Port.IntVal) <= p.port && p.port <= int(ptr.Deref(port.EndPort, port.Port.IntVal))
 	}
@@ -132,7 +195,7 @@ func (e evaluator) passes(p probe, direction networkingv1.PolicyType) bool {
 		allowed = allowed || of == direction &&
 			(len(peers) == 0 || slices.ContainsFunc(peers, isPeer)) && (len(ports) == 0 || slices.ContainsFunc(ports, isPort))
 	}
-	for _, spec := range e.policies[self.namespace] {
+	for _, spec = range policies {
 		byDefault := len(spec.PolicyTypes) == 0 && (direction == "Ingress" || len(spec.Egress) > 0)
 		if !selects(spec.PodSelector, self.labels) || !byDefault && !slices.Contains(spec.PolicyTypes, direction) {
 			continue

@@ -4,9 +4,16 @@
 package firewall
 
 import (
+	"errors"
+	"net"
+	"net/netip"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 )
 
 const cluster = "x/a x/b x/c w/a w/b z/a /outside"
@@ -128,4 +135,62 @@ func TestSituations(t *testing.T) {
 			return // each failure takes the full timeout
 		}
 	}
+}
+
+// TestNetworkNames has pods on three networks that share a subnet. The network n lists a definition of another namespace.
+func TestNetworkNames(t *testing.T) {
+	s := newSegment(t, "x/a x/b x/c")
+	s.attachments = map[string][]string{"n": {"default/n"}, "x-n": {"x/n"}, "x-m": {"x/m"}}
+	s.hosts[0].network, s.hosts[1].network, s.hosts[2].network = "n", "x-n", "x-m"
+	const fromAll = "POD(a), ingress: [{from: [{podSelector: {}}], ports: [{port: "
+	for _, c := range []struct{ policies, outcome string }{
+		{"", "+*"},
+		{"x for default/n: policyTypes: [Ingress];x for n: ingress: [{}]", "-* x/a"},
+		{"x for n: policyTypes: [Ingress]", "-* x/b"},
+		{"x for x-n: policyTypes: [Ingress]", "-* x/b"},
+		{"x for default/n,n,m: POD(a), ingress: [{from: [{POD(b)}]}]", "-x/c x/a"},
+		{"x for default/n,n: " + fromAll + "80}]}];x for default/n,m: " + fromAll + "81}]}]",
+			"-* x/a, +x/b x/a TCP/80, +x/c x/a TCP/81"},
+	} {
+		s.enforce(expand(c.policies)...)
+		s.requireAll(outcome(c.outcome))
+	}
+}
+
+// TestOnePortAtBothEnds follows a server that has sent a datagram before its first policy.
+func TestOnePortAtBothEnds(t *testing.T) {
+	s := newSegment(t, "x/a /outside")
+	pod, outside := s.hosts[0], s.hosts[1]
+	listen := func(h *host, port uint16) (conn *net.UDPConn) {
+		address := net.UDPAddrFromAddrPort(netip.AddrPortFrom(h.table.Addresses[0], port))
+		h.enter(t, func() (err error) { conn, err = net.ListenUDP("udp4", address); return err })
+		t.Cleanup(func() { conn.Close() })
+		return conn
+	}
+	deliver := func(from, to *net.UDPConn) error {
+		if _, err := from.WriteTo([]byte{1}, to.LocalAddr()); err != nil {
+			return err
+		}
+		_ = to.SetReadDeadline(time.Now().Add(patience))
+		_, err := to.Read(make([]byte, 1))
+		return err
+	}
+	server, peer := listen(pod, 2152), listen(outside, 2152)
+	s.enforce()
+	require.NoError(t, deliver(server, peer))
+	others := []*net.UDPConn{listen(outside, 2153), listen(outside, 2152+1<<15)}
+	for _, other := range others {
+		require.NoError(t, errors.Join(deliver(server, other), deliver(other, server)))
+	}
+
+	s.enforce("x: policyTypes: [Ingress, Egress], ingress: [{ports: [{port: 2152, protocol: UDP}]}]")
+	require.ErrorIs(t, deliver(server, peer), unix.EPERM, "the peer has not sent yet")
+	require.NoError(t, deliver(peer, server))
+	require.NoError(t, deliver(server, peer), "the answer")
+	for _, other := range others {
+		require.NoError(t, deliver(other, server))
+		require.ErrorIs(t, deliver(server, other), unix.EPERM, "the pod is this flow's client")
+	}
+	s.enforce("x: policyTypes: [Ingress, Egress]")
+	require.ErrorIs(t, deliver(server, peer), unix.EPERM)
 }

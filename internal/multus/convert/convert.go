@@ -90,7 +90,8 @@ type converter struct {
 	// bindingHasDefinition has the binding plugins that the input registers with KubeVirt.
 	bindingHasDefinition map[string]bool
 	// nvPools are the pools of nv-ipam.
-	nvPools map[nvPoolName]*nvPool
+	nvPools         map[nvPoolName]*nvPool
+	networkPolicies []networkPolicy
 	// general holds the lines of the report that concern no single object.
 	general map[string]bool
 }
@@ -148,6 +149,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	}
 	c.noteQuotas(attachments)
 	networks := c.networks(slices.Concat(attachments, c.unusedNVPools()))
+	c.notePolicyNames(networks)
 	return c.result(slices.Concat(configs, c.deviceClasses(), networks, c.templates(attachments)))
 }
 

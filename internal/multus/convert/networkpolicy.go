@@ -9,7 +9,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/manifest"
@@ -30,14 +32,46 @@ func (c *converter) readNetworkPolicy(root *fields, name types.NamespacedName) {
 		root.source.notef("ignored: it lacks the annotation %s", netpolicy.ForAnnotation)
 	}
 	for _, entry := range p.For {
-		found := false
 		for _, a := range c.attachments {
 			if a.policyName() == p.Attachment(entry) {
-				a.policyMode, found = cmp.Or(a.policyMode, v2alpha1.PolicyBestEffort), true
+				a.policyMode = cmp.Or(a.policyMode, v2alpha1.PolicyBestEffort)
 			}
 		}
-		if !found {
-			root.source.notef("not carried: the input does not define %.320q; convert both together", p.Attachment(entry))
+	}
+	c.networkPolicies = append(c.networkPolicies, networkPolicy{p, root.source})
+	c.general[needsPolicyValue] = true
+}
+
+const needsPolicyValue = "MultiNetworkPolicies stay as they are. Set the Helm value networkPolicy.enabled: without it, " +
+	"no policy is enforced, and no pod starts on a network that has spec.policy."
+
+// networkPolicy is a MultiNetworkPolicy of the input.
+type networkPolicy struct {
+	*netpolicy.Policy
+	source *source
+}
+
+// notePolicyNames reports the entries of policies that do not simply lead to the network of their definition.
+func (c *converter) notePolicyNames(objects []runtime.Object) {
+	attachments, isNetwork := netpolicy.Attachments{}, map[string]bool{}
+	for _, object := range objects {
+		if n, ok := object.(*v2alpha1.CiliumNetworkDriverNetwork); ok {
+			isNetwork[n.Name] = true
+			attachments.Add(n.Name, ptr.Deref(n.Spec.Policy, v2alpha1.PolicyEnforcement{}).Attachments...)
+		}
+	}
+	for _, p := range c.networkPolicies {
+		for _, entry := range p.For {
+			switch definition := p.Attachment(entry); {
+			case len(attachments[definition]) == 0 && isNetwork[entry]:
+				p.source.notef("changed: %s means the network of that name, because the input does not define %q; "+
+					"convert both together", entry, definition)
+			case len(attachments[definition]) == 0:
+				p.source.notef("not carried: the input does not define %.320q; convert both together", definition)
+			case isNetwork[entry] && !slices.Contains(attachments.Networks(p.Policy, entry), entry):
+				p.source.remarkf("changed: it gets a warning, because %s is also the name of another definition's "+
+					"network; it still means %s, so write that instead", entry, definition)
+			}
 		}
 	}
 }
@@ -79,6 +113,6 @@ func (c *converter) enforcement(n *network) *v2alpha1.PolicyEnforcement {
 	if e.Mode == "" {
 		return nil
 	}
-	c.general["MultiNetworkPolicies stay as they are. They need the Helm value networkPolicy.enabled."] = true
+	c.general[needsPolicyValue] = true
 	return &e
 }

@@ -48,3 +48,27 @@ spec: {config: '{"type": "macvlan", "master": "eth1", "ipam": %s}'}
 	}
 	require.NotContains(t, report, "metadata.annotations")
 }
+
+func TestPolicyForEqualNames(t *testing.T) {
+	var input string
+	for i, namespace := range []string{"default", "red"} {
+		input += fmt.Sprintf(`---
+apiVersion: k8s.cni.cncf.io/v1
+kind: NetworkAttachmentDefinition
+metadata: {name: lan, namespace: %s}
+spec: {config: '{"type": "macvlan", "master": "eth1", "ipam": {"type": "whereabouts", "range": "10.0.%d.0/24"}}'}
+`, namespace, i)
+	}
+	for _, namespace := range []string{"red", "blue"} {
+		input += `---
+apiVersion: k8s.cni.cncf.io/v1beta1
+kind: MultiNetworkPolicy
+metadata: {name: p, namespace: ` + namespace + `, annotations: {k8s.v1.cni.cncf.io/policy-for: lan}}
+spec: {}
+`
+	}
+	report := strings.Join(mustConvert(t, defaults(), input).Report, "\n")
+	require.Contains(t, report, "it still means red/lan")
+	require.Contains(t, report, `lan means the network of that name, because the input does not define "blue/lan"`)
+	require.Contains(t, report, "without it, no policy is enforced")
+}

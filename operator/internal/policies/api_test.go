@@ -37,6 +37,8 @@ type installedRules map[string]netpolicy.Rules
 
 func (installedRules) Generation(string) (firewall.Generation, error) { return 1, nil }
 
+func (installedRules) Master(string, int) (firewall.Master, error) { return firewall.Master{}, nil }
+
 func (r installedRules) Install(netns string, table firewall.Table) (firewall.Generation, error) {
 	r[netns] = table.Rules
 	return 1, nil
@@ -128,4 +130,23 @@ func TestAPIPolicies(t *testing.T) {
 	heir.Labels["role"] = "peer"
 	require.NoError(t, c.Update(ctx, heir))
 	await(app, netpolicy.ReasonEnforced, true)
+
+	// The agent learns from the operator that the name blue now means a definition on another network.
+	c.Apply(t, []byte(`{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: green},
+spec: {namespaceSelector: {}, policy: {attachments: [default/blue]}}}`))
+	closed := policytest.Object(t, "default", "closed", "other/storage", "")
+	require.NoError(t, c.Create(ctx, closed))
+	awaitIsolation := func(want [netpolicy.Directions]bool) {
+		apitest.Eventually(t, func(t *assert.CollectT) {
+			_, err := agent.Enforce("app", podinterface.Interface{Members: []*tables.DRAAllocation{app}})
+			require.NoError(t, err)
+			require.Equal(t, want, [...]bool{rules["app"][0].Isolated, rules["app"][1].Isolated})
+		})
+	}
+	awaitIsolation([...]bool{false, false})
+	// A definition that is listed later applies to running pods.
+	c.Apply(t, []byte(`{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: blue},
+spec: {namespaceSelector: {}, policy: {attachments: [other/storage]}}}`))
+	awaitIsolation([...]bool{true, false})
+	c.RequireEvent(t, object, reasonAmbiguous, "default/blue")
 }

@@ -30,6 +30,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/runner"
@@ -92,12 +93,13 @@ func (p params) setup(_ context.Context, mgr manager.Manager) error {
 		before, after := e.ObjectOld.(*corev1.Pod), e.ObjectNew.(*corev1.Pod)
 		return before.UID != after.UID || isMember(before) != isMember(after) || !maps.Equal(before.Labels, after.Labels)
 	}}
+	networkChanged := predicate.Or[client.Object](predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{})
 	policy := &unstructured.Unstructured{}
 	policy.SetGroupVersionKind(netpolicy.Kind)
 	return builder.ControllerManagedBy(mgr).Named("policies").
 		Watches(policy, pass).
 		Watches(&v2alpha1.CiliumNetworkDriverPeerSet{}, pass).
-		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, pass, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
+		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, pass, builder.WithPredicates(networkChanged)).
 		Watches(&corev1.Namespace{}, pass).
 		Watches(&corev1.Pod{}, pass, builder.WithPredicates(withClaims, podChanged)).
 		Watches(&resourceapi.ResourceClaim{}, pass).
@@ -135,6 +137,10 @@ func stripPod(object any) (any, error) {
 	}
 	if hasClaims(pod) {
 		kept.Labels, kept.Spec.ResourceClaims = pod.Labels, pod.Spec.ResourceClaims
+		kept.OwnerReferences = pod.OwnerReferences
+		if networks := multus.AdmittedNetworks(pod.Annotations); networks != "" {
+			kept.Annotations = map[string]string{multus.AdmittedAnnotation: networks}
+		}
 		kept.Spec.Containers, kept.Spec.InitContainers = ports(pod.Spec.Containers), ports(pod.Spec.InitContainers)
 		kept.Status.Phase, kept.Status.ExtendedResourceClaimStatus = pod.Status.Phase, pod.Status.ExtendedResourceClaimStatus
 	}

@@ -28,6 +28,8 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
 )
 
@@ -35,11 +37,14 @@ const fromClients = "ingress: [{from: [{namespaceSelector: {}, podSelector: {mat
 
 type fixture struct {
 	*testing.T
-	api         client.WithWatch
-	controller  *controller
-	events      *events.FakeRecorder
-	now         time.Time
-	enforcement *v2alpha1.PolicyEnforcement
+	api        client.WithWatch
+	controller *controller
+	events     *events.FakeRecorder
+	now        time.Time
+	// The fields below apply to the next pods.
+	enforcement         *v2alpha1.PolicyEnforcement
+	network, annotation string
+	owners              []metav1.OwnerReference
 }
 
 // newFixture has the enforcing network blue, and a server in namespace x that accepts clients.
@@ -49,7 +54,7 @@ func newFixture(t *testing.T) *fixture {
 	tracker := clienttesting.NewObjectTracker(scheme, serializer.NewCodecFactory(scheme).UniversalDecoder())
 	f := &fixture{
 		T: t, api: fake.NewClientBuilder().WithScheme(scheme).WithObjectTracker(tracker).Build(),
-		events: events.NewFakeRecorder(100), now: time.Now(), enforcement: &v2alpha1.PolicyEnforcement{},
+		events: events.NewFakeRecorder(100), now: time.Now(), enforcement: &v2alpha1.PolicyEnforcement{}, network: "blue",
 	}
 	f.controller = &controller{
 		log: slog.New(slog.DiscardHandler), now: func() time.Time { return f.now },
@@ -75,12 +80,13 @@ func (f *fixture) pod(namespace, name, address string) *corev1.Pod {
 	role, _, _ := strings.Cut(name, "-")
 	meta := metav1.ObjectMeta{
 		Namespace: namespace, Name: name, UID: kubetypes.UID(name), Labels: map[string]string{"role": role},
+		OwnerReferences: f.owners, Annotations: map[string]string{multus.NetworksAnnotation: f.annotation},
 	}
 	pod := &corev1.Pod{
 		ObjectMeta: meta, Spec: corev1.PodSpec{NodeName: name, ResourceClaims: []corev1.PodResourceClaim{{Name: "net"}}},
 	}
 	f.create(pod, &resourceapi.ResourceClaim{ObjectMeta: meta, Status: claimtest.Status(f, pod,
-		claimtest.Device{Request: "net", Network: "blue", Allocated: []string{address + "/8"}, Policy: f.enforcement})})
+		claimtest.Device{Request: "net1", Network: f.network, Allocated: []string{address + "/8"}, Policy: f.enforcement})})
 	return pod
 }
 
@@ -94,7 +100,13 @@ func (f *fixture) pass() (entries []string) {
 		if set.Spec.Refused != "" {
 			entries = append(entries, set.Spec.Namespace+" refused")
 		}
+		if listed := set.Annotations[netpolicy.AttachmentsAnnotation]; listed != "" {
+			entries = append(entries, set.Spec.Namespace+": "+set.Spec.Network+" lists "+listed)
+		}
 		for _, peer := range set.Spec.Peers {
+			if set.Spec.Network != "blue" {
+				peer.Address += " on " + set.Spec.Network
+			}
 			entries = append(entries, set.Spec.Namespace+peer.Pod+" "+peer.Address)
 		}
 	}
@@ -108,6 +120,14 @@ func (f *fixture) warnings() (all string) {
 	return all
 }
 
+func (f *fixture) refuseDeletions() {
+	f.controller.client = interceptor.NewClient(f.api, interceptor.Funcs{
+		Delete: func(context.Context, client.WithWatch, client.Object, ...client.DeleteOption) error {
+			return errors.New("refused")
+		},
+	})
+}
+
 func TestReusedAddress(t *testing.T) {
 	f := newFixture(t)
 	former := f.pod("y", "client-1", "10.0.0.2")
@@ -115,11 +135,7 @@ func TestReusedAddress(t *testing.T) {
 
 	require.NoError(t, f.api.Delete(t.Context(), former))
 	f.pod("y", "client-2", "10.0.0.2")
-	f.controller.client = interceptor.NewClient(f.api, interceptor.Funcs{
-		Delete: func(context.Context, client.WithWatch, client.Object, ...client.DeleteOption) error {
-			return errors.New("refused")
-		},
-	})
+	f.refuseDeletions()
 	for range 3 {
 		f.now = f.now.Add(reuseDelay)
 		require.ElementsMatch(t, []string{"x 10.0.0.2", "client-1 10.0.0.2"}, f.pass(), "a listed address keeps its owner")
@@ -192,7 +208,7 @@ func TestWarnings(t *testing.T) {
 	for range 2 {
 		f.pass()
 		warnings := f.warnings()
-		for _, want := range []string{"Pod early joined", `enforces policy for "red"`, "names no network", "ports[0].port"} {
+		for _, want := range []string{"Pod early is not protected", `enforces policy for "red"`, "names no network", "ports[0].port"} {
 			require.Contains(t, warnings, want)
 		}
 		f.pass()

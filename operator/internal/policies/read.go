@@ -24,17 +24,19 @@ type cluster struct {
 	policies map[string][]*netpolicy.Policy
 	labels   map[string]labels.Set
 	objects  map[*netpolicy.Policy]*unstructured.Unstructured
-	networks []v2alpha1.CiliumNetworkDriverNetwork
-	// members are keyed by network and then by namespace.
-	members map[string]map[string][]member
+	networks map[string]*v2alpha1.CiliumNetworkDriverNetwork
+	// members are keyed by namespace.
+	members map[string][]member
 	stored  map[string]*v2alpha1.CiliumNetworkDriverPeerSet
 }
 
-// member is a pod's device on a network.
+// member is a pod's device.
 type member struct {
 	claimdevices.Device
 	name string
 	pod  netpolicy.Pod
+	// attachment is set only if the namespace has a policy.
+	attachment string
 }
 
 // reader reads the cache. It parses each version of an object once.
@@ -75,14 +77,17 @@ func (r *reader) read(ctx context.Context) (*cluster, error) {
 	}
 	c := &cluster{
 		policies: map[string][]*netpolicy.Policy{}, objects: map[*netpolicy.Policy]*unstructured.Unstructured{},
-		labels: map[string]labels.Set{}, networks: networks.Items, members: map[string]map[string][]member{},
-		stored: map[string]*v2alpha1.CiliumNetworkDriverPeerSet{},
+		labels: map[string]labels.Set{}, networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{},
+		members: map[string][]member{}, stored: map[string]*v2alpha1.CiliumNetworkDriverPeerSet{},
 	}
 	former := *r
 	r.policies, r.devices = parsed[*netpolicy.Policy]{}, parsed[[]claimdevices.Device]{}
 	for _, object := range policies.Items {
 		p := r.policies.carry(former.policies, &object, func() *netpolicy.Policy { return netpolicy.Parse(&object) })
 		c.policies[p.Namespace], c.objects[p] = append(c.policies[p.Namespace], p), &object
+	}
+	for i := range networks.Items {
+		c.networks[networks.Items[i].Name] = &networks.Items[i]
 	}
 	for _, set := range sets.Items {
 		c.stored[set.Name] = &set
@@ -106,7 +111,7 @@ func (r *reader) addMember(ctx context.Context, c *cluster, claim *resourceapi.R
 	consumers := claim.Status.ReservedFor
 	i := slices.IndexFunc(consumers, func(c resourceapi.ResourceClaimConsumerReference) bool { return c.UID == d.Pod })
 	// Without its namespace's labels, a pod would match selectors such as NotIn.
-	if _, known := c.labels[claim.Namespace]; !known || i < 0 || d.Network == "" {
+	if _, known := c.labels[claim.Namespace]; !known || i < 0 {
 		return nil
 	}
 	var pod corev1.Pod
@@ -114,10 +119,10 @@ func (r *reader) addMember(ctx context.Context, c *cluster, claim *resourceapi.R
 	if err := r.cache.Get(ctx, key, &pod, client.UnsafeDisableDeepCopy); err != nil || pod.UID != d.Pod || !isMember(&pod) {
 		return client.IgnoreNotFound(err)
 	}
-	if c.members[d.Network] == nil {
-		c.members[d.Network] = map[string][]member{}
+	m := member{Device: d, name: pod.Name, pod: netpolicy.PodOf(&pod)}
+	if len(c.policies[pod.Namespace]) > 0 {
+		m.attachment = m.pod.Attachment(pod.Namespace, d.Request, d.Bond)
 	}
-	members := c.members[d.Network]
-	members[pod.Namespace] = append(members[pod.Namespace], member{d, pod.Name, netpolicy.PodOf(&pod)})
+	c.members[pod.Namespace] = append(c.members[pod.Namespace], m)
 	return nil
 }

@@ -4,6 +4,7 @@
 package policies
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,12 +13,15 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/events"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 )
 
 const (
 	reasonNotEnforced = "PolicyNotEnforced"
+	reasonAmbiguous   = "PolicyAmbiguous"
 	// repeatEvents keeps an event about a persistent problem from expiring.
 	repeatEvents = 25 * time.Minute
 	maxNoteLen   = 1024
@@ -34,7 +38,7 @@ type warning struct {
 	reason, message string
 }
 
-func (r *reporter) report(in *cluster, refused map[*netpolicy.Policy]error, now time.Time) {
+func (r *reporter) report(in *cluster, planned plan, now time.Time) {
 	current := map[warning]time.Time{}
 	warn := func(w warning) {
 		if current[w] = r.reported[w]; now.Sub(current[w]) >= repeatEvents {
@@ -45,46 +49,92 @@ func (r *reporter) report(in *cluster, refused map[*netpolicy.Policy]error, now 
 				"%s", truncate.UTF8(w.message, maxNoteLen))
 		}
 	}
+	definitions := in.definitions()
 	for p := range in.objects {
-		for _, err := range []error{p.Invalid, refused[p]} {
+		for _, err := range []error{p.Invalid, planned.refused[p]} {
 			if err != nil {
 				warn(warning{p, netpolicy.ReasonPolicyRefused, "The policy isolates its pods but allows nothing: " + err.Error()})
 			}
 		}
-		if gap := in.gap(p); gap != "" {
-			warn(warning{p, reasonNotEnforced, gap})
+		attachments := planned.attachments[p.Namespace]
+		for _, w := range []warning{
+			{p, reasonNotEnforced, in.unenforcedEntry(p, attachments, definitions)},
+			{p, reasonNotEnforced, in.unenforcedPod(p, attachments)},
+			{p, reasonAmbiguous, in.ambiguousEntry(p, attachments)},
+		} {
+			if w.message != "" {
+				warn(w)
+			}
 		}
 	}
 	r.reported = current
 }
 
-// gap describes the first place where the policy should apply but does not, or returns "".
-func (in *cluster) gap(p *netpolicy.Policy) string {
+// definitions returns the NetworkAttachmentDefinitions that networks or pods refer to, each with its network or "".
+func (in *cluster) definitions() map[string]string {
+	all := map[string]string{}
+	for _, members := range in.members {
+		for _, m := range members {
+			all[m.attachment] = max(all[m.attachment], m.Network)
+		}
+	}
+	for name, network := range in.networks {
+		for definition := range strings.SplitSeq(network.Annotations[multus.DefinitionsAnnotation], ",") {
+			all[definition] = name
+		}
+	}
+	return all
+}
+
+// unenforcedEntry describes the first entry of the policy's annotation that does not lead to the enforcing network
+// which it is meant for, or returns "".
+func (in *cluster) unenforcedEntry(p *netpolicy.Policy, attachments netpolicy.Attachments,
+	definitions map[string]string) string {
 	if len(p.For) == 0 {
 		return "The policy names no network: set the annotation " + netpolicy.ForAnnotation
 	}
+	enforces := func(name string) bool { return in.networks[name] != nil && in.networks[name].Spec.Policy != nil }
 	for _, entry := range p.For {
-		enforced := false
-		for i := range in.networks {
-			network, enforcement := in.networks[i].Name, in.networks[i].Spec.Policy
-			if enforcement == nil || !p.Means(entry, network, enforcement.Attachments) {
-				continue
+		definition, enforced := p.Attachment(entry), slices.ContainsFunc(attachments.Networks(p, entry), enforces)
+		network, exists := definitions[definition]
+		switch {
+		case exists && len(attachments[definition]) == 0 && network != entry:
+			fix := "ask an administrator to list it in spec.policy.attachments of its network"
+			if network == "" {
+				fix = "give it a network with the annotation " + multus.PolicyAnnotation + "=" + v2alpha1.PolicyBestEffort
 			}
-			enforced = true
-			var missed []string
-			for _, m := range in.members[network][p.Namespace] {
-				if (m.Policy == nil || !p.IsFor(network, m.Policy.Attachments)) && p.Selects(m.pod) {
-					missed = append(missed, m.name)
-				}
+			if enforced {
+				fix += "; until then, the policy applies to the network " + entry + " instead"
 			}
-			if len(missed) > 0 {
-				return fmt.Sprintf("Pod %s joined network %s before the network or the node's agent could enforce this "+
-					"policy: recreate the pod", slices.Min(missed), network)
-			}
-		}
-		if !enforced {
+			return fmt.Sprintf("NetworkAttachmentDefinition %s does not enforce policy: %s", definition, fix)
+		case !enforced:
 			return fmt.Sprintf("No network enforces policy for %.320q: ask an administrator to set spec.policy in that "+
 				"network, and to list a NetworkAttachmentDefinition in spec.policy.attachments", entry)
+		}
+	}
+	return ""
+}
+
+// unenforcedPod describes the first pod that the policy selects without effect, or returns "".
+func (in *cluster) unenforcedPod(p *netpolicy.Policy, attachments netpolicy.Attachments) (first string) {
+	for _, m := range in.members[p.Namespace] {
+		device := netpolicy.Device{Network: m.Network, Enforcing: m.Policy != nil, Attachment: m.attachment}
+		if err := attachments.Gap([]*netpolicy.Policy{p}, m.pod, device); err != nil {
+			message := fmt.Sprintf("Pod %s is not protected: %v", m.name, err)
+			first = min(cmp.Or(first, message), message)
+		}
+	}
+	return first
+}
+
+// ambiguousEntry describes the first entry that names both a definition and a network other than the definition's, or
+// returns "".
+func (in *cluster) ambiguousEntry(p *netpolicy.Policy, attachments netpolicy.Attachments) string {
+	for _, entry := range p.For {
+		if in.networks[entry] != nil && !slices.Contains(attachments.Networks(p, entry), entry) {
+			return fmt.Sprintf("The name %[1]s means NetworkAttachmentDefinition %[2]s, and not the network %[1]s: "+
+				"write %[2]s to confirm that; for the network, name one of its own definitions or rename %[2]s",
+				entry, p.Attachment(entry))
 		}
 	}
 	return ""

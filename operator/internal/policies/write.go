@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
 // cachePatience ends the wait for a write to appear in the cache. Someone may have deleted a new set at once.
@@ -60,14 +61,14 @@ func (w *writer) write(ctx context.Context, stored map[string]*peerSet, wanted s
 		if failed != nil {
 			break
 		}
-		for name, spec := range wanted {
-			set := &peerSet{Spec: spec}
-			set.Name, set.ResourceVersion = name, versionOf(stored[name])
+		for name, set := range wanted {
+			set.ResourceVersion = versionOf(stored[name])
 			switch {
-			case (spec.Namespace == "") != owners:
+			case (set.Spec.Namespace == "") != owners:
 			case stored[name] == nil:
 				done(name, w.client.Create(ctx, set))
-			case !reflect.DeepEqual(stored[name].Spec, spec):
+			case !reflect.DeepEqual(stored[name].Spec, set.Spec) ||
+				stored[name].Annotations[netpolicy.AttachmentsAnnotation] != set.Annotations[netpolicy.AttachmentsAnnotation]:
 				done(name, w.client.Update(ctx, set))
 			}
 		}

@@ -96,6 +96,7 @@ data:
   nri-socket-path: /run/containerd-nri/nri.sock
   prometheus-serve-addr: :9972
   refused-runtime-handlers: runsc*,gvisor*,kata*
+  report-unenforced-policies: "true"
   sysfs-path: /host/sys
 ---
 apiVersion: v1
@@ -1786,7 +1787,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: cilium-agent
         # The agent reads its flags only at startup, so a change must replace the pods.
-        checksum/config: 5f848e396e69a9b4987077eac9c5880c81762ea3abe2970d640aee351fa7b5e4
+        checksum/config: df33b68870e4c1483324c51349dba55b03b486c36e56ee162c246bf408d13f76
         example.com/note: agent
     spec:
       serviceAccountName: "cilium-network-driver"

@@ -158,6 +158,9 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
 {{- if or .Values.agent.ciliumVLANBypass (include "network-driver.ciliumPassesVLANs" .) -}}
 {{- $_ := set $config "cilium-vlan-bypass" "true" -}}
 {{- end -}}
+{{- if (.Values.networkPolicy).enabled -}}
+{{- $_ := set $config "report-unenforced-policies" "true" -}}
+{{- end -}}
 {{- with .Values.clusterCIDRs -}}
 {{- $_ := set $config "cluster-cidrs" (join "," .) -}}
 {{- end -}}

@@ -141,7 +141,10 @@ func (e *Executor) moveAll(ctx context.Context, moves []*move, s Sandbox) error 
 	if err := firstError(moves); err != nil {
 		return err
 	}
-	return e.completeInterfaces(ctx, moves, s)
+	if err := e.completeInterfaces(ctx, moves, s); err != nil {
+		return err
+	}
+	return e.protectGuests(moves, s)
 }
 
 // moveIn moves one device into the sandbox, from the host or from a former sandbox of the pod.

@@ -40,6 +40,8 @@ type Dependencies struct {
 	Restarts  func(pod kubetypes.UID) bool
 	// Policies is needed only for networks that enforce policy.
 	Policies Policies
+	// AuditPolicy, unless it is nil, returns from memory the state of policy of a device on any other network.
+	AuditPolicy func(*tables.DRAAllocation) tables.PolicyState
 	// RefusedHandlers are the runtime handlers whose pods get no devices.
 	RefusedHandlers Handlers
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -112,5 +113,5 @@ func (e *Executor) commit(moves []*move) (lost []*move) {
 func isPodFault(err error) bool {
 	_, inStep := errors.AsType[addressStepError](err)
 	return inStep || errors.Is(err, podnet.ErrPodConflict) || errors.Is(err, errNotTaken) ||
-		errors.Is(err, errSandboxedRuntime)
+		errors.Is(err, errSandboxedRuntime) || errors.Is(err, netpolicy.ErrOpenGuest)
 }

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"slices"
 
+	kubetypes "k8s.io/apimachinery/pkg/types"
+
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/util/stage"
@@ -25,6 +27,8 @@ type Policies interface {
 	Enforce(netns string, i podinterface.Interface) (tables.PolicyState, error)
 	// Outdated reports from memory whether an interface that has a link needs Fetch and Enforce.
 	Outdated(i podinterface.Interface) bool
+	// ExpectsGuest reports from memory whether the pod must not start before Enforce has seen the complete interface.
+	ExpectsGuest(row *tables.DRAAllocation) bool
 }
 
 // fetchPolicy lets the attach of a device that has just been set up do without the API server.
@@ -53,15 +57,71 @@ func (e *Executor) protect(moves []*move, s Sandbox) error {
 		// The link enters under its configured name, whatever a former sandbox has called it.
 		entering := i.With(func(r *tables.DRAAllocation) { r.Attachment = nil })
 		protected, err := e.enforcePolicy(s.NetNS, entering)
-		for _, member := range i.Members {
-			if m := moveOf(member, moves); m != nil {
-				if m.err = err; member == i.Stored() {
-					m.now.Policy, m.filteredAs = protected.Stored().Policy, entering.Name()
-				}
-			}
+		if m := recordPolicy(moves, i, protected, err); m != nil {
+			m.filteredAs = entering.Name()
 		}
 	}
 	return firstError(moves)
+}
+
+// recordPolicy gives the error to the moves of the interface's members, and the state to the move of the member that
+// stores it. It returns that move, or nil.
+func recordPolicy(moves []*move, i, protected podinterface.Interface, err error) *move {
+	for _, member := range i.Members {
+		if m := moveOf(member, moves); m != nil {
+			m.err = err
+		}
+	}
+	stored := moveOf(i.Stored(), moves)
+	if stored != nil {
+		stored.now.Policy = protected.Stored().Policy
+	}
+	return stored
+}
+
+// protectGuests extends the rules of a virtual machine's interfaces to its guest, which needs the index that a link has
+// only after its move.
+func (e *Executor) protectGuests(moves []*move, s Sandbox) error {
+	for _, i := range e.interfacesOf(filter(moves, func(m *move) bool {
+		return m.now.Enforcement() != nil && e.deps.Policies.ExpectsGuest(m.now)
+	})) {
+		protected, err := e.enforcePolicy(s.NetNS, i)
+		recordPolicy(moves, i, protected, err)
+	}
+	return firstError(moves)
+}
+
+// FollowsPolicy reports whether a change of its namespace's policies can matter to the device.
+func (e *Executor) FollowsPolicy(row *tables.DRAAllocation) bool {
+	return row.Enforcement() != nil || e.deps.AuditPolicy != nil
+}
+
+// audit returns the state of policy that a device should report. [Executor.UpdatePolicy] sets that of an enforcing
+// network.
+func (e *Executor) audit(row *tables.DRAAllocation) tables.PolicyState {
+	if e.deps.AuditPolicy == nil || row.Enforcement() != nil || row.Attachment == nil {
+		return row.Policy
+	}
+	return e.deps.AuditPolicy(row)
+}
+
+// AuditOutdated reports whether [Executor.AuditPolicy] has work to do.
+func (e *Executor) AuditOutdated(rows []*tables.DRAAllocation) bool {
+	return slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return e.audit(row) != row.Policy })
+}
+
+// AuditPolicy records which of a claim's devices are selected by a policy that their network does not enforce.
+func (e *Executor) AuditPolicy(ctx context.Context, uid kubetypes.UID) error {
+	claim, err := e.Lock(ctx, uid)
+	if err != nil {
+		return err
+	}
+	defer claim.Unlock()
+	var changes []change
+	for _, row := range claim.Rows() {
+		changes = append(changes, put(row.With(func(r *tables.DRAAllocation) { r.Policy = e.audit(row) })))
+	}
+	return e.update(changes...)
 }
 
 // PolicyOutdated reports whether [Executor.UpdatePolicy] has work to do.

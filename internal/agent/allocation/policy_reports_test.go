@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package allocation
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/kernel/firewall"
+	"github.com/cilium/networkdriver/internal/netpolicy"
+)
+
+func TestBridgedFramesOnEachKernel(t *testing.T) {
+	const strict, bestEffort = v2alpha1.PolicyStrict, v2alpha1.PolicyBestEffort
+	type kernel = map[firewall.Layer]error
+	noConntrack := kernel{firewall.Bridge: firewall.ErrNoBridgeConntrack}
+	noFamily := kernel{firewall.Bridge: firewall.ErrNoBridgeFamily, firewall.ClosedBridge: firewall.ErrNoBridgeFamily}
+	for name, c := range map[string]struct {
+		mode  string
+		lacks kernel
+		// table is IP if there is none for bridged frames.
+		table           firewall.Layer
+		reason, message string
+	}{
+		"complete":                 {strict, nil, firewall.Bridge, netpolicy.ReasonEnforced, "egress is open$"},
+		"Strict, no conntrack":     {strict, noConntrack, firewall.ClosedBridge, netpolicy.ReasonBridgeBlocked, "dropped: .*nf_conntrack_bridge"},
+		"BestEffort, no conntrack": {bestEffort, noConntrack, firewall.IP, netpolicy.ReasonBridgeNotFiltered, "not filtered: .*nf_conntrack_bridge"},
+		"Strict, no family":        {strict, noFamily, firewall.IP, netpolicy.ReasonBridgeNotFiltered, "not filtered: .*bridge family"},
+		"BestEffort, no family":    {bestEffort, noFamily, firewall.IP, netpolicy.ReasonBridgeNotFiltered, "not filtered: .*bridge family"},
+	} {
+		check := func(t *testing.T, f *policyFixture) {
+			state := f.scanned()
+			require.Equal(t, c.reason, state.Reason)
+			require.Regexp(t, c.message, state.Message)
+			if table := f.bridged.Load(); c.table == firewall.IP {
+				require.Nil(t, table)
+			} else {
+				require.Equal(t, []any{c.table, 7}, []any{table.Layer, table.Index})
+			}
+			f.setKernel(nil, true)
+			require.Equal(t, netpolicy.ReasonEnforced, f.scanned().Reason, "the module was installed")
+			require.True(t, f.bridged.Load().Rules[netpolicy.Ingress].Isolated)
+		}
+		begin := func(t *testing.T, f *policyFixture) error {
+			f.Networks.ByName["blue"].Policy.Mode = c.mode
+			f.setKernel(c.lacks, false)
+			f.addPolicy("closed", "")
+			require.NoError(t, f.prepare("a"))
+			return f.start("a")
+		}
+		t.Run(name+", ordinary pod", func(t *testing.T) {
+			policyTest(t, func(t *testing.T, f *policyFixture) {
+				require.NoError(t, begin(t, f))
+				require.Equal(t, netpolicy.ReasonEnforced, f.scanned().Reason, "nothing is bridged")
+				require.Regexp(t, c.message, f.Row("a").Policy.Message)
+				f.setKernel(c.lacks, true)
+				check(t, f)
+			})
+		})
+		t.Run(name+", virtual machine", func(t *testing.T) {
+			policyTest(t, func(t *testing.T, f *policyFixture) {
+				f.pod.VM = "vm"
+				if err := begin(t, f); name != "Strict, no family" {
+					require.NoError(t, err)
+					check(t, f)
+				} else {
+					require.ErrorIs(t, err, netpolicy.ErrOpenGuest)
+					require.False(t, f.Executor.InPlace(f.Row("a").PodUID, "a"))
+					require.True(t, f.Row("a").PodFault, "a tenant cannot mark the node Degraded")
+				}
+			})
+		})
+	}
+}
+
+func TestFailedBridgeTableIsRetried(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		f.setKernel(map[firewall.Layer]error{firewall.Bridge: errors.New("out of memory")}, false)
+		require.NoError(t, errors.Join(f.prepare("a"), f.start("a")))
+		require.Contains(t, f.scanned().Message, "out of memory")
+		f.setKernel(nil, false)
+		require.Equal(t, "ingress is open, egress is open", f.scanned().Message)
+		require.NotNil(t, f.bridged.Load())
+	})
+}
+
+func TestUnenforcedPolicyIsReported(t *testing.T) {
+	auditedTest(t, true, func(t *testing.T, f *policyFixture) {
+		f.Networks.ByName["blue"].Policy = nil
+		require.NoError(t, errors.Join(f.prepare("a"), f.start("a"), f.prepare("b"), f.start("b")))
+		require.Zero(t, f.scanned())
+		f.addPolicy("closed", "podSelector: {matchLabels: {pod: a}}")
+		require.Equal(t, netpolicy.ReasonNotEnforced, f.scanned().Reason)
+		require.Regexp(t, "policy closed .* recreate the pod", f.Row("a").Policy.Message)
+		require.Zero(t, f.Row("b").Policy, "the policy does not select the pod")
+		require.NotContains(t, f.Host.TakeCalls(), "filter eth1")
+		policies := f.api.Resource(netpolicy.Resource).Namespace(f.namespace)
+		require.NoError(t, policies.Delete(t.Context(), "closed", metav1.DeleteOptions{}))
+		require.Zero(t, f.scanned())
+	})
+}
+
+func TestUnlistedDefinitionIsReported(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		f.pod.Networks = "storage"
+		f.addPolicyFor("storage", "closed", "")
+		_, err := f.Prepare(t.Context(), newClaim("a", with("net1", "a"), fromClaim(`{"network": "blue"}`)))
+		require.NoError(t, errors.Join(err, f.start("a")))
+		require.Equal(t, netpolicy.ReasonNotEnforced, f.scanned().Reason)
+		require.Contains(t, f.Row("a").Policy.Message, "spec.policy.attachments")
+	})
+}

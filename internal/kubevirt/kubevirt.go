@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package kubevirt recognizes the pods of KubeVirt's virtual machines by their metadata, without KubeVirt's API.
+// Whoever creates a pod writes that metadata, so it is only as trustworthy as the pod's namespace.
+package kubevirt
+
+import (
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+const (
+	// Group and InstanceKind identify the owner of a VM's pod.
+	Group, InstanceKind = "kubevirt.io", "VirtualMachineInstance"
+	// MigrationLabel marks a pod that was created as the target of a migration. It stays after the migration.
+	MigrationLabel = "kubevirt.io/migrationJobUID"
+	// SwitchedAnnotation appears on that pod shortly after the guest has begun to run there.
+	SwitchedAnnotation = "kubevirt.io/migration-target-ready-timestamp"
+)
+
+// VM is the virtual machine that a pod runs. The zero value means that the pod runs none.
+type VM struct {
+	// Name stays the same when the VM is stopped and started. UID stays the same only during a migration.
+	Name string
+	UID  types.UID
+	// Target is true while the pod waits for a guest that still runs in another pod.
+	Target bool
+}
+
+// Exists reports whether the pod runs a VM.
+func (vm VM) Exists() bool { return vm.UID != "" }
+
+// Of returns the pod's VM. It reads the pod's owners, labels and annotations.
+func Of(pod metav1.Object) VM {
+	owner := metav1.GetControllerOfNoCopy(pod)
+	if owner == nil || owner.Kind != InstanceKind || !strings.HasPrefix(owner.APIVersion, Group+"/") {
+		return VM{}
+	}
+	target := pod.GetLabels()[MigrationLabel] != "" && pod.GetAnnotations()[SwitchedAnnotation] == ""
+	return VM{Name: owner.Name, UID: owner.UID, Target: target}
+}
+
+// FormerNames returns the names that a link may have had before the bridge binding renamed it, or nil if the binding
+// does not use such a name. The binding leaves a dummy interface with the former name, MAC address and IP addresses.
+func FormerNames(link string) []string {
+	if base, renamed := strings.CutSuffix(link, "-nic"); renamed {
+		return []string{"pod" + base, base}
+	}
+	return nil
+}
+
+// NotBridgeable is the warning for a VM on a macvlan or ipvlan subinterface.
+func NotBridgeable(kind string) string {
+	return "KubeVirt's bridge binding cannot work on " + kind + ", which passes no frames for a guest behind it; " +
+		"use a port on a Linux bridge, or a VF"
+}
