@@ -340,6 +340,46 @@ spec:
                             default: false
                             description: enabled turns the manager on.
                             type: boolean
+                          ifaces:
+                            description: ifaces lists more parent interfaces, in the
+                              form of Cilium's own network driver.
+                            items:
+                              description: MacvlanDeviceConfig is a macvlan parent
+                                in the form of Cilium's own network driver.
+                              properties:
+                                count:
+                                  description: count is the maximum number of subinterfaces.
+                                    If it is 0 or unset, the parent is not published.
+                                  format: int32
+                                  maximum: 256
+                                  minimum: 0
+                                  type: integer
+                                mode:
+                                  default: bridge
+                                  description: mode is as in parents.
+                                  enum:
+                                  - bridge
+                                  - private
+                                  - vepa
+                                  type: string
+                                parentIfName:
+                                  description: parentIfName is as ifName in parents.
+                                  maxLength: 15
+                                  type: string
+                                  x-kubernetes-validations:
+                                  - message: 'must be an interface name: 1 to 15 printable
+                                      ASCII characters without space, ''/'' and '':'',
+                                      not ''.'' or ''..'''
+                                    rule: self.matches('^[!-.0-9;-~]+$') && self !=
+                                      '.' && self != '..'
+                              required:
+                              - parentIfName
+                              type: object
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-map-keys:
+                            - parentIfName
+                            x-kubernetes-list-type: map
                           parents:
                             description: parents lists the parent interfaces.
                             items:
@@ -388,6 +428,11 @@ spec:
                             - ifName
                             x-kubernetes-list-type: map
                         type: object
+                        x-kubernetes-validations:
+                        - fieldPath: .ifaces
+                          message: an interface cannot be in both parents and ifaces
+                          rule: '!has(self.parents) || !has(self.ifaces) || !self.ifaces.exists(i,
+                            self.parents.exists(p, p.ifName == i.parentIfName))'
                       netdev:
                         description: netdev configures the manager of physical NICs.
                         properties:
@@ -590,6 +635,11 @@ spec:
                       rule: '!has(self.macvlan) || !has(self.macvlan.parents) || !has(self.ipvlan)
                         || !has(self.ipvlan.parents) || !self.macvlan.parents.exists(m,
                         self.ipvlan.parents.exists(i, i.ifName == m.ifName))'
+                    - message: an interface cannot be both a macvlan parent and an
+                        ipvlan parent
+                      rule: '!has(self.macvlan) || !has(self.macvlan.ifaces) || !has(self.ipvlan)
+                        || !has(self.ipvlan.parents) || !self.macvlan.ifaces.exists(m,
+                        self.ipvlan.parents.exists(i, i.ifName == m.parentIfName))'
                   draRegistrationMaxAttempts:
                     default: 10
                     description: |-

@@ -38,10 +38,7 @@ func (s *CiliumNetworkDriverNodeConfigSpec) Default() {
 			managers.Bridge.setDefaults()
 		}
 		if managers.Macvlan != nil {
-			for i := range managers.Macvlan.Parents {
-				p := &managers.Macvlan.Parents[i]
-				p.Mode, p.Links = cmp.Or(p.Mode, macvlanModes[0]), cmp.Or(p.Links, defaultLinks)
-			}
+			managers.Macvlan.setDefaults()
 		}
 		if managers.IPoIB != nil {
 			managers.IPoIB.setDefaults()

@@ -107,6 +107,7 @@ type CiliumNetworkDriverNodeConfigSpec struct {
 // CiliumNetworkDriverDeviceManagerConfig configures the device managers. An omitted manager is disabled.
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.macvlan) || !has(self.macvlan.parents) || !has(self.ipvlan) || !has(self.ipvlan.parents) || !self.macvlan.parents.exists(m, self.ipvlan.parents.exists(i, i.ifName == m.ifName))",message="an interface cannot be both a macvlan parent and an ipvlan parent"
+// +kubebuilder:validation:XValidation:rule="!has(self.macvlan) || !has(self.macvlan.ifaces) || !has(self.ipvlan) || !has(self.ipvlan.parents) || !self.macvlan.ifaces.exists(m, self.ipvlan.parents.exists(i, i.ifName == m.parentIfName))",message="an interface cannot be both a macvlan parent and an ipvlan parent"
 type CiliumNetworkDriverDeviceManagerConfig struct {
 	// sriov configures the manager of SR-IOV virtual functions.
 	//
@@ -169,56 +170,6 @@ type NetdevDeviceManagerConfig struct {
 	// +optional
 	// +kubebuilder:default=false
 	Enabled bool `json:"enabled"`
-}
-
-// MacvlanDeviceManagerConfig configures the manager of macvlan subinterfaces. Each pod gets its own subinterface of a
-// parent NIC, which stays on the host.
-type MacvlanDeviceManagerConfig struct {
-	// enabled turns the manager on.
-	//
-	// +optional
-	// +kubebuilder:default=false
-	Enabled bool `json:"enabled"`
-
-	// parents lists the parent interfaces.
-	//
-	// +optional
-	// +listType=map
-	// +listMapKey=ifName
-	// +kubebuilder:validation:MaxItems=16
-	Parents []MacvlanParent `json:"parents,omitempty"`
-}
-
-// MacvlanParent is a NIC on which the agent creates macvlan subinterfaces.
-type MacvlanParent struct {
-	// ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs and the node's addresses. It must
-	// not be a VF or a port of a bond or bridge.
-	//
-	// +required
-	// +kubebuilder:validation:MaxLength=15
-	// +kubebuilder:validation:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
-	IfName string `json:"ifName"`
-
-	// mode is how subinterfaces reach each other: directly (bridge), through a hairpin switch (vepa), or not at all
-	// (private). They never reach the host through the parent.
-	//
-	// +optional
-	// +kubebuilder:default=bridge
-	// +kubebuilder:validation:Enum=bridge;private;vepa
-	Mode string `json:"mode,omitempty"`
-
-	// links is the maximum number of subinterfaces.
-	//
-	// +optional
-	// +kubebuilder:default=32
-	// +kubebuilder:validation:Minimum=1
-	// +kubebuilder:validation:Maximum=256
-	Links int32 `json:"links,omitempty"`
-
-	// rdma lets claims use the parent's RDMA device. It does not isolate tenants.
-	//
-	// +optional
-	RDMA bool `json:"rdma,omitempty"`
 }
 
 // IPvlanDeviceManagerConfig configures the manager of ipvlan subinterfaces. Each pod gets its own subinterface of a

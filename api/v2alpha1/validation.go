@@ -256,11 +256,7 @@ func (m *CiliumNetworkDriverDeviceManagerConfig) validate(path *field.Path) fiel
 	}
 	parents := map[string]bool{}
 	if m.Macvlan != nil {
-		parentsPath := path.Child("macvlan", "parents")
-		errs = append(errs, validateLength(parentsPath, len(m.Macvlan.Parents), maxParents)...)
-		for i, p := range m.Macvlan.Parents {
-			errs = append(errs, validateParent(parentsPath.Index(i), p.IfName, p.Mode, p.Links, macvlanModes, parents)...)
-		}
+		errs = append(errs, m.Macvlan.validate(path.Child("macvlan"), parents)...)
 	}
 	if m.IPoIB != nil {
 		errs = append(errs, m.IPoIB.validate(path.Child("ipoib"))...)

@@ -52,7 +52,7 @@ spec: {%s}`, config(driver, parameters)), metav1.CreateOptions{DryRun: dryRun})
 	waitDenied(t, func() error { return claim(driver, `{"vlna": 5}`) })
 
 	for _, parameters := range []string{
-		`{"ipPool": "a"}`, `{"ip-pool": "a"}`,
+		`{"ipPool": "a"}`, `{"ip-pool": "a"}`, `{"networkConfig": "a"}`,
 		`{"vlna": 5}`, `{"VLAN": 5}`, `{"vlan": 5000}`, `{"vlan": -1}`, `{"vlan": 4095}`, `{"vlan": "5"}`, `{"vlan": 5.5}`, `{"vlan": true}`,
 		`{"vlan": null}`, `{"podIfName": null}`, `{"podIfName": 5}`, `{"podIfName": true}`, `{"podIfName": ["a"]}`, `{"podIfName": {"a": "b"}}`,
 		`{"podIfName": ""}`, `{"podIfName": "0123456789abcdef"}`, `{"podIfName": "ääääääää"}`, `{"podIfName": "."}`, `{"podIfName": ".."}`,

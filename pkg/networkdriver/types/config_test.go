@@ -46,6 +46,7 @@ func TestParseDeviceConfig(t *testing.T) {
 		`{"vlan":1} x`:         `data after the end of the parameters object`,
 		`{"vlan":1}]`:          `data after the end of the parameters object`,
 
+		`{"networkConfig":"a"}`:                 `networkConfig: is not supported; create a CiliumNetworkDriverNetwork and name it in network`,
 		`{"ipPool":"a"}`:                        `ipPool: is not supported; create a CiliumNetworkDriverNetwork and name it in network`,
 		`{"vlna":100}`:                          `unknown field "vlna", allowed are ` + allParameters,
 		`{"kind":"VFConfig","vlan":1}`:          `unknown field "kind", allowed are ` + allParameters,

@@ -178,6 +178,9 @@ func ParseDeviceConfig(raw []byte) (DeviceConfig, error) {
 	return cfg, cfg.checkConflicts()
 }
 
+// ciliumNetworkParameters are the parameters of Cilium's own driver whose job the parameter network does.
+var ciliumNetworkParameters = []string{"ipPool", "ip-pool", "networkConfig"}
+
 // parseObject splits a JSON object into its fields. Unlike encoding/json, it refuses a field that is repeated or
 // written in another letter case: with two spellings of vlan, it would be unclear which one applies.
 func parseObject(raw []byte, allowed ...string) (map[string]json.RawMessage, error) {
@@ -200,7 +203,7 @@ func parseObject(raw []byte, allowed ...string) (map[string]json.RawMessage, err
 		}
 		name, _ := t.(string)
 		switch last := len(allowed) - 1; {
-		case (name == "ipPool" || name == "ip-pool") && slices.Contains(allowed, "network"): // as in Cilium's own driver
+		case slices.Contains(ciliumNetworkParameters, name) && slices.Contains(allowed, "network"):
 			return nil, fmt.Errorf("%s: is not supported; create a CiliumNetworkDriverNetwork and name it in network", name)
 		case !slices.Contains(allowed, name):
 			return nil, fmt.Errorf("unknown field %.64q, allowed are %s and %s", name, strings.Join(allowed[:last], ", "), allowed[last])

@@ -261,6 +261,21 @@ deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0}]}, ipvl
 		Field: "deviceManagerConfigs.macvlan.parents[0].ifName"},
 	{Name: "unknown mode of macvlan", YAML: `deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth0, mode: passthru}]}}`,
 		Field: "deviceManagerConfigs.macvlan.parents[0].mode"},
+	{Name: "macvlan parents in Cilium's form", YAML: `
+deviceManagerConfigs:
+  macvlan:
+    enabled: true
+    parents: [{ifName: eth3}]
+    ifaces: [{parentIfName: eth0, count: 10}, {parentIfName: eth1, count: 256, mode: vepa}, {parentIfName: eth2}]`},
+	{Name: "parent in both forms", YAML: `deviceManagerConfigs: {macvlan: {parents: [{ifName: eth0}], ifaces: [{parentIfName: eth0}]}}`,
+		Field: "deviceManagerConfigs.macvlan.ifaces"},
+	{Name: "parent in Cilium's form and of ipvlan", YAML: `
+deviceManagerConfigs: {macvlan: {ifaces: [{parentIfName: eth0, count: 1}]}, ipvlan: {parents: [{ifName: eth0}]}}`,
+		Field: "deviceManagerConfigs"},
+	{Name: "mode that only Cilium has", YAML: `deviceManagerConfigs: {macvlan: {ifaces: [{parentIfName: eth0, mode: source}]}}`,
+		Field: "deviceManagerConfigs.macvlan.ifaces[0].mode"},
+	{Name: "too many subinterfaces", YAML: `deviceManagerConfigs: {macvlan: {ifaces: [{parentIfName: eth0, count: 257}]}}`,
+		Field: "deviceManagerConfigs.macvlan.ifaces[0].count"},
 	{Name: "InfiniBand", YAML: `
 deviceManagerConfigs:
   ipoib: {enabled: true, parents: [{ifName: ib0}]}

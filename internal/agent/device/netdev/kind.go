@@ -47,7 +47,7 @@ func neededBy(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) map[string]st
 		}
 	}
 	if all.Macvlan != nil && all.Macvlan.Enabled {
-		for _, p := range all.Macvlan.Parents {
+		for _, p := range all.Macvlan.AllParents() {
 			needed[p.IfName] = "is a subinterface parent (deviceManagerConfigs.macvlan.parents)"
 		}
 	}

@@ -40,7 +40,7 @@ func Macvlan() device.Kind {
 			return nil
 		}
 		parents := []Parent{}
-		for _, p := range all.Macvlan.Parents {
+		for _, p := range all.Macvlan.AllParents() {
 			parents = append(parents, Parent{p.IfName, p.Mode, int(p.Links), p.RDMA})
 		}
 		return &parents

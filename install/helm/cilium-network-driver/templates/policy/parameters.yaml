@@ -64,7 +64,7 @@ spec:
     expression: >-
       [variables.objects.filter(c, c.opaque.parameters.exists(k, !(k in variables.known)))].filter(l, l.size() > 0).map(l, l[0]).map(c,
         c.opaque.parameters.filter(k, !(k in variables.known))[0]).map(k,
-        k in ['ipPool', 'ip-pool'] ? k + ': is not supported; create a CiliumNetworkDriverNetwork and name it in network' :
+        k in ['ipPool', 'ip-pool', 'networkConfig'] ? k + ': is not supported; create a CiliumNetworkDriverNetwork and name it in network' :
         'unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are ' + variables.known.filter(n, n != 'vlan').join(', ') + ' and vlan')
   - name: nulls
     expression: >-

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package v2alpha1
+
+import (
+	"cmp"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+)
+
+// MacvlanDeviceManagerConfig configures the manager of macvlan subinterfaces. Each pod gets its own subinterface of a
+// parent NIC, which stays on the host.
+//
+// +kubebuilder:validation:XValidation:rule="!has(self.parents) || !has(self.ifaces) || !self.ifaces.exists(i, self.parents.exists(p, p.ifName == i.parentIfName))",message="an interface cannot be in both parents and ifaces",fieldPath=".ifaces"
+type MacvlanDeviceManagerConfig struct {
+	// enabled turns the manager on.
+	//
+	// +optional
+	// +kubebuilder:default=false
+	Enabled bool `json:"enabled"`
+
+	// parents lists the parent interfaces.
+	//
+	// +optional
+	// +listType=map
+	// +listMapKey=ifName
+	// +kubebuilder:validation:MaxItems=16
+	Parents []MacvlanParent `json:"parents,omitempty"`
+
+	// ifaces lists more parent interfaces, in the form of Cilium's own network driver.
+	//
+	// +optional
+	// +listType=map
+	// +listMapKey=parentIfName
+	// +kubebuilder:validation:MaxItems=16
+	Ifaces []MacvlanDeviceConfig `json:"ifaces,omitempty"`
+}
+
+// MacvlanParent is a NIC on which the agent creates macvlan subinterfaces.
+type MacvlanParent struct {
+	// ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs and the node's addresses. It must
+	// not be a VF or a port of a bond or bridge.
+	//
+	// +required
+	// +kubebuilder:validation:MaxLength=15
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
+	IfName string `json:"ifName"`
+
+	// mode is how subinterfaces reach each other: directly (bridge), through a hairpin switch (vepa), or not at all
+	// (private). They never reach the host through the parent.
+	//
+	// +optional
+	// +kubebuilder:default=bridge
+	// +kubebuilder:validation:Enum=bridge;private;vepa
+	Mode string `json:"mode,omitempty"`
+
+	// links is the maximum number of subinterfaces.
+	//
+	// +optional
+	// +kubebuilder:default=32
+	// +kubebuilder:validation:Minimum=1
+	// +kubebuilder:validation:Maximum=256
+	Links int32 `json:"links,omitempty"`
+
+	// rdma lets claims use the parent's RDMA device. It does not isolate tenants.
+	//
+	// +optional
+	RDMA bool `json:"rdma,omitempty"`
+}
+
+// MacvlanDeviceConfig is a macvlan parent in the form of Cilium's own network driver.
+type MacvlanDeviceConfig struct {
+	// parentIfName is as ifName in parents.
+	//
+	// +required
+	// +kubebuilder:validation:MaxLength=15
+	// +kubebuilder:validation:XValidation:rule="self.matches('^[!-.0-9;-~]+$') && self != '.' && self != '..'",message="must be an interface name: 1 to 15 printable ASCII characters without space, '/' and ':', not '.' or '..'"
+	ParentIfName string `json:"parentIfName"`
+
+	// count is the maximum number of subinterfaces. If it is 0 or unset, the parent is not published.
+	//
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=256
+	Count int32 `json:"count,omitempty"`
+
+	// mode is as in parents.
+	//
+	// +optional
+	// +kubebuilder:default=bridge
+	// +kubebuilder:validation:Enum=bridge;private;vepa
+	Mode string `json:"mode,omitempty"`
+}
+
+// AllParents returns the parents of both lists that can have subinterfaces.
+func (c *MacvlanDeviceManagerConfig) AllParents() []MacvlanParent {
+	parents := slices.Clone(c.Parents)
+	for _, p := range c.Ifaces {
+		if p.Count > 0 {
+			parents = append(parents, MacvlanParent{IfName: p.ParentIfName, Mode: p.Mode, Links: p.Count})
+		}
+	}
+	return parents
+}
+
+func (c *MacvlanDeviceManagerConfig) setDefaults() {
+	for i := range c.Parents {
+		p := &c.Parents[i]
+		p.Mode, p.Links = cmp.Or(p.Mode, macvlanModes[0]), cmp.Or(p.Links, defaultLinks)
+	}
+	for i := range c.Ifaces {
+		c.Ifaces[i].Mode = cmp.Or(c.Ifaces[i].Mode, macvlanModes[0])
+	}
+}
+
+// validate adds the names of all parents to seen.
+func (c *MacvlanDeviceManagerConfig) validate(path *field.Path, seen map[string]bool) field.ErrorList {
+	parents, ifaces := path.Child("parents"), path.Child("ifaces")
+	errs := validateLength(parents, len(c.Parents), maxParents)
+	for i, p := range c.Parents {
+		errs = append(errs, validateParent(parents.Index(i), p.IfName, p.Mode, p.Links, macvlanModes, seen)...)
+	}
+	errs = append(errs, validateLength(ifaces, len(c.Ifaces), maxParents)...)
+	for i, p := range c.Ifaces {
+		name := ifaces.Index(i).Child("parentIfName")
+		errs = append(errs, ifNameFormat.validate(name, p.ParentIfName)...)
+		if slices.ContainsFunc(c.Parents, func(other MacvlanParent) bool { return other.IfName == p.ParentIfName }) {
+			errs = append(errs, field.Invalid(name, p.ParentIfName, "an interface cannot be in both parents and ifaces"))
+		} else if seen[p.ParentIfName] {
+			errs = append(errs, field.Duplicate(name, p.ParentIfName))
+		}
+		seen[p.ParentIfName] = true
+		if !slices.Contains(macvlanModes, p.Mode) {
+			errs = append(errs, field.NotSupported(ifaces.Index(i).Child("mode"), p.Mode, macvlanModes))
+		}
+		errs = append(errs, validateRange(ifaces.Index(i).Child("count"), p.Count, 0, maxLinks)...)
+	}
+	return errs
+}
