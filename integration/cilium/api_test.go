@@ -28,7 +28,7 @@ import (
 
 const (
 	install = "helm upgrade --install network-driver install/helm/cilium-network-driver -n kube-system " +
-		"--set networkDriver.enabled=true --take-ownership --force-conflicts"
+		"--set networkDriver.enabled=true --take-ownership --server-side=true --force-conflicts"
 	sharedCRDs  = "ciliumnetworkdriverclusterconfigs.cilium.io ciliumnetworkdrivernodeconfigs.cilium.io"
 	applyConfig = `kubectl apply -f - <<<'{"apiVersion": "cilium.io/v2alpha1", "kind": "CiliumNetworkDriverClusterConfig",
 		"metadata": {"name": "all"}, "spec": {"spec": {"pools": [{"name": "p", "claims": "NetworkOnly", "filter": {}}]}}}'`

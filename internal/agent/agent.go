@@ -128,8 +128,9 @@ type Agent struct {
 	// waiting is set until the node config is known. tooOld is set if the Kubernetes version is not supported.
 	waiting *nodestatus.Problem
 	tooOld  *nodestatus.Problem
-	// foreign is set while the CRDs are not usable.
-	foreign *nodestatus.Problem
+	// foreign is set while the CRDs are not usable. outdated is set while they lack only newer fields.
+	foreign  *nodestatus.Problem
+	outdated *nodestatus.Problem
 	// invalid is set if config is invalid. restart is set if a change in config needs a restart of the agent.
 	invalid *nodestatus.Problem
 	restart *nodestatus.Problem

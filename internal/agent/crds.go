@@ -49,18 +49,28 @@ func (g *crdGuard) before(permit permitFunc) permitFunc {
 	}
 }
 
-// followCRDs reports unusable CRDs. No node config arrives then, so it starts a session for the running pods.
+// followCRDs reports outdated and unusable CRDs. With unusable ones no node config arrives, so it starts a session for
+// the running pods.
 func (a *Agent) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
 	state, changed := a.crds.State()
 	watch.Add(changed)
-	switch {
-	case state.Problem == "":
-		a.foreign = nil
-	case a.foreign == nil || a.foreign.Message != state.Problem:
-		a.foreign = &nodestatus.Problem{Reason: nodestatus.ReasonForeignCRD, Message: state.Problem}
-		a.events.WarnNode(a.foreign.Reason, a.foreign.Message)
+	a.outdated = a.warnOnce(a.outdated, nodestatus.ReasonOutdatedCRD, state.Outdated)
+	earlier := a.foreign
+	if a.foreign = a.warnOnce(earlier, nodestatus.ReasonForeignCRD, state.Problem); a.foreign != nil && a.foreign != earlier {
 		if a.startFromLast("the CRDs are not usable"); a.session == nil {
 			a.serveExisting(ctx, v2alpha1.DefaultDriverName)
 		}
 	}
+}
+
+// warnOnce returns the problem that has the message, or nil if that is empty. A new message causes a Node event.
+func (a *Agent) warnOnce(earlier *nodestatus.Problem, reason, message string) *nodestatus.Problem {
+	switch {
+	case message == "":
+		return nil
+	case earlier != nil && earlier.Message == message:
+		return earlier
+	}
+	a.events.WarnNode(reason, message)
+	return &nodestatus.Problem{Reason: reason, Message: message}
 }

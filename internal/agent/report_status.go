@@ -38,7 +38,7 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	if a.waiting != nil && a.session == nil {
 		v.NotReady = append(v.NotReady, *a.waiting)
 	}
-	for _, p := range []*nodestatus.Problem{a.restart, a.last} {
+	for _, p := range []*nodestatus.Problem{a.restart, a.last, a.outdated} {
 		if p != nil {
 			v.Degraded = append(v.Degraded, *p)
 		}

@@ -6,12 +6,16 @@
 // The API server silently drops a field that a CRD lacks, both when it returns an object and when it stores one. With
 // the CRDs of Cilium's own network driver, or those of an older release, a restriction would then look as if nobody had
 // set it. The expected fields come from the Go types, from which the CRDs are generated.
+//
+// The only exceptions are the fields that were added since the previous release, so that upgrades and rollbacks stay
+// gradual. A CRD that lacks only those is outdated, but usable.
 package crdschema
 
 import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -42,58 +46,65 @@ func kinds() (map[string]reflect.Type, error) {
 	return found, nil
 }
 
-// check returns what the CRD lacks for objects of type t, or "". Additional fields, as in a newer release, are fine.
-func (d *definition) check(t reflect.Type) string {
+// result is what a CRD lacks.
+type result struct {
+	// problem is why the CRD is not usable, or "".
+	problem string
+	absent  []absentField
+}
+
+// check returns what the CRD lacks for objects of type t. Additional fields, as in a newer release, are fine.
+func (d *definition) check(t reflect.Type) result {
 	for _, version := range d.Spec.Versions {
 		if version.Name != v2alpha1.Version || !version.Served {
 			continue
 		}
-		if path := version.Schema.OpenAPIV3Schema.missing(t); path != "" {
-			return "lacks the field " + strings.TrimPrefix(path, ".")
+		var absent []absentField
+		for _, path := range version.Schema.OpenAPIV3Schema.missing(t, "") {
+			i := slices.IndexFunc(newerFields, func(f newerField) bool { return f.kind == d.Spec.Names.Kind && f.path == path })
+			if i < 0 {
+				return result{problem: "lacks the field " + path}
+			}
+			absent = append(absent, absentField{newerFields[i], d.Spec.Names.Plural})
 		}
-		return ""
+		return result{absent: absent}
 	}
-	return fmt.Sprintf("does not serve version %s", v2alpha1.Version)
+	return result{problem: fmt.Sprintf("does not serve version %s", v2alpha1.Version)}
 }
 
-// missing returns the path of the first field of t that the API server would drop, or "".
-func (s *fieldSchema) missing(t reflect.Type) string {
+// missing returns the paths of the fields of t that the API server would drop. Each path starts with the prefix.
+func (s *fieldSchema) missing(t reflect.Type, prefix string) (paths []string) {
 	if s == nil {
 		s = &fieldSchema{}
 	}
 	if s.PreserveUnknownFields || t == reflect.TypeFor[metav1.ObjectMeta]() ||
 		reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()) {
-		return ""
+		return nil
 	}
 	switch t.Kind() {
 	case reflect.Pointer:
-		return s.missing(t.Elem())
+		return s.missing(t.Elem(), prefix)
 	case reflect.Slice:
-		return s.Items.missing(t.Elem())
+		return s.Items.missing(t.Elem(), prefix)
 	case reflect.Map:
-		return s.AdditionalProperties.missing(t.Elem())
+		return s.AdditionalProperties.missing(t.Elem(), prefix)
 	case reflect.Struct:
 		for field := range t.Fields() {
-			if path := s.missingField(field); path != "" {
-				return path
-			}
+			paths = append(paths, s.missingIn(field, prefix)...)
 		}
 	}
-	return ""
+	return paths
 }
 
-func (s *fieldSchema) missingField(field reflect.StructField) string {
+func (s *fieldSchema) missingIn(field reflect.StructField, prefix string) []string {
 	name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 	switch {
 	case name == "" && field.Anonymous:
-		return s.missing(field.Type)
+		return s.missing(field.Type, prefix)
 	case name == "" || name == "-":
-		return ""
+		return nil
 	case s.Properties[name] == nil:
-		return "." + name
+		return []string{prefix + name}
 	}
-	if path := s.Properties[name].missing(field.Type); path != "" {
-		return "." + name + path
-	}
-	return ""
+	return s.Properties[name].missing(field.Type, prefix+name+".")
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -32,10 +33,22 @@ type State struct {
 	Known bool
 	// Problem states what is wrong and how to repair it. It is empty if the CRDs are usable.
 	Problem string
+	// Outdated names the usable CRDs that lack fields of this release, and how to repair them. It may be empty.
+	Outdated string
+
+	absent []absentField
+	// repairs counts how often the CRDs have gained fields. Objects that were read before a repair lack those fields.
+	repairs int
 }
 
-// Guard follows the driver's CRDs with one watch, and keeps other components from using them while they lack a field.
-// The zero Guard is ready to use.
+// isRepairOf reports whether the CRDs have fields that they lacked in an earlier state.
+func (s State) isRepairOf(earlier State) bool {
+	return earlier.Problem != "" ||
+		slices.ContainsFunc(earlier.absent, func(f absentField) bool { return !slices.Contains(s.absent, f) })
+}
+
+// Guard follows the driver's CRDs with one watch, and keeps other components from using them while they are not
+// usable. The zero Guard is ready to use.
 type Guard struct {
 	state watchable.Value[State]
 }
@@ -57,7 +70,7 @@ func (g *Guard) follow(ctx context.Context, health cell.Health, log *slog.Logger
 	if err != nil {
 		return err
 	}
-	seen := &store{types: types, problems: map[string]string{}}
+	seen := &store{types: types, results: map[string]result{}}
 	list := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		found, err := api.List(ctx, options)
 		// A restarting API server briefly refuses everything, so a refusal does not replace an earlier result.
@@ -75,71 +88,78 @@ func (g *Guard) follow(ctx context.Context, health cell.Health, log *slog.Logger
 	}.Run(ctx, health)
 }
 
-// publish passes on a problem at once, and its end after the recovery delay.
+// publish passes on a problem at once, and a repair after the recovery delay.
 func (g *Guard) publish(ctx context.Context, log *slog.Logger, seen *watchable.Value[State]) {
 	for ctx.Err() == nil {
 		next, changed := seen.Get()
+		current, _ := g.State()
+		next.repairs = current.repairs
 		var recovered <-chan time.Time
-		switch current, _ := g.State(); {
-		case next == current:
-		case next.Problem != "":
-			log.Error("The driver's CRDs are not usable; running pods keep their devices", "reason", next.Problem)
-			g.state.Set(next)
-		case current.Problem != "":
+		switch {
+		case next.Known == current.Known && next.Problem == current.Problem && slices.Equal(next.absent, current.absent):
+		case next.Problem == "" && next.isRepairOf(current):
 			recovered = time.After(recoveryDelay)
 		default:
-			g.state.Set(next)
+			g.set(log, next)
 		}
 		select {
 		case <-recovered:
-			log.Info("The driver's CRDs are usable again")
-			g.state.Set(next)
+			log.Info("The driver's CRDs were repaired")
+			next.repairs++
+			g.set(log, next)
 		case <-changed:
 		case <-ctx.Done():
 		}
 	}
 }
 
+func (g *Guard) set(log *slog.Logger, state State) {
+	switch {
+	case state.Problem != "":
+		log.Error("The driver's CRDs are not usable; running pods keep their devices", "reason", state.Problem)
+	case state.Outdated != "":
+		log.Warn("The driver's CRDs are outdated; the driver keeps serving", "reason", state.Outdated)
+	}
+	g.state.Set(state)
+}
+
 // await waits for a state that accept approves.
-func (g *Guard) await(ctx context.Context, accept func(State) bool) (State, <-chan struct{}, error) {
+func (g *Guard) await(ctx context.Context, accept func(State) bool) (State, error) {
 	for {
 		state, changed := g.State()
 		if accept(state) {
-			return state, changed, nil
+			return state, nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return state, nil, fmt.Errorf("wait for the driver's CRDs: %w", ctx.Err())
+			return state, fmt.Errorf("wait for the driver's CRDs: %w", ctx.Err())
 		}
 	}
 }
 
 // Check waits for the first result, and returns an error unless the CRDs are usable. It makes no request.
 func (g *Guard) Check(ctx context.Context) error {
-	state, _, err := g.await(ctx, func(s State) bool { return s.Known })
+	state, err := g.await(ctx, func(s State) bool { return s.Known })
 	if state.Problem != "" {
 		return errors.New(state.Problem)
 	}
 	return err
 }
 
-// WhileUsable calls run each time the CRDs become usable, and cancels its context when they no longer are. Each call
-// must read its objects again. WhileUsable returns when ctx is canceled, or with the result of a call that returns by
-// itself.
+// WhileUsable calls run each time the CRDs become usable or gain fields. It cancels run's context before that, and when
+// the CRDs are no longer usable. Each call must read its objects again. WhileUsable returns when ctx is canceled, or
+// with the result of a call that returns by itself.
 func (g *Guard) WhileUsable(ctx context.Context, run func(context.Context) error) error {
 	for ctx.Err() == nil {
-		_, changed, err := g.await(ctx, func(s State) bool { return s.Known && s.Problem == "" })
+		start, err := g.await(ctx, func(s State) bool { return s.Known && s.Problem == "" })
 		if err != nil {
 			break
 		}
 		usable, cancel := context.WithCancel(ctx)
 		go func() {
-			select {
-			case <-changed:
-				cancel()
-			case <-usable.Done():
-			}
+			defer cancel()
+			_, _ = g.await(usable, func(s State) bool { return s.Problem != "" || s.repairs != start.repairs })
 		}()
 		err = run(usable)
 		interrupted := usable.Err() != nil
@@ -151,9 +171,9 @@ func (g *Guard) WhileUsable(ctx context.Context, run func(context.Context) error
 	return nil
 }
 
-// Protect returns a copy of config whose requests fail unless the CRDs are usable.
+// Protect is [Guard.LimitWrites], but all requests also fail unless the CRDs are usable.
 func (g *Guard) Protect(config *rest.Config) *rest.Config {
-	config = rest.CopyConfig(config)
+	config = g.LimitWrites(config)
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return protected{g, next} })
 	return config
 }

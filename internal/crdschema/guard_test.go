@@ -19,6 +19,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 	"github.com/stretchr/testify/require"
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -29,8 +30,10 @@ import (
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
-func generated(t *testing.T) []definition {
-	raw, err := json.Marshal(crds.Objects())
+func generated(t *testing.T) []definition { return definitionsOf(t, crds.Objects()) }
+
+func definitionsOf(t *testing.T, objects []*apiextensionsv1.CustomResourceDefinition) []definition {
+	raw, err := json.Marshal(objects)
 	require.NoError(t, err)
 	var all []definition
 	require.NoError(t, json.Unmarshal(raw, &all))
@@ -39,7 +42,7 @@ func generated(t *testing.T) []definition {
 
 func (d *definition) root() *fieldSchema { return d.Spec.Versions[0].Schema.OpenAPIV3Schema }
 
-// The generated CRDs pass the check, and fail it without any one of their fields.
+// The generated CRDs pass the check, and fail it without any one of their fields, except the newer ones.
 func TestEveryFieldCounts(t *testing.T) {
 	types, err := kinds()
 	require.NoError(t, err)
@@ -59,7 +62,11 @@ func TestEveryFieldCounts(t *testing.T) {
 			for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 				field := s.Properties[name]
 				delete(s.Properties, name)
-				require.Equal(t, "lacks the field "+path+name, d.check(goType), d.Name)
+				if r := d.check(goType); len(r.absent) > 0 {
+					require.Equal(t, []string{d.Spec.Names.Kind, path + name}, []string{r.absent[0].kind, r.absent[0].path})
+				} else {
+					require.Equal(t, "lacks the field "+path+name, r.problem, d.Name)
+				}
 				s.Properties[name] = field
 				removeEach(field, path+name+".")
 			}
@@ -68,7 +75,7 @@ func TestEveryFieldCounts(t *testing.T) {
 		d.root().Properties["ofNewerRelease"] = &fieldSchema{}
 		require.Empty(t, d.check(goType))
 		d.Spec.Versions[0].Served = false
-		require.Equal(t, "does not serve version v2alpha1", d.check(goType))
+		require.Equal(t, "does not serve version v2alpha1", d.check(goType).problem)
 	}
 }
 
@@ -125,6 +132,20 @@ func TestGuard(t *testing.T) {
 		events.Modify(&good[0])
 		requireRefused("lacks the field spec") // An API server may still use the former schema.
 		requireRun(2)
+
+		t.Log("A rollback of the CRDs interrupts nothing. After the next upgrade, the objects are read again.")
+		for _, d := range released(t) {
+			events.Modify(&d)
+		}
+		requireRun(2)
+		state, _ := g.State()
+		require.Equal(t, len(newerFields) > 0, state.Outdated != "")
+		for i := range good {
+			events.Modify(&good[i])
+		}
+		requireRun(2 + int32(min(len(newerFields), 1)))
+		state, _ = g.State()
+		require.Empty(t, state.Outdated)
 
 		events.Delete(&good[0]) // A changed label also causes this event.
 		requireRefused("is missing, outdated or Cilium's own")

@@ -8,22 +8,24 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 )
 
-// Repair is the end of a message about an unusable CRD.
+// Repair is the end of a message about an unusable or outdated CRD. Helm 4 keeps the client-side apply of a release that
+// Helm 3 installed, and then refuses --force-conflicts.
 const Repair = "repair it with: helm upgrade RELEASE CHART -n NAMESPACE --reset-then-reuse-values " +
-	"--set crds.networkDriver=true --take-ownership --force-conflicts " +
-	"(without Helm: kubectl apply --server-side --force-conflicts -f api/crds)"
+	"--set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts " +
+	"(with Helm 3, omit the last two flags; without Helm: kubectl apply --server-side --force-conflicts -f api/crds)"
 
 // store is a reflector's store that keeps only the result of each CRD's check.
 type store struct {
 	types map[string]reflect.Type
-	// problems has an entry for each kind that has a CRD with the driver's label.
-	problems map[string]string
-	state    watchable.Value[State]
+	// results has an entry for each kind that has a CRD with the driver's label.
+	results map[string]result
+	state   watchable.Value[State]
 }
 
 func (s *store) Add(object any) error { return s.Update(object) }
@@ -37,14 +39,14 @@ func (s *store) Update(object any) error {
 
 func (s *store) Delete(object any) error {
 	if d := object.(*definition); d.Spec.Group == v2alpha1.GroupName {
-		delete(s.problems, d.Spec.Names.Kind)
+		delete(s.results, d.Spec.Names.Kind)
 		s.state.Set(s.summary())
 	}
 	return nil
 }
 
 func (s *store) Replace(objects []any, _ string) error {
-	clear(s.problems)
+	clear(s.results)
 	for _, object := range objects {
 		s.check(object.(*definition))
 	}
@@ -54,19 +56,28 @@ func (s *store) Replace(objects []any, _ string) error {
 
 func (s *store) check(d *definition) {
 	if t, ok := s.types[d.Spec.Names.Kind]; ok && d.Spec.Group == v2alpha1.GroupName {
-		s.problems[d.Spec.Names.Kind] = d.check(t)
+		s.results[d.Spec.Names.Kind] = d.check(t)
 	}
 }
 
 func (s *store) summary() State {
+	state := State{Known: true}
+	var names []string
 	for _, kind := range slices.Sorted(maps.Keys(s.types)) {
-		problem, labeled := s.problems[kind]
+		r, labeled := s.results[kind]
 		if !labeled {
-			problem = "is missing, outdated or Cilium's own"
+			r.problem = "is missing, outdated or Cilium's own"
 		}
-		if problem != "" {
-			return State{Known: true, Problem: fmt.Sprintf("the CRD of %s %s; %s", kind, problem, Repair)}
+		if r.problem != "" {
+			return State{Known: true, Problem: fmt.Sprintf("the CRD of %s %s; %s", kind, r.problem, Repair)}
+		}
+		if state.absent = append(state.absent, r.absent...); len(r.absent) > 0 {
+			names = append(names, kind)
 		}
 	}
-	return State{Known: true}
+	if len(names) > 0 {
+		state.Outdated = fmt.Sprintf("the CRD of %s is outdated, so fields that are newer than release %s cannot be used; "+
+			"unless you are rolling back, %s", strings.Join(names, ", "), previousRelease, Repair)
+	}
+	return state
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
+	"github.com/cilium/networkdriver/internal/crdschema/crdtest"
 )
 
 // foreignCRDs is an API server on which the driver's CRDs appear only when repaired is closed.
@@ -29,16 +30,26 @@ type foreignCRDs struct {
 	repaired chan struct{}
 }
 
+// outdatedCRDs is an API server that has these CRDs.
+type outdatedCRDs struct {
+	http.Handler
+	objects []*apiextensionsv1.CustomResourceDefinition
+}
+
 // withCRDs adds the list and watch of the driver's CRDs to an API server.
 func withCRDs(api http.Handler) http.Handler {
 	foreign, isForeign := api.(foreignCRDs)
+	objects := crds.Objects()
+	if outdated, ok := api.(outdatedCRDs); ok {
+		objects = outdated.objects
+	}
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
 	mux.HandleFunc("/apis/apiextensions.k8s.io/", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		if r.URL.Query().Get("watch") == "" {
 			var list apiextensionsv1.CustomResourceDefinitionList
-			for _, crd := range crds.Objects() {
+			for _, crd := range objects {
 				if !isForeign {
 					list.Items = append(list.Items, *crd)
 				}
@@ -90,6 +101,15 @@ func TestForeignCRDs(t *testing.T) {
 	a.waitFor(t, nodestatus.ReasonWaitingForNRI)
 	require.Eventually(t, func() bool { return configs.has(nodestatus.ReasonWaitingForNRI) },
 		time.Minute, 10*time.Millisecond)
+}
+
+// With the CRDs of the previous release, the agent applies its config and reports the CRDs as Degraded.
+func TestOutdatedCRDs(t *testing.T) {
+	configs := &outage{nodeConfigs: nodeConfigs{first: nodeConfig(v2alpha1.CiliumNetworkDriverNodeConfigSpec{})}}
+	a := startAgent(t, outdatedCRDs{configs, crdtest.Outdated(t, "../..")}, node())
+	a.waitFor(t, nodestatus.ReasonWaitingForNRI)
+	a.waitForEvent(t, nodestatus.ReasonOutdatedCRD, "--take-ownership")
+	require.Eventually(t, func() bool { return configs.has(nodestatus.ReasonOutdatedCRD) }, time.Minute, 10*time.Millisecond)
 }
 
 func TestServerOutsideClusterCIDRs(t *testing.T) {

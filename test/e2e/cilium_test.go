@@ -27,7 +27,7 @@ const (
 	applyCiliumCRDs = "kubectl apply --server-side --force-conflicts --field-manager=cilium-operator " +
 		"-f test/e2e/testdata/cilium-crds.yaml"
 	takeOverCRDs = "helm upgrade --install network-driver ./install/helm/cilium-network-driver -n kube-system " +
-		"--set networkDriver.enabled=true,operator.replicas=1 --take-ownership --force-conflicts" + rolledOut
+		"--set networkDriver.enabled=true,operator.replicas=1 --take-ownership --server-side=true --force-conflicts" + rolledOut
 )
 
 // TestBesideCilium installs the chart over stand-ins for Cilium's CRDs, and then lets those CRDs return.

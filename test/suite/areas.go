@@ -189,6 +189,7 @@ var areas = []area{
 		name: "cilium", tier: long, likeMain: true, tests: []string{"TestBesideCilium", "TestInsideCilium"},
 		paths: []string{"integration/cilium/", "internal/crdschema/"},
 	},
+	{name: "outdated-crds", tier: long, tests: []string{"TestLongOutdatedCRDs"}, paths: []string{"internal/crdschema/"}},
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
 	{name: "long-pod-interface", tier: long, likeMain: true, tests: []string{"TestLongPodInterface"}},

@@ -42,6 +42,7 @@ const (
 	ReasonAsConfigured     = "AsConfigured"
 	ReasonInProgress       = "InProgress"
 	ReasonRestartRequired  = "RestartRequired"
+	ReasonOutdatedCRD      = "OutdatedCRD"
 	ReasonConfigNotMet     = "ConfigNotMet"
 	ReasonPoolConflict     = "PoolConflict"
 	ReasonNotRepresentable = "NotRepresentable"

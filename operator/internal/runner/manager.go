@@ -157,7 +157,7 @@ func (m *Manager) newManager(components []Component) (manager.Manager, error) {
 	if err := errors.Join(cacheErr, err); err != nil {
 		return nil, err
 	}
-	restConfig := rest.CopyConfig(m.restConfig)
+	restConfig := m.CRDs.LimitWrites(m.restConfig)
 	restConfig.QPS, restConfig.Burst, restConfig.RateLimiter = float32(m.settings.QPS), m.settings.Burst, nil
 	mgr, err := manager.New(restConfig, manager.Options{
 		Scheme:                              scheme,

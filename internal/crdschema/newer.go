@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package crdschema
+
+import "github.com/cilium/networkdriver/api/v2alpha1"
+
+// previousRelease is the release under whose CRDs the programs keep serving. A cluster has them during a rollback, and
+// during an upgrade in which something else applies the CRDs later.
+const previousRelease = "0.4.0"
+
+// onWrite is what happens to a request that sets a field which the cluster's CRD lacks.
+type onWrite int
+
+const (
+	// omit removes the field from the request. It suits a field without which the object still works.
+	omit onWrite = iota + 1
+	// refuse fails the request. It suits a field that is written only after a user has asked for a new feature.
+	refuse
+)
+
+// newerField is a field that the CRDs of the previous release lack. Its path has no indexes of lists.
+type newerField struct {
+	kind, path string
+	onWrite    onWrite
+}
+
+// newerFields lists every field that was added since the previous release. Under that release's CRDs, such a field
+// reads as unset even if it is stored. Unset must therefore mean what that release did, and must not lift a
+// restriction. A CRD that lacks any other field is not usable.
+var newerFields = []newerField{
+	// The parents are not published, and their pods keep their devices.
+	{v2alpha1.ClusterConfigKind, "spec.spec.deviceManagerConfigs.macvlan.ifaces", refuse},
+	{v2alpha1.NodeConfigKind, "spec.deviceManagerConfigs.macvlan.ifaces", refuse},
+	// Leases have no host name. The operator also writes the field for a NAD that the previous release converted.
+	{v2alpha1.NetworkKind, "spec.dhcp.sendHostname", omit},
+}
+
+// absentField is a newer field that the cluster's CRD lacks.
+type absentField struct {
+	newerField
+	// resource is the CRD's plural name.
+	resource string
+}
