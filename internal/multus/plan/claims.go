@@ -12,8 +12,8 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -176,8 +176,15 @@ func generateTemplate(a *attachment, devices []*attachment, namespace string) (*
 	}, nil
 }
 
+// These patterns are exact, because the webhook removes a generated entry from a pod that requests no networks. The
+// webhook's matchConditions have the same patterns.
+var (
+	generatedEntry    = regexp.MustCompile("^" + NamePrefix + "net[0-9]+$")
+	generatedTemplate = regexp.MustCompile("^" + NamePrefix + "[0-9a-f]{16}$")
+)
+
 // IsGenerated reports whether the webhook added the entry to its pod.
 func IsGenerated(entry corev1.PodResourceClaim) bool {
-	return strings.HasPrefix(entry.Name, NamePrefix+"net") &&
-		strings.HasPrefix(ptr.Deref(entry.ResourceClaimTemplateName, ""), NamePrefix)
+	return generatedEntry.MatchString(entry.Name) &&
+		generatedTemplate.MatchString(ptr.Deref(entry.ResourceClaimTemplateName, ""))
 }

@@ -4,6 +4,7 @@
 package plan
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,16 +22,38 @@ import (
 // The runtime applies a securityContext before the interfaces arrive, and would fail.
 const SysctlsAnnotation = "networkdriver.cilium.io/interface-sysctls"
 
-// Selections returns the networks that a pod requests, with the pod's sysctls of their interfaces. The result is the
-// same before and after [Plan.RemoveReplaced].
+// AdmittedAnnotation holds the networks annotation as it was when the pod was created. A pod's claims never change, but
+// its annotations can.
+const AdmittedAnnotation = "networkdriver.cilium.io/admitted-networks"
+
+// ErrDefaultNetwork refuses a pod that wants another primary network.
+var ErrDefaultNetwork = errors.New("the network driver cannot replace the primary network; remove the annotation " +
+	multus.DefaultNetworkAnnotation + " (in a KubeVirt VM, multus.default), and request the network as an additional one")
+
+// Selections returns the networks that a new pod requests, with the pod's sysctls of their interfaces. The result is
+// the same before and after [Plan.RemoveReplaced].
 func Selections(pod *corev1.Pod, namespace string) ([]multus.Selection, error) {
-	selections, err := multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], namespace)
+	if strings.TrimSpace(pod.Annotations[multus.DefaultNetworkAnnotation]) != "" {
+		return nil, ErrDefaultNetwork
+	}
+	return selectionsIn(pod.Annotations[multus.NetworksAnnotation], pod, namespace)
+}
+
+// AdmittedSelections returns what [Selections] returned when a stored pod was created.
+func AdmittedSelections(pod *corev1.Pod) ([]multus.Selection, error) {
+	return selectionsIn(AdmittedNetworks(pod), pod, pod.Namespace)
+}
+
+// AdmittedNetworks returns the networks annotation from which a stored pod got its claims. A pod of release 0.4.0 or
+// earlier has only the current annotation.
+func AdmittedNetworks(pod *corev1.Pod) string {
+	return cmp.Or(pod.Annotations[AdmittedAnnotation], pod.Annotations[multus.NetworksAnnotation])
+}
+
+func selectionsIn(networks string, pod *corev1.Pod, namespace string) ([]multus.Selection, error) {
+	selections, err := multus.ParseNetworks(networks, namespace)
 	if err != nil || len(selections) == 0 {
 		return nil, err
-	}
-	if pod.Annotations[multus.DefaultNetworkAnnotation] != "" {
-		return nil, errors.New("the network driver cannot replace the primary network; remove " +
-			multus.DefaultNetworkAnnotation)
 	}
 	sysctls := map[string]string{}
 	if text := pod.Annotations[SysctlsAnnotation]; text != "" {

@@ -16,6 +16,7 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -138,6 +139,7 @@ func TestAPIMultusAnnotations(t *testing.T) {
 	c.awaitAdmission(t, "storage", "failed calling webhook")
 	plain, host := newPod("plain", "", 0), newPod("host", "storage", 0)
 	plain.Annotations, host.Spec.HostNetwork = nil, true
+	plain.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "multus-net1", ResourceClaimTemplateName: new("multus-own")}}
 	for _, pod := range []*corev1.Pod{plain, host, newPod("blank", " ", 0)} {
 		require.NoError(t, c.Create(ctx, pod))
 	}
@@ -165,7 +167,7 @@ func TestAPIMultusAnnotations(t *testing.T) {
 
 	t.Log("A restarted operator turns a bond and its members into one claim.")
 	stop()
-	c.startOperator(t)
+	stop = c.startOperator(t)
 	bond := newPod("bond", "plain, plain, bond@bond0", 2)
 	require.NoError(t, c.Create(ctx, bond))
 	c.attach(t, bond,
@@ -178,26 +180,40 @@ func TestAPIMultusAnnotations(t *testing.T) {
 		 "device-info": {"type": "pci", "version": "1.1.0", "pci": {"pci-address": "0000:03:00.1"}}},
 		{"name": "red/bond", "interface": "bond0", "ips": ["192.0.2.3"]}`)
 
-	t.Log("A pod needs access to the network, also if it names a generated template itself.")
+	t.Log("A pod needs access to the network, also if it changes its record of admitted networks.")
 	foreign := newPod("foreign", "red/private", 0)
 	foreign.Namespace = "blue"
 	require.ErrorContains(t, c.Create(ctx, foreign), "is not available to namespace blue")
-	// The webhook skips pods on the host network.
-	foreign.Labels, foreign.Spec.ResourceClaims, foreign.Spec.HostNetwork = bond.Labels, bond.Spec.ResourceClaims, true
+	foreign.Annotations[multus.NetworksAnnotation] = "red/storage"
 	require.NoError(t, c.Create(ctx, foreign))
+	foreign.Annotations[plan.AdmittedAnnotation] = "red/private"
+	require.NoError(t, c.Status().Update(ctx, foreign)) // The webhook does not see the status subresource.
+	c.awaitTemplates(t, bond, foreign)
+	apitest.Eventually(t, func(collect *assert.CollectT) { // until the leader has seen the changed pod
+		key := metav1.ObjectMeta{Namespace: "blue", Name: generatedTemplates(foreign)[0]}
+		require.True(collect, apierrors.IsNotFound(c.Delete(ctx, &resourceapi.ResourceClaimTemplate{ObjectMeta: key})))
+	})
 	c.RequireEvent(t, foreign, reasonTemplateFailed, "is not available to namespace blue")
 	c.awaitTemplates(t, bond)
 
 	require.NoError(t, c.Delete(ctx, bond))
+	require.NoError(t, c.Delete(ctx, foreign))
+	t.Run("edited annotation", c.testEditedAnnotation)
+	t.Run("copied pod", c.testCopiedPod)
 	t.Run("apply twice", c.testApplyTwice)
 	t.Run("named node", c.testNamedNode)
 
 	t.Log("Annotated pods are refused while Multus runs.")
+	c.awaitDefaultNetwork(t, "denied the request: the network driver cannot replace the primary network")
 	daemonSet := multusDaemonSet()
 	require.NoError(t, c.Create(ctx, daemonSet))
 	daemonSet.Status = multusDaemonSet().Status
 	require.NoError(t, c.Status().Update(ctx, daemonSet))
 	c.awaitAdmission(t, "storage", "while Multus runs (DaemonSet kube-system/cni)")
+	c.awaitDefaultNetwork(t, "")
 	require.NoError(t, c.Delete(ctx, daemonSet))
 	c.awaitAdmission(t, "storage", "")
+
+	stop()
+	t.Run("outdated CRDs", c.testOutdatedCRDs)
 }

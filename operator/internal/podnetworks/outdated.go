@@ -66,7 +66,7 @@ func isReplaceable(pod *corev1.Pod) bool {
 }
 
 func (r *outdatedReconciler) isOutdated(ctx context.Context, pod *corev1.Pod) bool {
-	selections, err := plan.Selections(pod, pod.Namespace)
+	selections, err := plan.AdmittedSelections(pod)
 	// Only a template that is about as new as the pod counts, so that a disagreement between the operator's replicas
 	// cannot replace pods indefinitely.
 	if err != nil || !slices.ContainsFunc(selections, func(s multus.Selection) bool {

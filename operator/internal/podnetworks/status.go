@@ -109,9 +109,9 @@ func passReadinessGate(pod *corev1.Pod) {
 // statusOf returns the primary network and each selected network, once all networks are attached. devices holds the
 // devices of each entry of the pod's spec.resourceClaims.
 func statusOf(pod *corev1.Pod, devices map[string][]claimdevices.Device) (statuses []networkStatus, complete bool) {
-	selections, err := multus.ParseNetworks(pod.Annotations[multus.NetworksAnnotation], pod.Namespace)
-	if err != nil || len(selections) == 0 {
-		return nil, false // The annotation was changed after admission, which has no effect.
+	selections, err := multus.ParseNetworks(plan.AdmittedNetworks(pod), pod.Namespace)
+	if err != nil || len(selections) == 0 || !explainsClaims(selections, devices) {
+		return nil, false // The annotations were changed while the webhook was not called.
 	}
 	// The API does not report the name of the primary CNI network.
 	primary := networkStatus{Name: "default", Interface: "eth0", Default: true}
@@ -127,6 +127,16 @@ func statusOf(pod *corev1.Pod, devices map[string][]claimdevices.Device) (status
 		statuses = append(statuses, status)
 	}
 	return statuses, true
+}
+
+// explainsClaims reports whether each of the pod's claims belongs to a selection.
+func explainsClaims(selections []multus.Selection, devices map[string][]claimdevices.Device) bool {
+	for entry := range devices {
+		if !slices.ContainsFunc(selections, func(s multus.Selection) bool { return entry == plan.NamePrefix+s.ID }) {
+			return false
+		}
+	}
+	return true
 }
 
 func selectionStatus(s multus.Selection, devices map[string][]claimdevices.Device) (networkStatus, bool) {

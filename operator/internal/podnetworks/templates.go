@@ -38,8 +38,8 @@ const (
 	reasonTemplateFailed = "FailedNetworkTemplate"
 )
 
-// templateReconciler keeps a generated template while a pod names it. It derives the template from the annotation
-// again, as the webhook did, so a pod cannot obtain anything by naming a template itself.
+// templateReconciler keeps a generated template while a pod names it. It derives the template from the admitted
+// annotation again, as the webhook did, so a pod cannot obtain anything by naming a template itself.
 type templateReconciler struct {
 	// client reads the generated templates and their pods, and objects reads the inputs of [plan.Claims].
 	client  client.Client
@@ -128,14 +128,14 @@ func (r *templateReconciler) create(ctx context.Context, name string, pod *corev
 	}
 	i := slices.IndexFunc(p.Claims, func(c plan.Claim) bool { return c.Template.Name == name })
 	if i < 0 {
-		return errors.New("the pod's annotation or one of its networks changed after the pod was created; recreate the pod")
+		return errors.New("one of the pod's networks changed after the pod was created; recreate the pod")
 	}
 	return client.IgnoreAlreadyExists(r.client.Create(ctx, p.Claims[i].Template))
 }
 
 // planOf plans the claims of a stored pod again.
 func planOf(ctx context.Context, objects client.Reader, pod *corev1.Pod) (plan.Plan, error) {
-	selections, err := plan.Selections(pod, pod.Namespace)
+	selections, err := plan.AdmittedSelections(pod)
 	if err != nil {
 		return plan.Plan{}, fmt.Errorf("annotation %s: %w", multus.NetworksAnnotation, err)
 	}

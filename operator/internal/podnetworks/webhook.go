@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	admissionv1 "k8s.io/api/admission/v1"
@@ -56,8 +57,11 @@ func (m mutator) Handle(ctx context.Context, request admission.Request) admissio
 		if err := json.Unmarshal(request.OldObject.Raw, stored); err != nil {
 			return admission.Errored(http.StatusBadRequest, err)
 		}
+		p.Warnings = keepAdmitted(pod, stored)
 		m.reapply(ctx, pod, stored)
-	} else if p, err = m.mutate(ctx, pod, request.Namespace); err != nil {
+	} else if p, err = m.mutate(ctx, pod, request.Namespace); errors.Is(err, plan.ErrDefaultNetwork) {
+		return admission.Denied(err.Error())
+	} else if err != nil {
 		return admission.Denied(fmt.Sprintf("annotation %s: %v", multus.NetworksAnnotation, err))
 	}
 	if !ptr.Deref(request.DryRun, false) {
@@ -72,12 +76,20 @@ func (m mutator) Handle(ctx context.Context, request admission.Request) admissio
 
 // mutate is idempotent. The API server calls it again after another webhook has added a sidecar, and users copy pods.
 func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) (plan.Plan, error) {
-	selections, err := plan.Selections(pod, namespace)
-	if err != nil || len(selections) == 0 {
-		return plan.Plan{}, err
+	besideMultus := refuseBesideMultus(ctx, m.objects, m.multusNamespaces)
+	// Multus ignores the annotations of a pod on the host network. While Multus runs, it serves a pod that only replaces
+	// its primary network.
+	if pod.Spec.HostNetwork || besideMultus != nil && strings.TrimSpace(pod.Annotations[multus.NetworksAnnotation]) == "" {
+		return plan.Plan{Warnings: removeCopied(pod)}, nil
 	}
-	if err := refuseBesideMultus(ctx, m.objects, m.multusNamespaces); err != nil {
+	selections, err := plan.Selections(pod, namespace)
+	switch {
+	case err != nil:
 		return plan.Plan{}, err
+	case len(selections) == 0:
+		return plan.Plan{Warnings: removeCopied(pod)}, nil
+	case besideMultus != nil:
+		return plan.Plan{}, besideMultus
 	}
 	p, err := plan.Claims(ctx, m.objects, selections, namespace)
 	for i := 0; i < cacheRetries && errors.Is(err, plan.ErrUnavailable) && pause.For(ctx, cacheRetryDelay); i++ {
@@ -99,6 +111,7 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 		scheduleToNamedNode(pod)
 	}
 	metav1.SetMetaDataLabel(&pod.ObjectMeta, plan.GeneratedLabel, "true")
+	pod.Annotations[plan.AdmittedAnnotation] = pod.Annotations[multus.NetworksAnnotation]
 	delete(pod.Annotations, multus.NetworkStatusAnnotation)
 	return p, nil
 }
