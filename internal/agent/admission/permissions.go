@@ -106,6 +106,17 @@ func checkUntagged(pools Pools, w *wanted) error {
 	return nil
 }
 
+// claimChoosesPlugin reports whether a claim in a restricted pool sets cni.plugin, and its class does not. The plugins'
+// sysctls accept router advertisements, which only the administrator may allow in such a pool.
+func claimChoosesPlugin(pools Pools, w *wanted) bool {
+	rule, _ := pools.ClaimParameters(w.pool)
+	return rule != v2alpha1.ClaimsAny && w.config.Driver == "" && w.asked.ByClaim.CNISettings().Plugin != "" &&
+		!slices.ContainsFunc(w.asked.FromClass, func(raw []byte) bool {
+			class, err := types.ParseDeviceConfig(raw)
+			return err == nil && class.CNISettings().Plugin != ""
+		})
+}
+
 // checkRDMA returns an error if a NIC's RDMA device is unsafe to give to pods that do not trust each other. A container
 // keeps the numbers of its device files, and those numbers can refer to other devices after modules are reloaded or VFs
 // are recreated. The kernel denies access to those devices only in exclusive mode.
@@ -205,6 +216,9 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 			queries = append(queries,
 				ipam.Query{Network: w.config.Network, Namespace: claim.Namespace, Pool: w.pool, Parent: c.parentOf(w)})
 			places = append(places, w)
+		} else if claimChoosesPlugin(c.Pools, w) {
+			return fmt.Errorf("request %q: parameters: cni.plugin: needs a network in pool %s, which restricts claims; "+
+				"name a network, or set cni in the device class", w.request, w.pool)
 		}
 	}
 	if len(queries) == 0 {
@@ -225,6 +239,9 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 		}
 		if rule, _ := c.Pools.ClaimParameters(w.pool); network.Offer != nil {
 			network.Offer.AllowSpare = rule == v2alpha1.ClaimsAny
+		}
+		if network.Interface.AcceptRA == nil && claimChoosesPlugin(c.Pools, w) {
+			network.Interface.AcceptRA = new(0)
 		}
 		if w.config, err = Join(w.config, network); err != nil {
 			return permanentError{fmt.Errorf("request %q: %w", w.request, err)}

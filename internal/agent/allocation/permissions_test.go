@@ -66,6 +66,31 @@ func TestMayAsk(t *testing.T) {
 	}
 }
 
+// The parameter cni.plugin must not let a restricted claim accept router advertisements.
+func TestPluginOfRestrictedClaim(t *testing.T) {
+	const plugin, joined = `{"cni":{"plugin":"macvlan"}}`, `{"network":"storage","cni":{"plugin":"macvlan"}}`
+	for name, tt := range map[string]struct {
+		rule, class     string
+		inNetwork, want *int
+	}{
+		"restricted":        {v2alpha1.ClaimsNetworkOnly, `{}`, nil, new(0)},
+		"network allows it": {v2alpha1.ClaimsNetworkOnly, `{}`, new(2), new(2)},
+		"class allows it":   {v2alpha1.ClaimsNetworkOnly, plugin, nil, nil},
+		"open pool":         {v2alpha1.ClaimsAny, `{}`, nil, nil},
+	} {
+		f := newFixture(t, "a")
+		f.Networks.Rules["pool"], f.Networks.Classes["class"] = tt.rule, []string{tt.class}
+		f.Networks.ByName["storage"] = &types.Network{Interface: types.InterfaceSettings{AcceptRA: tt.inNetwork}}
+		_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(tt.class), fromClaim(joined)))
+		require.NoError(t, err, name)
+		require.Equal(t, tt.want, f.Rows()[0].Config.Joined.Interface.AcceptRA, name)
+	}
+	f := newFixture(t, "a")
+	f.Networks.Rules["pool"], f.Networks.Classes["class"] = v2alpha1.ClaimsNetworkOnly, []string{`{"vlan":5}`}
+	_, err := f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClass(`{"vlan":5}`), fromClaim(plugin)))
+	require.ErrorContains(t, err, "cni.plugin: needs a network in pool pool")
+}
+
 // A claim that may not set vlan: 0 must not get an untagged device by omitting the network.
 func TestUntaggedSegment(t *testing.T) {
 	f := newFixture(t, "a")
