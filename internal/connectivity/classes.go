@@ -63,7 +63,8 @@ func (c *deviceClass) selects(ctx context.Context, driver string, d *resourceapi
 	})
 }
 
-// chooseClasses finds an existing class for each port. A class of the test's own would bypass the quotas of all tenants.
+// chooseClasses gives each port its first candidate that an existing class selects. A class of the test's own would
+// bypass the quotas of all tenants.
 func (c *cluster) chooseClasses(ctx context.Context, ports []*port) error {
 	list, err := c.kube.ResourceV1().DeviceClasses().List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -76,9 +77,11 @@ func (c *cluster) chooseClasses(ctx context.Context, ports []*port) error {
 		}
 	}
 	type key struct{ driver, node, device string }
-	byDevice := map[key]*port{}
+	classOf := map[key]*deviceClass{}
 	for _, p := range ports {
-		byDevice[key{p.device.Driver, p.Node, p.device.Device}] = p
+		for _, d := range p.candidates {
+			classOf[key{d.Driver, p.Node, d.Device}] = nil
+		}
 	}
 	pages := pager.New(func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 		return c.kube.ResourceV1().ResourceSlices().List(ctx, o)
@@ -87,10 +90,11 @@ func (c *cluster) chooseClasses(ctx context.Context, ports []*port) error {
 	err = pages.EachListItem(ctx, metav1.ListOptions{}, func(object runtime.Object) error {
 		slice := &object.(*resourceapi.ResourceSlice).Spec
 		for _, d := range slice.Devices {
-			p := byDevice[key{slice.Driver, ptr.Deref(slice.NodeName, ""), d.Name}]
+			k := key{slice.Driver, ptr.Deref(slice.NodeName, ""), d.Name}
+			_, isCandidate := classOf[k]
 			for _, class := range classes {
-				if p != nil && (p.class == nil || class.namesNetwork) && class.selects(ctx, slice.Driver, &d) {
-					p.class = class
+				if isCandidate && (classOf[k] == nil || class.namesNetwork) && class.selects(ctx, slice.Driver, &d) {
+					classOf[k] = class
 				}
 			}
 		}
@@ -100,6 +104,12 @@ func (c *cluster) chooseClasses(ctx context.Context, ports []*port) error {
 		return fmt.Errorf("list the ResourceSlices: %w", err)
 	}
 	for _, p := range ports {
+		for _, d := range p.candidates {
+			if class := classOf[key{d.Driver, p.Node, d.Device}]; class != nil {
+				p.device, p.class, p.Pool = d, class, d.Pool
+				break
+			}
+		}
 		if p.class == nil {
 			p.skip("no suitable DeviceClass; create one without parameters for the pool")
 		}

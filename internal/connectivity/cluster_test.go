@@ -56,7 +56,11 @@ func TestPortsOf(t *testing.T) {
 - {node: n2, pool: b, pf: eth2, state: Free}`)
 	var got []string
 	for _, p := range portsOf(network.Segments(), *nodes, *devices) {
-		got = append(got, fmt.Sprintf("%s|%s|%s|%s|%v", p, p.Pool, p.device.Device, p.Reason, p.err))
+		candidates := ""
+		for _, d := range p.candidates {
+			candidates += d.Device
+		}
+		got = append(got, fmt.Sprintf("%s|%s|%s|%s|%v", p, p.Pool, candidates, p.Reason, p.err))
 	}
 	require.Equal(t, []string{
 		"n1 eth0|a|free||<nil>", "n1 eth1|a||no free device|<nil>",
@@ -67,13 +71,16 @@ func TestPortsOf(t *testing.T) {
 
 func TestChooseClasses(t *testing.T) {
 	client := fake.NewSimpleClientset(decode[resourceapi.ResourceSlice](t,
-		`spec: {driver: d, nodeName: n1, devices: [{name: vf, attributes: {pool: {string: a}}}]}`))
+		`spec: {driver: d, nodeName: n1, devices: [
+  {name: first, attributes: {pool: {string: userspace}}}, {name: vf, attributes: {pool: {string: a}}}]}`))
 	c := &cluster{kube: client, Options: Options{Network: "storage"}}
 	add := func(name, pool, parameters string) *port {
 		require.NoError(t, client.Tracker().Add(decode[resourceapi.DeviceClass](t, fmt.Sprintf(`{metadata: {name: %s}, spec: {
   selectors: [{cel: {expression: 'device.attributes["d"].pool == %q'}}], config: [{opaque: {parameters: %s}}]}}`,
 			name, pool, parameters))))
-		p := &port{device: clusterdevices.Device{Driver: "d", Device: "vf"}}
+		p := &port{candidates: []clusterdevices.Device{
+			{Driver: "d", Device: "first", Pool: "userspace"}, {Driver: "d", Device: "vf", Pool: "a"},
+		}}
 		p.Node = "n1"
 		require.NoError(t, c.chooseClasses(t.Context(), []*port{p}))
 		return p
@@ -81,7 +88,9 @@ func TestChooseClasses(t *testing.T) {
 	require.Equal(t, Skipped, add("other-pool", "b", "{}").Result)
 	require.Equal(t, Skipped, add("other-network", "a", "{network: backup}").Result)
 	require.Equal(t, Skipped, add("dpdk", "a", "{driver: vfio-pci}").Result)
-	require.Equal(t, "plain", add("plain", "a", "{}").class.name)
+	require.Equal(t, Skipped, add("userspace", "userspace", "{driver: vfio-pci}").Result)
+	plain := add("plain", "a", "{}")
+	require.Equal(t, []string{"plain", "vf", "a"}, []string{plain.class.name, plain.device.Device, plain.Pool})
 	claim := (&pods{cluster: c}).claimOf(add("storage", "a", "{network: storage}"))
 	require.Equal(t, "storage", claim.Spec.Devices.Requests[0].Exactly.DeviceClassName)
 	require.Empty(t, claim.Spec.Devices.Config, "the pool may forbid parameters")

@@ -46,7 +46,9 @@ type port struct {
 	Port
 	// segment is the port's rail, or the whole network if that has no rails.
 	segment *v2alpha1.CiliumNetworkDriverNetworkSpec
-	// device is a free device of the port, and class is a DeviceClass that selects it.
+	// candidates are the port's free and healthy devices.
+	candidates []clusterdevices.Device
+	// device is the candidate to probe, and class is a DeviceClass that selects it.
 	device clusterdevices.Device
 	class  *deviceClass
 	// pod is the name of both the probe pod and its claim, and podIfName is the device's name in that pod.

@@ -109,7 +109,7 @@ func portsOf(
 			for _, name := range slices.Sorted(maps.Keys(byInterface)) {
 				p := &port{segment: segment}
 				p.Node, p.Interface = node.Name, name
-				if p.chooseDevice(byInterface[name]); !hasSubnetFor(segment, node.Labels) {
+				if p.findCandidates(byInterface[name]); !hasSubnetFor(segment, node.Labels) {
 					p.skip("no subnet selects the node")
 				}
 				ports = append(ports, p)
@@ -139,15 +139,15 @@ func hasSubnetFor(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, node labels.
 	return len(segment.Subnets) == 0 || slices.ContainsFunc(segment.Subnets, selects)
 }
 
-// chooseDevice takes a free and healthy device.
-func (p *port) chooseDevice(devices []clusterdevices.Device) {
+// findCandidates keeps the free and healthy devices, or records why there is none.
+func (p *port) findCandidates(devices []clusterdevices.Device) {
 	free := filter(devices, func(d clusterdevices.Device) bool { return d.State == clusterdevices.StateFree })
 	healthy := filter(free, func(d clusterdevices.Device) bool {
 		return !slices.ContainsFunc(d.Problems, func(p clusterdevices.Problem) bool { return p.Effect != "None" })
 	})
 	switch {
 	case len(healthy) > 0:
-		p.device, p.Pool = healthy[0], healthy[0].Pool
+		p.candidates, p.Pool = healthy, healthy[0].Pool
 	case len(free) > 0:
 		p.Pool = free[0].Pool
 		p.err = fmt.Errorf("no free device is healthy (%s); see kubectl ndev --node %s", free[0].Health(), p.Node)
