@@ -49,6 +49,8 @@ func TestPlatforms(t *testing.T) {
 		"talos":     {"/run/cdi"},
 		"gke-cos":   {"/var/lib/google/cilium-network-driver", "/home/kubernetes/bin"},
 		"openshift": {"/var/lib/cni/bin"},
+
+		"eks-overlay": {"/var/lib/kubelet/plugins"},
 	}
 	files, err := os.ReadDir(filepath.Join(chartDir, "platforms"))
 	require.NoError(t, err)
@@ -66,6 +68,43 @@ func TestPlatforms(t *testing.T) {
 	gke := Options{Kubernetes: "v1.34.4-gke.100"}
 	require.Contains(t, render(t, enabled(), gke).Notes, "agent.gateHook.hostDir")
 	require.NotContains(t, renderPlatform(t, "gke-cos", gke).Notes, "agent.gateHook.hostDir")
+}
+
+func TestOperatorOnHostNetwork(t *testing.T) {
+	values := func(operator string) map[string]any {
+		all := enabled()
+		require.NoError(t, yaml.Unmarshal([]byte("{multusAnnotations: {enabled: true}, securityContextConstraints: true, "+
+			"operator: {hostNetwork: true, "+operator+"}}"), &all))
+		return all
+	}
+	rendered := render(t, values("healthPort: 9974, prometheus: {enabled: false}"), Options{})
+	var deployment appsv1.Deployment
+	require.NoError(t, runtime.DefaultUnstructuredConverter.FromUnstructured(ofKind(t, rendered, "Deployment")[0].Object, &deployment))
+	pod := deployment.Spec.Template.Spec
+	require.True(t, pod.HostNetwork)
+	require.Contains(t, pod.Containers[0].Ports, corev1.ContainerPort{Name: "webhook", ContainerPort: 9443, Protocol: "TCP"})
+	require.Subset(t, ofKind(t, rendered, "SecurityContextConstraints")[1].Object,
+		map[string]any{"allowHostNetwork": true, "allowHostPorts": true})
+
+	for operator, want := range map[string]string{
+		"prometheus: {port: 9973}":                   "port 9234 belongs to Cilium's operator; set operator.healthPort",
+		"healthPort: 9974":                           "port 9963 belongs to Cilium's operator; set operator.prometheus.port",
+		"healthPort: 9974, prometheus: {port: 9972}": "port 9972 belongs to the driver's agent",
+
+		"healthPort: 9974, prometheus: {port: 9973}, map: {enabled: true}": "could read the device map",
+	} {
+		_, err := Render(values(operator), Options{})
+		require.ErrorContains(t, err, want)
+	}
+}
+
+// With --reuse-values, Helm has no default for a value that the earlier release lacked. A null has the same effect.
+func TestValuesOfEarlierReleases(t *testing.T) {
+	values := enabled()
+	values["networkPolicy"] = map[string]any{"enabled": true, "installCRD": nil}
+	values["operator"] = map[string]any{"hostNetwork": nil}
+	values["securityContextConstraints"] = true
+	require.Contains(t, string(render(t, values, Options{}).YAML()), "name: multi-networkpolicies.k8s.cni.cncf.io")
 }
 
 func TestSecurityContextConstraintsAllowTheAgent(t *testing.T) {

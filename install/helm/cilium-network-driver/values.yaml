@@ -186,6 +186,9 @@ operator:
     enabled: true
     # Pod port for the operator's metrics.
     port: 9963
+  # Run the operator in its node's network, for a control plane that cannot reach the webhook in a pod. Each replica
+  # then needs its own node, and ports that Cilium's operator does not use, as in platforms/eks-overlay.yaml.
+  hostNetwork: false
   # Pod port for the operator's probes.
   healthPort: 9234
   # A web page that shows all devices and their pods. Open it with kubectl port-forward.
@@ -242,7 +245,7 @@ services:
 multusAnnotations:
   # Turn the Multus annotations of pods into claims.
   enabled: false
-  # Pod port for the operator's webhook.
+  # Pod port for the operator's webhook. The control plane must be able to reach it.
   port: 9443
   # Namespaces in which a Multus DaemonSet makes the webhook refuse annotated pods.
   multusNamespaces: [kube-system, openshift-multus]
@@ -251,13 +254,14 @@ multusAnnotations:
     namespaceSelector: ""
     # Restrict such a NAD to its own namespace, unless it is in the namespace default.
     namespaceIsolation: true
-    # Install the CRD of NADs, unless the cluster has it from elsewhere.
+    # Install the CRD of NADs, unless the cluster has it from elsewhere. Argo CD and `helm template` cannot check that.
     installCRD: false
 
 networkPolicy:
   # Let networks enforce MultiNetworkPolicies.
   enabled: false
-  # Install the CRD of MultiNetworkPolicy, unless the cluster has it.
+  # Install the CRD of MultiNetworkPolicy, unless the cluster has it. Argo CD and `helm template` cannot see an
+  # existing CRD and would overwrite it, so set this to false there if something else installs that CRD.
   installCRD: true
 
 # The amd-host-device CNI plugin, for clusters that attach NICs through NetworkAttachmentDefinitions.

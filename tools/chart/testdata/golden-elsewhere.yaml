@@ -1073,7 +1073,8 @@ spec:
     message: >-
       the CRD is not the network driver's, so this write would drop the pools' restrictions; repair it with:
       helm upgrade nics CHART -n networking --reset-then-reuse-values
-      --set crds.networkDriver=true --take-ownership --force-conflicts
+      --set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts
+      (with Helm 3, omit the last two flags)
 ---
 # RBAC grants the operator these resources in all namespaces. This policy limits it to the objects with its labels.
 apiVersion: admissionregistration.k8s.io/v1
@@ -1193,7 +1194,7 @@ spec:
     expression: >-
       [variables.objects.filter(c, c.opaque.parameters.exists(k, !(k in variables.known)))].filter(l, l.size() > 0).map(l, l[0]).map(c,
         c.opaque.parameters.filter(k, !(k in variables.known))[0]).map(k,
-        k in ['ipPool', 'ip-pool'] ? k + ': is not supported; create a CiliumNetworkDriverNetwork and name it in network' :
+        k in ['ipPool', 'ip-pool', 'networkConfig'] ? k + ': is not supported; create a CiliumNetworkDriverNetwork and name it in network' :
         'unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are ' + variables.known.filter(n, n != 'vlan').join(', ') + ' and vlan')
   - name: nulls
     expression: >-

@@ -2219,11 +2219,15 @@ webhooks:
   # A pod must not start without its networks. The conditions keep an outage from affecting any other pod.
   failurePolicy: Fail
   matchConditions:
+  # Multus also ignores the annotations of a pod on the host network. A pod that has the webhook's claims without the
+  # annotation is a copy of another pod, and must lose them.
   - name: has-networks
-    expression: object.metadata.?annotations[?'k8s.v1.cni.cncf.io/networks'].orValue('').trim() != ''
-  # Multus also ignores the annotation of such pods.
-  - name: not-host-network
-    expression: '!object.spec.?hostNetwork.orValue(false)'
+    expression: >-
+      !object.spec.?hostNetwork.orValue(false) &&
+        ['k8s.v1.cni.cncf.io/networks', 'v1.multus-cni.io/default-network'].exists(key,
+          object.metadata.?annotations[?key].orValue('').trim() != '') ||
+      object.spec.?resourceClaims.orValue([]).exists(entry, entry.name.matches('^multus-net[0-9]+$') &&
+        entry.?resourceClaimTemplateName.orValue('').matches('^multus-[0-9a-f]{16}$'))
   # Sidecars that other webhooks add must list the claims too.
   reinvocationPolicy: IfNeeded
   rules:
@@ -2236,7 +2240,8 @@ webhooks:
       name: cilium-network-driver-multus
       namespace: "kube-system"
       path: /pods
-# Applying a pod's manifest again would restore the fields that the first webhook has changed.
+# Applying a pod's manifest again would restore the fields that the first webhook has changed. This
+# webhook also keeps the record of a pod's admitted networks.
 - name: multus-reapply.networkdriver.cilium.io
   admissionReviewVersions: [v1]
   sideEffects: None
@@ -2245,8 +2250,11 @@ webhooks:
   objectSelector:
     matchLabels: {networkdriver.cilium.io/multus-annotation: "true"}
   matchConditions:
-  - name: changes-spec
-    expression: object.spec != oldObject.spec
+  - name: changes-spec-or-networks
+    expression: >-
+      object.spec != oldObject.spec ||
+      ['k8s.v1.cni.cncf.io/networks', 'networkdriver.cilium.io/admitted-networks'].exists(key,
+        object.metadata.?annotations[?key] != oldObject.metadata.?annotations[?key])
   rules:
   - apiGroups: [""]
     apiVersions: [v1]
@@ -2715,7 +2723,8 @@ spec:
     message: >-
       the CRD is not the network driver's, so this write would drop the pools' restrictions; repair it with:
       helm upgrade network-driver CHART -n kube-system --reset-then-reuse-values
-      --set crds.networkDriver=true --take-ownership --force-conflicts
+      --set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts
+      (with Helm 3, omit the last two flags)
 ---
 # RBAC grants the operator these resources in all namespaces. This policy limits it to the objects with its labels.
 apiVersion: admissionregistration.k8s.io/v1
@@ -2835,7 +2844,7 @@ spec:
     expression: >-
       [variables.objects.filter(c, c.opaque.parameters.exists(k, !(k in variables.known)))].filter(l, l.size() > 0).map(l, l[0]).map(c,
         c.opaque.parameters.filter(k, !(k in variables.known))[0]).map(k,
-        k in ['ipPool', 'ip-pool'] ? k + ': is not supported; create a CiliumNetworkDriverNetwork and name it in network' :
+        k in ['ipPool', 'ip-pool', 'networkConfig'] ? k + ': is not supported; create a CiliumNetworkDriverNetwork and name it in network' :
         'unknown field ' + strings.quote(k.size() > 64 ? k.substring(0, 64) : k) + ', allowed are ' + variables.known.filter(n, n != 'vlan').join(', ') + ' and vlan')
   - name: nulls
     expression: >-

@@ -415,7 +415,8 @@ spec:
     message: >-
       the CRD is not the network driver's, so this write would drop the pools' restrictions; repair it with:
       helm upgrade network-driver CHART -n kube-system --reset-then-reuse-values
-      --set crds.networkDriver=true --take-ownership --force-conflicts
+      --set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts
+      (with Helm 3, omit the last two flags)
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

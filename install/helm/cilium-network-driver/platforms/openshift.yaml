@@ -2,6 +2,8 @@
 # Copyright Authors of Cilium
 
 # OpenShift. Source: CRI-O's configuration in openshift/machine-config-operator. The nodes use SELinux, not AppArmor.
+# OpenShift runs Multus, beside which the webhook refuses annotated pods. Leave multusAnnotations.enabled off, and
+# request networks with claims.
 securityContextConstraints: true
 agent:
   appArmorProfile: null

@@ -38,9 +38,9 @@ users:
 - {{ printf "system:serviceaccount:%s:%s" .Release.Namespace .Values.operator.serviceAccount.name | quote }}
 allowHostDirVolumePlugin: false
 allowHostIPC: false
-allowHostNetwork: false
+allowHostNetwork: {{ .Values.operator.hostNetwork | default false }}
 allowHostPID: false
-allowHostPorts: false
+allowHostPorts: {{ .Values.operator.hostNetwork | default false }}
 allowPrivilegeEscalation: false
 allowPrivilegedContainer: false
 requiredDropCapabilities: [ALL]

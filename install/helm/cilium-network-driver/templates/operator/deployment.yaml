@@ -1,6 +1,23 @@
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 {{- /* Copyright Authors of Cilium */ -}}
 {{- if and (include "network-driver.enabled" .) .Values.operator.enabled }}
+{{- $webhookPort := and (.Values.multusAnnotations).enabled .Values.multusAnnotations.port }}
+{{- if .Values.operator.hostNetwork }}
+{{- $owners := dict "9234" "Cilium's operator" "9963" "Cilium's operator" "10250" "kubelet" }}
+{{- if .Values.agent.prometheus.enabled }}
+{{- $_ := set $owners (toString .Values.agent.prometheus.port) "the driver's agent" }}
+{{- end }}
+{{- $ports := dict "operator.healthPort" .Values.operator.healthPort "multusAnnotations.port" $webhookPort
+  "operator.prometheus.port" (and .Values.operator.prometheus.enabled .Values.operator.prometheus.port) }}
+{{- range $name, $port := $ports }}
+{{- with get $owners (toString $port) }}
+{{- fail (printf "with operator.hostNetwork, port %v belongs to %s; set %s to a free port, as in platforms/eks-overlay.yaml" $port . $name) }}
+{{- end }}
+{{- end }}
+{{- if .Values.operator.map.enabled }}
+{{- fail "with operator.hostNetwork, every process on the node could read the device map; set operator.map.enabled to false" }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -31,6 +48,9 @@ spec:
     spec:
       serviceAccountName: {{ .Values.operator.serviceAccount.name | quote }}
       automountServiceAccountToken: false
+      {{- if .Values.operator.hostNetwork }}
+      hostNetwork: true
+      {{- end }}
       priorityClassName: {{ .Values.operator.priorityClassName | quote }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
@@ -80,6 +100,12 @@ spec:
         {{- if .Values.operator.prometheus.enabled }}
         - name: metrics
           containerPort: {{ .Values.operator.prometheus.port }}
+          protocol: TCP
+        {{- end }}
+        {{- if and .Values.operator.hostNetwork $webhookPort }}
+        # The scheduler keeps the pod off a node on which another pod has this port.
+        - name: webhook
+          containerPort: {{ $webhookPort }}
           protocol: TCP
         {{- end }}
         securityContext:
