@@ -7,9 +7,13 @@
 package ndev
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
@@ -33,12 +37,16 @@ func command(streams genericiooptions.IOStreams, print *printing) *cobra.Command
 		Long: `Lists the network driver's devices of all nodes with pool, claim, pod, interface, network and health.
 
 All data comes from the API server. You need no access to nodes or agents, only permission to list ResourceSlices,
-ResourceClaims and the driver's own resources. "kubectl ndev pod NAME" diagnoses one pod.`,
+ResourceClaims and the driver's own resources.
+
+"kubectl ndev create" makes a network for pods, and "kubectl ndev pod NAME" diagnoses one pod.`,
 		Example: `  kubectl ndev                         # all devices
   kubectl ndev --unhealthy             # only devices with a problem
   kubectl ndev --node node1 -o wide    # one node, with PF, MAC, VLAN and addresses
   kubectl ndev -n team-a               # the devices of a namespace's claims
-  kubectl ndev pod team-a/app          # diagnose a pod's devices`,
+  kubectl ndev pod team-a/app          # diagnose a pod's devices
+
+  kubectl ndev create lan --macvlan eth0 --dhcp    # give pods addresses on the nodes' LAN`,
 		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl ndev"},
 		Version:     version.String(), SilenceUsage: true, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -56,7 +64,7 @@ ResourceClaims and the driver's own resources. "kubectl ndev pod NAME" diagnoses
 			return print.devices(streams, list)
 		},
 	}
-	config.AddFlags(root.PersistentFlags())
+	addConnectionFlags(root, config)
 	print.addFlags(root)
 	flags := root.Flags()
 	flags.StringVar(&options.Node, "node", "", "Show only devices on this node")
@@ -65,6 +73,7 @@ ResourceClaims and the driver's own resources. "kubectl ndev pod NAME" diagnoses
 	flags.BoolVar(&options.Unhealthy, "unhealthy", false, "Show only devices that have a problem")
 	root.PersistentFlags().StringVar(&options.Driver, "driver", "",
 		"Show only devices of this driver (default: all drivers that the NodeConfigs name)")
+	root.AddCommand(createCommand(config, print, streams), deleteCommand(config, streams))
 	root.AddCommand(podCommand(config, print, streams, &options))
 	root.AddCommand(convertCommand(config, print, streams))
 	root.AddCommand(connectivityCommand(config, print, streams, &options.Driver))
@@ -81,6 +90,23 @@ func connect(config *genericclioptions.ConfigFlags) (*clusterdevices.Cluster, er
 		return nil, err
 	}
 	return clusterdevices.Connect(restConfig, "kubectl-ndev")
+}
+
+// untilSignal is for commands that clean up. The first signal ends the context, and a second one ends the program. A
+// closed pipe does not end it.
+func untilSignal(parent context.Context) (context.Context, context.CancelFunc) {
+	signal.Ignore(syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(parent, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	context.AfterFunc(ctx, stop)
+	return ctx, stop
+}
+
+// safe escapes an error that may quote the cluster or a file.
+func safe(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.New(clusterdevices.Safe(err.Error()))
 }
 
 func podCommand(config *genericclioptions.ConfigFlags, print *printing, streams genericiooptions.IOStreams,

@@ -4,13 +4,9 @@
 package ndev
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -50,11 +46,8 @@ A port without a free device is skipped. The exit status is 0 if at least one po
 			if o.Namespace, _, err = config.ToRawKubeConfigLoader().Namespace(); err != nil {
 				return err
 			}
-			// The first signal starts the clean-up, and a second one ends the program. A closed pipe must not end it.
-			signal.Ignore(syscall.SIGPIPE)
-			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			context.AfterFunc(ctx, stop)
 			report, err := connectivity.Run(ctx, restConfig, o)
 			if report == nil {
 				return err

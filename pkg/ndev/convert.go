@@ -12,10 +12,8 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/manifest"
@@ -79,7 +77,7 @@ func (c *conversion) read(ctx context.Context, stdin io.Reader) ([]manifest.Obje
 	objects, err := manifest.Read(c.files, stdin)
 	switch {
 	case err != nil:
-		return nil, errors.New(clusterdevices.Safe(err.Error()))
+		return nil, safe(err)
 	case len(c.files) > 0 && !c.excludeAllocated:
 		return objects, nil
 	case len(c.files) == 0 && *c.config.Namespace != "":
@@ -100,18 +98,9 @@ func (c *conversion) read(ctx context.Context, stdin io.Reader) ([]manifest.Obje
 	return append(objects, pools...), err
 }
 
-// conversion prints the objects as YAML documents, or as a List in the format that the user chose.
+// conversion prints the objects and the report.
 func (p *printing) conversion(streams genericiooptions.IOStreams, result convert.Result) error {
-	list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "v1", "kind": "List"}}
-	for _, object := range result.Objects {
-		list.Items = append(list.Items, *object)
-	}
-	printed, err := p.object(streams.Out, list)
-	documents := &printers.YAMLPrinter{}
-	for i := 0; !printed && err == nil && i < len(result.Objects); i++ {
-		err = documents.PrintObj(result.Objects[i], streams.Out)
-	}
-	if err != nil {
+	if err := p.manifests(streams.Out, result.Objects); err != nil {
 		return err
 	}
 	for _, line := range slices.Concat(result.Report, result.Summary) {

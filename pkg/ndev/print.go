@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -76,6 +77,20 @@ func (p *printing) object(w io.Writer, object runtime.Object) (printed bool, err
 		w = jsonWriter{w}
 	}
 	return true, printer.PrintObj(object, w)
+}
+
+// manifests prints objects as YAML documents, or as a List in the format that the user chose.
+func (p *printing) manifests(w io.Writer, objects []*unstructured.Unstructured) error {
+	list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "v1", "kind": "List"}}
+	for _, object := range objects {
+		list.Items = append(list.Items, *object)
+	}
+	printed, err := p.object(w, list)
+	documents := &printers.YAMLPrinter{}
+	for i := 0; !printed && err == nil && i < len(objects); i++ {
+		err = documents.PrintObj(objects[i], w)
+	}
+	return err
 }
 
 // column is a column of the device table.

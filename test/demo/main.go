@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Command demo boots a cluster with emulated SR-IOV NICs, installs the network driver, applies the examples, and shows
-// what a user wants to see. It leaves the cluster up.
+// Command demo boots a cluster with emulated SR-IOV NICs, installs the network driver, creates a network, and pings
+// between two pods on it. It leaves the cluster up.
 package main
 
 import (
@@ -48,10 +48,7 @@ func run(ctx context.Context, nodes int) error {
 		return err
 	}
 	d := &demo{Cluster: c}
-	if err := d.install(ctx); err != nil {
-		return err
-	}
-	if err := d.use(ctx); err != nil {
+	if err := d.setUp(ctx); err != nil {
 		return err
 	}
 	return d.show(ctx)
@@ -62,30 +59,16 @@ type demo struct {
 	*deploy.Cluster
 }
 
-// install installs the driver by its chart.
-func (d *demo) install(ctx context.Context) error {
+// setUp follows the quick start: it installs the chart, creates a network, and waits for two pods on it.
+func (d *demo) setUp(ctx context.Context) error {
 	for _, command := range []string{
 		"helm upgrade --install network-driver ./install/helm/cilium-network-driver -n kube-system --set networkDriver.enabled=true",
 		"kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=5m",
+		"kubectl -n kube-system rollout status deployment/cilium-network-driver-operator --timeout=5m",
+		"kubectl ndev create storage --sriov " + lab.Uplink + " --vfs 4 --vlan 100 --subnet 10.1.0.0/24",
+		"kubectl apply -f examples/pods-storage.yaml",
+		"kubectl wait --for=condition=Ready --timeout=5m pod/server pod/client",
 	} {
-		if err := d.shell(ctx, command); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// use applies the examples and waits for their pods.
-func (d *demo) use(ctx context.Context) error {
-	var commands []string
-	for _, n := range d.Nodes() {
-		commands = append(commands, "sed 's/name: node1 /name: "+n.Name()+" /' examples/nodeconfig-both.yaml | kubectl apply -f -")
-	}
-	commands = append(commands,
-		"kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml",
-		"kubectl apply -f examples/networks.yaml -f examples/pods-network.yaml -f examples/pod-dummy.yaml",
-		"kubectl wait --for=condition=Ready --timeout=180s pod/server pod/client pod/outsider pod/dummy")
-	for _, command := range commands {
 		if err := d.shell(ctx, command); err != nil {
 			return err
 		}
@@ -95,52 +78,33 @@ func (d *demo) use(ctx context.Context) error {
 
 // show runs the commands that show the result.
 func (d *demo) show(ctx context.Context) error {
-	steps := []struct{ title, command string }{
-		{"Nodes and their configuration", "kubectl get nodes; kubectl get ndnc"},
-		{"What the scheduler sees", "kubectl get resourceslices"},
-		{"Pods and their claims", "kubectl get pods -o wide; kubectl get resourceclaims"},
-		{"Networks and who has which address", "kubectl get ndnet; kubectl get ndaddr"},
-		{"A VF in a pod", "kubectl exec client -- ip addr show sriov0; kubectl exec client -- ip route"},
-		{"A dummy link in a pod", "kubectl exec dummy -- ip -d link show net1"},
-		{"Two pods in one network reach each other by their addresses", "kubectl exec client -- ping -c 3 10.77.1.10"},
-		{"A pod in another VLAN is not reached", `kubectl exec client -- sh -c 'ping -c 3 -W 1 10.77.1.30 | grep "100% packet loss"'`},
-		{"The claim tells the interface", `kubectl get resourceclaims -o jsonpath='{range .items[*]}{.metadata.name}{": "}{.status.devices[0].networkData}{"\n"}{end}'`},
-	}
-	for _, s := range steps {
+	for _, s := range []struct{ title, command string }{
+		{"The devices of all nodes", "kubectl ndev"},
+		{"The network and its addresses", "kubectl get ndnet; kubectl get ndaddr"},
+		{"A VF in a pod", "kubectl exec client -- ip address show storage"},
+	} {
 		fmt.Printf("\n### %s\n", s.title)
 		if err := d.shell(ctx, s.command); err != nil {
 			return err
 		}
 	}
-	for _, n := range d.Nodes() {
-		fmt.Printf("\n### The PF's table of VFs on %s\n", n.Name())
-		if err := d.onNode(ctx, n, "ip link show "+lab.Uplink); err != nil {
-			return err
-		}
-		fmt.Printf("\n### What the agent on %s knows\n", n.Name())
-		// Reach a node's agent through its pod.
-		agent := fmt.Sprintf("$(kubectl -n kube-system get pod -o name -l app.kubernetes.io/name=cilium-network-driver,app.kubernetes.io/component=agent --field-selector spec.nodeName=%s)", n.Name())
-		exec := "kubectl -n kube-system exec " + agent + " -c cilium-agent -- cilium-dbg "
-		if err := d.shell(ctx, exec+"networkdriver"); err != nil {
-			return err
-		}
-		for _, table := range []string{"networkdriver-dra-devices", "networkdriver-dra-allocations"} {
-			fmt.Printf("\n### StateDB table %s on %s\n", table, n.Name())
-			if err := d.shell(ctx, exec+"statedb "+table+" | sed -n 1,40p"); err != nil {
-				return err
-			}
-		}
-	}
 	fmt.Print(`
-The cluster is up. Use it:    eval $(bin/lab env)
-                              kubectl get pods
-A shell command on a node:    bin/lab exec node1 -- 'ip link'
-An agent's state:             kubectl -n kube-system exec ds/cilium-network-driver -c cilium-agent -- cilium-dbg networkdriver
-                              (of any node; above is how to name one)
-Logs:                         bin/lab logs; bin/lab logs node1/kubelet
-Stop it:                      make demo-down
+### The cluster stays up
+Use it:                      eval $(bin/lab env); PATH=$PWD/bin:$PATH
+                             kubectl ndev pod client
+A shell command on a node:   bin/lab exec node1 -- 'ip link'
+An agent's state:            kubectl -n kube-system exec ds/cilium-network-driver -c cilium-agent -- cilium-dbg networkdriver
+Logs:                        bin/lab logs; bin/lab logs node1/kubelet
+Stop it:                     make demo-down
+
+### The pod client reaches the pod server through their VFs
 `)
-	return nil
+	server, err := d.Shell(ctx, ".",
+		`kubectl get ndaddr -o jsonpath='{.items[?(@.spec.pod.name=="server")].spec.address}'`, nil)
+	if err != nil {
+		return fmt.Errorf("read the server's address: %w: %s", err, server)
+	}
+	return d.shell(ctx, "kubectl exec client -- ping -c 3 "+server)
 }
 
 // shell runs a command with kubectl set up, and shows both the command and what it prints.
@@ -152,11 +116,4 @@ func (d *demo) shell(ctx context.Context, command string) error {
 		return fmt.Errorf("%s: %w", command, err)
 	}
 	return nil
-}
-
-func (d *demo) onNode(ctx context.Context, n *lab.Node, command string) error {
-	fmt.Printf("%s$ %s\n", n.Name(), command)
-	out, err := n.Run(ctx, command)
-	fmt.Println(out)
-	return err
 }

@@ -46,6 +46,9 @@ type ControlPlaneOptions struct {
 	// ServiceAccount admission plugin is off and pods can be created as they are.
 	Controllers bool
 
+	// EmulatedVersion gives the API server the APIs and feature gates of an older version, such as "1.34".
+	EmulatedVersion string
+
 	// Detach leaves the processes running when this program exits. Otherwise the kernel kills them, even after a crash.
 	Detach bool
 
@@ -123,7 +126,7 @@ func prepareControlPlane(opts ControlPlaneOptions) (*ControlPlane, error) {
 	if err := cp.writeFiles(layout); err != nil {
 		return nil, err
 	}
-	if cp.commands, err = cp.commandLines(layout, bin, opts.Controllers); err != nil {
+	if cp.commands, err = cp.commandLines(layout, bin, opts); err != nil {
 		return nil, err
 	}
 	if opts.network != nil {

@@ -99,7 +99,7 @@ func (cp *ControlPlane) writeFiles(l layout) error {
 	return nil
 }
 
-func (cp *ControlPlane) commandLines(l layout, bin []string, controllers bool) ([]proc.Command, error) {
+func (cp *ControlPlane) commandLines(l layout, bin []string, opts ControlPlaneOptions) ([]proc.Command, error) {
 	pki := func(name string) string { return filepath.Join(cp.pkiDir(), name) }
 	etcd := fmt.Sprintf("http://127.0.0.1:%d", l.etcdPort)
 	peer := fmt.Sprintf("http://127.0.0.1:%d", l.peerPort)
@@ -128,7 +128,10 @@ func (cp *ControlPlane) commandLines(l layout, bin []string, controllers bool) (
 			"--audit-policy-file=" + filepath.Join(cp.dir, "audit-policy.yaml"), "--audit-log-path=" + cp.AuditLog(),
 		},
 	}
-	if controllers {
+	if opts.EmulatedVersion != "" {
+		lines[1] = append(lines[1], "--emulated-version="+opts.EmulatedVersion)
+	}
+	if opts.Controllers {
 		lines = append(lines, []string{
 			ControllerManager, "--kubeconfig=" + kubeconfig(ControllerManager), "--leader-elect=false",
 			"--bind-address=127.0.0.1", fmt.Sprintf("--secure-port=%d", l.managerPort),

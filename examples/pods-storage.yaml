@@ -1,0 +1,35 @@
+# SPDX-License-Identifier: Apache-2.0
+# Copyright Authors of Cilium
+
+# Adapt: the template's name (storage), which is that of your network.
+#
+# Two pods on the network that "kubectl ndev create storage" has created.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: server
+spec:
+  terminationGracePeriodSeconds: 1
+  resourceClaims:
+  - {name: storage, resourceClaimTemplateName: storage}
+  containers:
+  - name: app
+    image: docker.io/library/busybox:1.37
+    command: [sleep, "1000000"]
+    resources:
+      claims: [{name: storage}]
+---
+apiVersion: v1
+kind: Pod
+metadata:
+  name: client
+spec:
+  terminationGracePeriodSeconds: 1
+  resourceClaims:
+  - {name: storage, resourceClaimTemplateName: storage}
+  containers:
+  - name: app
+    image: docker.io/library/busybox:1.37
+    command: [sleep, "1000000"]
+    resources:
+      claims: [{name: storage}]

@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/blueprint"
+)
+
+// part is something that a network can add to a config. The values are stored.
+type part string
+
+const (
+	partConfig    part = "config"
+	partManagers  part = "deviceManagerConfigs"
+	partManager   part = "manager"
+	partNIC       part = "nic"
+	partVFCount   part = "vfCount"
+	partMTU       part = "mtu"
+	partPool      part = "pool"
+	partAttribute part = "attribute"
+)
+
+// use records how a network uses a config.
+type use struct {
+	port
+	Pool string `json:"pool"`
+	// Added lists the parts that go with this network, unless another network still needs them.
+	Added []part `json:"added,omitempty"`
+}
+
+// needs reports whether this network depends on a part that the other has added.
+func (u *use) needs(p part, other *use) bool {
+	switch p {
+	case partConfig, partManagers:
+		return true
+	case partManager:
+		return u.Manager == other.Manager
+	case partNIC, partVFCount, partMTU:
+		return u.port == other.port
+	case partPool:
+		return u.Pool == other.Pool
+	}
+	return false
+}
+
+// attributeOf returns the attribute that marks the pools of a network with a node selector. A DeviceClass cannot select
+// nodes, and other nodes can have a pool of the same name.
+func attributeOf(network string) string {
+	return shorten("network_"+strings.ReplaceAll(network, "-", "_"), 32)
+}
+
+// addition is what a network needs in one config.
+type addition struct {
+	*request
+	pool string
+	// pfSelector is the entry of pfSelectors that configures the PF, or nil. An entry in ifaces would override it.
+	pfSelector *v2alpha1.SRIOVPFSelector
+}
+
+// missing returns the parts that the config lacks. It returns an error if an existing setting would have to change.
+func (a addition) missing(spec *configSpec) (parts []part, err error) {
+	need := func(p part, isMissing bool) {
+		if isMissing {
+			parts = append(parts, p)
+		}
+	}
+	manager, pool := sectionOf(spec, a.Manager), findPool(spec, a.pool)
+	if manager != nil && !manager.enabled {
+		return nil, fmt.Errorf("it turns the device manager %s off; set enabled: true, or remove that section", a.Manager)
+	}
+	need(partManagers, spec.DeviceManagerConfigs == nil)
+	need(partManager, manager == nil)
+	isListed := manager != nil && slices.Contains(manager.nics, a.NIC)
+	switch {
+	case a.port().isParent():
+		need(partNIC, !isListed)
+		err = a.checkMode(spec)
+	case a.pfSelector != nil:
+		if a.VFs != 0 && a.VFs != a.pfSelector.VfCount || a.MTU > a.pfSelector.MTU {
+			err = fmt.Errorf("an entry of its pfSelectors configures %s; set vfCount and mtu there", a.NIC)
+		}
+	case a.Manager == blueprint.SRIOV:
+		// Even without settings, an entry makes the agent check the PF's name.
+		need(partNIC, !isListed && (a.VFs != 0 || a.MTU != 0 || pool == nil && len(pfSelectors(spec)) == 0))
+		pf := cmp.Or(findPF(spec, a.NIC), &v2alpha1.SRIOVDeviceConfig{})
+		need(partVFCount, a.VFs != 0 && pf.VfCount == 0)
+		need(partMTU, a.MTU != 0 && pf.MTU == 0)
+		err = a.checkPF(pf)
+	}
+	need(partPool, pool == nil)
+	need(partAttribute, !a.selector.Empty() && (pool == nil || pool.Attributes[attributeOf(a.Name)] == ""))
+	return parts, err
+}
+
+func (a addition) checkPF(pf *v2alpha1.SRIOVDeviceConfig) error {
+	switch {
+	case a.VFs != 0 && pf.VfCount != 0 && pf.VfCount != a.VFs:
+		return fmt.Errorf("it gives %s %d VFs; omit --vfs to share them, or change its vfCount", a.NIC, pf.VfCount)
+	case pf.MTU != 0 && pf.MTU < a.MTU:
+		return fmt.Errorf("it gives %s the MTU %d; lower --mtu, or raise its mtu", a.NIC, pf.MTU)
+	}
+	return nil
+}
+
+// checkMode refuses what an ipvlan parent in mode L3 cannot provide.
+func (a addition) checkMode(spec *configSpec) error {
+	if m := spec.DeviceManagerConfigs; m != nil && m.IPvlan != nil && (a.DHCP || a.VLAN != 0) {
+		for _, p := range m.IPvlan.Parents {
+			if p.IfName == a.NIC && p.Mode == "L3" {
+				return fmt.Errorf("it uses %s for ipvlan in mode L3, which supports neither --dhcp nor --vlan", a.NIC)
+			}
+		}
+	}
+	return nil
+}
+
+// write adds parts to a spec, together with whatever contains them.
+func (a addition) write(spec *configSpec, parts []part) {
+	for _, p := range parts {
+		switch p {
+		case partManager:
+			blueprint.Enable(managersOf(spec), a.Manager)
+		case partNIC:
+			if a.port().isParent() {
+				blueprint.AddParent(managersOf(spec), a.Manager, blueprint.Parent{IfName: a.NIC})
+			} else {
+				ensurePF(spec, a.NIC)
+			}
+		case partVFCount:
+			ensurePF(spec, a.NIC).VfCount = a.VFs
+		case partMTU:
+			ensurePF(spec, a.NIC).MTU = a.MTU
+		case partPool:
+			spec.Pools = append(spec.Pools, a.port().newPool(a.pool))
+		case partAttribute:
+			if findPool(spec, a.pool) == nil {
+				spec.Pools = append(spec.Pools, poolConfig{PoolName: a.pool})
+			}
+			pool := findPool(spec, a.pool)
+			if pool.Attributes == nil {
+				pool.Attributes = map[string]v2alpha1.PoolAttribute{}
+			}
+			pool.Attributes[attributeOf(a.Name)] = "true"
+		}
+	}
+}
+
+// applyTo adds what is missing to a config, and records it. It reports whether the config needs to be written.
+func (a addition) applyTo(c *config) (changed bool, err error) {
+	parts, err := a.missing(&c.spec)
+	if err != nil {
+		return false, fmt.Errorf("cannot add to %s: %w", c, err)
+	}
+	if c.isNew() {
+		parts = append(parts, partConfig)
+	}
+	u := c.uses[a.Name]
+	if len(parts) == 0 && (u != nil || len(c.uses) == 0 || c.owner() != "") {
+		return false, nil
+	}
+	if u == nil {
+		u = &use{port: a.port(), Pool: a.pool}
+		c.uses[a.Name] = u
+	}
+	a.write(&c.spec, parts)
+	u.Added = slices.Compact(slices.Sorted(slices.Values(append(u.Added, parts...))))
+	return true, nil
+}
+
+// remove removes the parts that a network has added. It passes a part to another network that needs it, and leaves to
+// the config's author what the author now depends on. keepPool is true if that includes the pool. remove reports
+// whether the config itself is to be deleted.
+func (c *config) remove(network string, keepPool bool) (isUnused bool) {
+	u := c.uses[network]
+	delete(c.uses, network)
+	removes := map[part]bool{}
+	for _, p := range u.Added {
+		removes[p] = true
+		for _, name := range slices.Sorted(maps.Keys(c.uses)) {
+			if heir := c.uses[name]; heir.needs(p, u) {
+				heir.Added, removes[p] = append(heir.Added, p), false
+				break
+			}
+		}
+	}
+	spec := &c.spec
+	if pool := findPool(spec, u.Pool); pool != nil && removes[partAttribute] {
+		delete(pool.Attributes, attributeOf(network))
+	}
+	if keepPool {
+		return false
+	}
+	isOwn := func(pool poolConfig) bool { return pool.PoolName == u.Pool }
+	if removes[partPool] {
+		spec.Pools = slices.DeleteFunc(spec.Pools, isOwn)
+	}
+	u.removeManager(spec, removes, slices.DeleteFunc(slices.Clone(spec.Pools), isOwn))
+	if m := spec.DeviceManagerConfigs; removes[partManagers] && m != nil && *m == (managerConfigs{}) {
+		spec.DeviceManagerConfigs = nil
+	}
+	return removes[partConfig] && spec.DeviceManagerConfigs == nil && len(spec.Pools) == 0
+}
+
+// removeManager removes parts of the device manager's section, except those that the other pools need.
+func (u *use) removeManager(spec *configSpec, removes map[part]bool, others []poolConfig) {
+	manager := sectionOf(spec, u.Manager)
+	if manager == nil {
+		return
+	}
+	// A pool that the author has added beside ours depends on the entry.
+	isOnPort := func(pool poolConfig) bool { return u.coverageBy(pool) >= includes }
+	if removes[partPool] && slices.ContainsFunc(others, isOnPort) {
+		return
+	}
+	if pf := findPF(spec, u.NIC); pf != nil && removes[partVFCount] {
+		pf.VfCount, pf.Resize = 0, "" // A resize is invalid without a count.
+	}
+	if pf := findPF(spec, u.NIC); pf != nil && removes[partMTU] {
+		pf.MTU = 0
+	}
+	if removes[partNIC] {
+		manager.removeNIC(u.NIC)
+	}
+	needsManager := func(pool poolConfig) bool {
+		return pool.Filter != nil && slices.Contains(pool.Filter.DeviceManagers, u.Manager)
+	}
+	manager = sectionOf(spec, u.Manager)
+	if removes[partManager] && len(manager.nics) == 0 && !manager.hasMore && !slices.ContainsFunc(others, needsManager) {
+		manager.remove()
+	}
+}

@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/pager"
+	"k8s.io/client-go/util/retry"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/clusterdevices"
+)
+
+const (
+	// createdAnnotation marks an object that [Cluster.Create] has created. Its value is the object's namespace and name,
+	// so that it does not mark a user's copy.
+	createdAnnotation = "networkdriver.cilium.io/ndev-created"
+	// settingsAnnotation holds the [request.settings] of a network.
+	settingsAnnotation = "networkdriver.cilium.io/ndev-settings"
+	fieldManager       = "kubectl-ndev"
+)
+
+var (
+	nodeConfigKind    = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NodeConfigKind)
+	clusterConfigKind = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.ClusterConfigKind)
+	networkKind       = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NetworkKind)
+	ciliumNodeKind    = v2alpha1.CiliumNodeGroupVersion.WithKind(v2alpha1.CiliumNodeKind)
+	classKind         = resourceapi.SchemeGroupVersion.WithKind("DeviceClass")
+	templateKind      = resourceapi.SchemeGroupVersion.WithKind("ResourceClaimTemplate")
+	claimKind         = resourceapi.SchemeGroupVersion.WithKind("ResourceClaim")
+	sliceKind         = resourceapi.SchemeGroupVersion.WithKind("ResourceSlice")
+)
+
+// Cluster creates and deletes networks.
+type Cluster struct {
+	api      dynamic.Interface
+	progress io.Writer
+}
+
+// Connect returns a client that reports each step to progress. It does not modify config.
+func Connect(config *rest.Config, progress io.Writer) (*Cluster, error) {
+	config = rest.CopyConfig(config)
+	config.QPS = -1 // Requests are sent one after another.
+	api, err := dynamic.NewForConfig(config)
+	return &Cluster{api, progress}, err
+}
+
+// report prints a line of progress, which may quote the cluster.
+func (c *Cluster) report(format string, args ...any) {
+	fmt.Fprintln(c.progress, clusterdevices.Safe(fmt.Sprintf(format, args...)))
+}
+
+func (c *Cluster) client(kind schema.GroupVersionKind, namespace string) dynamic.ResourceInterface {
+	resource, _ := meta.UnsafeGuessKindToResource(kind) // All kinds of this package have regular plurals.
+	return c.api.Resource(resource).Namespace(namespace)
+}
+
+// each visits the objects of a kind in all namespaces.
+func (c *Cluster) each(ctx context.Context, kind schema.GroupVersionKind, fieldSelector string,
+	visit func(*unstructured.Unstructured) error,
+) error {
+	pages := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+		return c.client(kind, "").List(ctx, options)
+	})
+	err := pages.EachListItem(ctx, metav1.ListOptions{FieldSelector: fieldSelector}, func(object runtime.Object) error {
+		return visit(object.(*unstructured.Unstructured))
+	})
+	switch {
+	case apierrors.IsNotFound(err):
+		return fmt.Errorf("the cluster does not have the kind %s; install the network driver first", kind.Kind)
+	case err != nil:
+		return fmt.Errorf("list the objects of kind %s: %w", kind.Kind, err)
+	}
+	return nil
+}
+
+// eachAs is [Cluster.each] for objects of type T.
+func eachAs[T any](ctx context.Context, c *Cluster, kind schema.GroupVersionKind, fieldSelector string, visit func(*T),
+) error {
+	return c.each(ctx, kind, fieldSelector, func(object *unstructured.Unstructured) error {
+		typed, err := decode[T](object)
+		if err == nil {
+			visit(typed)
+		}
+		return err
+	})
+}
+
+func decode[T any](object *unstructured.Unstructured) (*T, error) {
+	typed := new(T)
+	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, typed); err != nil {
+		return nil, fmt.Errorf("read %s: %w", describe(object), err)
+	}
+	return typed, nil
+}
+
+// get returns nil if the object does not exist.
+func (c *Cluster) get(ctx context.Context, kind schema.GroupVersionKind, namespace, name string,
+) (*unstructured.Unstructured, error) {
+	object, err := c.client(kind, namespace).Get(ctx, name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil, nil
+	}
+	return object, err
+}
+
+// write creates an object, or updates one that has a resource version. Strict validation keeps an older CRD from
+// dropping a field.
+func (c *Cluster) write(ctx context.Context, object *unstructured.Unstructured, dryRun bool,
+) (written *unstructured.Unstructured, err error) {
+	options := metav1.CreateOptions{FieldManager: fieldManager, FieldValidation: metav1.FieldValidationStrict}
+	if dryRun {
+		options.DryRun = []string{metav1.DryRunAll}
+	}
+	client := c.client(object.GroupVersionKind(), object.GetNamespace())
+	if object.GetResourceVersion() == "" {
+		written, err = client.Create(ctx, object, options)
+	} else {
+		written, err = client.Update(ctx, object, metav1.UpdateOptions(options))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("write %s: %w", describe(object), err)
+	}
+	return written, nil
+}
+
+// delete deletes an object, unless it has changed since it was read.
+func (c *Cluster) delete(ctx context.Context, object *unstructured.Unstructured) error {
+	options := metav1.NewRVDeletionPrecondition(object.GetResourceVersion())
+	err := c.client(object.GroupVersionKind(), object.GetNamespace()).Delete(ctx, object.GetName(), *options)
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("delete %s: %w", describe(object), err)
+	}
+	c.report("Deleted %s.", describe(object))
+	return nil
+}
+
+// modify passes the current version of an object to change, or nil if it does not exist. It repeats that if change loses
+// a race with another writer, such as an agent that writes its status.
+func (c *Cluster) modify(ctx context.Context, object *unstructured.Unstructured,
+	change func(current *unstructured.Unstructured) error,
+) error {
+	lostRace := func(err error) bool { return apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err) }
+	return retry.OnError(retry.DefaultBackoff, lostRace, func() error {
+		current, err := c.get(ctx, object.GroupVersionKind(), object.GetNamespace(), object.GetName())
+		if err != nil {
+			return fmt.Errorf("read %s: %w", describe(object), err)
+		}
+		return change(current)
+	})
+}
+
+// readConfigs returns a state without nodes.
+func (c *Cluster) readConfigs(ctx context.Context) (*state, error) {
+	s := &state{nodes: map[string]labels.Set{}, reported: map[string]*nodeConfig{}}
+	for _, kind := range []schema.GroupVersionKind{clusterConfigKind, nodeConfigKind} {
+		err := c.each(ctx, kind, "", func(object *unstructured.Unstructured) (err error) {
+			if config := decodeConfig(object); !config.isGenerated() {
+				s.configs = append(s.configs, config)
+			}
+			if kind == nodeConfigKind {
+				s.reported[object.GetName()], err = decode[nodeConfig](object)
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return s, eachAs(ctx, c, networkKind, "", func(n *v2alpha1.CiliumNetworkDriverNetwork) {
+		s.networks = append(s.networks, *n)
+	})
+}
+
+func (c *Cluster) readState(ctx context.Context) (*state, error) {
+	s, err := c.readConfigs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s, c.each(ctx, ciliumNodeKind, "", func(node *unstructured.Unstructured) error {
+		s.nodes[node.GetName()] = node.GetLabels()
+		return nil
+	})
+}
+
+// describe names an object as the manual does, such as "NodeConfig node1".
+func describe(object *unstructured.Unstructured) string {
+	return strings.TrimPrefix(object.GetKind(), "CiliumNetworkDriver") + " " + keyOf(object)
+}
+
+func keyOf(object metav1.Object) string { return path.Join(object.GetNamespace(), object.GetName()) }
+
+func wasCreatedHere(object metav1.Object) bool {
+	return object.GetAnnotations()[createdAnnotation] == keyOf(object)
+}
+
+func annotate(object *unstructured.Unstructured, key, value string) {
+	object.SetAnnotations(labels.Merge(object.GetAnnotations(), labels.Set{key: value}))
+}

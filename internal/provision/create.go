@@ -1,0 +1,280 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+// undoTimeout limits the removal of a network that does not work.
+const undoTimeout = time.Minute
+
+// Options say how far [Cluster.Create] goes.
+type Options struct {
+	// DryRun makes the API server check the changes without storing them.
+	DryRun bool
+	// Wait limits the wait for the nodes. If it is 0, Create does not wait.
+	Wait time.Duration
+}
+
+// Create creates a network, or completes one that an earlier run with the same request has created. It removes a new
+// network again if that works on no node. It returns the configs and the other objects as the API server has them.
+func (c *Cluster) Create(ctx context.Context, r Request, o Options) ([]*unstructured.Unstructured, error) {
+	p, isNew, err := c.plan(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.checkOwners(p); err != nil {
+		return nil, err
+	}
+	// The dry run finds missing permissions and namespaces, and what admission policies refuse.
+	objects, err := c.apply(ctx, p, true)
+	if err != nil || o.DryRun {
+		return objects, err
+	}
+	if objects, err = c.apply(ctx, p, false); err == nil && o.Wait > 0 {
+		err = c.wait(ctx, p, o.Wait)
+	}
+	if err != nil && isNew {
+		err = c.undo(ctx, p, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.advise(p, objects)
+	return objects, nil
+}
+
+func (c *Cluster) plan(ctx context.Context, r Request) (_ *plan, isNew bool, _ error) {
+	parsed, err := r.parse()
+	if err != nil {
+		return nil, false, err
+	}
+	s, err := c.readState(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	i := slices.IndexFunc(s.networks, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == r.Name })
+	if i >= 0 && wasCreatedHere(&s.networks[i]) {
+		if have := s.networks[i].Annotations[settingsAnnotation]; have != parsed.settings() {
+			return nil, false, fmt.Errorf("the network %s exists with other settings (%s); edit it, or remove it with "+
+				"\"kubectl ndev delete %[1]s\"", r.Name, have)
+		}
+	}
+	targets, err := parsed.targets(s)
+	if err != nil {
+		return nil, false, err
+	}
+	p, err := parsed.plan(s, targets)
+	return p, i < 0, err
+}
+
+// checkOwners prints the changes to configs that another program would revert, and returns an error if there are any.
+func (c *Cluster) checkOwners(p *plan) error {
+	var owned []string
+	for _, t := range p.targets {
+		parts, err := t.addition.missing(&t.spec)
+		if err != nil || len(parts) == 0 || t.owner() == "" {
+			continue // The dry run reports the error.
+		}
+		var change configSpec
+		t.addition.write(&change, parts)
+		object, err := t.withSpec(newConfig(t.object.GetKind(), t.object.GetName(), "").object, &change)
+		if err != nil {
+			return err
+		}
+		text, err := yaml.Marshal(map[string]any{"spec": object.Object["spec"]})
+		if err != nil {
+			return err
+		}
+		c.report("# %s manages %s. Merge this into its source, and keep the entries that its lists have:", t.owner(), t)
+		fmt.Fprintf(c.progress, "%s\n", text)
+		owned = append(owned, t.String())
+	}
+	if len(owned) > 0 {
+		return fmt.Errorf("nothing was changed; add the lines above to %s, and then run this command again",
+			abbreviate(owned))
+	}
+	return nil
+}
+
+// apply writes what is missing. The network comes first, so that [Cluster.Delete] can follow a run that was killed.
+func (c *Cluster) apply(ctx context.Context, p *plan, dryRun bool) (written []*unstructured.Unstructured, err error) {
+	objects, err := p.objects()
+	if err != nil {
+		return nil, err
+	}
+	annotate(objects[0], settingsAnnotation, p.settings())
+	for _, object := range objects {
+		annotate(object, createdAnnotation, keyOf(object))
+		if object, err = c.applyObject(ctx, object, dryRun); err != nil {
+			return nil, err
+		}
+		written = append(written, object)
+	}
+	for _, t := range p.targets {
+		object, err := c.applyConfig(ctx, t, dryRun)
+		if err != nil {
+			return nil, err
+		}
+		written = append(written, object)
+	}
+	return written, nil
+}
+
+// applyObject creates an object. In one that an earlier run has created, it updates only what depends on the pools, and
+// keeps the user's other edits.
+func (c *Cluster) applyObject(ctx context.Context, wanted *unstructured.Unstructured, dryRun bool,
+) (written *unstructured.Unstructured, err error) {
+	verb := "Created"
+	err = c.modify(ctx, wanted, func(current *unstructured.Unstructured) (err error) {
+		switch {
+		case current == nil:
+			written, err = c.write(ctx, wanted, dryRun)
+			return err
+		case !wasCreatedHere(current) ||
+			current.GetAnnotations()[settingsAnnotation] != wanted.GetAnnotations()[settingsAnnotation]:
+			return fmt.Errorf("%s exists, and this command has not created it; choose another name", describe(current))
+		}
+		updated := current.DeepCopy()
+		for _, field := range []string{"pools", "selectors", "extendedResourceName"} {
+			if value, found, _ := unstructured.NestedFieldNoCopy(wanted.Object, "spec", field); found {
+				if err := unstructured.SetNestedField(updated.Object, value, "spec", field); err != nil {
+					return err
+				}
+			}
+		}
+		if written, verb = current, "Kept"; equality.Semantic.DeepEqual(updated, current) {
+			return nil
+		}
+		if written, err = c.write(ctx, updated, dryRun); err == nil && written.GetGeneration() != current.GetGeneration() {
+			verb = "Updated"
+		}
+		return err
+	})
+	if err == nil && !dryRun {
+		c.report("%s %s.", verb, describe(written))
+	}
+	return written, err
+}
+
+func (c *Cluster) applyConfig(ctx context.Context, t *target, dryRun bool) (written *unstructured.Unstructured, err error) {
+	var verb string
+	err = c.modify(ctx, t.object, func(current *unstructured.Unstructured) error {
+		var config *config
+		switch {
+		case current != nil:
+			config, verb = decodeConfig(current), "Updated"
+		case t.isNew():
+			config, verb = newConfig(t.object.GetKind(), t.object.GetName(), t.spec.DriverName), "Created"
+			config.object = t.object
+		default:
+			return fmt.Errorf("%s was deleted meanwhile; try again", t)
+		}
+		if config.isGenerated() || t.isNew() && current != nil && !sameSelector(t.object, current) {
+			return fmt.Errorf("%s exists, and is not for these nodes; if it is being deleted, try again", t)
+		}
+		changed, err := t.addition.applyTo(config)
+		if err != nil || !changed {
+			written, verb = current, "Kept"
+			return err
+		}
+		object, err := config.encode()
+		if err == nil {
+			written, err = c.write(ctx, object, dryRun)
+		}
+		return err
+	})
+	if err != nil || dryRun {
+		return written, err
+	}
+	c.report("%s %s, which has the pool %s.", verb, t, t.addition.pool)
+	if verb == "Updated" && written.GetAnnotations()[corev1.LastAppliedConfigAnnotation] != "" {
+		c.report("  Copy the change to its file, or the next \"kubectl apply\" removes it.")
+	}
+	return written, nil
+}
+
+func sameSelector(a, b *unstructured.Unstructured) bool {
+	first, _, _ := unstructured.NestedFieldNoCopy(a.Object, "spec", "nodeSelector")
+	second, _, _ := unstructured.NestedFieldNoCopy(b.Object, "spec", "nodeSelector")
+	return equality.Semantic.DeepEqual(first, second)
+}
+
+// undo removes a new network after a failure, even if the user has interrupted the command.
+func (c *Cluster) undo(ctx context.Context, p *plan, cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer cancel()
+	// A concurrent run with other settings may have taken the name first.
+	network, err := c.get(ctx, networkKind, "", p.Name)
+	if err == nil && (network == nil || network.GetAnnotations()[settingsAnnotation] != p.settings()) {
+		return cause
+	}
+	if err == nil {
+		err = c.Delete(ctx, p.Name)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; undo the changes with \"kubectl ndev delete %s\", which has failed: %w", cause, p.Name, err)
+	}
+	return fmt.Errorf("%w; the changes were undone", cause)
+}
+
+// advise says what the user may not expect, and what to add to a pod.
+func (c *Cluster) advise(p *plan, written []*unstructured.Unstructured) {
+	if !p.DHCP && len(p.Subnets) == 0 {
+		c.report("The network gives pods no IP address, because it has neither --dhcp nor --subnet.")
+	}
+	if slices.ContainsFunc(p.targets, func(t *target) bool { return t.isNew() && !t.isClusterConfig() }) {
+		c.report("Run this command again after you add a node. A new ClusterConfig could conflict with your configs.")
+	}
+	if slices.ContainsFunc(p.targets, (*target).refusesNetRaw) {
+		c.report("Pods must drop the capability NET_RAW, unless you set podCapabilities: NetRaw in the existing pool.")
+	}
+	where := "the namespace " + strings.Join(p.Namespaces, " or ")
+	// An API server without the feature DRAExtendedResource drops the field.
+	_, hasResource, _ := unstructured.NestedString(written[1].Object, "spec", "extendedResourceName")
+	if hasResource && p.AllNamespaces {
+		where = "any namespace"
+	}
+	if hasResource {
+		fmt.Fprintf(c.progress, `
+A pod in %s gets the interface %s if one of its containers has:
+
+    resources:
+      limits:
+        %s: 1
+`, where, p.Interface, p.resourceName())
+		return
+	}
+	fmt.Fprintf(c.progress, `
+A pod in %s gets the interface %s if its spec has:
+
+  resourceClaims:
+  - {name: %s, resourceClaimTemplateName: %[3]s}
+  containers:
+  - resources:
+      claims: [{name: %[3]s}]
+`, where, p.Interface, p.Name)
+	if p.AllNamespaces {
+		fmt.Fprintln(c.progress, "\nTo give another namespace the template, run this command again with --namespace.")
+	}
+}
+
+// refusesNetRaw reports whether the target's pool exists and refuses ordinary pods.
+func (t *target) refusesNetRaw() bool {
+	pool := findPool(&t.spec, t.addition.pool)
+	return pool != nil && (pool.PodCapabilities == v2alpha1.CapabilitiesNone ||
+		pool.PodCapabilities == "" && pool.Claims != v2alpha1.ClaimsAny && t.addition.port().isParent())
+}

@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/blueprint"
+	"github.com/cilium/networkdriver/internal/util/pause"
+)
+
+// cleanUpWait limits the wait for the operator after the deletion of a ClusterConfig.
+const cleanUpWait = 15 * time.Second
+
+// Delete removes what [Cluster.Create] has added for a network, even if a user has deleted some of it. It refuses while
+// pods use the network.
+func (c *Cluster) Delete(ctx context.Context, name string) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
+	s, err := c.readConfigs(ctx)
+	if err != nil {
+		return err
+	}
+	objects, err := c.createdFor(ctx, name)
+	if err != nil {
+		return err
+	}
+	configs := slices.DeleteFunc(s.configs, func(c *config) bool { return c.uses[name] == nil })
+	i := slices.IndexFunc(s.networks, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == name })
+	switch {
+	case len(objects)+len(configs) > 0:
+	case i >= 0:
+		return fmt.Errorf("\"kubectl ndev create\" has not created the network %s; use \"kubectl delete ndnet %[1]s\"", name)
+	default:
+		return fmt.Errorf("there is no network %s; \"kubectl get ndnet\" lists the networks", name)
+	}
+	if users, err := c.usersOf(ctx, name); err != nil {
+		return err
+	} else if len(users) > 0 {
+		return fmt.Errorf("the network %s is in use; first delete %s", name, abbreviate(users))
+	}
+	var pf string
+	for _, config := range configs {
+		if u := config.uses[name]; u.Manager == blueprint.SRIOV {
+			pf = u.NIC
+		}
+		if err := c.removeFrom(ctx, config, name, s.networks); err != nil {
+			return err
+		}
+	}
+	for _, object := range objects {
+		err := c.modify(ctx, object, func(current *unstructured.Unstructured) error {
+			if current == nil || !wasCreatedHere(current) {
+				return nil
+			}
+			return c.delete(ctx, current)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if pf != "" {
+		c.report("Any VFs of %s stay on the nodes.", pf)
+	}
+	return nil
+}
+
+// createdFor returns the templates, the class and the network that were created for a name, in that order.
+func (c *Cluster) createdFor(ctx context.Context, name string) (objects []*unstructured.Unstructured, err error) {
+	for _, query := range []struct {
+		kind schema.GroupVersionKind
+		name string
+	}{{templateKind, name}, {classKind, blueprint.ClassName(name)}, {networkKind, name}} {
+		selector := fields.OneTermEqualSelector(metav1.ObjectNameField, query.name).String()
+		err := c.each(ctx, query.kind, selector, func(object *unstructured.Unstructured) error {
+			if wasCreatedHere(object) {
+				objects = append(objects, object)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return objects, nil
+}
+
+// usersOf names the pods that have a claim for the network.
+func (c *Cluster) usersOf(ctx context.Context, network string) (users []string, err error) {
+	err = eachAs(ctx, c, claimKind, "", func(claim *resourceapi.ResourceClaim) {
+		if !joins(claim, network) {
+			return
+		}
+		for _, consumer := range claim.Status.ReservedFor {
+			users = append(users, fmt.Sprintf("pod %s/%s", claim.Namespace, consumer.Name))
+		}
+		if owner := metav1.GetControllerOf(claim); owner != nil && owner.Kind == "Pod" {
+			users = append(users, fmt.Sprintf("pod %s/%s", claim.Namespace, owner.Name))
+		}
+	})
+	return slices.Compact(slices.Sorted(slices.Values(users))), err
+}
+
+// joins reports whether a claim requests the network's class, or has parameters that name the network.
+func joins(claim *resourceapi.ResourceClaim, network string) bool {
+	for _, request := range claim.Spec.Devices.Requests {
+		if request.Exactly != nil && request.Exactly.DeviceClassName == blueprint.ClassName(network) {
+			return true
+		}
+	}
+	var all []resourceapi.DeviceConfiguration
+	for _, config := range claim.Spec.Devices.Config {
+		all = append(all, config.DeviceConfiguration)
+	}
+	if allocation := claim.Status.Allocation; allocation != nil {
+		for _, config := range allocation.Devices.Config { // These include the parameters of classes.
+			all = append(all, config.DeviceConfiguration)
+		}
+	}
+	return slices.ContainsFunc(all, func(config resourceapi.DeviceConfiguration) bool {
+		var p struct{ Network string }
+		return config.Opaque != nil && json.Unmarshal(config.Opaque.Parameters.Raw, &p) == nil && p.Network == network
+	})
+}
+
+// removeFrom removes a network's parts from a config.
+func (c *Cluster) removeFrom(ctx context.Context, from *config, name string,
+	networks []v2alpha1.CiliumNetworkDriverNetwork,
+) error {
+	return c.modify(ctx, from.object, func(current *unstructured.Unstructured) error {
+		if current == nil {
+			return nil
+		}
+		config := decodeConfig(current)
+		u := config.uses[name]
+		if u == nil {
+			return nil
+		}
+		if owner := config.owner(); owner != "" {
+			c.report("Kept %s, because %s manages it now. It has the pool %s.", config, owner, u.Pool)
+			return nil
+		}
+		user := slices.IndexFunc(networks, func(n v2alpha1.CiliumNetworkDriverNetwork) bool {
+			return !wasCreatedHere(&n) && slices.Contains(n.Spec.AllowedPools(), u.Pool)
+		})
+		keepPool := user >= 0 && slices.Contains(u.Added, partPool)
+		if config.remove(name, keepPool) && config.unwritable == nil {
+			if err := c.delete(ctx, current); err != nil || !config.isClusterConfig() {
+				return err
+			}
+			return c.awaitNodeConfigs(ctx, current.GetName())
+		}
+		object, err := config.encode()
+		if err == nil {
+			_, err = c.write(ctx, object, false)
+		}
+		switch {
+		case err != nil:
+			return err
+		case keepPool:
+			c.report("Kept the pool %s of %s, because the network %s uses it.", u.Pool, config, networks[user].Name)
+		default:
+			c.report("Removed the network from %s.", config)
+		}
+		return nil
+	})
+}
+
+// awaitNodeConfigs waits briefly until the operator has deleted the NodeConfigs of a deleted ClusterConfig. It would
+// otherwise delete a NodeConfig that a script applies next.
+func (c *Cluster) awaitNodeConfigs(ctx context.Context, clusterConfig string) error {
+	for deadline := time.Now().Add(cleanUpWait); ; {
+		left := 0
+		err := eachAs(ctx, c, nodeConfigKind, "", func(n *nodeConfig) {
+			if n.Annotations[v2alpha1.AnnotationClusterConfig] == clusterConfig {
+				left++
+			}
+		})
+		switch {
+		case err != nil || left == 0:
+			return err
+		case time.Now().After(deadline):
+			c.report("The operator has yet to delete %d NodeConfigs.", left)
+			return nil
+		case !pause.For(ctx, pollInterval(left)):
+			return context.Cause(ctx)
+		}
+	}
+}

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/blueprint"
+)
+
+type managerConfigs = v2alpha1.CiliumNetworkDriverDeviceManagerConfig
+
+// section is the configuration of one device manager, in a form that is the same for all of them.
+type section struct {
+	enabled bool
+	// nics are the parents or PFs that it lists. hasMore is true if it has any other setting.
+	nics    []string
+	hasMore bool
+	// removeNIC removes the entry of a NIC, and remove removes the section.
+	removeNIC func(nic string)
+	remove    func()
+}
+
+// sectionOf returns nil if the config does not have the device manager.
+func sectionOf(spec *configSpec, manager string) *section {
+	switch m := cmp.Or(spec.DeviceManagerConfigs, &managerConfigs{}); {
+	case manager == blueprint.SRIOV && m.SRIOV != nil:
+		s := newSection(&m.SRIOV, m.SRIOV.Enabled, &m.SRIOV.Ifaces,
+			func(pf v2alpha1.SRIOVDeviceConfig) string { return pf.IfName })
+		s.hasMore = len(m.SRIOV.PFSelectors) > 0 || m.SRIOV.GUIDRange != nil
+		return s
+	case manager == blueprint.Macvlan && m.Macvlan != nil:
+		return newSection(&m.Macvlan, m.Macvlan.Enabled, &m.Macvlan.Parents,
+			func(p v2alpha1.MacvlanParent) string { return p.IfName })
+	case manager == blueprint.IPvlan && m.IPvlan != nil:
+		return newSection(&m.IPvlan, m.IPvlan.Enabled, &m.IPvlan.Parents,
+			func(p v2alpha1.IPvlanParent) string { return p.IfName })
+	case manager == blueprint.Bridge && m.Bridge != nil:
+		return newSection(&m.Bridge, m.Bridge.Enabled, &m.Bridge.Parents,
+			func(p v2alpha1.BridgeParent) string { return p.IfName })
+	case manager == blueprint.Netdev && m.Netdev != nil:
+		return &section{enabled: m.Netdev.Enabled, removeNIC: func(string) {}, remove: func() { m.Netdev = nil }}
+	}
+	return nil
+}
+
+func newSection[Section, Entry any](field **Section, enabled bool, entries *[]Entry, nameOf func(Entry) string,
+) *section {
+	s := &section{
+		enabled: enabled,
+		remove:  func() { *field = nil },
+		removeNIC: func(nic string) {
+			*entries = slices.DeleteFunc(*entries, func(e Entry) bool { return nameOf(e) == nic })
+		},
+	}
+	for _, e := range *entries {
+		s.nics = append(s.nics, nameOf(e))
+	}
+	return s
+}
+
+// managersOf returns the configuration of the device managers, which it adds if needed.
+func managersOf(spec *configSpec) *managerConfigs {
+	spec.DeviceManagerConfigs = cmp.Or(spec.DeviceManagerConfigs, &managerConfigs{})
+	return spec.DeviceManagerConfigs
+}
+
+// findPF returns the entry of a PF, or nil.
+func findPF(spec *configSpec, nic string) *v2alpha1.SRIOVDeviceConfig {
+	if m := spec.DeviceManagerConfigs; m != nil && m.SRIOV != nil {
+		for i := range m.SRIOV.Ifaces {
+			if m.SRIOV.Ifaces[i].IfName == nic {
+				return &m.SRIOV.Ifaces[i]
+			}
+		}
+	}
+	return nil
+}
+
+// ensurePF returns the entry of a PF, which it adds if needed.
+func ensurePF(spec *configSpec, nic string) *v2alpha1.SRIOVDeviceConfig {
+	if findPF(spec, nic) == nil {
+		m := managersOf(spec)
+		blueprint.Enable(m, blueprint.SRIOV)
+		m.SRIOV.Ifaces = append(m.SRIOV.Ifaces, v2alpha1.SRIOVDeviceConfig{IfName: nic})
+	}
+	return findPF(spec, nic)
+}
+
+// pfSelectors returns the config's selectors of PFs.
+func pfSelectors(spec *configSpec) []v2alpha1.SRIOVPFSelector {
+	if m := spec.DeviceManagerConfigs; m != nil && m.SRIOV != nil {
+		return m.SRIOV.PFSelectors
+	}
+	return nil
+}

@@ -1,0 +1,256 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/blueprint"
+	"github.com/cilium/networkdriver/internal/util/pause"
+)
+
+// pollInterval returns the time between two reads of all NodeConfigs.
+func pollInterval(nodes int) time.Duration { return time.Duration(200+5*nodes) * time.Millisecond }
+
+// phase is how far a node has come.
+type phase string
+
+const (
+	waiting phase = "waiting"
+	ready   phase = "ready"
+	failed  phase = "failed"
+	// conflicting means that the new pool competes with another for devices.
+	conflicting phase = "conflicting"
+)
+
+// result is the state of the network on one node.
+type result struct {
+	phase   phase
+	message string
+}
+
+// wait reports each node's progress until all have a result. It returns an error unless the network works on at least
+// one node, because the nodes of one config may have different NICs.
+func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) error {
+	deadline, results := time.Now().Add(timeout), map[string]result{}
+	for {
+		problem, err := c.poll(ctx, p, results)
+		if err != nil {
+			return err
+		}
+		nodes := map[phase][]string{}
+		for _, node := range slices.Sorted(maps.Keys(results)) {
+			nodes[results[node].phase] = append(nodes[results[node].phase], node)
+		}
+		switch {
+		case len(nodes[conflicting]) > 0:
+			return errors.New("an existing pool selects the same devices; add the NIC's name to that pool's filter")
+		case len(nodes[failed]) == len(results):
+			return fmt.Errorf("no node can provide the network %s", p.Name)
+		case problem.phase == failed:
+			return fmt.Errorf("the network %s is not ready: %s", p.Name, problem.message)
+		case (len(nodes[waiting]) > 0 || problem.phase == waiting) && time.Now().Before(deadline):
+			if !pause.For(ctx, pollInterval(len(results))) {
+				return context.Cause(ctx)
+			}
+			continue
+		case problem.phase == waiting:
+			return fmt.Errorf("after %s, %s", timeout, problem.message)
+		case len(nodes[ready]) == 0:
+			return fmt.Errorf("no node was ready after %s; check the agents, or raise --timeout", timeout)
+		}
+		c.report("The network %s is ready on %d of %d nodes.", p.Name, len(nodes[ready]), len(results))
+		if others := slices.Concat(nodes[failed], nodes[waiting]); len(others) > 0 {
+			c.report("Its pods do not run on %s. \"kubectl get ndnc -o wide\" shows the cause.", abbreviate(others))
+		}
+		return nil
+	}
+}
+
+// poll updates the result of each node, reports those that have changed, and returns the result of the network itself.
+func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) (result, error) {
+	reported := map[string]*nodeConfig{}
+	if err := eachAs(ctx, c, nodeConfigKind, "", func(n *nodeConfig) { reported[n.Name] = n }); err != nil {
+		return result{}, err
+	}
+	mtus, err := c.publishedMTUs(ctx, p)
+	if err != nil {
+		return result{}, err
+	}
+	for _, t := range p.targets {
+		for _, node := range t.nodes {
+			r := t.addition.judge(reported[node])
+			if r.phase == ready && mtus != nil {
+				r = p.judgeDevice(r, mtus[node])
+			}
+			if r != results[node] {
+				results[node] = r
+				c.report("%s: %s: %s", node, r.phase, r.message)
+			}
+		}
+	}
+	network := result{failed, "it was deleted"}
+	selector := fields.OneTermEqualSelector(metav1.ObjectNameField, p.Name).String()
+	err = eachAs(ctx, c, networkKind, selector, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
+		switch condition := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady); {
+		case condition == nil || n.Status.ObservedGeneration != n.Generation:
+			network = result{waiting, "the operator has not checked the network; make sure that it runs"}
+		case condition.Status == metav1.ConditionTrue:
+			network = result{phase: ready}
+		default:
+			network = result{failed, condition.Message}
+		}
+	})
+	return network, err
+}
+
+// judge derives a node's result from its NodeConfig, which may be nil.
+//
+// An agent reports a new generation before its device managers have applied it. An empty pool is therefore a failure
+// only if the status has a cause that concerns this NIC.
+func (a addition) judge(n *nodeConfig) result {
+	n = cmp.Or(n, &nodeConfig{})
+	if parts, err := a.missing(&n.Spec); err != nil || len(parts) > 0 {
+		return result{waiting, "the operator has not written its NodeConfig yet"}
+	}
+	switch condition := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady); {
+	case condition != nil && condition.Status == metav1.ConditionUnknown:
+		return result{failed, condition.Message} // The operator has found no agent.
+	case condition == nil || n.Status.ObservedGeneration != n.Generation:
+		return result{waiting, "its agent has not applied the config yet"}
+	case condition.Status != metav1.ConditionTrue:
+		return result{waiting, condition.Message}
+	}
+	for _, problem := range problemsOf(n) {
+		if strings.Contains(problem, "matches the pools") && mentions(problem, a.pool) && a.pool == a.newPoolName() {
+			return result{conflicting, problem}
+		}
+	}
+	pool, pf := poolStatus(n, a.pool), pfStatus(n, a.NIC)
+	switch cause := a.causeOfFailure(n); {
+	case cause != "":
+		return result{failed, cause}
+	case a.Manager == blueprint.SRIOV && (pf.State == v2alpha1.PFWaiting || pf.State == v2alpha1.PFChanging):
+		return result{waiting, pf.Message}
+	case pool.Devices == 0, a.VFs != 0 && pf.Name != "" && pf.VFs != a.VFs:
+		return result{waiting, "its agent has not published the devices yet"}
+	case a.Manager == blueprint.SRIOV && pf.VFs > 0:
+		return result{ready, fmt.Sprintf("%s has %d VFs", a.NIC, pf.VFs)}
+	}
+	return result{ready, fmt.Sprintf("%s is in the pool %s", a.NIC, a.pool)}
+}
+
+// causeOfFailure returns why the agent cannot provide the NIC's devices, or "".
+func (a addition) causeOfFailure(n *nodeConfig) string {
+	pool := poolStatus(n, a.pool)
+	switch a.Manager {
+	case blueprint.SRIOV:
+		switch pf := pfStatus(n, a.NIC); {
+		case pf.State == v2alpha1.PFFailed:
+			return pf.Message
+		case pf.State == v2alpha1.PFConfigured && pf.VFs == 0 && findPF(&n.Spec, a.NIC) != nil &&
+			findPF(&n.Spec, a.NIC).VfCount == 0:
+			return a.NIC + " has no VFs; create some with --vfs"
+		}
+	case blueprint.Netdev:
+		// This manager finds all NICs, whatever its configuration is.
+		hasScanned := slices.ContainsFunc(n.Status.Managers, func(m v2alpha1.DeviceManagerStatus) bool {
+			return m.Manager == a.Manager
+		})
+		if hasScanned && pool.Devices == 0 {
+			return pool.Message
+		}
+	default:
+		for _, problem := range problemsOf(n) {
+			field, message, _ := strings.Cut(problem, ": ")
+			if strings.HasPrefix(field, a.Manager+".") && strings.HasSuffix(field, ".ifName") &&
+				strings.HasPrefix(message, a.NIC+" ") {
+				return message
+			}
+		}
+		for _, skipped := range n.Status.SkippedDevices {
+			if skipped.Manager == a.Manager && mentions(skipped.Reason, a.NIC) {
+				return skipped.Device + ": " + skipped.Reason
+			}
+		}
+	}
+	return ""
+}
+
+// problemsOf returns the messages that the agent has joined in the condition Degraded.
+func problemsOf(n *nodeConfig) []string {
+	if c := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionDegraded); c != nil {
+		return strings.Split(c.Message, "; ")
+	}
+	return nil
+}
+
+func mentions(message, name string) bool {
+	return slices.Contains(strings.FieldsFunc(message, func(r rune) bool { return strings.ContainsRune(" ,:;[]", r) }), name)
+}
+
+// poolStatus returns the zero value if the agent does not report the pool.
+func poolStatus(n *nodeConfig, name string) v2alpha1.DevicePoolStatus {
+	for _, pool := range n.Status.Pools {
+		if pool.Name == name {
+			return pool
+		}
+	}
+	return v2alpha1.DevicePoolStatus{}
+}
+
+// pfStatus returns the zero value if n is nil or the agent does not report the PF.
+func pfStatus(n *nodeConfig, name string) v2alpha1.PFStatus {
+	for _, pf := range cmp.Or(n, &nodeConfig{}).Status.PFs {
+		if pf.Name == name {
+			return pf
+		}
+	}
+	return v2alpha1.PFStatus{}
+}
+
+// publishedMTUs returns the MTU of the NIC's device on each node that publishes one. It returns nil if the NodeConfigs
+// say enough, which is unless the pools can have other devices or a parent's MTU may be too small.
+func (c *Cluster) publishedMTUs(ctx context.Context, p *plan) (map[string]*int64, error) {
+	if !p.selectsNIC && (p.MTU == 0 || !p.port().isParent()) {
+		return nil, nil
+	}
+	mtus := map[string]*int64{}
+	selector := fields.OneTermEqualSelector(resourceapi.ResourceSliceSelectorDriver, p.Driver).String()
+	return mtus, eachAs(ctx, c, sliceKind, selector, func(slice *resourceapi.ResourceSlice) {
+		for _, d := range slice.Spec.Devices {
+			text := func(name string) string {
+				return ptr.Deref(d.Attributes[resourceapi.QualifiedName(name)].StringValue, "")
+			}
+			if slices.Contains(p.pools, text("pool")) && (!p.selectsNIC || text(p.port().attribute()) == p.NIC) {
+				mtus[ptr.Deref(slice.Spec.NodeName, "")] = cmp.Or(d.Attributes["mtu"].IntValue, new(int64))
+			}
+		}
+	})
+}
+
+// judgeDevice corrects the result of a node whose pool has devices. mtu is nil if none of them belongs to the NIC.
+func (p *plan) judgeDevice(r result, mtu *int64) result {
+	switch {
+	case mtu == nil:
+		return result{waiting, "its agent has not published a device of " + p.NIC}
+	case p.port().isParent() && *mtu != 0 && *mtu < int64(p.MTU):
+		return result{failed, fmt.Sprintf("%s has the MTU %d; raise it on the node, or lower --mtu", p.NIC, *mtu)}
+	}
+	return r
+}

@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/cli-runtime/pkg/genericclioptions"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/provision"
+)
+
+// creation holds the flags of the command create.
+type creation struct {
+	provision.Request
+	config  *genericclioptions.ConfigFlags
+	dryRun  string
+	wait    bool
+	timeout time.Duration
+}
+
+func createCommand(config *genericclioptions.ConfigFlags, print *printing, streams genericiooptions.IOStreams,
+) *cobra.Command {
+	c := &creation{config: config}
+	cmd := &cobra.Command{
+		Use:   "create NAME (--macvlan|--ipvlan|--bridge|--sriov|--nic) INTERFACE [--dhcp|--subnet CIDR]",
+		Short: "Create a network for pods on an interface of the nodes",
+		Long: `Creates a network, a DeviceClass and a claim template, and adds a pool to the configs that manage the nodes.
+Waits for the nodes, and prints what to add to a pod. If the network works on no node, the command undoes its changes.
+
+Running the command again adds only what is missing. If Helm, Argo CD or Flux manages a config, the command prints
+the change instead of making it.`,
+		Example: `  kubectl ndev create lan --macvlan eth0 --dhcp
+  kubectl ndev create lan --macvlan eth0 --subnet 192.168.1.0/24 --range 192.168.1.200-192.168.1.249
+  kubectl ndev create storage --sriov ens1f0 --vfs 4 --vlan 100 --subnet 10.1.0.0/24
+  kubectl ndev create lan --macvlan eth0 --dhcp --dry-run=client -o yaml    # for GitOps; needs no cluster`,
+		Args: oneNetwork,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c.Name = args[0]
+			if err := c.complete(cmd); err != nil {
+				return err
+			}
+			if _, err := print.printer(); err != nil {
+				return err
+			}
+			if print.output == "" && c.dryRun == "none" {
+				_, err := c.run(cmd, streams.Out)
+				return err
+			}
+			objects, err := c.run(cmd, streams.ErrOut)
+			if err != nil {
+				return err
+			}
+			if print.output == "yaml" {
+				print.output = "" // Separate documents suit a repository better than a List.
+			}
+			return print.manifests(streams.Out, objects)
+		},
+	}
+	flags := cmd.Flags()
+	flags.SortFlags = false
+	flags.String("macvlan", "", "Give each pod a macvlan subinterface of this NIC, with its own MAC address")
+	flags.String("ipvlan", "", "Give each pod an ipvlan subinterface of this NIC, which must not be the node's own")
+	flags.String("bridge", "", "Connect each pod to this existing Linux bridge")
+	flags.String("sriov", "", "Give each pod a virtual function (VF) of this NIC")
+	flags.String("nic", "", "Move this physical NIC into one pod of each node")
+	flags.Int32Var(&c.VFs, "vfs", 0, "The number of VFs to create on each node (default: use the existing VFs)")
+	flags.Int32Var(&c.VLAN, "vlan", 0, "The VLAN ID (default: untagged)")
+	flags.Int32Var(&c.MTU, "mtu", 0, "The MTU in pods (default: that of the NIC)")
+	flags.BoolVar(&c.DHCP, "dhcp", false, "Get IPv4 addresses from the DHCP server, and send it each pod's host name")
+	flags.StringSliceVar(&c.Subnets, "subnet", nil, "Allocate addresses from this subnet; repeat it for IPv4 and IPv6")
+	flags.StringSliceVar(&c.Ranges, "range", nil, "Allocate only the addresses FIRST-LAST of a subnet")
+	flags.StringSliceVar(&c.Gateways, "gateway", nil, "The router through which pods answer clients in other subnets")
+	flags.StringVar(&c.Interface, "interface", "", "The name of the interface in pods (default: NAME)")
+	flags.StringVarP(&c.Selector, "selector", "l", "", "Use only the nodes with these labels")
+	flags.StringSliceVar(&c.Namespaces, "namespaces", nil, "The namespaces that may join (default: the current one)")
+	flags.BoolVarP(&c.AllNamespaces, "all-namespaces", "A", false, "Let pods of every namespace join")
+	flags.StringVar(&c.Pool, "pool", "", "The pool to use if the NIC has several, or the name of a new pool")
+	flags.StringVar(&c.Driver, "driver", "", "The driver's name, if it is not "+v2alpha1.DefaultDriverName)
+	flags.StringVar(&c.dryRun, "dry-run", "none",
+		`Only print the objects: "client" assumes a cluster without a config, and "server" reads the cluster`)
+	flags.Lookup("dry-run").NoOptDefVal = "client"
+	flags.BoolVar(&c.wait, "wait", true, "Wait for the nodes")
+	flags.DurationVar(&c.timeout, "timeout", 3*time.Minute, "How long to wait for the nodes")
+	return cmd
+}
+
+func oneNetwork(cmd *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return fmt.Errorf("%s needs one name for the network, and has %d; see --help", cmd.Name(), len(args))
+	}
+	return nil
+}
+
+// complete checks the flags that are not part of the request, and fills in the rest of the request.
+func (c *creation) complete(cmd *cobra.Command) error {
+	deviceFlags := provision.DeviceFlags()
+	chosen := slices.DeleteFunc(slices.Collect(maps.Keys(deviceFlags)), func(manager string) bool {
+		return !cmd.Flags().Changed(deviceFlags[manager])
+	})
+	switch {
+	case len(chosen) != 1:
+		return errors.New("name the nodes' interface with one of --macvlan, --ipvlan, --bridge, --sriov and --nic")
+	case !slices.Contains([]string{"none", "client", "server"}, c.dryRun):
+		return fmt.Errorf("--dry-run: %q is not one of none, client and server", c.dryRun)
+	case c.timeout <= 0:
+		return fmt.Errorf("--timeout: %s is not a positive duration such as 10m", c.timeout)
+	}
+	c.Manager, c.NIC = chosen[0], cmd.Flag(deviceFlags[chosen[0]]).Value.String()
+	if len(c.Namespaces) > 0 {
+		return nil
+	}
+	namespace, _, err := c.config.ToRawKubeConfigLoader().Namespace()
+	c.Namespaces = []string{namespace}
+	return err
+}
+
+func (c *creation) run(cmd *cobra.Command, progress io.Writer) ([]*unstructured.Unstructured, error) {
+	if c.dryRun == "client" {
+		objects, err := provision.Objects(c.Request)
+		if err == nil {
+			fmt.Fprintln(progress, "A node has only one config. If your nodes have one, merge this ClusterConfig into it.")
+		}
+		return objects, err
+	}
+	cluster, err := connectToProvision(c.config, progress)
+	if err != nil {
+		return nil, err
+	}
+	options := provision.Options{DryRun: c.dryRun == "server"}
+	if c.wait {
+		options.Wait = c.timeout
+	}
+	ctx, stop := untilSignal(cmd.Context())
+	defer stop()
+	objects, err := cluster.Create(ctx, c.Request, options)
+	return objects, safe(err)
+}
+
+func deleteCommand(config *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
+	return &cobra.Command{
+		Use:   "delete NAME",
+		Short: `Delete a network that "create" has made`,
+		Long: `Removes what "kubectl ndev create" has added for the network, except what another network still needs.
+Refuses while pods use the network. VFs stay on the nodes.`,
+		Example: `  kubectl ndev delete lan`,
+		Args:    oneNetwork,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cluster, err := connectToProvision(config, streams.Out)
+			if err != nil {
+				return err
+			}
+			return safe(cluster.Delete(cmd.Context(), args[0]))
+		},
+	}
+}
+
+func connectToProvision(config *genericclioptions.ConfigFlags, progress io.Writer) (*provision.Cluster, error) {
+	restConfig, err := config.ToRESTConfig()
+	if err != nil {
+		return nil, err
+	}
+	return provision.Connect(restConfig, progress)
+}

@@ -1,0 +1,368 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/dynamic-resource-allocation/cel"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+const (
+	createLAN     = "create lan --macvlan eth0 --dhcp"
+	createStorage = "create storage --sriov ens1f0 --vfs 4 --vlan 100 --subnet 10.1.0.0/24"
+	// ownSpec is a user's config, with a macvlan parent of its own.
+	ownSpec = `{deviceManagerConfigs: {macvlan: {enabled: true, parents: [{ifName: eth1}]}},
+  pools: [{name: own, filter: {deviceManagers: [macvlan], parentIfNames: [eth1]}}]}`
+)
+
+func nodeConfigOf(node, spec string) string {
+	return fmt.Sprintf(`{apiVersion: cilium.io/v2alpha1, kind: %s, metadata: {name: %s}, spec: %s}`,
+		v2alpha1.NodeConfigKind, node, spec)
+}
+
+func clusterConfigOf(metadata, nodeLabels, spec string) string {
+	return fmt.Sprintf(`{apiVersion: cilium.io/v2alpha1, kind: %s, metadata: {%s},
+  spec: {nodeSelector: {matchLabels: {%s}}, spec: %s}}`, v2alpha1.ClusterConfigKind, metadata, nodeLabels, spec)
+}
+
+func TestCreateWithoutCluster(t *testing.T) {
+	for name, line := range map[string]string{
+		"create-lan.yaml": createLAN,
+		"create-storage.yaml": createStorage + " --subnet 2001:db8::1/64 --range 10.1.0.10-10.1.0.99 --gateway 10.1.0.1" +
+			" --gateway fe80::1 --mtu 9000 -l rack=7 --namespaces red,blue",
+	} {
+		out, err := runNdev(t.Context(), os.DevNull, line+" --dry-run=client -o yaml")
+		require.NoError(t, err)
+		requireGolden(t, name, out)
+	}
+}
+
+func TestCreateRefusesBadInput(t *testing.T) {
+	for line, want := range map[string]string{
+		"--macvlan eth0":                                   "needs one name",
+		"lan":                                              "name the nodes' interface with one of",
+		"lan --macvlan eth0 --sriov eth0":                  "name the nodes' interface with one of",
+		"LAN --macvlan eth0":                               "is not the name of a network",
+		"default --macvlan eth0":                           "choose one with --interface",
+		"lan --macvlan eth0 --interface eth0":              "--interface",
+		"lan --macvlan=":                                   "must be an interface name",
+		"lan --macvlan a/b":                                "must be an interface name",
+		"lan --sriov eth0#1":                               "is not the name of an interface",
+		"lan --macvlan eth0 --vfs 2":                       "--vfs applies only to --sriov",
+		"lan --sriov eth0 --vfs -2":                        "vfCount",
+		"lan --nic eth1 --vlan 7":                          "set it on the switch port",
+		"lan --macvlan eth0 --vlan 5000":                   "must be 0 to 4094",
+		"lan --macvlan eth0 --mtu 10":                      "must be 68 to",
+		"lan --macvlan eth0 --subnet 10.0.0.0":             "--subnet",
+		"lan --macvlan eth0 --subnet 10.0.0.0/24 --dhcp":   "dhcp",
+		"lan --macvlan eth0 --dhcp --gateway 10.0.0.1":     "is in no --subnet",
+		"lan --macvlan eth0 --subnet 10.0.0.0/8 --range 1": "--range",
+		"lan --macvlan eth0 -l rack>1":                     "cannot compare numbers",
+		"lan --macvlan eth0 -l (":                          "--selector",
+		"lan --macvlan eth0 --namespaces A":                "is not the name of a namespace",
+		"lan --macvlan eth0 --pool A":                      "must be a DNS subdomain",
+		"lan --macvlan eth0 -o nothing":                    "--output",
+	} {
+		out, err := runNdev(t.Context(), os.DevNull, "create --dry-run "+line)
+		assert.ErrorContains(t, err, want, line)
+		assert.Empty(t, out, line)
+	}
+}
+
+func TestHelpListsConnectionFlagsSeparately(t *testing.T) {
+	for _, line := range []string{"--help", "create --help"} {
+		out, err := runNdev(t.Context(), os.DevNull, line)
+		require.NoError(t, err)
+		require.Contains(t, out, "--namespace ")
+		require.Contains(t, out, "kubectl ndev options")
+		require.NotContains(t, out, "--certificate-authority")
+	}
+	out, err := runNdev(t.Context(), os.DevNull, "options")
+	require.NoError(t, err)
+	require.Contains(t, out, "--certificate-authority")
+}
+
+// TestAPICreate uses the real operator, and a model of the agents.
+func TestAPICreate(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "")
+	s.startOperator(t)
+	s.startAgents(t)
+	for name, test := range map[string]struct{ configs, want []string }{
+		"NoConfig":   {nil, []string{"ClusterConfig/all-nodes"}},
+		"NodeConfig": {[]string{nodeConfigOf("node1", ownSpec)}, []string{"NodeConfig/node1", "NodeConfig/node2"}},
+		"ClusterConfig": {
+			[]string{clusterConfigOf("name: own, annotations: {a: b}", "", ownSpec)}, []string{"ClusterConfig/own"},
+		},
+		"EmptyConfigs": {
+			[]string{clusterConfigOf("name: own", `rack: "1"`, "{}"), nodeConfigOf("node2", "{}")},
+			[]string{"ClusterConfig/own", "NodeConfig/node2"},
+		},
+	} {
+		s.scenario(t, name, func(t *testing.T) {
+			s.apply(t, test.configs...)
+			s.testTwoNetworks(t, test.want)
+		})
+	}
+	s.scenario(t, "SharedPool", s.testSharedPool)
+	s.scenario(t, "UsersPool", s.testUsersPool)
+	s.scenario(t, "UsersAdditions", s.testUsersAdditions)
+	s.scenario(t, "Selectors", s.testSelectors)
+	s.scenario(t, "GitOps", s.testGitOps)
+	s.scenario(t, "Refusals", s.testRefusals)
+	s.scenario(t, "WrongNIC", s.testWrongNIC)
+	s.scenario(t, "InUse", s.testInUse)
+	s.scenario(t, "Concurrent", s.testConcurrent)
+}
+
+func (s *site) configs(t *testing.T) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.snapshot(t))), func(key string) bool {
+		return !strings.Contains(key, "Config/")
+	})
+}
+
+func (s *site) testTwoNetworks(t *testing.T, configs []string) {
+	before := s.snapshot(t)
+	out := s.must(t, createLAN)
+	require.Contains(t, out, "node2: ready: eth0 is in the pool macvlan-eth0\n")
+	require.Contains(t, out, "ready on 2 of 2 nodes")
+	require.Contains(t, out, "networkdriver.cilium.io/lan: 1\n")
+	require.Contains(t, s.must(t, createStorage), "node1: ready: ens1f0 has 4 VFs\n")
+	require.Equal(t, configs, s.configs(t))
+
+	both := s.snapshot(t)
+	require.NotRegexp(t, "Created|Updated", s.must(t, createLAN)+s.must(t, createStorage))
+	require.Equal(t, both, s.snapshot(t), "a second run changes nothing")
+
+	s.must(t, "delete lan")
+	require.NotRegexp(t, "Created|Updated", s.must(t, createStorage), "the other network has all its parts")
+	require.Contains(t, s.must(t, "delete storage"), "VFs of ens1f0 stay")
+	require.Equal(t, before, s.snapshot(t))
+}
+
+func (s *site) testSharedPool(t *testing.T) {
+	s.must(t, createStorage+" --wait=false")
+	s.refuses(t, "create b --sriov ens1f0 --vfs 2", "omit --vfs to share them")
+	s.refuses(t, "create b --sriov ens1f0 --vlan 100 --subnet 10.1.0.0/25", "the older network storage has addresses")
+	s.must(t, "create b --sriov ens1f0 --vlan 200 --subnet 10.1.0.0/24 --mtu 9000 --wait=false")
+	s.must(t, "delete storage")
+	var config v2alpha1.CiliumNetworkDriverClusterConfig
+	require.NoError(t, s.Get(t.Context(), client.ObjectKey{Name: "all-nodes"}, &config))
+	require.Len(t, config.Spec.Spec.Pools, 1)
+	require.Equal(t, v2alpha1.ClaimsNetworkOnly, config.Spec.Spec.Pools[0].Claims)
+	require.Equal(t, []v2alpha1.SRIOVDeviceConfig{{IfName: "ens1f0", VfCount: 4, MTU: 9000}},
+		config.Spec.Spec.DeviceManagerConfigs.SRIOV.Ifaces)
+	s.must(t, "delete b")
+	require.Empty(t, s.snapshot(t))
+}
+
+// selects evaluates a network's class for a device with these attributes, given as names and values.
+func (s *site) selects(t *testing.T, network string, attributes ...string) bool {
+	var class resourceapi.DeviceClass
+	require.NoError(t, s.Get(t.Context(), client.ObjectKey{Name: network + ".networkdriver.cilium.io"}, &class))
+	device := cel.Device{
+		Driver: v2alpha1.DefaultDriverName, Attributes: map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{},
+	}
+	for pair := range slices.Chunk(attributes, 2) {
+		device.Attributes[resourceapi.QualifiedName(pair[0])] = resourceapi.DeviceAttribute{StringValue: &pair[1]}
+	}
+	program := cel.GetCompiler(cel.Features{}).CompileCELExpression(class.Spec.Selectors[0].CEL.Expression, cel.Options{})
+	require.Nil(t, program.Error)
+	matches, _, err := program.DeviceMatches(t.Context(), device)
+	require.NoError(t, err)
+	return matches
+}
+
+func (s *site) testUsersPool(t *testing.T) {
+	s.apply(t, clusterConfigOf("name: own", "", `{deviceManagerConfigs: {sriov: {enabled: true},
+    macvlan: {enabled: true, parents: [{ifName: eth0}, {ifName: eth1}]}},
+  pools: [{name: parents, filter: {deviceManagers: [macvlan], parentIfNames: [eth0, eth1]}},
+    {name: dpdk, filter: {deviceManagers: [sr-iov], pfNames: ["ens1f0#0"]}},
+    {name: rest, filter: {deviceManagers: [sr-iov], pfNames: ["ens1f0#1-3"]}}]}`), `
+apiVersion: resource.k8s.io/v1
+kind: ResourceSlice
+metadata: {name: parents}
+spec:
+  driver: networkdriver.cilium.io
+  nodeName: node1
+  pool: {name: node1/parents, generation: 1, resourceSliceCount: 1}
+  devices: [{name: a, attributes: {pool: {string: parents}, kernelIfName: {string: eth0}, mtu: {int: 1500}}}]`)
+	before := s.snapshot(t)
+	s.refuses(t, createStorage, "in these pools: dpdk, rest; choose one with --pool")
+	s.must(t, createStorage+" --pool rest")
+	require.True(t, s.selects(t, "storage", "pool", "rest"))
+	require.False(t, s.selects(t, "storage", "pool", "dpdk"))
+	s.must(t, "delete storage")
+
+	s.must(t, createLAN+" --wait=false")
+	require.Equal(t, before["ClusterConfig/own"], s.snapshot(t)["ClusterConfig/own"])
+	require.True(t, s.selects(t, "lan", "pool", "parents", "deviceManager", "macvlan", "kernelIfName", "eth0"))
+	require.False(t, s.selects(t, "lan", "pool", "parents", "deviceManager", "macvlan", "kernelIfName", "eth1"))
+	s.must(t, "delete lan")
+	require.Equal(t, before, s.snapshot(t))
+
+	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverClusterConfig{ObjectMeta: metav1.ObjectMeta{Name: "own"}}))
+	s.apply(t, clusterConfigOf("name: one", `rack: "1"`,
+		`{pools: [{name: parents, filter: {deviceManagers: [macvlan], parentIfNames: [eth0]}}]}`))
+	out := s.refuses(t, createLAN+" -l rack=1 --mtu 9000", "undone")
+	require.Contains(t, out, "node1: failed: eth0 has the MTU 1500")
+}
+
+// testUsersAdditions deletes a network after a user has built on its objects.
+func (s *site) testUsersAdditions(t *testing.T) {
+	s.must(t, createLAN+" --wait=false")
+	s.must(t, "create b --ipvlan eth1 --wait=false")
+	var template resourceapi.ResourceClaimTemplate
+	require.NoError(t, s.Get(t.Context(), client.ObjectKey{Namespace: "default", Name: "lan"}, &template))
+	template.Namespace, template.ResourceVersion = "red", ""
+	require.NoError(t, s.Create(t.Context(), &template))
+	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: own},
+  spec: {namespaceSelector: {}, pools: [macvlan-eth0]}}`)
+	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "b"}}))
+
+	require.Contains(t, s.must(t, "delete lan"), "because the network own uses it")
+	s.must(t, "delete b")
+	left := s.snapshot(t)
+	require.Equal(t, []string{"ClusterConfig/all-nodes", "Network/own", "ResourceClaimTemplate/red/lan"},
+		slices.Sorted(maps.Keys(left)))
+	require.Contains(t, left["ClusterConfig/all-nodes"], "ifName: eth0")
+	require.NotRegexp(t, "ipvlan|ndev", left["ClusterConfig/all-nodes"])
+	s.refuses(t, "delete own", "has not created the network own")
+	s.refuses(t, "create own --macvlan eth0", "Network own exists, and this command has not created it")
+}
+
+func (s *site) testSelectors(t *testing.T) {
+	s.refuses(t, createLAN+" -l rack=9", "no node has the labels rack=9")
+	require.Contains(t, s.must(t, createLAN+" -l rack=1"), "ready on 1 of 1 nodes")
+	s.must(t, "create b --macvlan eth0 -l rack=2")
+	require.Len(t, s.configs(t), 2)
+	require.NotContains(t, s.configs(t), "NodeConfig/node2", "disjoint selectors get ClusterConfigs")
+	var second v2alpha1.CiliumNetworkDriverNodeConfig
+	require.NoError(t, s.Get(t.Context(), client.ObjectKey{Name: "node2"}, &second))
+	require.Equal(t, map[string]v2alpha1.PoolAttribute{"network_b": "true"}, second.Spec.Pools[0].Attributes)
+	require.True(t, s.selects(t, "b", "pool", "macvlan-eth0", "network_b", "true"))
+	require.False(t, s.selects(t, "lan", "pool", "macvlan-eth0", "network_b", "true"), "node2 is not selected")
+	s.must(t, "delete b")
+
+	s.must(t, "create b --macvlan eth0 -l rack!=3,rack!=1,!gpu --wait=false")
+	require.NotContains(t, s.configs(t), "NodeConfig/node2")
+	s.must(t, "delete b")
+	// A ClusterConfig with this selector would also select node1.
+	require.Contains(t, s.must(t, "create b --macvlan eth0 -l !gpu --wait=false"), "Created NodeConfig node2")
+	s.must(t, "delete b")
+	s.must(t, "delete lan")
+	require.Empty(t, s.snapshot(t))
+
+	s.apply(t, clusterConfigOf("name: own", "", ownSpec))
+	s.refuses(t, createLAN+" -l rack=1", "ClusterConfig own manages node1, which is selected, and node2, which is not")
+	s.apply(t, clusterConfigOf("name: second", `rack: "2"`, ownSpec))
+	s.refuses(t, createLAN, "both select node2")
+}
+
+func (s *site) testGitOps(t *testing.T) {
+	for owner, metadata := range map[string]string{
+		"Helm":    "annotations: {meta.helm.sh/release-name: a}",
+		"Argo CD": "annotations: {argocd.argoproj.io/tracking-id: a}",
+		"Flux":    "labels: {kustomize.toolkit.fluxcd.io/name: a}",
+	} {
+		s.apply(t, clusterConfigOf("name: own, "+metadata, "", ownSpec))
+		out := s.refuses(t, createLAN, "nothing was changed")
+		require.Contains(t, out, "# "+owner+" manages ClusterConfig own.")
+		_, change, _ := strings.Cut(out, "\n")
+		requireGolden(t, "create-change.yaml", change)
+	}
+	// The source has the pool of eth1 already.
+	before := s.snapshot(t)
+	s.must(t, "create lan --macvlan eth1 --dhcp")
+	require.Equal(t, before["ClusterConfig/own"], s.snapshot(t)["ClusterConfig/own"])
+	s.must(t, "delete lan")
+	require.Equal(t, before, s.snapshot(t))
+}
+
+func (s *site) testRefusals(t *testing.T) {
+	s.refuses(t, "delete lan", "there is no network lan")
+	s.refuses(t, createLAN+" --namespaces default,missing", `namespaces "missing" not found`)
+	s.refuses(t, createLAN+" --as nobody", "forbidden")
+	require.Contains(t, s.must(t, createLAN+" --dry-run=server"), "kind: "+v2alpha1.ClusterConfigKind)
+	require.Empty(t, s.snapshot(t))
+	s.must(t, createLAN+" --wait=false")
+	s.refuses(t, createLAN+" --vlan 7", "exists with other settings (--macvlan eth0 --dhcp --namespaces default)")
+	s.refuses(t, "create b --ipvlan eth0", "cannot be both a macvlan parent and an ipvlan parent")
+	s.must(t, "create b --nic eth1 --wait=false")
+	s.refuses(t, "create c --macvlan eth1", "gives eth1 to pods as a physical NIC")
+	s.must(t, "delete b")
+	s.must(t, "delete lan")
+	s.apply(t, nodeConfigOf("node2", `{deviceManagerConfigs: {bridge: {enabled: false}}}`))
+	s.refuses(t, "create b --bridge br0", "turns the device manager bridge off")
+}
+
+func (s *site) testWrongNIC(t *testing.T) {
+	for _, config := range [][]string{nil, {nodeConfigOf("node1", ownSpec)}} {
+		s.apply(t, config...)
+		out := s.refuses(t, "create lan --macvlan eth9 --dhcp", "no node can provide the network lan; the changes were undone")
+		require.Contains(t, out, "node1: failed: eth9 is not an interface of the node (candidates: eth0, eth1)\n")
+	}
+	require.Contains(t, s.refuses(t, "create lan --sriov ens1f0", "undone"), "has no VFs; create some with --vfs")
+	s.refuses(t, "create lan --bridge br9 --timeout 1ms", "undone")
+
+	out := s.must(t, "create lan --macvlan eth2 --dhcp")
+	require.Contains(t, out, "ready on 1 of 2 nodes")
+	require.Contains(t, out, "do not run on node2")
+}
+
+func (s *site) testInUse(t *testing.T) {
+	s.must(t, createLAN+" -A --wait=false")
+	require.Contains(t, s.must(t, createLAN+" -A -n red --wait=false"), "Created ResourceClaimTemplate red/lan")
+	for _, devices := range []string{
+		`{requests: [{name: a, exactly: {deviceClassName: lan.networkdriver.cilium.io}}]}`,
+		`{requests: [{name: a, exactly: {deviceClassName: own}}],
+  config: [{opaque: {driver: networkdriver.cilium.io, parameters: {network: lan}}}]}`,
+	} {
+		s.apply(t, `{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {namespace: red, name: a,
+  ownerReferences: [{apiVersion: v1, kind: Pod, name: app, uid: a, controller: true}]}, spec: {devices: `+devices+`}}`)
+		s.refuses(t, "delete lan", "first delete pod red/app")
+		require.NoError(t, s.Delete(t.Context(), &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "red", Name: "a"}}))
+	}
+	s.must(t, "delete lan")
+	require.Empty(t, s.snapshot(t))
+}
+
+func (s *site) testConcurrent(t *testing.T) {
+	for _, lines := range [][]string{{createLAN, createStorage}, {"delete lan", "delete storage"}} {
+		var running sync.WaitGroup
+		for _, line := range lines {
+			running.Go(func() {
+				out, err := runNdev(t.Context(), s.kubeconfig, line)
+				assert.NoError(t, err, out)
+			})
+		}
+		running.Wait()
+	}
+	require.Empty(t, s.snapshot(t))
+}
+
+func TestAPICreateWithoutExtendedResources(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "1.34")
+	out := s.must(t, createLAN+" --wait=false")
+	require.Contains(t, out, "- {name: lan, resourceClaimTemplateName: lan}\n")
+	require.NotContains(t, out, "limits")
+	require.NotRegexp(t, "Created|Updated", s.must(t, createLAN+" --wait=false"))
+	s.must(t, "delete lan")
+	require.Empty(t, s.snapshot(t))
+}

@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cilium/hive"
+	hivecell "github.com/cilium/hive/cell"
+	"github.com/cilium/hive/job"
+	"github.com/cilium/statedb"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+	clientscheme "k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/rest"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/api/crds"
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/install/kubernetes"
+	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/util/pause"
+	operatorconfig "github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
+	"github.com/cilium/networkdriver/pkg/health"
+	"github.com/cilium/networkdriver/pkg/metrics"
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+// site is a real API server with the nodes node1 and node2, in the racks 1 and 2.
+type site struct {
+	client.Client
+	kubeconfig string
+	restConfig *rest.Config
+}
+
+// startSite starts an API server that emulates a version of Kubernetes, or its own if version is empty.
+func startSite(t *testing.T, version string) *site {
+	server, err := lab.StartControlPlane(t.Context(),
+		lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}, EmulatedVersion: version})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, server.Stop()) })
+	s := &site{kubeconfig: server.Kubeconfig()}
+	s.restConfig, err = server.RESTConfig()
+	require.NoError(t, err)
+	s.restConfig.QPS = -1
+	scheme := runtime.NewScheme()
+	require.NoError(t, errors.Join(clientscheme.AddToScheme(scheme), v2alpha1.AddToScheme(scheme)))
+	s.Client, err = client.New(s.restConfig, client.Options{Scheme: scheme})
+	require.NoError(t, err)
+	s.apply(t, string(kubernetes.CiliumNodeCRD))
+	require.NoError(t, crds.Install(t.Context(), apiextensionsclient.NewForConfigOrDie(s.restConfig)))
+	s.apply(t, `{apiVersion: v1, kind: Namespace, metadata: {name: default}}`,
+		`{apiVersion: v1, kind: Namespace, metadata: {name: red}}`,
+		`{apiVersion: cilium.io/v2, kind: CiliumNode, metadata: {name: node1, labels: {rack: "1"}}}`,
+		`{apiVersion: cilium.io/v2, kind: CiliumNode, metadata: {name: node2, labels: {rack: "2"}}}`)
+	return s
+}
+
+func eventually(t *testing.T, check func(*assert.CollectT)) {
+	t.Helper()
+	require.EventuallyWithT(t, check, 2*time.Minute, 20*time.Millisecond)
+}
+
+// apply retries, because the API server serves a new CRD only after a moment.
+func (s *site) apply(t *testing.T, documents ...string) {
+	t.Helper()
+	for _, document := range documents {
+		object := &unstructured.Unstructured{}
+		require.NoError(t, yaml.Unmarshal([]byte(document), &object.Object))
+		eventually(t, func(c *assert.CollectT) {
+			applied := client.ApplyConfigurationFromUnstructured(object)
+			require.NoError(c, s.Apply(t.Context(), applied, client.FieldOwner("user"), client.ForceOwnership))
+		})
+	}
+}
+
+// startOperator runs the real controllers of ClusterConfigs and networks.
+func (s *site) startOperator(t *testing.T) {
+	options := hive.DefaultOptions()
+	options.ModulePrivateProviders = hivecell.ModulePrivateProviders{
+		func(jobs job.Registry, health hivecell.Health, id hivecell.ModuleID) job.Group {
+			return jobs.NewGroup(health.NewScope(string(id)))
+		},
+	}
+	h := hive.NewWithOptions(options, job.Cell, hivecell.SimpleHealthCell, statedb.Cell, metrics.Cell, health.Cell,
+		operatorconfig.Cell, networks.Cell, hivecell.Provide(func() *rest.Config { return rest.CopyConfig(s.restConfig) }))
+	hive.AddConfigOverride(h, func(c *operatorconfig.Config) {
+		c.EnableNetworkDriver, c.NetworkDriverAgentSelector, c.K8sNamespace = true, "", "default"
+	})
+	log := slog.New(slog.DiscardHandler)
+	require.NoError(t, h.Start(log, t.Context()))
+	t.Cleanup(func() { require.NoError(t, h.Stop(log, context.Background())) })
+}
+
+// startAgents writes the status of NodeConfigs. As with a real agent, the first status of a generation still has the
+// previous inventory.
+func (s *site) startAgents(t *testing.T) {
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() {
+		for pause.For(t.Context(), 30*time.Millisecond) {
+			var list v2alpha1.CiliumNetworkDriverNodeConfigList
+			_ = s.List(t.Context(), &list) // The next round repeats what has failed.
+			for _, n := range list.Items {
+				switch {
+				case n.Status.ObservedGeneration != n.Generation:
+					n.Status.ObservedGeneration, n.Status.DriverName = n.Generation, ""
+					n.Status.Conditions = []metav1.Condition{condition(v2alpha1.ConditionReady, "")}
+				case n.Status.DriverName == "":
+					n.Status = statusOf(&n)
+				default:
+					continue
+				}
+				_ = s.Status().Update(t.Context(), &n)
+			}
+		}
+	})
+}
+
+func condition(kind, message string) metav1.Condition {
+	return metav1.Condition{
+		Type: kind, Status: metav1.ConditionTrue, Reason: "Test", Message: message, LastTransitionTime: metav1.Now(),
+	}
+}
+
+// statusOf models nodes with the NICs eth0, eth1 and ens1f0. Only node1 also has eth2.
+func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
+	has := func(name string) bool {
+		nic, _, _ := strings.Cut(name, "#")
+		return slices.Contains([]string{"eth0", "eth1", "ens1f0"}, nic) || nic == "eth2" && n.Name == "node1"
+	}
+	status := v2alpha1.CiliumNetworkDriverNodeConfigStatus{ObservedGeneration: n.Generation, DriverName: n.Spec.DriverName}
+	var problems []string
+	if m := n.Spec.DeviceManagerConfigs; m != nil && m.Macvlan != nil {
+		for i, p := range m.Macvlan.Parents {
+			if !has(p.IfName) {
+				problems = append(problems, fmt.Sprintf(
+					"macvlan.parents[%d].ifName: %s is not an interface of the node (candidates: eth0, eth1)", i, p.IfName))
+			}
+		}
+	}
+	if m := n.Spec.DeviceManagerConfigs; m != nil && m.SRIOV != nil {
+		for _, pf := range m.SRIOV.Ifaces {
+			status.PFs = append(status.PFs, v2alpha1.PFStatus{Name: pf.IfName, VFs: pf.VfCount, State: v2alpha1.PFConfigured})
+		}
+	}
+	for _, pool := range n.Spec.Pools {
+		p := v2alpha1.DevicePoolStatus{Name: pool.PoolName}
+		if slices.ContainsFunc(slices.Concat(pool.Filter.ParentIfNames, pool.Filter.PfNames, pool.Filter.IfNames), has) {
+			p.Devices = 1
+		}
+		status.Pools = append(status.Pools, p)
+	}
+	status.Conditions = []metav1.Condition{
+		condition(v2alpha1.ConditionReady, ""), condition(v2alpha1.ConditionDegraded, strings.Join(problems, "; ")),
+	}
+	return status
+}
+
+func runNdev(ctx context.Context, kubeconfig, line string) (string, error) {
+	streams, _, out, _ := genericiooptions.NewTestIOStreams()
+	cmd := Command(streams)
+	cmd.SetArgs(append(strings.Fields(line), "--kubeconfig", kubeconfig))
+	err := cmd.ExecuteContext(ctx)
+	return out.String(), err
+}
+
+// must runs a command that has to succeed.
+func (s *site) must(t *testing.T, line string) string {
+	t.Helper()
+	out, err := runNdev(t.Context(), s.kubeconfig, line)
+	require.NoError(t, err, "%s\n%s", line, out)
+	return out
+}
+
+// refuses runs a command that has to fail and to leave all objects as they were.
+func (s *site) refuses(t *testing.T, line, message string) string {
+	t.Helper()
+	before := s.snapshot(t)
+	out, err := runNdev(t.Context(), s.kubeconfig, line)
+	require.ErrorContains(t, err, message, "%s\n%s", line, out)
+	require.Equal(t, before, s.snapshot(t), line)
+	return out
+}
+
+// each visits the objects that a user or the command writes.
+func (s *site) each(t *testing.T, visit func(*unstructured.Unstructured)) {
+	for _, kind := range [][2]string{
+		{"cilium.io/v2alpha1", v2alpha1.ClusterConfigKind}, {"cilium.io/v2alpha1", v2alpha1.NodeConfigKind},
+		{"cilium.io/v2alpha1", v2alpha1.NetworkKind}, {"resource.k8s.io/v1", "DeviceClass"},
+		{"resource.k8s.io/v1", "ResourceClaimTemplate"}, {"resource.k8s.io/v1", "ResourceClaim"},
+	} {
+		list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": kind[0], "kind": kind[1] + "List"}}
+		require.NoError(t, s.List(t.Context(), list))
+		for _, object := range list.Items {
+			if object.GetLabels()[v2alpha1.LabelManagedBy] == "" {
+				visit(&object)
+			}
+		}
+	}
+}
+
+// snapshot returns the UID, labels, annotations and spec of those objects as YAML, by keys such as "NodeConfig/node1".
+func (s *site) snapshot(t *testing.T) map[string]string {
+	all := map[string]string{}
+	s.each(t, func(o *unstructured.Unstructured) {
+		text, err := yaml.Marshal([]any{o.GetUID(), o.GetLabels(), o.GetAnnotations(), o.Object["spec"]})
+		require.NoError(t, err)
+		key := strings.TrimPrefix(o.GetKind(), "CiliumNetworkDriver") + "/" + o.GetNamespace() + "/" + o.GetName()
+		all[strings.Replace(key, "//", "/", 1)] = string(text)
+	})
+	return all
+}
+
+// scenario runs a subtest, and then deletes its objects.
+func (s *site) scenario(t *testing.T, name string, run func(*testing.T)) {
+	t.Run(name, run)
+	s.each(t, func(o *unstructured.Unstructured) { require.NoError(t, s.Delete(t.Context(), o)) })
+	eventually(t, func(c *assert.CollectT) {
+		var generated v2alpha1.CiliumNetworkDriverNodeConfigList
+		require.NoError(c, s.List(t.Context(), &generated))
+		require.Empty(c, generated.Items)
+	})
+}
