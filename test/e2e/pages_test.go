@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -13,13 +14,15 @@ import (
 )
 
 // TestPages runs the commands of the manual that apply to a cluster like this one.
-func TestPages(t *testing.T) {
-	e := startChart(t)
+func TestPages(t *testing.T) { startChart(t).runPages("") }
+
+// runPages runs the commands of the pages whose path starts with the prefix.
+func (e *T) runPages(prefix string) {
 	blocks, err := docs.Blocks(repository)
 	require.NoError(e, err)
 	ran := 0
 	for _, b := range blocks {
-		if b.Lang != docs.Shell {
+		if b.Lang != docs.Shell || !strings.HasPrefix(b.File, prefix) {
 			continue
 		}
 		began := time.Now()

@@ -17,3 +17,15 @@ func (l *Lab) StartDHCPServer(dir string, options ...string) (*Server, error) {
 		"--dhcp-range=10.77.9.50,10.77.9.99,2m", "--dhcp-leasefile=" + filepath.Join(dir, "leases"),
 	}, options...)...)
 }
+
+// LANServerAddress is the name server of [Lab.StartLANServer], which resolves the names in LANDomain.
+const LANServerAddress, LANDomain = "10.88.0.2", "lan.test"
+
+// StartLANServer is the router of a small site on the nodes' own network: dnsmasq leases addresses in the nodes' subnet,
+// and resolves the host names that its clients send. It keeps its files in dir.
+func (l *Lab) StartLANServer(dir string) (*Server, error) {
+	return l.startServer(dir, managementBridge, LANServerAddress, 24,
+		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--interface="+managementBridge, "--bind-interfaces",
+		"--no-resolv", "--no-hosts", "--domain="+LANDomain, "--local=/"+LANDomain+"/", "--log-queries",
+		"--dhcp-range=10.88.0.100,10.88.0.149,10m", "--dhcp-leasefile="+filepath.Join(dir, "leases"))
+}

@@ -117,6 +117,10 @@ var areas = []area{
 		paths: []string{agent + "dhcp/", agent + "dad/", agent + "packet/"},
 	},
 	{
+		name: "lan", tier: regular, tests: []string{"TestLAN"},
+		paths: []string{"internal/provision/", "internal/blueprint/", "pkg/ndev/create.go", agent + "podnet/", "README.md"},
+	},
+	{
 		name: "userspace", tier: regular,
 		tests: []string{"TestDPDK", "TestDriverRounds", "TestForeignGroup", "TestDriverOfVF", "TestRDMA", "TestNoCounters"},
 		paths: []string{devices + "sriov/", "internal/kernel/driverbind/", "pkg/rdma/"},
