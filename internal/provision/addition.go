@@ -82,7 +82,7 @@ func (a addition) missing(spec *configSpec) (parts []part, err error) {
 	switch {
 	case a.port().isParent():
 		need(partNIC, !isListed)
-		err = a.checkMode(spec)
+		err = a.checkParent(spec)
 	case a.pfSelector != nil:
 		if a.VFs != 0 && a.VFs != a.pfSelector.VfCount || a.MTU > a.pfSelector.MTU {
 			err = fmt.Errorf("an entry of its pfSelectors configures %s; set vfCount and mtu there", a.NIC)
@@ -110,9 +110,17 @@ func (a addition) checkPF(pf *v2alpha1.SRIOVDeviceConfig) error {
 	return nil
 }
 
-// checkMode refuses what an ipvlan parent in mode L3 cannot provide.
-func (a addition) checkMode(spec *configSpec) error {
-	if m := spec.DeviceManagerConfigs; m != nil && m.IPvlan != nil && (a.DHCP || a.VLAN != 0) {
+// checkParent refuses an existing entry that cannot provide the network.
+func (a addition) checkParent(spec *configSpec) error {
+	m := cmp.Or(spec.DeviceManagerConfigs, &managerConfigs{})
+	if m.Macvlan != nil && a.Manager == blueprint.Macvlan {
+		for _, p := range m.Macvlan.Ifaces {
+			if p.ParentIfName == a.NIC && p.Count == 0 {
+				return fmt.Errorf("it allows no subinterface of %s; raise that entry's count", a.NIC)
+			}
+		}
+	}
+	if m.IPvlan != nil && (a.DHCP || a.VLAN != 0) {
 		for _, p := range m.IPvlan.Parents {
 			if p.IfName == a.NIC && p.Mode == "L3" {
 				return fmt.Errorf("it uses %s for ipvlan in mode L3, which supports neither --dhcp nor --vlan", a.NIC)

@@ -33,8 +33,12 @@ func sectionOf(spec *configSpec, manager string) *section {
 		s.hasMore = len(m.SRIOV.PFSelectors) > 0 || m.SRIOV.GUIDRange != nil
 		return s
 	case manager == blueprint.Macvlan && m.Macvlan != nil:
-		return newSection(&m.Macvlan, m.Macvlan.Enabled, &m.Macvlan.Parents,
+		s := newSection(&m.Macvlan, m.Macvlan.Enabled, &m.Macvlan.Parents,
 			func(p v2alpha1.MacvlanParent) string { return p.IfName })
+		for _, p := range m.Macvlan.Ifaces {
+			s.nics = append(s.nics, p.ParentIfName)
+		}
+		return s
 	case manager == blueprint.IPvlan && m.IPvlan != nil:
 		return newSection(&m.IPvlan, m.IPvlan.Enabled, &m.IPvlan.Parents,
 			func(p v2alpha1.IPvlanParent) string { return p.IfName })

@@ -307,7 +307,10 @@ func (s *site) testRefusals(t *testing.T) {
 	s.refuses(t, "create c --macvlan eth1", "gives eth1 to pods as a physical NIC")
 	s.must(t, "delete b")
 	s.must(t, "delete lan")
-	s.apply(t, nodeConfigOf("node2", `{deviceManagerConfigs: {bridge: {enabled: false}}}`))
+	s.apply(t, nodeConfigOf("node2", `{deviceManagerConfigs: {bridge: {enabled: false},
+  macvlan: {enabled: true, ifaces: [{parentIfName: eth0}]}, ipvlan: {enabled: true, parents: [{ifName: eth1, mode: L3}]}}}`))
+	s.refuses(t, createLAN, "allows no subinterface of eth0")
+	s.refuses(t, "create b --ipvlan eth1 --dhcp", "in mode L3")
 	s.refuses(t, "create b --bridge br0", "turns the device manager bridge off")
 }
 
