@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"runtime"
 	"strconv"
 	"testing"
@@ -36,17 +37,52 @@ func nodeEvent(node, group int) event[*metav1.PartialObjectMetadata] {
 	}}}
 }
 
-func newTestTracker(tb testing.TB) *tracker {
+// testTracker also returns what each call makes the controllers reconcile.
+type testTracker struct{ *tracker }
+
+// work holds the keys of the two controllers.
+type work struct{ nodes, configs map[string]struct{} }
+
+func newTestTracker(tb testing.TB) testTracker {
 	tb.Helper()
 	tables, err := newTables(statedb.New())
 	require.NoError(tb, err)
 	l, err := newTracker(slog.New(slog.DiscardHandler), tables, definitions{})
 	require.NoError(tb, err)
-	return l
+	return testTracker{l}
+}
+
+func (l testTracker) apply(b *batch) work { return l.workOf(func() { l.tracker.apply(b) }) }
+
+func (l testTracker) wrote(c change, answer *nodeConfig) work {
+	return l.workOf(func() { l.tracker.wrote(c, answer) })
+}
+
+func (l testTracker) workOf(call func()) work {
+	nodes, configs, before := l.tables.nodeConfigs, l.tables.clusterConfigs, l.tables.db.ReadTxn()
+	call()
+	after := l.tables.db.ReadTxn()
+	w := work{
+		nodes:   keysSince(after, nodes, nodes.Revision(before), pendingNode),
+		configs: keysSince(after, configs, configs.Revision(before), configName),
+	}
+	maps.DeleteFunc(w.nodes, func(node string, _ struct{}) bool { return l.plan(node).operation == opNone })
+	return w
+}
+
+func keysSince[Row any](txn statedb.ReadTxn, table statedb.Table[Row], since statedb.Revision, key func(Row) string,
+) map[string]struct{} {
+	keys := map[string]struct{}{}
+	for row := range table.LowerBound(txn, statedb.ByRevision[Row](since+1)) {
+		if name := key(row); name != "" {
+			keys[name] = struct{}{}
+		}
+	}
+	return keys
 }
 
 // serve responds to a change as an API server would, and returns the resulting work.
-func serve(l *tracker, c change, version int) work {
+func serve(l testTracker, c change, version int) work {
 	if c.operation == opDelete {
 		return l.wrote(c, nil)
 	}
@@ -75,7 +111,7 @@ func clusterConfigEvent(name string, second int, selector map[string]v2alpha1.La
 }
 
 // syncedTracker returns a tracker for a cluster without pending writes, and its heap size.
-func syncedTracker(tb testing.TB, nodes, configs int) (l *tracker, bytes uint64) {
+func syncedTracker(tb testing.TB, nodes, configs int) (l testTracker, bytes uint64) {
 	tb.Helper()
 	b := newBatch()
 	for i := range configs {

@@ -7,8 +7,9 @@
 // Data flows one way. Informers put the latest state of each object into an inbox. Events that arrive while one batch
 // is being processed form the next batch, so a burst of events causes little work. The tracker applies each batch: it
 // decides which cluster config manages which node, and compares the result with the existing node configs. Every
-// replica does this, but only the leader writes. Each change is a single API request built from the tracker's state,
-// and the response goes back into the tracker, so no read is needed before or after a write.
+// replica does this, and keeps the outcome in two tables. On the leader, a controller for each table reconciles the
+// rows that change: one writes node configs, and the other the status of cluster configs. Each change is a single API
+// request, and the response goes back into the tracker, so no read is needed before or after a write.
 //
 // A replica that loses its lease, for example during an API server outage, discards this state and starts again.
 package config

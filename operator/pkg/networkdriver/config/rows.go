@@ -8,8 +8,9 @@ import (
 	"github.com/google/btree"
 )
 
-// updateNodeRow updates a node's table row and adds any resulting writes to w.
-func (l *tracker) updateNodeRow(txn statedb.WriteTxn, node string, drift bool, w *work) {
+// updateNodeRow updates a node's table row. It writes a pending row even if it is equal, so that the controller plans
+// again.
+func (l *tracker) updateNodeRow(txn statedb.WriteTxn, node string, drift bool) {
 	c := l.diff(node)
 	if c.actual == nil {
 		delete(l.nodeDeleted, node)
@@ -21,12 +22,12 @@ func (l *tracker) updateNodeRow(txn statedb.WriteTxn, node string, drift bool, w
 	}
 	if c.frozenBy != "" {
 		if row := (NodeConfig{Node: node, ClusterConfig: c.frozenBy, Spec: c.actual.Digest.String(), State: StateFrozen}); !had || *old != row {
-			l.put(txn, old, &row, w)
+			l.put(txn, old, &row)
 		}
 		return
 	}
 	if c.operation == opNone && c.clusterConfig == "" {
-		l.put(txn, old, nil, w)
+		l.put(txn, old, nil)
 		return
 	}
 	row := &NodeConfig{Node: node, ClusterConfig: c.clusterConfig, State: StateInSync}
@@ -35,26 +36,20 @@ func (l *tracker) updateNodeRow(txn statedb.WriteTxn, node string, drift bool, w
 	}
 	if c.operation != opNone || c.actual.DeletionTimestamp != nil {
 		row.State = StatePending
-		if c.operation != opNone {
-			w.nodes[node] = struct{}{}
-		}
-		if had && old.State == StateFailed && old.ClusterConfig == row.ClusterConfig && old.Spec == row.Spec {
-			row.State, row.Error = old.State, old.Error
-		}
 	}
 	if drift && had && old.State == StateInSync && row.State != StateInSync && old.ClusterConfig == row.ClusterConfig {
 		l.drifts++
 		l.log.Warn("Node config was changed by someone else; restoring it", "nodeConfig", node, "clusterConfig",
 			row.ClusterConfig)
 	}
-	if had && *old == *row {
+	if had && *old == *row && c.operation == opNone {
 		return
 	}
-	l.put(txn, old, row, w)
+	l.put(txn, old, row)
 }
 
 // put replaces old with row and updates the counters. Either may be nil.
-func (l *tracker) put(txn statedb.WriteTxn, old, row *NodeConfig, w *work) {
+func (l *tracker) put(txn statedb.WriteTxn, old, row *NodeConfig) {
 	for _, side := range []struct {
 		row *NodeConfig
 		by  int
@@ -72,7 +67,7 @@ func (l *tracker) put(txn statedb.WriteTxn, old, row *NodeConfig, w *work) {
 		if g == nil {
 			continue
 		}
-		w.configs[side.row.ClusterConfig] = struct{}{}
+		l.touched[side.row.ClusterConfig] = struct{}{}
 		switch {
 		case side.row.State == StateInSync:
 			g.inSync += side.by
@@ -103,23 +98,24 @@ func mark(set *btree.BTreeG[string], node string, by int) {
 	}
 }
 
-// updateConfigRows updates the table rows of the cluster configs in w.
-func (l *tracker) updateConfigRows(txn statedb.WriteTxn, w work) {
-	for name := range w.configs {
-		old, _, had := l.tables.clusterConfigs.Get(txn, ClusterConfigByName(name))
-		g := l.configs[name]
+// update changes the rows of nodes, and then writes the rows of the cluster configs that are affected. It writes such a
+// row even if it is equal, so that the controller checks the config's status.
+func (l *tracker) update(changeNodes func(statedb.WriteTxn)) {
+	txn := l.tables.db.WriteTxn(l.tables.nodeConfigs, l.tables.clusterConfigs)
+	changeNodes(txn)
+	for name := range l.touched {
 		var err error
-		if g == nil {
-			if had {
-				_, _, err = l.tables.clusterConfigs.Delete(txn, old)
-			}
-		} else if row := l.row(name, g); !had || *old != *row {
-			_, _, err = l.tables.clusterConfigs.Insert(txn, row)
+		if g := l.configs[name]; g != nil {
+			_, _, err = l.tables.clusterConfigs.Insert(txn, l.row(name, g))
+		} else {
+			_, _, err = l.tables.clusterConfigs.Delete(txn, &ClusterConfig{Name: name})
 		}
 		if err != nil {
 			l.log.Error("Cannot write to the StateDB table", "table", ClusterConfigTableName, "error", err)
 		}
 	}
+	clear(l.touched)
+	txn.Commit()
 }
 
 func (l *tracker) row(name string, g *trackedConfig) *ClusterConfig {
@@ -139,20 +135,4 @@ func (l *tracker) row(name string, g *trackedConfig) *ClusterConfig {
 		row.Governed = verdict.Matched
 	}
 	return row
-}
-
-// pendingWork returns all outstanding work, for a replica that has just become the leader.
-func (l *tracker) pendingWork() work {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	w := newWork()
-	for row := range l.tables.nodeConfigs.All(l.tables.db.ReadTxn()) {
-		if row.State == StatePending || row.State == StateFailed {
-			w.nodes[row.Node] = struct{}{}
-		}
-	}
-	for name := range l.configs {
-		w.configs[name] = struct{}{}
-	}
-	return w
 }

@@ -12,16 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/go-logr/logr"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	toolscache "k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
-	"sigs.k8s.io/controller-runtime/pkg/reconcile"
-	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/util/pause"
@@ -31,11 +26,6 @@ import (
 const (
 	// burstTime is how long events are collected after the first one.
 	burstTime = 20 * time.Millisecond
-	// writers is the number of node configs that are written concurrently.
-	writers = 8
-	// A refused write is retried with exponential back-off, from firstRetry up to lastRetry.
-	firstRetry = 200 * time.Millisecond
-	lastRetry  = 30 * time.Second
 	// Metrics are updated every reportInterval. While at least manyPending writes are pending, progress is logged every
 	// progressLogInterval.
 	reportInterval      = time.Second
@@ -56,17 +46,8 @@ type term struct {
 	definitions definitions
 	// synced reports whether each informer has delivered its initial list.
 	synced []toolscache.InformerSynced
-	// planned is closed once the tracker has applied the initial lists.
-	planned chan struct{}
-
-	mu sync.Mutex // guards the fields below
-	// nodeQueue holds the node configs to write, and statusQueue the cluster configs whose status to write. Both are
-	// nil until this replica is the leader.
-	nodeQueue   workqueue.TypedRateLimitingInterface[string]
-	statusQueue workqueue.TypedRateLimitingInterface[string]
-	// ended prevents new writes from starting. writes tracks those in flight.
-	ended  bool
-	writes sync.WaitGroup
+	// Each reconciler holds a read lock of writing. The end of the term takes the write lock and never releases it.
+	writing sync.RWMutex
 }
 
 func newTerm(o *operator, mgr manager.Manager, definitions definitions) (*term, error) {
@@ -75,8 +56,7 @@ func newTerm(o *operator, mgr manager.Manager, definitions definitions) (*term, 
 	if err != nil {
 		return nil, err
 	}
-	return &term{o: o, log: log, manager: mgr, tracker: tracker, inbox: newInbox(), definitions: definitions,
-		planned: make(chan struct{})}, nil
+	return &term{o: o, log: log, manager: mgr, tracker: tracker, inbox: newInbox(), definitions: definitions}, nil
 }
 
 func ciliumNodeMetadata() *metav1.PartialObjectMetadata {
@@ -90,32 +70,13 @@ func (t *term) setup(ctx context.Context, ready func()) error {
 	if err := t.watch(ctx); err != nil {
 		return err
 	}
-	unlimited, err := client.New(t.o.client, client.Options{
-		Scheme: t.manager.GetScheme(), Mapper: t.manager.GetRESTMapper(), HTTPClient: t.manager.GetHTTPClient(),
-	})
-	if err != nil {
-		return err
-	}
-	throttle := newThrottle(t.log, t.o.Config.NetworkDriverWriteQPS, t.o.Config.NetworkDriverWriteBurst)
-	recorder := t.manager.GetEventRecorder("cilium-operator")
-	nodes := &writer{
-		log: t.log, tracker: t.tracker, throttle: throttle, client: unlimited, live: unlimited,
-		events: recorder, metrics: t.o.metrics, enqueue: t.enqueue,
-	}
-	statuses := &statusWriter{
-		log: t.log, tracker: t.tracker, throttle: throttle, client: unlimited.Status(),
-		events: recorder, metrics: t.o.metrics, waitingSince: map[string]time.Time{},
-	}
-	if err := t.control("node-configs", nodes, writers, &t.nodeQueue); err != nil {
-		return err
-	}
-	if err := t.control("cluster-config-status", statuses, 2, &t.statusQueue); err != nil {
+	if err := t.addControllers(); err != nil {
 		return err
 	}
 	for _, add := range []manager.Runnable{
 		onEveryReplica(func(ctx context.Context) error { return t.plan(ctx, ready) }),
 		onEveryReplica(t.report),
-		manager.RunnableFunc(t.refresh),
+		manager.RunnableFunc(t.lead),
 	} {
 		if err := t.manager.Add(add); err != nil {
 			return err
@@ -156,84 +117,8 @@ func (t *term) watch(ctx context.Context) error {
 	return nil
 }
 
-// control adds a controller that processes a queue of names while this replica is the leader.
-func (t *term) control(name string, reconciler reconcile.TypedReconciler[string], workers int, queue *workqueue.TypedRateLimitingInterface[string]) error {
-	c, err := controller.NewTyped(name, t.manager, controller.TypedOptions[string]{
-		MaxConcurrentReconciles: workers,
-		Reconciler:              &guarded{t, reconciler},
-		RateLimiter:             workqueue.NewTypedItemExponentialFailureRateLimiter[string](firstRetry, lastRetry),
-		LogConstructor: func(name *string) logr.Logger {
-			log := t.manager.GetLogger()
-			if name != nil {
-				log = log.WithValues("name", *name)
-			}
-			return log
-		},
-	})
-	if err != nil {
-		return fmt.Errorf("controller %s: %w", name, err)
-	}
-	return c.Watch(source.TypedFunc[string](func(ctx context.Context, q workqueue.TypedRateLimitingInterface[string]) error {
-		select {
-		case <-t.planned:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		t.mu.Lock()
-		*queue = q
-		lead := t.nodeQueue != nil && t.statusQueue != nil
-		t.mu.Unlock()
-		if lead {
-			t.o.metrics.leader.Set(1)
-			t.log.Info("This replica leads and writes")
-			t.enqueue(t.tracker.pendingWork())
-		}
-		return nil
-	}))
-}
-
-// guarded wraps a reconciler so that no write starts after the term has ended.
-type guarded struct {
-	term *term
-	next reconcile.TypedReconciler[string]
-}
-
-// Reconcile implements [reconcile.TypedReconciler].
-func (g *guarded) Reconcile(ctx context.Context, name string) (reconcile.Result, error) {
-	g.term.mu.Lock()
-	if g.term.ended {
-		g.term.mu.Unlock()
-		return reconcile.Result{}, nil
-	}
-	g.term.writes.Add(1)
-	g.term.mu.Unlock()
-	defer g.term.writes.Done()
-	return g.next.Reconcile(ctx, name)
-}
-
-// end waits for the writes in flight. The manager does not wait for them when the lease is lost.
-func (t *term) end() {
-	t.mu.Lock()
-	t.ended = true
-	t.mu.Unlock()
-	t.writes.Wait()
-}
-
-// enqueue passes work to the writers. It does nothing unless this replica is the leader; the tracker keeps the work.
-func (t *term) enqueue(w work) {
-	t.mu.Lock()
-	nodes, statuses := t.nodeQueue, t.statusQueue
-	t.mu.Unlock()
-	if nodes == nil || statuses == nil {
-		return
-	}
-	for name := range w.nodes {
-		nodes.Add(name)
-	}
-	for name := range w.configs {
-		statuses.Add(name)
-	}
-}
+// end waits for the writes in flight, and prevents new ones. The manager does not wait when the lease is lost.
+func (t *term) end() { t.writing.Lock() }
 
 // plan applies batches of events, one at a time.
 func (t *term) plan(ctx context.Context, ready func()) error {
@@ -248,14 +133,13 @@ func (t *term) plan(ctx context.Context, ready func()) error {
 				return err
 			}
 		}
-		w := t.tracker.apply(b)
+		t.tracker.apply(b)
 		if first {
-			t.log.Info("Synchronized", "duration", time.Since(start), "nodeConfigsToWrite", len(w.nodes), "frozen",
-				t.tracker.totals().frozen)
-			close(t.planned)
+			totals := t.tracker.totals()
+			t.log.Info("Synchronized", "duration", time.Since(start), "nodeConfigsToWrite", totals.pending, "frozen",
+				totals.frozen)
 			ready()
 		}
-		t.enqueue(w)
 		select {
 		case <-t.inbox.wake:
 		case <-ctx.Done():
@@ -303,8 +187,10 @@ func (t *term) report(ctx context.Context) error {
 	return nil
 }
 
-// refresh periodically lists all node configs, because a watch may miss events.
-func (t *term) refresh(ctx context.Context) error {
+// lead runs on the leader. It periodically lists all node configs, because a watch may miss events.
+func (t *term) lead(ctx context.Context) error {
+	t.o.metrics.leader.Set(1)
+	t.log.Info("This replica leads and writes")
 	interval := t.o.Config.NetworkDriverRefreshInterval
 	for pause.For(ctx, interval-rand.N(interval/10)) {
 		list, err := t.list(ctx)

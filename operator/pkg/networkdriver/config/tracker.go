@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/cilium/statedb"
 	"github.com/google/btree"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
@@ -39,6 +40,8 @@ type tracker struct {
 	// config from which its node config was created. An entry is dropped as soon as the node has no node config.
 	nodeDeleted   map[string]struct{}
 	configDeleted map[string]string
+	// touched holds the cluster configs whose rows the current transaction must write.
+	touched map[string]struct{}
 	// pending counts the node configs that must be written, and frozen counts those that are no longer reconciled.
 	pending, frozen int
 	// drifts counts the node configs that were in sync until someone else changed them.
@@ -65,23 +68,15 @@ func newTracker(log *slog.Logger, tables *tables, definitions definitions) (*tra
 	}
 	return &tracker{
 		log: log, tables: tables, assignment: assignment.New(), definitions: definitions,
-		nodeDeleted: map[string]struct{}{}, configDeleted: map[string]string{},
+		nodeDeleted: map[string]struct{}{}, configDeleted: map[string]string{}, touched: map[string]struct{}{},
 		configs: map[string]*trackedConfig{}, actual: map[string]*nodeConfig{}, deleted: map[string]types.UID{},
 	}, nil
 }
 
-// work names the node configs and the cluster config statuses that may need to be written.
-type work struct {
-	nodes, configs map[string]struct{}
-}
-
-func newWork() work { return work{map[string]struct{}{}, map[string]struct{}{}} }
-
-// apply applies a batch of events and returns the resulting work.
-func (l *tracker) apply(b *batch) work {
+// apply applies a batch of events to the tables.
+func (l *tracker) apply(b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w := newWork()
 	// recheck holds the nodes to reevaluate. If the value is true, a new difference counts as drift.
 	recheck := map[string]bool{}
 	for name, event := range b.nodeConfigs {
@@ -96,7 +91,7 @@ func (l *tracker) apply(b *batch) work {
 	}
 	changed := map[string]struct{}{}
 	for name, event := range b.clusterConfigs {
-		w.configs[name] = struct{}{}
+		l.touched[name] = struct{}{}
 		if l.observeConfig(name, event.object, event.gone) {
 			changed[name] = struct{}{}
 			l.assignment.Nodes(name, func(node string) { recheck[node] = false })
@@ -131,15 +126,13 @@ func (l *tracker) apply(b *batch) work {
 		recheck[name] = false
 	}
 	for _, name := range changes.Configs {
-		w.configs[name] = struct{}{}
+		l.touched[name] = struct{}{}
 	}
-	txn := l.tables.db.WriteTxn(l.tables.nodeConfigs, l.tables.clusterConfigs)
-	for node, drift := range recheck {
-		l.updateNodeRow(txn, node, drift, &w)
-	}
-	l.updateConfigRows(txn, w)
-	txn.Commit()
-	return w
+	l.update(func(txn statedb.WriteTxn) {
+		for node, drift := range recheck {
+			l.updateNodeRow(txn, node, drift)
+		}
+	})
 }
 
 // older reports whether resource version a is older than b. It returns false if they cannot be compared.
@@ -189,7 +182,8 @@ func (l *tracker) observeListing(list *listing) []string {
 			delete(l.actual, object.Name)
 			delete(l.deleted, object.Name)
 		}
-		if l.observe(object.Name, object, false) {
+		known := l.actual[object.Name]
+		if (known == nil || known.ResourceVersion != object.ResourceVersion) && l.observe(object.Name, object, false) {
 			changed = append(changed, object.Name)
 		}
 	}
@@ -268,7 +262,7 @@ func (l *tracker) observeConfig(name string, object *clusterConfig, gone bool) b
 }
 
 // wrote records a successful write. answer is the object that the API server returned, or nil after a deletion.
-func (l *tracker) wrote(c change, answer *nodeConfig) work {
+func (l *tracker) wrote(c change, answer *nodeConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.operation == opDelete {
@@ -294,11 +288,11 @@ func (l *tracker) wrote(c change, answer *nodeConfig) work {
 			known.WrittenDigest = answer.WrittenDigest
 		}
 	}
-	return l.recheck(c.node)
+	l.recheck(c.node)
 }
 
 // reread records the result of a direct read. object is nil if the node config does not exist.
-func (l *tracker) reread(node string, object *nodeConfig) work {
+func (l *tracker) reread(node string, object *nodeConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if object == nil {
@@ -306,30 +300,23 @@ func (l *tracker) reread(node string, object *nodeConfig) work {
 	} else {
 		l.observe(node, object, false)
 	}
-	return l.recheck(node)
+	l.recheck(node)
 }
 
-func (l *tracker) recheck(node string) work {
-	w := newWork()
-	txn := l.tables.db.WriteTxn(l.tables.nodeConfigs, l.tables.clusterConfigs)
-	l.updateNodeRow(txn, node, false, &w)
-	l.updateConfigRows(txn, w)
-	txn.Commit()
-	return w
+func (l *tracker) recheck(node string) {
+	l.update(func(txn statedb.WriteTxn) { l.updateNodeRow(txn, node, false) })
 }
 
 // failed records that the API server refused a write.
-func (l *tracker) failed(c change, err error) work {
+func (l *tracker) failed(c change, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w := newWork()
-	txn := l.tables.db.WriteTxn(l.tables.nodeConfigs, l.tables.clusterConfigs)
-	if row, _, ok := l.tables.nodeConfigs.Get(txn, NodeConfigByNode(c.node)); ok && row.ClusterConfig == c.clusterConfig && (row.State == StatePending || row.State == StateFailed) {
-		failed := *row
-		failed.State, failed.Error = StateFailed, err.Error()
-		l.put(txn, row, &failed, &w)
-	}
-	l.updateConfigRows(txn, w)
-	txn.Commit()
-	return w
+	l.update(func(txn statedb.WriteTxn) {
+		row, _, ok := l.tables.nodeConfigs.Get(txn, NodeConfigByNode(c.node))
+		if ok && row.ClusterConfig == c.clusterConfig && (row.State == StatePending || row.State == StateFailed) {
+			failed := *row
+			failed.State, failed.Error = StateFailed, err.Error()
+			l.put(txn, row, &failed)
+		}
+	})
 }

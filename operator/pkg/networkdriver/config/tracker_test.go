@@ -21,7 +21,7 @@ import (
 
 // oneNode returns a tracker with node n, labeled a=1, and config a, which selects it. The node config does not exist
 // yet.
-func oneNode(t *testing.T) *tracker {
+func oneNode(t *testing.T) testTracker {
 	t.Helper()
 	l := newTestTracker(t)
 	b := newBatch()
@@ -51,13 +51,13 @@ func state(name, uid string, version int, digest digest) *nodeConfig {
 	}
 }
 
-func watched(l *tracker, object *nodeConfig, gone bool) work {
+func watched(l testTracker, object *nodeConfig, gone bool) work {
 	b := newBatch()
 	b.nodeConfigs[object.Name] = event[*nodeConfig]{object: object, gone: gone}
 	return l.apply(b)
 }
 
-func listed(l *tracker, version int, items ...*nodeConfig) work {
+func listed(l testTracker, version int, items ...*nodeConfig) work {
 	b := newBatch()
 	b.listing = &listing{items: items, resourceVersion: strconv.Itoa(version), newestKnown: l.newest()}
 	return l.apply(b)
@@ -187,10 +187,14 @@ func TestRefused(t *testing.T) {
 	b := newBatch()
 	b.nodes["m"] = labelled("m", "1")
 	l.apply(b)
-	c := l.plan("n")
-	require.Contains(t, l.failed(c, errors.New("metadata.name: too long")).configs, "a")
+	refuse := func() { l.failed(l.plan("n"), errors.New("metadata.name: too long")) }
+	w := l.workOf(refuse)
+	require.Contains(t, w.configs, "a")
+	require.Empty(t, w.nodes, "the retry waits for the back-off")
+	require.Contains(t, l.workOf(func() { l.reread("n", nil) }).nodes, "n", "a new state needs no back-off")
+	refuse()
 	require.False(t, l.summary("a").isFinal())
-	c = l.plan("m")
+	c := l.plan("m")
 	l.wrote(c, state("m", "u", 10, c.digest))
 	v := l.summary("a")
 	require.True(t, v.isFinal())
@@ -261,7 +265,7 @@ func TestConditions(t *testing.T) {
 }
 
 // syncedAB returns a tracker in which the older config a manages n1, and config b manages n2 and n3.
-func syncedAB(t *testing.T) *tracker {
+func syncedAB(t *testing.T) testTracker {
 	t.Helper()
 	l := newTestTracker(t)
 	b := newBatch()
@@ -286,7 +290,7 @@ func withLabels(name string, keys ...string) event[*metav1.PartialObjectMetadata
 	return event[*metav1.PartialObjectMetadata]{object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}}}
 }
 
-func relabelled(l *tracker, name string, keys ...string) work {
+func relabelled(l testTracker, name string, keys ...string) work {
 	b := newBatch()
 	b.nodes[name] = withLabels(name, keys...)
 	return l.apply(b)
@@ -306,7 +310,8 @@ func TestFrozen(t *testing.T) {
 	require.Zero(t, v.status().ConfiguredNodes)
 	require.True(t, v.isFinal())
 	serve(l, l.plan("n2"), 20)
-	require.Empty(t, l.pendingWork().nodes, "a new leader does not write a frozen node config")
+	require.Empty(t, keysSince(l.tables.db.ReadTxn(), l.tables.nodeConfigs, 0, pendingNode),
+		"a new leader does not write a frozen node config")
 
 	// Simulate a restart.
 	b := newBatch()

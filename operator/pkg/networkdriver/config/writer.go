@@ -30,12 +30,9 @@ type writer struct {
 	log      *slog.Logger
 	tracker  *tracker
 	throttle *throttle
-	client   client.Writer
-	live     client.Reader // reads from the API server, bypassing the cache
+	client   client.Client // has no cache
 	events   events.EventRecorder
 	metrics  *metrics
-	// enqueue receives the work that results from a write.
-	enqueue func(work)
 }
 
 // Reconcile implements [reconcile.TypedReconciler] for a node's config. An error causes a retry.
@@ -61,14 +58,14 @@ func (w *writer) Reconcile(ctx context.Context, node string) (reconcile.Result, 
 		if c.operation == opUpdate && !c.actual.Generated() {
 			w.reportTakeover(c)
 		}
-		w.enqueue(w.tracker.wrote(c, answer))
+		w.tracker.wrote(c, answer)
 		return reconcile.Result{}, nil
 	case unavailable(err):
 		return reconcile.Result{}, fmt.Errorf("%s %s %s: %w", c.operation, v2alpha1.NodeConfigKind, node, err)
 	case isStale(c, err):
 		return reconcile.Result{}, w.reread(ctx, c, err)
 	}
-	w.enqueue(w.tracker.failed(c, err))
+	w.tracker.failed(c, err)
 	return reconcile.Result{}, fmt.Errorf("%s %s %s: %w", c.operation, v2alpha1.NodeConfigKind, node, err)
 }
 
@@ -88,7 +85,7 @@ func isStale(c change, err error) bool {
 // reread reads the node config directly, because the watch may be late or broken. The tracker then plans again.
 func (w *writer) reread(ctx context.Context, c change, cause error) error {
 	object := &nodeConfig{}
-	err := w.live.Get(ctx, client.ObjectKey{Name: c.node}, object)
+	err := w.client.Get(ctx, client.ObjectKey{Name: c.node}, object)
 	switch {
 	case apierrors.IsNotFound(err):
 		object = nil
@@ -100,7 +97,7 @@ func (w *writer) reread(ctx context.Context, c change, cause error) error {
 			return err
 		}
 	}
-	w.enqueue(w.tracker.reread(c.node, object))
+	w.tracker.reread(c.node, object)
 	return nil
 }
 
