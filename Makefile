@@ -363,6 +363,16 @@ bench-fleet: $(LAB) ## On a real API server: 100, 300 and 1,000 simulated agents
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkFleet$$' -benchtime 1x -timeout 30m ./test/fleet
 
+.PHONY: bench-peers
+bench-peers: build $(LAB) ## On this kernel and a real API server: 1, 50 and 500 pods at once, through the agent and through macvlan with whereabouts. Needs root.
+	$(LAB) build --control-plane
+	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkPeers$$' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
+
+.PHONY: bench-idle
+bench-idle: build $(LAB) ## On this kernel: the CPU time of an idle agent with 30 pods. BENCH_FLAGS="-compare PROGRAM" adds another agent. Needs root.
+	$(LAB) build --control-plane
+	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkIdle$$' -benchtime 1x ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
+
 .PHONY: bench-node
 bench-node: ## On an emulated node: time to bind vfio-pci and to attach a physical NIC and a macvlan device, beside the kernel's share.
 	$(MAKE) test-e2e AREA=kernel E2E_FLAGS='-run NONE -bench OnNode -benchtime 1x'

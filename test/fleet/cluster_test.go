@@ -32,6 +32,7 @@ import (
 const (
 	// patience is how long a benchmark waits for a condition, and tick is how often it checks.
 	patience, tick = 10 * time.Minute, 100 * time.Millisecond
+	repository     = "../.."
 	// network is the name of the only network.
 	network = "storage"
 	// agentUser is subject to API Priority and Fairness like the agents' service account.
@@ -76,9 +77,14 @@ func newClientset(tb testing.TB, config *rest.Config, qps float32, burst int) *k
 // install installs the driver with one pool on every node and one network, and waits until the operator has checked
 // that network.
 func (c *cluster) install(networkFields string) {
+	c.installWith(`{sriov: {enabled: true}}`, networkFields)
+}
+
+// installWith is [cluster.install] with the given device managers.
+func (c *cluster) installWith(managers, networkFields string) {
 	installer, err := apiextensionsclient.NewForConfig(c.adminConfig)
 	require.NoError(c.tb, err)
-	ciliumNodes, err := os.ReadFile("../../install/kubernetes/ciliumnode-crd.yaml")
+	ciliumNodes, err := os.ReadFile(repository + "/install/kubernetes/ciliumnode-crd.yaml")
 	require.NoError(c.tb, err)
 	require.NoError(c.tb, c.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", string(ciliumNodes)))
 	require.NoError(c.tb, crds.Install(c.tb.Context(), installer))
@@ -88,7 +94,7 @@ func (c *cluster) install(networkFields string) {
 	const object = `{apiVersion: cilium.io/v2alpha1, kind: %s, metadata: {name: %s}, spec: %s}`
 	require.NoError(c.tb, c.create(customAPI+"/v2alpha1/"+v2alpha1.ClusterConfigResource, fmt.Sprintf(object,
 		v2alpha1.ClusterConfigKind, "all",
-		`{spec: {deviceManagerConfigs: {sriov: {enabled: true}}, pools: [{name: pool, filter: {deviceManagers: [sr-iov]}}]}}`)))
+		`{spec: {deviceManagerConfigs: `+managers+`, pools: [{name: pool, filter: {}}]}}`)))
 	require.NoError(c.tb, c.create(customAPI+"/v2alpha1/"+v2alpha1.NetworkResource, fmt.Sprintf(object,
 		v2alpha1.NetworkKind, network, `{namespaceSelector: {}, `+networkFields+`}`)))
 	c.startOperator()
@@ -105,6 +111,12 @@ func (c *cluster) create(path, manifest string) error {
 		Do(c.tb.Context()).Error()
 }
 
+// deleteAll deletes the objects of a collection.
+func (c *cluster) deleteAll(path string) {
+	require.NoError(c.tb, c.admin.RESTClient().Delete().AbsPath(path).Param("gracePeriodSeconds", "0").
+		Do(c.tb.Context()).Error())
+}
+
 // addNode creates a Node and its CiliumNode.
 func (c *cluster) addNode(name string) error {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
@@ -118,23 +130,34 @@ func (c *cluster) addNode(name string) error {
 // startOperator builds and runs the operator, as a process of its own so that its memory can be read.
 func (c *cluster) startOperator() {
 	dir := socketDir(c.tb)
-	program := filepath.Join(dir, "cilium-operator")
-	out, err := exec.CommandContext(c.tb.Context(), "go", "build", "-o", program, "../../cmd/cilium-operator").CombinedOutput()
-	require.NoError(c.tb, err, "%s", out)
+	c.operatorPID = c.startDaemon(exec.CommandContext(c.tb.Context(), build(c.tb, repository, "./cmd/cilium-operator"),
+		"--enable-network-driver", "--k8s-kubeconfig-path="+c.plane.Kubeconfig(),
+		"--socket-path="+filepath.Join(dir, "dbg.sock"), "--shell-sock-path="+filepath.Join(dir, "shell.sock"),
+		"--network-driver-agent-selector=")) // the agents have no pods
+}
+
+// build builds a program of the module in dir, and returns its path.
+func build(tb testing.TB, dir, pkg string) string {
+	program := filepath.Join(socketDir(tb), filepath.Base(pkg))
+	command := exec.CommandContext(tb.Context(), "go", "build", "-ldflags=-s -w", "-o", program, pkg)
+	command.Dir = dir
+	out, err := command.CombinedOutput()
+	require.NoError(tb, err, "%s", out)
+	return program
+}
+
+// startDaemon runs a command that has the benchmark's context, and returns its process ID.
+func (c *cluster) startDaemon(daemon *exec.Cmd) int {
 	log := &testenv.LogBuffer{}
-	operator := exec.CommandContext(c.tb.Context(), program, "--enable-network-driver",
-		"--k8s-kubeconfig-path="+c.plane.Kubeconfig(), "--socket-path="+filepath.Join(dir, "dbg.sock"),
-		"--shell-sock-path="+filepath.Join(dir, "shell.sock"),
-		"--network-driver-agent-selector=") // the agents have no pods
-	operator.Stderr, operator.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	require.NoError(c.tb, operator.Start())
-	c.operatorPID = operator.Process.Pid
+	daemon.Stderr, daemon.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	require.NoError(c.tb, daemon.Start())
 	c.tb.Cleanup(func() {
-		_ = operator.Wait() // the end of the context has killed it
+		_ = daemon.Wait() // the end of the context has killed it
 		if c.tb.Failed() {
-			c.tb.Logf("operator:\n%s", log)
+			c.tb.Logf("%s:\n%s", daemon, log)
 		}
 	})
+	return daemon.Process.Pid
 }
 
 // socketDir returns a temporary directory whose path is short enough for unix sockets.
@@ -175,6 +198,14 @@ func (c *cluster) serverMillis(work func()) float64 {
 	before := c.stat(pid).CPUTime()
 	work()
 	return 1000 * (c.stat(pid).CPUTime() - before)
+}
+
+// cpuSeconds returns the CPU time that the processes have used so far.
+func (c *cluster) cpuSeconds(pids ...int) (sum float64) {
+	for _, pid := range pids {
+		sum += c.stat(pid).CPUTime()
+	}
+	return sum
 }
 
 // operatorMiB returns the operator's resident memory.

@@ -106,15 +106,27 @@ func (p *pod) claims() []*drapb.Claim {
 	return []*drapb.Claim{{Namespace: p.claim.Namespace, Name: p.claim.Name, Uid: string(p.claim.UID)}}
 }
 
+func (k *kubelet) prepare(ctx context.Context, p *pod) error {
+	answer, err := k.plugin.NodePrepareResources(ctx, &drapb.NodePrepareResourcesRequest{Claims: p.claims()})
+	if failure := answer.GetClaims()[string(p.claim.UID)].GetError(); failure != "" {
+		return errors.New(failure)
+	}
+	return err
+}
+
+func (k *kubelet) unprepare(ctx context.Context, p *pod) error {
+	answer, err := k.plugin.NodeUnprepareResources(ctx, &drapb.NodeUnprepareResourcesRequest{Claims: p.claims()})
+	if failure := answer.GetClaims()[string(p.claim.UID)].GetError(); failure != "" {
+		return errors.New(failure)
+	}
+	return err
+}
+
 // start prepares the claim and attaches its device.
 func (p *pod) start() error {
 	ctx, began := p.agent.node.T.Context(), time.Now()
-	answer, err := p.agent.kubelet.plugin.NodePrepareResources(ctx, &drapb.NodePrepareResourcesRequest{Claims: p.claims()})
-	if err != nil {
+	if err := p.agent.kubelet.prepare(ctx, p); err != nil {
 		return err
-	}
-	if failure := answer.Claims[string(p.claim.UID)].GetError(); failure != "" {
-		return errors.New(failure)
 	}
 	p.prepare, p.address = time.Since(began), p.agent.node.Row(p.device).Config.Joined.Addresses[0].Addr()
 	p.sandbox = p.agent.node.Host.StartSandbox(p.claim.Status.ReservedFor[0].Name, p.claim.Name)
@@ -128,11 +140,7 @@ func (p *pod) stop() error {
 	if err := p.agent.exec.Detach(ctx, p.sandbox); err != nil {
 		return err
 	}
-	answer, err := p.agent.kubelet.plugin.NodeUnprepareResources(ctx, &drapb.NodeUnprepareResourcesRequest{Claims: p.claims()})
-	if failure := answer.GetClaims()[string(p.claim.UID)].GetError(); failure != "" {
-		return errors.New(failure)
-	}
-	return err
+	return p.agent.kubelet.unprepare(ctx, p)
 }
 
 // checkUnique returns an error if two pods have the same address, or a pod has one of the other addresses.

@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package fleet
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"net/netip"
+	"path/filepath"
+	"slices"
+
+	"github.com/containerd/nri/pkg/adaptation"
+	"github.com/containerd/nri/pkg/api"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/uuid"
+	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/claimtest"
+	"github.com/cilium/networkdriver/internal/testenv"
+)
+
+var agentProgram = flag.String("agent", "", "The agent's program, from make build; the gate hook must be beside it")
+
+// realAgent is the agent's program on a node, with the parts of kubelet and of the runtime that call it.
+type realAgent struct {
+	pid     int
+	kubelet *kubelet
+	runtime *adaptation.Adaptation
+	// parent is the slice with the node's one device.
+	parent resourceapi.ResourceSliceSpec
+}
+
+// realDriver gives pods their interfaces through real agents.
+type realDriver struct {
+	*cluster
+	agents map[*realNode]*realAgent
+	pods   map[*sandbox]*realPod
+}
+
+type realPod struct {
+	pod
+	object  *corev1.Pod
+	sandbox *api.PodSandbox
+}
+
+// installRealDriver installs the driver for macvlan interfaces in the subnet, but starts no agent.
+func (c *cluster) installRealDriver(subnet netip.Prefix) *realDriver {
+	require.NotEmpty(c.tb, *agentProgram, "Run this benchmark with make, which sets -agent.")
+	c.installWith(`{macvlan: {enabled: true, parents: [{ifName: `+parentName+`, links: 64}]}}`,
+		fmt.Sprintf(`subnets: [{cidr: %s}]`, subnet))
+	return &realDriver{cluster: c, agents: map[*realNode]*realAgent{}, pods: map[*sandbox]*realPod{}}
+}
+
+// startAgent starts the program on the node, and waits until it has published the node's NIC.
+func (d *realDriver) startAgent(node *realNode, program string) *realAgent {
+	tb, ctx, dir := d.tb, d.tb.Context(), socketDir(d.tb)
+	a := &realAgent{kubelet: &kubelet{root: dir}}
+	var err error
+	a.runtime, err = adaptation.New("containerd", "v2.4.2",
+		func(ctx context.Context, synchronize adaptation.SyncCB) error {
+			_, err := synchronize(ctx, nil, nil)
+			return err
+		},
+		func(context.Context, []*api.ContainerUpdate) ([]*api.ContainerUpdate, error) { return nil, nil },
+		adaptation.WithSocketPath(filepath.Join(dir, "nri.sock")), adaptation.WithPluginPath(filepath.Join(dir, "nri")),
+		adaptation.WithPluginConfigPath(filepath.Join(dir, "nri")))
+	require.NoError(tb, err)
+	require.NoError(tb, a.runtime.Start())
+	tb.Cleanup(a.runtime.Stop)
+
+	// The agent gets the node's sysfs, and a /run of its own for the journal and the CDI specs.
+	const mounts = `mount -t sysfs sysfs /sys && mount -t tmpfs -o mode=755 tmpfs /run && mkdir "$0/plugins_registry" && exec "$@"`
+	a.pid = d.startDaemon(testenv.Command(tb, node.netns, "unshare", "--mount", "sh", "-c", mounts, dir, program,
+		"--enable-network-driver", "--node-name="+node.name, "--k8s-kubeconfig-path="+d.kubeconfig(agentUser, ""),
+		"--kubelet-root-dir="+dir, "--nri-socket-path="+filepath.Join(dir, "nri.sock"),
+		"--socket-path="+filepath.Join(dir, "dbg.sock"), "--shell-sock-path="+filepath.Join(dir, "shell.sock"),
+		"--gate-hook-path="+filepath.Join(filepath.Dir(*agentProgram), "networkdriver-hook"),
+		"--auto-create-cilium-node-resource=false"))
+	require.NoError(tb, a.kubelet.register(ctx))
+	require.EventuallyWithT(tb, func(t *assert.CollectT) {
+		list, err := d.admin.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + node.name})
+		require.NoError(t, err)
+		require.Len(t, list.Items, 1)
+		require.Len(t, list.Items[0].Spec.Devices, 1)
+		a.parent = list.Items[0].Spec
+	}, patience, tick)
+	d.agents[node] = a
+	return a
+}
+
+func (d *realDriver) name() string { return "this driver" }
+func (d *realDriver) user() string { return agentUser }
+
+func (d *realDriver) cpuSeconds() float64 {
+	sum := d.cluster.cpuSeconds(d.operatorPID)
+	for _, a := range d.agents {
+		sum += d.cluster.cpuSeconds(a.pid)
+	}
+	return sum
+}
+
+func (d *realDriver) fill(taken []netip.Addr) {
+	const path = customAPI + "/v2alpha1/" + v2alpha1.AddressResource
+	d.deleteAll(path)
+	each(d.tb, taken, 8, func(addr netip.Addr) error {
+		manifest, err := yaml.Marshal(addressObject(addr))
+		return errors.Join(err, d.create(path, string(manifest)))
+	})
+	d.awaitUsed(len(taken))
+}
+
+// schedule does the work of the claim controller and the scheduler.
+func (d *realDriver) schedule(sandboxes []*sandbox) {
+	ctx, pods := d.tb.Context(), d.admin.CoreV1().Pods(metav1.NamespaceDefault)
+	d.deleteAll("/api/v1/namespaces/default/pods")
+	d.deleteAll("/apis/resource.k8s.io/v1/namespaces/default/resourceclaims")
+	var claims []*pod
+	for _, s := range sandboxes {
+		d.pods[s] = &realPod{}
+		claims = append(claims, &d.pods[s].pod)
+	}
+	each(d.tb, sandboxes, 8, func(s *sandbox) (err error) {
+		p, name := d.pods[s], string(uuid.NewUUID())
+		if p.object, err = pods.Create(ctx, newPod(name, s.node.name), metav1.CreateOptions{}); err != nil {
+			return err
+		}
+		p.claim = d.agents[s.node].newClaim(p.object)
+		p.sandbox = &api.PodSandbox{
+			Id: name, Name: name, Namespace: p.object.Namespace, Uid: string(p.object.UID),
+			Linux: &api.LinuxPodSandbox{Namespaces: []*api.LinuxNamespace{{Type: "network", Path: s.path}}},
+		}
+		p.object.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: "net", ResourceClaimName: &name}}
+		_, err = pods.UpdateStatus(ctx, p.object, metav1.UpdateOptions{})
+		return err
+	})
+	d.createClaims(claims)
+}
+
+func newPod(name, node string) *corev1.Pod {
+	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PodSpec{
+		NodeName:       node,
+		ResourceClaims: []corev1.PodResourceClaim{{Name: "net", ResourceClaimTemplateName: new(network)}},
+		Containers: []corev1.Container{{
+			Name: "app", Image: "app", Resources: corev1.ResourceRequirements{Claims: []corev1.ResourceClaim{{Name: "net"}}},
+		}},
+	}}
+}
+
+// newClaim returns the pod's generated claim, with a share of the node's NIC.
+func (a *realAgent) newClaim(owner *corev1.Pod) *resourceapi.ResourceClaim {
+	nic := a.parent.Devices[0]
+	claim := claimtest.NewClaim(owner.Name, claimtest.With("net", nic.Name),
+		claimtest.FromClaim(fmt.Sprintf(`{"network":%q,"podIfName":%q}`, network, podIfName)))
+	claim.UID, claim.Annotations = "", map[string]string{"resource.kubernetes.io/pod-claim-name": "net"}
+	claim.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(owner, corev1.SchemeGroupVersion.WithKind("Pod"))}
+	claim.Status.ReservedFor = []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: owner.Name, UID: owner.UID}}
+	result := &claim.Status.Allocation.Devices.Results[0]
+	result.Pool, result.ShareID = a.parent.Pool.Name, new(uuid.NewUUID())
+	links := slices.Collect(maps.Keys(nic.Capacity))[0]
+	result.ConsumedCapacity = map[resourceapi.QualifiedName]resource.Quantity{links: resource.MustParse("1")}
+	return claim
+}
+
+func (d *realDriver) attach(s *sandbox) error {
+	ctx, a, p := d.tb.Context(), d.agents[s.node], d.pods[s]
+	if err := a.kubelet.prepare(ctx, &p.pod); err != nil {
+		return err
+	}
+	// Like containerd, this holds one lock for all pods of the node.
+	return a.runtime.RunPodSandbox(ctx, &api.RunPodSandboxRequest{Pod: p.sandbox})
+}
+
+// terminate marks the pods as deleted, which is why kubelet would stop them.
+func (d *realDriver) terminate(sandboxes []*sandbox) {
+	each(d.tb, sandboxes, 8, func(s *sandbox) error {
+		pod := d.pods[s].object
+		return d.admin.CoreV1().Pods(pod.Namespace).Delete(d.tb.Context(), pod.Name, metav1.DeleteOptions{})
+	})
+}
+
+func (d *realDriver) release(s *sandbox) error {
+	ctx, a, p := d.tb.Context(), d.agents[s.node], d.pods[s]
+	return errors.Join(a.runtime.StopPodSandbox(ctx, &api.StopPodSandboxRequest{Pod: p.sandbox}),
+		a.kubelet.unprepare(ctx, &p.pod),
+		a.runtime.RemovePodSandbox(ctx, &api.RemovePodSandboxRequest{Pod: p.sandbox}))
+}
+
+// awaitReleased waits for the operator's count, because agents delete Address objects in the background.
+func (d *realDriver) awaitReleased(taken int) { d.awaitUsed(taken) }

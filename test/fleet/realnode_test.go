@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package fleet
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/cilium/networkdriver/internal/osthread"
+	"github.com/cilium/networkdriver/internal/testenv"
+)
+
+// parentName is the NIC of each node, and podIfName is its macvlan interface in a pod.
+const parentName, podIfName = "lan0", "net1"
+
+// realNode is a network namespace that stands for a node.
+type realNode struct {
+	name  string
+	netns string
+}
+
+// addRealNode creates a node with one NIC, on whose loopback address the API server answers.
+func (c *cluster) addRealNode(name string) *realNode {
+	n := &realNode{name: name, netns: testenv.NetNS(c.tb)}
+	switchPort := testenv.NetNS(c.tb)
+	testenv.IP(c.tb, n.netns, "link set lo up", "link add name "+parentName+" up type veth peer name port netns "+switchPort)
+	testenv.IP(c.tb, switchPort, "link set port up")
+	require.NoError(c.tb, c.addNode(name))
+	server, err := url.Parse(c.adminConfig.Host)
+	require.NoError(c.tb, err)
+	var listener net.Listener
+	require.NoError(c.tb, n.run(func() (err error) {
+		listener, err = net.Listen("tcp", server.Host)
+		return err
+	}))
+	c.tb.Cleanup(func() { _ = listener.Close() })
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go forward(conn, server.Host)
+		}
+	}()
+	return n
+}
+
+func forward(client net.Conn, address string) {
+	defer client.Close()
+	server, err := net.Dial("tcp", address)
+	if err != nil {
+		return // the client reports the closed connection
+	}
+	go func() {
+		defer server.Close()
+		_, _ = io.Copy(server, client)
+	}()
+	_, _ = io.Copy(client, server)
+}
+
+// run calls the function in the node's network namespace. A program that the function starts runs there too.
+func (n *realNode) run(do func() error) error {
+	return osthread.Run(func() error {
+		ns, err := netns.GetFromPath(n.netns)
+		if err != nil {
+			return err
+		}
+		defer ns.Close()
+		if err := netns.Set(ns); err != nil {
+			return err
+		}
+		return do()
+	})
+}
+
+// kubeconfig writes the kubeconfig of a service account with all permissions, and returns its path.
+func (c *cluster) kubeconfig(user, namespace string) string {
+	require.NoError(c.tb, c.create("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", fmt.Sprintf(
+		`{metadata: {generateName: user-}, roleRef: {kind: ClusterRole, name: cluster-admin}, subjects: [{kind: User, name: %q}]}`,
+		user)))
+	data, err := c.plane.UserKubeconfig(user, "system:serviceaccounts")
+	require.NoError(c.tb, err)
+	config, err := clientcmd.Load(data)
+	require.NoError(c.tb, err)
+	config.Contexts[config.CurrentContext].Namespace = namespace
+	path := filepath.Join(c.tb.TempDir(), "kubeconfig")
+	require.NoError(c.tb, clientcmd.WriteToFile(*config, path))
+	return path
+}
+
+// sandbox is the network namespace of a pod. One pod after another uses it.
+type sandbox struct {
+	node  *realNode
+	path  string
+	links *netlink.Handle
+}
+
+func (c *cluster) newSandbox(node *realNode) *sandbox {
+	fd := testenv.HeldNetNS(c.tb)
+	links, err := netlink.NewHandleAt(netns.NsHandle(fd), unix.NETLINK_ROUTE)
+	require.NoError(c.tb, err)
+	c.tb.Cleanup(links.Close)
+	// Unlike a mount, this path also exists in the agents' mount namespaces.
+	return &sandbox{node: node, path: fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), links: links}
+}
+
+// awaitAddress returns the address of the pod's interface as soon as it has one.
+func (s *sandbox) awaitAddress() (netip.Addr, error) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		addresses, err := s.links.AddrList(nil, netlink.FAMILY_V4)
+		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+			return netip.Addr{}, err
+		}
+		if len(addresses) > 0 && addresses[0].Label == podIfName {
+			return netip.ParseAddr(addresses[0].IP.String())
+		}
+	}
+	return netip.Addr{}, errors.New("the pod has no address on " + podIfName)
+}
+
+// checkEmpty returns an error if the pod's interface is still in the namespace.
+func (s *sandbox) checkEmpty() error {
+	if _, err := s.links.LinkByName(podIfName); err == nil {
+		return errors.New("the pod still has " + podIfName)
+	}
+	return nil
+}
