@@ -93,6 +93,15 @@ spec:
           spec:
             description: spec describes the network.
             properties:
+              addressOwner:
+                description: |-
+                  addressOwner is Pod, the default, or VirtualMachine. With VirtualMachine, the IP addresses and the MAC address of
+                  a KubeVirt pod belong to its virtual machine and follow it in a migration, and addressReuse goes by the virtual
+                  machine's name. Other pods are not affected.
+                enum:
+                - Pod
+                - VirtualMachine
+                type: string
               addressReuse:
                 description: addressReuse controls whether a released address stays
                   reserved. By default it does not.

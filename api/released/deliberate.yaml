@@ -344,3 +344,57 @@
     'ignore_routes_with_linkdown', 'keep_addr_on_down', 'ndisc_notify', 'proxy_ndp', 'router_solicitations',
     'use_tempaddr'])" is new or changed
   reason: The rule accepts three more sysctls.
+- from: v0.4.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "self == oldSelf || has(oldSelf.reservation) || has(oldSelf.virtualMachine)" is new or changed
+  reason: The rule accepts more, for the address of a virtual machine.
+- from: v0.4.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "oldSelf.state != 'InUse' || self.node == oldSelf.node && self.claim.name == oldSelf.claim.name
+    && self.claim.uid == oldSelf.claim.uid && self.pod.uid == oldSelf.pod.uid && self.request == oldSelf.request &&
+    self.device == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan) || self.vlan ==
+    oldSelf.vlan) && has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool == oldSelf.pool) ||
+    has(oldSelf.secondUser) && !has(self.secondUser) && self.node == oldSelf.secondUser.node && self.claim.uid ==
+    oldSelf.secondUser.claim.uid && self.pod.uid == oldSelf.secondUser.pod.uid && self.device ==
+    oldSelf.secondUser.device" is new or changed
+  reason: The rule accepts more, for the address of a virtual machine.
+- from: v0.4.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "self.state == 'InUse' ? !has(self.releasedAt) : has(self.releasedAt) && (has(self.reservation)
+    || self.?virtualMachine.?reserved.orValue(false))" is new or changed
+  reason: The rule accepts more, for the address of a virtual machine.
+- from: v0.4.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(oldSelf.virtualMachine) ? !has(self.virtualMachine) : has(self.virtualMachine) &&
+    self.network == oldSelf.network && self.address == oldSelf.address && self.__namespace__ == oldSelf.__namespace__ &&
+    self.virtualMachine.name == oldSelf.virtualMachine.name && self.virtualMachine.interface ==
+    oldSelf.virtualMachine.interface && (oldSelf.state == 'Released' || self.virtualMachine == oldSelf.virtualMachine)"
+    is new or changed
+  reason: The rule applies only to fields that 0.4.0 does not have.
+- from: v0.4.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.secondUser) || has(self.virtualMachine) && self.state == 'InUse'" is new or changed
+  reason: The rule applies only to fields that 0.4.0 does not have.
+- from: v0.4.0
+  crd: ciliumnetworkdriveraddresses.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(oldSelf.secondUser) || self.state == 'InUse' && (!has(self.secondUser) || self.secondUser
+    == oldSelf.secondUser)" is new or changed
+  reason: The rule applies only to fields that 0.4.0 does not have.

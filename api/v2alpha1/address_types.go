@@ -36,6 +36,7 @@ const (
 // +kubebuilder:resource:categories={cilium},scope=Cluster,path=ciliumnetworkdriveraddresses,singular=ciliumnetworkdriveraddress,shortName=ndaddr
 // +kubebuilder:storageversion
 // +kubebuilder:selectablefield:JSONPath=`.spec.node`
+// +kubebuilder:selectablefield:JSONPath=`.spec.secondUser.node`
 // +kubebuilder:printcolumn:name="Network",type=string,JSONPath=`.spec.network`,description="Network of the address"
 // +kubebuilder:printcolumn:name="Address",type=string,JSONPath=`.spec.address`,description="The address"
 // +kubebuilder:printcolumn:name="State",type=string,JSONPath=`.spec.state`,description="InUse, or Released but reserved for the pod"
@@ -75,11 +76,14 @@ type CiliumNetworkDriverAddressList struct {
 
 // CiliumNetworkDriverAddressSpec identifies the owner of an address.
 //
-// +kubebuilder:validation:XValidation:rule="self == oldSelf || has(oldSelf.reservation)",message="an address without a reservation is immutable"
+// +kubebuilder:validation:XValidation:rule="self == oldSelf || has(oldSelf.reservation) || has(oldSelf.virtualMachine)",message="an address without a reservation is immutable"
 // +kubebuilder:validation:XValidation:rule="!has(oldSelf.reservation) || has(self.reservation) && self.reservation.claim == oldSelf.reservation.claim && self.reservation.request == oldSelf.reservation.request && self.reservation.ordinal == oldSelf.reservation.ordinal && self.network == oldSelf.network && self.address == oldSelf.address && self.__namespace__ == oldSelf.__namespace__ && self.pod.name == oldSelf.pod.name",message="the reservation of an address is immutable"
-// +kubebuilder:validation:XValidation:rule="oldSelf.state != 'InUse' || self.node == oldSelf.node && self.claim.name == oldSelf.claim.name && self.claim.uid == oldSelf.claim.uid && self.pod.uid == oldSelf.pod.uid && self.request == oldSelf.request && self.device == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan) || self.vlan == oldSelf.vlan) && has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool == oldSelf.pool)",message="an address that is InUse is its device's until it is Released"
+// +kubebuilder:validation:XValidation:rule="oldSelf.state != 'InUse' || self.node == oldSelf.node && self.claim.name == oldSelf.claim.name && self.claim.uid == oldSelf.claim.uid && self.pod.uid == oldSelf.pod.uid && self.request == oldSelf.request && self.device == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan) || self.vlan == oldSelf.vlan) && has(self.pool) == has(oldSelf.pool) && (!has(self.pool) || self.pool == oldSelf.pool) || has(oldSelf.secondUser) && !has(self.secondUser) && self.node == oldSelf.secondUser.node && self.claim.uid == oldSelf.secondUser.claim.uid && self.pod.uid == oldSelf.secondUser.pod.uid && self.device == oldSelf.secondUser.device",message="an address that is InUse is its device's until it is Released"
 // +kubebuilder:validation:XValidation:rule="oldSelf.state != 'Released' || self.state == 'InUse' || self == oldSelf",message="a Released address can only change to InUse"
-// +kubebuilder:validation:XValidation:rule="self.state == 'InUse' ? !has(self.releasedAt) : has(self.releasedAt) && has(self.reservation)",message="a Released address requires releasedAt and a reservation; an InUse address must not have releasedAt",fieldPath=".state"
+// +kubebuilder:validation:XValidation:rule="self.state == 'InUse' ? !has(self.releasedAt) : has(self.releasedAt) && (has(self.reservation) || self.?virtualMachine.?reserved.orValue(false))",message="a Released address requires releasedAt and a reservation; an InUse address must not have releasedAt",fieldPath=".state"
+// +kubebuilder:validation:XValidation:rule="!has(oldSelf.virtualMachine) ? !has(self.virtualMachine) : has(self.virtualMachine) && self.network == oldSelf.network && self.address == oldSelf.address && self.__namespace__ == oldSelf.__namespace__ && self.virtualMachine.name == oldSelf.virtualMachine.name && self.virtualMachine.interface == oldSelf.virtualMachine.interface && (oldSelf.state == 'Released' || self.virtualMachine == oldSelf.virtualMachine)",message="the virtual machine of an address is immutable"
+// +kubebuilder:validation:XValidation:rule="!has(self.secondUser) || has(self.virtualMachine) && self.state == 'InUse'",message="only a virtual machine's address that is InUse can have a second user",fieldPath=".secondUser"
+// +kubebuilder:validation:XValidation:rule="!has(oldSelf.secondUser) || self.state == 'InUse' && (!has(self.secondUser) || self.secondUser == oldSelf.secondUser)",message="the two users of an address release it one at a time"
 type CiliumNetworkDriverAddressSpec struct {
 	// network is the name of the network.
 	//
@@ -163,6 +167,17 @@ type CiliumNetworkDriverAddressSpec struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=63
 	Device string `json:"device"`
+
+	// virtualMachine is set if the address belongs to a virtual machine instead of its pod.
+	//
+	// +optional
+	VirtualMachine AddressVirtualMachine `json:"virtualMachine,omitzero"`
+
+	// secondUser is the device of that virtual machine's other pod during a migration. It becomes the first user when
+	// the first user releases the address.
+	//
+	// +optional
+	SecondUser AddressUser `json:"secondUser,omitzero"`
 }
 
 // AddressReservation identifies one of a pod's devices in a way that also holds for the next pod with the same name.
@@ -213,19 +228,27 @@ func (s CiliumNetworkDriverAddressSpec) Holder() CiliumNetworkDriverAddressSpec 
 
 // IsReserved reports whether the address stays reserved after its device is released.
 func (s *CiliumNetworkDriverAddressSpec) IsReserved() bool {
-	return s.Reservation != AddressReservation{}
+	return s.Reservation != AddressReservation{} || s.VirtualMachine.Reserved
 }
 
-// ReservedAs reports whether both addresses are reserved for the same device of the same pod name.
+// ReservedAs reports whether both addresses are reserved for the same device of the same pod name, or of the same
+// virtual machine's name.
 func (s *CiliumNetworkDriverAddressSpec) ReservedAs(other *CiliumNetworkDriverAddressSpec) bool {
-	return s.IsReserved() && s.Reservation == other.Reservation &&
-		s.Network == other.Network && s.Namespace == other.Namespace && s.Pod.Name == other.Pod.Name
+	same := s.Reservation == other.Reservation && s.Pod.Name == other.Pod.Name
+	if vm := s.VirtualMachine; vm.Reserved {
+		same = vm.Name == other.VirtualMachine.Name && vm.Interface == other.VirtualMachine.Interface
+	}
+	return same && s.IsReserved() && s.Network == other.Network && s.Namespace == other.Namespace
 }
 
 // Label returns the value of [LabelReservation] for this reservation and the given pod. The value is a hash, because
 // the names may exceed the length of a label.
 func (r AddressReservation) Label(namespace, pod string) string {
-	hash := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%s/%s/%d", namespace, pod, r.Claim, r.Request, r.Ordinal))
+	return hashLabel(fmt.Sprintf("%s/%s/%s/%s/%d", namespace, pod, r.Claim, r.Request, r.Ordinal))
+}
+
+func hashLabel(text string) string {
+	hash := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(hash[:16])
 }
 

@@ -151,6 +151,14 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	AddressReuse *NetworkAddressReuse `json:"addressReuse,omitempty"`
 
+	// addressOwner is Pod, the default, or VirtualMachine. With VirtualMachine, the IP addresses and the MAC address of
+	// a KubeVirt pod belong to its virtual machine and follow it in a migration, and addressReuse goes by the virtual
+	// machine's name. Other pods are not affected.
+	//
+	// +optional
+	// +kubebuilder:validation:Enum=Pod;VirtualMachine
+	AddressOwner string `json:"addressOwner,omitempty"`
+
 	// routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of
 	// other interfaces are not changed.
 	//

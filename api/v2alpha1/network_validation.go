@@ -47,6 +47,7 @@ var (
 	vlanProtocols = []string{VlanProtocol8021Q, VlanProtocol8021ad}
 	linkStates    = []string{LinkStateAuto, LinkStateEnable, LinkStateDisable}
 	reuseModes    = []string{AddressReuseNone, AddressReusePodName}
+	addressOwners = []string{AddressOwnerPod, AddressOwnerVirtualMachine}
 )
 
 // Validate returns an error that names every invalid field of the network and its allowed values, or nil. It also
@@ -113,6 +114,9 @@ func (v *NetworkVF) validate(path *field.Path) field.ErrorList {
 // validateAddressing validates the subnets, address reuse, routes and policy routing.
 func (s *CiliumNetworkDriverNetworkSpec) validateAddressing(path *field.Path) field.ErrorList {
 	errs := append(s.validateSubnets(path), s.validateRails(path)...)
+	if s.AddressOwner != "" && !slices.Contains(addressOwners, s.AddressOwner) {
+		errs = append(errs, field.NotSupported(path.Child("addressOwner"), s.AddressOwner, addressOwners))
+	}
 	if r := s.AddressReuse; r != nil {
 		reuse := path.Child("addressReuse")
 		if !slices.Contains(reuseModes, r.Mode) {

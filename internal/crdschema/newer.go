@@ -34,6 +34,10 @@ var newerFields = []newerField{
 	{v2alpha1.NodeConfigKind, "spec.deviceManagerConfigs.macvlan.ifaces", refuse},
 	// Leases have no host name. The operator also writes the field for a NAD that the previous release converted.
 	{v2alpha1.NetworkKind, "spec.dhcp.sendHostname", omit},
+	// Addresses belong to pods. A virtual machine's address reads as that of its first user.
+	{v2alpha1.NetworkKind, "spec.addressOwner", refuse},
+	{v2alpha1.AddressKind, "spec.virtualMachine", refuse},
+	{v2alpha1.AddressKind, "spec.secondUser", refuse},
 }
 
 // absentField is a newer field that the cluster's CRD lacks.

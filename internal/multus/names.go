@@ -13,6 +13,8 @@ const (
 	DefaultNetworkAnnotation = "v1.multus-cni.io/default-network"
 	// NetworkStatusAnnotation reports the networks that a pod has.
 	NetworkStatusAnnotation = "k8s.v1.cni.cncf.io/network-status"
+	// NetworkStatusGate is the readiness gate of a pod for which the operator writes that annotation.
+	NetworkStatusGate = "networkdriver.cilium.io/network-status"
 
 	// AttachmentLabel, with the value "true", lets [NetworksAnnotation] name a template.
 	AttachmentLabel = "networkdriver.cilium.io/network-attachment"
@@ -29,6 +31,8 @@ const (
 	AddIPsAnnotation = "networkdriver.cilium.io/add-ips"
 	// PolicyAnnotation on a NetworkAttachmentDefinition gives it a network that enforces policy in the named mode.
 	PolicyAnnotation = "networkdriver.cilium.io/policy"
+	// AddressOwnerAnnotation on a NetworkAttachmentDefinition sets the addressOwner of its network.
+	AddressOwnerAnnotation = "networkdriver.cilium.io/address-owner"
 	// BondLinksAnnotation marks the template of a bond. It lists the interface names of the members, separated by
 	// commas.
 	BondLinksAnnotation = "networkdriver.cilium.io/bond-links"

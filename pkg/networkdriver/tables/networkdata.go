@@ -14,7 +14,7 @@ import (
 // NetworkData describes the device's interface in its pod, or returns nil. For a device without an interface, it
 // returns the addresses that the pod's program has to use.
 func (a *DRAAllocation) NetworkData() *resourceapi.NetworkDeviceData {
-	if c := a.Config; c.Userspace || c.MAC != "" && a.PreparedDevice.Link().IsZero() {
+	if c := a.Config; c.Userspace || (c.MAC != "" || c.VirtualMachine() != nil) && a.PreparedDevice.Link().IsZero() {
 		info := device.InfoOf(a.PreparedDevice)
 		data := &resourceapi.NetworkDeviceData{HardwareAddress: cmp.Or(c.MAC, info.HostState().MAC, info.MAC)}
 		if n := c.InPod(); n != nil {

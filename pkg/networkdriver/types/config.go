@@ -52,6 +52,9 @@ type DeviceConfig struct {
 	// MACIsDerived is true if MAC comes from address reuse and not from a parameter. A device that refuses such an
 	// address keeps its own address. Neither field is stored in that case.
 	MACIsDerived bool `json:"-"`
+	// Silent is true if the pod itself must send nothing on the interface, because the interface's guest still runs in
+	// another pod. No parameter sets this field, and it is not stored.
+	Silent bool `json:"-"`
 	// PodMTU is the MTU of the interface in the pod, in bytes. Read it through [DeviceConfig.MTU].
 	PodMTU int `json:"mtu,omitempty"`
 	// InterfaceSysctlIPv4 and InterfaceSysctlIPv6 are sysctls of the interface in the pod, such as arp_filter. They

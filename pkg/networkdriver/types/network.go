@@ -70,6 +70,10 @@ type Network struct {
 	// Reservation identifies the device within its pod, if the network reserves addresses for the next pod with the
 	// same name. Otherwise, it is nil.
 	Reservation *v2alpha1.AddressReservation `json:"reservation,omitempty"`
+	// VirtualMachine is set if the addresses belong to the pod's virtual machine. It excludes Reservation.
+	VirtualMachine *VirtualMachine `json:"virtualMachine,omitempty"`
+	// ForVirtualMachines is true if the network's addressOwner is VirtualMachine. It is not stored.
+	ForVirtualMachines bool `json:"-"`
 	// Offer holds the candidates for the addresses. It is nil once they are allocated, or if the network has no
 	// subnets. It is not stored.
 	Offer *Offer `json:"-"`

@@ -65,7 +65,7 @@ func RecordVersionOf(cfg DeviceConfig) int {
 }
 
 func (c DeviceConfig) needsVersion9() bool {
-	return c.Joined != nil && c.Joined.DHCP != nil && c.Joined.DHCP.SendHostname
+	return c.VirtualMachine() != nil || c.Joined != nil && c.Joined.DHCP != nil && c.Joined.DHCP.SendHostname
 }
 
 func (c DeviceConfig) needsVersionLink() bool {

@@ -186,6 +186,75 @@ spec:
                 - ordinal
                 - request
                 type: object
+              secondUser:
+                description: |-
+                  secondUser is the device of that virtual machine's other pod during a migration. It becomes the first user when
+                  the first user releases the address.
+                properties:
+                  claim:
+                    description: claim is the claim that the device is prepared for.
+                    properties:
+                      name:
+                        description: name is the object's name.
+                        maxLength: 253
+                        type: string
+                      uid:
+                        description: uid is the object's UID.
+                        maxLength: 128
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    - uid
+                    type: object
+                  device:
+                    description: device is the device's name.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  node:
+                    description: node is the device's node.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  pod:
+                    description: pod is the pod that has the claim's devices.
+                    properties:
+                      name:
+                        description: name is the object's name.
+                        maxLength: 253
+                        type: string
+                      uid:
+                        description: uid is the object's UID.
+                        maxLength: 128
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    - uid
+                    type: object
+                  pool:
+                    description: pool is the configured name of the device's pool.
+                    maxLength: 63
+                    type: string
+                  request:
+                    description: request is the claim's request that the device satisfies.
+                    maxLength: 127
+                    minLength: 1
+                    type: string
+                  vlan:
+                    description: vlan is the device's VLAN. 0 means untagged.
+                    format: int32
+                    maximum: 4094
+                    minimum: 0
+                    type: integer
+                required:
+                - claim
+                - device
+                - node
+                - pod
+                - request
+                type: object
               state:
                 default: InUse
                 description: state is InUse while a device has the address, and Released
@@ -194,6 +263,37 @@ spec:
                 - InUse
                 - Released
                 type: string
+              virtualMachine:
+                description: virtualMachine is set if the address belongs to a virtual
+                  machine instead of its pod.
+                properties:
+                  interface:
+                    description: |-
+                      interface is the interface's name in the pod. For a device without one, it is the claim's name in the pod, the
+                      request and the device's index within the request.
+                    maxLength: 330
+                    minLength: 1
+                    type: string
+                  name:
+                    description: name is the name of the VirtualMachineInstance.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  reserved:
+                    description: reserved keeps the address after release, for the
+                      next VirtualMachineInstance with the same name.
+                    type: boolean
+                  uid:
+                    description: uid is the UID of the VirtualMachineInstance. Only
+                      its pods can share the address.
+                    maxLength: 128
+                    minLength: 1
+                    type: string
+                required:
+                - interface
+                - name
+                - uid
+                type: object
               vlan:
                 description: vlan is the network's VLAN when the address was allocated.
                   0 means untagged.
@@ -213,7 +313,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: an address without a reservation is immutable
-              rule: self == oldSelf || has(oldSelf.reservation)
+              rule: self == oldSelf || has(oldSelf.reservation) || has(oldSelf.virtualMachine)
             - message: the reservation of an address is immutable
               rule: '!has(oldSelf.reservation) || has(self.reservation) && self.reservation.claim
                 == oldSelf.reservation.claim && self.reservation.request == oldSelf.reservation.request
@@ -226,7 +326,10 @@ spec:
                 == oldSelf.pod.uid && self.request == oldSelf.request && self.device
                 == oldSelf.device && has(self.vlan) == has(oldSelf.vlan) && (!has(self.vlan)
                 || self.vlan == oldSelf.vlan) && has(self.pool) == has(oldSelf.pool)
-                && (!has(self.pool) || self.pool == oldSelf.pool)
+                && (!has(self.pool) || self.pool == oldSelf.pool) || has(oldSelf.secondUser)
+                && !has(self.secondUser) && self.node == oldSelf.secondUser.node &&
+                self.claim.uid == oldSelf.secondUser.claim.uid && self.pod.uid ==
+                oldSelf.secondUser.pod.uid && self.device == oldSelf.secondUser.device
             - message: a Released address can only change to InUse
               rule: oldSelf.state != 'Released' || self.state == 'InUse' || self ==
                 oldSelf
@@ -234,7 +337,22 @@ spec:
               message: a Released address requires releasedAt and a reservation; an
                 InUse address must not have releasedAt
               rule: 'self.state == ''InUse'' ? !has(self.releasedAt) : has(self.releasedAt)
-                && has(self.reservation)'
+                && (has(self.reservation) || self.?virtualMachine.?reserved.orValue(false))'
+            - message: the virtual machine of an address is immutable
+              rule: '!has(oldSelf.virtualMachine) ? !has(self.virtualMachine) : has(self.virtualMachine)
+                && self.network == oldSelf.network && self.address == oldSelf.address
+                && self.__namespace__ == oldSelf.__namespace__ && self.virtualMachine.name
+                == oldSelf.virtualMachine.name && self.virtualMachine.interface ==
+                oldSelf.virtualMachine.interface && (oldSelf.state == ''Released''
+                || self.virtualMachine == oldSelf.virtualMachine)'
+            - fieldPath: .secondUser
+              message: only a virtual machine's address that is InUse can have a second
+                user
+              rule: '!has(self.secondUser) || has(self.virtualMachine) && self.state
+                == ''InUse'''
+            - message: the two users of an address release it one at a time
+              rule: '!has(oldSelf.secondUser) || self.state == ''InUse'' && (!has(self.secondUser)
+                || self.secondUser == oldSelf.secondUser)'
         required:
         - spec
         type: object
@@ -252,6 +370,7 @@ spec:
             '':'')) == ip(self.spec.address))'
     selectableFields:
     - jsonPath: .spec.node
+    - jsonPath: .spec.secondUser.node
     served: true
     storage: true
     subresources: {}
