@@ -124,7 +124,9 @@ func (o objects) Reserved(ctx context.Context, network, reservation string) ([]v
 }
 
 func (o objects) OfNode(ctx context.Context, node string) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
-	return o.list(ctx, "of "+node, false, func(a *v2alpha1.CiliumNetworkDriverAddress) bool { return a.Spec.Node == node })
+	return o.list(ctx, "of "+node, false, func(a *v2alpha1.CiliumNetworkDriverAddress) bool {
+		return a.Spec.Node == node || a.Spec.SecondUser.Node == node
+	})
 }
 
 // list returns the matching addresses from the API server, or from its cache, which is sometimes stale.
@@ -157,6 +159,9 @@ func (o objects) Update(ctx context.Context, address *v2alpha1.CiliumNetworkDriv
 			return apierrors.NewNotFound(v2alpha1.Resource(v2alpha1.AddressResource), address.Name)
 		case present.UID != address.UID || present.ResourceVersion != address.ResourceVersion:
 			return apierrors.NewConflict(v2alpha1.Resource(v2alpha1.AddressResource), address.Name, errors.New("it was changed"))
+		case o.sim.mutant.releaseWithSource && present.Spec.SecondUser == address.Spec.FirstUser():
+			delete(o.sim.api.addresses, address.Name)
+			return nil
 		}
 		changed := address.DeepCopy()
 		changed.ResourceVersion = o.sim.name("version")
@@ -176,6 +181,23 @@ func (o objects) Delete(ctx context.Context, address *v2alpha1.CiliumNetworkDriv
 	})
 }
 
+// releaseOn releases an address of a lost node, as the operator does.
+func (o objects) releaseOn(ctx context.Context, node string, address *v2alpha1.CiliumNetworkDriverAddress) error {
+	switch spec := &address.Spec; {
+	case spec.State == v2alpha1.AddressReleased:
+		return nil
+	case spec.IsShared() && spec.Node == node:
+		*spec = spec.Without(spec.FirstUser())
+	case spec.IsShared():
+		*spec = spec.Without(spec.SecondUser)
+	case spec.IsReserved():
+		spec.State = v2alpha1.AddressReleased
+	default:
+		return o.Delete(ctx, address)
+	}
+	return o.Update(ctx, address)
+}
+
 func (a *apiServer) sortedAddresses() []*v2alpha1.CiliumNetworkDriverAddress {
 	return slices.SortedFunc(maps.Values(a.addresses), func(x, y *v2alpha1.CiliumNetworkDriverAddress) int { return cmp.Compare(x.Name, y.Name) })
 }
@@ -185,9 +207,14 @@ type use struct {
 	addr         netip.Addr
 	node, device string
 	claims       []kubetypes.UID // the pod's claims, one of which has the device
+	vm           string          // the UID of the pod's virtual machine, if any
 }
 
 func (u use) String() string { return fmt.Sprintf("%s of %s, claim %v", u.device, u.node, u.claims) }
+
+func (u use) is(user v2alpha1.AddressUser) bool {
+	return user.Node == u.node && user.Device == u.device && slices.Contains(u.claims, kubetypes.UID(user.Claim.UID))
+}
 
 // uses returns the addresses in use on all nodes.
 func (s *sim) uses() []use {
@@ -195,7 +222,7 @@ func (s *sim) uses() []use {
 	counted := map[*vf]bool{} // a bond has several members
 	add := func(node, device string, addresses []netip.Prefix, claims ...kubetypes.UID) {
 		for _, a := range addresses {
-			uses = append(uses, use{a.Addr(), node, device, claims})
+			uses = append(uses, use{addr: a.Addr(), node: node, device: device, claims: claims})
 		}
 	}
 	for _, v := range s.kernel.vfs {
@@ -212,18 +239,23 @@ func (s *sim) uses() []use {
 	}
 	for _, n := range s.others {
 		for _, link := range sortedRows(n.links) {
+			first := len(uses)
 			add(n.name, link.DeviceName, link.Config.Joined.Addresses, link.ClaimUID)
+			for i := first; i < len(uses) && link.Config.VirtualMachine() != nil; i++ {
+				uses[i].vm = link.Config.VirtualMachine().UID
+			}
 		}
 	}
 	return uses
 }
 
-// checkAddresses checks that no two devices can use the same address, and that each user matches the Address object.
+// checkAddresses checks that only the devices of one virtual machine can use the same address, and that each user
+// matches the Address object.
 func (s *sim) checkAddresses() {
 	first := map[netip.Addr]use{}
 	for _, u := range s.uses() {
 		other, taken := first[u.addr]
-		if taken {
+		if taken && (u.vm == "" || u.vm != other.vm) {
 			s.fail("address %s is used by both %s and %s", u.addr, other, u)
 		}
 		first[u.addr] = u
@@ -231,7 +263,7 @@ func (s *sim) checkAddresses() {
 		switch {
 		case object == nil:
 			s.fail("address %s of %s has no Address object", u.addr, u)
-		case object.Spec.Node != u.node || object.Spec.Device != u.device || !slices.Contains(u.claims, kubetypes.UID(object.Spec.Claim.UID)):
+		case !slices.ContainsFunc(object.Spec.Users(), u.is):
 			s.fail("address %s of %s belongs to %s of %s, claim %s, in the API server", u.addr, u, object.Spec.Device, object.Spec.Node, object.Spec.Claim.UID)
 		}
 	}
@@ -242,6 +274,9 @@ func (s *sim) addressViolations(allocated map[string]*claim) []string {
 	var violations []string
 	say := func(format string, args ...any) { violations = append(violations, fmt.Sprintf(format, args...)) }
 	for _, a := range s.api.sortedAddresses() {
+		if a.Spec.State == v2alpha1.AddressReleased {
+			continue
+		}
 		if c := allocated[a.Spec.Device]; a.Spec.Node != nodeName || c == nil || string(c.uid) != a.Spec.Claim.UID {
 			say("address %s still belongs to %s of %s, claim %s", a.Name, a.Spec.Device, a.Spec.Node, a.Spec.Claim.UID)
 		}

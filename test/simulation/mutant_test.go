@@ -50,6 +50,8 @@ type mutant struct {
 	// link returns to the host. noteLate: the journal records an address after the API server does. keepAll: the agent
 	// does not look for leaked addresses.
 	takeTaken, returnFirst, noteLate, keepAll bool
+	// releaseWithSource: the source of a migration releases the address that its target shares.
+	releaseWithSource bool
 	// forgetOwn: the journal lacks the addresses of a physical NIC. forgetShareID: the journal lacks the ID of a share.
 	// endedIsFree: nothing is released for a deleted link. trustPlugin: a NIC stays as its CNI plugin left it.
 	forgetOwn, forgetShareID, endedIsFree, trustPlugin bool

@@ -131,7 +131,7 @@ func (n *otherNode) orphan() {
 	for !n.off.IsZero() {
 		addresses, err := server.OfNode(ctx, n.name)
 		for i := range addresses {
-			err = cmp.Or(err, server.Delete(ctx, &addresses[i]))
+			err = cmp.Or(err, server.releaseOn(ctx, n.name, &addresses[i]))
 		}
 		if err == nil {
 			return
@@ -149,6 +149,7 @@ func (n *otherNode) serve(p *process, keeper *ipam.Keeper, device string) {
 		s.do(&call{process: p, key: "look at " + device, poll: true, takes: soon, effect: func() {
 			pod, entry := n.pods[device], n.journal[device]
 			switch {
+			case s.machines != nil:
 			case pod == nil && !s.faults.quiet && s.chance(0.5):
 				pod = n.newPod(device)
 			case pod != nil && (s.faults.quiet || s.chance(0.2)):

@@ -52,7 +52,9 @@ type sim struct {
 	dir             string   // of the node's files
 	bootID          string
 	others          []*otherNode
-	dhcp            dhcpServer
+	// machines are virtual machines. If there are any, they are the only pods of the other nodes.
+	machines []*machine
+	dhcp     dhcpServer
 	// killAfter, if not empty, kills the agent after the effect of the first call whose name contains it.
 	killAfter string
 	names     int

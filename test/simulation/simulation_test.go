@@ -67,14 +67,7 @@ func TestSimulation(t *testing.T) {
 		r.report(t)
 		return
 	}
-	wanted := defaultSteps
-	if steps := os.Getenv(stepsEnv); steps != "" {
-		n, err := strconv.Atoi(steps)
-		if err != nil {
-			t.Fatalf("%s: %v", stepsEnv, err)
-		}
-		wanted = n
-	}
+	wanted := wantedSteps(t)
 	steps, seeds, slowest := 0, 0, time.Duration(0)
 	for seed := uint64(1); steps < wanted && !t.Failed(); seed++ {
 		r := simulate(t, seed, mutant{})
@@ -82,6 +75,18 @@ func TestSimulation(t *testing.T) {
 		steps, seeds, slowest = steps+r.steps, seeds+1, max(slowest, r.recovery)
 	}
 	t.Logf("%d steps of %d seeds; the longest recovery after the injected failures took %s", steps, seeds, slowest)
+}
+
+func wantedSteps(t *testing.T) int {
+	steps := os.Getenv(stepsEnv)
+	if steps == "" {
+		return defaultSteps
+	}
+	n, err := strconv.Atoi(steps)
+	if err != nil {
+		t.Fatalf("%s: %v", stepsEnv, err)
+	}
+	return n
 }
 
 // report fails the test if the seed failed.

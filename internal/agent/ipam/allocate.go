@@ -68,14 +68,19 @@ type allocation struct {
 	blocks map[string][]v2alpha1.CiliumNetworkDriverAddress
 }
 
-// allocateAll allocates one address of each IP family. It prefers an address that is reserved for the pod.
+// allocateAll allocates one address of each IP family. It prefers an address that the pod's virtual machine has, or that
+// is reserved for the pod.
 func (a *allocation) allocateAll(ctx context.Context) (*tables.DRAAllocation, error) {
 	reserved, err := a.listReserved(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, ipv4 := range []bool{true, false} {
-		if ok, err := a.allocateReserved(ctx, reserved, ipv4); err != nil {
+		ok, err := a.allocateShared(ctx, reserved, ipv4)
+		if !ok && err == nil {
+			ok, err = a.allocateReserved(ctx, reserved, ipv4)
+		}
+		if err != nil {
 			return nil, err
 		} else if ok {
 			continue
@@ -117,9 +122,9 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 		return errFull
 	}
 	seed := fmt.Sprintf("%s/%s/%s/%s", a.row.ClaimUID, a.row.Request, a.row.DeviceName, subnet.Prefix)
-	if a.network.Reservation != nil {
+	if owner := ownerLabel(a.row); owner != "" {
 		// Two nodes that allocate for the same pod at the same time pick the same address, so one of them has to wait.
-		seed = fmt.Sprintf("%s/%s", a.network.Reservation.Label(a.row.ClaimNamespace, a.row.PodName), subnet.Prefix)
+		seed = fmt.Sprintf("%s/%s", owner, subnet.Prefix)
 	}
 	seen, taken := map[netip.Prefix]bool{}, map[netip.Addr]bool{}
 	if ok, err := a.probe(ctx, subnet, seed, taken); ok || err != nil {
@@ -157,7 +162,7 @@ func (a *allocation) allocateInSubnet(ctx context.Context, subnet types.Subnet) 
 func (a *allocation) allocateInBlock(ctx context.Context, subnet types.Subnet, block netip.Prefix, seed string, taken map[netip.Addr]bool) (bool, error) {
 	// A stale list costs at most one more attempt. Only a reservation needs a fresh list, because the pod must wait for
 	// its reserved address and not get another one.
-	fresh := a.network.Reservation != nil
+	fresh := ownerLabel(a.row) != ""
 	objects, err := a.objects.InBlock(ctx, a.row.Config.Network, v2alpha1.AddressBlock(block.Addr()), fresh)
 	if err != nil {
 		return false, fmt.Errorf("list the addresses in %s: %w", block, err)
@@ -209,6 +214,8 @@ func (a *allocation) reallocate(ctx context.Context, subnet types.Subnet, addr n
 	switch {
 	case !subnet.Addresses.Contains(addr) || object.DeletionTimestamp != nil:
 		return false, nil
+	case sameInstance(object, want): // deleting the object would take the address from the other pod
+		return true, a.share(ctx, subnet, addr, object)
 	case !sameHolder(object, want) && object.Spec.ReservedAs(&want.Spec):
 		return false, heldError(object)
 	case !sameHolder(object, want):

@@ -53,7 +53,7 @@ func TestAllocate(t *testing.T) {
 	}, joined.Routes, "a next hop in another subnet than the device's is left out")
 	require.Len(t, objects.calls, 2, "one write for each family: %v", objects.calls)
 	require.NotNil(t, row.Config.Joined.Offer, "a row is immutable")
-	require.True(t, n.inUse(n.object(taken, joined.Addresses[0].Addr()), joined.Addresses[0].Addr()), "the journal is written before the API server")
+	require.True(t, n.inUse(n.object(taken, joined.Addresses[0].Addr()).Spec.FirstUser(), "storage", joined.Addresses[0].Addr()), "the journal is written before the API server")
 	require.NoError(t, n.CheckOwnership(t.Context(), taken))
 	require.Error(t, newNode(objects, "node2").CheckOwnership(t.Context(), taken))
 

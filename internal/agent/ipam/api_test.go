@@ -83,7 +83,7 @@ func TestAPIReuse(t *testing.T) {
 	stale, err := objects.Get(t.Context(), v2alpha1.AddressName("storage", third.Config.Joined.Addresses[0].Addr()))
 	require.NoError(t, err)
 	one.release(t, third)
-	require.True(t, apierrors.IsConflict(one.releaseObject(t.Context(), stale)))
+	require.True(t, apierrors.IsConflict(one.releaseObject(t.Context(), stale, stale.Spec.FirstUser())))
 	fourth, err := two.Allocate(t.Context(), podRow("db-0", "fourth", subnets...), two.save)
 	require.NoError(t, err)
 	one.Release(t.Context(), third)
@@ -110,4 +110,6 @@ func TestAPIReuse(t *testing.T) {
 	one.Release(t.Context(), plain)
 	_, err = objects.Get(t.Context(), v2alpha1.AddressName("storage", plain.Config.Joined.Addresses[0].Addr()))
 	require.True(t, apierrors.IsNotFound(err), "%v", err)
+
+	t.Run("migrations", func(t *testing.T) { testMigrations(t, objects) })
 }

@@ -124,7 +124,7 @@ func (b *BackgroundKeeper) releaseCreated(ctx context.Context, row *tables.DRAAl
 	for _, a := range row.Config.Joined.Addresses {
 		want := b.object(row, a.Addr())
 		object := b.created.take(want.Name)
-		if object == nil || !sameHolder(object, want) || b.releaseObject(ctx, object) != nil {
+		if object == nil || !sameHolder(object, want) || b.releaseObject(ctx, object, want.Spec.FirstUser()) != nil {
 			return false
 		}
 		crashpoint.Here(crashpoint.AddressReturned)

@@ -6,6 +6,8 @@ package ipam
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -23,6 +25,8 @@ import (
 // getQPS and getBurst limit the reads of addresses by name. A search in a network that is 90% full takes ten reads, so
 // these reads must not use up the rate limit of the other claims' requests.
 const getQPS, getBurst = 200, 400
+
+const secondNodeField = "spec.secondUser.node"
 
 // Client reads networks, and reads and writes addresses.
 type Client struct {
@@ -127,13 +131,20 @@ func (c *Client) Reserved(ctx context.Context, network, reservation string) ([]v
 	return c.list(ctx, metav1.ListOptions{LabelSelector: selector})
 }
 
-// OfNode implements [Objects].
+// OfNode implements [Objects]. A second user can become the first at any time, so the second users are listed first.
 func (c *Client) OfNode(ctx context.Context, node string) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
-	list, err := c.list(ctx, metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector("spec.node", node).String()})
-	if apierrors.IsNotFound(err) {
-		return nil, nil // the CRD is not installed, so there are no addresses
+	byName := map[string]v2alpha1.CiliumNetworkDriverAddress{}
+	for _, field := range []string{secondNodeField, "spec.node"} {
+		list, err := c.list(ctx, metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(field, node).String()})
+		// Without the CRD there are no addresses, and the CRD of release 0.4.0 has no second users.
+		if err != nil && !apierrors.IsNotFound(err) && !(field == secondNodeField && apierrors.IsBadRequest(err)) {
+			return nil, err
+		}
+		for _, address := range list {
+			byName[address.Name] = address
+		}
 	}
-	return list, err
+	return slices.Collect(maps.Values(byName)), nil
 }
 
 func (c *Client) list(ctx context.Context, options metav1.ListOptions) ([]v2alpha1.CiliumNetworkDriverAddress, error) {

@@ -70,10 +70,13 @@ func overlapError(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDrive
 // heldError reports that the pod's reserved address is still in use. A reservation is limited to one namespace, so the
 // holder is the requester's own tenant.
 func heldError(object *v2alpha1.CiliumNetworkDriverAddress) error {
-	spec := &object.Spec
-	return fmt.Errorf("address %s is reserved for the pod and %w: claim %s/%s still uses it on node %s; if that node is "+
-		"permanently gone, delete the Node or taint it with node.kubernetes.io/out-of-service",
-		spec.Address, errHeld, spec.Namespace, spec.Claim.Name, spec.Node)
+	spec, too := &object.Spec, ""
+	if spec.IsShared() {
+		too = fmt.Sprintf(", and so does claim %s on node %s", spec.SecondUser.Claim.Name, spec.SecondUser.Node)
+	}
+	return fmt.Errorf("address %s is reserved for the pod and %w: claim %s/%s still uses it on node %s%s; if that node "+
+		"is permanently gone, delete the Node or taint it with node.kubernetes.io/out-of-service",
+		spec.Address, errHeld, spec.Namespace, spec.Claim.Name, spec.Node, too)
 }
 
 // logHolder logs who has the address if err is a holderError.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,7 +45,7 @@ type Objects interface {
 	InBlock(ctx context.Context, network, block string, fresh bool) ([]v2alpha1.CiliumNetworkDriverAddress, error)
 	// Reserved lists the addresses of a network that have the given reservation label.
 	Reserved(ctx context.Context, network, reservation string) ([]v2alpha1.CiliumNetworkDriverAddress, error)
-	// OfNode lists the node's addresses, including released ones.
+	// OfNode lists the node's addresses, including released ones and those of which it has the second user.
 	OfNode(ctx context.Context, node string) ([]v2alpha1.CiliumNetworkDriverAddress, error)
 	// Update updates the object if its UID and resource version still match. Otherwise the error satisfies
 	// [apierrors.IsConflict] or [apierrors.IsNotFound].
@@ -131,7 +132,12 @@ func (k *Keeper) object(row *tables.DRAAllocation, addr netip.Addr) *v2alpha1.Ci
 	}
 	if row.Config.Joined.Reservation != nil {
 		object.Spec.Reservation = *row.Config.Joined.Reservation
-		object.Labels[v2alpha1.LabelReservation] = object.Spec.Reservation.Label(row.ClaimNamespace, row.PodName)
+	}
+	if vm := row.Config.VirtualMachine(); vm != nil {
+		object.Spec.VirtualMachine = vm.AddressVirtualMachine
+	}
+	if owner := ownerLabel(row); owner != "" {
+		object.Labels[v2alpha1.LabelReservation] = owner
 	}
 	return object
 }
@@ -155,5 +161,8 @@ func (k *Keeper) CheckOwnership(ctx context.Context, row *tables.DRAAllocation) 
 
 // sameHolder reports whether the object present is in use by the same holder that the object other names.
 func sameHolder(present, other *v2alpha1.CiliumNetworkDriverAddress) bool {
+	if sameInstance(present, other) {
+		return slices.Contains(present.Spec.Users(), other.Spec.FirstUser())
+	}
 	return present.Spec.State != v2alpha1.AddressReleased && present.Spec.Holder() == other.Spec.Holder()
 }

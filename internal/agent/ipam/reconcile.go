@@ -26,7 +26,9 @@ func (k *Keeper) prune(objects []v2alpha1.CiliumNetworkDriverAddress) {
 	defer k.mu.Unlock()
 	maps.DeleteFunc(k.pendingRelease, func(d claimDevice, _ bool) bool {
 		return !slices.ContainsFunc(objects, func(o v2alpha1.CiliumNetworkDriverAddress) bool {
-			return o.Spec.State != v2alpha1.AddressReleased && o.Spec.Claim.UID == string(d.claim) && o.Spec.Device == d.device
+			return slices.ContainsFunc(k.ownUsers(&o), func(u v2alpha1.AddressUser) bool {
+				return u.Claim.UID == string(d.claim) && u.Device == d.device
+			})
 		})
 	})
 }
@@ -131,20 +133,32 @@ func (k *Keeper) restoreObject(ctx context.Context, row *tables.DRAAllocation, o
 		return fmt.Errorf("allocate address %s of network %s again: %w", object.Spec.Address, object.Spec.Network, err)
 	}
 	present, err := k.objects.Get(ctx, object.Name)
-	if err == nil && present.Spec.Holder() == object.Spec && present.Spec.State == v2alpha1.AddressReleased {
-		object.UID, object.ResourceVersion = present.UID, present.ResourceVersion
-		k.setPendingRelease(row, true)
-		if err := k.objects.Update(ctx, object); err != nil {
-			return fmt.Errorf("allocate address %s of network %s again: %w", object.Spec.Address, object.Spec.Network, err)
-		}
-		log.Warn("Address was released externally while a device uses it; allocated it again")
+	if err != nil || sameHolder(present, object) {
 		return nil
 	}
-	if err == nil && !sameHolder(present, object) {
+	next := present.DeepCopy()
+	switch released := present.Spec.State == v2alpha1.AddressReleased; {
+	case released && (present.Spec.Holder() == object.Spec ||
+		object.Spec.VirtualMachine.Reserved && present.Spec.ReservedAs(&object.Spec)):
+		next.Spec = object.Spec
+	case sameInstance(present, object) && !present.Spec.IsShared():
+		next.Spec.SecondUser = object.Spec.FirstUser()
+	default:
 		log.Error("Address was released externally and now two devices use it; delete one of the pods",
 			"otherNode", present.Spec.Node, "otherPod", present.Spec.Namespace+"/"+present.Spec.Pod.Name)
+		return nil
 	}
+	k.setPendingRelease(row, true)
+	if err := k.objects.Update(ctx, next); err != nil {
+		return fmt.Errorf("allocate address %s of network %s again: %w", object.Spec.Address, object.Spec.Network, err)
+	}
+	log.Warn("Address was released externally while a device uses it; allocated it again")
 	return nil
+}
+
+// ownUsers returns the users of an address that are on this node.
+func (k *Keeper) ownUsers(object *v2alpha1.CiliumNetworkDriverAddress) []v2alpha1.AddressUser {
+	return slices.DeleteFunc(object.Spec.Users(), func(u v2alpha1.AddressUser) bool { return u.Node != k.node })
 }
 
 func (k *Keeper) releaseUnused(ctx context.Context, object *v2alpha1.CiliumNetworkDriverAddress) error {
@@ -152,14 +166,16 @@ func (k *Keeper) releaseUnused(ctx context.Context, object *v2alpha1.CiliumNetwo
 	if err != nil {
 		return err
 	}
-	if object.Spec.State == v2alpha1.AddressReleased || k.mayBeUsed(object, addr) {
-		return nil
+	for _, user := range k.ownUsers(object) {
+		if k.mayBeUsed(user, object.Spec.Network, addr) {
+			continue
+		}
+		// If the address is allocated in the meantime, its object changes, and this request does not match it.
+		if err := k.releaseObject(ctx, object, user); err != nil {
+			return err
+		}
+		k.log.Info("Released an address that no device uses", "network", object.Spec.Network,
+			"address", object.Spec.Address, "claim", object.Spec.Namespace+"/"+user.Claim.Name)
 	}
-	// If the address is allocated in the meantime, it gets a new object, which this request does not match.
-	if err := k.releaseObject(ctx, object); err != nil {
-		return err
-	}
-	k.log.Info("Released an address that no device uses", "network", object.Spec.Network, "address", object.Spec.Address,
-		"claim", object.Spec.Namespace+"/"+object.Spec.Claim.Name)
 	return nil
 }

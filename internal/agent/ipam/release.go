@@ -39,10 +39,10 @@ func (k *Keeper) ReleaseRetained(claim kubetypes.UID) {
 	}
 }
 
-// isRetained reports whether the object's address is retained. That ends when the device is set up for another claim,
+// isRetained reports whether the user's address is retained. That ends when the device is set up for another claim,
 // because the device must then have returned to the host network namespace.
-func (k *Keeper) isRetained(object *v2alpha1.CiliumNetworkDriverAddress) bool {
-	d := claimDevice{kubetypes.UID(object.Spec.Claim.UID), object.Spec.Device}
+func (k *Keeper) isRetained(user v2alpha1.AddressUser) bool {
+	d := claimDevice{kubetypes.UID(user.Claim.UID), user.Device}
 	k.mu.Lock()
 	retained := k.retained[d]
 	k.mu.Unlock()
@@ -51,21 +51,20 @@ func (k *Keeper) isRetained(object *v2alpha1.CiliumNetworkDriverAddress) bool {
 	})
 }
 
-// inUse reports whether the object's device has the address or is about to allocate it. A journal entry of another
+// inUse reports whether the user's device has the address or is about to allocate it. A journal entry of another
 // claim or pod with the same address does not count, because that attempt found the address taken.
-func (k *Keeper) inUse(object *v2alpha1.CiliumNetworkDriverAddress, addr netip.Addr) bool {
-	of := &object.Spec
+func (k *Keeper) inUse(of v2alpha1.AddressUser, network string, addr netip.Addr) bool {
 	return slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
-		return row.Config.Network == of.Network && string(row.ClaimUID) == of.Claim.UID && string(row.PodUID) == of.Pod.UID && row.DeviceName == of.Device &&
+		return row.Config.Network == network && string(row.ClaimUID) == of.Claim.UID && string(row.PodUID) == of.Pod.UID && row.DeviceName == of.Device &&
 			row.Config.Joined != nil && slices.ContainsFunc(row.Config.Joined.Addresses, func(a netip.Prefix) bool { return a.Addr() == addr })
 	})
 }
 
 // mayBeUsed reports whether a device of this node may send from the address: the device has it, the address is
 // retained, or the device's journal entry is unreadable.
-func (k *Keeper) mayBeUsed(object *v2alpha1.CiliumNetworkDriverAddress, addr netip.Addr) bool {
-	return k.isRetained(object) || k.inUse(object, addr) || slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
-		return row.ClaimUID == "" && row.DeviceName == object.Spec.Device
+func (k *Keeper) mayBeUsed(user v2alpha1.AddressUser, network string, addr netip.Addr) bool {
+	return k.isRetained(user) || k.inUse(user, network, addr) || slices.ContainsFunc(k.held(), func(row *tables.DRAAllocation) bool {
+		return row.ClaimUID == "" && row.DeviceName == user.Device
 	})
 }
 
@@ -84,7 +83,7 @@ func (k *Keeper) Release(ctx context.Context, row *tables.DRAAllocation) {
 			continue
 		}
 		if err == nil {
-			err = k.releaseObject(ctx, present)
+			err = k.releaseObject(ctx, present, want.Spec.FirstUser())
 			crashpoint.Here(crashpoint.AddressReturned)
 		}
 		if err == nil {
@@ -113,9 +112,14 @@ func (k *Keeper) hasPendingRelease() bool {
 	return len(k.pendingRelease) > 0
 }
 
-// releaseObject releases an address that no device has. A reserved address keeps its object, in state Released. Any
-// other object is deleted. It returns an error if the object has changed since it was read.
-func (k *Keeper) releaseObject(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress) error {
+// releaseObject releases an address that its user no longer has. A shared address stays with the other user. A reserved
+// address keeps its object, in state Released. Any other object is deleted. It returns an error if the object has
+// changed since it was read.
+func (k *Keeper) releaseObject(ctx context.Context, present *v2alpha1.CiliumNetworkDriverAddress,
+	user v2alpha1.AddressUser) error {
+	if present.Spec.IsShared() {
+		return k.leave(ctx, present, user)
+	}
 	if !present.Spec.IsReserved() {
 		return k.objects.Delete(ctx, present)
 	}

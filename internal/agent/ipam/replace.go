@@ -100,7 +100,11 @@ func (k *Keeper) discard(ctx context.Context, row *tables.DRAAllocation, addr ne
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	present, err := k.objects.Get(ctx, v2alpha1.AddressName(row.Config.Network, addr))
-	if err == nil && sameHolder(present, k.object(row, addr)) {
+	switch want := k.object(row, addr); {
+	case err != nil || !sameHolder(present, want):
+	case present.Spec.IsShared():
+		err = k.leave(ctx, present, want.Spec.FirstUser())
+	default:
 		err = k.objects.Delete(ctx, present)
 	}
 	if err != nil {

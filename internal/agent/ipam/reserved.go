@@ -12,15 +12,28 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// listReserved returns the addresses that are reserved for the device, if the network reserves addresses.
+// ownerLabel returns the label by which the device's next pod finds the device's addresses, or "" if no pod will.
+func ownerLabel(row *tables.DRAAllocation) string {
+	switch n := row.Config.Joined; {
+	case n.VirtualMachine != nil:
+		return n.VirtualMachine.Label(row.ClaimNamespace)
+	case n.Reservation != nil:
+		return n.Reservation.Label(row.ClaimNamespace, row.PodName)
+	}
+	return ""
+}
+
+// listReserved returns the addresses that are reserved for the device, or that its virtual machine has.
 func (a *allocation) listReserved(ctx context.Context) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
-	if a.network.Reservation == nil {
+	owner := ownerLabel(a.row)
+	if owner == "" {
 		return nil, nil
 	}
-	reserved, err := a.objects.Reserved(ctx, a.row.Config.Network, a.network.Reservation.Label(a.row.ClaimNamespace, a.row.PodName))
+	reserved, err := a.objects.Reserved(ctx, a.row.Config.Network, owner)
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses that are reserved for the pod: %w", err)
 	}
@@ -44,9 +57,10 @@ func (a *allocation) allocateReserved(ctx context.Context, reserved []v2alpha1.C
 		s := slices.IndexFunc(a.network.Offer.Subnets, func(s types.Subnet) bool { return s.Addresses.Contains(addr) })
 		want := a.object(a.row, addr)
 		switch {
-		case s < 0 || !reserved[i].Spec.ReservedAs(&want.Spec):
+		case s < 0:
 		case sameHolder(&reserved[i], want):
 			return a.reallocate(ctx, a.network.Offer.Subnets[s], addr, &reserved[i])
+		case !reserved[i].Spec.ReservedAs(&want.Spec):
 		case reserved[i].Spec.State == v2alpha1.AddressReleased:
 			return true, a.takeOver(ctx, a.network.Offer.Subnets[s], addr, &reserved[i])
 		default:

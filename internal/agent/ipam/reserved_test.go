@@ -71,7 +71,7 @@ func TestReuse(t *testing.T) {
 	objects.answer = func(call string, done bool) error {
 		if name, ok := strings.CutPrefix(call, "update "); ok && !done {
 			addr := netip.MustParseAddr(objects.objects[name].Spec.Address)
-			require.True(t, two.inUse(two.object(second, addr), addr), "the journal is written before the API server")
+			require.True(t, two.inUse(two.object(second, addr).Spec.FirstUser(), "storage", addr), "the journal is written before the API server")
 		}
 		return nil
 	}
@@ -300,14 +300,14 @@ func TestReuseDuringRelease(t *testing.T) {
 	first := objects.objects["storage.192.0.2.7"]
 	_, err = n.Allocate(t.Context(), row, n.save)
 	require.NoError(t, err)
-	require.Error(t, n.releaseObject(t.Context(), &first))
+	require.Error(t, n.releaseObject(t.Context(), &first, first.Spec.FirstUser()))
 	require.Equal(t, v2alpha1.AddressInUse, objects.objects["storage.192.0.2.7"].Spec.State)
 
 	var successor *tables.DRAAllocation
 	_, err = n.Allocate(t.Context(), row, func(row *tables.DRAAllocation) error {
 		if successor == nil {
 			now := objects.objects["storage.192.0.2.7"]
-			require.NoError(t, n.releaseObject(t.Context(), &now))
+			require.NoError(t, n.releaseObject(t.Context(), &now, now.Spec.FirstUser()))
 			successor, err = other.Allocate(t.Context(), podRow("db-0", "second", subnet(t, "192.0.2.7/32", "")), other.save)
 			require.NoError(t, err)
 		}

@@ -87,6 +87,7 @@ func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 	}
 	n.DHCP = spec.DHCP
 	n.Policy = spec.Policy
+	n.ForVirtualMachines = spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
 	if spec.DuplicateAddressDetection != v2alpha1.DetectionReport {
 		n.Detection = spec.DuplicateAddressDetection
 	}

@@ -126,6 +126,11 @@ func TestAPIServices(t *testing.T) {
 	setReady(db1, corev1.ConditionFalse)
 	requireEndpoints(v4+"true", v6+"true", "db-1 [10.77.1.2]:4420 false")
 
+	t.Log("The address of a migrating virtual machine stays ready, although its source pod is not.")
+	target := addPod("default", "db-1-target", "db", device("storage", "10.77.1.2/24"))
+	requireEndpoints(v4+"true", v6+"true", "db-1 [10.77.1.2]:4420 false", "db-1-target [10.77.1.2]:4420 true")
+	require.NoError(t, c.Delete(ctx, target, client.GracePeriodSeconds(0)))
+
 	t.Log("A pod leaves the Service with its label, and deleted slices come back.")
 	db1.Labels["app"] = "retired"
 	require.NoError(t, c.Update(ctx, db1))

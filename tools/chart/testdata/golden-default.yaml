@@ -983,11 +983,26 @@ spec:
     expression: request.userInfo.extra[?'authentication.kubernetes.io/node-name'][0].orValue('')
   - name: present
     expression: 'request.operation == "DELETE" ? oldObject : object'
+  # The nodes that use an address before and after the request. A virtual machine's address has two during a migration.
+  - name: before
+    expression: >-
+      oldObject == null || oldObject.spec.?state.orValue('') == 'Released' ? [] :
+      [oldObject.spec.node] + (has(oldObject.spec.secondUser) ? [oldObject.spec.secondUser.node] : [])
+  - name: after
+    expression: >-
+      object == null ? [] : [object.spec.node] + (has(object.spec.secondUser) ? [object.spec.secondUser.node] : [])
+  - name: others
+    expression: variables.before.filter(n, n != variables.node)
   validations:
   - expression: variables.node != ''
     message: the network driver's agent has to use a token that is bound to its node
-  # An update may move an address from another node to this one. The CRD allows that only for a Released address.
-  - expression: variables.node == '' || variables.present.spec.node == variables.node
+  # An agent may take over a Released address, and add or remove its own node. The CRD keeps the other user unchanged.
+  - expression: >-
+      variables.node == '' || variables.after.filter(n, n != variables.node) == variables.others &&
+      (variables.node in variables.before + variables.after || variables.present.spec.node == variables.node) &&
+      (variables.others.size() == 0 || object.metadata.?labels == oldObject.metadata.?labels &&
+      object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences &&
+      object.metadata.?finalizers == oldObject.metadata.?finalizers)
     messageExpression: '"spec.node: the agent of node " + variables.node + " may not write " + (request.kind.kind.endsWith("Address") ? "an address" : "the prefixes") + " of node " + variables.present.spec.node'
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -44,6 +44,8 @@ type address struct {
 	// the address is in use.
 	reserved bool
 	released time.Time
+	// shared is the whole spec while two pods of a virtual machine use the address, and otherwise nil.
+	shared *v2alpha1.CiliumNetworkDriverAddressSpec
 }
 
 // summary summarizes an object. It interns the strings that many addresses share.
@@ -54,6 +56,9 @@ func summary(o *v2alpha1.CiliumNetworkDriverAddress) *address {
 	a := &address{
 		name: o.Name, uid: o.UID, version: o.ResourceVersion, addr: addr, network: common(spec.Network), pool: common(spec.Pool), node: common(spec.Node),
 		vlan: spec.Vlan, namespace: common(spec.Namespace), pod: spec.Pod.Name, claim: spec.Claim.Name, claimUID: common(spec.Claim.UID), reserved: spec.IsReserved(),
+	}
+	if spec.IsShared() {
+		a.shared = new(*spec)
 	}
 	if spec.State == v2alpha1.AddressReleased {
 		// The node's clock may be ahead of the operator's.
@@ -67,6 +72,14 @@ func summary(o *v2alpha1.CiliumNetworkDriverAddress) *address {
 
 // inUse reports whether a device has the address.
 func (a *address) inUse() bool { return a.released.IsZero() }
+
+// secondNode returns the node of the address's second user, or "".
+func (a *address) secondNode() string {
+	if a.shared == nil {
+		return ""
+	}
+	return a.shared.SecondUser.Node
+}
 
 // addressIndex holds all addresses, from one list and one watch. There may be 100,000 of them, so it stores only
 // summaries, and readers iterate over them without copying.
@@ -203,6 +216,7 @@ func (l *addressIndex) put(name string, a *address) {
 		delete(l.byName, name)
 		drop(l.byNetwork, before.network, name)
 		drop(l.byNode, before.node, name)
+		drop(l.byNode, before.secondNode(), name)
 		if claims := l.claims[before.network]; before.inUse() {
 			if claims[before.claimUID]--; claims[before.claimUID] == 0 {
 				drop(l.claims, before.network, before.claimUID)
@@ -216,6 +230,9 @@ func (l *addressIndex) put(name string, a *address) {
 	l.byName[name] = a
 	into(l.byNetwork, a.network)[name] = a
 	into(l.byNode, a.node)[name] = a
+	if a.shared != nil {
+		into(l.byNode, a.secondNode())[name] = a
+	}
 	if a.inUse() {
 		into(l.claims, a.network)[a.claimUID]++
 	}

@@ -135,6 +135,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	err = builder.ControllerManagedBy(mgr).Named("orphaned-addresses").
 		For(&corev1.Node{}).
 		WatchesRawSource(addresses.source(func(a *address) string { return a.node })).
+		WatchesRawSource(addresses.source((*address).secondNode)).
 		Complete(orphans)
 	if err != nil {
 		return err

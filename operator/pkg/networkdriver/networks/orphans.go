@@ -73,7 +73,7 @@ func (r *orphanReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	}
 	var errs []error
 	for _, a := range used {
-		if err := a.release(ctx, r.client); err != nil {
+		if err := a.release(ctx, r.client, request.Name); err != nil {
 			errs = append(errs, fmt.Errorf("release address %s of network %s: %w", a.addr, a.network, err))
 			continue
 		}

@@ -6,7 +6,6 @@ package networks
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -96,21 +95,27 @@ func (a *address) object() *v2alpha1.CiliumNetworkDriverAddress {
 	return &v2alpha1.CiliumNetworkDriverAddress{ObjectMeta: metav1.ObjectMeta{Name: a.name}}
 }
 
-// release deletes an address that no device uses any more, or marks it as Released if it is reserved. It ignores an
-// address that was changed or deleted in the meantime.
-func (a *address) release(ctx context.Context, c client.Client) error {
+// release takes an address from its device on the node. A shared address stays with its other user. Any other address
+// is deleted, or marked as Released if it is reserved. release ignores an address that was changed or deleted in the
+// meantime.
+func (a *address) release(ctx context.Context, c client.Client, node string) error {
+	before, after := a.object(), a.object()
+	before.ResourceVersion, after.UID = a.version, a.uid
+	patch := client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})
 	var err error
-	if !a.reserved {
-		err = c.Delete(ctx, a.object(), client.Preconditions{UID: &a.uid})
-	} else {
-		var patch []byte
-		patch, err = json.Marshal(map[string]any{
-			"metadata": map[string]any{"uid": a.uid, "resourceVersion": a.version},
-			"spec":     map[string]any{"state": v2alpha1.AddressReleased, "releasedAt": metav1.Now()},
-		})
-		if err == nil {
-			err = c.Patch(ctx, a.object(), client.RawPatch("application/merge-patch+json", patch))
+	switch {
+	case a.shared != nil:
+		gone := a.shared.FirstUser()
+		if gone.Node != node {
+			gone = a.shared.SecondUser
 		}
+		before.Spec, after.Spec = *a.shared, a.shared.Without(gone)
+		err = c.Patch(ctx, after, patch)
+	case a.reserved:
+		after.Spec.State, after.Spec.ReleasedAt = v2alpha1.AddressReleased, metav1.Now()
+		err = c.Patch(ctx, after, patch)
+	default:
+		err = c.Delete(ctx, after, client.Preconditions{UID: &a.uid, ResourceVersion: &a.version})
 	}
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return nil
