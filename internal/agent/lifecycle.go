@@ -49,6 +49,8 @@ type LifecycleParams struct {
 	AdmitBySpec nri.AdmitBySpec
 	BeforeWork  func(context.Context, allocation.Key) context.Context
 
+	VirtualMachineOf admission.VirtualMachineOf
+
 	ClaimMetrics *allocation.Metrics
 	MoveMetrics  *executor.Metrics
 }
@@ -80,7 +82,7 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		DriverName: p.DriverName, NodeName: p.Config.NodeName, Sandboxes: hooks,
 		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Permit: p.Permit, Events: p.Events,
 		Unhooked: p.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: p.Config.AllowSharedRDMA,
-		KnowsClusterCIDRs: p.Config.ClusterCIDRs != "",
+		KnowsClusterCIDRs: p.Config.ClusterCIDRs != "", VirtualMachineOf: p.VirtualMachineOf,
 	})
 	manager := allocation.New(allocation.Params{
 		Logger: p.Logger, Executor: exec, Admission: checker, Restorer: restorer, Claims: p.Claims,

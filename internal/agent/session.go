@@ -97,21 +97,22 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Logger: log, Folder: a.Config.CDISpecDir, Driver: driver,
 		Hook: a.Config.GateHookPath, Places: filepath.Join(a.Config.JournalDir, gatesDir),
 	})
-	files := metadata.New(metadata.Params{
-		Logger: log, Driver: driver, Node: node,
-		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
-		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
-		Owed: book.ClaimsToReprepare, Attributes: state.pools.attributes, GateOpened: gate.WasOpened, RDMADevices: rdmaport.In,
-	})
-	keeper := ipam.NewBackgroundKeeper(ipam.Params{
-		Logger: log, Objects: a.networks, Node: node, Held: state.held, Metrics: a.metrics.ipam,
-		NodeAddresses: hostnet.OwnAddresses(log),
-	})
 	guard := &consumers.Guard{
 		Driver: driver, Node: node, Client: a.Clientset.CoreV1(), Prompt: a.PriorityClient.CoreV1(),
 		DB: a.DB, Allocations: a.Allocations, Owed: book.ClaimsToReprepare, Events: a.events, Pool: state.pools.named,
 		HostNetNS: a.hostNetNS,
 	}
+	files := metadata.New(metadata.Params{
+		Logger: log, Driver: driver, Node: node,
+		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
+		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
+		Owed: book.ClaimsToReprepare, Attributes: state.pools.attributes, GateOpened: gate.WasOpened, RDMADevices: rdmaport.In,
+		VM: guard.VM,
+	})
+	keeper := ipam.NewBackgroundKeeper(ipam.Params{
+		Logger: log, Objects: a.networks, Node: node, Held: state.held, Metrics: a.metrics.ipam,
+		NodeAddresses: hostnet.OwnAddresses(log),
+	})
 	checkers := map[types.DeviceManagerType]executor.DriftChecker{}
 	for _, m := range managers {
 		checkers[m.Type()] = m
@@ -152,12 +153,12 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 			Links:       host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
 			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
 			AddressSteps: []executor.AddressStep{preventer}, Policies: enforcer, EarlyGate: gate, Restarts: guard.Restarts,
-			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events},
+			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events}, VM: guard.VM,
 		},
 		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(permit), Events: a.events,
 		Managers: managers, Observer: writer, Journal: book, Addresses: keeper, AdmitBySpec: guard.Admit,
-		Status: writer, MayUse: guard.MayUse,
+		Status: writer, MayUse: guard.MayUse, VirtualMachineOf: guard.ReadVM,
 		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 	})

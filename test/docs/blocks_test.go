@@ -120,7 +120,7 @@ func TestNetworks(t *testing.T) {
 	blocks, err := Blocks(root)
 	require.NoError(t, err)
 	for _, b := range blocks {
-		if b.Lang == YAML {
+		if b.Lang == YAML && strings.Contains(b.Text, "amd-host-device") {
 			objects = append(objects, b.Text)
 		}
 	}

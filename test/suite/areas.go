@@ -216,6 +216,14 @@ var areas = []area{
 			"operator/internal/parents/", "Documentation/live-nads.md",
 		},
 	},
+	{
+		name: "vm-migration", tier: long, tests: []string{"TestLongMigration"},
+		paths: []string{"internal/kubevirt/", agent + "ipam/shared.go", agent + "podnet/guest.go"},
+	},
+	{
+		name: "vm-lease", tier: long, likeMain: true, tests: []string{"TestLongGuestLease"},
+		paths: []string{agent + "packet/guest.go"},
+	},
 	{name: "migrated", tier: long, likeMain: true, tests: []string{"TestLongMigratedPods"}},
 	{name: "oracle", tier: long, likeMain: true, tests: []string{"TestLongOracle"}},
 	{name: "long-chart", tier: long, tests: []string{"TestLongChartKinds", "TestLongAgentGone"}},

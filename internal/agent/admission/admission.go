@@ -50,8 +50,9 @@ type Params struct {
 	Classes  Classes
 	// Permit returns an error if the pod must not get the device that is about to be prepared. It may be nil.
 	Permit func(context.Context, *tables.DRAAllocation) error
-	// Events may be nil.
-	Events Events
+	// Events and VirtualMachineOf may be nil.
+	Events           Events
+	VirtualMachineOf VirtualMachineOf
 	// Unhooked is true if the gate hook is disabled. A container gets a VFIO device file by IOMMU group number, and
 	// only the hook can detect that the number now belongs to another device.
 	Unhooked bool
@@ -207,6 +208,11 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 			continue
 		}
 		row := newRow(ref, pod, w)
+		if w.row == nil {
+			if err := c.admitVirtualMachine(ctx, claim, pod, w, row); err != nil {
+				return nil, stage.In("network", fmt.Errorf("request %q: %w", w.request, err))
+			}
+		}
 		if w.row == nil && c.Permit != nil {
 			if err := c.Permit(ctx, row); err != nil {
 				return nil, stage.In("claim", fmt.Errorf("request %q: %w", w.request, err))

@@ -45,6 +45,8 @@ type transaction struct {
 	id    dhcpv4.TransactionID
 	index int
 	mac   net.HardwareAddr
+	// forGuest is true if KubeVirt has bridged the link. The guest behind it has the MAC address and the leased address.
+	forGuest bool
 	// client identifies the device to servers. The MAC address cannot do that, because ipvlan subinterfaces share one
 	// MAC address and a bond's MAC address changes.
 	client string
@@ -78,12 +80,21 @@ func begin(log *slog.Logger, row *tables.DRAAllocation) (*transaction, error) {
 		byMAC:  row.Config.Lease() != nil && row.Config.Lease().ByMAC,
 	}
 	_, _ = rand.Read(t.id[:]) // never fails
-	t.conn, err = packet.Open(row.Attachment.NetNS, t.index, unix.ETH_P_IP, packet.Filter{
+	replies := packet.Filter{
 		0:                        {0x45}, // no IP options
 		9:                        {unix.IPPROTO_UDP},
 		packet.IPv4HeaderLen + 2: {0, dhcpv4.ClientPort},
 		messageOffset + 4:        t.id[:],
-	})
+	}
+	switch guest, err := packet.Guest(pod, link); {
+	case err != nil:
+		return nil, err
+	case guest != nil:
+		t.mac, t.forGuest = guest.Attrs().HardwareAddr, true
+		t.conn, err = packet.OpenAs(row.Attachment.NetNS, t.index, t.mac, unix.ETH_P_IP, replies)
+		return t, err
+	}
+	t.conn, err = packet.Open(row.Attachment.NetNS, t.index, unix.ETH_P_IP, replies)
 	return t, err
 }
 
@@ -101,6 +112,11 @@ func (t *transaction) send(r request) error {
 	// The request for an offer repeats the value, so that relays choose the same servers (RFC 2131, 3.1).
 	if r.kind != dhcpv4.MessageTypeRequest || r.from.IsValid() {
 		t.seconds = uint16(time.Since(t.began).Seconds())
+	}
+	if t.forGuest && r.kind == dhcpv4.MessageTypeRequest && r.from.IsValid() && r.to == nil {
+		// A server sends its answer to the leased address, for which a paused or booting guest answers no ARP request.
+		// The last attempts therefore ask for a broadcast, as a client does after a reboot (RFC 2131, 4.3.2).
+		r = request{kind: r.kind, options: []dhcpv4.Option{dhcpv4.OptRequestedIPAddress(r.from.AsSlice())}}
 	}
 	message := &dhcpv4.DHCPv4{
 		OpCode: dhcpv4.OpcodeBootRequest, HWType: iana.HWTypeEthernet, TransactionID: t.id, ClientHWAddr: t.mac,

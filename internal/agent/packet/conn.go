@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -22,6 +23,8 @@ import (
 
 // maxPayload is the size of the receive buffer. The end of a longer frame is cut off.
 const maxPayload = 1500
+
+const ethernetHeaderLen = 14
 
 // Broadcast returns the hardware address of all hosts on an L2 segment.
 func Broadcast() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} }
@@ -49,10 +52,18 @@ type Conn struct {
 	file    *os.File
 	raw     syscall.RawConn
 	address unix.SockaddrLinklayer
+	// headerTail is the source address and EtherType of a socket from [OpenAs], whose frames include their header.
+	headerTail []byte
 }
+
+func networkOrder(n uint16) uint16 { return n<<8 | n>>8 }
 
 // Open opens a socket on the interface with the given index. With a nil filter, the socket receives nothing.
 func Open(netns string, index int, etherType uint16, filter Filter) (*Conn, error) {
+	return open(netns, index, unix.SOCK_DGRAM, etherType, filter)
+}
+
+func open(netns string, index, kind int, etherType uint16, filter Filter) (*Conn, error) {
 	ns, err := netnamespace.Open(netns)
 	if err != nil {
 		return nil, err
@@ -61,7 +72,7 @@ func Open(netns string, index int, etherType uint16, filter Filter) (*Conn, erro
 	var fd int
 	err = osthread.Run(func() (err error) {
 		if err = unix.Setns(ns.FD, unix.CLONE_NEWNET); err == nil {
-			fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+			fd, err = unix.Socket(unix.AF_PACKET, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		}
 		return err
 	})
@@ -70,7 +81,7 @@ func Open(netns string, index int, etherType uint16, filter Filter) (*Conn, erro
 	}
 	c := &Conn{
 		file:    os.NewFile(uintptr(fd), "packet socket"),
-		address: unix.SockaddrLinklayer{Ifindex: index, Protocol: etherType<<8 | etherType>>8},
+		address: unix.SockaddrLinklayer{Ifindex: index, Protocol: networkOrder(etherType)},
 	}
 	if c.raw, err = c.file.SyscallConn(); err == nil && filter != nil {
 		program := filter.program()
@@ -94,6 +105,9 @@ func (c *Conn) Close() { _ = c.file.Close() }
 func (c *Conn) Send(to net.HardwareAddr, payload []byte) error {
 	address := c.address
 	address.Halen = uint8(copy(address.Addr[:], to))
+	if c.headerTail != nil {
+		payload = slices.Concat(to, c.headerTail, payload)
+	}
 	var err error
 	if closed := c.raw.Control(func(fd uintptr) { err = unix.Sendto(int(fd), payload, 0, &address) }); closed != nil {
 		return closed
@@ -135,7 +149,11 @@ func (c *Conn) Receive(ctx context.Context, deadline time.Time) (*Frame, error) 
 		}
 		// The socket also gets frames of the VLANs on its interface.
 		from, ok := sender.(*unix.SockaddrLinklayer)
-		if ok && from.Ifindex == c.address.Ifindex && from.Pkttype != unix.PACKET_OTHERHOST {
+		switch {
+		case !ok || from.Ifindex != c.address.Ifindex:
+		case c.headerTail != nil && from.Pkttype != unix.PACKET_OUTGOING: // the filter has checked the length
+			return &Frame{From: from.Addr[:len(Broadcast())], Payload: buffer[ethernetHeaderLen:n]}, nil
+		case c.headerTail == nil && from.Pkttype != unix.PACKET_OTHERHOST:
 			return &Frame{From: from.Addr[:len(Broadcast())], Payload: buffer[:n]}, nil
 		}
 	}

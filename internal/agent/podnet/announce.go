@@ -69,7 +69,7 @@ func NewAnnouncer(log *slog.Logger) *Announcer {
 // Announce queues the announcement of an attached link's addresses. It does not block.
 func (a *Announcer) Announce(attachment *types.Attachment, config types.DeviceConfig) {
 	n := config.InPod()
-	if n == nil || len(n.Addresses) == 0 {
+	if n == nil || len(n.Addresses) == 0 || config.Silent {
 		return
 	}
 	mac, err := net.ParseMAC(attachment.MAC)

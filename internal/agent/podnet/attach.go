@@ -4,6 +4,7 @@
 package podnet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/crashpoint"
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -54,6 +56,7 @@ func (m *Mover) HostIndex(ctx context.Context, dev types.Device) (int, error) {
 func (m *Mover) Attach(
 	ctx context.Context, netnsPath string, dev types.Device, index int, config types.DeviceConfig,
 ) (*types.Attachment, error) {
+	config = silenced(config)
 	att, err := m.attach(ctx, netnsPath, dev, index, config)
 	if config.MACIsDerived && errors.Is(err, ErrPodConflict) && refusesMAC(err) {
 		m.log.Warn("A device keeps its own MAC address instead of that of its pod's predecessor",
@@ -196,11 +199,14 @@ func (m *Mover) bringUp(
 			return err
 		}
 	}
+	if err := ignoreGuestTraffic(pod, attrs.Index, config); err != nil {
+		return err
+	}
 	return m.copyHostAddressing(pod, link, dev, config)
 }
 
 // describeAttachment returns the attachment of a link, including its current addresses. Member 0 of a bond stands for
-// the bond.
+// the bond, and a link that KubeVirt has bridged stands for the guest.
 func (m *Mover) describeAttachment(pod *nic.Place, link netlink.Link) (*types.Attachment, error) {
 	bond, err := bondOwnedBy(pod, link)
 	if err != nil {
@@ -210,12 +216,17 @@ func (m *Mover) describeAttachment(pod *nic.Place, link netlink.Link) (*types.At
 	if bond != nil {
 		link, memberIndex = bond, link.Attrs().Index
 	}
-	ips, err := addresses(pod, link.Attrs().Index)
+	guest, err := packet.Guest(pod.Conn, link)
 	if err != nil {
 		return nil, err
 	}
-	att := attachment(pod.NS.Path, link, ips)
-	att.MemberIndex = memberIndex
+	shown := cmp.Or(guest, link)
+	ips, err := addresses(pod, shown.Attrs().Index)
+	if err != nil {
+		return nil, err
+	}
+	att := attachment(pod.NS.Path, shown, ips)
+	att.IfIndex, att.MemberIndex = link.Attrs().Index, memberIndex
 	return att, nil
 }
 

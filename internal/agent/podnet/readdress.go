@@ -38,6 +38,9 @@ func (m *Mover) ApplyLease(a *types.Attachment, config types.DeviceConfig) error
 		return errors.New("the lease has expired already")
 	}
 	return m.changeAttached(a, func(host, pod *nic.Place, link netlink.LinkAttrs) error {
+		if bridged, err := checkGuestLease(pod, link.Index, lease); bridged || err != nil {
+			return err
+		}
 		address := &netlink.Addr{IPNet: netipx.PrefixIPNet(lease.Address), ValidLft: seconds, PreferedLft: seconds}
 		if err := pod.ReplaceAddr(link.Index, address); err != nil {
 			return fmt.Errorf("add address %s: %w", lease.Address, err)

@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/internal/claimdevices"
+	"github.com/cilium/networkdriver/internal/kubevirt"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
 )
@@ -66,11 +67,18 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 		return reconcile.Result{}, err
 	}
 	devices := map[string][]claimdevices.Device{}
+	// KubeVirt ignores readiness gates, and reads the PCI addresses of VFs when the guest boots. A virtual machine's pod
+	// therefore gets its status once its devices are prepared.
+	early := kubevirt.Of(pod).Exists() && pod.Status.Phase == corev1.PodPending
 	for _, claim := range claims {
-		devices[claim.entry] = claimdevices.Of(claim.ResourceClaim)
-		if !slices.ContainsFunc(devices[claim.entry], func(d claimdevices.Device) bool { return d.Attached }) {
+		own := claimdevices.Of(claim.ResourceClaim)
+		for i := range own {
+			own[i].Attached = own[i].Attached || early
+		}
+		if !slices.ContainsFunc(own, func(d claimdevices.Device) bool { return d.Attached }) {
 			return reconcile.Result{}, nil
 		}
+		devices[claim.entry] = own
 	}
 	changed := pod.DeepCopy()
 	// If the annotation no longer matches the claims, the pod gets no status, but must still become Ready.
@@ -89,7 +97,7 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 
 // readinessGate keeps a pod from becoming Ready before it has its network-status annotation. Without the annotation,
 // programs that watch the pod fall back to its primary address.
-var readinessGate = corev1.PodReadinessGate{ConditionType: "networkdriver.cilium.io/network-status"}
+var readinessGate = corev1.PodReadinessGate{ConditionType: multus.NetworkStatusGate}
 
 func addReadinessGate(pod *corev1.Pod) {
 	if !slices.Contains(pod.Spec.ReadinessGates, readinessGate) {

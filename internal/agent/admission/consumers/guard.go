@@ -67,6 +67,9 @@ func (g *Guard) Admit(s executor.Sandbox, container string, environment []string
 			if err := executor.CheckInterface(g.Events, podinterface.Containing(row, rows), s); err != nil {
 				return devices, err
 			}
+			if err := pod.launcher.checkStatus(row); err != nil {
+				return devices, err
+			}
 			if !u.lists(container, row.Request) {
 				continue
 			}

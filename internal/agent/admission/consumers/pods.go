@@ -51,6 +51,7 @@ type spec struct {
 	containers []container
 	policy     netpolicy.Pod
 	hostname   string
+	launcher   launcher
 	// restarts is the result of [restartsAll].
 	restarts bool
 }
@@ -62,7 +63,7 @@ func specOf(pod *corev1.Pod) spec {
 	}
 	return spec{
 		uses: uses, containers: containersOf(pod), policy: netpolicy.PodOf(pod), hostname: hostnameOf(pod),
-		restarts: restartsAll(pod),
+		restarts: restartsAll(pod), launcher: launcherOf(pod),
 	}
 }
 

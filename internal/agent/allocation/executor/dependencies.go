@@ -11,6 +11,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -42,6 +43,8 @@ type Dependencies struct {
 	Policies Policies
 	// AuditPolicy, unless it is nil, returns from memory the state of policy of a device on any other network.
 	AuditPolicy func(*tables.DRAAllocation) tables.PolicyState
+	// VM returns the virtual machine that a pod runs, if that is known. It must not block, and may be nil.
+	VM func(pod kubetypes.UID) kubevirt.VM
 	// RefusedHandlers are the runtime handlers whose pods get no devices.
 	RefusedHandlers Handlers
 }

@@ -14,6 +14,8 @@ const (
 	ReasonFailedAttach = "FailedAttach"
 	// ReasonWaitsForAddress is the reason for a pod whose device waits for an IP address.
 	ReasonWaitsForAddress = "WaitsForAddress"
+	// ReasonAddressNotKept is the reason for the target of a migration that does not get the guest's addresses.
+	ReasonAddressNotKept = "AddressNotKept"
 	// ReasonFailedPrepare is the reason for a pod to which a claim cannot be reassigned. When kubelet's own Prepare
 	// call fails, kubelet records the event.
 	ReasonFailedPrepare = "FailedPrepare"

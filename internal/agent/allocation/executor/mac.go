@@ -14,8 +14,9 @@ import (
 )
 
 // configWithMAC returns the row's configuration. If the claim sets no mac, it adds a MAC address in two cases: all
-// members of a bond need the same one, or the network keeps addresses for the next pod of the same name, on any node.
-// That address is derived and not stored, so release 0.2.0 can still read the record of the second case.
+// members of a bond need the same one, or the network keeps addresses for the next pod of the same name or virtual
+// machine, on any node. That address is derived and not stored, so release 0.2.0 can still read the record of a pod
+// with reserved addresses.
 func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 	config := row.Config
 	var seed string
@@ -24,6 +25,8 @@ func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 		return config
 	case config.BondHasFixedMAC():
 		seed = fmt.Sprintf("%s/%s", row.ClaimUID, config.BondName())
+	case config.Bond == nil && config.VirtualMachine() != nil:
+		seed = fmt.Sprintf("%s/%s", config.Network, config.VirtualMachine().Label(row.ClaimNamespace))
 	case config.Bond != nil || config.Joined == nil || config.Joined.Reservation == nil:
 		return config
 	default:

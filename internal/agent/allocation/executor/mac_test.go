@@ -45,3 +45,21 @@ func TestMACOfAddressReuse(t *testing.T) {
 	}))
 	require.Equal(t, types.RecordVersionNetwork, types.RecordVersionOf(row.Config))
 }
+
+func TestMACOfVirtualMachine(t *testing.T) {
+	macOf := func(pod, namespace string, vm v2alpha1.AddressVirtualMachine) string {
+		return configWithMAC(&tables.DRAAllocation{
+			ClaimNamespace: namespace, PodName: pod, PreparedDevice: device.Row(describedDevice{parameters: []string{"mac", "network"}}),
+			Config: types.DeviceConfig{Network: "lan", Joined: &types.Network{
+				VirtualMachine: &types.VirtualMachine{AddressVirtualMachine: vm},
+			}},
+		}).MAC
+	}
+	type vm = v2alpha1.AddressVirtualMachine
+	mac := macOf("source", "default", vm{Name: "db", UID: "1", Interface: "pod0"})
+	require.Equal(t, "56:d1:72:ed:32:22", mac, "a guest that migrates after an upgrade must get the same address")
+	require.Equal(t, mac, macOf("restarted", "default", vm{Name: "db", UID: "2", Interface: "pod0"}))
+	require.NotEqual(t, mac, macOf("source", "other", vm{Name: "db", UID: "1", Interface: "pod0"}))
+	require.NotEqual(t, mac, macOf("source", "default", vm{Name: "web", UID: "1", Interface: "pod0"}))
+	require.NotEqual(t, mac, macOf("source", "default", vm{Name: "db", UID: "1", Interface: "pod1"}))
+}

@@ -191,6 +191,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 	var prepared types.Device
 	if err == nil {
 		row = taken
+		e.warnIfNotInherited(row)
 		crashpoint.Here(crashpoint.SetupBefore)
 		prepared, err = e.deps.Devices.Setup(ctx, row.PreparedDevice, row.Config)
 		err = stage.In("setup", err)

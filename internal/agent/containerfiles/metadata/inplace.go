@@ -22,7 +22,7 @@ func (f *Files) operationsFor(rows []*tables.DRAAllocation) kubeletplugin.Metada
 	operations := f.Operations()
 	i := slices.IndexFunc(rows, func(row *tables.DRAAllocation) bool { return row.Attachment != nil })
 	if i >= 0 && f.GateOpened != nil && !f.GateOpened(rows[i].ClaimUID, rows[i].Attachment.SandboxID) {
-		operations.WriteFile = overwrite
+		operations.WriteFile = f.withAlphaVersion(overwrite)
 	}
 	return operations
 }

@@ -31,6 +31,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/containerfiles"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
+	"github.com/cilium/networkdriver/internal/kubevirt"
 	"github.com/cilium/networkdriver/internal/util/atomicfile"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -83,6 +84,8 @@ type Params struct {
 	Attributes func(pool string) pools.Attributes
 	// RDMADevices is [rdmaport.In]. If it is nil, the files have no GID index.
 	RDMADevices func(netns string, read func(rdmaport.Devices) error) error
+	// VM returns the virtual machine that a pod runs. It may be nil.
+	VM func(pod kubetypes.UID) kubevirt.VM
 }
 
 // Files manages the metadata files of a driver's claims on the node.
@@ -165,7 +168,7 @@ func (f *Files) Operations() kubeletplugin.MetadataFileOperations {
 			defer f.mu.Unlock()
 			return f.recordResult(path, os.MkdirAll(path, mode))
 		},
-		WriteFile: func(path string, data []byte, mode fs.FileMode) error {
+		WriteFile: f.withAlphaVersion(func(path string, data []byte, mode fs.FileMode) error {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			if _, isSpec := f.claimOf(filepath.Base(path)); isSpec {
@@ -173,7 +176,7 @@ func (f *Files) Operations() kubeletplugin.MetadataFileOperations {
 			}
 			// The file is not synced, for the same reasons as in [containerfiles.WriteSpec].
 			return f.recordResult(path, atomicfile.Write(path, data, mode))
-		},
+		}),
 		RemoveAll: f.removeDir,
 		Remove:    f.removeSpec,
 		Glob:      f.glob,

@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/kubevirt"
+	"github.com/cilium/networkdriver/internal/kubevirt/kubevirttest"
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+var guestBinding = kubevirttest.Binding(kubevirttest.InterfaceName("lan"))
+
+// launcherPod is a pod of the model of KubeVirt. A network namespace on its node stands for its guest.
+type launcherPod struct {
+	*T
+	name         string
+	on           *lab.Node
+	mac, address string
+}
+
+// startVirtualMachines installs the chart, and publishes a bridge with a spoof check for a network on each node.
+func startVirtualMachines(t *testing.T, network string) *T {
+	e := startChart(t)
+	e.atEnd(func() {
+		e.mustShell("kubectl delete pods --all --timeout=2m")
+		e.deletePodsAndWaitForRelease()
+		for _, n := range e.nodes {
+			e.onNode(n, "ip link delete br0; for ns in /run/netns/guest-*; do [ ! -e $ns ] || ip netns delete ${ns##*/}; done")
+		}
+	})
+	for _, n := range e.nodes {
+		e.onNode(n, "ip link add br0 type bridge && ip link set br0 addrgenmode none && ip link set "+lab.Uplink+
+			" up master br0 && ip link set br0 up")
+		var spec v2alpha1.CiliumNetworkDriverNodeConfigSpec
+		require.NoError(e, yaml.Unmarshal([]byte(`{pools: [{name: bridged, filter: {parentIfNames: [br0]}}],
+  deviceManagerConfigs: {bridge: {enabled: true, parents: [{ifName: br0}]}}}`), &spec))
+		e.configure(n.Name(), spec)
+		e.waitDevices(n.Name(), "bridged", 1)
+	}
+	e.class("bridged", "bridged")
+	e.network("lan", network)
+	e.networkTemplate("lan", "bridged", "lan",
+		`{"network": %q, "podIfName": "`+string(guestBinding)+`", "cni": {"plugin": "bridge"}, "bridgePort": {"spoofCheck": true}}`)
+	return e
+}
+
+// launch starts a pod of the one virtual machine.
+func (e *T) launch(name string, n *lab.Node, target bool) *launcherPod {
+	e.customPod(name, n.Name(), "lan", func(pod *corev1.Pod) {
+		*pod = *kubevirttest.Launcher(pod, kubevirt.VM{Name: "db", UID: "uid-of-db", Target: target})
+	})
+	e.waitRunning(name)
+	data := e.waitForNetworkData(e.claimOf(name).Name).Status.Devices[0].NetworkData
+	require.Len(e, data.IPs, 1)
+	return &launcherPod{T: e, name: name, on: n, mac: data.HardwareAddress, address: data.IPs[0]}
+}
+
+func (l *launcherPod) guest() string { return "/run/netns/guest-" + l.name }
+
+func (l *launcherPod) run(netns, script string) {
+	l.Helper()
+	l.onNode(l.on, fmt.Sprintf("nsenter --net=%s sh -e <<'END'\n%sEND", netns, script))
+}
+
+// bridge does virt-handler's work, and connects a guest that does not run yet.
+func (l *launcherPod) bridge() {
+	pod := string(l.claimOf(l.name).Status.ReservedFor[0].UID)
+	rows := l.podAgentAllocations(l.on)
+	i := slices.IndexFunc(rows, func(a allocation) bool { return a.PodUID == pod })
+	require.GreaterOrEqual(l, i, 0, "%+v", rows)
+	l.onNode(l.on, "ip netns add guest-"+l.name)
+	l.run(rows[i].Attachment.NetNS, guestBinding.Bridge()+guestBinding.Connect(l.guest()))
+}
+
+func (l *launcherPod) resume() { l.run(l.guest(), kubevirttest.Resume(l.mac, l.address)) }
+
+func (l *launcherPod) ip() string { return strings.Split(l.address, "/")[0] }
+
+// killAgent kills the agent of the pod's node. Its successor must describe the guest, and not the bridged link.
+func (l *launcherPod) killAgent() {
+	before := l.agentPods()[l.on.Name()].Status.ContainerStatuses[0]
+	_, id, _ := strings.Cut(before.ContainerID, "://")
+	l.onNode(l.on, "kill -KILL $(cat /run/containerd/io.containerd.runtime.v2.task/k8s.io/"+id+"/init.pid)")
+	l.eventually("the next agent", func() string {
+		if now := l.agentPods()[l.on.Name()].Status.ContainerStatuses[0]; now.RestartCount == before.RestartCount || !now.Ready {
+			return fmt.Sprintf("%+v", now)
+		}
+		return ""
+	})
+	l.eventually("the claim of "+l.name, func() string {
+		status, rows := l.claimOf(l.name).Status.Devices[0], l.podAgentAllocations(l.on)
+		if data := status.NetworkData; data == nil || data.InterfaceName != string(guestBinding) ||
+			data.HardwareAddress != l.mac || !slices.Equal(data.IPs, []string{l.address}) ||
+			len(rows) != 1 || rows[0].Attachment == nil || rows[0].Attachment.IfName != string(guestBinding) {
+			return fmt.Sprintf("%+v, %+v, %+v", data, status.Conditions, rows)
+		}
+		return ""
+	})
+}
+
+// pingFromSwitch starts to ping the guest. The result waits for another reply.
+func (l *launcherPod) pingFromSwitch() (awaitReply func()) {
+	ping, err := cluster.StartPing(l.TempDir(), l.ip())
+	require.NoError(l, err)
+	l.stopAtEnd(ping)
+	lastReply := regexp.MustCompile(`(?s).*(seq=\d+)|$`)
+	return func() {
+		l.Helper()
+		before := lastReply.FindStringSubmatch(ping.Log())[1]
+		l.eventually("a reply from the guest", func() string {
+			if lastReply.FindStringSubmatch(ping.Log())[1] == before {
+				return "there is none after " + before
+			}
+			return ""
+		})
+	}
+}
+
+// waitForUsers waits until the network's addresses are in use on exactly these nodes.
+func (e *T) waitForUsers(nodes ...string) {
+	e.Helper()
+	e.eventually("the users of the address", func() string {
+		out := e.mustShell("kubectl get ndaddr -o jsonpath='{.items[*].spec.node} {.items[*].spec.secondUser.node}'")
+		if !slices.Equal(strings.Fields(out), nodes) {
+			return fmt.Sprintf("they are on %q, want %v", out, nodes)
+		}
+		return ""
+	})
+}
+
+// TestLongMigration aborts one migration and completes another, while a third host pings the guest.
+func TestLongMigration(t *testing.T) {
+	e := startVirtualMachines(t, `{namespaceSelector: {}, addressOwner: VirtualMachine,
+  subnets: [{cidr: 10.77.9.0/24, ranges: [{from: 10.77.9.10, to: 10.77.9.49}]}]}`)
+	from, to := e.nodes[0], e.nodes[1]
+	source := e.launch("source", from, false)
+	source.bridge()
+	source.resume()
+	awaitReply := source.pingFromSwitch()
+	awaitReply()
+	capture, err := cluster.CaptureUplinks()
+	require.NoError(e, err)
+	defer capture.Close()
+	guestSentOn := func(n *lab.Node) bool {
+		return slices.ContainsFunc(capture.Frames(), func(f lab.Frame) bool {
+			return f.Node == n.Name() && f.FromNode && f.Src.String() == source.mac
+		})
+	}
+	migrate := func(name string) *launcherPod {
+		target := e.launch(name, to, true)
+		require.Equal(e, []string{source.mac, source.address}, []string{target.mac, target.address})
+		e.waitForUsers(from.Name(), to.Name())
+		return target
+	}
+
+	migrate("aborted").bridge()
+	e.deletePods("aborted")
+	e.waitForUsers(from.Name())
+	awaitReply()
+
+	target := migrate("target")
+	target.killAgent()
+	target.bridge()
+	source.killAgent()
+	awaitReply()
+	e.waitForUsers(from.Name(), to.Name())
+	require.True(e, guestSentOn(from))
+	require.False(e, guestSentOn(to), "the targets are silent")
+
+	source.run(source.guest(), kubevirttest.Pause)
+	target.resume()
+	e.mustShell("kubectl annotate pod target " + kubevirt.SwitchedAnnotation + "=now")
+	e.deletePods("source")
+	e.waitForUsers(to.Name())
+	awaitReply()
+	require.True(e, guestSentOn(to))
+	require.NotContains(e, fmt.Sprint(e.events("target")), "AddressNotKept")
+
+	e.deletePods("target")
+	e.waitForUsers()
+}
+
+// TestLongGuestLease keeps a guest's two-minute lease for five minutes, across a crash of the agent.
+func TestLongGuestLease(t *testing.T) {
+	e := startVirtualMachines(t, `{namespaceSelector: {}, dhcp: {}}`)
+	server, err := cluster.StartDHCPServer(t.TempDir())
+	require.NoError(e, err)
+	e.stopAtEnd(server)
+	guest := e.launch("guest", e.node, false)
+	guest.bridge()
+	guest.resume()
+	offers := strings.Count(server.Log(), "DHCPOFFER")
+	for renewals, start := 1, time.Now(); time.Since(start) < 5*time.Minute; renewals++ {
+		e.eventually("a renewal", func() string {
+			if log := server.Log(); strings.Count(log, "DHCPACK(br-uplink) "+guest.ip()+" "+guest.mac) <= renewals {
+				return "the log is: " + log
+			}
+			return ""
+		})
+		if renewals == 1 {
+			guest.killAgent()
+		}
+	}
+	require.Equal(e, offers, strings.Count(server.Log(), "DHCPOFFER"), "the lease never ended")
+	require.True(e, meta.IsStatusConditionTrue(e.claimOf("guest").Status.Devices[0].Conditions, "Healthy"))
+	guest.pingFromSwitch()()
+	e.deletePodsAndWaitForRelease("guest")
+}

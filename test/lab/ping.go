@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package lab
+
+import "path/filepath"
+
+// StartPing pings an address five times a second from the uplinks' switch, as a host with the address 10.77.9.250. The
+// log has a line for each reply.
+func (l *Lab) StartPing(dir, address string) (*Server, error) {
+	return l.startServer(dir, uplinkBridge, "10.77.9.250", 24,
+		filepath.Join(l.arts.Node.QEMU, busyboxPath), "ping", "-i", "0.2", address)
+}
