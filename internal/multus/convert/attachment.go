@@ -33,6 +33,8 @@ type attachment struct {
 	digest string
 	// policyMode is set if the attachment needs a network that enforces policy.
 	policyMode string
+	// forMachines is true if the attachment needs a network whose addresses follow virtual machines.
+	forMachines bool
 
 	// resourceName is the extended resource that the attachment's pods request.
 	resourceName string
@@ -64,6 +66,7 @@ func (c *converter) readDefinition(root *fields, name types.NamespacedName) {
 	object := manifest.Object{Content: root.values}
 	a.digest = Digest(object)
 	a.readPolicyMode(object)
+	a.readAddressOwner(object)
 	a.resourceName = object.Text("metadata", "annotations", multus.ResourceNameAnnotation)
 	spec := root.child("spec")
 	if !spec.has("config") {

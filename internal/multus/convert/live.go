@@ -202,5 +202,6 @@ func Digest(nad manifest.Object) string {
 		config = fmt.Sprint(parsed) // The keys of maps are printed in order.
 	}
 	return shortHash(config + nad.Text("metadata", "annotations", multus.ResourceNameAnnotation) +
-		nad.Text("metadata", "annotations", multus.PolicyAnnotation))
+		nad.Text("metadata", "annotations", multus.PolicyAnnotation) +
+		nad.Text("metadata", "annotations", multus.AddressOwnerAnnotation))
 }

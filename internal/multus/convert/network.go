@@ -56,7 +56,7 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 func (c *converter) networkObject(n *network) *v2alpha1.CiliumNetworkDriverNetwork {
 	object := blueprint.Network(n.name, n.attachments[0].spec)
 	object.Annotations = n.annotations()
-	object.Spec.Policy = c.enforcement(n)
+	object.Spec.Policy, object.Spec.AddressOwner = c.enforcement(n), n.addressOwner()
 	var pools []string
 	var namespaces []v2alpha1.LabelValue
 	anyPool := false

@@ -95,6 +95,9 @@ func (c *converter) judge(w *workload) {
 		}
 		w.addChanges("network "+s.Network.Name, a.source)
 		c.addResourceChanges(w, a.resourceName)
+		if w.isMachine {
+			w.judgeMachine(a)
+		}
 		if s.DefaultRoute {
 			w.changes = append(w.changes,
 				"despite default-route, the ranges of the Helm value clusterCIDRs stay on eth0")

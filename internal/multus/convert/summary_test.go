@@ -59,7 +59,7 @@ func TestSummary(t *testing.T) {
 		},
 		"virtual machine": {
 			macvlan("{}") + object("kubevirt.io/v1 VirtualMachineInstance",
-				"domain: {}, networks: [{pod: {}}, {multus: {networkName: a}}]"), starts, "",
+				"domain: {}, networks: [{pod: {}}, {multus: {networkName: a}}]"), changes, "cannot work on macvlan",
 		},
 		"missing network":    {macvlan("{}") + deployment("b"), stops, "lacks its network red/b"},
 		"failed network":     {macvlan("{type: antrea}") + deployment("a"), stops, "red/a is not converted"},

@@ -38,6 +38,8 @@ type workload struct {
 	doubts []string
 	// bindings are the binding plugins of a KubeVirt machine.
 	bindings []string
+	// isMachine is true for a KubeVirt machine.
+	isMachine bool
 }
 
 func (w *workload) failf(format string, args ...any) {
@@ -70,6 +72,9 @@ func (c *converter) readWorkloads(o manifest.Object) (found bool) {
 			w.attachments = append(w.attachments, c.findAttachment(s.Network, o))
 			c.general["Pods keep their annotation. They need the Helm value multusAnnotations.enabled, and Multus must "+
 				"be removed, also from any chart or operator that installs it."] = true
+		}
+		if w.isMachine {
+			w.serveMachine()
 		}
 		w.doubts = append(w.doubts, doubts()...)
 		c.workloads, found = append(c.workloads, w), true
@@ -128,7 +133,8 @@ func findPods(content map[string]any) (pods []*workload) {
 					annotations[multus.NetworksAnnotation] += n["networkName"] + ","
 				}
 			}
-			add(annotations, nil).bindings = bindingPlugins(m)
+			w := add(annotations, nil)
+			w.isMachine, w.bindings = true, bindingPlugins(m)
 		default:
 			return true
 		}

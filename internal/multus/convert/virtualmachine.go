@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package convert
+
+import (
+	"slices"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/kubevirt"
+	"github.com/cilium/networkdriver/internal/manifest"
+	"github.com/cilium/networkdriver/internal/multus"
+)
+
+func (a *attachment) readAddressOwner(definition manifest.Object) {
+	switch definition.Text("metadata", "annotations", multus.AddressOwnerAnnotation) {
+	case "", v2alpha1.AddressOwnerPod:
+	case v2alpha1.AddressOwnerVirtualMachine:
+		a.forMachines = true
+	default:
+		a.source.failf("the annotation %s must be %s or %s",
+			multus.AddressOwnerAnnotation, v2alpha1.AddressOwnerPod, v2alpha1.AddressOwnerVirtualMachine)
+	}
+}
+
+// serveMachine lets the addresses of a KubeVirt machine's networks follow the machine.
+func (w *workload) serveMachine() {
+	for _, a := range w.attachments {
+		if a == nil {
+			continue
+		}
+		if !a.forMachines && a.digest != "" {
+			a.source.remarkf("its addresses follow virtual machines; as a live NAD, it needs the annotation %s=%s",
+				multus.AddressOwnerAnnotation, v2alpha1.AddressOwnerVirtualMachine)
+		}
+		a.forMachines = true
+	}
+}
+
+// judgeMachine reports what will not work for a KubeVirt machine on one of its networks.
+func (w *workload) judgeMachine(a *attachment) {
+	prefix := "network " + a.name.Name + ": "
+	kind := map[string]string{pluginMacvlan: pluginMacvlan, pluginVLAN: pluginMacvlan, pluginIPvlan: pluginIPvlan}[a.plugin]
+	if kind != "" && len(w.bindings) == 0 {
+		w.changes = append(w.changes, prefix+kubevirt.NotBridgeable(kind))
+	}
+	if a.spec.DHCP != nil || a.spec.HasPerNodeSubnets() {
+		w.changes = append(w.changes, prefix+"its addresses cannot follow the machine, so the agent refuses a live "+
+			"migration; remove ipam, and let the guest run DHCP itself")
+	}
+}
+
+// addressOwner returns the network's spec.addressOwner. Attachments share a network whether or not machines use them.
+func (n *network) addressOwner() string {
+	if slices.ContainsFunc(n.attachments, func(a *attachment) bool { return a.forMachines }) {
+		return v2alpha1.AddressOwnerVirtualMachine
+	}
+	return ""
+}
