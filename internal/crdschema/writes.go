@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/client-go/rest"
@@ -26,6 +27,28 @@ func (g *Guard) LimitWrites(config *rest.Config) *rest.Config {
 	config = rest.CopyConfig(config)
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return limited{g, next} })
 	return config
+}
+
+// Omit removes from an object the fields that a write would omit, and returns their paths. A controller that compares a
+// wanted object with the stored one needs it, or it would repeat the write indefinitely.
+func (g *Guard) Omit(kind string, object runtime.Object) (omitted []string, _ error) {
+	state, _ := g.State()
+	if len(state.absent) == 0 {
+		return nil, nil
+	}
+	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range state.absent {
+		if f.kind == kind && f.onWrite == omit && remove(content, strings.Split(f.path, ".")) {
+			omitted = append(omitted, f.path)
+		}
+	}
+	if len(omitted) == 0 {
+		return nil, nil
+	}
+	return omitted, runtime.DefaultUnstructuredConverter.FromUnstructured(content, object)
 }
 
 type limited struct {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 // echo answers with the request's body.
@@ -63,5 +65,25 @@ func TestLimitWrites(t *testing.T) {
 			require.Equal(t, strings.Replace(test.want, "same", test.body, 1), string(sent))
 			require.Len(t, sent, int(response.ContentLength))
 		})
+	}
+}
+
+func TestOmit(t *testing.T) {
+	var g Guard
+	g.state.Set(State{Known: true, absent: []absentField{
+		{newerField: newerField{v2alpha1.NetworkKind, "spec.dhcp.useRoutes", omit}},
+		{newerField: newerField{v2alpha1.NetworkKind, "spec.vlan", refuse}},
+		{newerField: newerField{v2alpha1.AddressKind, "spec.pools", omit}},
+	}})
+	network := &v2alpha1.CiliumNetworkDriverNetwork{Spec: v2alpha1.CiliumNetworkDriverNetworkSpec{
+		Vlan: 7, Pools: []string{"a"}, DHCP: &v2alpha1.NetworkDHCP{UseRoutes: true},
+	}}
+	want := network.DeepCopy()
+	want.Spec.DHCP.UseRoutes = false
+	for _, paths := range [][]string{{"spec.dhcp.useRoutes"}, nil} {
+		omitted, err := g.Omit(v2alpha1.NetworkKind, network)
+		require.NoError(t, err)
+		require.Equal(t, paths, omitted)
+		require.Equal(t, want, network)
 	}
 }

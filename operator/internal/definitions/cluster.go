@@ -153,6 +153,9 @@ func (r *reconciler) convertAll(
 		} else {
 			n.convert(r.Isolation)
 		}
+		if err := n.omitNewerFields(r.crds); err != nil {
+			n.forms, n.err = nil, err
+		}
 		nads, converted[n.key] = append(nads, n), n
 	}
 	r.converted = converted
@@ -169,6 +172,26 @@ func (n *nad) convert(isolation bool) {
 	if n.forms = []*convert.Definition{d}; d.Sharing != nil {
 		n.forms = append(n.forms, d.Sharing)
 	}
+}
+
+// omitNewerFields reduces the NAD's networks to what an outdated CRD stores. After the CRD is upgraded, a new reconciler
+// converts the NAD again.
+func (n *nad) omitNewerFields(crds CRDs) error {
+	for _, d := range n.forms {
+		if d.Network == nil {
+			continue
+		}
+		wanted := &network{Spec: *d.Network}
+		omitted, err := crds.Omit(v2alpha1.NetworkKind, wanted)
+		if err != nil {
+			return fmt.Errorf("compare its network with the CRD: %w", err)
+		}
+		for _, path := range omitted {
+			d.Network = &wanted.Spec
+			d.Notes = append(slices.Clip(d.Notes), "its network lacks "+path+" until the driver's CRDs are upgraded")
+		}
+	}
+	return nil
 }
 
 // mayUseClasses reports whether the classes of a template are published for the NAD.

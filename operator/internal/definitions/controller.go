@@ -20,6 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/workqueue"
@@ -51,16 +52,22 @@ type Settings struct {
 	Policies bool
 }
 
+// CRDs knows which fields the cluster's CRDs cannot store.
+type CRDs interface {
+	// Omit removes the fields that a write would omit, and returns their paths.
+	Omit(kind string, object runtime.Object) ([]string, error)
+}
+
 // Component returns the controller, which waits until the cluster has the CRD of NADs.
-func Component(settings Settings, restConfig *rest.Config) runner.Component {
+func Component(settings Settings, crds CRDs, restConfig *rest.Config) runner.Component {
 	return runner.Component{
 		Name:  "definitions",
 		Needs: runner.Served(restConfig, groupVersion.WithResource("network-attachment-definitions")),
-		Setup: func(_ context.Context, mgr manager.Manager) error { return setup(mgr, settings) },
+		Setup: func(_ context.Context, mgr manager.Manager) error { return setup(mgr, settings, crds) },
 	}
 }
 
-func setup(shared manager.Manager, settings Settings) error {
+func setup(shared manager.Manager, settings Settings, crds CRDs) error {
 	mgr, err := runner.Selecting(shared, cache.Options{
 		DefaultTransform: cache.TransformStripManagedFields(),
 		ByObject: map[client.Object]cache.ByObject{
@@ -72,7 +79,7 @@ func setup(shared manager.Manager, settings Settings) error {
 	}
 	r := &reconciler{
 		Settings: settings, cache: mgr.GetCache(), nodeConfigs: shared.GetCache(), api: mgr.GetAPIReader(),
-		writer: mgr.GetClient(), dryRunner: client.NewDryRunClient(mgr.GetClient()),
+		writer: mgr.GetClient(), dryRunner: client.NewDryRunClient(mgr.GetClient()), crds: crds,
 		reporter: reporter{events: mgr.GetEventRecorder("cilium-operator")}, rejected: map[client.ObjectKey]rejection{},
 	}
 	pass := handler.EnqueueRequestsFromMapFunc(func(context.Context, client.Object) []reconcile.Request {

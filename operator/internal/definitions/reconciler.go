@@ -35,6 +35,7 @@ type reconciler struct {
 	cache, nodeConfigs, api client.Reader
 	writer, dryRunner       client.Writer
 	reporter                reporter
+	crds                    CRDs
 
 	// converted and rejected only save work. The wanted state does not depend on them.
 	converted map[client.ObjectKey]*nad

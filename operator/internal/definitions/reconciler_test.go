@@ -22,6 +22,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/crdschema"
 	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/convert"
@@ -55,7 +56,7 @@ func newFixture(t *testing.T, policies bool) *fixture {
 	f.reconciler = &reconciler{
 		Settings: Settings{Namespaces: labels.Everything(), Isolation: true, Policies: policies},
 		cache:    f, api: f, nodeConfigs: noNodes{}, writer: f, dryRunner: client.NewDryRunClient(f),
-		reporter: reporter{events: f}, rejected: map[client.ObjectKey]rejection{},
+		reporter: reporter{events: f}, rejected: map[client.ObjectKey]rejection{}, crds: &crdschema.Guard{},
 	}
 	for _, name := range []string{"default", "red", "blue"} {
 		f.create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{

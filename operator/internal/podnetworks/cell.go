@@ -161,7 +161,7 @@ func newOperator(p params) (*operator, error) {
 		if settings.Namespaces, err = labels.Parse(text); err != nil {
 			return nil, fmt.Errorf("--network-driver-nad-namespaces: %w", err)
 		}
-		o.Controllers.Add(definitions.Component(settings, p.RESTConfig))
+		o.Controllers.Add(definitions.Component(settings, &o.Controllers.CRDs, p.RESTConfig))
 	}
 	p.Jobs.Add(job.OneShot("multus-annotations", o.run))
 	return o, errors.Join(clientscheme.AddToScheme(o.scheme), v2alpha1.AddToScheme(o.scheme))
