@@ -149,8 +149,8 @@ func (p *Plugin) serve(ctx context.Context) error {
 		stub.WithPluginIdx(p.index),
 		stub.WithConnection(conn),
 		stub.WithOnClose(cancel),
-		// If a hook times out, the runtime must keep the connection and fail the pod, so that kubelet retries the pod.
-		stub.WithFailurePolicy(&api.FailurePolicy{FailRequest: true, KeepConnected: true}),
+		// The plugin sets no failure policy. That policy covers all pods, so a hung agent would fail or delay those
+		// without a claim too. The gate protects the others, and a new connection brings a new list of sandboxes.
 	)
 	if err != nil {
 		return fmt.Errorf("create the NRI plugin: %w", err)

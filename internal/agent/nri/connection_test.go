@@ -297,3 +297,27 @@ func TestReconnectWithinHalfASecond(t *testing.T) {
 		require.NoError(t, <-done)
 	})
 }
+
+// A stopped process keeps its socket open and answers nothing. The library is that of the newest runtimes, which obey a
+// plugin's failure policy.
+func TestStoppedAgentFailsNoPod(t *testing.T) {
+	adaptation.SetPluginRequestTimeout(time.Second)
+	t.Cleanup(func() { adaptation.SetPluginRequestTimeout(adaptation.DefaultPluginRequestTimeout) })
+	f := newFixture(t)
+	socket := filepath.Join(t.TempDir(), "nri.sock")
+	r := startRuntime(t, socket)
+	t.Cleanup(r.kill)
+	startPlugin(t, f, socket)
+	run := func(id string) error {
+		return r.RunPodSandbox(t.Context(), &api.RunPodSandboxRequest{Pod: newSandbox(id, id)})
+	}
+	require.Eventually(t, func() bool { return run("first") == nil && len(f.hooks.known()) > 0 },
+		time.Minute, 5*time.Millisecond)
+
+	f.pods.mu.Lock() // every hook now blocks
+	defer f.pods.mu.Unlock()
+	require.NoError(t, run("plain"))
+	_, err := r.CreateContainer(t.Context(),
+		&api.CreateContainerRequest{Pod: newSandbox("plain", "plain"), Container: &api.Container{Id: "c"}})
+	require.NoError(t, err)
+}

@@ -86,7 +86,7 @@ type Hooks struct {
 }
 
 // AdmitBySpec returns an error if a container must not start according to its pod's spec in the API server. It also
-// returns the CDI devices that the container is to get, because runtimes with NRI before 0.10 do not report them.
+// returns the CDI devices that the container is to get, because CRI-O and NRI before 0.10 do not report them.
 type AdmitBySpec = func(s executor.Sandbox, container string, environment []string) (devices []string, err error)
 
 // New returns the hooks for the pods' devices. admit may be nil.
