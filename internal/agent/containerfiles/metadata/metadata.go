@@ -91,6 +91,7 @@ type Params struct {
 // Files manages the metadata files of a driver's claims on the node.
 type Files struct {
 	Params
+	xattrs xattrs
 
 	mu sync.Mutex // guards the fields below, and the spec files
 	// failed holds the error of each of kubeletplugin's failed writes, by path.
@@ -101,7 +102,9 @@ type Files struct {
 
 // New returns the metadata files of one driver.
 func New(p Params) *Files {
-	return &Files{Params: p, failed: map[string]error{}, specs: containerfiles.NewSet(p.Logger, func() {})}
+	return &Files{
+		Params: p, xattrs: kernelXattrs(), failed: map[string]error{}, specs: containerfiles.NewSet(p.Logger, func() {}),
+	}
 }
 
 // Disabled returns why no metadata files are written, or nil. If the driver's name is not a valid CDI vendor, kubelet
@@ -175,7 +178,14 @@ func (f *Files) Operations() kubeletplugin.MetadataFileOperations {
 				return f.recordResult(path, f.writeSpec(path, data))
 			}
 			// The file is not synced, for the same reasons as in [containerfiles.WriteSpec].
-			return f.recordResult(path, atomicfile.Write(path, data, mode))
+			if err := f.recordResult(path, atomicfile.Write(path, data, mode)); err != nil {
+				return err
+			}
+			if err := f.xattrs.shareWithContainers(path); err != nil {
+				f.Logger.Warn("Cannot set the SELinux label of a device metadata file, so containers may be unable to "+
+					"read it; allow the agent to relabel files", "file", path, "label", sharedLabel, "error", err)
+			}
+			return nil
 		}),
 		RemoveAll: f.removeDir,
 		Remove:    f.removeSpec,
