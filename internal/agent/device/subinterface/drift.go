@@ -137,7 +137,7 @@ func (o *observed) noteForcedMTU() {
 	mtu, wanted := o.own.Attrs().MTU, o.config.MTU()
 	_, follows := o.own.(*netlink.IPVlan)
 	switch {
-	case wanted == 0 || o.attachment == nil:
+	case wanted == 0 || o.attachment == nil || o.kernel.isForIPoIB():
 	case mtu == wanted:
 		o.kernel.state.forcedMTUs.Delete(o.name)
 	case mtu == o.lower().Attrs().MTU && (mtu < wanted || follows):

@@ -66,14 +66,21 @@ func (l *link) ipoibChild(attrs netlink.LinkAttrs, lower netlink.Link, cfg types
 	return child, nil
 }
 
-// partitionFault returns the health condition of a child that has no carrier although its port has one. The kernel
-// accepts any partition key, and then waits for the subnet manager to give that key to the port (ipoib_ib_dev_open).
+// partitionFault returns the health condition of a child whose partition does not suit its claim. The kernel accepts
+// any partition key, and then waits for the subnet manager to give that key to the port (ipoib_ib_dev_open). It also
+// accepts an MTU above the parent's, and silently reduces it to that of the child's own partition (ipoib_change_mtu).
 func (o *observed) partitionFault() (_ types.Fault, found bool) {
 	child, ok := o.own.(*netlink.IPoIB)
-	if !ok || !isUp(child.Attrs()) || child.RawFlags&unix.IFF_LOWER_UP != 0 || len(o.faults(0)) > 0 {
-		return types.Fault{}, false
+	switch {
+	case !ok || !isUp(child.Attrs()) || len(o.faults(0)) > 0:
+	case child.RawFlags&unix.IFF_LOWER_UP == 0:
+		return types.Fault{Cause: types.CauseNoCarrier, Of: types.OfPF, Message: fmt.Sprintf(
+			"it has not joined the partition %#x: in the subnet manager, add the port of %s to it and enable IPoIB",
+			child.Pkey, o.parent.Attrs().Name)}, true
+	case child.MTU < o.config.MTU():
+		return types.Fault{Cause: types.CauseMTUTooSmall, Of: types.OfPF, Message: fmt.Sprintf(
+			"it has MTU %d, but the claim needs %d: in the subnet manager, raise the MTU of the partition %#x",
+			child.MTU, o.config.MTU(), child.Pkey)}, true
 	}
-	return types.Fault{Cause: types.CauseNoCarrier, Of: types.OfPF, Message: fmt.Sprintf(
-		"it has not joined the partition %#x: in the subnet manager, add the port of %s to it and enable IPoIB",
-		child.Pkey, o.parent.Attrs().Name)}, true
+	return types.Fault{}, false
 }

@@ -69,3 +69,24 @@ func TestIPoIBRefusals(t *testing.T) {
 	require.ErrorContains(t, shareOfKind(macvlan, "bridge").Info().Validate(joined(types.Network{PartitionKey: 1})),
 		"has a partitionKey")
 }
+
+// The parent's MTU is that of the default partition, which says nothing about the child's.
+func TestIPoIBChildHasItsPartitionsMTU(t *testing.T) {
+	const small, large = 2044, 4092
+	card := cardmodel.NewNode(t, cardmodel.MLX5InfiniBand(), 0)
+	port, l := card.IPoIBPort(), shareOfKind(types.DeviceManagerTypeIPoIB, "datagram")
+	port.MTU = small
+	cfg := joined(types.Network{PartitionKey: 1, MTU: large})
+	require.NoError(t, l.Info().Validate(cfg))
+	require.NoError(t, path{parent: port}.check(cfg))
+
+	child, err := card.IPoIBChild(netlink.IPoIB{LinkAttrs: netlink.LinkAttrs{ParentIndex: port.Index}, Pkey: 1}, 0x8001)
+	require.NoError(t, err)
+	o := &observed{share: share{link: l, config: cfg}, path: path{parent: port}, own: child}
+	child.MTU = large
+	_, faulty := o.partitionFault()
+	require.False(t, faulty)
+	port.MTU, child.MTU = large, small
+	fault, _ := o.partitionFault()
+	require.Contains(t, fault.Message, "raise the MTU of the partition 0x8001")
+}

@@ -47,7 +47,7 @@ func (p path) faults(mtu int) []types.Fault {
 		if found && (!isUp(attrs) || isUp(p.lower().Attrs())) {
 			state = []types.Fault{fault}
 		}
-		if fault, found := sizeFault(hop.role, attrs, mtu); found {
+		if fault, found := sizeFault(hop.role, attrs, mtu); found && hop.link.Type() != "ipoib" { // see partitionFault
 			size = []types.Fault{fault}
 		}
 	}
