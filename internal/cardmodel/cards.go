@@ -70,6 +70,8 @@ type Card struct {
 
 	// RDMAPrefix starts the names of the RDMA devices. It is empty if VFs have none.
 	RDMAPrefix string
+	// RDMANamesPerNamespace lets a new RDMA device take the name of one in a pod, as Linux does since 7.3.
+	RDMANamesPerNamespace bool
 	// GUIDFromMAC derives a VF's node GUID from the VF table's address when the VF's driver is bound.
 	GUIDFromMAC bool
 

@@ -5,6 +5,7 @@ package cardmodel
 
 import (
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -17,11 +18,24 @@ const (
 
 type rdmaDevice struct{ name, namespace, guid string }
 
+// freeRDMAName returns the name of a new RDMA device. The kernel takes the lowest free number (alloc_name). Since Linux
+// 7.3, only the devices on the host count.
+func (n *Node) freeRDMAName() string {
+	for number := 0; ; number++ {
+		name := fmt.Sprint(n.Card.RDMAPrefix, number)
+		if !slices.ContainsFunc(append([]*function{n.pf}, n.vfs...), func(f *function) bool {
+			return f != nil && f.rdma != nil && f.rdma.name == name && (f.rdma.namespace == "" || !n.Card.RDMANamesPerNamespace)
+		}) {
+			return name
+		}
+	}
+}
+
 func (n *Node) addRDMA(f *function) {
 	if n.Card.RDMAPrefix == "" {
 		return
 	}
-	f.rdma = &rdmaDevice{name: fmt.Sprint(n.Card.RDMAPrefix, f.id+1), guid: fmt.Sprintf("0200:0000:0000:%04x", f.id+2)}
+	f.rdma = &rdmaDevice{name: n.freeRDMAName(), guid: fmt.Sprintf("0200:0000:0000:%04x", f.id+2)}
 	if n.Card.GUIDFromMAC && f != n.pf && f.entry.MAC == "" {
 		f.rdma.guid = zeroGUID
 		if f.macWasSet {
@@ -31,11 +45,11 @@ func (n *Node) addRDMA(f *function) {
 	if n.Card.NoGUIDs && f != n.pf {
 		f.rdma.guid = formatGUID(f.entry.GUID)
 	}
-	n.write(f.path("infiniband_verbs", fmt.Sprint("uverbs", f.id+1), "ibdev"), f.rdma.name)
 	n.showRDMA(f)
 }
 
 func (n *Node) showRDMA(f *function) {
+	n.write(f.path("infiniband_verbs", fmt.Sprint("uverbs", f.id+1), "ibdev"), f.rdma.name)
 	n.write(f.path("infiniband", f.rdma.name, "node_guid"), f.rdma.guid)
 	n.write(f.path("infiniband", f.rdma.name, "ports/1/state"), "4: ACTIVE")
 }
@@ -46,10 +60,28 @@ func (n *Node) removeRDMA(f *function) {
 	f.rdma = nil
 }
 
-// HasRDMA reports whether a VF's RDMA device with the name is in the namespace.
-func (n *Node) HasRDMA(name, namespace string) (found bool) {
-	n.locked(func() { found = n.findRDMA(name, namespace) != nil })
-	return found
+// FindRDMA returns the index of the VF whose RDMA device has the name in the namespace.
+func (n *Node) FindRDMA(name, namespace string) (vf int, found bool) {
+	n.locked(func() {
+		if f := n.findRDMA(name, namespace); f != nil {
+			vf, found = f.id, true
+		}
+	})
+	return vf, found
+}
+
+// RenameRDMA renames an RDMA device on the host.
+func (n *Node) RenameRDMA(name, to string) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f := n.findRDMA(name, "")
+	if f == nil {
+		return unix.ENODEV
+	}
+	n.remove(f.path("infiniband", name))
+	f.rdma.name = to
+	n.showRDMA(f)
+	return nil
 }
 
 func (n *Node) findRDMA(name, namespace string) *function {
@@ -68,6 +100,9 @@ func (n *Node) MoveRDMA(name, from, to string) error {
 	f := n.findRDMA(name, from)
 	if f == nil {
 		return unix.ENODEV
+	}
+	if n.findRDMA(name, to) != nil {
+		return unix.EEXIST
 	}
 	n.remove(f.path("infiniband", name))
 	if f.rdma.namespace = to; to == "" {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -92,8 +93,10 @@ func (f *Follower) Return(d Device, host, pod *netnamespace.Namespace, ifName st
 	return f.in(host, func(onHost Socket) error {
 		found, err := onHost.Find(d.Name)
 		switch {
-		case found != nil || err != nil:
+		case err != nil:
 			return err
+		case found != nil:
+			return f.replaceNamesake(onHost, found, host, pod)
 		case d.Soft:
 			return onHost.MakeSoft(d.Name, ifName)
 		}
@@ -112,6 +115,25 @@ func (f *Follower) Return(d Device, host, pod *netnamespace.Namespace, ifName st
 			}
 		}
 		return nil
+	})
+}
+
+// replaceNamesake returns the pod's device if the host's device of the same name is another one. The pod's device had
+// the name first, and keeps it.
+func (f *Follower) replaceNamesake(onHost Socket, found *netlink.RdmaLink, host, pod *netnamespace.Namespace) error {
+	renamer, ok := onHost.(rdmaname.Socket)
+	if !ok || pod == nil {
+		return nil
+	}
+	return f.in(pod, func(inPod Socket) error {
+		own, err := inPod.Find(found.Attrs.Name)
+		if own == nil || err != nil || own.Attrs.Index == found.Attrs.Index {
+			return err
+		}
+		if err := rdmaname.Vacate(renamer, found.Attrs.Name); err != nil {
+			return err
+		}
+		return inPod.Move(own, host)
 	})
 }
 

@@ -100,6 +100,14 @@ func (r *RDMA) move(name, to string, request func() error) error {
 	return fmt.Errorf("move RDMA device %s from %s to %s: %w%s", name, r.netns, to, err, advice)
 }
 
+// Rename changes the device's name.
+func (r *RDMA) Rename(device *netlink.RdmaLink, name string) error {
+	if err := r.handle.RdmaLinkSetName(device, name); err != nil {
+		return fmt.Errorf("rename RDMA device %s in %s to %s: %w", device.Attrs.Name, r.netns, name, err)
+	}
+	return nil
+}
+
 // MakeSoft creates a Soft-RoCE device on an interface in the namespace.
 func (r *RDMA) MakeSoft(name, ifName string) error {
 	if err := r.handle.RdmaLinkAdd(name, softRoCE, ifName); err != nil {

@@ -6,6 +6,7 @@ package e2e
 import (
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -56,6 +57,40 @@ func TestLongRDMAInChart(t *testing.T) {
 	require.Equal(e, fmt.Sprint(podTrafficClass), e.onNode(e.node, withTrafficClass("cat")))
 	e.deletePodsAndWaitForRelease("alone")
 	require.Equal(e, hostTrafficClass, e.onNode(e.node, withTrafficClass("cat")))
+}
+
+// TestLongRDMANamesakes claims a device on the host that has the name of a device in a pod, which Linux 7.3 allows.
+func TestLongRDMANamesakes(t *testing.T) {
+	const firstClass = "8"
+	e := startOnAllNodes(t)
+	n := e.node
+	e.ensureVFs()
+	e.checkRestoredAtEnd()
+	e.publishSoftRoCE("exclusive", n)
+	e.rdmaPod("first", n, "10.77.50.1", "")
+	e.waitRDMAPod("first")
+	e.onNode(n, withTrafficClass("echo "+firstClass+" >"))
+
+	e.onNode(n, "rdma link add rxe0 type rxe netdev "+lab.Uplink+"v1")
+	e.atEnd(func() { e.onNode(n, "for d in $(ls /sys/class/infiniband); do rdma link delete $d; done") })
+	require.Equal(e, firstClass, e.onNode(n, withTrafficClass("cat")), "configfs takes the older of the two devices")
+	e.configure(n.Name(), sriovPools(vfPool("roce", 0, 1)))
+	e.waitDevices(n.Name(), "roce", 2)
+	e.waitPublished(n.Name(), deviceOf(e, n.Name(), 1).Name, func(d resourceapi.Device) bool {
+		return attribute(d, "rdmaDevice") == "rxe0"
+	})
+	e.rdmaPod("second", n, "10.77.50.2", "")
+	renamed := regexp.MustCompile(`rxe0_\d+`).FindString(e.waitRDMAPod("second"))
+	require.NotEmpty(e, renamed)
+	require.Equal(e, fmt.Sprint(podTrafficClass), e.onNode(n, strings.ReplaceAll(withTrafficClass("cat"), "rxe0", renamed)))
+	require.Equal(e, firstClass, e.onNode(n, withTrafficClass("cat")))
+
+	e.deletePods("second")
+	e.eventually("the second device", func() string { return e.onNode(n, "ls /sys/class/infiniband/"+renamed+" 2>&1 >/dev/null || true") })
+	require.Equal(e, firstClass, e.onNode(n, withTrafficClass("cat")))
+	e.deletePods("first")
+	e.waitNoAllocations(n)
+	require.Equal(e, hostTrafficClass, e.onNode(n, withTrafficClass("cat")))
 }
 
 // withTrafficClass fails if the agent has left the device's directory behind.

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rdma"
@@ -35,6 +36,20 @@ func CurrentRDMADevice(sysfs rdma.Sysfs, pciAddr string, scanned rdma.Device) rd
 	}
 	now, _ := sysfs.Of(pciAddr, "")
 	return now
+}
+
+// UniqueRDMADevice returns the RDMA device of a PCI function whose interface has the name ifName on the host, after it
+// has made the device's name unique. Call it before anything addresses the device by name. It returns scanned if the
+// claim does not use RDMA, or the device is gone.
+func UniqueRDMADevice(host rdmaname.Host, pciAddr, ifName string, scanned rdma.Device, cfg types.DeviceConfig,
+) (rdma.Device, error) {
+	if !cfg.RDMA {
+		return scanned, nil
+	}
+	before, _ := rdma.Sysfs(host.Sysfs).Of(pciAddr, ifName)
+	err := host.MakeUnique(pciAddr, before.Name, before.Soft)
+	after, _ := rdma.Sysfs(host.Sysfs).Of(pciAddr, ifName)
+	return cmp.Or(after, scanned), err
 }
 
 // RDMAPort returns the port that programs use if the claim requests RDMA.

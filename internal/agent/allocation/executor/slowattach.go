@@ -81,11 +81,15 @@ func (e *Executor) earlyGates(claims []kubetypes.UID, s Sandbox) (gates []cdi.Ga
 		return nil
 	}
 	tried := func(r *tables.DRAAllocation) bool { return r.Attachment != nil || r.Error != "" || r.LostFrom == s.ID }
+	// The RDMA variables of a container on a shared parent hold the pod's address.
+	needsAddress := func(r *tables.DRAAllocation) bool {
+		return r.Config.RDMAEnv && r.Inventoried() != r.DeviceName && e.waitsForNetwork(r)
+	}
 	for _, claim := range claims {
 		rows := e.rowsOf(claim, nil)
 		gate, err := gateOf(claim, rows, s.holds(&types.Attachment{}))
-		if err != nil || slices.ContainsFunc(rows, tried) { // some device files exist only after the move
-			return nil
+		if err != nil || slices.ContainsFunc(rows, tried) || slices.ContainsFunc(rows, needsAddress) {
+			return nil // an error means that some device files exist only after the move
 		}
 		gates = append(gates, gate)
 	}

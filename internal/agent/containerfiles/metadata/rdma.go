@@ -6,15 +6,10 @@ package metadata
 import (
 	"context"
 	"net/netip"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
-	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -58,12 +53,22 @@ func (f *Files) addRDMA(attributes map[string]resourceapi.DeviceAttribute, row *
 }
 
 // gidAddress returns the first IPv4 address that the device has in its pod, or else the first IPv6 address, or zero.
-func gidAddress(row *tables.DRAAllocation) (chosen netip.Addr) {
+func gidAddress(row *tables.DRAAllocation) netip.Addr {
 	if row.Attachment == nil || row.NetworkData() == nil {
-		return chosen
+		return netip.Addr{}
 	}
+	var addresses []netip.Prefix
 	for _, ip := range row.NetworkData().IPs {
-		if prefix, err := netip.ParsePrefix(ip); err == nil && (!chosen.IsValid() || chosen.Is6() && prefix.Addr().Is4()) {
+		if prefix, err := netip.ParsePrefix(ip); err == nil {
+			addresses = append(addresses, prefix)
+		}
+	}
+	return preferIPv4(addresses)
+}
+
+func preferIPv4(addresses []netip.Prefix) (chosen netip.Addr) {
+	for _, prefix := range addresses {
+		if !chosen.IsValid() || chosen.Is6() && prefix.Addr().Is4() {
 			chosen = prefix.Addr()
 		}
 	}
@@ -83,32 +88,4 @@ func (f *Files) gidIndex(port rdmaport.Port, a *types.Attachment, addr netip.Add
 		return err
 	})
 	return index, err
-}
-
-// Environment returns the variables through which NCCL and UCX find the RDMA devices of a container with these CDI
-// devices. The devices need not be attached yet. There is no variable for the GID index, because one value would have
-// to serve all devices, and both libraries choose an index for each device themselves.
-func (f *Files) Environment(pod kubetypes.UID, cdiDevices []string) map[string]string {
-	var ports, classes []string
-	for row := range f.Allocations.List(f.DB.ReadTxn(), tables.AllocationsByPod(pod)) {
-		if !row.Config.RDMAEnv || !slices.Contains(cdiDevices, cdi.ID(f.Driver, row.ClaimUID, row.Request)) {
-			continue
-		}
-		text := ""
-		if class, set := row.Config.TrafficClass(); set {
-			text = strconv.Itoa(int(class))
-		}
-		ports, classes = append(ports, device.InfoOf(row.PreparedDevice).RDMAPort().String()), append(classes, text)
-	}
-	if len(ports) == 0 {
-		return nil
-	}
-	slices.Sort(ports)
-	list := strings.Join(slices.Compact(ports), ",")
-	// Without the equals sign, NCCL matches by prefix, so that mlx5_1 would also select mlx5_10.
-	variables := map[string]string{"NCCL_IB_HCA": "=" + list, "UCX_NET_DEVICES": list}
-	if classes = slices.Compact(classes); len(classes) == 1 && classes[0] != "" {
-		variables["NCCL_IB_TC"], variables["UCX_IB_TRAFFIC_CLASS"] = classes[0], classes[0]
-	}
-	return variables
 }

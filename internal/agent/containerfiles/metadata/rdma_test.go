@@ -4,6 +4,7 @@
 package metadata
 
 import (
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -89,4 +91,55 @@ func TestGIDIndex(t *testing.T) {
 	require.Equal(t, number(1), f.metadataOf(row).Attributes["rdmaGIDIndex"])
 	write("link_layer", "InfiniBand")
 	require.NotContains(t, f.metadataOf(row).Attributes, "rdmaGIDIndex")
+}
+
+// sharedPort is a subinterface whose parent has the RDMA device.
+type sharedPort struct {
+	device.Device
+	name, rdma string
+	link       device.LinkType
+}
+
+func (s sharedPort) Info() device.Info {
+	return device.Info{Name: s.name, ShareOf: "parent", RDMAName: s.rdma, LinkType: s.link}
+}
+
+func TestEnvironmentSelectsOwnAddress(t *testing.T) {
+	f := newFixture(t)
+	add := func(name string, share *sharedPort, key uint16, addresses ...string) string {
+		row := f.set(f.rdmaRow("a", name, name, true, nil).With(func(r *tables.DRAAllocation) {
+			r.Config.Joined = &types.Network{PartitionKey: key}
+			for _, a := range addresses {
+				r.Config.Joined.Addresses = append(r.Config.Joined.Addresses, netip.MustParsePrefix(a))
+			}
+			if share != nil {
+				share.name = name
+				r.PreparedDevice = device.Row(*share)
+			}
+		}))
+		return cdi.ID(testDriver, row.ClaimUID, row.Request)
+	}
+	dual := add("dual", &sharedPort{rdma: "mlx5_0"}, 0, "2001:db8::4/64", "192.0.2.4/24")
+	six := add("six", &sharedPort{rdma: "mlx5_1"}, 0, "2001:db8::5/64")
+	child := add("child", &sharedPort{rdma: "mlx5_2", link: device.LinkInfiniBand}, 0x8005, "192.0.2.6/24")
+	vf, bare := add("vf", nil, 0, "2001:db8::7/64"), add("bare", nil, 0)
+	for name, c := range map[string]struct {
+		devices []string
+		want    map[string]string
+	}{
+		"a shared parent": {[]string{dual},
+			map[string]string{"NCCL_IB_ADDR_RANGE": "192.0.2.4/32", "UCX_IB_ROCE_SUBNETS": "192.0.2.4/32"}},
+		"a shared parent with IPv6": {[]string{six}, map[string]string{
+			"NCCL_IB_ADDR_RANGE": "2001:db8::5/128", "UCX_IB_ROCE_SUBNETS": "2001:db8::5/128", "NCCL_IB_ADDR_FAMILY": "AF_INET6",
+		}},
+		"two parents":                 {[]string{dual, six}, map[string]string{"UCX_IB_ROCE_SUBNETS": "192.0.2.4/32,2001:db8::5/128"}},
+		"a VF with IPv6":              {[]string{vf}, map[string]string{"NCCL_IB_ADDR_FAMILY": "AF_INET6"}},
+		"a device without an address": {[]string{dual, bare}, map[string]string{}},
+		"an IPoIB child":              {[]string{child}, map[string]string{"UCX_IB_PKEY": "0x5"}},
+	} {
+		got := f.Environment("pod", c.devices)
+		delete(got, "NCCL_IB_HCA")
+		delete(got, "UCX_NET_DEVICES")
+		require.Equal(t, c.want, got, name)
+	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -40,6 +41,7 @@ type Manager struct {
 	config      config
 	sysfs       sysfs
 	rdma        rdma.Sysfs
+	rdmaNames   rdmaname.Host
 	speeds      *nic.Speeds
 	owners      ownership.NICs
 	idleTracker *idleTracker
@@ -62,6 +64,7 @@ func newManager(node types.Node, c *config, speeds *nic.Speeds, changes *driverb
 	m := &Manager{
 		log: node.Logger, node: node, sysfs: sysfs(node.SysfsPath), rdma: rdma.Sysfs(node.SysfsPath), speeds: speeds, owners: owners,
 		bus: driverbind.Bus{Name: "pci", Root: node.SysfsPath, Write: nicsysfs.SetAttribute}, changes: changes,
+		rdmaNames:   rdmaname.Host{Sysfs: node.SysfsPath},
 		idleTracker: &idleTracker{busy: map[string]time.Time{}},
 		open:        func() (*nic.Place, error) { return nic.OpenOwn(node.Logger, node.SysfsPath) },
 	}

@@ -54,8 +54,8 @@ func (d *Device) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.De
 	return nil, fmt.Errorf("set up NIC %s: %w", d.Addr, err)
 }
 
-// snapshot returns the device with the NIC's state on the host, and changes nothing. It keeps an existing snapshot,
-// because the NIC may be in a pod or may have just returned from one.
+// snapshot returns the device with the NIC's state on the host. It changes nothing but an ambiguous RDMA name. It keeps
+// an existing snapshot, because the NIC may be in a pod or may have just returned from one.
 func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -104,6 +104,10 @@ func (d *Device) snapshot(ctx context.Context, cfg types.DeviceConfig) (*Device,
 			return nil, fmt.Errorf("rdma: %w", err)
 		}
 	}
+	prepared.rdma, err = device.UniqueRDMADevice(d.manager.rdmaNames, d.Addr, link.Attrs().Name, prepared.rdma, cfg)
+	if err != nil {
+		return nil, err
+	}
 	if prepared.Original.TrafficClass, err = prepared.Info().ReadTrafficClass(cfg); err != nil {
 		return nil, err
 	}
@@ -124,6 +128,10 @@ func (d *Device) snapshotRDMAOnly() (*Device, error) {
 	}
 	prepared := *d
 	prepared.Original = &Original{RDMAOnly: true}
+	prepared.rdma, err = device.UniqueRDMADevice(d.manager.rdmaNames, d.Addr, "", d.rdma, types.DeviceConfig{RDMA: true})
+	if err != nil {
+		return nil, err
+	}
 	return &prepared, nil
 }
 

@@ -21,6 +21,9 @@ func (d *Device) Release(ctx context.Context, cfg types.DeviceConfig, _ device.R
 		err = d.restore(ctx)
 	}
 	if err == nil {
+		_, err = device.UniqueRDMADevice(d.manager.rdmaNames, d.Addr, "", d.rdma, cfg)
+	}
+	if err == nil {
 		err = d.Info().RestoreTrafficClass(cfg, d.Original.TrafficClass)
 	}
 	if err == nil {

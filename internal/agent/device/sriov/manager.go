@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
+	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -64,6 +65,7 @@ type Manager struct {
 	log          *slog.Logger
 	sysfs        sysfs
 	rdma         rdma.Sysfs
+	rdmaNames    rdmaname.Host
 	kernel       kernel
 	nodeIPs      func() ([]netip.Addr, <-chan struct{})
 	prepared     func(name string) bool
@@ -86,17 +88,18 @@ func New(p Params) *Manager {
 
 func newManager(p Params, k kernel) *Manager {
 	m := &Manager{
-		log:      p.Logger,
-		sysfs:    sysfs{root: p.SysfsPath, write: nicsysfs.SetAttribute},
-		rdma:     rdma.Sysfs(p.SysfsPath),
-		kernel:   k,
-		nodeIPs:  p.NodeIPs,
-		prepared: p.Prepared,
-		selected: p.Selected,
-		pfs:      p.PFs,
-		drivers:  p.Drivers,
-		owners:   p.Owners,
-		speeds:   p.Speeds,
+		log:       p.Logger,
+		sysfs:     sysfs{root: p.SysfsPath, write: nicsysfs.SetAttribute},
+		rdma:      rdma.Sysfs(p.SysfsPath),
+		rdmaNames: rdmaname.Host{Sysfs: p.SysfsPath},
+		kernel:    k,
+		nodeIPs:   p.NodeIPs,
+		prepared:  p.Prepared,
+		selected:  p.Selected,
+		pfs:       p.PFs,
+		drivers:   p.Drivers,
+		owners:    p.Owners,
+		speeds:    p.Speeds,
 	}
 	if m.nodeIPs == nil {
 		m.nodeIPs = func() ([]netip.Addr, <-chan struct{}) { return nil, nil }

@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/cardmodel"
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
+	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -88,10 +89,15 @@ type modelSocket struct {
 }
 
 func (s modelSocket) Find(name string) (*netlink.RdmaLink, error) {
-	if !s.node.HasRDMA(name, s.namespace) {
+	vf, found := s.node.FindRDMA(name, s.namespace)
+	if !found {
 		return nil, nil
 	}
-	return &netlink.RdmaLink{Attrs: netlink.RdmaLinkAttrs{Name: name}}, nil
+	return &netlink.RdmaLink{Attrs: netlink.RdmaLinkAttrs{Name: name, Index: uint32(vf)}}, nil
+}
+
+func (s modelSocket) Rename(d *netlink.RdmaLink, name string) error {
+	return s.node.RenameRDMA(d.Attrs.Name, name)
 }
 
 func (s modelSocket) Move(d *netlink.RdmaLink, to *netnamespace.Namespace) error {
@@ -127,6 +133,7 @@ func (m *model) start(p Params) {
 	p.Logger, p.SysfsPath = slog.New(slog.DiscardHandler), m.Sysfs
 	m.manager = newManager(p, m.kernel)
 	m.manager.sysfs.write, m.manager.provisioner.write = m.WriteAttribute, m.WriteAttribute
+	m.manager.rdmaNames.Dial = func() (rdmaname.Socket, error) { return modelSocket{node: m.Node}, nil }
 }
 
 // vf scans, and returns the published VF with the index.
@@ -180,7 +187,7 @@ func (m *model) Attach(ctx context.Context, d device.Device, cfg types.DeviceCon
 
 func (m *model) Detach(_ context.Context, d device.Device) error {
 	info := d.Info()
-	if m.HasRDMA(info.RDMADevice().Name, m.pod.Path) {
+	if _, inPod := m.FindRDMA(info.RDMADevice().Name, m.pod.Path); inPod {
 		if err := m.follower.Return(info.RDMADevice(), m.host, m.pod, ""); err != nil {
 			return err
 		}

@@ -110,6 +110,9 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	case bind:
 		err = m.adoptAssignedMAC(ctx, vf, prepared)
 	}
+	if err == nil { // a rebind has recreated the RDMA device
+		_, err = device.UniqueRDMADevice(m.rdmaNames, prepared.Addr, "", prepared.rdma, cfg)
+	}
 	if err != nil {
 		return nil, err
 	}

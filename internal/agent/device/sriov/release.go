@@ -44,6 +44,9 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 		err = d.manager.setUp(ctx, d.Addr)
 	}
 	if err == nil {
+		_, err = device.UniqueRDMADevice(d.manager.rdmaNames, d.Addr, "", d.rdma, cfg)
+	}
+	if err == nil {
 		err = d.Info().RestoreTrafficClass(cfg, d.Original.TrafficClass)
 	}
 	if err == nil {

@@ -31,8 +31,8 @@ func (d *Device) Snapshot(ctx context.Context, cfg types.DeviceConfig) (device.D
 	return found, nil
 }
 
-// snapshot returns the device with the state of its interface and its VF table entry, and changes nothing. It keeps an
-// existing snapshot.
+// snapshot returns the device with the state of its interface and its VF table entry. It changes nothing but an
+// ambiguous RDMA name, and keeps an existing snapshot.
 func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfig) (*Device, error) {
 	if d.Original != nil {
 		return d, nil
@@ -60,6 +60,10 @@ func (m *Manager) snapshot(ctx context.Context, d *Device, cfg types.DeviceConfi
 		if _, err := m.rdma.DeviceFiles(prepared.rdma, prepared.Addr); err != nil {
 			return nil, fmt.Errorf("rdma: %w", err)
 		}
+	}
+	prepared.rdma, err = device.UniqueRDMADevice(m.rdmaNames, prepared.Addr, prepared.KernelIfaceName, prepared.rdma, cfg)
+	if err != nil {
+		return nil, err
 	}
 	if prepared.Original.TrafficClass, err = prepared.Info().ReadTrafficClass(cfg); err != nil {
 		return nil, err
