@@ -4,8 +4,10 @@
 package rtlink
 
 import (
+	"fmt"
 	"maps"
 
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
@@ -35,6 +37,22 @@ func (c *Conn) PortAttributes(index int) (map[uint16][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	info := maps.Collect(Walk(msg[unix.SizeofIfInfomsg:]))[unix.IFLA_LINKINFO]
-	return maps.Collect(Walk(maps.Collect(Walk(info))[unix.IFLA_INFO_SLAVE_DATA])), nil
+	return maps.Collect(Walk(linkInfo(msg)[unix.IFLA_INFO_SLAVE_DATA])), nil
+}
+
+// PeerPort returns the kind of the master and the [Conn.PortAttributes] of a veth's peer in another namespace. The kind
+// is empty if the peer has no master.
+func (c *Conn) PeerPort(veth *netlink.LinkAttrs) (kind string, attrs map[uint16][]byte, _ error) {
+	msg, err := c.linkMessage(veth.ParentIndex, extSkipStats,
+		nl.NewRtAttr(unix.IFLA_TARGET_NETNSID, nl.Uint32Attr(uint32(veth.NetNsID))))
+	if err != nil {
+		return "", nil, fmt.Errorf("read the peer of %s in %s: %w", veth.Name, c.netns, err)
+	}
+	info := linkInfo(msg)
+	return unix.ByteSliceToString(info[unix.IFLA_INFO_SLAVE_KIND]), maps.Collect(Walk(info[unix.IFLA_INFO_SLAVE_DATA])), nil
+}
+
+// linkInfo returns the attributes within IFLA_LINKINFO of a link's message.
+func linkInfo(msg []byte) map[uint16][]byte {
+	return maps.Collect(Walk(maps.Collect(Walk(msg[unix.SizeofIfInfomsg:]))[unix.IFLA_LINKINFO]))
 }

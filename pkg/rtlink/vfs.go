@@ -67,9 +67,12 @@ func attrSize(value []byte) int {
 
 // linkMessage returns the raw message of a link, with the parts that the mask (IFLA_EXT_MASK) selects. It reads the
 // socket itself, because the library truncates a message after 64 KiB.
-func (c *Conn) linkMessage(index int, mask uint32) ([]byte, error) {
+func (c *Conn) linkMessage(index int, mask uint32, attrs ...*nl.RtAttr) ([]byte, error) {
 	req, _ := linkRequest(unix.RTM_GETLINK, 0, index)
 	req.AddData(nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(mask)))
+	for _, attr := range attrs {
+		req.AddData(attr)
+	}
 	c.prepare(req)
 	req.Seq = atomic.AddUint32(&c.socket.Seq, 1)
 	socket := c.socket.Socket

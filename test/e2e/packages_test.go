@@ -42,6 +42,7 @@ func TestPackagesOnNode(t *testing.T) {
 	e.checkRestoredAtEnd()
 	for _, pkg := range []string{
 		"pkg/netnamespace", "pkg/nic", "internal/kernel/hostnet", "internal/agent/podnet", "internal/agent/dad",
+		"internal/agent/health",
 		deviceManagers + "subinterface", deviceManagers + "dummy", deviceManagers + "netdev", deviceManagers + "sriov",
 	} {
 		t.Run(path.Base(pkg), func(t *testing.T) {

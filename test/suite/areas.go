@@ -127,8 +127,8 @@ var areas = []area{
 	},
 	{
 		name: "rdma", tier: long, needsRDMA: true,
-		tests: []string{"TestLongRDMATraffic", "TestLongRDMAInChart", "TestLongRailQdiscs"},
-		paths: []string{"pkg/rdma/", "internal/kernel/rdmaport/"},
+		tests: []string{"TestLongRDMATraffic", "TestLongRDMAInChart", "TestLongRDMANamesakes", "TestLongRailQdiscs"},
+		paths: []string{"pkg/rdma/", "internal/kernel/rdmaport/", "internal/kernel/rdmaname/"},
 	},
 	{
 		name: "kinds", tier: regular,
@@ -201,6 +201,10 @@ var areas = []area{
 	{
 		name: "policy", tier: long, tests: []string{"TestLongPolicy", "TestLongPolicyOnNode", "TestLongPolicyCases"},
 		paths: []string{agent + "policy/", "internal/netpolicy/", "internal/kernel/firewall/", "operator/internal/policies/"},
+	},
+	{
+		name: "long-links", tier: long, likeMain: true, tests: []string{"TestLongLinks"},
+		paths: []string{"internal/kernel/lacp/", agent + "packet/link.go", devices + "subinterface/bridge_blend.go"},
 	},
 	{name: "long-resize", tier: long, likeMain: true, tests: []string{"TestLongResize"}},
 	{

@@ -83,7 +83,7 @@ var policies = [numSteps]struct {
 	StepFailOver:      {"fail-over", 0, time.Second, 10 * time.Second},
 	StepPolicy:        {"policy", 0, 100 * time.Millisecond, 2 * time.Second},
 	StepLease:         {"lease", 0, 2 * time.Second, 30 * time.Second},
-	StepProbe:         {"probe", 0, time.Minute, time.Minute},
+	StepProbe:         {"probe", 0, 35 * time.Second, time.Minute},
 }
 
 func (s Step) String() string { return policies[s].name }

@@ -90,6 +90,8 @@ func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key) {
 	ctx, cancel := context.WithCancel(ctx)
 	m.mu.Lock()
 	t, failed := m.tracked[key], m.failedMembers
+	// A switch port with spanning tree drops the first probes, although the interface has a carrier.
+	repeat := step == StepProbe && t.podInterface.runs[step].began.IsZero()
 	t.podInterface.runs[step].began, t.podInterface.runs[step].cancel = m.Now(), cancel
 	m.tracked[key] = t
 	m.mu.Unlock()
@@ -109,7 +111,7 @@ func (m *Manager) startInterfaceStep(ctx context.Context, step Step, key Key) {
 			}
 			outdated := step == StepFailOver && !m.failedMembers.Equal(failed)
 			r := &t.podInterface.runs[step]
-			r.cancel, r.final, r.failed = nil, final && err == nil && !outdated, err != nil
+			r.cancel, r.final, r.failed = nil, final && err == nil && !outdated && !repeat, err != nil
 			if !outdated {
 				t.schedule = t.schedule.after(step, m.Now())
 			}

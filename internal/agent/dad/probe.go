@@ -28,8 +28,8 @@ import (
 const (
 	// An address gets as many probes as RFC 5227 asks for, but at shorter intervals, because a pod may wait.
 	probeCount, probeInterval = 3, 200 * time.Millisecond
-	// No host can answer an interface that has no carrier, so the prober waits for the carrier.
-	carrierTimeout = 20 * time.Second
+	// No host can answer an interface that cannot send yet. A bridge with spanning tree drops frames for 30 seconds.
+	carrierTimeout = 35 * time.Second
 )
 
 // ownNetNS is the agent's own network namespace. The main thread may be in a pod's namespace.
@@ -89,7 +89,7 @@ type origin struct {
 	own []netlink.Link
 }
 
-// originOf waits until the attachment's interface has a carrier.
+// originOf waits until the attachment's interface can send.
 func (p Prober) originOf(ctx context.Context, a *types.Attachment) (*origin, error) {
 	pod, err := rtlink.DialPath(p.Logger, a.NetNS)
 	if err != nil {

@@ -160,3 +160,15 @@ func BenchmarkProbe(b *testing.B) {
 		})
 	}
 }
+
+// The interface has a carrier while its bridge port still drops all frames.
+func TestProbeWaitsForSpanningTree(t *testing.T) {
+	pod, node := testenv.Segment(t)
+	testenv.IP(t, node, "link add name switch address "+peerMAC+" type bridge forward_delay 200 stp_state 1",
+		"link set lan master switch", "link set switch up")
+	addAddresses(t, node, "switch", taken)
+	a := &types.Attachment{NetNS: pod, IfName: "net1"}
+	conflicts, err := prober.Probe(t.Context(), a, taken[:1])
+	require.NoError(t, err)
+	require.Len(t, conflicts, 1)
+}

@@ -11,9 +11,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/kernel/lacp"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -24,10 +26,40 @@ import (
 // shorter losses.
 const carrierLossDelay = 5 * time.Second
 
+// lacpDelay replaces carrierLossDelay for a member of a bond that has not agreed with its partner. A new bond needs up
+// to 10 seconds for that.
+const lacpDelay = 15 * time.Second
+
 // Pods checks the interfaces in pods.
 type Pods interface {
 	// WithoutCarrier returns the rows whose interface is up in its pod but has no carrier.
 	WithoutCarrier(rows []*tables.DRAAllocation) ([]*tables.DRAAllocation, error)
+}
+
+// linkExaminer is a [Pods] that also finds interfaces that fail despite their carrier.
+type linkExaminer interface {
+	failedLinks(rows []*tables.DRAAllocation) ([]failedLink, error)
+}
+
+// failedLink is an interface that is up in its pod but does not work.
+type failedLink struct {
+	row *tables.DRAAllocation
+	// problem completes a sentence about the interface.
+	problem error
+}
+
+var errNoCarrier = errors.New("has no carrier in the pod: check the cable, the switch, and the kernel's log on the node")
+
+// failedLinks returns the rows' interfaces that do not work.
+func failedLinks(pods Pods, rows []*tables.DRAAllocation) (failed []failedLink, _ error) {
+	if examiner, ok := pods.(linkExaminer); ok {
+		return examiner.failedLinks(rows)
+	}
+	without, err := pods.WithoutCarrier(rows)
+	for _, row := range without {
+		failed = append(failed, failedLink{row, errNoCarrier})
+	}
+	return failed, err
 }
 
 // Kernel implements [Pods] with netlink requests from the host network namespace.
@@ -38,7 +70,21 @@ func (k Kernel) WithoutCarrier(rows []*tables.DRAAllocation) ([]*tables.DRAAlloc
 	return k.withoutCarrier("", rows)
 }
 
-func (k Kernel) withoutCarrier(host string, rows []*tables.DRAAllocation) (without []*tables.DRAAllocation, err error) {
+func (k Kernel) withoutCarrier(host string, rows []*tables.DRAAllocation) (without []*tables.DRAAllocation, _ error) {
+	failed, err := k.examine(host, rows)
+	for _, f := range failed {
+		if errors.Is(f.problem, errNoCarrier) {
+			without = append(without, f.row)
+		}
+	}
+	return without, err
+}
+
+func (k Kernel) failedLinks(rows []*tables.DRAAllocation) ([]failedLink, error) {
+	return k.examine("", rows)
+}
+
+func (k Kernel) examine(host string, rows []*tables.DRAAllocation) (failed []failedLink, err error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
@@ -59,40 +105,56 @@ func (k Kernel) withoutCarrier(host string, rows []*tables.DRAAllocation) (witho
 		if link == nil || link.Attrs().ParentDev != device.InfoOf(row.PreparedDevice).Link().Device {
 			continue
 		}
-		if link.Attrs().RawFlags&(unix.IFF_UP|unix.IFF_LOWER_UP) == unix.IFF_UP {
-			without = append(without, row)
+		if problem := problemOf(link, row.Config); problem != nil {
+			failed = append(failed, failedLink{row, problem})
 		}
 	}
-	return without, errors.Join(errs...)
+	return failed, errors.Join(errs...)
+}
+
+// problemOf returns nil for an interface that works, or that its pod has set down.
+func problemOf(link netlink.Link, config types.DeviceConfig) error {
+	switch flags := link.Attrs().RawFlags; {
+	case flags&unix.IFF_UP == 0:
+		return nil
+	case flags&unix.IFF_LOWER_UP == 0:
+		return errNoCarrier
+	case config.Bond != nil && config.Bond.Mode == types.Bond8023AD:
+		return lacp.Check(link)
+	}
+	return nil
 }
 
 // attached identifies a device in one sandbox.
 type attached struct{ device, sandbox string }
 
-// carriers tracks the interfaces in pods that have no carrier.
+// carriers tracks the interfaces in pods that do not work.
 type carriers struct {
-	// lost records when each interface was first seen without a carrier.
+	// lost records when each interface was first seen to fail.
 	lost map[attached]time.Time
-	// faults holds the conditions that have lasted for [carrierLossDelay], by device name.
+	// faults holds the conditions that have lasted for their delay, by device name.
 	faults map[string]types.Fault
 }
 
-// refresh checks the carriers of the rows' interfaces.
+// refresh checks the rows' interfaces.
 func (c *carriers) refresh(now time.Time, pods Pods, rows []*tables.DRAAllocation) error {
-	without, err := pods.WithoutCarrier(rows)
+	failed, err := failedLinks(pods, rows)
 	before := c.lost
 	c.lost, c.faults = map[attached]time.Time{}, map[string]types.Fault{}
-	for _, row := range without {
-		at := attached{row.DeviceName, row.Attachment.SandboxID}
+	for _, f := range failed {
+		at := attached{f.row.DeviceName, f.row.Attachment.SandboxID}
 		since, known := before[at]
 		if !known {
 			since = now
 		}
 		c.lost[at] = since
-		if now.Sub(since) >= carrierLossDelay {
-			c.faults[row.DeviceName] = types.Fault{Cause: types.CauseNoCarrier, Of: types.OfVF, Message: fmt.Sprintf(
-				"its interface %s has no carrier in the pod: check the cable, the switch, and the kernel's log on the node",
-				cmp.Or(row.Config.LinkName(), row.Attachment.IfName))}
+		delay := lacpDelay
+		if errors.Is(f.problem, errNoCarrier) {
+			delay = carrierLossDelay
+		}
+		if now.Sub(since) >= delay {
+			c.faults[f.row.DeviceName] = types.Fault{Cause: types.CauseNoCarrier, Of: types.OfVF, Message: fmt.Sprintf(
+				"its interface %s %v", cmp.Or(f.row.Config.LinkName(), f.row.Attachment.IfName), f.problem)}
 		}
 	}
 	return err

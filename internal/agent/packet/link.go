@@ -7,11 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
+	"github.com/cilium/networkdriver/internal/kernel/lacp"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -46,25 +49,69 @@ func HasCarrier(link netlink.Link) bool {
 	return link.Attrs().RawFlags&both == both
 }
 
-// ErrNoCarrier is the error for an interface that has no carrier.
-var ErrNoCarrier = errors.New("the interface has no carrier; check the cable and the switch")
+// The reasons why an interface cannot send yet.
+var (
+	ErrNoCarrier    = errors.New("the interface has no carrier; check the cable and the switch")
+	ErrSpanningTree = errors.New("the spanning tree of the node's bridge keeps the interface's port from forwarding; " +
+		"lower the bridge's forward delay, or remove the loop")
+)
 
-// AwaitCarrier returns the attachment's interface once its broadcasts can reach other hosts.
+// CheckCarrier returns [ErrNoCarrier] or [ErrSpanningTree] if the frames of a pod's interface would be dropped.
+func CheckCarrier(pod *rtlink.Conn, link netlink.Link) error {
+	if !HasCarrier(link) {
+		return ErrNoCarrier
+	}
+	switch state, err := bridgeport.StateBehind(pod, link); {
+	case err != nil || state == bridgeport.Forwarding:
+		return err
+	case state == bridgeport.Disabled:
+		return ErrNoCarrier
+	}
+	return ErrSpanningTree
+}
+
+// IsNotReady reports whether the error is one of [CheckCarrier] that may end by itself.
+func IsNotReady(err error) bool {
+	return errors.Is(err, ErrNoCarrier) || errors.Is(err, ErrSpanningTree)
+}
+
+// lacpTime is how long a bond with a carrier may take to agree with its partner. A new bond delays that for up to 8
+// seconds (AD_AGGREGATOR_SELECTION_TIMER).
+const lacpTime = 10 * time.Second
+
+// AwaitCarrier returns the attachment's interface once its broadcasts can reach other hosts. It also returns a bond
+// that has found no LACP partner in time, because the kernel then sends through one member.
 func AwaitCarrier(ctx context.Context, pod *rtlink.Conn, a *types.Attachment, limit time.Duration,
-) (netlink.Link, error) {
+) (link netlink.Link, err error) {
+	poll(ctx, limit, func() bool {
+		if link, err = Find(pod, a); err == nil && !HasBroadcast(link) {
+			err = ErrNoBroadcast
+		} else if err == nil {
+			err = CheckCarrier(pod, link)
+		}
+		return !IsNotReady(err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if bond, ok := link.(*netlink.Bond); ok && bond.Mode == netlink.BOND_MODE_802_3AD {
+		works := func(l netlink.Link) bool { return l.Attrs().MasterIndex == bond.Index && lacp.Check(l) == nil }
+		poll(ctx, min(limit, lacpTime), func() bool {
+			links, err := pod.List()
+			return err != nil || slices.ContainsFunc(links, works)
+		})
+	}
+	return link, nil
+}
+
+// poll calls done until it returns true, for at most the duration limit.
+func poll(ctx context.Context, limit time.Duration, done func() bool) {
 	const interval = 50 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for {
-		switch link, err := Find(pod, a); {
-		case err != nil:
-			return nil, err
-		case !HasBroadcast(link):
-			return nil, ErrNoBroadcast
-		case HasCarrier(link):
-			return link, nil
-		case !pause.For(ctx, interval):
-			return nil, ErrNoCarrier
+	for !done() {
+		if !pause.For(ctx, interval) {
+			return
 		}
 	}
 }

@@ -33,8 +33,6 @@ const (
 	carrierTimeout      = time.Minute
 )
 
-var errNoCarrier = errors.New("the link has no carrier")
-
 // maxAnnouncements is how many links can wait in the queue. Further links are not announced; their neighbours learn the
 // new MAC address when their cache entries expire.
 const maxAnnouncements = 1024
@@ -120,7 +118,7 @@ func (a *Announcer) send(pending []*announcement) (rest []*announcement) {
 			continue
 		}
 		switch err := p.send(a.log); {
-		case errors.Is(err, errNoCarrier):
+		case packet.IsNotReady(err):
 			if now.Before(p.carrierDeadline) {
 				p.due = now.Add(carrierPollInterval)
 				rest = append(rest, p)
@@ -173,13 +171,11 @@ func (p *announcement) checkCarrier(log *slog.Logger, ns *netnamespace.Namespace
 		return err
 	case link == nil:
 		return unix.ENODEV
-	case !packet.HasCarrier(link):
-		return errNoCarrier
 	}
 	if link.Type() == "bond" {
 		p.mac = link.Attrs().HardwareAddr // the address of whichever member is active now
 	}
-	return nil
+	return packet.CheckCarrier(conn, link)
 }
 
 // announce sends the frame that announces an address: an ARP request whose sender and target are the address (RFC 5227,

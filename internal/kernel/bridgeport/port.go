@@ -7,6 +7,7 @@
 package bridgeport
 
 import (
+	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
@@ -22,18 +23,43 @@ type Port struct {
 // Flags are the options of a port that bridge(8) calls isolated and hairpin.
 type Flags struct{ Isolated, Hairpin bool }
 
-// Spanning tree states of linux/if_bridge.h. A port without a carrier is disabled.
+// State is a port's state in the spanning tree. Without that protocol, a port forwards as soon as it has a carrier.
+type State byte
+
+// The states of linux/if_bridge.h. A new port listens and learns for one forward delay each, and then forwards.
 const (
-	stateDisabled   = 0
-	stateForwarding = 3
+	Disabled State = iota
+	Listening
+	Learning
+	Forwarding
+	Blocking
 )
 
-// Flags returns the port's flags, and whether the spanning tree protocol keeps the port from forwarding.
-func (p Port) Flags() (flags Flags, blocked bool, err error) {
+func stateOf(attrs map[uint16][]byte) State {
+	if state := attrs[unix.IFLA_BRPORT_STATE]; len(state) == 1 {
+		return State(state[0])
+	}
+	return Disabled
+}
+
+// Flags returns the port's flags and its state.
+func (p Port) Flags() (Flags, State, error) {
 	attrs, err := p.Conn.PortAttributes(p.Index)
-	is := func(attr uint16, value byte) bool { return len(attrs[attr]) == 1 && attrs[attr][0] == value }
-	return Flags{Isolated: is(unix.IFLA_BRPORT_ISOLATED, 1), Hairpin: is(unix.IFLA_BRPORT_MODE, 1)},
-		!is(unix.IFLA_BRPORT_STATE, stateForwarding) && !is(unix.IFLA_BRPORT_STATE, stateDisabled), err
+	isSet := func(attr uint16) bool { return len(attrs[attr]) == 1 && attrs[attr][0] == 1 }
+	return Flags{Isolated: isSet(unix.IFLA_BRPORT_ISOLATED), Hairpin: isSet(unix.IFLA_BRPORT_MODE)}, stateOf(attrs), err
+}
+
+// StateBehind returns the state of the port that a pod's interface leads to. It returns [Forwarding] unless the
+// interface is a veth whose peer is a port of a bridge in another network namespace.
+func StateBehind(pod *rtlink.Conn, link netlink.Link) (State, error) {
+	if link.Type() != "veth" || link.Attrs().NetNsID < 0 {
+		return Forwarding, nil
+	}
+	master, attrs, err := pod.PeerPort(link.Attrs())
+	if master != "bridge" {
+		return Forwarding, err
+	}
+	return stateOf(attrs), nil
 }
 
 // SetFlags sets the port's flags.

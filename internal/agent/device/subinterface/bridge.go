@@ -106,7 +106,10 @@ func (p port) ensureBridge(h *rtlink.Conn) (*netlink.Bridge, error) {
 		return bridge, nil
 	}
 	if bridge.Alias == "" {
-		err = p.kernel.adopt(h, bridge, bridgeAlias)
+		// A bridge whose MTU was set no longer follows its ports.
+		if err = h.Change(bridge.Index, rtlink.Change{MTU: maxVethMTU}); err == nil {
+			err = p.kernel.adopt(h, bridge, bridgeAlias)
+		}
 	}
 	if err == nil && !isUp(bridge.Attrs()) {
 		err = setUp(h, bridge.Index, true)

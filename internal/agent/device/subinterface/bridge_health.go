@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/vishvananda/netlink"
 
@@ -26,6 +27,8 @@ type observedPort struct {
 	end netlink.Link
 	// bridge is nil unless end is a port of the right bridge.
 	bridge *netlink.Bridge
+	// uplinks are those of bridge.
+	uplinks []netlink.Link
 }
 
 // eachPort calls visit for each device whose veth pair exists, and returns the errors by device. The executor recreates
@@ -36,27 +39,33 @@ func (m bridgeManager) eachPort(devices []types.Prepared, visit func(i int, o ob
 	if err == nil {
 		defer h.Close()
 	}
+	uplinks := sync.OnceValues(func() (map[int][]netlink.Link, error) {
+		links, err := h.List()
+		return uplinksOf(links), err
+	})
 	for i, d := range devices {
 		l, ok := device.From(d.Device).(*link)
 		if errs[i] = err; !ok || err != nil {
 			continue
 		}
 		o := observedPort{port: port{l, d.Config}}
-		if errs[i] = o.read(h); errs[i] == nil && o.end != nil {
+		if errs[i] = o.read(h, uplinks); errs[i] == nil && o.end != nil {
 			errs[i] = visit(i, o)
 		}
 	}
 	return errs
 }
 
-func (o *observedPort) read(h *rtlink.Conn) (err error) {
+func (o *observedPort) read(h *rtlink.Conn, uplinks func() (map[int][]netlink.Link, error)) (err error) {
 	if o.end, err = o.hostEnd(h); o.end == nil || o.end.Attrs().MasterIndex == 0 {
 		return err
 	}
 	o.own = bridgeport.Port{Conn: h, Index: o.end.Attrs().Index}
 	master, err := h.ByIndex(o.end.Attrs().MasterIndex)
 	if b, ok := master.(*netlink.Bridge); ok && (o.placement == nil || hasName(b.Attrs(), o.placement.Parent)) {
-		o.bridge = b
+		var byBridge map[int][]netlink.Link
+		byBridge, err = uplinks()
+		o.bridge, o.uplinks = b, byBridge[b.Index]
 	}
 	return err
 }
@@ -97,6 +106,8 @@ func (o observedPort) drift() error {
 		return errors.New("its port has lost the settings of bridgePort")
 	case !isUp(o.end.Attrs()), isOurBridge(o.bridge.Attrs()) && !isUp(o.bridge.Attrs()):
 		return errors.New("its port or bridge is down")
+	case o.end.Attrs().MTU == o.bridge.MTU && o.bridge.MTU < min(lowestMTU(o.uplinks), maxVethMTU):
+		return errors.New("its port keeps the bridge's MTU below that of the uplinks")
 	}
 	return nil
 }
@@ -128,48 +139,40 @@ func (p port) repair(ctx context.Context) error {
 // Examine implements [device.Manager]. It reports what the driver cannot repair.
 func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, []error) {
 	faults, watched := make([][]types.Fault, len(devices)), map[int]bool{}
-	var uplinks map[int][]netlink.Link
 	errs := m.eachPort(devices, func(i int, o observedPort) (err error) {
 		if watched[o.end.Attrs().Index] = true; o.bridge == nil {
 			return nil // Check reports this.
 		}
-		if uplinks == nil {
-			links, err := o.own.Conn.List()
-			if err != nil {
-				return err
-			}
-			uplinks = uplinksOf(links)
-		}
 		watched[o.bridge.Index] = true
-		for _, uplink := range uplinks[o.bridge.Index] {
+		for _, uplink := range o.uplinks {
 			watched[uplink.Attrs().Index] = true
 		}
-		faults[i], err = o.faults(uplinks[o.bridge.Index])
+		faults[i], err = o.faults()
 		return err
 	})
 	m.kernel.state.watched.Store(&watched)
 	return faults, errs
 }
 
-func (o observedPort) faults(uplinks []netlink.Link) (faults []types.Fault, err error) {
-	_, blocked, err := o.own.Flags()
+func (o observedPort) faults() (faults []types.Fault, err error) {
+	_, state, err := o.own.Flags()
 	if err != nil {
 		return nil, fmt.Errorf("read a port of %s: %w", o.bridge.Name, err)
 	}
-	if fault, found := bridgeFault(o.bridge.Attrs(), uplinks); found {
+	if fault, found := bridgeFault(o.bridge.Attrs(), o.uplinks); found {
 		faults = append(faults, fault)
-	} else if blocked {
+	} else if state == bridgeport.Blocking { // listening and learning end by themselves
 		faults = append(faults, types.Fault{Cause: types.CauseNoCarrier, Of: types.OfVF, Message: fmt.Sprintf(
-			"the spanning tree of %s blocks its port: wait for the forward delay, or remove the loop", o.bridge.Name)})
+			"the spanning tree of %s blocks its port: remove the loop", o.bridge.Name)})
 	}
 	if fault, found := o.mtuFault(o.bridge); found {
 		faults = append(faults, fault)
 	}
 	vlan := o.config.VLAN()
-	if vlan == 0 || len(uplinks) == 0 {
+	if vlan == 0 || len(o.uplinks) == 0 {
 		return faults, nil
 	}
-	for _, uplink := range uplinks {
+	for _, uplink := range o.uplinks {
 		vlans, err := bridgeport.Port{Conn: o.own.Conn, Index: uplink.Attrs().Index}.VLANs()
 		if err != nil || vlans[vlan] != 0 {
 			return faults, err
@@ -177,10 +180,10 @@ func (o observedPort) faults(uplinks []netlink.Link) (faults []types.Fault, err 
 	}
 	return append(faults, types.Fault{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: fmt.Sprintf(
 		"no uplink of the bridge %s carries VLAN %d: bridge vlan add dev %s vid %[2]d",
-		o.bridge.Name, vlan, uplinks[0].Attrs().Name)}), nil
+		o.bridge.Name, vlan, o.uplinks[0].Attrs().Name)}), nil
 }
 
-// mtuFault ignores the driver's bridges, whose MTU only reflects the smallest of the pods' ports.
+// mtuFault ignores the driver's bridges, whose MTU limits no port.
 func (p port) mtuFault(bridge *netlink.Bridge) (_ types.Fault, found bool) {
 	fault, found := sizeFault("bridge", bridge.Attrs(), p.config.MTU())
 	return fault, found && !isOurBridge(bridge.Attrs())

@@ -22,6 +22,9 @@ import (
 // The default MTU and the highest MTU of a veth.
 const defaultVethMTU, maxVethMTU = 1500, 65535
 
+// portSuffix ends the alias of a pair's end on the host.
+const portSuffix = "/port"
+
 var portParameters = device.InterfaceParameters("bridgePort", "mac", "vlan")
 
 // port is a claim's veth pair on a bridge, with what the claim requests.
@@ -132,8 +135,7 @@ func (p port) onBridge(ctx context.Context, change func(*rtlink.Conn, *netlink.B
 	return change(h, bridge, end)
 }
 
-// createPair returns the host's end of a new pair. A bridge takes the lowest MTU and the lowest MAC address of its
-// ports, so that end gets the bridge's MTU and an address above those of cards.
+// createPair returns the host's end of a new pair.
 func (p port) createPair(h *rtlink.Conn, bridge *netlink.Bridge) (netlink.Link, error) {
 	mac, err := net.ParseMAC(p.mac)
 	if err != nil {
@@ -141,7 +143,7 @@ func (p port) createPair(h *rtlink.Conn, bridge *netlink.Bridge) (netlink.Link, 
 	}
 	pair := netlink.NewVeth(netlink.NewLinkAttrs())
 	pair.Name, pair.Group, pair.MTU = p.hostEndName(), unfinishedGroup, bridge.MTU
-	pair.HardwareAddr = net.HardwareAddr{0xfe, 0xff, mac[2], mac[3], mac[4], ^mac[5]}
+	pair.HardwareAddr = net.HardwareAddr{0xfe, 0xff, mac[2], mac[3], mac[4], ^mac[5]} // above those of cards
 	pair.PeerName, pair.PeerHardwareAddr = hostName(p.name), mac
 	if isOurBridge(bridge.Attrs()) {
 		pair.MTU = cmp.Or(p.config.MTU(), defaultVethMTU)
@@ -159,7 +161,7 @@ func (p port) createPair(h *rtlink.Conn, bridge *netlink.Bridge) (netlink.Link, 
 	if err := h.Change(end.Attrs().ParentIndex, rtlink.Change{Alias: new(p.identity().Alias)}); err != nil {
 		return nil, err
 	}
-	return end, p.kernel.adopt(h, end, aliasOf(p.name)+"/port")
+	return end, p.kernel.adopt(h, end, aliasOf(p.name)+portSuffix)
 }
 
 // connect makes the host's end a port with the claim's settings. A new port starts in the bridge's default VLAN, so it
@@ -168,6 +170,9 @@ func (p port) connect(h *rtlink.Conn, bridge *netlink.Bridge, end netlink.Link) 
 	vlans, err := p.vlans(bridge)
 	if err != nil {
 		return err
+	}
+	if err := blendIn(h, bridge, end.Attrs()); err != nil {
+		return fmt.Errorf("set the MAC address and the MTU of a port of %s: %w", bridge.Name, err)
 	}
 	own := bridgeport.Port{Conn: h, Index: end.Attrs().Index}
 	if end.Attrs().MasterIndex != bridge.Index {

@@ -6,6 +6,7 @@ package subinterface
 import (
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -294,4 +295,76 @@ func TestBridgeUplinkVLANs(t *testing.T) {
 	h.ip("link set br0 type bridge vlan_filtering 0")
 	require.ErrorAs(t, h.drift(p), &types.WrongVLANError{})
 	require.ErrorContains(t, h.repair(p), "does not separate VLANs")
+}
+
+// A pod whose gateway is the bridge keeps the bridge's MAC address in its ARP cache.
+func TestBridgeWithoutUplinkKeepsItsAddress(t *testing.T) {
+	for first := range 3 {
+		h := newBridgeHost(t, "")
+		h.ip("link del up0", "address add 10.0.0.9/24 dev br0")
+		pods := []*pod{h.start(h.claim(1, ""))}
+		before := h.bridgeState()
+		pods = append(pods, h.start(h.claim(2, `"mtu": 1300,`)), h.start(h.claim(3, "")))
+		require.Equal(t, before, h.bridgeState())
+		pods[first].stop()
+		require.Equal(t, before, h.bridgeState())
+		pods[(first+1)%3].stop()
+		require.Equal(t, before, h.bridgeState())
+		pods[(first+2)%3].mustReach(9)
+	}
+}
+
+func (h bridgeHost) bridgeState() string {
+	attrs := h.link("br0").Attrs()
+	return fmt.Sprint(attrs.HardwareAddr, " MTU ", attrs.MTU)
+}
+
+func TestBridgeKeepsItsMTU(t *testing.T) {
+	t.Run("created by the driver", func(t *testing.T) {
+		h := newBridgeHost(t, modeCreate)
+		h.start(h.claim(1, `"mtu": 9000,`))
+		before := h.bridgeState()
+		h.start(h.claim(2, `"mtu": 1300,`))
+		require.Equal(t, before, h.bridgeState())
+	})
+	t.Run("recreated under a pod", func(t *testing.T) {
+		h := newBridgeHost(t, "")
+		p := h.start(h.claim(1, ""))
+		h.setMTU("nic0", 9000)
+		h.ip("link del br0", "link add br0 up type bridge", "link set up0 mtu 9000 master br0")
+		before := h.bridgeState()
+		require.NoError(t, h.repair(p))
+		require.Equal(t, before, h.bridgeState())
+	})
+	t.Run("uplink raised under a pod", func(t *testing.T) {
+		h := newBridgeHost(t, "")
+		p := h.start(h.claim(1, ""))
+		h.setMTU("nic0", 9000)
+		h.setMTU("up0", 9000)
+		require.NoError(t, h.repair(p))
+		require.Equal(t, 9000, h.link("br0").Attrs().MTU)
+		require.Equal(t, 1500, p.link().Attrs().MTU)
+	})
+}
+
+func TestBridgeForwardDelayIsHealthy(t *testing.T) {
+	h := newBridgeHost(t, "")
+	h.ip("link set br0 type bridge stp_state 1")
+	p := h.start(h.claim(1, ""))
+	awaitState := func(name, state string) {
+		require.Eventually(t, func() bool {
+			out, _ := testenv.Command(t, h.k.netns, "ip", "-details", "link", "show", "dev", name).Output()
+			return strings.Contains(string(out), "bridge_slave state "+state)
+		}, time.Minute, 20*time.Millisecond)
+	}
+	awaitState(p.portName(), "listening")
+	require.Equal(t, "[]", h.health(p))
+
+	// The pod joins two ports, so the bridge blocks one of them.
+	h.ip("link add name loop up master br0 type veth peer name net2 netns "+p.Attachment.NetNS,
+		"link set loop type bridge_slave priority 0")
+	testenv.IP(t, p.Attachment.NetNS, "link add name inner up type bridge", "link set net1 master inner",
+		"link set net2 up master inner")
+	awaitState(p.portName(), "blocking")
+	require.Contains(t, h.health(p), "the spanning tree of br0 blocks its port")
 }
