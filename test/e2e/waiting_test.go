@@ -6,6 +6,7 @@ package e2e
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,9 +27,9 @@ for pid in $(cat cgroup.procs); do
 	case $name in kubelet | containerd*) echo $pid >system.slice/cgroup.procs ;; esac
 done 2>/dev/null; grep -q . system.slice/cgroup.procs`
 
-// TestLongWaitingPods measures the start of pods without a claim beside 20 pods that wait for DHCP, and then beside the
-// same pods when they run. Half of the 20 list their claim in a container. The others require the NRI plugin, because
-// the retries fill the node's CPU, and containerd may then disconnect the agent.
+// TestLongWaitingPods measures the start of pods without a claim beside 20 pods that wait for DHCP, again while the
+// agent restarts, and then beside the same pods when they run. Half of the 20 list their claim in a container. Run it on
+// containerd 2.1.9 too, where a container in the gate hook would block the node's statistics.
 func TestLongWaitingPods(t *testing.T) {
 	const count = 20
 	e := startChart(t)
@@ -41,14 +42,12 @@ func TestLongWaitingPods(t *testing.T) {
 	e.class("shared", "shared")
 	e.network("lan", `{namespaceSelector: {}, dhcp: {}}`)
 	e.networkTemplate("lan", "shared", "lan", `{"network": %q, "podIfName": "net1"}`)
-	runtimeLog := e.markLog(e.node, lab.Containerd)
 	var pods []string
 	for i := range count {
 		pods = append(pods, fmt.Sprint("waiting", i))
 		e.customPod(pods[i], e.node.Name(), "lan", func(pod *corev1.Pod) {
 			if i%2 == 0 {
 				pod.Spec.Containers[0].Resources.Claims = nil
-				requireNRIPlugin(pod)
 			}
 			if i < count/2 {
 				withRestarts(pod)
@@ -56,36 +55,49 @@ func TestLongWaitingPods(t *testing.T) {
 		})
 	}
 	e.atEnd(func() { e.deletePodsAndWaitForRelease(pods...) })
-	for _, pod := range pods {
-		e.waitForEvent(pod, "no DHCP server answered")
-	}
+	var slowest time.Duration
+	e.eventually("the first attempts", func() string {
+		slowest = max(slowest, e.readStatistics())
+		for _, pod := range pods {
+			if events := fmt.Sprint(e.events(pod)); !strings.Contains(events, "no DHCP server answered") {
+				return pod + ": " + events
+			}
+		}
+		return ""
+	})
 	waiting := e.medianStart("beside-waiting")
-	e.requireHeldBack(pods, runtimeLog)
+	e.mustShell("kubectl -n kube-system delete --wait=false pod " + e.agentPods()[e.node.Name()].Name)
+	restarting := e.medianStart("across-restart")
+	e.mustShell(agentRolledOut)
+	slowest = max(slowest, e.readStatistics())
+	e.requireNoSandbox(pods)
 
 	server, err := cluster.StartDHCPServer(t.TempDir(), "--no-ping")
 	require.NoError(e, err)
 	e.stopAtEnd(server)
 	e.mustShell("kubectl wait pods --all --for=condition=Ready --timeout=6m")
-	e.Logf("waiting / running: %.2f", waiting.Seconds()/e.medianStart("beside-running").Seconds())
+	running := e.medianStart("beside-running").Seconds()
+	e.Logf("waiting / running: %.2f; across a restart / running: %.2f; statistics: at most %v, and %v beside running pods",
+		waiting.Seconds()/running, restarting.Seconds()/running, slowest, e.readStatistics())
 }
 
-// requireHeldBack checks that the pods' containers do not run. For each CreateContainer request that it gives up on,
-// containerd may start one container that does not list its claim.
-func (e *T) requireHeldBack(pods []string, runtimeLog logMark) {
-	var started []string
+// readStatistics returns how long kubelet takes to get the statistics of all containers from the runtime. The request
+// ends sooner than the gate hook's wait.
+func (e *T) readStatistics() time.Duration {
+	began := time.Now()
+	require.Contains(e, e.mustShell("kubectl get --request-timeout=30s --raw /api/v1/nodes/"+e.node.Name()+
+		"/proxy/stats/summary"), `"containers"`)
+	return time.Since(began).Round(10 * time.Millisecond)
+}
+
+// requireNoSandbox checks that the pods have not reached the runtime.
+func (e *T) requireNoSandbox(pods []string) {
 	for _, name := range pods {
 		pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, name, metav1.GetOptions{})
 		require.NoError(e, err)
-		if pod.Status.ContainerStatuses[0].State.Running != nil {
-			require.Empty(e, pod.Spec.Containers[0].Resources.Claims, "%s has passed the gate without a lease", name)
-			started = append(started, name)
-		}
+		require.Empty(e, pod.Status.PodIP, name)
+		require.Equal(e, corev1.PodPending, pod.Status.Phase, name)
 	}
-	const closed = "closing plugin"
-	e.Logf("disconnects: %d; failed reconnects: %d; started without a lease: %v", len(e.matchingLogLines(runtimeLog, closed)),
-		len(e.matchingLogLines(runtimeLog, "failed to synchronize plugin")), started)
-	require.LessOrEqual(e, len(started), len(e.matchingLogLines(runtimeLog, closed, "handle CreateContainer")),
-		"the agent has let a container start without a lease")
 }
 
 // medianStart starts and deletes pods without a claim, in turn. None of them may get a warning.

@@ -168,6 +168,7 @@ func (s *sim) killAgent() {
 	s.runtime.syncing = false
 	s.agent = nil
 	s.killAfter = ""
+	s.kernel.end(temporary)
 	a.cancel()
 }
 
@@ -335,6 +336,9 @@ func (a *agentRun) prepareClaims(ctx context.Context, batch []*claim, results ma
 			defer func() { <-a.prepareSlots }()
 			return a.Manager.Prepare(ctx, object)
 		})
+		if err == nil && !a.sim.interfaceMutant.noServerWait {
+			err = a.Manager.AwaitServers(ctx, object)
+		}
 		for _, d := range result.Devices {
 			i := slices.Index(objects, object)
 			device := kubeletplugin.Device{Requests: []string{d.Request}, PoolName: d.Pool, DeviceName: d.Device}

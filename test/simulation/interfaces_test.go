@@ -20,6 +20,8 @@ import (
 type interfaceMutant struct {
 	// hooksWait: a hook waits for its pod's attach. hookPasses: the gate hook does not hold a container back.
 	hooksWait, hookPasses bool
+	// noServerWait: Prepare does not wait for a DHCP server.
+	noServerWait bool
 	// noFailOver: a bond keeps its active member.
 	noFailOver bool
 	// noRenewal: leases are not renewed. keepLeased: a released address stays on its link.
@@ -40,7 +42,9 @@ func TestInterfaces(t *testing.T) {
 		mutants  []interfaceMutant
 	}{
 		"the runtime's lock": {startBesideWaitingPods, []interfaceMutant{{hooksWait: true}}},
+		"no DHCP server":     {waitWithoutSandbox, []interfaceMutant{{noServerWait: true}}},
 		"a slow attach":      {startAfterSlowAttach, []interfaceMutant{{hookPasses: true}}},
+		"probes":             {probeTwice, nil},
 		"a bond":             {loseBondMembers, []interfaceMutant{{noFailOver: true}}},
 		"leases":             {keepLeases, []interfaceMutant{{noRenewal: true}, {keepLeased: true}}},
 	} {

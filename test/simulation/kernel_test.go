@@ -25,6 +25,8 @@ type kernel struct {
 	sim        *sim
 	vfs        []*vf
 	namespaces map[string]*namespace
+	// reports counts the probes of interfaces that are in use.
+	reports int
 	// moveTime is how long the card needs to move one link, and busyUntil is when the latest move ends.
 	moveTime  time.Duration
 	busyUntil time.Time
@@ -186,26 +188,29 @@ func (k *kernel) nameIn(netns, want string, of *vf) string {
 
 // end deletes a namespace. Its links return to the host network namespace later and keep their current names.
 func (k *kernel) end(path string) {
-	if k.namespaces[path] == nil {
+	if k.namespaces[path] == nil && path != temporary {
 		return
 	}
 	delete(k.namespaces, path)
 	for _, v := range k.vfs {
-		if !v.hasLink() || v.netns != path {
-			continue
+		if v.hasLink() && v.netns == path {
+			k.loseNamespace(v)
 		}
-		if v.virtual {
-			v.present = false
-			continue
-		}
-		incarnation := v.incarnation
-		v.netns = limbo
-		k.sim.after("the kernel brings "+v.name+" home", span{time.Millisecond, 300 * time.Millisecond}, func() {
-			if v.incarnation == incarnation && v.netns == limbo {
-				v.netns, v.ifName = "", k.nameIn("", v.ifName, v)
-			}
-		})
 	}
+}
+
+func (k *kernel) loseNamespace(v *vf) {
+	if v.virtual {
+		v.present = false
+		return
+	}
+	incarnation := v.incarnation
+	v.netns = limbo
+	k.sim.after("the kernel brings "+v.name+" home", span{time.Millisecond, 300 * time.Millisecond}, func() {
+		if v.incarnation == incarnation && v.netns == limbo {
+			v.netns, v.ifName = "", k.nameIn("", v.ifName, v)
+		}
+	})
 }
 
 // The functions below are the immediate effects of the simNode methods with the same names.
@@ -221,7 +226,7 @@ func (k *kernel) hostIndex(dev types.Device) int {
 func (k *kernel) attach(actor, netns string, dev types.Device, link int, config types.DeviceConfig) (*types.Attachment, error) {
 	name := config.LinkName()
 	ns := k.namespaces[netns]
-	if ns == nil {
+	if ns == nil && (netns != temporary || config.Bond != nil) {
 		return nil, fmt.Errorf("network namespace %s is gone", netns)
 	}
 	v := k.vf(dev.IfName())
@@ -234,7 +239,7 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 	if name == "" || config.Bond != nil && v.netns == netns {
 		name = v.ifName
 	}
-	if k.nameIn(netns, name, v) != name {
+	if netns != temporary && k.nameIn(netns, name, v) != name {
 		return nil, &podnet.NameTakenError{Name: name}
 	}
 	entered := v.netns != netns
@@ -248,6 +253,8 @@ func (k *kernel) attach(actor, netns string, dev types.Device, link int, config 
 	if entered {
 		v.own, v.probed, v.bond, v.leased = nil, false, "", leased{}
 		v.entered = time.Now()
+	}
+	if entered && ns != nil {
 		k.sim.checkEntered(v, ns, actor)
 	}
 	return v.attachment(), nil

@@ -28,6 +28,8 @@ func (s *sim) usesDHCP() bool { return s.seed%5 == 2 && s.mutant == (mutant{}) }
 type dhcpServer struct {
 	bindings [256]binding // by the last byte of the address
 	down     bool
+	// stillOffers lets a server that is down make offers, so that pods wait in their sandboxes.
+	stillOffers bool
 }
 
 type binding struct {
@@ -87,12 +89,15 @@ func (c dhcpClient) exchange(ctx context.Context, what string, row *tables.DRAAl
 	return err
 }
 
-func (c dhcpClient) Acquire(ctx context.Context, row *tables.DRAAllocation) (lease *types.Lease, err error) {
-	takes := span{0, 3 * time.Second}
+func (c dhcpClient) answerTime() span {
 	if c.sim.dhcp.down {
-		takes = span{35 * time.Second, 35 * time.Second}
+		return span{35 * time.Second, 35 * time.Second}
 	}
-	err = c.exchange(ctx, "acquire", row, takes, func() (err error) {
+	return span{0, 3 * time.Second}
+}
+
+func (c dhcpClient) Acquire(ctx context.Context, row *tables.DRAAllocation) (lease *types.Lease, err error) {
+	err = c.exchange(ctx, "acquire", row, c.answerTime(), func() (err error) {
 		lease, err = c.sim.dhcp.grant(clientOf(row), true)
 		return err
 	})
@@ -125,8 +130,26 @@ func (c dhcpClient) Decline(ctx context.Context, row *tables.DRAAllocation) erro
 
 func (dhcpClient) AwaitCarrier(context.Context, *types.Attachment) error { return nil }
 
-// InTemporaryNetNS fails, so the lease of a deleted sandbox expires.
-func (*simNode) InTemporaryNetNS(func(string) error) error { return errors.ErrUnsupported }
+func (c dhcpClient) AwaitOffer(ctx context.Context, row *tables.DRAAllocation) error {
+	if c.sim.dhcp.stillOffers {
+		return nil
+	}
+	return c.exchange(ctx, "discover", row, c.answerTime(), func() error { return nil })
+}
+
+// temporary stands for all temporary namespaces, each of which has one link and no bond. They end with the agent.
+const temporary = "/temporary"
+
+func (*simNode) InTemporaryNetNS(use func(string) error) error { return use(temporary) }
+
+// endTemporary deletes the temporary namespace that a device has failed to leave.
+func (w *simNode) endTemporary(dev types.Device) {
+	w.sim.do(&call{process: w.process, key: "delete the namespace of " + dev.IfName(), effect: func() {
+		if v := w.sim.kernel.vf(dev.IfName()); v.hasLink() && v.netns == temporary {
+			w.sim.kernel.loseNamespace(v)
+		}
+	}})
+}
 
 // linkOf returns the link of an attachment, or nil.
 func (k *kernel) linkOf(a *types.Attachment) *vf {

@@ -98,9 +98,13 @@ func (w *simNode) Detach(ctx context.Context, netns string, dev types.Device) er
 		}
 	}
 	w.awaitSlowMove(ctx, dev, "")
-	return w.ask(ctx, "detach "+dev.IfName(), func() bool { return w.sim.kernel.vf(dev.IfName()).netns != limbo }, func() error {
+	err := w.ask(ctx, "detach "+dev.IfName(), func() bool { return w.sim.kernel.vf(dev.IfName()).netns != limbo }, func() error {
 		return w.sim.kernel.detach(dev)
 	})
+	if err != nil && netns == temporary {
+		w.endTemporary(dev)
+	}
+	return err
 }
 
 func (w *simNode) Announce(*types.Attachment, types.DeviceConfig) {}

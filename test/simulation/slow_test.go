@@ -79,12 +79,23 @@ func (w *simNode) Report(ctx context.Context, row *tables.DRAAllocation) (result
 	w.sim.do(&call{
 		process: w.process, key: actorOf(ctx) + ": probe", takes: span{0, time.Second}, poll: true,
 		effect: func() {
-			if w.sim.chance(w.sim.faults.foreign) {
+			if w.sim.kernel.reports++; w.sim.chance(w.sim.faults.foreign) {
 				result.Conflicts = "another host has an address of " + row.DeviceName
 			}
 		},
 	})
 	return result, result.Conflicts == ""
+}
+
+// probeTwice checks that a probe without a conflict is repeated once, in case a switch port has dropped it.
+func probeTwice(s *sim) {
+	s.networkPod("probed", 1)
+	s.within(time.Minute, "the first probe", func() bool { return s.kernel.reports == 1 })
+	s.runFor(30*time.Second, func() bool { return false })
+	early := s.kernel.reports
+	if s.runFor(20*time.Second, func() bool { return false }); early != 1 || s.kernel.reports != 2 {
+		s.fail("%d probes ran within a forward delay, and %d in all", early, s.kernel.reports)
+	}
 }
 
 func (w *simNode) DuplicateAddress(row *tables.DRAAllocation, message string) {

@@ -103,13 +103,32 @@ func (s *sim) startTime(pods int) (total time.Duration) {
 	return total
 }
 
-// startBesideWaitingPods starts pods without a claim beside 20 pods that wait for DHCP, and then beside running ones.
-func startBesideWaitingPods(s *sim) {
+// createWaitingPods stops the DHCP server, and creates 20 pods that need it.
+func (s *sim) createWaitingPods() {
 	s.dhcp.down, s.api.networks[0].Spec.Subnets[0].Ranges = true, nil // each pod needs an IPv6 address too
 	for range 10 {
 		s.networkPod(s.name("job"), 1)
 		s.networkPod(s.name("app"), 1)
 	}
+}
+
+// waitWithoutSandbox kills the agent while pods wait for a DHCP server. The runtime must not learn of those pods.
+func waitWithoutSandbox(s *sim) {
+	s.createWaitingPods()
+	s.within(time.Minute, "the devices ask for a server", func() bool { return len(s.kernel.in(temporary)) >= 10 })
+	s.killAgent()
+	s.startAgent()
+	if s.runFor(3*time.Minute, func() bool { return len(s.runtime.sandboxes) > 0 }); len(s.runtime.sandboxes) > 0 {
+		s.fail("a waiting pod has a sandbox: %v", s.runtime.sandboxes)
+	}
+	s.dhcp.down = false
+	s.converge("after the server is back")
+}
+
+// startBesideWaitingPods starts pods without a claim beside 20 pods that wait for DHCP, and then beside running ones.
+func startBesideWaitingPods(s *sim) {
+	s.dhcp.stillOffers = true
+	s.createWaitingPods()
 	waiting := s.startTime(60) // spans the first attempts and their retries
 	if n := len(s.runtime.sandboxes); n < 20 {
 		s.fail("only %d pods are waiting", n)

@@ -58,6 +58,14 @@ func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim)
 	return m.prepareLocked(ctx, claim, held)
 }
 
+// AwaitServers waits until the DHCP servers of a prepared claim answer. Call it after [Manager.Prepare].
+func (m *Manager) AwaitServers(ctx context.Context, claim *resourceapi.ResourceClaim) error {
+	if err := m.Executor.AwaitServers(ctx, claim.UID, m.SandboxesOf); err != nil {
+		return fmt.Errorf("prepare claim %s: %w", claiminfo.Ref(claim), err)
+	}
+	return nil
+}
+
 // prepareLocked is the part of Prepare that kubelet's call and reassignment share.
 func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.ResourceClaim, held *executor.Claim,
 ) (admission.Result, error) {

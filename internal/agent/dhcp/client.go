@@ -75,8 +75,20 @@ func NewClient(log *slog.Logger, clusterCIDRs *netipx.IPSet) *Client {
 	}
 }
 
-// Acquire implements [Servers].
-func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error) {
+// AwaitOffer implements [Servers].
+func (c *Client) AwaitOffer(ctx context.Context, row *tables.DRAAllocation) error {
+	a, err := c.beginAcquisition(row)
+	if err != nil {
+		return err
+	}
+	defer a.Close()
+	if _, err = a.discover(ctx); err != nil && ctx.Err() != nil {
+		return a.problem
+	}
+	return err
+}
+
+func (c *Client) beginAcquisition(row *tables.DRAAllocation) (*acquisition, error) {
 	own, err := c.nodeAddresses()
 	if err != nil {
 		return nil, fmt.Errorf("list the node's addresses: %w", err)
@@ -85,17 +97,25 @@ func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types
 	if err != nil {
 		return nil, err
 	}
-	defer t.Close()
 	// A server gives a reserved address to a new pod only if it takes that pod for the former one. Without an
 	// identifier, the MAC address identifies the client (RFC 2131, 4.2).
 	t.byMAC = row.Config.MAC != ""
 	t.hostname = c.hostname(row)
-	a := &acquisition{transaction: t, config: row.Config, own: own, cluster: c.clusterCIDRs, problem: errNoAnswer}
+	return &acquisition{transaction: t, config: row.Config, own: own, cluster: c.clusterCIDRs, problem: errNoAnswer}, nil
+}
+
+// Acquire implements [Servers].
+func (c *Client) Acquire(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error) {
+	a, err := c.beginAcquisition(row)
+	if err != nil {
+		return nil, err
+	}
+	defer a.Close()
 	for delay := time.Duration(0); ; delay = restartDelay { // another client may just have taken the first offer
 		lease, err := c.tryInTurn(ctx, a)
 		switch {
 		case lease != nil:
-			lease.ByMAC, lease.Hostname, lease.Routes = t.byMAC, t.hostname, c.outsideCluster(row, lease.Routes)
+			lease.ByMAC, lease.Hostname, lease.Routes = a.byMAC, a.hostname, c.outsideCluster(row, lease.Routes)
 			return lease, nil
 		case err != nil && ctx.Err() == nil:
 			return nil, err
@@ -138,15 +158,20 @@ type acquisition struct {
 	problem error
 }
 
-// try asks for offers and requests the first usable one. It returns no lease if the server does not confirm its offer.
-func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
-	var offer *types.Lease
+// discover returns the first usable offer.
+func (a *acquisition) discover(ctx context.Context) (offer *types.Lease, err error) {
 	err = a.ask(ctx, request{kind: dhcpv4.MessageTypeDiscover}, func(r *reply) bool {
 		if r.MessageType() == dhcpv4.MessageTypeOffer {
 			offer = a.usable(r, time.Now())
 		}
 		return offer != nil
 	})
+	return offer, err
+}
+
+// try asks for offers and requests the first usable one. It returns no lease if the server does not confirm its offer.
+func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
+	offer, err := a.discover(ctx)
 	if err != nil {
 		return nil, err
 	}

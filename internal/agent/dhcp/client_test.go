@@ -6,6 +6,7 @@ package dhcp
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"testing"
@@ -89,6 +90,7 @@ func (s *server) Close() {}
 
 func (s *server) client() *Client {
 	return &Client{
+		log: slog.New(slog.DiscardHandler),
 		begin: func(*tables.DRAAllocation) (*transaction, error) {
 			return &transaction{conn: s, index: 3, client: "pod/vf", began: time.Now()}, nil
 		},

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -30,6 +31,8 @@ const (
 type Servers interface {
 	// Acquire obtains a lease. It tries until the context ends, and then returns the reason why it got no lease.
 	Acquire(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
+	// AwaitOffer is like Acquire, but stops at the first usable offer.
+	AwaitOffer(ctx context.Context, row *tables.DRAAllocation) error
 	// Renew extends the row's lease and retries in the same way as Acquire. If the error wraps [ErrRefused], the lease
 	// has ended.
 	Renew(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
@@ -59,6 +62,17 @@ func (s Step) Run(ctx context.Context, row *tables.DRAAllocation, save func(*typ
 	return save(row.Config.WithLease(lease).Joined)
 }
 
+// FindServer returns an error if no server offers a usable lease. It does not ask behind a bridge with spanning tree,
+// where the attach would have to wait for the forward delay a second time.
+func (s Step) FindServer(ctx context.Context, row *tables.DRAAllocation) error {
+	if errors.Is(s.AwaitCarrier(ctx, row.Attachment), packet.ErrSpanningTree) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, acquireTimeout)
+	defer cancel()
+	return s.AwaitOffer(ctx, row)
+}
+
 // Replace declines the row's lease, whose address another host has, and obtains another.
 func (s Step) Replace(ctx context.Context, row *tables.DRAAllocation, save func(*types.Network) error) error {
 	if err := save(row.Config.WithLease(nil).Joined); err != nil {
@@ -74,6 +88,12 @@ func (s Step) Replace(ctx context.Context, row *tables.DRAAllocation, save func(
 }
 
 func acquire(ctx context.Context, servers Servers, row *tables.DRAAllocation) (*types.Lease, error) {
+	// The forward delay of the node's own bridge does not count against the server. Acquire reports other problems.
+	for errors.Is(servers.AwaitCarrier(ctx, row.Attachment), packet.ErrSpanningTree) {
+		if ctx.Err() != nil {
+			return nil, packet.ErrSpanningTree
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, acquireTimeout)
 	defer cancel()
 	return servers.Acquire(ctx, row)

@@ -44,6 +44,13 @@ type Claims interface {
 	Unprepared(claims []kubetypes.UID)
 }
 
+// serverWaiter is a [Claims] whose pods wait for their DHCP servers before they get a sandbox.
+type serverWaiter interface {
+	AwaitServers(ctx context.Context, claim *resourceapi.ResourceClaim) error
+}
+
+var _ serverWaiter = (*allocation.Manager)(nil)
+
 // Runtime is the connection to the container runtime, whose events move prepared devices into pods.
 type Runtime interface {
 	// WaitConnected waits until the runtime is connected. If the context ends first, the error gives the cause and the
@@ -111,6 +118,9 @@ func (p *kubeletPlugin) prepare(ctx context.Context, claim *resourceapi.Resource
 		defer p.prepareSlots.Release(1)
 		return p.claims.Prepare(ctx, claim)
 	})
+	if waiter, ok := p.claims.(serverWaiter); ok && err == nil {
+		err = waiter.AwaitServers(ctx, claim)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,8 @@ type Leases interface {
 	// Successor makes one attempt to get what replaces the row's lease: the renewed lease, no lease once the lease has
 	// ended, or a new lease after that.
 	Successor(ctx context.Context, row *tables.DRAAllocation) (*types.Lease, error)
+	// FindServer returns an error if no server offers a usable lease. It requests none.
+	FindServer(ctx context.Context, row *tables.DRAAllocation) error
 	// Release tells the server that the row's lease is no longer in use. It does not wait for an answer.
 	Release(ctx context.Context, row *tables.DRAAllocation) error
 	// AwaitCarrier waits a few seconds at most until a link that was just brought up can send.
@@ -105,26 +107,18 @@ func (e *Executor) releaseLease(ctx context.Context, i podinterface.Interface) e
 }
 
 // releaseWithoutPod releases the lease of an interface whose device has returned to the host. CRI-O deletes a pod's
-// network namespace before it reports the stop. The device sends from a temporary namespace, because the host must not
-// receive the frames of a tenant's VLAN.
+// network namespace before it reports the stop.
 func (e *Executor) releaseWithoutPod(ctx context.Context, i podinterface.Interface, m *move) error {
 	if m.err != nil || m.row.Releasing {
 		return errors.New("the pod's network namespace is gone")
 	}
-	return e.deps.Interfaces.InTemporaryNetNS(func(netns string) error {
-		if e.verifyBeforeMove(ctx, []*move{m}); m.err == nil {
-			e.moveIn(ctx, m, Sandbox{ID: i.Link().SandboxID, NetNS: netns})
+	var unsent error
+	err := e.outsidePod(ctx, m, func() {
+		if unsent = e.deps.Leases.AwaitCarrier(ctx, m.now.Attachment); unsent == nil {
+			unsent = e.deps.Leases.Release(ctx, i.Stored().With(func(r *tables.DRAAllocation) { r.Attachment = m.now.Attachment }))
 		}
-		if err := m.err; err != nil {
-			m.err = nil // the device has left its pod, which is all that the detach needs
-			return err
-		}
-		defer func() { m.err = e.moveOut(ctx, m, netns) }()
-		if err := e.deps.Leases.AwaitCarrier(ctx, m.now.Attachment); err != nil {
-			return err
-		}
-		return e.deps.Leases.Release(ctx, i.Stored().With(func(r *tables.DRAAllocation) { r.Attachment = m.now.Attachment }))
 	})
+	return errors.Join(err, unsent)
 }
 
 func (e *Executor) logUnreleased(i podinterface.Interface, err error) {

@@ -35,6 +35,10 @@ func (l fakeLeases) Successor(context.Context, *tables.DRAAllocation) (*types.Le
 	return leaseOf("192.0.2.60/24"), nil
 }
 
+func (l fakeLeases) FindServer(_ context.Context, row *tables.DRAAllocation) error {
+	return l.enter("find a server in " + row.Attachment.NetNS)
+}
+
 func (l fakeLeases) AwaitCarrier(_ context.Context, a *types.Attachment) error {
 	return l.enter("carrier in " + a.NetNS)
 }
