@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -104,6 +105,8 @@ func (m *model) checkAccess(s *snapshot) (problems []error) {
 	return problems
 }
 
+var networkName = regexp.MustCompile(`network [-a-z0-9]+`)
+
 // checkNames checks that a tenant reads another's name only in that of a network that the administrator has shared.
 func (m *model) checkNames(s *snapshot) (problems []error) {
 	check := func(namespace, text string) {
@@ -114,8 +117,12 @@ func (m *model) checkNames(s *snapshot) (problems []error) {
 		}
 	}
 	for _, e := range m.events.sorted() {
+		text := e.Message
+		if e.Reason == "PolicyNotEnforced" || e.Reason == "NetworkNotReady" { // They name the network of the template.
+			text = networkName.ReplaceAllString(text, "")
+		}
 		if e.InvolvedObject.Namespace != "" { // The events of a network are the administrator's.
-			check(e.Namespace, e.Message)
+			check(e.Namespace, text)
 		}
 	}
 	for key, t := range s.templates {

@@ -39,8 +39,9 @@ import (
 const (
 	defaultSeeds = 12
 	roundsOfSeed = 4
+	maxFailures  = 3
 	// patience is how long a check may fail. Only a failing test waits that long.
-	patience = 2 * time.Minute
+	patience = time.Minute
 )
 
 // model is what the administrator and the tenants have done to a cluster. It also plays the roles of the scheduler, the
@@ -84,11 +85,10 @@ func TestAPIModel(t *testing.T) {
 	if first == 1 {
 		m.runExamples(t)
 	}
-	for seed := first; seed < first+seeds && !t.Failed(); seed++ {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			m.start(t, seed)
-			m.runSeed()
-		})
+	for seed, failures := first, 0; seed < first+seeds && failures < maxFailures; seed++ {
+		if !t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { m.start(t, seed); m.runSeed() }) {
+			failures++
+		}
 	}
 }
 
