@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
@@ -89,8 +90,11 @@ type guestPort struct {
 	id hostnic.Identity
 }
 
-func (p guestPort) IfName() string         { return p.id.Alias }
-func (p guestPort) Link() hostnic.Identity { return p.id }
+func (p guestPort) IfName() string                                                   { return p.id.Alias }
+func (p guestPort) KernelIfName() string                                             { return "inner" }
+func (p guestPort) HostState() hostnic.State                                         { return hostnic.State{} }
+func (p guestPort) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute { return nil }
+func (p guestPort) Link() hostnic.Identity                                           { return p.id }
 
 // attachGuestPort returns the network namespace of a pod that the agent's code has connected to the node's bridge.
 func attachGuestPort(t *testing.T, node, name string, binding kubevirttest.Binding, silent bool) string {
