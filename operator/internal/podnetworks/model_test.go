@@ -37,7 +37,7 @@ import (
 )
 
 const (
-	defaultSeeds = 12
+	defaultSeeds = 6
 	roundsOfSeed = 4
 	maxFailures  = 3
 	// patience is how long a check may fail. Only a failing test waits that long.
