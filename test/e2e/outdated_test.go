@@ -30,6 +30,9 @@ func TestLongOutdatedCRDs(t *testing.T) {
 	const convert = "kubectl ndev convert -f " + multusFiles + "outdated-network.yaml"
 
 	e := startWithoutDriver(t)
+	for _, n := range e.nodes {
+		e.onNode(n, "ip link set "+lab.Uplink+" up")
+	}
 	e.mustShell(applyPrevious + `kubectl wait --for=condition=Established --timeout=1m crd --all
 helm install network-driver "$CHART" -n kube-system --set networkDriver.enabled=true,multusAnnotations.enabled=true` +
 		rolledOut)
