@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/client"
@@ -36,15 +37,18 @@ type State struct {
 	// Outdated names the usable CRDs that lack fields of this release, and how to repair them. It may be empty.
 	Outdated string
 
-	absent []absentField
+	// absent is a pointer, because State is part of the released API and must stay comparable.
+	absent *[]absentField
 	// repairs counts how often the CRDs have gained fields. Objects that were read before a repair lack those fields.
 	repairs int
 }
 
+func (s State) absentFields() []absentField { return ptr.Deref(s.absent, nil) }
+
 // isRepairOf reports whether the CRDs have fields that they lacked in an earlier state.
 func (s State) isRepairOf(earlier State) bool {
-	return earlier.Problem != "" ||
-		slices.ContainsFunc(earlier.absent, func(f absentField) bool { return !slices.Contains(s.absent, f) })
+	isPresent := func(f absentField) bool { return !slices.Contains(s.absentFields(), f) }
+	return earlier.Problem != "" || slices.ContainsFunc(earlier.absentFields(), isPresent)
 }
 
 // Guard follows the driver's CRDs with one watch, and keeps other components from using them while they are not
@@ -96,7 +100,8 @@ func (g *Guard) publish(ctx context.Context, log *slog.Logger, seen *watchable.V
 		next.repairs = current.repairs
 		var recovered <-chan time.Time
 		switch {
-		case next.Known == current.Known && next.Problem == current.Problem && slices.Equal(next.absent, current.absent):
+		case next.Known == current.Known && next.Problem == current.Problem &&
+			slices.Equal(next.absentFields(), current.absentFields()):
 		case next.Problem == "" && next.isRepairOf(current):
 			recovered = time.After(recoveryDelay)
 		default:

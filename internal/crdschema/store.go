@@ -63,6 +63,7 @@ func (s *store) check(d *definition) {
 func (s *store) summary() State {
 	state := State{Known: true}
 	var names []string
+	var absent []absentField
 	for _, kind := range slices.Sorted(maps.Keys(s.types)) {
 		r, labeled := s.results[kind]
 		if !labeled {
@@ -71,11 +72,12 @@ func (s *store) summary() State {
 		if r.problem != "" {
 			return State{Known: true, Problem: fmt.Sprintf("the CRD of %s %s; %s", kind, r.problem, Repair)}
 		}
-		if state.absent = append(state.absent, r.absent...); len(r.absent) > 0 {
+		if absent = append(absent, r.absent...); len(r.absent) > 0 {
 			names = append(names, kind)
 		}
 	}
 	if len(names) > 0 {
+		state.absent = &absent
 		state.Outdated = fmt.Sprintf("the CRD of %s is outdated, so fields that are newer than release %s cannot be used; "+
 			"unless you are rolling back, %s", strings.Join(names, ", "), previousRelease, Repair)
 	}
