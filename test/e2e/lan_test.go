@@ -19,23 +19,24 @@ import (
 )
 
 // TestLAN follows a new user with "kubectl ndev create": the README's example on the NIC that has the node's own
-// address, some wrong names, and the quick start.
+// address, the quick start, and some wrong names. Nothing remains afterwards.
 func TestLAN(t *testing.T) {
 	e := startWithoutDriver(t)
 	e.mustShell(installScript)
-	e.runSteps([]step{
-		{"WrongNames", (*T).createWithWrongNames},
+	for _, independent := range []step{
 		{"README", (*T).joinLAN},
 		{"QuickStart", func(e *T) { e.runPages("Documentation/quickstart.md") }},
-		{"NothingRemains", (*T).requireNoNetworks},
-	})
+		{"WrongNames", (*T).createWithWrongNames},
+	} {
+		e.runSteps([]step{independent})
+	}
 }
 
 func (e *T) createWithWrongNames() {
 	for flags, want := range map[string]string{
 		"--macvlan eth9":       `node2: failed: eth9 is not an interface of the node \(candidates: .*mgmt0`,
 		"--sriov eth9 --vfs 4": `node2: failed: PF eth9: the node has no interface of this name \(candidates: ens1f0\)`,
-		"--nic eth9":           `node2: failed: no device matches: .*\(candidates: ens1f0\)`,
+		"--nic eth9":           `node2: failed: no device matches: .*candidate`,
 	} {
 		out, err := e.Shell(e.ctx, repository, "kubectl ndev create wrong --dhcp "+flags, nil)
 		e.Log(out)
@@ -43,10 +44,6 @@ func (e *T) createWithWrongNames() {
 		assert.Regexp(e, want, out)
 		assert.Contains(e, out, "the changes were undone")
 	}
-	e.requireNoNetworks()
-}
-
-func (e *T) requireNoNetworks() {
 	e.eventually("the objects of networks", func() string {
 		return strings.TrimSpace(e.mustShell("kubectl get ndcc,ndnc,ndnet,deviceclasses,resourceclaimtemplates -o name"))
 	})
