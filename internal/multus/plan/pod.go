@@ -4,7 +4,6 @@
 package plan
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,10 +21,6 @@ import (
 // The runtime applies a securityContext before the interfaces arrive, and would fail.
 const SysctlsAnnotation = "networkdriver.cilium.io/interface-sysctls"
 
-// AdmittedAnnotation holds the networks annotation as it was when the pod was created. A pod's claims never change, but
-// its annotations can.
-const AdmittedAnnotation = "networkdriver.cilium.io/admitted-networks"
-
 // ErrDefaultNetwork refuses a pod that wants another primary network.
 var ErrDefaultNetwork = errors.New("the network driver cannot replace the primary network; remove the annotation " +
 	multus.DefaultNetworkAnnotation + " (in a KubeVirt VM, multus.default), and request the network as an additional one")
@@ -41,13 +36,7 @@ func Selections(pod *corev1.Pod, namespace string) ([]multus.Selection, error) {
 
 // AdmittedSelections returns what [Selections] returned when a stored pod was created.
 func AdmittedSelections(pod *corev1.Pod) ([]multus.Selection, error) {
-	return selectionsIn(AdmittedNetworks(pod), pod, pod.Namespace)
-}
-
-// AdmittedNetworks returns the networks annotation from which a stored pod got its claims. A pod of release 0.4.0 or
-// earlier has only the current annotation.
-func AdmittedNetworks(pod *corev1.Pod) string {
-	return cmp.Or(pod.Annotations[AdmittedAnnotation], pod.Annotations[multus.NetworksAnnotation])
+	return selectionsIn(multus.AdmittedNetworks(pod.Annotations), pod, pod.Namespace)
 }
 
 func selectionsIn(networks string, pod *corev1.Pod, namespace string) ([]multus.Selection, error) {

@@ -17,9 +17,9 @@ import (
 // keepAdmitted carries the admitted networks over an update, also for a pod of an earlier release, which has no record
 // of them. It warns if the update changes the networks annotation.
 func keepAdmitted(pod, stored *corev1.Pod) (warnings []string) {
-	admitted, requested := plan.AdmittedNetworks(stored), pod.Annotations[multus.NetworksAnnotation]
+	admitted, requested := multus.AdmittedNetworks(stored.Annotations), pod.Annotations[multus.NetworksAnnotation]
 	if admitted != "" {
-		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, plan.AdmittedAnnotation, admitted)
+		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, multus.AdmittedAnnotation, admitted)
 	}
 	if requested == admitted || requested == stored.Annotations[multus.NetworksAnnotation] {
 		return nil
@@ -40,7 +40,7 @@ func removeCopied(pod *corev1.Pod) (warnings []string) {
 		func(gate corev1.PodReadinessGate) bool { return gate == readinessGate })
 	delete(pod.Labels, plan.GeneratedLabel)
 	for _, key := range []string{
-		plan.AdmittedAnnotation, plan.SysctlsAnnotation, allocatedAnnotation, multus.ResourceDevicesAnnotation,
+		multus.AdmittedAnnotation, plan.SysctlsAnnotation, allocatedAnnotation, multus.ResourceDevicesAnnotation,
 		multus.NetworkStatusAnnotation,
 	} {
 		delete(pod.Annotations, key)

@@ -17,7 +17,6 @@ import (
 	"github.com/cilium/networkdriver/internal/claimdevices"
 	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/internal/multus"
-	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
 )
 
@@ -58,9 +57,9 @@ func (c cluster) testEditedAnnotation(t *testing.T) {
 		pod := newPod(name, "storage, plain", 0)
 		require.NoError(t, c.Create(t.Context(), pod))
 		if test.earlierRelease { // The webhook does not see the status subresource.
-			delete(pod.Annotations, plan.AdmittedAnnotation)
+			delete(pod.Annotations, multus.AdmittedAnnotation)
 			require.NoError(t, c.Status().Update(t.Context(), pod))
-			require.NotContains(t, pod.Annotations, plan.AdmittedAnnotation)
+			require.NotContains(t, pod.Annotations, multus.AdmittedAnnotation)
 		}
 		pod.Annotations = test.annotations
 		require.NoError(t, c.Update(t.Context(), pod))
@@ -95,7 +94,7 @@ func (c cluster) testCopiedPod(t *testing.T) {
 		require.Empty(t, pod.Spec.InitContainers[0].Resources.Claims)
 		require.Equal(t, manifest.Spec.ReadinessGates, pod.Spec.ReadinessGates)
 		require.Empty(t, pod.Labels)
-		require.NotContains(t, pod.Annotations, plan.AdmittedAnnotation)
+		require.NotContains(t, pod.Annotations, multus.AdmittedAnnotation)
 	}
 	require.Equal(t, original.Spec, copyOf(keepAnnotations).Spec)
 	require.NoError(t, c.Delete(t.Context(), original))

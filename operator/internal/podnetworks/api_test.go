@@ -186,7 +186,7 @@ func TestAPIMultusAnnotations(t *testing.T) {
 	require.ErrorContains(t, c.Create(ctx, foreign), "is not available to namespace blue")
 	foreign.Annotations[multus.NetworksAnnotation] = "red/storage"
 	require.NoError(t, c.Create(ctx, foreign))
-	foreign.Annotations[plan.AdmittedAnnotation] = "red/private"
+	foreign.Annotations[multus.AdmittedAnnotation] = "red/private"
 	require.NoError(t, c.Status().Update(ctx, foreign)) // The webhook does not see the status subresource.
 	c.awaitTemplates(t, bond, foreign)
 	apitest.Eventually(t, func(collect *assert.CollectT) { // until the leader has seen the changed pod

@@ -117,7 +117,7 @@ func passReadinessGate(pod *corev1.Pod) {
 // statusOf returns the primary network and each selected network, once all networks are attached. devices holds the
 // devices of each entry of the pod's spec.resourceClaims.
 func statusOf(pod *corev1.Pod, devices map[string][]claimdevices.Device) (statuses []networkStatus, complete bool) {
-	selections, err := multus.ParseNetworks(plan.AdmittedNetworks(pod), pod.Namespace)
+	selections, err := multus.ParseNetworks(multus.AdmittedNetworks(pod.Annotations), pod.Namespace)
 	if err != nil || len(selections) == 0 || !explainsClaims(selections, devices) {
 		return nil, false // The annotations were changed while the webhook was not called.
 	}

@@ -111,7 +111,7 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 		scheduleToNamedNode(pod)
 	}
 	metav1.SetMetaDataLabel(&pod.ObjectMeta, plan.GeneratedLabel, "true")
-	pod.Annotations[plan.AdmittedAnnotation] = pod.Annotations[multus.NetworksAnnotation]
+	pod.Annotations[multus.AdmittedAnnotation] = pod.Annotations[multus.NetworksAnnotation]
 	delete(pod.Annotations, multus.NetworkStatusAnnotation)
 	return p, nil
 }
