@@ -49,6 +49,11 @@ func (a Attachments) IsFor(p *Policy, network string) bool {
 	return slices.ContainsFunc(p.For, func(entry string) bool { return slices.Contains(a.Networks(p, entry), network) })
 }
 
+// Hides reports whether an entry of the policy is the network's name, but means a definition on another network.
+func (a Attachments) Hides(p *Policy, network string) bool {
+	return slices.Contains(p.For, network) && !slices.Contains(a.Networks(p, network), network)
+}
+
 // VisibleTo returns the settings without the definitions of other tenants, whose names a namespace must not learn.
 func VisibleTo(namespace string, enforcement *v2alpha1.PolicyEnforcement) *v2alpha1.PolicyEnforcement {
 	if enforcement == nil {
@@ -106,7 +111,9 @@ func (a Attachments) Gap(policies []*Policy, pod Pod, d Device) error {
 		default:
 			cause = fmt.Sprintf("network %s does not list NetworkAttachmentDefinition %s: ask an administrator to add "+
 				"it to the network's spec.policy.attachments", d.Network, d.Attachment)
-			if !d.Enforcing {
+			if d.Enforcing {
+				cause += ", or name the network in the policy"
+			} else {
 				cause += ", and then recreate the pod"
 			}
 		}

@@ -102,7 +102,7 @@ func TestGap(t *testing.T) {
 		{"listed", "", netpolicy.Device{Network: "blue"}, "joined network blue"},
 		{"a", "", netpolicy.Device{Attachment: "x/a"}, "x/a had no network"},
 		{"a", "", netpolicy.Device{Network: "blue", Attachment: "x/a"}, "attachments, and then recreate the pod$"},
-		{"x/a", "", netpolicy.Device{Network: "blue", Enforcing: true, Attachment: "x/a"}, "spec.policy.attachments$"},
+		{"x/a", "", netpolicy.Device{Network: "blue", Enforcing: true, Attachment: "x/a"}, "attachments, or name the network"},
 	} {
 		p := netpolicy.Parse(policytest.Object(t, "x", "p", c.names, c.spec))
 		if err := attachments.Gap([]*netpolicy.Policy{p}, pod, c.device); c.want == "" {

@@ -266,7 +266,7 @@ func (e *Enforcer) Enforce(netns string, i podinterface.Interface) (tables.Polic
 	}
 	w, table := e.watch(row.ClaimNamespace), in.table
 	found := findings{table: &table, held: in.held, hasGuest: in.hasGuest, bypass: cmp.Or(deviceBypass(row), in.bypass)}
-	found.gap = w.gap(row, in.pod)
+	found.gap, found.diverted = w.gap(row, in.pod), w.diverted(row, in.pod)
 	if table.Rules, found.refusal = w.rules(row, in.pod); in.held {
 		table.Rules = netpolicy.Rules{{Isolated: true}, {Isolated: true}}
 	}

@@ -68,7 +68,7 @@ func (c *converter) notePolicyNames(objects []runtime.Object) {
 					"convert both together", entry, definition)
 			case len(attachments[definition]) == 0:
 				p.source.notef("not carried: the input does not define %.320q; convert both together", definition)
-			case isNetwork[entry] && !slices.Contains(attachments.Networks(p.Policy, entry), entry):
+			case isNetwork[entry] && attachments.Hides(p.Policy, entry):
 				p.source.remarkf("changed: it gets a warning, because %s is also the name of another definition's "+
 					"network; it still means %s, so write that instead", entry, definition)
 			}

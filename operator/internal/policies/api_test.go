@@ -138,8 +138,9 @@ spec: {namespaceSelector: {}, policy: {attachments: [default/blue]}}}`))
 	require.NoError(t, c.Create(ctx, closed))
 	awaitIsolation := func(want [netpolicy.Directions]bool) {
 		apitest.Eventually(t, func(t *assert.CollectT) {
-			_, err := agent.Enforce("app", podinterface.Interface{Members: []*tables.DRAAllocation{app}})
+			state, err := agent.Enforce("app", podinterface.Interface{Members: []*tables.DRAAllocation{app}})
 			require.NoError(t, err)
+			require.Contains(t, state.Message, "policy web does not apply")
 			require.Equal(t, want, [...]bool{rules["app"][0].Isolated, rules["app"][1].Isolated})
 		})
 	}

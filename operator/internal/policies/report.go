@@ -131,7 +131,7 @@ func (in *cluster) unenforcedPod(p *netpolicy.Policy, attachments netpolicy.Atta
 // returns "".
 func (in *cluster) ambiguousEntry(p *netpolicy.Policy, attachments netpolicy.Attachments) string {
 	for _, entry := range p.For {
-		if in.networks[entry] != nil && !slices.Contains(attachments.Networks(p, entry), entry) {
+		if in.networks[entry] != nil && attachments.Hides(p, entry) {
 			return fmt.Sprintf("The name %[1]s means NetworkAttachmentDefinition %[2]s, and not the network %[1]s: "+
 				"write %[2]s to confirm that; for the network, name one of its own definitions or rename %[2]s",
 				entry, p.Attachment(entry))
