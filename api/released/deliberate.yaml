@@ -398,3 +398,37 @@
     the validation rule "!has(oldSelf.secondUser) || self.state == 'InUse' && (!has(self.secondUser) || self.secondUser
     == oldSelf.secondUser)" is new or changed
   reason: The rule applies only to fields that 0.4.0 does not have.
+- from: v0.4.0
+  crd: ciliumnetworkdriverclusterconfigs.cilium.io
+  version: v2alpha1
+  field: spec.spec.deviceManagerConfigs
+  what: >-
+    the validation rule "!has(self.macvlan) || !has(self.macvlan.ifaces) || !has(self.ipvlan) ||
+    !has(self.ipvlan.parents) || !self.macvlan.ifaces.exists(m, self.ipvlan.parents.exists(i, i.ifName ==
+    m.parentIfName))" is new or changed
+  reason: The rule applies only to macvlan.ifaces, which 0.4.0 does not have. No object becomes invalid.
+- from: v0.4.0
+  crd: ciliumnetworkdriverclusterconfigs.cilium.io
+  version: v2alpha1
+  field: spec.spec.deviceManagerConfigs.macvlan
+  what: >-
+    the validation rule "!has(self.parents) || !has(self.ifaces) || !self.ifaces.exists(i, self.parents.exists(p,
+    p.ifName == i.parentIfName))" is new or changed
+  reason: The rule applies only to macvlan.ifaces, which 0.4.0 does not have. No object becomes invalid.
+- from: v0.4.0
+  crd: ciliumnetworkdrivernodeconfigs.cilium.io
+  version: v2alpha1
+  field: spec.deviceManagerConfigs
+  what: >-
+    the validation rule "!has(self.macvlan) || !has(self.macvlan.ifaces) || !has(self.ipvlan) ||
+    !has(self.ipvlan.parents) || !self.macvlan.ifaces.exists(m, self.ipvlan.parents.exists(i, i.ifName ==
+    m.parentIfName))" is new or changed
+  reason: The rule applies only to macvlan.ifaces, which 0.4.0 does not have. No object becomes invalid.
+- from: v0.4.0
+  crd: ciliumnetworkdrivernodeconfigs.cilium.io
+  version: v2alpha1
+  field: spec.deviceManagerConfigs.macvlan
+  what: >-
+    the validation rule "!has(self.parents) || !has(self.ifaces) || !self.ifaces.exists(i, self.parents.exists(p,
+    p.ifName == i.parentIfName))" is new or changed
+  reason: The rule applies only to macvlan.ifaces, which 0.4.0 does not have. No object becomes invalid.

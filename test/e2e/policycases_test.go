@@ -152,7 +152,8 @@ END
 		e.onNode(e.node, inPod+"sysctl -w net.bridge.bridge-nf-call-iptables="+netfilter)
 		e.applyPolicy("guest", "strict", "policyTypes: [Ingress]")
 		e.waitPolicyOf("strict", "Enforced: ingress is isolated, egress is open")
-		require.True(e, pings(strictAddress) || pings(strictAddress), "replies pass")
+		pings(strictAddress) // the first attempt can end before the address is resolved
+		require.True(e, pings(strictAddress), "replies pass")
 		e.requireUnreachable("late", strictAddress)
 		require.False(e, pings("10.77.52.99"), "a forged source")
 		e.applyPolicy("guest", "strict", "policyTypes: [Egress]")

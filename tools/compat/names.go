@@ -83,6 +83,13 @@ func namesInHelp(ctx context.Context, bin string, command []string) ([]string, e
 	if err != nil {
 		return nil, err
 	}
+	if strings.Contains(help, " options\" for ") {
+		shared, err := sharedFlags(ctx, bin, command)
+		if err != nil {
+			return nil, err
+		}
+		help += "\nShared Flags:\n" + shared
+	}
 	var names []string
 	path, section := strings.Join(command, " "), ""
 	for line := range strings.SplitSeq(help, "\n") {
@@ -107,6 +114,24 @@ func namesInHelp(ctx context.Context, bin string, command []string) ([]string, e
 		}
 	}
 	return names, nil
+}
+
+// sharedFlags returns the flags that a program lists only in its command "options", as kubectl does. It fails unless
+// the command accepts all of them.
+func sharedFlags(ctx context.Context, bin string, command []string) (string, error) {
+	program := filepath.Join(bin, command[0])
+	usage, err := output(ctx, bin, program, "options")
+	if err != nil {
+		return "", err
+	}
+	args := slices.Concat(command[1:], []string{"--help"})
+	for line := range strings.SplitSeq(usage, "\n") {
+		if flag := flagLine.FindStringSubmatch(line); flag != nil {
+			args = append(args, flag[2]+"=false") // both string and boolean flags accept this value
+		}
+	}
+	_, err = output(ctx, bin, program, args...)
+	return usage, err
 }
 
 // valueSchema is the part of a JSON schema that names values.
