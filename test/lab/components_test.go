@@ -40,9 +40,9 @@ func TestSharedVersions(t *testing.T) {
 	components, err := filepath.Glob(filepath.Join(root, "test", "lab", "components", "*", "go.mod"))
 	require.NoError(t, err)
 	require.NotEmpty(t, components)
-	// Only one long test compiles CoreDNS, so its versions cost the other tests nothing.
+	// Only one long test compiles CoreDNS, and only a benchmark whereabouts, so their versions cost the others nothing.
 	components = slices.DeleteFunc(components, func(path string) bool {
-		return filepath.Base(filepath.Dir(path)) == "coredns"
+		return slices.Contains([]string{"coredns", "whereabouts"}, filepath.Base(filepath.Dir(path)))
 	})
 	ours := []string{filepath.Join(root, "go.mod"), filepath.Join(root, "tools", "go.mod")}
 	for _, path := range append(ours, components...) {
