@@ -200,7 +200,7 @@ func (c *Cluster) applyConfig(ctx context.Context, t *target, dryRun bool) (writ
 	if err != nil || dryRun {
 		return written, err
 	}
-	c.report("%s %s, which has the pool %s.", verb, t, t.addition.pool)
+	c.report("%s %s, which makes %s available to pods as the device pool %s.", verb, t, t.addition.NIC, t.addition.pool)
 	if verb == "Updated" && written.GetAnnotations()[corev1.LastAppliedConfigAnnotation] != "" {
 		c.report("  Copy the change to its file, or the next \"kubectl apply\" removes it.")
 	}

@@ -61,7 +61,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 		case len(nodes[conflicting]) > 0:
 			return errors.New("an existing pool selects the same devices; add the NIC's name to that pool's filter")
 		case len(nodes[failed]) == len(results):
-			return fmt.Errorf("no node can provide the network %s", p.Name)
+			return fmt.Errorf("no node can provide the network %s: see each node's cause above", p.Name)
 		case problem.phase == failed:
 			return fmt.Errorf("the network %s is not ready: %s", p.Name, problem.message)
 		case (len(nodes[waiting]) > 0 || problem.phase == waiting) && time.Now().Before(deadline):
@@ -126,7 +126,7 @@ func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) 
 func (a addition) judge(n *nodeConfig) result {
 	n = cmp.Or(n, &nodeConfig{})
 	if parts, err := a.missing(&n.Spec); err != nil || len(parts) > 0 {
-		return result{waiting, "the operator has not written its NodeConfig yet"}
+		return result{waiting, "the config has not reached the node yet"}
 	}
 	switch condition := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady); {
 	case condition != nil && condition.Status == metav1.ConditionUnknown:
@@ -150,7 +150,7 @@ func (a addition) judge(n *nodeConfig) result {
 	case pool.Devices == 0, a.VFs != 0 && pf.Name != "" && pf.VFs != a.VFs:
 		return result{waiting, "its agent has not published the devices yet"}
 	case a.Manager == blueprint.SRIOV && pf.VFs > 0:
-		return result{ready, fmt.Sprintf("%s has %d VFs", a.NIC, pf.VFs)}
+		return result{ready, fmt.Sprintf("%s has %d VFs, which all its networks share", a.NIC, pf.VFs)}
 	}
 	return result{ready, fmt.Sprintf("%s is in the pool %s", a.NIC, a.pool)}
 }

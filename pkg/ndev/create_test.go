@@ -142,7 +142,7 @@ func (s *site) testTwoNetworks(t *testing.T, configs []string) {
 	require.Contains(t, out, "node2: ready: eth0 is in the pool macvlan-eth0\n")
 	require.Contains(t, out, "ready on 2 of 2 nodes")
 	require.Contains(t, out, "networkdriver.cilium.io/lan: 1\n")
-	require.Contains(t, s.must(t, createStorage), "node1: ready: ens1f0 has 4 VFs\n")
+	require.Contains(t, s.must(t, createStorage), "node1: ready: ens1f0 has 4 VFs, which all its networks share\n")
 	require.Equal(t, configs, s.configs(t))
 
 	both := s.snapshot(t)
@@ -317,7 +317,8 @@ func (s *site) testRefusals(t *testing.T) {
 func (s *site) testWrongNIC(t *testing.T) {
 	for _, config := range [][]string{nil, {nodeConfigOf("node1", ownSpec)}} {
 		s.apply(t, config...)
-		out := s.refuses(t, "create lan --macvlan eth9 --dhcp", "no node can provide the network lan; the changes were undone")
+		out := s.refuses(t, "create lan --macvlan eth9 --dhcp",
+			"no node can provide the network lan: see each node's cause above; the changes were undone")
 		require.Contains(t, out, "node1: failed: eth9 is not an interface of the node (candidates: eth0, eth1)\n")
 	}
 	require.Contains(t, s.refuses(t, "create lan --sriov ens1f0", "undone"), "has no VFs; create some with --vfs")
