@@ -112,8 +112,7 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 	for _, run := range []func(context.Context) error{writer.Run, keeper.Run, manager.Run} {
 		jobs.Go(func() { _ = run(ctx) })
 	}
-	// The keeper lists the node's addresses once when it starts.
-	require.Eventually(t, func() bool { return len(s.auditLog(claim.Name)) == 1 }, waitFor, 100*tick)
+	require.Eventually(t, func() bool { return len(s.auditLog(claim.Name)) == startRequests }, waitFor, 100*tick)
 
 	const slowly = 1200 * time.Millisecond // longer than the first delay of StepReassign
 	node.Host.StartSandbox("bystander", "other")
@@ -136,8 +135,11 @@ func (s *apiServer) runPod(claim *resourceapi.ResourceClaim) {
 	time.Sleep(detachedTime)
 }
 
-// audited returns the requests of the user agent, without the one at its start.
-func (s *apiServer) audited(userAgent string) []string { return s.auditLog(userAgent)[1:] }
+// startRequests are the keeper's lists of the addresses of which its node has the first or the second user.
+const startRequests = 2
+
+// audited returns the requests of the user agent, without those at its start.
+func (s *apiServer) audited(userAgent string) []string { return s.auditLog(userAgent)[startRequests:] }
 
 // auditLog returns the verb and resource of each request of the user agent.
 func (s *apiServer) auditLog(userAgent string) (requests []string) {
