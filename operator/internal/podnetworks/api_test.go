@@ -201,8 +201,8 @@ func TestAPIMultusAnnotations(t *testing.T) {
 	t.Run("edited annotation", c.testEditedAnnotation)
 	t.Run("copied pod", c.testCopiedPod)
 	t.Run("apply twice", c.testApplyTwice)
-	t.Run("named node", c.testNamedNode)
 	t.Run("virtual machine", c.testVirtualMachine)
+	t.Run("named node", c.testNamedNode) // last, because its pods keep their template
 
 	t.Log("Annotated pods are refused while Multus runs.")
 	c.awaitDefaultNetwork(t, "denied the request: the network driver cannot replace the primary network")
