@@ -72,7 +72,8 @@ func (b *builder) kube() component {
 		c.links[name] = "kube"
 	}
 	if v != DefaultKubernetes {
-		c.version = v
+		// Another version shares none of its Kubernetes libraries either.
+		c.version, c.gcflags = v, "k8s.io/...=-l -dwarf=false"
 	}
 	return c
 }
