@@ -107,8 +107,9 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
 		Owed: book.ClaimsToReprepare, Attributes: state.pools.attributes, GateOpened: gate.WasOpened, RDMADevices: rdmaport.In,
-		VM: guard.VM,
 	})
+	vms := consumers.VMs{Guard: guard}
+	metadata.ServeKubeVirt(files, vms.Of)
 	keeper := ipam.NewBackgroundKeeper(ipam.Params{
 		Logger: log, Objects: a.networks, Node: node, Held: state.held, Metrics: a.metrics.ipam,
 		NodeAddresses: hostnet.OwnAddresses(log),
@@ -153,12 +154,12 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 			Links:       host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
 			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
 			AddressSteps: []executor.AddressStep{preventer}, Policies: enforcer, EarlyGate: gate, Restarts: guard.Restarts,
-			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events}, VM: guard.VM,
+			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events}, VM: vms.Of,
 		},
 		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(permit), Events: a.events,
 		Managers: managers, Observer: writer, Journal: book, Addresses: keeper, AdmitBySpec: guard.Admit,
-		Status: writer, MayUse: guard.MayUse, VirtualMachineOf: guard.ReadVM,
+		Status: writer, MayUse: guard.MayUse, VirtualMachineOf: vms.Read,
 		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 	})

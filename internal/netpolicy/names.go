@@ -75,14 +75,14 @@ type Device struct {
 	Network string
 	// Enforcing is true if the network had spec.policy when the device was prepared.
 	Enforcing bool
-	// Attachment is the result of [Pod.Attachment].
+	// Attachment is the result of [AttachmentOf].
 	Attachment string
 }
 
-// Attachment returns the definition in the pod's networks annotation that a device stands for, or "". bond is the name
-// of the device's bond, if it has one.
-func (pod Pod) Attachment(namespace, request, bond string) string {
-	selections, _ := multus.ParseNetworks(pod.Networks, namespace) // an invalid annotation has led to no device
+// AttachmentOf returns the definition in the pod's networks annotation that a device stands for, or "". bond is the
+// name of the device's bond, if it has one.
+func AttachmentOf(pod Pod, namespace, request, bond string) string {
+	selections, _ := multus.ParseNetworks(pod.networks, namespace) // an invalid annotation has led to no device
 	for _, s := range selections {
 		if bond == s.Interface || bond == "" && request == s.ID {
 			return s.Network.String()

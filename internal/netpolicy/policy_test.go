@@ -83,10 +83,10 @@ func TestPolicyFor(t *testing.T) {
 }
 
 func TestGap(t *testing.T) {
-	pod := netpolicy.Pod{Networks: `[{"name": "a"}, {"name": "b", "namespace": "y", "interface": "bond0"}]`}
-	require.Equal(t, "x/a", pod.Attachment("x", "net1", ""))
-	require.Equal(t, "y/b", pod.Attachment("x", "net1", "bond0"))
-	require.Empty(t, pod.Attachment("x", "net3", ""))
+	pod := policytest.Annotated(`[{"name": "a"}, {"name": "b", "namespace": "y", "interface": "bond0"}]`)
+	require.Equal(t, "x/a", netpolicy.AttachmentOf(pod, "x", "net1", ""))
+	require.Equal(t, "y/b", netpolicy.AttachmentOf(pod, "x", "net1", "bond0"))
+	require.Empty(t, netpolicy.AttachmentOf(pod, "x", "net3", ""))
 	attachments := netpolicy.Attachments{"x/listed": {"blue"}}
 	for _, c := range []struct {
 		names, spec string

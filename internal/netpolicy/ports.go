@@ -65,15 +65,17 @@ func (n NamedPorts) resolve(keys []string) (ports []PortRange) {
 type Pod struct {
 	Labels labels.Set
 	Ports  NamedPorts
-	// Networks is the annotation from which the pod got its claims, if any.
-	Networks string
-	// VM identifies the virtual machine that the pod runs, if any.
-	VM types.UID
+	// networks is the annotation from which the pod got its claims, if any.
+	networks string
+	vm       types.UID
 }
+
+// VMOf identifies the virtual machine that the pod runs. It is empty for other pods.
+func VMOf(pod Pod) types.UID { return pod.vm }
 
 // PodOf describes a pod. As for a Service, the first port of a name counts, and sidecars come last.
 func PodOf(pod *corev1.Pod) Pod {
-	p := Pod{Labels: pod.Labels, Networks: multus.AdmittedNetworks(pod.Annotations), VM: kubevirt.Of(pod).UID}
+	p := Pod{Labels: pod.Labels, networks: multus.AdmittedNetworks(pod.Annotations), vm: kubevirt.Of(pod).UID}
 	for i, c := range slices.Concat(pod.Spec.Containers, pod.Spec.InitContainers) {
 		sidecar := c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways
 		for _, port := range c.Ports {

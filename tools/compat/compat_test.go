@@ -52,12 +52,20 @@ func TestGoAPI(t *testing.T) {
 	current, err := describeAPI(repository)
 	require.NoError(t, err)
 	for version, released := range baselines(t, apiFile) {
-		changes, err := goapi.Incompatible(released, current)
+		changes, err := goapi.Incompatible(released, current.Description)
 		require.NoError(t, err)
 		for _, change := range changes {
 			t.Errorf("The Go API of %s is broken: %s. Keep the released declaration working, "+
 				"for example with an alias or wrapper in deprecated.go.", version, change)
 		}
+	}
+
+	versions := releases(t)
+	additions, err := current.DeprecatedAdditions(read(t, "api/released", versions[len(versions)-1], apiFile))
+	require.NoError(t, err)
+	for _, addition := range additions {
+		t.Errorf("A deprecated package has new API, which a release would freeze: %s. Unexport it, "+
+			"or make it a function or a new type of the internal package.", addition)
 	}
 }
 

@@ -44,7 +44,7 @@ func main() {
 	}
 }
 
-func describeAPI(repository string) (string, error) {
+func describeAPI(repository string) (goapi.API, error) {
 	return goapi.Describe(repository, "./api/...", "./pkg/...", "./operator/...", "./install/...")
 }
 
@@ -87,7 +87,9 @@ func writeBaseline(ctx context.Context, repository, dir, previous string) error 
 	if err != nil {
 		return err
 	}
-	files := map[string]string{commitFile: commit, apiFile: api, namesFile: strings.Join(names, "\n") + "\n"}
+	files := map[string]string{
+		commitFile: commit, apiFile: api.Description, namesFile: strings.Join(names, "\n") + "\n",
+	}
 	crds, err := filepath.Glob(filepath.Join(repository, "api", "crds", "*.yaml"))
 	if err != nil {
 		return err

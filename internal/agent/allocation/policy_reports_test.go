@@ -8,11 +8,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
+	"github.com/cilium/networkdriver/internal/kubevirt"
+	"github.com/cilium/networkdriver/internal/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
 )
 
 func TestBridgedFramesOnEachKernel(t *testing.T) {
@@ -64,7 +68,7 @@ func TestBridgedFramesOnEachKernel(t *testing.T) {
 		})
 		t.Run(name+", virtual machine", func(t *testing.T) {
 			policyTest(t, func(t *testing.T, f *policyFixture) {
-				f.pod.VM = "vm"
+				f.pod = netpolicy.PodOf(kubevirttest.Launcher(&corev1.Pod{}, kubevirt.VM{Name: "vm", UID: "1"}))
 				if err := begin(t, f); name != "Strict, no family" {
 					require.NoError(t, err)
 					check(t, f)
@@ -107,7 +111,7 @@ func TestUnenforcedPolicyIsReported(t *testing.T) {
 
 func TestUnlistedDefinitionIsReported(t *testing.T) {
 	policyTest(t, func(t *testing.T, f *policyFixture) {
-		f.pod.Networks = "storage"
+		f.pod = policytest.Annotated("storage")
 		f.addPolicyFor("storage", "closed", "")
 		_, err := f.Prepare(t.Context(), newClaim("a", with("net1", "a"), fromClaim(`{"network": "blue"}`)))
 		require.NoError(t, errors.Join(err, f.start("a")))

@@ -60,7 +60,7 @@ func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim)
 
 // AwaitServers waits until the DHCP servers of a prepared claim answer. Call it after [Manager.Prepare].
 func (m *Manager) AwaitServers(ctx context.Context, claim *resourceapi.ResourceClaim) error {
-	if err := m.Executor.AwaitServers(ctx, claim.UID, m.SandboxesOf); err != nil {
+	if err := executor.AwaitServers(ctx, m.Executor, claim.UID, m.SandboxesOf); err != nil {
 		return fmt.Errorf("prepare claim %s: %w", claiminfo.Ref(claim), err)
 	}
 	return nil

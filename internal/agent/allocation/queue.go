@@ -241,7 +241,7 @@ func (m *Manager) stateOf(key Key) (state claimState, ref tables.ClaimRef) {
 	}
 	// The marker is set before the last row is deleted, so reading in this order cannot miss both.
 	if state.rows = m.Executor.RowsOfClaim(key.Claim); len(state.rows) > 0 {
-		ref, state.auditOutdated = state.rows[0].ClaimRef(), m.Executor.AuditOutdated(state.rows)
+		ref, state.auditOutdated = state.rows[0].ClaimRef(), executor.AuditOutdated(m.Executor, state.rows)
 	}
 	for _, claim := range m.Executor.ClaimsToReprepare() {
 		if claim.UID == key.Claim {
@@ -287,7 +287,7 @@ func (m *Manager) runStep(ctx context.Context, step Step, key Key, ref tables.Cl
 		}
 	case StepAudit:
 		err := m.awaitMove(ctx, "audit of claim "+ref.String(), func(ctx context.Context) error {
-			return m.Executor.AuditPolicy(ctx, key.Claim)
+			return executor.AuditPolicy(ctx, m.Executor, key.Claim)
 		})
 		if err != nil {
 			m.Logger.Warn("Cannot report the policies that are not enforced; will retry", "claim", ref, "error", err)

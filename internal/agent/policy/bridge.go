@@ -53,7 +53,7 @@ func (b bridgeState) kernelLacksFeature() bool {
 // starts. Other pods get the same rules in the background.
 func (e *Enforcer) ExpectsGuest(row *tables.DRAAllocation) bool {
 	pod, _, _ := e.Pod(row.PodUID)
-	return pod.VM != ""
+	return netpolicy.VMOf(pod) != ""
 }
 
 // coverBridge applies the table to bridged frames. If the kernel cannot do that, a Strict network drops them. Most pods
@@ -82,7 +82,7 @@ func (e *Enforcer) coverBridge(in input, table firewall.Table, last bridgeState,
 	closed := firewall.Table{Layer: firewall.ClosedBridge, Name: table.Name, Index: now.index}
 	if now.index != 0 && !errors.Is(now.cause, firewall.ErrNoBridgeFamily) && install(closed, last.table) == nil {
 		now.table = closed
-	} else if in.pod.VM != "" {
+	} else if netpolicy.VMOf(in.pod) != "" {
 		return now, fmt.Errorf("%w: %w; use another node, or set the network's spec.policy.mode to %s",
 			netpolicy.ErrOpenGuest, now.cause, v2alpha1.PolicyBestEffort)
 	}

@@ -236,7 +236,7 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, co
 	if in.pod, in.bypass, complete = e.Pod(row.PodUID); !complete && last.input.netns != "" {
 		in.pod, in.bypass, complete = last.input.pod, last.input.bypass, true // a force-deleted pod may still run
 	}
-	in.hasGuest = in.pod.VM != "" || last.isPort
+	in.hasGuest = netpolicy.VMOf(in.pod) != "" || last.isPort
 	return in, complete && w.listed()
 }
 
@@ -270,7 +270,7 @@ func (e *Enforcer) Enforce(netns string, i podinterface.Interface) (tables.Polic
 	if table.Rules, found.refusal = w.rules(row, in.pod); in.held {
 		table.Rules = netpolicy.Rules{{Isolated: true}, {Isolated: true}}
 	}
-	if in.pod.VM != "" {
+	if netpolicy.VMOf(in.pod) != "" {
 		table.Index = in.link.index // KubeVirt renames the link
 	}
 	// The interfaces of a pod can belong to different claims, but they share the generation.

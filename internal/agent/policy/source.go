@@ -105,7 +105,7 @@ func (w *namespaceWatch) gap(row *tables.DRAAllocation, pod netpolicy.Pod) error
 	}
 	return w.attachments(row).Gap(policies, pod, netpolicy.Device{
 		Network: row.Config.Network, Enforcing: row.Enforcement() != nil,
-		Attachment: pod.Attachment(row.ClaimNamespace, row.Request, row.Config.BondName()),
+		Attachment: netpolicy.AttachmentOf(pod, row.ClaimNamespace, row.Request, row.Config.BondName()),
 	})
 }
 

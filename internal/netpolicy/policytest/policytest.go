@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package policytest builds MultiNetworkPolicies for tests.
+// Package policytest builds MultiNetworkPolicies and pods for tests.
 package policytest
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/yaml"
 
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
@@ -24,4 +26,11 @@ func Object(tb testing.TB, namespace, name, networks, spec string) *unstructured
 	object.SetName(name)
 	object.SetAnnotations(map[string]string{netpolicy.ForAnnotation: networks})
 	return object
+}
+
+// Annotated returns a pod whose networks annotation has this value.
+func Annotated(networks string) netpolicy.Pod {
+	pod := &corev1.Pod{}
+	pod.Annotations = map[string]string{multus.NetworksAnnotation: networks}
+	return netpolicy.PodOf(pod)
 }

@@ -172,7 +172,7 @@ func (c Cluster) readNames(ctx context.Context, ends []*end) (names, error) {
 			}
 			n.attachments.Add(d.Network, d.Policy.Attachments...)
 			// A claim does not show another tenant's definition, but it reports if its network lacks the pod's own.
-			if own := e.pod.Attachment(e.namespace, d.Request, d.Bond); n.hidden && own != "" &&
+			if own := netpolicy.AttachmentOf(e.pod, e.namespace, d.Request, d.Bond); n.hidden && own != "" &&
 				d.PolicyProblem.Reason != netpolicy.ReasonNotEnforced {
 				n.attachments.Add(d.Network, own)
 			}

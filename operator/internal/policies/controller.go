@@ -217,7 +217,7 @@ func (in *cluster) candidates(recorded owners) (map[string]netpolicy.Network, ma
 		a, disputed := address{at.network, at.addr.String()}, false
 		var uids []string
 		for _, u := range all {
-			sameVM := u.pod.VM != "" && u.pod.VM == first.pod.VM && u.namespace == first.namespace
+			sameVM := netpolicy.VMOf(u.pod) != "" && netpolicy.VMOf(u.pod) == netpolicy.VMOf(first.pod) && u.namespace == first.namespace
 			uids, disputed = append(uids, string(u.Pod)), disputed || u.Pod != first.Pod && !sameVM
 		}
 		network := networks[at.network]

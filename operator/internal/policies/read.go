@@ -121,7 +121,7 @@ func (r *reader) addMember(ctx context.Context, c *cluster, claim *resourceapi.R
 	}
 	m := member{Device: d, name: pod.Name, pod: netpolicy.PodOf(&pod)}
 	if len(c.policies[pod.Namespace]) > 0 {
-		m.attachment = m.pod.Attachment(pod.Namespace, d.Request, d.Bond)
+		m.attachment = netpolicy.AttachmentOf(m.pod, pod.Namespace, d.Request, d.Bond)
 	}
 	c.members[pod.Namespace] = append(c.members[pod.Namespace], m)
 	return nil

@@ -20,6 +20,23 @@ var qualifiedName = regexp.MustCompile(`\b(?:` + stubPrefix + `)?(\w+?)__(\w+)`)
 
 // Incompatible returns the changes between two descriptions that can break a program written against the first.
 func Incompatible(released, current string) ([]string, error) {
+	return compare(released, current, func(change apidiff.Change) bool { return !change.Compatible })
+}
+
+// DeprecatedAdditions returns the names, fields and methods that the API has gained since a released description, and
+// that a program can reach only through a deprecated package.
+func (a API) DeprecatedAdditions(released string) ([]string, error) {
+	return compare(released, a.Description, func(change apidiff.Change) bool {
+		path, isAddition := strings.CutSuffix(change.Message, ": added")
+		name := qualifiedName.FindString(path)
+		member := strings.TrimPrefix(path[strings.LastIndex(path, ".")+1:], "Promoted_")
+		return change.Compatible && isAddition && !strings.HasPrefix(name, stubPrefix) &&
+			!a.supported[name] && !a.promoted[name+"."+member]
+	})
+}
+
+// compare returns those changes between two descriptions that matter.
+func compare(released, current string, matters func(apidiff.Change) bool) ([]string, error) {
 	// apidiff pairs exported types by name. With every stub on both sides, it never takes one stub for a renamed other.
 	for line := range strings.Lines(released) {
 		name := strings.TrimPrefix(line, "type ")
@@ -40,7 +57,7 @@ func Incompatible(released, current string) ([]string, error) {
 	}
 	var changes []string
 	for _, change := range apidiff.Changes(before, after).Changes {
-		if !change.Compatible {
+		if matters(change) {
 			changes = append(changes, qualifiedName.ReplaceAllStringFunc(change.Message, sourceName))
 		}
 	}

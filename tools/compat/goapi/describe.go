@@ -16,6 +16,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"go/parser"
+	"go/token"
 	"go/types"
 	"maps"
 	"regexp"
@@ -32,45 +34,76 @@ const (
 
 var nonIdentifier = regexp.MustCompile(`[^A-Za-z0-9]`)
 
-// Describe returns the description of the importable packages that match the patterns in the module at dir.
-func Describe(dir string, patterns ...string) (string, error) {
-	config := &packages.Config{Dir: dir, Mode: packages.NeedName | packages.NeedTypes | packages.NeedModule}
+// API is the exported API of a module.
+type API struct {
+	// Description is the text that a baseline stores.
+	Description string
+	// supported has the description's names that a program can reach without a deprecated package.
+	supported map[string]bool
+	// promoted has each TYPE.MEMBER that comes from an exported embedded type, which the description declares too.
+	promoted map[string]bool
+}
+
+// Describe returns the API of the importable packages that match the patterns in the module at dir.
+func Describe(dir string, patterns ...string) (API, error) {
+	config := &packages.Config{
+		Dir: dir, Mode: packages.NeedName | packages.NeedFiles | packages.NeedTypes | packages.NeedModule,
+	}
 	loaded, err := packages.Load(config, patterns...)
 	if err != nil {
-		return "", fmt.Errorf("load the packages in %s: %w", dir, err)
+		return API{}, fmt.Errorf("load the packages in %s: %w", dir, err)
 	}
 	d := describer{
 		public: map[string]bool{}, declarations: map[string]string{}, aliases: map[types.Object]types.Object{},
+		promoted: map[string]bool{},
 	}
-	var public []*types.Package
+	var public []*packages.Package
 	for _, p := range loaded {
 		if len(p.Errors) > 0 {
-			return "", fmt.Errorf("load package %s: %w", p.PkgPath, p.Errors[0])
+			return API{}, fmt.Errorf("load package %s: %w", p.PkgPath, p.Errors[0])
 		}
 		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") {
 			d.module, d.public[p.PkgPath] = p.Module.Path, true
-			public = append(public, p.Types)
+			public = append(public, p)
 		}
 	}
 	if len(public) == 0 {
-		return "", errors.New("no importable package matches " + strings.Join(patterns, " "))
+		return API{}, errors.New("no importable package matches " + strings.Join(patterns, " "))
 	}
-	var exported []types.Object
+	var supported, deprecated []types.Object
 	for _, p := range public {
-		for _, name := range p.Scope().Names() {
-			if object := p.Scope().Lookup(name); object.Exported() {
-				exported = append(exported, d.resolveGenericAlias(object))
+		exported := &supported
+		if slices.ContainsFunc(p.GoFiles, deprecatesPackage) {
+			exported = &deprecated
+		}
+		for _, name := range p.Types.Scope().Names() {
+			if object := p.Types.Scope().Lookup(name); object.Exported() {
+				*exported = append(*exported, d.resolveGenericAlias(object))
 			}
 		}
 	}
-	for _, object := range exported {
+	api := API{supported: map[string]bool{}, promoted: d.promoted}
+	for _, object := range supported {
+		d.declare(object)
+	}
+	for name := range d.declarations {
+		api.supported[name] = true
+	}
+	for _, object := range deprecated {
 		d.declare(object)
 	}
 	text := []string{header}
 	for _, name := range slices.Sorted(maps.Keys(d.declarations)) {
 		text = append(text, d.declarations[name], "\n")
 	}
-	return strings.Join(text, ""), nil
+	api.Description = strings.Join(text, "")
+	return api, nil
+}
+
+// deprecatesPackage reports whether the package comment of a Go file has a deprecation notice.
+func deprecatesPackage(path string) bool {
+	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.PackageClauseOnly|parser.ParseComments)
+	return err == nil && strings.Contains("\n"+file.Doc.Text(), "\nDeprecated: ")
 }
 
 type describer struct {
@@ -79,6 +112,8 @@ type describer struct {
 	declarations map[string]string // by name in the description
 	// aliases maps a generic type of an internal package to its public alias.
 	aliases map[types.Object]types.Object
+	// promoted becomes the field of [API].
+	promoted map[string]bool
 }
 
 // resolveGenericAlias returns the internal type that a generic alias forwards to, or else the object itself. apidiff
@@ -145,9 +180,22 @@ func (d *describer) declaration(name string, object types.Object) string {
 	case *types.Interface:
 		return head + block("interface", d.interfaceElements(underlying))
 	case *types.Struct:
+		d.notePromoted(name, named, underlying)
 		return head + block("struct", d.fields(named, underlying)) + d.methods(name, named)
 	default:
 		return head + d.expr(underlying) + d.methods(name, named)
+	}
+}
+
+func (d *describer) notePromoted(name string, named *types.Named, s *types.Struct) {
+	members := fieldNames(s, map[*types.Struct]bool{})
+	for method := range types.NewMethodSet(types.NewPointer(named)).Methods() {
+		members = append(members, method.Obj().Name())
+	}
+	for _, member := range members {
+		if _, index, _ := types.LookupFieldOrMethod(named, true, nil, member); len(index) > 1 {
+			d.promoted[name+"."+member] = s.Field(index[0]).Exported()
+		}
 	}
 }
 

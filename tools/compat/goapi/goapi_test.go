@@ -35,16 +35,18 @@ const Max = impl.Max
 func New(names ...string) *Link { return impl.New(names...) }
 `
 
-func describe(t *testing.T, files map[string]string) string {
+func describe(t *testing.T, files map[string]string) string { return load(t, files).Description }
+
+func load(t *testing.T, files map[string]string) API {
 	dir := t.TempDir()
 	files["go.mod"] = "module example.com/m\n\ngo 1.26\n"
 	for name, text := range files {
 		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
-	description, err := Describe(dir, "./...")
+	api, err := Describe(dir, "./...")
 	require.NoError(t, err)
-	return description
+	return api
 }
 
 func TestIncompatibleSeesThroughAliases(t *testing.T) {
@@ -87,4 +89,51 @@ func TestIncompatibleReportsRenamedFunction(t *testing.T) {
 		describe(t, map[string]string{"pkg/lib/lib.go": strings.Replace(released, "func New", "func Make", 1)}))
 	require.NoError(t, err)
 	require.Equal(t, []string{"pkg/lib.New: removed"}, changes)
+}
+
+func TestDeprecatedAdditions(t *testing.T) {
+	const module = `package impl
+type Mover struct { Config Config; State; options }
+type options struct { MTU int }
+type Config struct { Path string }
+type State struct { Up bool }
+// more
+---
+// Deprecated: The package gets no new names.
+package old
+import "example.com/m/internal/impl"
+type Mover = impl.Mover
+// more names
+---
+package lib
+import "example.com/m/internal/impl"
+func Read() impl.State { return impl.State{} }
+// more API
+`
+	version := func(t *testing.T, old, new string) API {
+		files := strings.Split(strings.Replace(module, old, new, 1), "---\n")
+		return load(t, map[string]string{
+			"internal/impl/impl.go": files[0], "pkg/old/old.go": files[1], "pkg/lib/lib.go": files[2],
+		})
+	}
+	before := version(t, "", "").Description
+	for _, test := range []struct{ name, old, new, want string }{
+		{"field behind an alias", "{ Config Config", "{ Log bool; Config Config", "internal/impl.Mover.Log: added"},
+		{"field of a field", "Path string", "Path, Root string", "internal/impl.Config.Root: added"},
+		{"method behind an alias", "// more", "func (*Mover) Move() {}", "(*internal/impl.Mover).Move: added"},
+		{"name in the deprecated package", "// more names", "const Max = 1", "pkg/old.Max: added"},
+		{"field of an unexported embedded type", "MTU int", "MTU, Queue int", "internal/impl.Mover.Promoted_Queue: added"},
+		{"method that a supported package reaches too", "// more", "func (State) Check() {}", ""},
+		{"unexported field", "Path string", "Path, root string", ""},
+		{"function of the internal package", "// more", "func Move(*Mover) {}", ""},
+		{"field that a supported package reaches too", "Up bool", "Up, Down bool", ""},
+		{"name in a supported package", "// more API", "const Max = 1", ""},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			additions, err := version(t, test.old, test.new).DeprecatedAdditions(before)
+			require.NoError(t, err)
+			require.Equal(t, test.want, strings.Join(additions, "\n"))
+		})
+	}
 }

@@ -40,15 +40,19 @@ func (l launcher) checkStatus(row *tables.DRAAllocation) error {
 	return nil
 }
 
-// VM returns the virtual machine that a pod with claims runs. It is zero for an unknown pod.
-func (g *Guard) VM(pod kubetypes.UID) kubevirt.VM {
-	kept, _ := g.pods.of(pod)
+// VMs finds the virtual machines among the pods that a guard watches.
+type VMs struct{ Guard *Guard }
+
+// Of returns the virtual machine that a pod with claims runs. It is zero for an unknown pod.
+func (v VMs) Of(pod kubetypes.UID) kubevirt.VM {
+	kept, _ := v.Guard.pods.of(pod)
 	return kept.launcher.VM
 }
 
-// ReadVM is [Guard.VM] for the pod of a device that is about to be prepared. If the watch has not delivered the pod
-// yet, ReadVM asks the API server, and remembers a virtual machine's pod for the attach.
-func (g *Guard) ReadVM(ctx context.Context, row *tables.DRAAllocation) (kubevirt.VM, error) {
+// Read is [VMs.Of] for the pod of a device that is about to be prepared. If the watch has not delivered the pod yet,
+// Read asks the API server, and remembers a virtual machine's pod for the attach.
+func (v VMs) Read(ctx context.Context, row *tables.DRAAllocation) (kubevirt.VM, error) {
+	g := v.Guard
 	if kept, _ := g.pods.of(row.PodUID); len(kept.uses) > 0 {
 		return kept.launcher.VM, nil
 	}

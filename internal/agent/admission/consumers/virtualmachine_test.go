@@ -45,13 +45,13 @@ func TestVirtualMachineAheadOfWatch(t *testing.T) {
 	g.Prompt = fake.NewClientset(pod).CoreV1()
 	require.NoError(t, g.pods.Replace(nil, ""))
 	read := func() {
-		vm, err := g.ReadVM(t.Context(), &tables.DRAAllocation{PodUID: pod.UID})
+		vm, err := VMs{g}.Read(t.Context(), &tables.DRAAllocation{PodUID: pod.UID})
 		require.NoError(t, err)
 		require.Equal(t, migrating, vm)
 	}
 	read()
-	require.Equal(t, migrating, g.VM(pod.UID))
+	require.Equal(t, migrating, VMs{g}.Of(pod.UID))
 	require.NoError(t, g.pods.Delete(pod))
 	read()
-	require.Zero(t, g.VM(pod.UID), "a deleted pod is not remembered")
+	require.Zero(t, VMs{g}.Of(pod.UID), "a deleted pod is not remembered")
 }

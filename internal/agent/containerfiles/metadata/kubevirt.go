@@ -11,19 +11,24 @@ import (
 	"path/filepath"
 	"slices"
 
+	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/dynamic-resource-allocation/api/metadata/v1alpha1"
 	"k8s.io/dynamic-resource-allocation/devicemetadata"
 
+	"github.com/cilium/networkdriver/internal/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
 type writeFunc = func(path string, data []byte, mode fs.FileMode) error
 
+// ServeKubeVirt tells the files which virtual machine a pod runs. Call it before the first file is written.
+func ServeKubeVirt(f *Files, vmOf func(pod kubetypes.UID) kubevirt.VM) { f.vmOf = vmOf }
+
 // withAlphaVersion returns a write operation that appends version v1alpha1 to the files of a virtual machine's pod.
 // KubeVirt reads only that version. Other pods' files stay one JSON document, which is what simple readers expect.
 func (f *Files) withAlphaVersion(write writeFunc) writeFunc {
 	return func(path string, data []byte, mode fs.FileMode) error {
-		if f.VM == nil || filepath.Base(path) != fileName {
+		if f.vmOf == nil || filepath.Base(path) != fileName {
 			return write(path, data, mode)
 		}
 		var alpha v1alpha1.DeviceMetadata
@@ -31,7 +36,7 @@ func (f *Files) withAlphaVersion(write writeFunc) writeFunc {
 			return fmt.Errorf("convert %s: %w", path, err)
 		}
 		row, _, found := f.Allocations.Get(f.DB.ReadTxn(), tables.AllocationsByClaim(alpha.UID))
-		if !found || !f.VM(row.PodUID).Exists() {
+		if !found || !f.vmOf(row.PodUID).Exists() {
 			return write(path, data, mode)
 		}
 		encoded, err := json.Marshal(&alpha)

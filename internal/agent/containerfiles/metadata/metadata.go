@@ -84,14 +84,14 @@ type Params struct {
 	Attributes func(pool string) pools.Attributes
 	// RDMADevices is [rdmaport.In]. If it is nil, the files have no GID index.
 	RDMADevices func(netns string, read func(rdmaport.Devices) error) error
-	// VM returns the virtual machine that a pod runs. It may be nil.
-	VM func(pod kubetypes.UID) kubevirt.VM
 }
 
 // Files manages the metadata files of a driver's claims on the node.
 type Files struct {
 	Params
 	xattrs xattrs
+	// vmOf is nil unless [ServeKubeVirt] was called.
+	vmOf func(pod kubetypes.UID) kubevirt.VM
 
 	mu sync.Mutex // guards the fields below, and the spec files
 	// failed holds the error of each of kubeletplugin's failed writes, by path.
