@@ -173,6 +173,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		FailedMembers: lifecycle.Manager.SetFailedMembers,
 	})
 	plugin := nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, lifecycle.Hooks, a.metrics.nri, a.Logger)
+	cdi.LimitWaiting(gate, func() bool { return nri.HookBlocks(plugin) })
 	compared := make(chan struct{})
 	kubelet := dra.New(dra.Params{
 		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Pools: a.Pools,

@@ -50,6 +50,7 @@ type Plugin struct {
 	metrics    *Metrics
 	// relistDelays is used by one connection at a time.
 	relistDelays *backoff.Backoff
+	hookBlocks   atomic.Bool
 
 	mu      sync.Mutex // guards status and changed
 	status  Status
@@ -222,6 +223,7 @@ func (s *session) Configure(_ context.Context, config, runtime, version string) 
 		return 0, errNotConfigured
 	}
 	s.runtime.Store(runtime)
+	s.plugin.hookBlocks.Store(locksShimDuringHooks(runtime, version))
 	s.setRequestTimeout(s.stub.RequestTimeout())
 	s.log.Info("Registered with the container runtime", "runtime", runtime, "version", version, "hookTimeout", s.hookTimeout())
 	return 0, nil

@@ -42,6 +42,8 @@ type Params struct {
 type Files struct {
 	Params
 	vendor string
+	// hookBlocks is nil unless [LimitWaiting] was called.
+	hookBlocks func() bool
 
 	mu sync.Mutex // guards the fields below, and the files
 	// open lists the gates that should be open.

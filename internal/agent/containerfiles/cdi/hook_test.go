@@ -194,3 +194,12 @@ func TestMissingHook(t *testing.T) {
 	require.NoError(t, NewFiles(f.Params).OpenGate(g))
 	require.Empty(t, hooksOf(t, f, "lan"))
 }
+
+func TestWaitingIsLimitedWhileHooksBlock(t *testing.T) {
+	f, blocks := newFiles(t, t.TempDir()), false
+	LimitWaiting(f, func() bool { return blocks })
+	require.Contains(t, f.WaitingHook(claim).Args, gatehook.EarlyOption)
+	blocks = true
+	require.Contains(t, f.WaitingHook(claim).Args, gatehook.BriefOption)
+	require.Equal(t, gatehook.Timeout, *f.WaitingHook(claim).Timeout)
+}

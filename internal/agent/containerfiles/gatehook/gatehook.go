@@ -45,6 +45,8 @@ const (
 	earlyWaitTimeout = 45 * time.Second
 	// EarlyTimeout replaces Timeout for such a container.
 	EarlyTimeout = 60
+	// BriefOption replaces EarlyOption on a runtime where a waiting hook delays other pods. It keeps the usual timeouts.
+	BriefOption = "--brief="
 
 	// The delay between two checks is pollInterval, or the time waited so far divided by pollDivisor if that is longer.
 	// Many waiting pods thus cost the node little CPU time.
@@ -118,11 +120,11 @@ type container struct {
 
 // Run reads a container's OCI state and returns an error if the container must not start. That is the case if the
 // container is not in the sandbox that the [Place] file names, even after a wait for an attach in progress. It is also
-// the case if one of groups, each formatted by [Group.String], no longer belongs to its device. [EarlyOption] may
-// precede the groups.
+// the case if one of groups, each formatted by [Group.String], no longer belongs to its device. [EarlyOption] or
+// [BriefOption] may precede the groups.
 func Run(state io.Reader, file string, groups []string) error {
 	patience := waitTimeout
-	if isEarly(groups) {
+	if startsWith(groups, EarlyOption) {
 		patience = earlyWaitTimeout
 	}
 	runTimeout := patience + time.Second // bounds the hook even if the runtime never sends the container's state
@@ -136,7 +138,9 @@ func Run(state io.Reader, file string, groups []string) error {
 	}
 }
 
-func isEarly(args []string) bool { return len(args) > 0 && strings.HasPrefix(args[0], EarlyOption) }
+func startsWith(args []string, option string) bool {
+	return len(args) > 0 && strings.HasPrefix(args[0], option)
+}
 
 func run(state io.Reader, file string, groups []string, sysfsRoot string, waitTimeout time.Duration, sleep func(time.Duration)) error {
 	c, err := read(state)
@@ -148,8 +152,9 @@ func run(state io.Reader, file string, groups []string, sysfsRoot string, waitTi
 		return fmt.Errorf("open the network namespace of the container: %w", err)
 	}
 	ns.Close() // the container's process keeps the namespace alive while the hook runs
-	if isEarly(groups) {
-		c.deviceFiles, groups = strings.TrimPrefix(groups[0], EarlyOption), groups[1:]
+	if startsWith(groups, EarlyOption) || startsWith(groups, BriefOption) {
+		_, c.deviceFiles, _ = strings.Cut(groups[0], "=")
+		groups = groups[1:]
 	}
 	for began := time.Now(); ; {
 		// Waiting cannot help a container that already got another device's device file.

@@ -274,3 +274,16 @@ func TestContainerCreatedDuringAttach(t *testing.T) {
 		})
 	}
 }
+
+func TestBriefWait(t *testing.T) {
+	state, in := newContainer(t, "s1")
+	for attach, starts := range map[time.Duration]bool{5 * time.Second: true, 30 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			file, start := newFile(t), time.Now()
+			defer time.AfterFunc(attach, func() { put(t, file, in) }).Stop()
+			err := Run(strings.NewReader(state), file, []string{BriefOption})
+			require.Equal(t, starts, err == nil, err)
+			require.LessOrEqual(t, time.Since(start), waitTimeout+pollInterval)
+		})
+	}
+}
