@@ -20,6 +20,8 @@ import (
 func TestLongLinks(t *testing.T) {
 	e := startWithPlainPFs(t)
 	e.onNode(e.node, "modprobe -a bridge veth; modprobe bonding max_bonds=0")
+	e.onNode(e.node, "ip link set up dev "+lab.Uplink+"; ip link set up dev "+lab.Uplink2)
+	e.checkRestoredAtEnd()
 	e.class("bridged", "bridged")
 	for _, s := range []step{
 		{"BridgeAsGateway", (*T).testBridgeAsGateway}, {"SpanningTree", (*T).testSpanningTree},
@@ -88,7 +90,6 @@ func (e *T) testSpanningTree() {
 
 // testSwitchWithoutLACP bonds both NICs, whose switch is a plain Linux bridge.
 func (e *T) testSwitchWithoutLACP() {
-	e.onNode(e.node, "ip link set up dev "+lab.Uplink+"; ip link set up dev "+lab.Uplink2)
 	spec := railSpec()
 	spec.Pools[0].Filter.IfNames = []string{lab.Uplink, lab.Uplink2}
 	e.configure(e.node.Name(), spec)
