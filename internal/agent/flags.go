@@ -65,7 +65,7 @@ func (c Config) examineShare() func(types.Prepared) ([]types.Fault, error) {
 	if c.CiliumVLANBypass {
 		return nil
 	}
-	return subinterface.CiliumVLANFilter
+	return subinterface.CiliumVLANFilter()
 }
 
 // clusterCIDRs parses --cluster-cidrs. The result is nil if the flag is empty or invalid.

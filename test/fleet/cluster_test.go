@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	goruntime "runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -150,9 +151,17 @@ func build(tb testing.TB, dir, pkg string) string {
 func (c *cluster) startDaemon(daemon *exec.Cmd) int {
 	log := &testenv.LogBuffer{}
 	daemon.Stderr, daemon.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	require.NoError(c.tb, daemon.Start())
+	started, ended := make(chan error), make(chan struct{})
+	go func() {
+		// The kernel sends Pdeathsig when the parent thread ends, and a thread that has entered a namespace does end.
+		goruntime.LockOSThread()
+		defer close(ended)
+		started <- daemon.Start()
+		_ = daemon.Wait() // the end of the context kills it
+	}()
+	require.NoError(c.tb, <-started)
 	c.tb.Cleanup(func() {
-		_ = daemon.Wait() // the end of the context has killed it
+		<-ended
 		if c.tb.Failed() {
 			c.tb.Logf("%s:\n%s", daemon, log)
 		}

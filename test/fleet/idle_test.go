@@ -32,6 +32,7 @@ func BenchmarkIdle(b *testing.B) {
 			continue
 		}
 		node := c.addRealNode(name)
+		testenv.IP(b, node.netns, "address add 192.0.2.2/24 dev "+parentName)
 		agents[name] = driver.startAgent(node, program).pid
 		for range pods {
 			sandboxes = append(sandboxes, c.newSandbox(node))

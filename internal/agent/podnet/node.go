@@ -52,19 +52,24 @@ func NodeRouteDrift(m *Mover, dev types.Device, a *types.Attachment) error {
 	if a == nil || a.Moved || !isSubinterface(dev.Link().Kind) {
 		return nil
 	}
+	drift, _ := m.nodeRouteDrift(a.NetNS)
+	return drift
+}
+
+func (m *Mover) nodeRouteDrift(netns string) (drift, err error) {
 	var outdated bool
-	err := m.inPod(a.NetNS, func(host, pod *nic.Place) error {
+	err = m.inPod(netns, func(host, pod *nic.Place) error {
 		_, stale, missing, err := m.compareNodeRules(host, pod)
 		outdated = len(stale)+len(missing) > 0
 		return err
 	})
 	if err != nil || !outdated {
-		return nil
+		return nil, err
 	}
 	return device.RepairableDrift{
 		Reason: "the pod's routes to its node no longer match the addresses of the parent and the pod",
-		Repair: func(context.Context) error { return m.inPod(a.NetNS, m.routeToNode) },
-	}
+		Repair: func(context.Context) error { return m.inPod(netns, m.routeToNode) },
+	}, nil
 }
 
 // routeToNode updates the rules and routes by which the pod reaches the parents of all its subinterfaces.

@@ -41,6 +41,7 @@ type lanFixture struct {
 	// dev is the pod's subinterface, and attached is the result of its attach.
 	dev      fakeDevice
 	attached *types.Attachment
+	survey   Survey
 }
 
 // setupLAN sets eth0 up as Cilium and Calico do: it has single addresses and link-local gateways, and the node drops
@@ -147,16 +148,21 @@ func (f *lanFixture) requireKeepsNode(families ...lanFamily) {
 		require.Equal(f.tb, "net1", f.pod.interfaceFor(a.node, a.podLAN), "a switch with hairpin forwarding delivers this")
 		require.Equal(f.tb, a.podLAN, connect(f.pod, a.podLAN, f.neighbor, a.neighbor))
 	}
-	require.NoError(f.tb, NodeRouteDrift(f.Mover, f.dev, f.attached))
+	require.Equal(f.tb, Finding{InPod: true}, f.examine())
+}
+
+func (f *lanFixture) examine() Finding {
+	return f.survey.Examine(f.Mover, []types.Prepared{{Device: f.dev, Attachment: f.attached}})[0]
 }
 
 // repair does what the periodic scan does, and requires that it finds drift.
 func (f *lanFixture) repair() {
 	f.tb.Helper()
+	require.Error(f.tb, f.examine().Drift)
 	drift, found := errors.AsType[device.RepairableDrift](NodeRouteDrift(f.Mover, f.dev, f.attached))
 	require.True(f.tb, found)
 	require.NoError(f.tb, drift.Repair(f.ctx))
-	require.NoError(f.tb, NodeRouteDrift(f.Mover, f.dev, f.attached))
+	require.NoError(f.tb, f.examine().Drift)
 }
 
 // nodeRoutes lists the pod's rules and routes that lead to its node.
@@ -311,14 +317,18 @@ func TestNodeWithItsOwnMacvlan(t *testing.T) {
 	}
 	f.requireKeepsNode(lan6) // IPv6 answers only for the addresses of the interface that is asked
 
+	recheck := func() { // these changes involve no address
+		f.survey = Survey{}
+		f.repair()
+	}
 	f.host.setSysctl("ipv4/conf/all/arp_ignore", "1") // as kube-proxy's strictARP does
-	f.repair()
+	recheck()
 	f.requireKeepsNode(lan4)
 
 	f.host.setSysctl("ipv4/conf/all/arp_ignore", "0")
-	f.repair()
+	recheck()
 	f.host.ip("route del 192.0.2.8/29")
-	f.repair()
+	recheck()
 	f.requireKeepsNode(lan4)
 }
 
@@ -378,19 +388,3 @@ func TestRoutedLink(t *testing.T) {
 	}
 }
 
-// BenchmarkNodeRouteDrift compares the check with [Mover.Locate], which the same scan calls for each subinterface.
-func BenchmarkNodeRouteDrift(b *testing.B) {
-	f := setupLAN(b)
-	f.attach("macvlan", withAddresses(false))
-	b.Run("drift", func(b *testing.B) {
-		for b.Loop() {
-			require.NoError(b, NodeRouteDrift(f.Mover, f.dev, f.attached))
-		}
-	})
-	b.Run("locate", func(b *testing.B) {
-		for b.Loop() {
-			_, err := f.Locate(f.ctx, f.pod.path, f.dev)
-			require.NoError(b, err)
-		}
-	})
-}

@@ -125,17 +125,28 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 	}
 	var suspects []*tables.DRAAllocation
 	seen := map[kubetypes.UID]bool{}
-	for i, drift := range e.deps.Devices.Check(ctx, rows) {
+	for i, found := range e.examine(ctx, rows) {
 		row := rows[i]
 		if seen[row.PodUID] || e.Attaching(row.PodUID) {
 			continue
 		}
-		if drift != nil || row.Error != "" || e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row) {
+		if found.Drift != nil || row.Error != "" || !found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row)) {
 			seen[row.PodUID] = true
 			suspects = append(suspects, row)
 		}
 	}
 	return suspects
+}
+
+// examine returns the drift of each device, and whatever else [Devices] can tell at no extra cost.
+func (e *Executor) examine(ctx context.Context, rows []*tables.DRAAllocation) (findings []podnet.Finding) {
+	if host, ok := e.deps.Devices.(*Host); ok {
+		return host.examine(ctx, rows)
+	}
+	for _, drift := range e.deps.Devices.Check(ctx, rows) {
+		findings = append(findings, podnet.Finding{Drift: drift})
+	}
+	return findings
 }
 
 // linkMisplaced reports whether the device's link is not where the row records it. It skips a virtual link that only

@@ -44,10 +44,13 @@ type HostParams struct {
 }
 
 // Host implements [Links] and [Devices] on the real kernel.
-type Host struct{ HostParams }
+type Host struct {
+	HostParams
+	survey podnet.Survey
+}
 
 // NewHost returns a Host.
-func NewHost(p HostParams) *Host { return &Host{p} }
+func NewHost(p HostParams) *Host { return &Host{HostParams: p} }
 
 // HostNetNS identifies the calling thread's network namespace as the host's. Call it at startup, because a thread may
 // be in a pod's namespace later.
@@ -159,8 +162,34 @@ func (h *Host) Free(ctx context.Context, dev types.Device, config types.DeviceCo
 	})
 }
 
-// Check implements [Devices]. It asks each device manager once.
+// Check implements [Devices].
 func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error {
+	errs := h.askManagers(ctx, rows)
+	for i, row := range rows {
+		if errs[i] == nil && !row.Config.AllocateOnly {
+			errs[i] = podnet.NodeRouteDrift(h.Mover, row.PreparedDevice, row.Attachment)
+		}
+	}
+	return errs
+}
+
+// examine is a cheaper [Host.Check] for all of the node's devices, which also finds most links in their pods.
+func (h *Host) examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
+	devices := make([]types.Prepared, len(rows))
+	for i, row := range rows {
+		devices[i] = types.Prepared{Device: row.PreparedDevice, Attachment: row.Attachment}
+	}
+	findings := h.survey.Examine(h.Mover, devices)
+	for i, err := range h.askManagers(ctx, rows) {
+		if err != nil {
+			findings[i].Drift = err
+		}
+	}
+	return findings
+}
+
+// askManagers asks each device manager once for the drift of its devices.
+func (h *Host) askManagers(ctx context.Context, rows []*tables.DRAAllocation) []error {
 	errs := make([]error, len(rows))
 	for manager, checker := range h.Checkers {
 		var devices []types.Prepared
@@ -176,9 +205,6 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 			continue
 		}
 		for i, err := range checker.Check(ctx, devices) {
-			if err == nil {
-				err = podnet.NodeRouteDrift(h.Mover, devices[i].Device, devices[i].Attachment)
-			}
 			errs[places[i]] = err
 		}
 	}

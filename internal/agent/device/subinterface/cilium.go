@@ -5,6 +5,7 @@ package subinterface
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
@@ -14,20 +15,44 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// CiliumVLANFilter returns a health condition for a subinterface in a VLAN whose parent has Cilium's program. By
-// default, that program passes only the VLANs whose VLAN interfaces Cilium also manages. Other devices have no such
-// condition.
-func CiliumVLANFilter(prepared types.Prepared) ([]types.Fault, error) {
-	l, ok := device.From(prepared.Device).(*link)
-	if !ok || l.isPort() || l.placement == nil {
-		return nil, nil
+// roundLength is longer than the health monitor takes to examine all subinterfaces, and shorter than its debounce delay.
+const roundLength = time.Second
+
+// CiliumVLANFilter returns a function that finds the health condition of a subinterface whose VLAN Cilium drops. The
+// function asks the kernel once in a round for each parent and VLAN, and is not safe for concurrent use.
+func CiliumVLANFilter() func(types.Prepared) ([]types.Fault, error) {
+	type lower struct {
+		parent string
+		vlan   int
 	}
+	var passed map[lower]bool
+	var began time.Time
+	return func(prepared types.Prepared) ([]types.Fault, error) {
+		l, ok := device.From(prepared.Device).(*link)
+		if !ok || l.isPort() || l.placement == nil {
+			return nil, nil
+		}
+		if time.Since(began) > roundLength {
+			passed, began = map[lower]bool{}, time.Now()
+		}
+		key := lower{l.placement.Parent, prepared.Config.VLAN()}
+		if passed[key] {
+			return nil, nil
+		}
+		faults, err := l.ciliumVLANFilter(key.vlan)
+		passed[key] = err == nil && len(faults) == 0
+		return faults, err
+	}
+}
+
+// ciliumVLANFilter returns a health condition for a subinterface in a VLAN whose parent has Cilium's program. By
+// default, that program passes only the VLANs whose VLAN interfaces Cilium also manages.
+func (l *link) ciliumVLANFilter(vlan int) ([]types.Fault, error) {
 	h, err := l.kernel.open()
 	if err != nil {
 		return nil, err
 	}
 	defer h.Close()
-	vlan := prepared.Config.VLAN()
 	lower, err := h.ByName(l.placement.Parent)
 	if v, ok := lower.(*netlink.Vlan); ok && v.NetNsID < 0 { // the parent itself adds the outer tag
 		vlan = v.VlanId

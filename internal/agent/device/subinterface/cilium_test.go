@@ -31,7 +31,7 @@ func TestCiliumVLANFilter(t *testing.T) {
 	faults := func(vlan int32) []types.Fault {
 		var config types.DeviceConfig
 		require.NoError(t, json.Unmarshal(fmt.Appendf(nil, `{"vlan": %d}`, vlan), &config))
-		found, err := CiliumVLANFilter(types.Prepared{Device: share, Config: config})
+		found, err := CiliumVLANFilter()(types.Prepared{Device: share, Config: config})
 		require.NoError(t, err)
 		return found
 	}

@@ -68,12 +68,12 @@ func (s share) repair(ctx context.Context) error {
 		return err
 	}
 	defer h.Close()
-	o, err := s.observe(h.Conn)
+	o, err := s.observe(h.Conn, sharedLinks{})
 	if o != nil && o.vlan != nil {
 		if err := s.kernel.repairVLAN(ctx, h, o.path); err != nil {
 			return err
 		}
-		o, err = s.observe(h.Conn)
+		o, err = s.observe(h.Conn, sharedLinks{})
 	}
 	if o == nil || o.own == nil {
 		return err

@@ -55,6 +55,7 @@ func (m *Manager) observeAll(devices []types.Prepared) ([]*observed, []error) {
 		return err
 	})
 	seen, errs := make([]*observed, len(devices)), make([]error, len(devices))
+	below := sharedLinks{}
 	for i, p := range devices {
 		l, ok := device.From(p.Device).(*link)
 		if !ok {
@@ -62,7 +63,7 @@ func (m *Manager) observeAll(devices []types.Prepared) ([]*observed, []error) {
 		}
 		err := dial()
 		if err == nil {
-			seen[i], err = share{l, p.Config, p.Attachment}.observe(h)
+			seen[i], err = share{l, p.Config, p.Attachment}.observe(h, below)
 		}
 		if err != nil {
 			errs[i] = fmt.Errorf("read the interfaces below %s: %w", l.name, err)

@@ -106,9 +106,23 @@ type observed struct {
 	own netlink.Link
 }
 
+// sharedLinks remembers the host's interfaces by index, so that the subinterfaces of one parent cause one request.
+type sharedLinks map[int]netlink.Link
+
+func (l sharedLinks) byIndex(h *rtlink.Conn, index int) (netlink.Link, error) {
+	if link, found := l[index]; found {
+		return link, nil
+	}
+	link, err := h.ByIndex(index)
+	if err == nil {
+		l[index] = link
+	}
+	return link, err
+}
+
 // observe reads a subinterface and its path. It follows the kernel's indexes, so renamed interfaces do not matter. The
 // result is nil if the subinterface is not where it is expected. The executor finds or recreates such an interface.
-func (s share) observe(h *rtlink.Conn) (_ *observed, err error) {
+func (s share) observe(h *rtlink.Conn, below sharedLinks) (_ *observed, err error) {
 	o := &observed{share: s}
 	switch a := s.attachment; {
 	case a == nil:
@@ -121,10 +135,10 @@ func (s share) observe(h *rtlink.Conn) (_ *observed, err error) {
 	if err != nil || o.own == nil || !s.identity().Matches(o.own) {
 		return nil, err
 	}
-	o.parent, err = h.ByIndex(o.own.Attrs().ParentIndex)
+	o.parent, err = below.byIndex(h, o.own.Attrs().ParentIndex)
 	if o.parent != nil && s.config.VLAN() != 0 {
 		o.vlan = o.parent
-		o.parent, err = h.ByIndex(o.vlan.Attrs().ParentIndex)
+		o.parent, err = below.byIndex(h, o.vlan.Attrs().ParentIndex)
 	}
 	if o.parent == nil {
 		return nil, err

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSurveyEntersOnlyChangedPods(t *testing.T) {
+	f := setupLAN(t)
+	f.attach("macvlan", withAddresses(false))
+	deleteRule := func() { f.pod.ip(fmt.Sprint("rule del priority ", nodePriority)) }
+	synctest.Test(t, func(t *testing.T) {
+		for _, change := range []func(){
+			func() { f.pod.ip("address add 192.0.2.77/24 dev net1") },
+			func() { f.pod.ip("address add 2001:db8::77/64 dev net1") },
+			func() { f.host.ip("address add 198.51.100.1/24 dev lxc") },
+			func() { time.Sleep(recheckInterval) },
+		} {
+			require.Equal(t, Finding{InPod: true}, f.examine())
+			deleteRule()
+			require.Equal(t, Finding{InPod: true}, f.examine(), "no address has changed")
+			change()
+			f.repair()
+		}
+	})
+}
+
+func TestSurveyMissesALinkThatLeft(t *testing.T) {
+	for _, command := range []string{"link delete net1", "link set net1 alias other"} {
+		f := setupLAN(t)
+		f.attach("macvlan", withAddresses(false))
+		require.True(t, f.examine().InPod)
+		f.pod.ip(command)
+		require.False(t, f.examine().InPod, command)
+	}
+}
