@@ -20,6 +20,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/cilium/networkdriver/internal/util/atomicfile"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/internal/util/statedir"
@@ -62,6 +64,15 @@ type group struct {
 	removed bool
 	// err is why the files are not in their desired state.
 	err error
+	// verified holds the inode of each file as it was when its content was last found correct.
+	verified map[string]inode
+}
+
+// inode changes whenever a file is written or replaced.
+type inode struct {
+	number  uint64
+	size    int64
+	changed unix.Timespec
 }
 
 // NewSet returns an empty set. It calls onChange whenever the result of [Set.Err] changes.
@@ -83,7 +94,7 @@ func (s *Set) replace(key string, files []File, removed bool) error {
 		g = &group{}
 		s.groups[key] = g
 	}
-	g.files, g.removed = files, removed
+	g.files, g.removed, g.verified = files, removed, map[string]inode{}
 	_, err := s.sync(key, g)
 	return err
 }
@@ -153,7 +164,7 @@ func (s *Set) sync(key string, g *group) (written []string, err error) {
 
 func (g *group) write() (written []string, _ error) {
 	for _, file := range g.files {
-		if present, err := statedir.Read(file.Path, int64(len(file.Data))+1); err == nil && bytes.Equal(present, file.Data) {
+		if g.isCorrect(file) {
 			continue
 		}
 		if err := file.Kind.Write(file.Path, file.Data); err != nil {
@@ -162,6 +173,25 @@ func (g *group) write() (written []string, _ error) {
 		written = append(written, file.Path)
 	}
 	return written, nil
+}
+
+// isCorrect reads the file only if its inode has changed, which makes the periodic repair several times cheaper.
+func (g *group) isCorrect(file File) bool {
+	var st unix.Stat_t
+	if unix.Lstat(file.Path, &st) != nil {
+		return false
+	}
+	now := inode{st.Ino, st.Size, st.Ctim}
+	if g.verified[file.Path] == now {
+		return true
+	}
+	present, err := statedir.Read(file.Path, int64(len(file.Data))+1)
+	correct := err == nil && bytes.Equal(present, file.Data)
+	// File times are coarse, so a write just after a recent one may not change the inode.
+	if correct && time.Since(time.Unix(st.Ctim.Unix())) > time.Second {
+		g.verified[file.Path] = now
+	}
+	return correct
 }
 
 func (g *group) remove() error {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -63,4 +64,20 @@ func TestSetKeepsOrderAndRetries(t *testing.T) {
 	require.Equal(t, []string{"remove b", "remove b", "remove a"}, calls)
 	require.Empty(t, s.groups)
 	require.NoFileExists(t, a.Path)
+}
+
+func TestRepairNoticesAChangeOfAVerifiedFile(t *testing.T) {
+	file := File{Kind{Write: func(path string, data []byte) error { return WriteSpec(path, data) }},
+		filepath.Join(t.TempDir(), "a"), []byte("1")}
+	s := NewSet(slog.New(slog.DiscardHandler), func() {})
+	require.NoError(t, s.Write("key", file))
+	require.Eventually(t, func() bool {
+		s.Repair()
+		return len(s.groups["key"].verified) == 1
+	}, time.Minute, 100*time.Millisecond)
+	require.NoError(t, os.WriteFile(file.Path, []byte("2"), 0o644)) // the same inode and size
+	s.Repair()
+	data, err := os.ReadFile(file.Path)
+	require.NoError(t, err)
+	require.Equal(t, file.Data, data)
 }

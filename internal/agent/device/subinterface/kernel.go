@@ -68,6 +68,8 @@ type state struct {
 	locks keylock.Locks[int]
 	// forcedMTUs maps the name of a subinterface to its MTU. See [observed.noteForcedMTU].
 	forcedMTUs sync.Map
+	// remembered maps the name of a subinterface to its [rememberedLink].
+	remembered sync.Map
 	// watched holds the indexes of the interfaces that the last Examine has read.
 	watched atomic.Pointer[map[int]bool]
 }
@@ -247,6 +249,7 @@ func (k kernel) remove(ctx context.Context, l *link, vlan int) error {
 		}
 	}
 	k.state.forcedMTUs.Delete(l.name)
+	k.state.remembered.Delete(l.name)
 	if vlan == 0 {
 		return nil
 	}

@@ -106,20 +106,6 @@ type observed struct {
 	own netlink.Link
 }
 
-// sharedLinks remembers the host's interfaces by index, so that the subinterfaces of one parent cause one request.
-type sharedLinks map[int]netlink.Link
-
-func (l sharedLinks) byIndex(h *rtlink.Conn, index int) (netlink.Link, error) {
-	if link, found := l[index]; found {
-		return link, nil
-	}
-	link, err := h.ByIndex(index)
-	if err == nil {
-		l[index] = link
-	}
-	return link, err
-}
-
 // observe reads a subinterface and its path. It follows the kernel's indexes, so renamed interfaces do not matter. The
 // result is nil if the subinterface is not where it is expected. The executor finds or recreates such an interface.
 func (s share) observe(h *rtlink.Conn, below sharedLinks) (_ *observed, err error) {
@@ -130,7 +116,9 @@ func (s share) observe(h *rtlink.Conn, below sharedLinks) (_ *observed, err erro
 	case a.Moved:
 		return s.observeByName(h)
 	default:
-		o.own, _, err = h.InNamespace(a.NetNS, a.DeviceIndex())
+		if o.own = s.recall(h, below); o.own == nil {
+			o.own, _, err = h.InNamespace(a.NetNS, a.DeviceIndex())
+		}
 	}
 	if err != nil || o.own == nil || !s.identity().Matches(o.own) {
 		return nil, err
@@ -144,6 +132,7 @@ func (s share) observe(h *rtlink.Conn, below sharedLinks) (_ *observed, err erro
 		return nil, err
 	}
 	o.noteForcedMTU()
+	o.remember()
 	return o, nil
 }
 
