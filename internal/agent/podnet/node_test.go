@@ -387,4 +387,3 @@ func TestRoutedLink(t *testing.T) {
 		require.Equal(t, want, routedLink(macvlan(master), masters), "master %d", master)
 	}
 }
-

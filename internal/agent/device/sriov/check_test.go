@@ -109,7 +109,7 @@ func TestVFRecreated(t *testing.T) {
 
 	for _, device := range []types.Device{recreated, p.Device} {
 		node.kernel.vfs[pf][0] = VFSettings{VLAN: 5, MAC: l.MAC}
-		require.NoError(t, device.Free(t.Context(), p.Config))
+		require.NoError(t, release(t.Context(), device, p.Config))
 		require.Equal(t, VFSettings{VLAN: 7, MAC: l.MAC}, node.kernel.vfs[pf][0], "the VLAN is the PF's, the address the VF's")
 	}
 

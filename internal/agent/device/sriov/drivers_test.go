@@ -111,21 +111,24 @@ func rebindable(t *testing.T, node *tree) (*Manager, *Device, int) {
 	return m, d, pf
 }
 
-// release releases the VF as the executor does: first the driver, then the interface's name and address, then the rest.
+// release releases the VF as the executor does, which restores the name and address of a recreated interface.
 func (t *tree) release(ctx context.Context, dev types.Device, cfg types.DeviceConfig) error {
-	restored, err := dev.(*Device).BindBack(ctx)
-	if err != nil {
-		return err
-	}
-	want := restored.HostState()
-	index := t.indexOf(vfAddr)
-	t.rename(index, want.Name)
-	l, err := t.kernel.Link(index)
-	require.NoError(t.tb, err)
-	l.State = want
-	t.kernel.set(l)
-	require.Equal(t.tb, nic.PCI(vfAddr), restored.Link())
-	return restored.Free(ctx, cfg)
+	return device.From(dev).Release(ctx, cfg, device.ReleaseOptions{RestoreLink: func(restored device.Device) error {
+		want := restored.Info().HostState()
+		index := t.indexOf(vfAddr)
+		t.rename(index, want.Name)
+		l, err := t.kernel.Link(index)
+		require.NoError(t.tb, err)
+		l.State = want
+		t.kernel.set(l)
+		require.Equal(t.tb, nic.PCI(vfAddr), restored.Info().Link())
+		return nil
+	}})
+}
+
+// release releases a VF whose interface needs no repair.
+func release(ctx context.Context, dev types.Device, cfg types.DeviceConfig) error {
+	return device.From(dev).Release(ctx, cfg, device.ReleaseOptions{})
 }
 
 func TestDriver(t *testing.T) {
@@ -241,7 +244,7 @@ func TestDriverOfItsOwn(t *testing.T) {
 	restored, err := dev.(*Device).BindBack(t.Context())
 	require.NoError(t, err)
 	require.Same(t, dev, restored)
-	require.NoError(t, restored.Free(t.Context(), vfio(5)))
+	require.NoError(t, release(t.Context(), restored, vfio(5)))
 	require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 	require.Equal(t, "vfio-pci", node.read(filepath.Join(bus, vfAddr, "driver_override")))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
@@ -417,7 +420,7 @@ func TestDriverOfVFRecreated(t *testing.T) {
 	node.remove("bus/pci/devices/" + vfAddr)
 	restored, err := dev.(*Device).BindBack(t.Context())
 	require.NoError(t, err)
-	require.NoError(t, restored.Free(t.Context(), vfio(7)))
+	require.NoError(t, release(t.Context(), restored, vfio(7)))
 }
 
 // Removing what the original driver needs does not block the VF permanently.

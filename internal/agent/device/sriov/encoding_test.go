@@ -53,7 +53,7 @@ func TestRestoreForgedPF(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, dev.Attrs(), restored.Attrs())
 	node.kernel.vfs[pf][1], node.kernel.vfs[other][0], node.kernel.vfs[other][1] = VFSettings{VLAN: 5}, VFSettings{VLAN: 5}, VFSettings{VLAN: 5}
-	require.NoError(t, restored.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), restored, withVLAN(5)))
 	require.Equal(t, map[int]VFSettings{0: {}, 1: {VLAN: 5}}, node.kernel.vfs[pf])
 	require.Equal(t, map[int]VFSettings{0: {VLAN: 5}, 1: {VLAN: 5}}, node.kernel.vfs[other])
 
@@ -186,7 +186,7 @@ func TestRestoreReboundVF(t *testing.T) {
 		return dev
 	}
 	restorePFSettings := func(t *testing.T, node *tree, dev types.Device, pf int) {
-		require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+		require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 	}
 	toVFIO := func(node *tree) {

@@ -33,7 +33,7 @@ func TestFreeOfWhatIsGone(t *testing.T) {
 			dev, err := d.Setup(t.Context(), withVLAN(5))
 			require.NoError(t, err)
 			vanish(node)
-			require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+			require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 			require.Len(t, node.kernel.changes, 1, "only Setup's")
 			require.Contains(t, log.String(), vf0)
 		})
@@ -52,9 +52,9 @@ func TestFreeWithoutSysfs(t *testing.T) {
 			require.NoError(t, err)
 			away := filepath.Join(t.TempDir(), "away")
 			require.NoError(t, os.Rename(node.path(missing), away))
-			require.ErrorContains(t, dev.Free(t.Context(), withVLAN(5)), "the PCI device")
+			require.ErrorContains(t, release(t.Context(), dev, withVLAN(5)), "the PCI device")
 			require.NoError(t, os.Rename(away, node.path(missing)))
-			require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+			require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 			require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 		})
 	}
@@ -70,7 +70,7 @@ func TestFreeResolvesAgain(t *testing.T) {
 	node.symlink("../0000:03:10.0", filepath.Join(bus, pfAddr, "virtfn6"))
 	node.kernel.vfs[pf] = map[int]VFSettings{6: {VLAN: 5}, 0: {VLAN: 5}}
 	node.rename(pf, "renamed0")
-	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 	require.Equal(t, map[int]VFSettings{6: {}, 0: {VLAN: 5}}, node.kernel.vfs[pf])
 }
 
@@ -81,7 +81,7 @@ func TestFreeWarnsOfForeignVLAN(t *testing.T) {
 	dev, err := d.Setup(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 66}
-	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 	require.Contains(t, log.String(), "was changed while a claim had it")
 }
@@ -96,16 +96,16 @@ func TestFreeWithPFOutOfReach(t *testing.T) {
 	require.NoError(t, err)
 	node.hideNetdev(pfAddr, pfName)
 	// The error must not name the VLAN, because the next claim's pod sees it and may belong to another tenant.
-	require.EqualError(t, tagged.Free(t.Context(), withVLAN(5)), "free VF 0000:03:10.0: its physical function 0000:03:00.0 has no interface "+
+	require.EqualError(t, release(t.Context(), tagged, withVLAN(5)), "free VF 0000:03:10.0: its physical function 0000:03:00.0 has no interface "+
 		"in the host's network namespace, so the VF's settings cannot be restored; bring ens1f0 back")
 	node.showNetdev(link)
-	require.NoError(t, tagged.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), tagged, withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 
 	untagged, err := d.Setup(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	node.hideNetdev(pfAddr, pfName)
-	require.NoError(t, untagged.Free(t.Context(), types.DeviceConfig{}), "there is nothing to take off")
+	require.NoError(t, release(t.Context(), untagged, types.DeviceConfig{}), "there is nothing to take off")
 }
 
 func TestFreeFailureIsReported(t *testing.T) {
@@ -114,9 +114,9 @@ func TestFreeFailureIsReported(t *testing.T) {
 	dev, err := d.Setup(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	node.kernel.setVLAN = func(int, int, VFSettings) error { return unix.EIO }
-	require.ErrorIs(t, dev.Free(t.Context(), withVLAN(5)), unix.EIO)
+	require.ErrorIs(t, release(t.Context(), dev, withVLAN(5)), unix.EIO)
 	node.kernel.setVLAN = nil
-	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 }
 
@@ -173,10 +173,10 @@ func TestFreeWithSettingsThatStay(t *testing.T) {
 	dev, err := d.Setup(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	node.kernel.restoreErr = errors.New("rule 9 stays")
-	require.ErrorContains(t, dev.Free(t.Context(), withVLAN(5)), "free VF 0000:03:10.0: rule 9 stays")
+	require.ErrorContains(t, release(t.Context(), dev, withVLAN(5)), "free VF 0000:03:10.0: rule 9 stays")
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 	node.kernel.restoreErr = nil
-	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 }
 
 // A recreated VF keeps its own settings. The saved settings of the former VF no longer apply.
@@ -219,7 +219,7 @@ func TestFreeRestoresPFsAddress(t *testing.T) {
 			dev, err := d.Setup(t.Context(), types.DeviceConfig{})
 			require.NoError(t, err)
 			node.kernel.vfs[pf][0] = VFSettings{MAC: tc.now}
-			require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
+			require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}))
 			require.Equal(t, tc.want, node.kernel.vfs[pf][0].MAC)
 		})
 	}
@@ -230,7 +230,7 @@ func TestFreeRestoresPFsAddress(t *testing.T) {
 	require.NoError(t, err)
 	node.kernel.vfs[pf][0] = VFSettings{MAC: foreign}
 	node.kernel.setMAC = func(string) error { return unix.EINVAL }
-	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}), "a driver that never takes it must not block the device")
+	require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}), "a driver that never takes it must not block the device")
 	node.kernel.setMAC = func(string) error { return unix.EIO }
-	require.ErrorIs(t, dev.Free(t.Context(), types.DeviceConfig{}), unix.EIO)
+	require.ErrorIs(t, release(t.Context(), dev, types.DeviceConfig{}), unix.EIO)
 }

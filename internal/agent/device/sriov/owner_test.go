@@ -38,7 +38,7 @@ func TestOwnerOfVF(t *testing.T) {
 	dev, err := d.Setup(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	require.ErrorContains(t, node.claim(vf0Key, cni), "cilium-agent has it for a claim that has device 0000-03-10-0")
-	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 	require.NoError(t, node.claim(vf0Key, cni))
 }
 
@@ -64,7 +64,7 @@ func TestOwnerAfterFailedSetup(t *testing.T) {
 	node.kernel.setVLAN = refuse
 	_, err = dev.Setup(t.Context(), withVLAN(6))
 	require.ErrorIs(t, err, unix.EPERM)
-	require.Error(t, dev.Free(t.Context(), withVLAN(5)))
+	require.Error(t, release(t.Context(), dev, withVLAN(5)))
 	owner, err := node.owners.Owner(vf0Key)
 	require.NoError(t, err)
 	require.NotNil(t, owner)

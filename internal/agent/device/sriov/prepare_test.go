@@ -83,8 +83,8 @@ func TestSetupAndFree(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, dev, again, "the second Setup remembers the same")
 			require.Equal(t, tc.found.VLAN != 0, strings.Contains(log.String(), "A VF was in a VLAN before it was prepared"), log.String())
-			require.NoError(t, dev.Free(t.Context(), tc.cfg))
-			require.NoError(t, dev.Free(t.Context(), tc.cfg), "Free can be repeated")
+			require.NoError(t, release(t.Context(), dev, tc.cfg))
+			require.NoError(t, release(t.Context(), dev, tc.cfg), "Free can be repeated")
 			require.Equal(t, tc.found, node.kernel.vfs[pf][0])
 			require.Equal(t, tc.changes, node.kernel.changes)
 			require.Equal(t, VFSettings{VLAN: 77}, node.kernel.vfs[pf][1], "another VF is not touched")
@@ -110,7 +110,7 @@ func TestRememberBeforeSetup(t *testing.T) {
 	again, err := left.Setup(t.Context(), withVLAN(1001))
 	require.NoError(t, err)
 	require.Equal(t, 7, again.(*Device).Original.VF.VLAN, "not the claim's")
-	require.NoError(t, left.Free(t.Context(), withVLAN(1001)))
+	require.NoError(t, release(t.Context(), left, withVLAN(1001)))
 	require.Equal(t, 7, node.kernel.vfs[pf][0].VLAN)
 	same, err := left.(*Device).Remember(t.Context(), withVLAN(1))
 	require.NoError(t, err)
@@ -141,7 +141,7 @@ func TestSetupUserspaceDriver(t *testing.T) {
 	require.Equal(t, VFSettings{VLAN: 5}, node.kernel.vfs[pf][0])
 	require.Zero(t, dev.HostState())
 	require.True(t, dev.Link().IsZero())
-	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 }
 
@@ -270,7 +270,7 @@ func TestSetupWithoutVFSettings(t *testing.T) {
 	node.kernel.setVLAN = func(int, int, VFSettings) error { return unix.EOPNOTSUPP }
 	dev, err := d.Setup(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
-	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
+	require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}))
 	_, err = d.Setup(t.Context(), withVLAN(5))
 	require.ErrorIs(t, err, unix.EOPNOTSUPP)
 }

@@ -50,7 +50,7 @@ func TestRights(t *testing.T) {
 	require.NoError(t, err)
 	restored, err := m.RestoreDevice(data)
 	require.NoError(t, err)
-	require.NoError(t, restored.Free(t.Context(), joined(everything)))
+	require.NoError(t, release(t.Context(), restored, joined(everything)))
 	require.Equal(t, VFSettings{VLAN: 9, Rights: asFound()}, node.kernel.vfs[pf][0])
 }
 
@@ -101,7 +101,7 @@ func TestRightsThatAreNotAskedFor(t *testing.T) {
 	prepared, err := d.Setup(t.Context(), cfg)
 	require.NoError(t, err)
 	_ = node.kernel.SetVFSpoofCheck(pf, 0, false)
-	require.NoError(t, prepared.Free(t.Context(), cfg))
+	require.NoError(t, release(t.Context(), prepared, cfg))
 	want := asFound()
 	want.SpoofCheck = ptr.To(false)
 	require.Equal(t, VFSettings{Rights: want}, node.kernel.vfs[pf][0])
@@ -128,12 +128,12 @@ func TestRightsThatAPluginLeaves(t *testing.T) {
 	node.kernel.vfs[pf][0] = left
 	recorded, err := m.RestoreDevice(record)
 	require.NoError(t, err)
-	require.NoError(t, recorded.Free(t.Context(), cfg))
+	require.NoError(t, release(t.Context(), recorded, cfg))
 	require.Equal(t, VFSettings{VLAN: 9, Rights: left.Rights}, node.kernel.vfs[pf][0])
 	node.kernel.vfs[pf][0] = left
 	updated, err := recorded.(*Device).RestoreNote(note)
 	require.NoError(t, err)
-	require.NoError(t, updated.Free(t.Context(), cfg))
+	require.NoError(t, release(t.Context(), updated, cfg))
 	require.Equal(t, found, node.kernel.vfs[pf][0])
 }
 
@@ -154,7 +154,7 @@ func TestForgedRights(t *testing.T) {
 		require.NoError(t, err)
 		restored, err := m.RestoreDevice(data)
 		require.NoError(t, err)
-		require.NoError(t, restored.Free(t.Context(), cfg))
+		require.NoError(t, release(t.Context(), restored, cfg))
 		require.Equal(t, VFSettings{Rights: asFound()}, node.kernel.vfs[pf][0])
 	}
 }

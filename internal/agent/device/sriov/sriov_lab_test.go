@@ -134,7 +134,7 @@ func (l *lab) testVLAN(t *testing.T) {
 	again, err := dev.Setup(t.Context(), withVLAN(1001))
 	require.NoError(t, err)
 	require.Equal(t, dev, again)
-	require.NoError(t, dev.Free(t.Context(), withVLAN(1001)))
+	require.NoError(t, release(t.Context(), dev, withVLAN(1001)))
 	requireSameSettings(t, before, l.settings(t, 0))
 
 	// The VF has a leftover VLAN, and the claim requests none.
@@ -142,7 +142,7 @@ func (l *lab) testVLAN(t *testing.T) {
 	dev, err = l.device(t, 0).Setup(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	require.Zero(t, l.settings(t, 0).Vlan)
-	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
+	require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}))
 	require.Equal(t, 7, l.settings(t, 0).Vlan)
 	require.Equal(t, 3, l.settings(t, 0).Qos)
 	require.NoError(t, l.kernel.SetVFVLAN(l.pfIndex, 0, VFSettings{}))
@@ -168,7 +168,7 @@ func (l *lab) testAddress(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, netlink.LinkSetHardwareAddr(link, []byte{2, 0xff, 0, 0, 0, 9}))
 	require.NoError(t, netlink.LinkSetHardwareAddr(link, link.Attrs().HardwareAddr))
-	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
+	require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}))
 	after := l.settings(t, 1)
 	require.Contains(t, []string{before.Mac.String(), link.Attrs().HardwareAddr.String()}, after.Mac.String())
 	link, err = netlink.LinkByName(d.KernelIfaceName)
@@ -350,7 +350,7 @@ func (l *lab) testVFIO(t *testing.T) {
 	dev, err := vf.Setup(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	require.Equal(t, 5, l.settings(t, 3).Vlan)
-	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 	require.Zero(t, l.settings(t, 3).Vlan)
 
 	// A process that keeps the IOMMU group open loses access when the claim is released.
@@ -368,7 +368,7 @@ func (l *lab) testVFIO(t *testing.T) {
 	require.Equal(t, foreseen+1, next)
 	_, err = os.Open(node)
 	require.ErrorIs(t, err, unix.EBUSY)
-	require.NoError(t, dev.Free(t.Context(), vfio(6)))
+	require.NoError(t, release(t.Context(), dev, vfio(6)))
 	again, err := os.Open(node)
 	require.NoError(t, err)
 	require.NoError(t, again.Close())
@@ -382,7 +382,7 @@ func (l *lab) testRestore(t *testing.T) {
 	require.NoError(t, err)
 	restored, err := New(Params{Logger: l.log, SysfsPath: "/sys", Owners: l.owners}).RestoreDevice(data)
 	require.NoError(t, err)
-	require.NoError(t, restored.Free(t.Context(), withVLAN(1001)))
+	require.NoError(t, release(t.Context(), restored, withVLAN(1001)))
 	require.Zero(t, l.settings(t, 0).Vlan)
 }
 
@@ -433,5 +433,5 @@ func (l *lab) testIncarnation(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, check())
 	require.Equal(t, d.MAC, dev.HostState().MAC, "not %s", former)
-	require.NoError(t, dev.Free(t.Context(), withVLAN(5)))
+	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 }

@@ -37,10 +37,10 @@ func TestRevoke(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), driverbind.InterfaceTimeout)
 		defer cancel()
-		require.ErrorContains(t, dev.Free(ctx, vfio(7)), "a process may have the device open")
+		require.ErrorContains(t, release(ctx, dev, vfio(7)), "a process may have the device open")
 		require.Equal(t, 7, node.kernel.vfs[pf][0].VLAN)
 		close(closed)
-		require.NoError(t, dev.Free(t.Context(), vfio(7)))
+		require.NoError(t, release(t.Context(), dev, vfio(7)))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 		require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 		require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
@@ -95,14 +95,14 @@ func TestRevokeCutOff(t *testing.T) {
 			}
 			return node.writeSysfs(path, value)
 		}
-		require.ErrorContains(t, dev.Free(t.Context(), vfio(7)), "ended")
+		require.ErrorContains(t, release(t.Context(), dev, vfio(7)), "ended")
 
 		m.sysfs.write, m.drivers = node.writeSysfs, &Drivers{}
 		dev, err = m.RestoreDevice(note)
 		require.NoError(t, err)
 		dev, err = dev.(*Device).RestoreNote(note)
 		require.NoError(t, err)
-		require.NoError(t, dev.Free(t.Context(), vfio(7)))
+		require.NoError(t, release(t.Context(), dev, vfio(7)))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 		require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 		require.Equal(t, driverbind.NoOverride, node.read(filepath.Join(bus, vfAddr, "driver_override")))
