@@ -139,11 +139,11 @@ func (a *Agent) serveExisting(ctx context.Context, driverName string) {
 
 // hasDevices reports whether there are devices to manage, either in the journal or allocated to pods on this node.
 func (a *Agent) hasDevices(ctx context.Context, driverName string) (bool, error) {
-	book := a.newJournal("")
-	if err := book.Open(); err != nil {
+	records := a.newJournal("")
+	if err := records.Open(); err != nil {
 		return false, err
 	}
-	if slices.ContainsFunc(book.Entries(), func(e *journal.Entry) bool { return e.Driver == driverName }) {
+	if slices.ContainsFunc(records.Entries(), func(e *journal.Entry) bool { return e.Driver == driverName }) {
 		return true, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, hasDevicesTimeout)

@@ -78,9 +78,9 @@ type session struct {
 // newSession builds a session without starting it. The session publishes no devices before [session.configure].
 func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *session {
 	log, driver, node := a.Logger.With("driver", spec.DriverName), spec.DriverName, a.Config.NodeName
-	book := a.newJournal(driver)
+	records := a.newJournal(driver)
 	state := nodeState{
-		node: node, db: a.DB, devices: a.Devices, allocations: a.Allocations, journal: book, pools: &configuredPools{},
+		node: node, db: a.DB, devices: a.Devices, allocations: a.Allocations, journal: records, pools: &configuredPools{},
 	}
 	devices := inventory.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations)
 	configs := &managerConfigs{}
@@ -91,7 +91,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 	writer := claimstatus.NewWriter(claimstatus.WriterParams{
 		Logger: log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
 		Client: claims, Background: cache.Client(a.Clientset.ResourceV1()), Cache: cache,
-		DriverName: driver, NodeName: node, BootID: a.bootID, JournalID: book.ID,
+		DriverName: driver, NodeName: node, BootID: a.bootID, JournalID: records.ID,
 	})
 	gate := cdi.NewFiles(cdi.Params{
 		Logger: log, Folder: a.Config.CDISpecDir, Driver: driver,
@@ -99,14 +99,14 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 	})
 	guard := &consumers.Guard{
 		Driver: driver, Node: node, Client: a.Clientset.CoreV1(), Prompt: a.PriorityClient.CoreV1(),
-		DB: a.DB, Allocations: a.Allocations, Owed: book.ClaimsToReprepare, Events: a.events, Pool: state.pools.named,
+		DB: a.DB, Allocations: a.Allocations, Owed: records.ClaimsToReprepare, Events: a.events, Pool: state.pools.named,
 		HostNetNS: a.hostNetNS,
 	}
 	files := metadata.New(metadata.Params{
 		Logger: log, Driver: driver, Node: node,
 		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
-		Owed: book.ClaimsToReprepare, Attributes: state.pools.attributes, GateOpened: gate.WasOpened, RDMADevices: rdmaport.In,
+		Owed: records.ClaimsToReprepare, Attributes: state.pools.attributes, GateOpened: gate.WasOpened, RDMADevices: rdmaport.In,
 	})
 	vms := consumers.VMs{Guard: guard}
 	metadata.ServeKubeVirt(files, vms.Of)
@@ -122,7 +122,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 	clusterCIDRs, _ := a.Config.clusterCIDRs() // Config.Complete has checked the flag
 	host := executor.NewHost(executor.HostParams{
 		Mover: podnet.New(a.Logger, podnet.Config{
-			Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: book, ClusterCIDRs: clusterCIDRs,
+			Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: records, ClusterCIDRs: clusterCIDRs,
 		}),
 		Announcer: podnet.NewAnnouncer(a.Logger), Checkers: checkers, Owners: owners, HostNetNS: a.hostNetNS,
 		RebindReason: a.Config.rebindReason(guard.Administered),
@@ -151,14 +151,14 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		DriverName: driver, BootID: a.bootID,
 		Node: executor.Dependencies{
 			AuditPolicy: audit,
-			Links:       host, Devices: host, Journal: book, Addresses: keeper, Status: writer, Claims: writer,
+			Links:       host, Devices: host, Journal: records, Addresses: keeper, Status: writer, Claims: writer,
 			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
 			AddressSteps: []executor.AddressStep{preventer}, Policies: enforcer, EarlyGate: gate, Restarts: guard.Restarts,
 			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events}, VM: vms.Of,
 		},
 		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(permit), Events: a.events,
-		Managers: managers, Observer: writer, Journal: book, Addresses: keeper, AdmitBySpec: guard.Admit,
+		Managers: managers, Observer: writer, Journal: records, Addresses: keeper, AdmitBySpec: guard.Admit,
 		Status: writer, MayUse: guard.MayUse, VirtualMachineOf: vms.Read,
 		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
