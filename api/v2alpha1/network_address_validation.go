@@ -11,7 +11,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 )
 
 // The messages in this file match those of the CEL rules in the CRD schema of networks.

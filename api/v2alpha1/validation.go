@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/cilium/networkdriver/internal/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/devicematch"
 )
 
 // Limits from the CRD schema.

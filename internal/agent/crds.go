@@ -14,7 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
-	"github.com/cilium/networkdriver/internal/crdschema"
+	"github.com/cilium/networkdriver/internal/objects/crdschema"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/cardmodel"
+	"github.com/cilium/networkdriver/internal/testsupport/cardmodel"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/cardmodel"
+	"github.com/cilium/networkdriver/internal/testsupport/cardmodel"
 )
 
 func TestSysfsTree(t *testing.T) {

@@ -27,7 +27,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/install/kubernetes"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 	"github.com/cilium/networkdriver/test/lab"
 )

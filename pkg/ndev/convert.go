@@ -16,8 +16,8 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus/convert"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 

@@ -33,7 +33,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/install/kubernetes"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	operatorconfig "github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"

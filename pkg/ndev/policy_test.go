@@ -17,8 +17,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
 )
 
 func policyCluster(t *testing.T) *fakeAPI {

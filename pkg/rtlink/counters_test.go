@@ -12,8 +12,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/osthread"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/internal/util/osthread"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/osthread"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/internal/util/osthread"
 )
 
 // A dump that the kernel marks as interrupted is repeated. Any other failure is not.

@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/osthread"
+	"github.com/cilium/networkdriver/internal/util/osthread"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
 func TestRDMAMoveRunsInSourceNamespace(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/osthread"
+	"github.com/cilium/networkdriver/internal/util/osthread"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 	"github.com/cilium/networkdriver/test/lab"

@@ -17,8 +17,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/kubevirt"
-	"github.com/cilium/networkdriver/internal/kubevirt/kubevirttest"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

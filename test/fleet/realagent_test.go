@@ -26,7 +26,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/claimtest"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
 var agentProgram = flag.String("agent", "", "The agent's program, from make build; the gate hook must be beside it")

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/cilium/networkdriver/internal/osthread"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/internal/util/osthread"
 )
 
 // parentName is the NIC of each node, and podIfName is its macvlan interface in a pod.

@@ -19,8 +19,8 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
-	"github.com/cilium/networkdriver/internal/kubevirt/kubevirttest"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	hostnic "github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"

@@ -118,7 +118,7 @@ var areas = []area{
 	},
 	{
 		name: "lan", tier: regular, tests: []string{"TestLAN"},
-		paths: []string{"internal/provision/", "internal/blueprint/", "pkg/ndev/create.go", agent + "podnet/", "README.md"},
+		paths: []string{"internal/ndev/provision/", "internal/objects/blueprint/", "pkg/ndev/create.go", agent + "podnet/", "README.md"},
 	},
 	{
 		name: "userspace", tier: regular,
@@ -143,7 +143,7 @@ var areas = []area{
 	{
 		name: "cards", tier: regular,
 		tests: []string{"TestConformanceOnNode"},
-		paths: []string{devices + "sriov/", "internal/cardmodel/", "internal/conformance/"},
+		paths: []string{devices + "sriov/", "internal/testsupport/cardmodel/", "internal/agent/conformance/"},
 	},
 	{
 		name: "health", tier: regular,
@@ -175,7 +175,7 @@ var areas = []area{
 	},
 	{
 		name: "connectivity", tier: regular, tests: []string{"TestConnectivity"},
-		paths: []string{"internal/connectivity/", "pkg/ndev/connectivity.go", "cmd/cilium-dbg/probe.go"},
+		paths: []string{"internal/ndev/connectivity/", "pkg/ndev/connectivity.go", "cmd/cilium-dbg/probe.go"},
 	},
 	{name: "runtimes", tier: regular, likeMain: true, tests: []string{"TestRuntimes"}, paths: []string{agent + "nri/"}},
 	{name: "privileges", tier: regular, tests: []string{"TestChartPrivileges"}, paths: []string{"install/helm/"}},
@@ -191,9 +191,9 @@ var areas = []area{
 	},
 	{
 		name: "cilium", tier: long, likeMain: true, tests: []string{"TestBesideCilium", "TestInsideCilium"},
-		paths: []string{"integration/cilium/", "internal/crdschema/"},
+		paths: []string{"integration/cilium/", "internal/objects/crdschema/"},
 	},
-	{name: "outdated-crds", tier: long, tests: []string{"TestLongOutdatedCRDs"}, paths: []string{"internal/crdschema/"}},
+	{name: "outdated-crds", tier: long, tests: []string{"TestLongOutdatedCRDs"}, paths: []string{"internal/objects/crdschema/"}},
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
 	{name: "long-pod-interface", tier: long, likeMain: true, tests: []string{"TestLongPodInterface"}},
@@ -222,7 +222,7 @@ var areas = []area{
 	},
 	{
 		name: "vm-migration", tier: long, tests: []string{"TestLongMigration"},
-		paths: []string{"internal/kubevirt/", agent + "ipam/shared.go", agent + "podnet/guest.go"},
+		paths: []string{"internal/objects/kubevirt/", agent + "ipam/shared.go", agent + "podnet/guest.go"},
 	},
 	{
 		name: "vm-lease", tier: long, likeMain: true, tests: []string{"TestLongGuestLease"},

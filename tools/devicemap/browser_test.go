@@ -25,8 +25,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/fakecluster"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/fakecluster"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/devicemap"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
 
-	"github.com/cilium/networkdriver/internal/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

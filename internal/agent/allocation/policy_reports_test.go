@@ -13,10 +13,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
-	"github.com/cilium/networkdriver/internal/kubevirt"
-	"github.com/cilium/networkdriver/internal/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
 )
 
 func TestBridgedFramesOnEachKernel(t *testing.T) {

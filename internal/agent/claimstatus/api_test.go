@@ -30,7 +30,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/claimtest"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/test/lab"

@@ -16,7 +16,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

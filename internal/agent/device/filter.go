@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/devicematch"
 )
 
 // Match reports whether a pool filter selects the device. Every field that the filter sets must match, so an empty

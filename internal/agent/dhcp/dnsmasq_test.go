@@ -19,7 +19,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

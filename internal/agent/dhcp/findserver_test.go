@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
 // The interface asks from a temporary namespace, as it does before its pod has a sandbox.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
-	"github.com/cilium/networkdriver/internal/kubevirt/kubevirttest"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 

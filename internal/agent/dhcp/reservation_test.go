@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
 // Both servers reserve 192.0.2.7 for reservedMAC.

@@ -30,8 +30,8 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/admission"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
-	"github.com/cilium/networkdriver/internal/fakecluster"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/fakecluster"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device/inventory/inventorytest"
 	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/kernel/lacp"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"

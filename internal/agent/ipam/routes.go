@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
 // BenchmarkClaim measures the journal's share of Prepare and Unprepare, with a backup and on a tmpfs like /run.

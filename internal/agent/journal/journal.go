@@ -27,8 +27,8 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/agent/device"
-	"github.com/cilium/networkdriver/internal/crashpoint"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )

@@ -32,7 +32,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/metadata"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"

@@ -25,7 +25,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
 // testRuntime is the runtime's side of NRI, as containerd and CRI-O use it. That library leaves closing connections to

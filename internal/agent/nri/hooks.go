@@ -18,7 +18,7 @@ import (
 	specs "tags.cncf.io/container-device-interface/specs-go"
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
-	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/util/inflight"
 )
 

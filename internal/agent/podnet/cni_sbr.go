@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"

@@ -19,7 +19,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/internal/netpolicy"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
 const onlyPort80 = "x: ingress: [{ports: [{port: 80}]}], egress: [{ports: [{port: 80}]}]"

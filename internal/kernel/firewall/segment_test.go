@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/netpolicy"
-	"github.com/cilium/networkdriver/internal/osthread"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/internal/util/osthread"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
 

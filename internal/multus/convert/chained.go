@@ -13,7 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ifsysctl"
+	"github.com/cilium/networkdriver/internal/objects/ifsysctl"
 )
 
 // readChainedPlugin reads a CNI plugin that changes the interface of the main plugin.

@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/pager"
 
-	"github.com/cilium/networkdriver/internal/manifest"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 

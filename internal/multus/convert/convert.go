@@ -29,10 +29,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/internal/blueprint"
-	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 // Options supply what the input does not say.

@@ -22,8 +22,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus/dryrun"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

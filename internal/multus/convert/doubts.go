@@ -13,7 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/internal/manifest"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
 )
 
 // This file finds what decides whether a workload starts, but is not part of the checks of its pod.

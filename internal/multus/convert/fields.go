@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cilium/networkdriver/internal/manifest"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
 )
 
 // source collects what the report says about one object of the input.

@@ -12,7 +12,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 )
 
 // addressing is an IPAM section.

@@ -14,8 +14,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 

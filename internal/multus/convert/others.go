@@ -14,7 +14,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/cilium/networkdriver/internal/manifest"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 // vlanInterface matches the usual name of a VLAN interface on an interface that is not in a VLAN itself.

@@ -16,7 +16,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/cilium/networkdriver/internal/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 const vfioDriver = "vfio-pci"

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/kubevirt"
-	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 )
 
 func (a *attachment) readAddressOwner(definition manifest.Object) {

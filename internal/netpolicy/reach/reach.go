@@ -17,8 +17,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/cilium/networkdriver/internal/claimdevices"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 )
 
 // Verdict is the answer for one end or for both.

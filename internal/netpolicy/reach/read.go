@@ -23,8 +23,8 @@ import (
 	"k8s.io/client-go/tools/pager"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/claimdevices"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 )
 
 // Cluster is the caller's view of a cluster.

@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/manifest"
 	"github.com/cilium/networkdriver/internal/multus/convert"
+	"github.com/cilium/networkdriver/internal/multus/manifest"
 )
 
 // TestConvertedObjects checks that the webhook accepts the converter's output.

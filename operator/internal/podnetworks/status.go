@@ -16,10 +16,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
-	"github.com/cilium/networkdriver/internal/claimdevices"
-	"github.com/cilium/networkdriver/internal/kubevirt"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 )
 
 // networkStatus is an element of the network-status annotation, as the Network Plumbing Working Group specifies it.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
-	"github.com/cilium/networkdriver/internal/kubevirt"
-	"github.com/cilium/networkdriver/internal/kubevirt/kubevirttest"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
 )
 
 // A virtual machine's pod gets its status while its VF is only prepared.

@@ -14,8 +14,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/claimdevices"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 )
 
 // cluster is the input of one pass.

@@ -9,7 +9,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 )
 
 // subnet is a perNode subnet during one plan.

@@ -22,7 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 )
 
 // Reasons of a set's condition Ready and a network's condition PrefixesAssigned.

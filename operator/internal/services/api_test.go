@@ -24,7 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
-	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

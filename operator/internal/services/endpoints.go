@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/cilium/networkdriver/internal/claimdevices"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 )
 
 // endpointPods returns one copy of the pod for each address of its devices. A copy has that address as its pod IP, and

@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/cilium/networkdriver/internal/claimdevices"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 )
 
 // byPodUID indexes pods by their UID, and claims by the UIDs of the pods that their devices are prepared for.

@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
-	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
 )
 
 // scaleCluster is a fake API server with a running controller. All its pods are in one namespace.

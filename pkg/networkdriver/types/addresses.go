@@ -11,7 +11,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 )
 
 // MaxAddresses and MaxRoutes limit the addresses and routes parameters to what fits in a claim's status.

@@ -15,7 +15,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"github.com/cilium/networkdriver/internal/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/internal/util/strictjson"
 )
 

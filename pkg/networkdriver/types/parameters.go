@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cilium/networkdriver/internal/ifsysctl"
+	"github.com/cilium/networkdriver/internal/objects/ifsysctl"
 	"github.com/cilium/networkdriver/internal/util/strictjson"
 )
 

@@ -11,8 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
-	"github.com/cilium/networkdriver/internal/kubevirt"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
-	"github.com/cilium/networkdriver/internal/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/cilium/statedb"
 
+	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
-	"github.com/cilium/networkdriver/internal/crashpoint"
 	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"

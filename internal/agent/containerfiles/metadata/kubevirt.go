@@ -15,7 +15,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/api/metadata/v1alpha1"
 	"k8s.io/dynamic-resource-allocation/devicemetadata"
 
-	"github.com/cilium/networkdriver/internal/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

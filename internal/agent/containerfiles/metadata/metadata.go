@@ -31,7 +31,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/containerfiles"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
-	"github.com/cilium/networkdriver/internal/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/internal/util/atomicfile"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 

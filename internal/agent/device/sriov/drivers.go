@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

@@ -23,7 +23,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	nicsysfs "github.com/cilium/networkdriver/pkg/nic/sysfs"
 	"github.com/cilium/networkdriver/pkg/nicowner"

@@ -17,9 +17,9 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
-	"github.com/cilium/networkdriver/internal/cardmodel"
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
+	"github.com/cilium/networkdriver/internal/testsupport/cardmodel"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"

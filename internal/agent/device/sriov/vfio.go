@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
-	"github.com/cilium/networkdriver/internal/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/devicematch"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )

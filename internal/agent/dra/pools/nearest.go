@@ -11,7 +11,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
-	"github.com/cilium/networkdriver/internal/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/devicematch"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 

@@ -26,7 +26,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

@@ -23,7 +23,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/fakecluster"
+	"github.com/cilium/networkdriver/internal/testsupport/fakecluster"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 

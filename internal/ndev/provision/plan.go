@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/blueprint"
 	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 // plan is a request with the decisions that depend on the cluster.

@@ -6,7 +6,7 @@ package testenv
 import (
 	"github.com/vishvananda/netns"
 
-	"github.com/cilium/networkdriver/internal/osthread"
+	"github.com/cilium/networkdriver/internal/util/osthread"
 )
 
 // InNetNS calls open in the network namespace at the path. A socket that it returns stays in that namespace.

@@ -13,7 +13,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/internal/claimdevices/claimtest"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -28,7 +28,7 @@ func TestReleasedRecord(t *testing.T) {
 		OnInterface: []string{"203.0.113.1/32", "fe80::1/64", "2001:db8::4/64"},
 	})
 	var err error
-	claim.Status.Devices[0].Data.Raw, err = os.ReadFile("../../api/released/v0.2.0/stored/claim-status/version2-sriov.json")
+	claim.Status.Devices[0].Data.Raw, err = os.ReadFile("../../../api/released/v0.2.0/stored/claim-status/version2-sriov.json")
 	require.NoError(t, err)
 	require.Equal(t, []Device{{
 		Pod: "7b2f6c0d-3e41-4f8a-b5c9-1a2d3e4f5a6b", Request: "net", Network: "storage", Interface: "net1",

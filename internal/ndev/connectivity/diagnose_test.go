@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/connectivity/probe"
+	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
 )
 
 // jack is the switch port that a NIC or a gateway is cabled to.

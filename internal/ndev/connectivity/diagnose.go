@@ -12,7 +12,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/internal/connectivity/probe"
+	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/blueprint"
-	"github.com/cilium/networkdriver/internal/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicematch"
 )
 
 // port is a NIC as one device manager uses it.

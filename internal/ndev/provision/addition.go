@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 // part is something that a network can add to a config. The values are stored.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 type managerConfigs = v2alpha1.CiliumNetworkDriverDeviceManagerConfig

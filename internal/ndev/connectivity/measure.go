@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cilium/networkdriver/internal/connectivity/probe"
+	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/tools/remotecommand"
 
-	"github.com/cilium/networkdriver/internal/connectivity/probe"
+	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
 )
 
 // execTimeout keeps one hung node from using up the time of the whole test.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/crashpoint"
+	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 )
 
 // TestReleaseHasNone builds the agent twice. The Makefile's build must contain no crash point, and the fault matrix's
@@ -29,7 +29,7 @@ func TestReleaseHasNone(t *testing.T) {
 			program := filepath.Join(t.TempDir(), "cilium-agent")
 			// Use the Makefile's flags, but keep the symbols so that the test can inspect them.
 			cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-tags="+tc.tags, "-o", program, "./cmd/cilium-agent")
-			cmd.Dir = filepath.Join("..", "..")
+			cmd.Dir = filepath.Join("..", "..", "..")
 			cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath")
 			out, err := cmd.CombinedOutput()
 			require.NoError(t, err, string(out))
@@ -38,7 +38,7 @@ func TestReleaseHasNone(t *testing.T) {
 			for _, p := range crashpoint.Points() {
 				require.Equal(t, tc.has, bytes.Contains(data, []byte(p)), "%s", p)
 			}
-			for _, text := range []string{crashpoint.Dir, "internal/crashpoint.act"} {
+			for _, text := range []string{crashpoint.Dir, "internal/agent/crashpoint.act"} {
 				require.Equal(t, tc.has, bytes.Contains(data, []byte(text)), "%s", text)
 			}
 		})

@@ -24,7 +24,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 // Request describes a network in the terms of the command's flags.

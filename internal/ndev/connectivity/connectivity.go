@@ -19,7 +19,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/connectivity/probe"
+	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )

@@ -14,8 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/cilium/networkdriver/internal/kubevirt"
-	"github.com/cilium/networkdriver/internal/testenv"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
 
 // qemuUser is the user and group of a launcher that is not root.

@@ -19,7 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
-	"github.com/cilium/networkdriver/internal/osthread"
+	"github.com/cilium/networkdriver/internal/util/osthread"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rdma"
