@@ -33,7 +33,7 @@ BASE ?= origin/main
 SHARD ?= 1/1
 CHART := install/helm/cilium-network-driver
 CILIUMNODE := install/kubernetes/ciliumnode-crd.yaml
-# CRD_LABEL keeps Cilium's operator from replacing the CRDs; see internal/objects/crdschema.
+# CRD_LABEL keeps Cilium's operator from replacing the CRDs; see internal/crdschema.
 CRD_LABEL := io.cilium.k8s.crd.schema.version: 999.0.0
 # GENERATED are the paths that make generate writes to.
 GENERATED := api $(CHART)/files Documentation/api.md

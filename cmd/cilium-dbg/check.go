@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cilium/networkdriver/internal/agent/conformance"
+	"github.com/cilium/networkdriver/internal/conformance"
 	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"

@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/hive/cell"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/agent/conformance"
+	"github.com/cilium/networkdriver/internal/conformance"
 	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/pkg/debugapi"
 )

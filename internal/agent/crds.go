@@ -14,7 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
-	"github.com/cilium/networkdriver/internal/objects/crdschema"
+	"github.com/cilium/networkdriver/internal/crdschema"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -54,7 +54,7 @@ func (g *crdGuard) before(permit permitFunc) permitFunc {
 func (a *Agent) followCRDs(ctx context.Context, watch *statedb.WatchSet) {
 	state, changed := a.crds.State()
 	watch.Add(changed)
-	a.outdated = a.warnOnce(a.outdated, nodestatus.ReasonOutdatedCRD, state.Outdated)
+	a.outdated = a.warnOnce(a.outdated, nodestatus.ReasonOutdatedCRD, crdschema.Outdated(state))
 	earlier := a.foreign
 	if a.foreign = a.warnOnce(earlier, nodestatus.ReasonForeignCRD, state.Problem); a.foreign != nil && a.foreign != earlier {
 		if a.startFromLast("the CRDs are not usable"); a.session == nil {

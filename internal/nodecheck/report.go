@@ -9,7 +9,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/cilium/networkdriver/internal/agent/conformance"
+	"github.com/cilium/networkdriver/internal/conformance"
 )
 
 // Agent runs the checks.

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/crdschema/crdtest"
+	"github.com/cilium/networkdriver/internal/crdschema/crdtest"
 	"github.com/cilium/networkdriver/test/lab"
 )
 

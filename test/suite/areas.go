@@ -143,7 +143,7 @@ var areas = []area{
 	{
 		name: "cards", tier: regular,
 		tests: []string{"TestConformanceOnNode"},
-		paths: []string{devices + "sriov/", "internal/testsupport/cardmodel/", "internal/agent/conformance/"},
+		paths: []string{devices + "sriov/", "internal/testsupport/cardmodel/", "internal/conformance/"},
 	},
 	{
 		name: "health", tier: regular,
@@ -191,9 +191,9 @@ var areas = []area{
 	},
 	{
 		name: "cilium", tier: long, likeMain: true, tests: []string{"TestBesideCilium", "TestInsideCilium"},
-		paths: []string{"integration/cilium/", "internal/objects/crdschema/"},
+		paths: []string{"integration/cilium/", "internal/crdschema/"},
 	},
-	{name: "outdated-crds", tier: long, tests: []string{"TestLongOutdatedCRDs"}, paths: []string{"internal/objects/crdschema/"}},
+	{name: "outdated-crds", tier: long, tests: []string{"TestLongOutdatedCRDs"}, paths: []string{"internal/crdschema/"}},
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
 	{name: "long-pod-interface", tier: long, likeMain: true, tests: []string{"TestLongPodInterface"}},

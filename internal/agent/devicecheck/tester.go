@@ -21,8 +21,8 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/admission"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
-	"github.com/cilium/networkdriver/internal/agent/conformance"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/conformance"
 	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"

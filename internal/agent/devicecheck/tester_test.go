@@ -19,9 +19,9 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/allocation"
 	"github.com/cilium/networkdriver/internal/agent/claimtest"
-	"github.com/cilium/networkdriver/internal/agent/conformance"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/conformance"
 	"github.com/cilium/networkdriver/internal/nodecheck"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"

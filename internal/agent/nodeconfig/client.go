@@ -24,7 +24,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/crdschema"
+	"github.com/cilium/networkdriver/internal/crdschema"
 	"github.com/cilium/networkdriver/pkg/client"
 )
 

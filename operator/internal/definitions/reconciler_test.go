@@ -22,10 +22,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/crdschema"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/convert"
 	"github.com/cilium/networkdriver/internal/multus/manifest"
-	"github.com/cilium/networkdriver/internal/objects/crdschema"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
 

@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/objects/crdschema/crdtest"
+	"github.com/cilium/networkdriver/internal/crdschema/crdtest"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 )

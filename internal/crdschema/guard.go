@@ -34,14 +34,16 @@ type State struct {
 	Known bool
 	// Problem states what is wrong and how to repair it. It is empty if the CRDs are usable.
 	Problem string
-	// Outdated names the usable CRDs that lack fields of this release, and how to repair them. It may be empty.
-	Outdated string
 
+	outdated string
 	// absent is a pointer, because State is part of the released API and must stay comparable.
 	absent *[]absentField
 	// repairs counts how often the CRDs have gained fields. Objects that were read before a repair lack those fields.
 	repairs int
 }
+
+// Outdated names the usable CRDs that lack fields of this release, and how to repair them. It may be empty.
+func Outdated(s State) string { return s.outdated }
 
 func (s State) absentFields() []absentField { return ptr.Deref(s.absent, nil) }
 
@@ -122,8 +124,8 @@ func (g *Guard) set(log *slog.Logger, state State) {
 	switch {
 	case state.Problem != "":
 		log.Error("The driver's CRDs are not usable; running pods keep their devices", "reason", state.Problem)
-	case state.Outdated != "":
-		log.Warn("The driver's CRDs are outdated; the driver keeps serving", "reason", state.Outdated)
+	case state.outdated != "":
+		log.Warn("The driver's CRDs are outdated; the driver keeps serving", "reason", state.outdated)
 	}
 	g.state.Set(state)
 }

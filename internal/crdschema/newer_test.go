@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/internal/objects/crdschema/crdtest"
+	"github.com/cilium/networkdriver/internal/crdschema/crdtest"
 )
 
 func released(t *testing.T) []definition {
-	release, objects := crdtest.Previous(t, "../../..")
+	release, objects := crdtest.Previous(t, "../..")
 	require.Equal(t, release, previousRelease, "after a release, set previousRelease and empty newerFields")
 	return definitionsOf(t, objects)
 }
