@@ -46,6 +46,7 @@ func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []Sandbox, stop
 		}
 		pods[s.PodUID] = append(pods[s.PodUID], s)
 	}
+	e.omitUnchanged(ctx, pods)
 	slots := make(chan struct{}, syncParallel)
 	var running, awaited sync.WaitGroup
 	for _, uid := range slices.Sorted(maps.Keys(pods)) {
@@ -60,6 +61,26 @@ func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []Sandbox, stop
 	awaited.Wait()
 	stopWaiting()
 	running.Wait()
+}
+
+// omitUnchanged deletes the pods whose devices are in their only sandbox and as their rows record them. An overloaded
+// runtime drops the connection again and again. If each new one made the agent enter every pod, that load would cause
+// the next timeout, and each connection holds up all pods of the node.
+func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]Sandbox) {
+	host, ok := e.deps.Devices.(*Host)
+	if !ok {
+		return
+	}
+	rows, _ := e.Rows()
+	changed := map[kubetypes.UID]bool{}
+	for i, found := range host.examine(ctx, rows) {
+		row, sandboxes := rows[i], pods[rows[i].PodUID]
+		if !found.InPod || found.Drift != nil || row.Error != "" || row.Releasing || row.Progress.Incomplete ||
+			len(sandboxes) != 1 || sandboxes[0].NetNS == "" || !attachedTo(row, sandboxes[0].ID) {
+			changed[row.PodUID] = true
+		}
+	}
+	maps.DeleteFunc(pods, func(pod kubetypes.UID, _ []Sandbox) bool { return !changed[pod] })
 }
 
 // syncPod synchronizes one pod. It frees its slot before it attaches or waits for an attach, so that a pod with slow
