@@ -9,7 +9,9 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
@@ -22,7 +24,7 @@ import (
 // healthyMacvlan is a subinterface and its manager, which finds no drift.
 type healthyMacvlan struct{ types.Device }
 
-func (healthyMacvlan) Link() nic.Identity { return nic.Identity{Kind: "macvlan"} }
+func (healthyMacvlan) Link() nic.Identity { return nic.Identity{Kind: "macvlan", Alias: "ours"} }
 
 func (healthyMacvlan) Check(_ context.Context, devices []types.Prepared) []error {
 	return make([]error, len(devices))
@@ -50,4 +52,48 @@ func TestNewAddressOfParentIsDrift(t *testing.T) {
 	require.NoError(t, drift.Repair(t.Context()))
 	require.Contains(t, testenv.IP(t, pod, "route get 192.0.2.2"), "via 10.244.1.1 dev eth0")
 	require.NoError(t, host.Check(t.Context(), rows)[0])
+}
+
+func TestReconnectSkipsUnchangedPods(t *testing.T) {
+	node, log, db := testenv.NetNS(t), slog.New(slog.DiscardHandler), statedb.New()
+	testenv.IP(t, node, "link add name nic up type veth")
+	var rows []*tables.DRAAllocation
+	pods := map[kubetypes.UID][]Sandbox{}
+	for _, name := range []string{"unchanged", "restored", "failed", "deleted", "recreated", "stopped"} {
+		netns, uid := testenv.NetNS(t), kubetypes.UID(name)
+		testenv.IP(t, node, "link add link nic name net1 index 77 netns "+netns+" type macvlan")
+		testenv.IP(t, netns, "link set net1 alias ours")
+		row := &tables.DRAAllocation{
+			DeviceName: name, PodUID: uid, ClaimUID: uid, PreparedDevice: healthyMacvlan{},
+			Attachment: &types.Attachment{NetNS: netns, SandboxID: name, IfIndex: 77},
+		}
+		sandbox := Sandbox{ID: name, NetNS: netns}
+		switch name {
+		case "restored":
+			row.Attachment = nil
+		case "failed":
+			row.Error = "the gate is closed"
+		case "deleted":
+			testenv.IP(t, netns, "link delete net1")
+		case "recreated":
+			sandbox.ID = "next"
+		case "stopped":
+			sandbox.NetNS = ""
+		}
+		rows, pods[uid] = append(rows, row), []Sandbox{sandbox}
+	}
+	table, err := tables.NewAllocationTable(db)
+	require.NoError(t, err)
+	txn := db.WriteTxn(table)
+	for _, row := range rows {
+		_, _, err := table.Insert(txn, row)
+		require.NoError(t, err)
+	}
+	txn.Commit()
+	host := NewHost(HostParams{Mover: podnet.New(log, podnet.Config{HostNetNS: node})})
+	e := &Executor{db: db, table: table, deps: Dependencies{Devices: host}}
+
+	e.omitUnchanged(t.Context(), pods)
+	require.NotContains(t, pods, kubetypes.UID("unchanged"))
+	require.Len(t, pods, len(rows)-1)
 }
