@@ -76,9 +76,28 @@ func TestLongWaitingPods(t *testing.T) {
 	require.NoError(e, err)
 	e.stopAtEnd(server)
 	e.mustShell("kubectl wait pods --all --for=condition=Ready --timeout=6m")
+	e.awaitSteadyConnection()
 	running := e.medianStart("beside-running").Seconds()
 	e.Logf("waiting / running: %.2f; across a restart / running: %.2f; statistics: at most %v, and %v beside running pods",
 		waiting.Seconds()/running, restarting.Seconds()/running, slowest, e.readStatistics())
+}
+
+// disconnected is in containerd's log whenever it has dropped an NRI plugin.
+const disconnected = "connection to plugin"
+
+// awaitSteadyConnection waits until the runtime has kept the agent for a while. Twenty pods that start at once fill the
+// node's CPU, and the reconnects that follow would slow down the pods that the others are compared with.
+func (e *T) awaitSteadyConnection() {
+	mark, since := e.markLog(e.node, lab.Containerd), time.Now()
+	e.eventually("a steady NRI connection", func() string {
+		if len(e.matchingLogLines(mark, disconnected)) > 0 {
+			mark, since = e.markLog(e.node, lab.Containerd), time.Now()
+		}
+		if time.Since(since) < 30*time.Second {
+			return "containerd has dropped the agent recently"
+		}
+		return ""
+	})
 }
 
 // readStatistics returns how long kubelet takes to get the statistics of all containers from the runtime. The request
@@ -108,7 +127,7 @@ func (e *T) medianStart(prefix string) time.Duration {
 		require.NoError(e, err)
 		return used
 	}
-	before, start := readCPU(), time.Now()
+	before, start, mark := readCPU(), time.Now(), e.markLog(e.node, lab.Containerd)
 	var times []time.Duration
 	for i := range 7 {
 		name, began := fmt.Sprint(prefix, i), time.Now()
@@ -119,6 +138,7 @@ func (e *T) medianStart(prefix string) time.Duration {
 		e.mustShell("kubectl delete pod --grace-period=1 " + name)
 	}
 	slices.Sort(times)
-	e.Logf("%s: %v; CPU seconds in %v: %v", prefix, times, time.Since(start).Round(time.Second), readCPU().Since(before))
+	e.Logf("%s: %v; disconnects: %d; CPU seconds in %v: %v", prefix, times, len(e.matchingLogLines(mark, disconnected)),
+		time.Since(start).Round(time.Second), readCPU().Since(before))
 	return times[len(times)/2]
 }

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/containerd/nri/pkg/adaptation"
 	"github.com/containerd/nri/pkg/api"
@@ -36,6 +37,8 @@ type realAgent struct {
 	pid     int
 	kubelet *kubelet
 	runtime *adaptation.Adaptation
+	// running holds each *api.PodSandbox as a key. An agent that was too slow for a hook connects again and gets them.
+	running sync.Map
 	// parent is the slice with the node's one device.
 	parent resourceapi.ResourceSliceSpec
 }
@@ -68,7 +71,11 @@ func (d *realDriver) startAgent(node *realNode, program string) *realAgent {
 	var err error
 	a.runtime, err = adaptation.New("containerd", "v2.4.2",
 		func(ctx context.Context, synchronize adaptation.SyncCB) error {
-			_, err := synchronize(ctx, nil, nil)
+			var pods []*api.PodSandbox
+			for pod := range a.running.Range {
+				pods = append(pods, pod.(*api.PodSandbox))
+			}
+			_, err := synchronize(ctx, pods, nil)
 			return err
 		},
 		func(context.Context, []*api.ContainerUpdate) ([]*api.ContainerUpdate, error) { return nil, nil },
@@ -177,6 +184,8 @@ func (d *realDriver) attach(s *sandbox) error {
 		return err
 	}
 	// Like containerd, this holds one lock for all pods of the node.
+	defer a.runtime.BlockPluginSync().Unblock()
+	a.running.Store(p.sandbox, true)
 	return a.runtime.RunPodSandbox(ctx, &api.RunPodSandboxRequest{Pod: p.sandbox})
 }
 
@@ -190,6 +199,7 @@ func (d *realDriver) terminate(sandboxes []*sandbox) {
 
 func (d *realDriver) release(s *sandbox) error {
 	ctx, a, p := d.tb.Context(), d.agents[s.node], d.pods[s]
+	a.running.Delete(p.sandbox)
 	return errors.Join(a.runtime.StopPodSandbox(ctx, &api.StopPodSandboxRequest{Pod: p.sandbox}),
 		a.kubelet.unprepare(ctx, &p.pod),
 		a.runtime.RemovePodSandbox(ctx, &api.RemovePodSandboxRequest{Pod: p.sandbox}))

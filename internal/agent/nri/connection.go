@@ -27,9 +27,6 @@ const (
 	PluginName   = "networkdriver"
 	DefaultIndex = "10"
 
-	minBackoff = 100 * time.Millisecond
-	// maxBackoff is short, because no pod gets its devices until the runtime is reconnected.
-	maxBackoff = 500 * time.Millisecond
 	// registrationLimit is how long the runtime may take from the connection to the first request.
 	registrationLimit = 10 * time.Second
 )
@@ -111,8 +108,9 @@ func (p *Plugin) set(status Status) {
 // Run connects to the runtime and reconnects whenever the connection is lost, until the context ends. It then waits for
 // running hooks.
 func (p *Plugin) Run(ctx context.Context) error {
-	delays := backoff.New(minBackoff, maxBackoff)
+	delays := newReconnectDelays()
 	for ctx.Err() == nil {
+		began := time.Now()
 		err := p.serve(ctx)
 		if ctx.Err() != nil {
 			break
@@ -120,11 +118,8 @@ func (p *Plugin) Run(ctx context.Context) error {
 		if errors.Is(err, errRelist) {
 			continue
 		}
-		if status, _ := p.Status(); status.Connected {
-			delays.Reset()
-		}
 		p.set(Status{Reason: p.explain(err)})
-		pause.For(ctx, delays.Next())
+		pause.For(ctx, delays.after(err, time.Since(began)))
 	}
 	p.hooks.Wait()
 	p.set(Status{Reason: "the driver is stopping"})
@@ -262,7 +257,7 @@ func (s *session) unblock(ctx context.Context, conn *watchedConn, returned <-cha
 	}
 	conn.Close()
 	// If the registration request is still pending, closing the connection makes it fail.
-	limit.Reset(minBackoff)
+	limit.Reset(minDelay)
 	select {
 	case <-returned:
 		return
