@@ -168,7 +168,15 @@ func (c *cluster) runRound(by contender, pods []*sandbox, taken []netip.Addr, r 
 	by.terminate(pods)
 	releases, _ := c.atOnce(by, pods, r, by.release)
 	by.awaitReleased(len(taken))
-	each(c.tb, pods, 1, (*sandbox).checkEmpty)
+	// A failed release has been counted, and must not leave its interface to the next round.
+	left := 0
+	for _, s := range pods {
+		if link, err := s.links.LinkByName(podIfName); err == nil {
+			left++
+			require.NoError(c.tb, s.links.LinkDel(link))
+		}
+	}
+	require.LessOrEqual(c.tb, left, len(pods)-len(releases), "%s has left interfaces in pods", by.name())
 
 	r.starts, r.releases, r.all = append(r.starts, starts...), append(r.releases, releases...), append(r.all, all)
 	r.cpu += by.cpuSeconds() - cpu

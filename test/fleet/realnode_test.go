@@ -132,11 +132,3 @@ func (s *sandbox) awaitAddress() (netip.Addr, error) {
 	}
 	return netip.Addr{}, errors.New("the pod has no address on " + podIfName)
 }
-
-// checkEmpty returns an error if the pod's interface is still in the namespace.
-func (s *sandbox) checkEmpty() error {
-	if _, err := s.links.LinkByName(podIfName); err == nil {
-		return errors.New("the pod still has " + podIfName)
-	}
-	return nil
-}

@@ -54,7 +54,7 @@ func TestAllocationCostDependsOnlyOnFill(t *testing.T) {
 			}
 			verbs := objects.takeVerbs()
 			require.InDelta(t, 10*claims, verbs["get"], claims, "one in ten candidates is free")
-			require.LessOrEqual(t, verbs["create"], 2*claims)
+			require.Equal(t, claims, verbs["create"], "a crowded subnet is read first")
 			require.LessOrEqual(t, verbs["list"], claims/200)
 		})
 	}
@@ -76,7 +76,7 @@ func TestFullSubnetIsNotProbedAgain(t *testing.T) {
 		}
 		first := attempt()
 		require.Greater(t, first["get"], 20)
-		require.Equal(t, map[string]int{"create": 1, "get": 1, "list": 1}, attempt())
+		require.Equal(t, map[string]int{"get": 1, "list": 1}, attempt())
 		time.Sleep(fullMemory)
 		require.Equal(t, first, attempt())
 	})

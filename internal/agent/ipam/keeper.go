@@ -77,7 +77,7 @@ type Keeper struct {
 	// either, the journal may still list the address, so Run checks again until the object is gone.
 	pendingRelease map[claimDevice]bool
 
-	full fullSubnets
+	full, crowded fullSubnets
 
 	// wake tells Run to reconcile soon.
 	wake watchable.Signal

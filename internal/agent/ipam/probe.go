@@ -21,6 +21,8 @@ const (
 	// maxProbes is how many candidates are read by name before blocks are listed. In a subnet that is 90% full, all
 	// candidates are taken in one out of 850 allocations.
 	maxProbes = 64
+	// crowdedAfter is how many taken candidates in a row show that most of a subnet is in use.
+	crowdedAfter = 3
 	// fullMemory is how long a subnet that had no free address is searched only by listing blocks. Otherwise, each pod
 	// that waits for an address would repeat all probes every few seconds.
 	fullMemory = time.Minute
@@ -35,11 +37,15 @@ func (a *allocation) probe(ctx context.Context, subnet types.Subnet, seed string
 	}
 	for addr := range draws(subnet.Addresses, seed) {
 		if !taken[addr] {
-			// The first choice is created without a prior read, so that a free address costs one request.
-			if ok, err := a.tryCandidate(ctx, subnet, addr, len(taken) > 0); ok || err != nil {
+			// The first choice is created without a prior read, so that a free address costs one request. In a crowded
+			// subnet that create would usually fail, after a journal write and at several times the cost of a read.
+			readFirst := len(taken) > 0 || a.crowded.has(a.row.Config.Network, subnet.Prefix)
+			if ok, err := a.tryCandidate(ctx, subnet, addr, readFirst); ok || err != nil {
 				return ok, err
 			}
-			taken[addr] = true
+			if taken[addr] = true; len(taken) == crowdedAfter {
+				a.crowded.add(a.row.Config.Network, subnet.Prefix)
+			}
 		}
 		if left--; left == 0 {
 			break
@@ -80,7 +86,7 @@ func (a *allocation) read(ctx context.Context, addr netip.Addr) (*v2alpha1.Ciliu
 	return present, nil
 }
 
-// fullSubnets remembers the subnets that recently had no free address. The zero value is empty.
+// fullSubnets remembers the subnets that recently had few or no free addresses. The zero value is empty.
 type fullSubnets struct {
 	mu    sync.Mutex // guards until
 	until map[networkSubnet]time.Time
