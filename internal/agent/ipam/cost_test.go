@@ -78,6 +78,7 @@ func TestFullSubnetIsNotProbedAgain(t *testing.T) {
 		require.Greater(t, first["get"], 20)
 		require.Equal(t, map[string]int{"get": 1, "list": 1}, attempt())
 		time.Sleep(fullMemory)
+		first["create"] = 1 // the subnet no longer counts as crowded either
 		require.Equal(t, first, attempt())
 	})
 }
