@@ -89,6 +89,12 @@ func dialIn(log *slog.Logger, name string, ns netns.NsHandle) (*Conn, error) {
 	return &Conn{log: log.With("netns", name), netns: name, socket: &nl.SocketHandle{Socket: socket}, ns: ns}, nil
 }
 
+// CheckStrictly makes the kernel apply the filters of a [Dump], such as another namespace's ID, instead of ignoring
+// them. The kernel may then refuse the requests of the other methods.
+func (c *Conn) CheckStrictly() error {
+	return unix.SetsockoptInt(c.socket.Socket.GetFd(), unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1)
+}
+
 // Close closes the socket.
 func (c *Conn) Close() {
 	c.once.Do(func() { c.handleErr = net.ErrClosed })

@@ -6,11 +6,11 @@ package podnet
 import (
 	"errors"
 	"hash/fnv"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/vishvananda/netlink/nl"
-	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/netnamespace"
@@ -60,12 +60,13 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 		return findings
 	}
 	defer host.Close()
-	digests, err := dialAddressDigests(host.NS)
+	strict, err := rtlink.Dial(m.log, host.NS)
 	if err != nil {
 		return findings
 	}
-	defer digests.socket.Close()
-	ofHost, hostErr := digests.of(ownNamespace)
+	defer strict.Close()
+	strictErr := strict.CheckStrictly()
+	ofHost, hostErr := digestOfAddresses(strict, ownNamespace)
 	period := time.Now().Truncate(recheckInterval)
 	for i, p := range devices {
 		a, id := p.Attachment, p.Device.Link()
@@ -76,9 +77,9 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 		if findings[i].InPod = found; !isSubinterface(id.Kind) {
 			continue
 		}
-		ofPod, podErr := digests.of(namespace)
+		ofPod, podErr := digestOfAddresses(strict, namespace)
 		link, state := linkInPod{a.NetNS, a.DeviceIndex()}, addressState{ofHost, ofPod, period}
-		known := found && errors.Join(hostErr, podErr) == nil
+		known := found && errors.Join(strictErr, hostErr, podErr) == nil
 		if !known || before[link] != state {
 			findings[i].Drift, err = m.nodeRouteDrift(a.NetNS)
 			known = known && err == nil && findings[i].Drift == nil
@@ -110,41 +111,24 @@ func findFromHost(host *nic.Place, a *types.Attachment, id nic.Identity) (namesp
 // ownNamespace stands for the namespace of the socket, in place of an ID.
 const ownNamespace = -1
 
-// addressDigests reads the addresses of any namespace through one socket on the host. The kernel honours the attribute
-// that selects a namespace only with strict checking, which the requests of [rtlink.Conn] do not pass.
-type addressDigests struct{ socket *nl.SocketHandle }
-
-func dialAddressDigests(host *netnamespace.Namespace) (addressDigests, error) {
-	socket, err := nl.GetNetlinkSocketAt(netns.NsHandle(host.FD), netns.None(), unix.NETLINK_ROUTE)
-	if err != nil {
-		return addressDigests{}, err
-	}
-	if err := unix.SetsockoptInt(socket.GetFd(), unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1); err != nil {
-		socket.Close()
-		return addressDigests{}, err
-	}
-	return addressDigests{&nl.SocketHandle{Socket: socket}}, nil
-}
-
-// of returns a digest of the addresses in a namespace. It omits their lifetimes, which change every second.
-func (d addressDigests) of(namespace int) (uint64, error) {
-	request := nl.NewNetlinkRequest(unix.RTM_GETADDR, unix.NLM_F_DUMP)
-	request.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: d.socket}
-	request.AddData(nl.NewIfAddrmsg(unix.AF_UNSPEC))
+// digestOfAddresses reads the addresses of a namespace through a strict socket on the host. It omits their lifetimes,
+// which change every second.
+func digestOfAddresses(strict *rtlink.Conn, namespace int) (uint64, error) {
+	request := []nl.NetlinkRequestData{nl.NewIfAddrmsg(unix.AF_UNSPEC)}
 	if namespace != ownNamespace {
-		request.AddData(nl.NewRtAttr(unix.IFA_TARGET_NETNSID, nl.Uint32Attr(uint32(namespace))))
+		request = append(request, nl.NewRtAttr(unix.IFA_TARGET_NETNSID, nl.Uint32Attr(uint32(namespace))))
 	}
-	messages, err := request.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWADDR)
-	digest := fnv.New64a()
-	for _, message := range messages {
-		digest.Write(message[:unix.SizeofIfAddrmsg])
-		attributes, parseErr := rtlink.Attributes(message[unix.SizeofIfAddrmsg:])
-		err = errors.Join(err, parseErr)
+	state, err := rtlink.Dump(strict, unix.RTM_GETADDR, unix.RTM_NEWADDR, func(message []byte) ([]byte, error) {
+		fields := slices.Clone(message[:unix.SizeofIfAddrmsg])
+		attributes, err := rtlink.Attributes(message[unix.SizeofIfAddrmsg:])
 		for _, a := range attributes {
 			if a.Attr.Type != unix.IFA_CACHEINFO {
-				digest.Write(a.Value)
+				fields = append(fields, a.Value...)
 			}
 		}
-	}
+		return fields, err
+	}, request...)
+	digest := fnv.New64a()
+	digest.Write(state)
 	return digest.Sum64(), err
 }
