@@ -7,11 +7,12 @@ import (
 	"errors"
 	"hash/fnv"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -34,9 +35,8 @@ type Finding struct {
 // Survey examines the links in pods for the periodic scan. Entering a pod's network namespace costs several times more
 // than reading it from the host, so a survey enters only the pods whose addresses, or whose node's, have changed.
 type Survey struct {
-	mu sync.Mutex // guards passed
 	// passed holds the addresses with which each link's routes to the node were right in the last round.
-	passed map[linkInPod]addressState
+	passed atomic.Pointer[map[linkInPod]addressState]
 }
 
 type linkInPod struct {
@@ -51,10 +51,9 @@ type addressState struct {
 
 // Examine returns a finding for each device. A device that it cannot read gets the zero Finding.
 func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	findings, before := make([]Finding, len(devices)), s.passed
-	s.passed = map[linkInPod]addressState{}
+	findings, before := make([]Finding, len(devices)), ptr.Deref(s.passed.Load(), nil)
+	passed := map[linkInPod]addressState{}
+	defer s.passed.Store(&passed)
 	host, err := m.openHost()
 	if err != nil {
 		return findings
@@ -85,7 +84,7 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 			known = known && err == nil && findings[i].Drift == nil
 		}
 		if known {
-			s.passed[link] = state
+			passed[link] = state
 		}
 	}
 	return findings

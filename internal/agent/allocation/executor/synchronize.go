@@ -68,10 +68,10 @@ func (e *Executor) SynchronizeFor(ctx context.Context, sandboxes []Sandbox, stop
 // the next timeout, and each connection holds up all pods of the node.
 func (e *Executor) omitUnchanged(ctx context.Context, pods map[kubetypes.UID][]Sandbox) {
 	host, ok := e.deps.Devices.(*Host)
-	if !ok {
-		return
-	}
 	rows, _ := e.Rows()
+	if !ok || !slices.ContainsFunc(rows, func(row *tables.DRAAllocation) bool { return row.Attachment != nil }) {
+		return // after the agent's start, no row has a sandbox
+	}
 	changed := map[kubetypes.UID]bool{}
 	for i, found := range host.examine(ctx, rows) {
 		row, sandboxes := rows[i], pods[rows[i].PodUID]
