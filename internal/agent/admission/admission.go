@@ -79,6 +79,7 @@ type Node interface {
 type Checker struct {
 	Params
 	reserved reservations
+	macs     macReservations
 }
 
 // New returns a Checker.

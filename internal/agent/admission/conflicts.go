@@ -42,8 +42,8 @@ func ifNames(config types.DeviceConfig, device types.Device) (names []string) {
 	return names
 }
 
-// reserve looks the devices up in the inventory and keeps concurrent calls from taking the devices or their interface
-// names.
+// reserve looks the devices up in the inventory and keeps concurrent calls from taking the devices, their interface
+// names or their MAC addresses.
 func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) (release func(), err error) {
 	txn := c.DB.ReadTxn()
 	resources := map[string]string{}
@@ -64,9 +64,6 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 			w.device = w.row.PreparedDevice // the prepared device has the link's original state
 		}
 		w.config.Userspace = needsUserspace(w.config, w.device)
-		for _, key := range macReservations(w) {
-			resources[key], clashes[key] = w.request, func(holder) error { return errMACInUse(w) }
-		}
 		key := deviceKey(w.name)
 		resources[key] = w.request
 		clashes[key] = func(by holder) error {
@@ -83,11 +80,16 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 			clashes[key] = func(by holder) error { return errNameTaken(w.request, name, by) }
 		}
 	}
-	release, taken, by := c.reserved.take(claim, resources)
-	if release == nil {
+	releaseDevices, taken, by := c.reserved.take(claim, resources)
+	if releaseDevices == nil {
 		return nil, clashes[taken](by)
 	}
-	return release, nil
+	releaseMACs, err := c.macs.take(claim, devices)
+	if err != nil {
+		releaseDevices()
+		return nil, err
+	}
+	return func() { releaseMACs(); releaseDevices() }, nil
 }
 
 // ReasonDeviceGone is the event reason for a claim whose allocated device is no longer published.

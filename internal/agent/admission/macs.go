@@ -6,6 +6,7 @@ package admission
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/cilium/statedb"
 
@@ -20,21 +21,47 @@ func errMACInUse(w *wanted) error {
 		w.request, w.config.MAC)
 }
 
-// macReservations returns the keys that keep concurrent calls from giving out the device's MAC address twice. The claims
-// of one pod can have the address in several VLANs of a parent, so they must not block each other.
-func macReservations(w *wanted) (keys []string) {
-	if w.config.MAC == "" {
-		return nil
-	}
-	info := device.InfoOf(w.entry.Dev)
-	for _, uplink := range info.Uplinks() {
-		key := "mac/" + uplink + "/" + w.config.MAC
-		keys = append(keys, fmt.Sprint(key, "/", accessVLAN(w.config)))
-		if !info.IsShared() || isTrunk(w.config) {
-			keys = append(keys, key)
+// macReservations keeps concurrent Prepare calls from giving out a MAC address twice, before the allocation table shows
+// it. A key in [reservations] would not do, because whether two devices clash depends on both.
+type macReservations struct {
+	mu   sync.Mutex // guards held
+	held map[tables.ClaimRef][]*wanted
+}
+
+// take reserves the MAC addresses of all devices, or none.
+func (r *macReservations) take(claim tables.ClaimRef, devices []*wanted) (release func(), err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var own []*wanted
+	for _, w := range devices {
+		if !w.setsMAC() {
+			continue
 		}
+		for by, others := range r.held {
+			if by != claim && slices.ContainsFunc(others, w.macClashes) {
+				return nil, errMACInUse(w)
+			}
+		}
+		own = append(own, new(*w)) // the caller still changes w while other calls read the reservation
 	}
-	return keys
+	if r.held == nil {
+		r.held = map[tables.ClaimRef][]*wanted{}
+	}
+	r.held[claim] = own
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.held, claim)
+	}, nil
+}
+
+// setsMAC reports whether the device is about to get a MAC address from its claim.
+func (w *wanted) setsMAC() bool { return w.entry != nil && w.config.MAC != "" }
+
+// macClashes reports whether the two devices ask for a MAC address that only one of them can have.
+func (w *wanted) macClashes(other *wanted) bool {
+	return other.config.MAC == w.config.MAC && !w.mayRepeatMAC(other.entry, other.config) &&
+		overlap(device.InfoOf(other.entry.Dev).Uplinks(), device.InfoOf(w.entry.Dev).Uplinks())
 }
 
 // InDifferentVLANs reports whether two interfaces on one parent have no VLAN in common.
@@ -57,15 +84,10 @@ func (w *wanted) mayRepeatMAC(entry *tables.DRADevice, config types.DeviceConfig
 func (c *Checker) checkMACs(txn statedb.ReadTxn, claim tables.ClaimRef, devices []*wanted) error {
 	var earlier []*wanted
 	for _, w := range devices {
-		if w.entry == nil || w.config.MAC == "" {
+		if !w.setsMAC() {
 			continue
 		}
-		uplinks := device.InfoOf(w.entry.Dev).Uplinks()
-		clashes := func(other *wanted) bool {
-			return other.config.MAC == w.config.MAC && overlap(device.InfoOf(other.entry.Dev).Uplinks(), uplinks) &&
-				!w.mayRepeatMAC(other.entry, other.config)
-		}
-		if slices.ContainsFunc(earlier, clashes) || c.isMACInUse(txn, claim, w) {
+		if slices.ContainsFunc(earlier, w.macClashes) || c.isMACInUse(txn, claim, w) {
 			return errMACInUse(w)
 		}
 		earlier = append(earlier, w)

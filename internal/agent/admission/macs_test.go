@@ -9,6 +9,8 @@ import (
 
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -66,9 +68,27 @@ func TestMACInSeveralVLANs(t *testing.T) {
 			}
 			require.Equal(t, c.isAllowed, allows(c.first, c.second), "in one claim")
 
-			txn := db.WriteTxn(inventory, allocations)
-			_, _, err = inventory.Insert(txn, c.first.entry)
+			txn := db.WriteTxn(inventory)
+			for _, w := range []*wanted{c.first, c.second} {
+				w.published = w.entry.Name
+				_, _, err = inventory.Insert(txn, w.entry)
+				require.NoError(t, err)
+			}
+			txn.Commit()
+			reserve := func(uid kubetypes.UID, w *wanted) (func(), error) {
+				pod := resourceapi.ResourceClaimConsumerReference{UID: uid}
+				return checker.reserve(tables.ClaimRef{UID: uid}, pod, []*wanted{w})
+			}
+			release, err := reserve("other", c.first)
 			require.NoError(t, err)
+			if _, err = reserve("concurrent", c.second); !c.isAllowed {
+				require.ErrorContains(t, err, "is in use on the same PF or parent NIC")
+				release()
+				_, err = reserve("later", c.second)
+			}
+			require.NoError(t, err)
+
+			txn = db.WriteTxn(allocations)
 			_, _, err = allocations.Insert(txn, &tables.DRAAllocation{
 				DeviceName: c.first.name, Pool: "pool", ClaimUID: "other", PreparedDevice: c.first.device,
 				Config: c.first.config,
@@ -78,10 +98,4 @@ func TestMACInSeveralVLANs(t *testing.T) {
 			require.Equal(t, c.isAllowed, allows(c.second), "in two claims")
 		})
 	}
-
-	block := func(a, b *wanted) bool { return overlap(macReservations(a), macReservations(b)) }
-	require.False(t, block(wantShare(t, 1, "a", in(10)), wantShare(t, 2, "a", in(20))))
-	require.True(t, block(wantShare(t, 1, "a", in(10)), wantShare(t, 2, "a", in(10))))
-	require.True(t, block(wantShare(t, 1, "a", in(10)), wantVF(t, 2, "pf0", in(10))))
-	require.True(t, block(wantVF(t, 1, "pf0", in(10)), wantVF(t, 2, "pf0", in(20))))
 }
