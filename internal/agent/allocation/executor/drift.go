@@ -138,10 +138,17 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 	return suspects
 }
 
+// examiner is an optional extension of [Devices], which is released and so cannot get another method.
+type examiner interface {
+	examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding
+}
+
+var _ examiner = (*Host)(nil)
+
 // examine returns the drift of each device, and whatever else [Devices] can tell at no extra cost.
 func (e *Executor) examine(ctx context.Context, rows []*tables.DRAAllocation) (findings []podnet.Finding) {
-	if host, ok := e.deps.Devices.(*Host); ok {
-		return host.examine(ctx, rows)
+	if devices, ok := e.deps.Devices.(examiner); ok {
+		return devices.examine(ctx, rows)
 	}
 	for _, drift := range e.deps.Devices.Check(ctx, rows) {
 		findings = append(findings, podnet.Finding{Drift: drift})
