@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package v2alpha1
+
+import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+// ConditionNetworkConflicting is True on a network that has addresses of an older network on the same L2 segment, that
+// is, in the same VLAN and with a pool or a PF in common. Claims cannot join a conflicting network.
+const ConditionNetworkConflicting = "Conflicting"
+
+// ConditionNetworkUntagged is True on a network without a VLAN. Its VFs send frames unchanged, so a pod can tag its own
+// frames and reach every VLAN that the PF's port carries.
+const ConditionNetworkUntagged = "Untagged"
+
+// CiliumNetworkDriverNetworkStatus reports the conditions and the address usage of a network.
+type CiliumNetworkDriverNetworkStatus struct {
+	// observedGeneration is the generation that this status describes.
+	//
+	// +optional
+	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
+
+	// disjointGeneration equals the generation while no other network affects this one. Agents then read no others.
+	//
+	// +optional
+	DisjointGeneration int64 `json:"disjointGeneration,omitempty"`
+
+	// conditions are Ready, Conflicting, Untagged and, with perNode subnets, PrefixesAssigned.
+	//
+	// +optional
+	// +listType=map
+	// +listMapKey=type
+	// +kubebuilder:validation:MaxItems=16
+	Conditions []metav1.Condition `json:"conditions,omitempty"`
+
+	// usedAddresses is the number of addresses in use.
+	//
+	// +optional
+	UsedAddresses int64 `json:"usedAddresses,omitempty"`
+
+	// reservedAddresses is the number of released addresses that addressReuse reserves for pods.
+	//
+	// +optional
+	ReservedAddresses int64 `json:"reservedAddresses,omitempty"`
+
+	// free summarizes the free addresses for display, such as "250 IPv4, 2^64 IPv6".
+	//
+	// +optional
+	// +kubebuilder:validation:MaxLength=64
+	Free string `json:"free,omitempty"`
+
+	// freeAddresses is the number of free addresses, capped at 2^63-1.
+	//
+	// +optional
+	FreeAddresses int64 `json:"freeAddresses,omitempty"`
+
+	// claims is the number of claims that have an address.
+	//
+	// +optional
+	Claims int32 `json:"claims,omitempty"`
+
+	// subnets counts the addresses of each subnet.
+	//
+	// +optional
+	// +listType=map
+	// +listMapKey=cidr
+	// +kubebuilder:validation:MaxItems=256
+	Subnets []NetworkSubnetStatus `json:"subnets,omitempty"`
+}
+
+// NetworkSubnetStatus counts the addresses of a subnet.
+type NetworkSubnetStatus struct {
+	// cidr is the subnet.
+	//
+	// +required
+	// +kubebuilder:validation:MaxLength=43
+	CIDR string `json:"cidr"`
+
+	// used is the number of addresses in use.
+	//
+	// +required
+	Used int64 `json:"used"`
+
+	// reserved is the number of addresses reserved for pods.
+	//
+	// +optional
+	Reserved int64 `json:"reserved,omitempty"`
+
+	// free is the number of free addresses outside staticRanges, capped at 2^63-1.
+	//
+	// +required
+	Free int64 `json:"free"`
+}
