@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
@@ -20,6 +22,10 @@ import (
 
 func TestCiliumVLANFilter(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
+	synctest.Test(t, func(t *testing.T) { testCiliumVLANFilter(t, h) })
+}
+
+func testCiliumVLANFilter(t *testing.T, h *host) {
 	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
 		Type: ebpf.SchedCLS, License: "GPL", Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, 0), asm.Return()},
 	})
@@ -28,10 +34,11 @@ func TestCiliumVLANFilter(t *testing.T) {
 	}
 	defer program.Close()
 	share := device.Row(&link{kernel: h.k, placement: &placement{Parent: "nic0"}})
+	examine := CiliumVLANFilter()
 	faults := func(vlan int32) []types.Fault {
 		var config types.DeviceConfig
 		require.NoError(t, json.Unmarshal(fmt.Appendf(nil, `{"vlan": %d}`, vlan), &config))
-		found, err := CiliumVLANFilter()(types.Prepared{Device: share, Config: config})
+		found, err := examine(types.Prepared{Device: share, Config: config})
 		require.NoError(t, err)
 		return found
 	}
@@ -48,6 +55,9 @@ func TestCiliumVLANFilter(t *testing.T) {
 		Fd:          program.FD(), Name: "cil_from_netdev-nic0", DirectAction: true,
 	}))
 	require.Empty(t, faults(0))
+	require.Empty(t, faults(7), "a VLAN that has passed is not examined again in the same round")
+	require.Len(t, faults(8), 1)
+	<-time.After(2 * roundLength)
 	require.Len(t, faults(7), 1)
 	require.Contains(t, faults(7)[0].Message, "drops the frames of VLAN 7 by default: set Cilium's Helm value bpf.vlanBypass={0}")
 }
