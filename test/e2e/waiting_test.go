@@ -82,6 +82,45 @@ func TestLongWaitingPods(t *testing.T) {
 		waiting.Seconds()/running, restarting.Seconds()/running, slowest, e.readStatistics())
 }
 
+// TestLongWaitingNIC covers the pod that still waits for its DHCP server in the gate hook: one with a physical NIC. Run it
+// on containerd 2.1.9 too, where the statistics arrive in time only because the hook's wait is short there.
+func TestLongWaitingNIC(t *testing.T) {
+	e := startWithPlainPFs(t)
+	e.onNode(e.node, "ip link set up dev "+lab.Uplink)
+	e.checkRestoredAtEnd()
+	spec := railSpec()
+	spec.Pools[0].Filter.IfNames = []string{lab.Uplink}
+	e.configure(e.node.Name(), spec)
+	e.waitDevices(e.node.Name(), "rails", 1)
+	e.class("nics", "rails")
+	e.network("lan", `{namespaceSelector: {}, dhcp: {}}`)
+	e.networkTemplate("lan", "nics", "lan", `{"network": %q, "podIfName": "net1"}`)
+
+	e.customPod("unanswered", e.node.Name(), "lan", withRestarts)
+	e.eventually("a container in the gate hook", func() string {
+		if e.onNode(e.node, "grep -lsa -E '[-]-(early|brief)=' /proc/[0-9]*/cmdline || true") == "" {
+			return "no hook is running"
+		}
+		return ""
+	})
+	e.Logf("statistics beside the hook: %v", e.readStatistics())
+	pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "unanswered", metav1.GetOptions{})
+	require.NoError(e, err)
+	require.Nil(e, pod.Status.ContainerStatuses[0].State.Running, "the container runs without a lease")
+	e.deletePods("unanswered")
+	e.waitNoAllocations(e.node)
+
+	server, err := cluster.StartDHCPServer(t.TempDir(), "--no-ping")
+	require.NoError(e, err)
+	e.stopAtEnd(server)
+	e.customPod("answered", e.node.Name(), "lan", withRestarts)
+	e.waitRunning("answered")
+	e.mustInPod("answered", "ping -c 1 -W 5 "+lab.DHCPServerAddress)
+	require.NotContains(e, fmt.Sprint(e.events("answered")), "Failed")
+	e.deletePods("answered")
+	e.waitNoAllocations(e.node)
+}
+
 // disconnected is in containerd's log whenever it has dropped an NRI plugin.
 const disconnected = "connection to plugin"
 

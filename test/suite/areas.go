@@ -197,7 +197,7 @@ var areas = []area{
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},
 	{name: "long-pod-interface", tier: long, likeMain: true, tests: []string{"TestLongPodInterface"}},
-	{name: "long-waiting", tier: long, likeMain: true, tests: []string{"TestLongWaitingPods"}},
+	{name: "long-waiting", tier: long, likeMain: true, tests: []string{"TestLongWaitingPods", "TestLongWaitingNIC"}},
 	{
 		name: "policy", tier: long, tests: []string{"TestLongPolicy", "TestLongPolicyOnNode", "TestLongPolicyCases"},
 		paths: []string{agent + "policy/", "internal/netpolicy/", "internal/kernel/firewall/", "operator/internal/policies/"},
