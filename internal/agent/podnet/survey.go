@@ -5,8 +5,9 @@ package podnet
 
 import (
 	"errors"
+	"fmt"
 	"hash/fnv"
-	"slices"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -110,19 +111,21 @@ func findFromHost(host *nic.Place, a *types.Attachment, id nic.Identity) (namesp
 // ownNamespace stands for the namespace of the socket, in place of an ID.
 const ownNamespace = -1
 
-// digestOfAddresses reads the addresses of a namespace through a strict socket on the host. It omits their lifetimes,
-// which change every second.
+// digestOfAddresses reads the addresses of a namespace through a strict socket on the host. It omits lifetimes, flags
+// and link-local addresses, which the kernel changes by itself and on which the routes to the node do not depend.
 func digestOfAddresses(strict *rtlink.Conn, namespace int) (uint64, error) {
 	request := []nl.NetlinkRequestData{nl.NewIfAddrmsg(unix.AF_UNSPEC)}
 	if namespace != ownNamespace {
 		request = append(request, nl.NewRtAttr(unix.IFA_TARGET_NETNSID, nl.Uint32Attr(uint32(namespace))))
 	}
 	state, err := rtlink.Dump(strict, unix.RTM_GETADDR, unix.RTM_NEWADDR, func(message []byte) ([]byte, error) {
-		fields := slices.Clone(message[:unix.SizeofIfAddrmsg])
+		var fields []byte
+		header := nl.DeserializeIfAddrmsg(message)
 		attributes, err := rtlink.Attributes(message[unix.SizeofIfAddrmsg:])
 		for _, a := range attributes {
-			if a.Attr.Type != unix.IFA_CACHEINFO {
-				fields = append(fields, a.Value...)
+			addr, _ := netip.AddrFromSlice(a.Value)
+			if (a.Attr.Type == unix.IFA_ADDRESS || a.Attr.Type == unix.IFA_LOCAL) && addr.IsGlobalUnicast() {
+				fields = fmt.Appendln(fields, header.Index, addr, header.Prefixlen)
 			}
 		}
 		return fields, err

@@ -32,6 +32,24 @@ func TestSurveyEntersOnlyChangedPods(t *testing.T) {
 	})
 }
 
+// The kernel adds a link-local address for every new pod of the node, and changes the flags of addresses by itself.
+func TestSurveyIgnoresLinkLocalAddressesAndFlags(t *testing.T) {
+	f := setupLAN(t)
+	f.attach("macvlan", withAddresses(false))
+	synctest.Test(t, func(t *testing.T) {
+		require.Equal(t, Finding{InPod: true}, f.examine())
+		f.pod.ip(fmt.Sprint("rule del priority ", nodePriority))
+		for _, command := range []string{
+			"address add fe80::77/64 dev lxc", "address change 2001:db8::2/64 dev nic preferred_lft 0",
+		} {
+			f.host.ip(command)
+			require.Equal(t, Finding{InPod: true}, f.examine(), command)
+		}
+		time.Sleep(recheckInterval)
+		f.repair()
+	})
+}
+
 func TestSurveyMissesALinkThatLeft(t *testing.T) {
 	for _, command := range []string{"link delete net1", "link set net1 alias other"} {
 		f := setupLAN(t)
