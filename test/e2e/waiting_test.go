@@ -96,6 +96,9 @@ func TestLongWaitingNIC(t *testing.T) {
 	e.network("lan", `{namespaceSelector: {}, dhcp: {}}`)
 	e.networkTemplate("lan", "nics", "lan", `{"network": %q, "podIfName": "net1"}`)
 
+	// The statistics list only running containers.
+	e.pod("bystander", e.node.Name())
+	e.waitRunning("bystander")
 	e.customPod("unanswered", e.node.Name(), "lan", withRestarts)
 	e.eventually("a container in the gate hook", func() string {
 		if e.onNode(e.node, "grep -lsa -E '[-]-(early|brief)=' /proc/[0-9]*/cmdline || true") == "" {
@@ -107,7 +110,7 @@ func TestLongWaitingNIC(t *testing.T) {
 	pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "unanswered", metav1.GetOptions{})
 	require.NoError(e, err)
 	require.Nil(e, pod.Status.ContainerStatuses[0].State.Running, "the container runs without a lease")
-	e.deletePods("unanswered")
+	e.deletePods("unanswered", "bystander")
 	e.waitNoAllocations(e.node)
 
 	server, err := cluster.StartDHCPServer(t.TempDir(), "--no-ping")
