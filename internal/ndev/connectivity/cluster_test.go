@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -156,4 +157,25 @@ func TestPodThatDoesNotStart(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCleanUpWaitsForPodThatOutlastsItsClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
+			Namespace: "ns", Name: "run-0", Labels: map[string]string{runLabel: "run"},
+		}}
+		client := fake.NewSimpleClientset(pod)
+		client.PrependReactor("delete", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			time.AfterFunc(3*pollInterval, func() {
+				assert.NoError(t, client.Tracker().Delete(action.GetResource(), pod.Namespace, pod.Name))
+			})
+			return true, nil, nil
+		})
+		s := &pods{cluster: &cluster{kube: client, Options: Options{Namespace: "ns", Progress: io.Discard}}, run: "run"}
+		require.NoError(t, s.cleanUp(t.Context(), []*port{{pod: pod.Name}}))
+
+		left, err := client.CoreV1().Pods("ns").List(t.Context(), metav1.ListOptions{})
+		require.NoError(t, err)
+		require.Empty(t, left.Items)
+	})
 }

@@ -204,16 +204,16 @@ func (p *port) giveUp(e *corev1.Event) {
 	}
 }
 
-// cleanUp deletes the pods and claims, and waits until their devices are free.
+// cleanUp deletes the pods and claims, and waits until they are gone.
 func (s *pods) cleanUp(ctx context.Context, ports []*port) error {
 	fmt.Fprintln(s.Progress, "Deleting the probe pods")
 	ctx, cancel := context.WithTimeout(ctx, cleanUpTimeout)
 	defer cancel()
-	claims := s.kube.ResourceV1().ResourceClaims(s.Namespace)
+	pods, claims := s.kube.CoreV1().Pods(s.Namespace), s.kube.ResourceV1().ResourceClaims(s.Namespace)
 	failures := make(chan error, len(ports))
 	err := forEach(ctx, ports, func(p *port) error {
 		if err := cmp.Or(
-			ignoreNotFound(s.kube.CoreV1().Pods(s.Namespace).Delete(ctx, p.pod, metav1.DeleteOptions{})),
+			ignoreNotFound(pods.Delete(ctx, p.pod, metav1.DeleteOptions{})),
 			ignoreNotFound(claims.Delete(ctx, p.pod, metav1.DeleteOptions{})),
 		); err != nil {
 			failures <- err
@@ -225,8 +225,11 @@ func (s *pods) cleanUp(ctx context.Context, ports []*port) error {
 		return err
 	}
 	return wait.PollUntilContextCancel(ctx, pollInterval, true, func(ctx context.Context) (bool, error) {
-		// A claim's finalizer stays until its pod is gone.
 		if left, err := claims.List(ctx, s.own()); err != nil || len(left.Items) > 0 {
+			return false, err
+		}
+		// A claim loses its finalizer when its pod has ended, which is before kubelet removes that pod.
+		if left, err := pods.List(ctx, s.own()); err != nil || len(left.Items) > 0 {
 			return false, err
 		}
 		return s.deleteRetainedAddresses(ctx)
