@@ -21,6 +21,8 @@ SMALL := -gcflags=all=-l $(patsubst %,-gcflags=%=,$(INLINED))
 programs = $(GOBUILD) $(1) $(SMALL) ./cmd/cilium-agent && $(GOBUILD) $(1) $(filter-out %/cilium-agent,$(wildcard ./cmd/*))
 # make lint runs go vet once for all packages.
 GOTEST := $(GO) test -vet=off
+# LAZY_GC saves CPU time in tests that run API servers or Helm. The compiler keeps its default, to limit its memory.
+LAZY_GC := -exec 'env GOGC=400'
 LAB := bin/lab
 SUITE := bin/suite
 HELM := bin/helm
@@ -219,7 +221,7 @@ test-released-simulation: ## Run the unchanged simulation of release 0.2.0 again
 .PHONY: test-unit
 test-unit: ## Run the unit, cell, manual and tool tests, and as root the privileged tests.
 	NETWORKDRIVER_REQUIRE=$(IF_ROOT) $(GOTEST) -p 4 $(UNIT) ./test/docs
-	cd tools && NETWORKDRIVER_REQUIRE=$(IF_ROOT) $(GOTEST) -count=1 -p 4 \
+	cd tools && NETWORKDRIVER_REQUIRE=$(IF_ROOT) $(GOTEST) $(LAZY_GC) -count=1 -p 4 \
 		$$($(GO) list ./... | grep -vxF "$$($(GO) list $(COMPAT_TOOLS))")
 
 # Without inlining, the compilation for the race detector takes a quarter less time.
@@ -254,11 +256,18 @@ test-simulation-short: ## Run 20,000 steps of the simulation, and check that it 
 test-simulation: ## Run the agent on a simulated node with injected failures: STEPS (1000000) steps, or one SEED with its trace.
 	NETWORKDRIVER_SIMULATION_STEPS=$(STEPS) NETWORKDRIVER_SIMULATION_SEED=$(SEED) $(GOTEST) -count=1 -v -timeout 60m -run '^TestSimulation$$' ./test/simulation
 
+# These tests often wait for a lease or a retry, so the two modules run side by side, with four packages in all.
 .PHONY: test-integration
 test-integration: $(LAB) ## Run the tests against a real kube-apiserver and etcd.
 	$(LAB) build --control-plane
-	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -count=1 -p 2 -run '^TestAPI' $(API)
-	cd tools && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../$(LAB) bin-dir) $(GOTEST) -count=1 -run '^TestAPI' ./chart
+	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(MAKE) --no-print-directory -j2 api-main api-tools
+
+# These are the parts of test-integration, and they need its environment.
+.PHONY: api-main api-tools
+api-main:
+	$(GOTEST) $(LAZY_GC) -count=1 -p 3 -run '^TestAPI' $(API)
+api-tools:
+	cd tools && $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./chart
 
 .PHONY: test-model
 test-model: $(LAB) ## Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.
