@@ -40,6 +40,7 @@ var nodePackages = []string{
 	"bash", "ca-certificates", "coreutils", "dash", "ethtool", "findutils", "grep", "gzip", "hostname",
 	"iproute2", "iptables", "iputils-arping", "iputils-ping", "jq", "kmod", "less", "libc-bin", "mawk", "mount",
 	"pciutils", "procps", "runc", "sed", "tar", "tcpdump", "util-linux",
+	"pigz", // containerd prefers it to Go's gzip, which unpacks images slowly in emulation
 }
 
 // nodeModules are the kernel modules that a node loads at boot. Others that
