@@ -260,10 +260,11 @@ test-simulation: ## Run the agent on a simulated node with injected failures: ST
 .PHONY: test-integration
 test-integration: $(LAB) ## Run the tests against a real kube-apiserver and etcd.
 	$(LAB) build --control-plane
-	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(MAKE) --no-print-directory -j2 api-main api-tools
+	NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(MAKE) --no-print-directory -j2 api-main api-tools
 
-# These are the parts of test-integration, and they need its environment.
+# These are the parts of test-integration. They fail without NETWORKDRIVER_KUBE_BIN.
 .PHONY: api-main api-tools
+api-main api-tools: export NETWORKDRIVER_REQUIRE = api
 api-main:
 	$(GOTEST) $(LAZY_GC) -count=1 -p 3 -run '^TestAPI' $(API)
 api-tools:
