@@ -44,12 +44,13 @@ var (
 			"github.com/containernetworking/plugins/plugins/main/ptp",
 			"github.com/containernetworking/plugins/plugins/ipam/host-local",
 			"github.com/containernetworking/plugins/plugins/ipam/static",
+			"github.com/containernetworking/plugins/plugins/meta/portmap",
 			"github.com/containernetworking/plugins/plugins/meta/sbr",
 		},
 	}
 )
 
-const kubeletPackage = "k8s.io/kubernetes/cmd/kubelet"
+const kubeletPackage, kubeProxyPackage = "k8s.io/kubernetes/cmd/kubelet", "k8s.io/kubernetes/cmd/kube-proxy"
 
 // kube returns the Kubernetes programs of the wanted version.
 func (b *builder) kube() component {

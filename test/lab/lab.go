@@ -135,7 +135,10 @@ func (l *Lab) up(ctx context.Context, opts Options) error {
 	if err := os.MkdirAll(l.ShareDir(), 0o755); err != nil {
 		return err
 	}
-	var err error
+	err := l.shareKubeProxy(ctx, opts.BuildOptions)
+	if err != nil {
+		return err
+	}
 	if l.network, err = createNetwork(l.state); err != nil {
 		return err
 	}
@@ -247,8 +250,10 @@ func (l *Lab) fits(opts Options) error {
 		return err
 	}
 	describe := func(kubernetes, containerd, kernel, arch string, o NodeOptions) string {
-		return fmt.Sprintf("Kubernetes %s, containerd %s, kernel %s, %s, CDI %q, PFs %d, CPUs %d, virtio %t, default NRI timeout %t",
-			kubernetes, containerd, kernel, arch, o.CDI, o.PFs, o.CPUs, o.Virtio, o.DefaultNRITimeout)
+		return fmt.Sprintf("Kubernetes %s, containerd %s, kernel %s, %s, CDI %q, PFs %d, CPUs %d, virtio %t, default NRI timeout %t, "+
+			"kube-proxy %q, overlay %t",
+			kubernetes, containerd, kernel, arch, o.CDI, o.PFs, o.CPUs, o.Virtio, o.DefaultNRITimeout,
+			o.KubeProxy, o.PrimaryNetwork == Overlay)
 	}
 	want := describe(b.opts.Kubernetes, b.opts.Containerd, b.opts.Kernel, b.opts.Arch, nodeOptions)
 	if have := describe(l.arts.Kubernetes, l.arts.Node.Containerd, l.arts.Node.KernelChoice, l.Arch(), l.nodeOptions); have != want {

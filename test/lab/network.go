@@ -28,7 +28,7 @@ const (
 	hostLinkName      = "host0" // the namespace's end of the link to the host
 
 	// serviceAddress is the cluster IP of the kubernetes Service, by which pods reach the API server. The control plane
-	// has this address itself, so no kube-proxy is needed. Other Services do not work.
+	// has this address itself, so this Service works without kube-proxy.
 	serviceAddress = "10.96.0.1"
 )
 
@@ -40,6 +40,12 @@ type network struct {
 }
 
 func (n network) path() string { return netns.Path(n.Namespace) }
+
+// NetNS returns the path of the lab's network namespace, which is a host and the router of the nodes' LAN.
+func (l *Lab) NetNS() string { return l.network.path() }
+
+// RemoteAddress returns an address in [Lab.NetNS] that is outside the nodes' subnet.
+func (l *Lab) RemoteAddress() string { return l.network.Address }
 
 // createNetwork makes the network namespace of the lab in a state directory,
 // with its bridges and a link to the host.

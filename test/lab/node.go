@@ -395,7 +395,7 @@ func (n *Node) files() (map[string][]byte, error) {
 		"kubelet.kubeconfig": kubelet,
 		"admin.kubeconfig":   admin,
 		"containerd.toml":    []byte(containerdConfig(n.lab.arts.Node.Containerd, n.lab.nodeOptions)),
-		"ptp.conflist":       []byte(fmt.Sprintf(ptpConfig, n.podCIDR())),
+		"pod.conflist":       []byte(n.cniConfig()),
 	}, nil
 }
 
@@ -415,16 +415,17 @@ func (n *Node) config() guest.Config {
 			"kubelet.kubeconfig": "/etc/kubernetes/kubelet.kubeconfig",
 			"admin.kubeconfig":   AdminKubeconfig,
 			"containerd.toml":    "/etc/containerd/config.toml",
-			"ptp.conflist":       "/etc/cni/net.d/10-ptp.conflist",
+			"pod.conflist":       "/etc/cni/net.d/10-ptp.conflist",
 		},
-		Daemons: []guest.Daemon{
+		Script: n.primaryNetworkScript(),
+		Daemons: append([]guest.Daemon{
 			{Name: Containerd, Args: []string{"containerd"}, Env: lazyGC, Socket: "/run/containerd/containerd.sock"},
 			{Name: Kubelet, Args: []string{
 				"kubelet", "--config=/etc/kubernetes/kubelet.yaml", "--kubeconfig=/etc/kubernetes/kubelet.kubeconfig",
 				"--hostname-override=" + n.Name(), "--node-ip=" + n.Address(), "--v=2",
 				"--housekeeping-interval=1h", // no test reads container statistics
 			}, Env: lazyGC},
-		},
+		}, n.kubeProxyDaemons()...),
 	}
 }
 
@@ -443,8 +444,4 @@ failSwapOn: false
 registerWithTaints: []
 # A pod whose devices could not be prepared is tried again after this, and half as much more at most: a minute by default.
 syncFrequency: 10s
-`
-
-const ptpConfig = `{"cniVersion": "1.0.0", "name": "pod", "plugins": [{"type": "ptp", "ipam": {
-  "type": "host-local", "ranges": [[{"subnet": "%s"}]], "routes": [{"dst": "0.0.0.0/0"}]}}]}
 `

@@ -39,7 +39,7 @@ type NodeArtifacts struct {
 var nodePackages = []string{
 	"bash", "ca-certificates", "coreutils", "dash", "ethtool", "findutils", "grep", "gzip", "hostname",
 	"iproute2", "iptables", "iputils-arping", "iputils-ping", "jq", "kmod", "less", "libc-bin", "mawk", "mount",
-	"pciutils", "procps", "runc", "sed", "tar", "tcpdump", "util-linux",
+	"nftables", "pciutils", "procps", "runc", "sed", "tar", "tcpdump", "util-linux",
 	"pigz", // containerd prefers it to Go's gzip, which unpacks images slowly in emulation
 }
 
@@ -57,6 +57,9 @@ var extraModules = []string{
 	"iptable_nat", "iptable_filter", "team", "ifb", "sch_ingress", "cls_bpf", "act_mirred", "vfio_iommu_type1", "xfrm_user", "nlmon",
 	"crc32_generic", "ib_umad", "rdma_rxe", "rdma_ucm", "vhost_net",
 	"nf_conntrack_bridge", "nft_meta_bridge",
+	// kube-proxy, portmap and the source check need these.
+	"ip6t_REJECT", "ipt_REJECT", "nf_conntrack_netlink", "nft_fib_inet", "nft_numgen", "nft_reject_ipv4",
+	"nft_reject_ipv6", "xt_nfacct", "xt_recent", "xt_statistic",
 }
 
 // bootModules are what the initial RAM disk needs to find the disk.
@@ -65,7 +68,7 @@ var bootModules = []string{"virtio_pci", "virtio_blk", "ext4", "crc32c_generic"}
 // Layout versions of the artifacts. Increase one when the code that builds its artifact changes.
 const (
 	packagesLayout = "1"
-	diskLayout     = "2"
+	diskLayout     = "3"
 )
 
 func (b *builder) nodeArtifacts(ctx context.Context) (*NodeArtifacts, error) {
@@ -370,6 +373,7 @@ func addSettings(root string) error {
 	links := map[string]string{
 		"usr/sbin/iptables": "xtables-nft-multi", "usr/sbin/iptables-save": "xtables-nft-multi",
 		"usr/sbin/ip6tables": "xtables-nft-multi", "usr/sbin/iptables-restore": "xtables-nft-multi",
+		"usr/sbin/ip6tables-save": "xtables-nft-multi", "usr/sbin/ip6tables-restore": "xtables-nft-multi",
 		"usr/bin/sh": "dash", "usr/bin/awk": "mawk", "var/run": "/run",
 	}
 	for link, target := range links {

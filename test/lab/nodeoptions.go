@@ -20,6 +20,8 @@ const (
 	CPUsEnv   = "NETWORKDRIVER_LAB_CPUS"
 	VirtioEnv = "NETWORKDRIVER_LAB_VIRTIO"
 
+	KubeProxyEnv         = "NETWORKDRIVER_LAB_KUBE_PROXY"
+	PrimaryNetworkEnv    = "NETWORKDRIVER_LAB_PRIMARY_NETWORK"
 	SecondPCIeRootEnv    = "NETWORKDRIVER_LAB_SECOND_PCIE_ROOT"
 	DefaultNRITimeoutEnv = "NETWORKDRIVER_LAB_DEFAULT_NRI_TIMEOUT"
 )
@@ -36,6 +38,13 @@ type NodeOptions struct {
 	// CDI is "on" or "off" to enable or disable the Container Device Interface in containerd. If it is empty,
 	// containerd's default applies: off in 1.7, and on in later versions. 2.4 cannot disable it.
 	CDI string
+
+	// KubeProxy is the mode of kube-proxy, [IPTables] or [NFTables]. If it is empty, nodes run neither kube-proxy nor
+	// the portmap plugin, which are slow in emulation.
+	KubeProxy string
+
+	// PrimaryNetwork is the network of the pods' eth0: [Routed], the default, or [Overlay].
+	PrimaryNetwork string
 
 	// PFs is how many SR-IOV NICs a node has, 1 or 2. By default 1.
 	PFs int
@@ -61,6 +70,8 @@ type NodeOptions struct {
 func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 	o.CDI = cmp.Or(o.CDI, os.Getenv(CDIEnv))
 	o.SecondPCIeRoot = o.SecondPCIeRoot || os.Getenv(SecondPCIeRootEnv) != ""
+	o.KubeProxy = cmp.Or(o.KubeProxy, os.Getenv(KubeProxyEnv))
+	o.PrimaryNetwork = cmp.Or(o.PrimaryNetwork, os.Getenv(PrimaryNetworkEnv))
 	o.Virtio = o.Virtio || os.Getenv(VirtioEnv) != ""
 	o.DefaultNRITimeout = o.DefaultNRITimeout || os.Getenv(DefaultNRITimeoutEnv) != ""
 	var err error
@@ -75,6 +86,10 @@ func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 		return o, fmt.Errorf("CDI %q: want on or off", o.CDI)
 	case o.CDI == "off" && !cdiHasSwitch(containerd):
 		return o, fmt.Errorf("CDI off: containerd %s always has it on; 2.1 and older can have it off", containerd)
+	case o.KubeProxy != "" && o.KubeProxy != IPTables && o.KubeProxy != NFTables:
+		return o, fmt.Errorf("kube-proxy mode %q: want %s or %s", o.KubeProxy, IPTables, NFTables)
+	case o.PrimaryNetwork != "" && o.PrimaryNetwork != Routed && o.PrimaryNetwork != Overlay:
+		return o, fmt.Errorf("primary network %q: want %s or %s", o.PrimaryNetwork, Routed, Overlay)
 	case o.PFs < 1 || o.PFs > maxPFs:
 		return o, fmt.Errorf("%d PFs of a node: want 1 to %d", o.PFs, maxPFs)
 	case o.CPUs < 0 || o.CPUs > maxCPUs:

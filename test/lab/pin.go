@@ -137,7 +137,7 @@ var stagingReplace = regexp.MustCompile(`(?m)^\s+(k8s\.io/[a-z0-9-]+) => \./stag
 // published modules instead.
 func kubeModule(version string, upstream []byte) string {
 	var s strings.Builder
-	s.WriteString(moduleText(kubernetesPins, []string{kubeletPackage}, "k8s.io/kubernetes v"+version))
+	s.WriteString(moduleText(kubernetesPins, []string{kubeletPackage, kubeProxyPackage}, "k8s.io/kubernetes v"+version))
 	s.WriteString("\nreplace (\n")
 	for _, m := range stagingReplace.FindAllSubmatch(upstream, -1) {
 		fmt.Fprintf(&s, "\t%s => %s v0.%s\n", m[1], m[1], strings.TrimPrefix(version, "1."))

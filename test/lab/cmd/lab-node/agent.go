@@ -71,6 +71,9 @@ type server struct {
 func (s *server) boot(cfg *guest.Config) {
 	imported := make(chan error, 1)
 	err := func() error {
+		if out, err := exec.Command("/bin/sh", "-ec", cfg.Script).CombinedOutput(); err != nil {
+			return fmt.Errorf("the boot script: %w: %s", err, out)
+		}
 		for i, d := range cfg.Daemons {
 			if _, err := s.daemons.start(d); err != nil {
 				return err

@@ -100,6 +100,10 @@ func upCommand(opts *lab.Options) *cobra.Command {
 		"add a virtio NIC to each node (also enabled if $"+lab.VirtioEnv+" is set)")
 	flags.IntVar(&opts.CPUs, "cpus", 0,
 		"number of CPUs in each node (default $"+lab.CPUsEnv+", or 1 in emulation and 2 with KVM)")
+	flags.StringVar(&opts.KubeProxy, "kube-proxy", "",
+		"run kube-proxy in mode iptables or nftables (default $"+lab.KubeProxyEnv+", or none)")
+	flags.StringVar(&opts.PrimaryNetwork, "primary-network", "",
+		"the pods' network, routed or overlay (default $"+lab.PrimaryNetworkEnv+", or routed)")
 	flags.StringVar(&opts.CDI, "cdi", "",
 		"set CDI to on or off in containerd (default $"+lab.CDIEnv+", or containerd's default)")
 	return cmd

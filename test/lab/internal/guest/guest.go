@@ -42,6 +42,8 @@ type Config struct {
 
 	// Files maps files in the node's directory to paths on the node. Each boot copies the files that are missing.
 	Files map[string]string
+	// Script is a shell script that each boot runs before it starts the daemons.
+	Script string
 	// Daemons are started in this order at each boot.
 	Daemons []Daemon
 }

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package lab
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/cilium/networkdriver/test/lab/internal/guest"
+)
+
+// The primary networks, which connect the pods' eth0.
+const (
+	// Routed gives each pod a veth pair, and drops what a pod sends from a foreign address, as Calico and Cilium do.
+	Routed = "routed"
+	// Overlay has a bridge on each node, VXLAN between the nodes, and masquerading, as flannel does.
+	Overlay = "overlay"
+)
+
+// The modes of kube-proxy.
+const (
+	IPTables = "iptables"
+	NFTables = "nftables"
+)
+
+const clusterCIDR = "10.244.0.0/16"
+
+const routedPlugin = `{"type": "ptp", "ipam": {
+  "type": "host-local", "ranges": [[{"subnet": "%s"}]], "routes": [{"dst": "0.0.0.0/0"}]}}`
+
+const overlayPlugin = `{"type": "bridge", "isDefaultGateway": true, "hairpinMode": true, "mtu": 1450, "ipam": {
+  "type": "host-local", "ranges": [[{"subnet": "%s"}]], "routes": [{"dst": "` + clusterCIDR + `"}]}}`
+
+const routedScript = `nft -f - <<'END'
+table ip primary {
+  chain sources {
+    type filter hook prerouting priority raw
+    iifname "veth*" fib saddr . iif oif missing drop
+  }
+}
+END`
+
+// overlayScript takes the node's number. It knows nine nodes from the start, so nodes can join later.
+const overlayScript = `own=%d
+modprobe br_netfilter
+{
+  echo link add overlay address 02:00:00:00:00:0$own mtu 1450 up type vxlan id 1 dstport 8472 local 10.88.0.1$own
+  echo address add 10.244.$own.0/32 dev overlay
+  for n in $(seq 9 | grep -vx $own); do
+    echo neighbor add 10.244.$n.0 lladdr 02:00:00:00:00:0$n dev overlay
+    echo route add 10.244.$n.0/24 via 10.244.$n.0 dev overlay onlink
+  done
+} | ip -batch -
+for n in $(seq 9 | grep -vx $own); do echo fdb add 02:00:00:00:00:0$n dev overlay dst 10.88.0.1$n; done | bridge -batch -
+nft -f - <<'END'
+table ip primary {
+  chain outside {
+    type nat hook postrouting priority srcnat
+    ip saddr ` + clusterCIDR + ` ip daddr != { ` + clusterCIDR + `, 224.0.0.0/4 } masquerade
+  }
+}
+END`
+
+func (n *Node) cniConfig() string {
+	plugins := fmt.Sprintf(routedPlugin, n.podCIDR())
+	if n.lab.nodeOptions.PrimaryNetwork == Overlay {
+		plugins = fmt.Sprintf(overlayPlugin, n.podCIDR())
+	}
+	if n.lab.nodeOptions.KubeProxy != "" {
+		plugins += `, {"type": "portmap", "capabilities": {"portMappings": true}}`
+	}
+	return `{"cniVersion": "1.0.0", "name": "pod", "plugins": [` + plugins + "]}\n"
+}
+
+func (n *Node) primaryNetworkScript() string {
+	if n.lab.nodeOptions.PrimaryNetwork == Overlay {
+		return fmt.Sprintf(overlayScript, n.index)
+	}
+	return routedScript
+}
+
+// shareKubeProxy builds kube-proxy for the nodes, if they run it. It is not on their disk, so that other labs need not
+// compile it.
+func (l *Lab) shareKubeProxy(ctx context.Context, opts BuildOptions) error {
+	if l.nodeOptions.KubeProxy == "" {
+		return nil
+	}
+	b, err := newBuilder(opts)
+	if err != nil {
+		return err
+	}
+	c := b.kube()
+	c.packages, c.links, c.env = []string{kubeProxyPackage}, nil, []string{"GOARCH=" + b.opts.Arch}
+	dir, err := b.build(ctx, c)
+	if err != nil {
+		return err
+	}
+	return run(ctx, dir, nil, "cp", "kube-proxy", l.ShareDir())
+}
+
+func (n *Node) kubeProxyDaemons() []guest.Daemon {
+	if n.lab.nodeOptions.KubeProxy == "" {
+		return nil
+	}
+	return []guest.Daemon{{Name: "kube-proxy", Env: lazyGC, Args: []string{
+		filepath.Join(ShareDir, "kube-proxy"), "--kubeconfig=" + AdminKubeconfig, "--hostname-override=" + n.Name(),
+		"--proxy-mode=" + n.lab.nodeOptions.KubeProxy, "--cluster-cidr=" + clusterCIDR, "--conntrack-max-per-core=0",
+	}}}
+}
