@@ -3,11 +3,9 @@
 
 package crdschema
 
-import "github.com/cilium/networkdriver/api/v2alpha1"
-
 // previousRelease is the release under whose CRDs the programs keep serving. A cluster has them during a rollback, and
 // during an upgrade in which something else applies the CRDs later.
-const previousRelease = "0.4.0"
+const previousRelease = "0.5.0"
 
 // onWrite is what happens to a request that sets a field which the cluster's CRD lacks.
 type onWrite int
@@ -29,17 +27,7 @@ type newerField struct {
 // newerFields lists every field that was added since the previous release. Under that release's CRDs, such a field
 // reads as unset even if it is stored. Unset must therefore mean what that release did, and must not lift a
 // restriction. A CRD that lacks any other field is not usable.
-var newerFields = []newerField{
-	// The parents are not published, and their pods keep their devices.
-	{v2alpha1.ClusterConfigKind, "spec.spec.deviceManagerConfigs.macvlan.ifaces", refuse},
-	{v2alpha1.NodeConfigKind, "spec.deviceManagerConfigs.macvlan.ifaces", refuse},
-	// Leases have no host name. The operator also writes the field for a NAD that the previous release converted.
-	{v2alpha1.NetworkKind, "spec.dhcp.sendHostname", omit},
-	// Addresses belong to pods. A virtual machine's address reads as that of its first user.
-	{v2alpha1.NetworkKind, "spec.addressOwner", refuse},
-	{v2alpha1.AddressKind, "spec.virtualMachine", refuse},
-	{v2alpha1.AddressKind, "spec.secondUser", refuse},
-}
+var newerFields []newerField
 
 // absentField is a newer field that the cluster's CRD lacks.
 type absentField struct {
