@@ -307,6 +307,22 @@ spec:
                     - name
                     type: object
                 type: object
+              keepOnEth0:
+                description: |-
+                  keepOnEth0 lists destinations that pods keep reaching through eth0, such as the LoadBalancer addresses on this
+                  LAN. Each is an address, FIRST-LAST or a CIDR. They are never allocated from subnets.
+                items:
+                  maxLength: 81
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be an address, FIRST-LAST or a CIDR without host
+                      bits
+                    rule: isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked()
+                      || self.matches('^[^ -]+ *- *[^ -]+$') && isIP(self.find('^[^
+                      -]+')) && isIP(self.find('[^ -]+$'))
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: set
               mtu:
                 description: mtu is the MTU in the pod, in bytes. It defaults to the
                   device's MTU. A VF's MTU cannot exceed its PF's.
@@ -525,7 +541,7 @@ spec:
               routes:
                 description: |-
                   routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of
-                  other interfaces are not changed.
+                  other interfaces are not changed. With dhcp, the IPv4 routes must be for multicast or 255.255.255.255.
                 items:
                   description: NetworkRoute is a route in the pod.
                   properties:
@@ -933,9 +949,17 @@ spec:
                 a, self.subnets.all(j, b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr)
                 || !cidr(a.cidr).containsCIDR(b.cidr)))'
             - fieldPath: .routes
-              message: a route needs a subnet of its IP family
-              rule: '!has(self.routes) || has(self.subnets) && self.routes.all(r,
-                self.subnets.exists(s, s.cidr.contains('':'') == r.to.contains('':'')))'
+              message: a route needs a subnet of its IP family; dhcp allows only multicast
+                and 255.255.255.255, without via
+              rule: '!has(self.routes) || self.routes.all(r, has(self.subnets) &&
+                self.subnets.exists(s, s.cidr.contains('':'') == r.to.contains('':''))
+                || has(self.dhcp) && r.?via.orValue(''0.0.0.0'') == ''0.0.0.0'' &&
+                r.to.matches(''^(22[4-9][.]|23[0-9][.]|(255[.]){3}255)'') && !r.to.endsWith(''/3''))'
+            - fieldPath: .keepOnEth0
+              message: a range needs dhcp or a subnet of its IP family
+              rule: '!has(self.keepOnEth0) || self.keepOnEth0.all(k, has(self.dhcp)
+                && !k.contains('':'') || has(self.subnets) && self.subnets.exists(s,
+                s.cidr.contains('':'') == k.contains('':'')))'
             - fieldPath: .routes
               message: 'the subnet has a route already: remove the route to it'
               rule: '!has(self.routes) || !has(self.subnets) || self.subnets.size()

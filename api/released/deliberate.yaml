@@ -432,3 +432,20 @@
     the validation rule "!has(self.parents) || !has(self.ifaces) || !self.ifaces.exists(i, self.parents.exists(p,
     p.ifName == i.parentIfName))" is new or changed
   reason: The rule applies only to macvlan.ifaces, which 0.4.0 does not have. No object becomes invalid.
+- from: v0.5.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.routes) || self.routes.all(r, has(self.subnets) && self.subnets.exists(s,
+    s.cidr.contains(':') == r.to.contains(':')) || has(self.dhcp) && r.?via.orValue('0.0.0.0') == '0.0.0.0' &&
+    r.to.matches('^(22[4-9][.]|23[0-9][.]|(255[.]){3}255)') && !r.to.endsWith('/3'))" is new or changed
+  reason: The rule accepts more than before. No object becomes invalid.
+- from: v0.5.0
+  crd: ciliumnetworkdrivernetworks.cilium.io
+  version: v2alpha1
+  field: spec
+  what: >-
+    the validation rule "!has(self.keepOnEth0) || self.keepOnEth0.all(k, has(self.dhcp) && !k.contains(':') ||
+    has(self.subnets) && self.subnets.exists(s, s.cidr.contains(':') == k.contains(':')))" is new or changed
+  reason: The rule applies only to keepOnEth0, which 0.5.0 does not have. No object becomes invalid.

@@ -129,14 +129,30 @@ func (s *CiliumNetworkDriverNetworkSpec) validateRoutes(path *field.Path) field.
 		switch {
 		case seen[k]:
 			errs = append(errs, field.Invalid(path.Index(i), r.To, "two routes to one destination need different metrics"))
+		case s.DHCP != nil && to.Addr().Is4() && ipspec.IsMulticastOrBroadcast(to) && (r.Via == "" || r.Via == "0.0.0.0"):
 		case len(subnets) == 0:
-			errs = append(errs, field.Invalid(path, r.To, "a route needs a subnet of its IP family"))
+			errs = append(errs, field.Invalid(path, r.To,
+				"a route needs a subnet of its IP family; dhcp allows only multicast and 255.255.255.255, without via"))
 		case len(subnets) == 1 && ipspec.IsSubnetRoute(to, int(r.Metric), subnets[0]):
 			errs = append(errs, field.Invalid(path, r.To, "the subnet has a route already: remove the route to it"))
 		}
 		seen[k] = true
 		if r.Via != "" {
 			errs = append(errs, validateVia(path, i, r.Via, to, subnets)...)
+		}
+	}
+	return errs
+}
+
+// MaxKeepOnEth0 limits the items of a network's keepOnEth0.
+const MaxKeepOnEth0 = 16
+
+func (s *CiliumNetworkDriverNetworkSpec) validateKeepOnEth0(path *field.Path) field.ErrorList {
+	errs := validateSet(path, s.KeepOnEth0, MaxKeepOnEth0, validateExcluded)
+	for _, r := range ipspec.ValidRanges(s.KeepOnEth0) {
+		inFamily := func(subnet netip.Prefix) bool { return subnet.Addr().Is4() == r.From().Is4() }
+		if (s.DHCP == nil || r.From().Is6()) && !slices.ContainsFunc(s.prefixes(), inFamily) {
+			errs = append(errs, field.Invalid(path, r.String(), "a range needs dhcp or a subnet of its IP family"))
 		}
 	}
 	return errs

@@ -20,7 +20,7 @@ func (s *CiliumNetworkDriverNetworkSpec) Addresses(i int) (*netipx.IPSet, error)
 	if err != nil {
 		return nil, err
 	}
-	return without(subnet, s.routers()), nil
+	return without(subnet, s.routers(), s.keptOnEth0()), nil
 }
 
 // ManagedAddresses returns the addresses that the network allocates, dynamically or from its staticRanges. A subnet
@@ -29,7 +29,7 @@ func (s *CiliumNetworkDriverNetworkSpec) ManagedAddresses() *netipx.IPSet {
 	return s.collect(func(sets subnetSets) *netipx.IPSet { return sets.managed })
 }
 
-// collect returns the union of one set of each subnet, without the routers.
+// collect returns the union of one set of each subnet, without the routers and keepOnEth0.
 func (s *CiliumNetworkDriverNetworkSpec) collect(pick func(subnetSets) *netipx.IPSet) *netipx.IPSet {
 	var union netipx.IPSetBuilder
 	for i := range s.Subnets {
@@ -37,7 +37,16 @@ func (s *CiliumNetworkDriverNetworkSpec) collect(pick func(subnetSets) *netipx.I
 			union.AddSet(pick(sets))
 		}
 	}
-	return without(build(&union), s.routers())
+	return without(build(&union), s.routers(), s.keptOnEth0())
+}
+
+// keptOnEth0 returns the addresses of keepOnEth0. They are never allocated, because no other pod would reach them.
+func (s *CiliumNetworkDriverNetworkSpec) keptOnEth0() *netipx.IPSet {
+	var kept netipx.IPSetBuilder
+	for _, r := range ipspec.ValidRanges(s.KeepOnEth0) {
+		kept.AddRange(r)
+	}
+	return build(&kept)
 }
 
 // routers returns the gateways and next hops. They are never allocated, because a pod with a router's address would

@@ -58,7 +58,8 @@ type CiliumNetworkDriverNetworkList struct {
 //
 // +kubebuilder:validation:XValidation:rule="!has(self.vlanPriority) || self.vlanPriority == 0 || (has(self.vlan) && self.vlan > 0)",message="vlanPriority requires a VLAN: set vlan or remove vlanPriority",fieldPath=".vlanPriority"
 // +kubebuilder:validation:XValidation:rule="!has(self.subnets) || self.subnets.size() > 64 || self.subnets.all(i, a, self.subnets.all(j, b, i == j || !isCIDR(a.cidr) || !isCIDR(b.cidr) || !cidr(a.cidr).containsCIDR(b.cidr)))",message="two subnets of a network must not overlap",fieldPath=".subnets"
-// +kubebuilder:validation:XValidation:rule="!has(self.routes) || has(self.subnets) && self.routes.all(r, self.subnets.exists(s, s.cidr.contains(':') == r.to.contains(':')))",message="a route needs a subnet of its IP family",fieldPath=".routes"
+// +kubebuilder:validation:XValidation:rule="!has(self.routes) || self.routes.all(r, has(self.subnets) && self.subnets.exists(s, s.cidr.contains(':') == r.to.contains(':')) || has(self.dhcp) && r.?via.orValue('0.0.0.0') == '0.0.0.0' && r.to.matches('^(22[4-9][.]|23[0-9][.]|(255[.]){3}255)') && !r.to.endsWith('/3'))",message="a route needs a subnet of its IP family; dhcp allows only multicast and 255.255.255.255, without via",fieldPath=".routes"
+// +kubebuilder:validation:XValidation:rule="!has(self.keepOnEth0) || self.keepOnEth0.all(k, has(self.dhcp) && !k.contains(':') || has(self.subnets) && self.subnets.exists(s, s.cidr.contains(':') == k.contains(':')))",message="a range needs dhcp or a subnet of its IP family",fieldPath=".keepOnEth0"
 // +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.subnets.size() > 64 || self.routes.all(r, !isCIDR(r.to) || r.metric != (r.to.contains(':') ? 256 : 0) || self.subnets.map(s, isCIDR(s.cidr) && s.cidr.contains(':') == r.to.contains(':'), cidr(s.cidr) == cidr(r.to)) != [true])",message="the subnet has a route already: remove the route to it",fieldPath=".routes"
 // +kubebuilder:validation:XValidation:rule="!has(self.routes) || !has(self.subnets) || self.subnets.size() > 64 || self.routes.all(r, !has(r.via) || self.subnets.all(s, r.via.contains(':') || !isIP(r.via) || !isCIDR(s.cidr) || cidr(s.cidr).prefixLength() > 30 || !cidr(s.cidr).containsIP(r.via) || !r.via.split('.', 4).all(i, n, cidr(s.cidr).prefixLength() >= 8 * i + 8 || (int(n) + 1) % [256, 128, 64, 32, 16, 8, 4, 2][cidr(s.cidr).prefixLength() > 8 * i ? cidr(s.cidr).prefixLength() - 8 * i : 0] == 0)))",message="via must not be a broadcast address",fieldPath=".routes"
 // +kubebuilder:validation:XValidation:rule="self.?interface.?sysctlIPv6.?disable_ipv6.orValue('0') == '0' || !has(self.subnets) || !self.subnets.exists(s, s.cidr.contains(':'))",message="disable_ipv6 excludes IPv6 subnets: remove one of them",fieldPath=".interface.sysctlIPv6"
@@ -160,7 +161,7 @@ type CiliumNetworkDriverNetworkSpec struct {
 	AddressOwner string `json:"addressOwner,omitempty"`
 
 	// routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of
-	// other interfaces are not changed.
+	// other interfaces are not changed. With dhcp, the IPv4 routes must be for multicast or 255.255.255.255.
 	//
 	// +optional
 	// +listType=map
@@ -169,6 +170,16 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +kubebuilder:validation:MaxItems=32
 	// +kubebuilder:validation:XValidation:rule="self.all(i, a, self.all(j, b, i >= j || a.metric != b.metric && !(a.metric + b.metric == 1024 && a.metric * b.metric == 0 && a.to.contains(':')) || !isCIDR(a.to) || !isCIDR(b.to) || !(cidr(a.to) == cidr(b.to))))",message="two routes to one destination need different metrics"
 	Routes []NetworkRoute `json:"routes,omitempty"`
+
+	// keepOnEth0 lists destinations that pods keep reaching through eth0, such as the LoadBalancer addresses on this
+	// LAN. Each is an address, FIRST-LAST or a CIDR. They are never allocated from subnets.
+	//
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=16
+	// +kubebuilder:validation:items:MaxLength=81
+	// +kubebuilder:validation:items:XValidation:rule="isIP(self) || isCIDR(self) && cidr(self) == cidr(self).masked() || self.matches('^[^ -]+ *- *[^ -]+$') && isIP(self.find('^[^ -]+')) && isIP(self.find('[^ -]+$'))",message="must be an address, FIRST-LAST or a CIDR without host bits"
+	KeepOnEth0 []string `json:"keepOnEth0,omitempty"`
 
 	// policyRouting gives each device its own routing table for traffic from its addresses, so that two devices in one
 	// subnet each reply on their own interface. An empty object enables it.

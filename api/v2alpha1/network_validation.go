@@ -132,6 +132,7 @@ func (s *CiliumNetworkDriverNetworkSpec) validateAddressing(path *field.Path) fi
 		}
 	}
 	errs = append(errs, s.validateRoutes(path.Child("routes"))...)
+	errs = append(errs, s.validateKeepOnEth0(path.Child("keepOnEth0"))...)
 	if p := s.PolicyRouting; p != nil {
 		policy := path.Child("policyRouting")
 		if len(s.Subnets) == 0 && p.Derive == nil {

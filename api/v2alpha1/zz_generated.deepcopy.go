@@ -626,6 +626,11 @@ func (in *CiliumNetworkDriverNetworkSpec) DeepCopyInto(out *CiliumNetworkDriverN
 		*out = make([]NetworkRoute, len(*in))
 		copy(*out, *in)
 	}
+	if in.KeepOnEth0 != nil {
+		in, out := &in.KeepOnEth0, &out.KeepOnEth0
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.PolicyRouting != nil {
 		in, out := &in.PolicyRouting, &out.PolicyRouting
 		*out = new(NetworkPolicyRouting)

@@ -3,6 +3,8 @@
 
 package crdschema
 
+import "github.com/cilium/networkdriver/api/v2alpha1"
+
 // previousRelease is the release under whose CRDs the programs keep serving. A cluster has them during a rollback, and
 // during an upgrade in which something else applies the CRDs later.
 const previousRelease = "0.5.0"
@@ -27,7 +29,10 @@ type newerField struct {
 // newerFields lists every field that was added since the previous release. Under that release's CRDs, such a field
 // reads as unset even if it is stored. Unset must therefore mean what that release did, and must not lift a
 // restriction. A CRD that lacks any other field is not usable.
-var newerFields []newerField
+var newerFields = []newerField{
+	// New pods look for these addresses on the network's own interface.
+	{v2alpha1.NetworkKind, "spec.keepOnEth0", refuse},
+}
 
 // absentField is a newer field that the cluster's CRD lacks.
 type absentField struct {

@@ -63,7 +63,7 @@ func (r *reply) lease(sent time.Time) (*types.Lease, error) {
 		renew, rebind = duration/2, duration/8*7
 	}
 	return &types.Lease{
-		Address: address, Server: server, ServerMAC: r.from.String(),
+		Address: address, Server: server, ServerMAC: r.from.String(), Router: r.router(address, r.routes(address, 0)),
 		Renew: sent.Add(renew), Rebind: sent.Add(rebind), Expires: sent.Add(duration),
 	}, nil
 }

@@ -42,6 +42,16 @@ func offeredRoute(written v2alpha1.NetworkRoute, subnets []v2alpha1.NetworkSubne
 	return route, nil
 }
 
+// routesBesideLease returns the IPv4 routes of a valid network with DHCP. They need neither a subnet nor a next hop.
+func routesBesideLease(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) (routes []types.Route) {
+	for _, r := range spec.Routes {
+		if to, _ := ipspec.ParseDestination(r.To); spec.DHCP != nil && to.Addr().Is4() {
+			routes = append(routes, types.Route{To: to, Metric: int(r.Metric)})
+		}
+	}
+	return slices.Clip(routes)
+}
+
 // withPerNodeRoutes adds the routes through the gateway to the other nodes' prefixes. A route that the network lists
 // takes precedence.
 func withPerNodeRoutes(routes []types.Route, spec *v2alpha1.CiliumNetworkDriverNetworkSpec) []types.Route {

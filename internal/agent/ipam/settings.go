@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -85,7 +86,8 @@ func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 		}
 		n.Link = linkSettings(i)
 	}
-	n.DHCP = spec.DHCP
+	n.DHCP, n.Routes = spec.DHCP, routesBesideLease(spec)
+	n.KeepOnEth0 = ipspec.ValidRanges(spec.KeepOnEth0)
 	n.Policy = spec.Policy
 	n.ForVirtualMachines = spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
 	if spec.DuplicateAddressDetection != v2alpha1.DetectionReport {

@@ -124,3 +124,13 @@ func ParseRange(text string) (netipx.IPRange, error) {
 	}
 	return netipx.IPRangeFrom(from, to), nil
 }
+
+// ValidRanges returns the ranges of those texts that [ParseRange] accepts.
+func ValidRanges(texts []string) (ranges []netipx.IPRange) {
+	for _, text := range texts {
+		if r, err := ParseRange(text); err == nil {
+			ranges = append(ranges, r)
+		}
+	}
+	return ranges
+}

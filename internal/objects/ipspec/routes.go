@@ -37,6 +37,11 @@ func IsMulticast(to netip.Prefix) bool {
 	return to.Addr().IsMulticast() && netipx.PrefixLastIP(to).IsMulticast()
 }
 
+// IsMulticastOrBroadcast reports whether a destination has only multicast addresses, or is 255.255.255.255.
+func IsMulticastOrBroadcast(to netip.Prefix) bool {
+	return IsMulticast(to) || to.Addr() == netip.AddrFrom4([4]byte{255, 255, 255, 255})
+}
+
 // IsHost reports whether a device can have the address in the subnet. That excludes the first address and, in IPv4, the
 // last address, unless the subnet has at most two addresses.
 func IsHost(addr netip.Addr, subnet netip.Prefix) bool {

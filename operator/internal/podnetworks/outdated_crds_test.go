@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 
@@ -53,14 +52,14 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 
 	t.Log("The controllers cannot write a newer field.")
 	writer := <-clients
-	create := func(macvlan map[string]any) error {
-		return writer.Create(ctx, &unstructured.Unstructured{Object: map[string]any{
-			"apiVersion": v2alpha1.SchemeGroupVersion.String(), "kind": v2alpha1.NodeConfigKind,
-			"metadata": map[string]any{"name": "node1"},
-			"spec":     map[string]any{"deviceManagerConfigs": map[string]any{"macvlan": macvlan}},
-		}}, client.DryRunAll)
+	create := func(kept ...string) error {
+		return writer.Create(ctx, &v2alpha1.CiliumNetworkDriverNetwork{
+			ObjectMeta: metav1.ObjectMeta{Name: "nad-outdated"},
+			Spec: v2alpha1.CiliumNetworkDriverNetworkSpec{
+				NamespaceSelector: &v2alpha1.LabelSelector{}, DHCP: &v2alpha1.NetworkDHCP{}, KeepOnEth0: kept,
+			},
+		}, client.DryRunAll)
 	}
-	require.NoError(t, create(map[string]any{"enabled": true}))
-	require.ErrorContains(t, create(map[string]any{"ifaces": []any{map[string]any{"parentIfName": "eth0"}}}),
-		"would drop the field spec.deviceManagerConfigs.macvlan.ifaces")
+	require.NoError(t, create())
+	require.ErrorContains(t, create("192.0.2.240"), "would drop the field spec.keepOnEth0")
 }

@@ -29,6 +29,9 @@ type Lease struct {
 	// ByMAC is true if the server is known to identify the client by its MAC address alone. It is not stored, because
 	// release 0.3.0 would refuse the journal entry.
 	ByMAC bool `json:"-"`
+	// Router is the next hop for packets from the address, or zero. Each reply names it, and the pod keeps the route
+	// while the agent restarts. It is not stored, because release 0.5.0 would refuse the journal entry.
+	Router netip.Addr `json:"-"`
 }
 
 func (l *Lease) check() error {

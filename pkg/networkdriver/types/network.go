@@ -63,6 +63,8 @@ type Network struct {
 	// PolicyRouting puts the routes into a separate table for the device, which is used for packets from the device's
 	// addresses.
 	PolicyRouting bool `json:"policyRouting,omitempty"`
+	// KeepOnEth0 are destinations that the pod reaches through eth0, whatever the device's routes say.
+	KeepOnEth0 []netipx.IPRange `json:"keepOnEth0,omitempty"`
 	// RailIfName is the default name of the interface in the pod. It is set only in a network with rails.
 	RailIfName string `json:"railIfName,omitempty"`
 	// Derive specifies the routes to derive from the addresses that a NIC keeps, or is nil.
@@ -313,6 +315,9 @@ func (n *Network) checkAddresses() error {
 	}
 	if n.Lacks != "" && n.Lacks != IPv4 && n.Lacks != IPv6 {
 		return fmt.Errorf("lacks: %.64q is neither %s nor %s", n.Lacks, IPv4, IPv6)
+	}
+	if len(n.KeepOnEth0) > v2alpha1.MaxKeepOnEth0 {
+		return fmt.Errorf("keepOnEth0: there are %d, at most %d are allowed", len(n.KeepOnEth0), v2alpha1.MaxKeepOnEth0)
 	}
 	if len(n.Routes) > maxRoutes {
 		return fmt.Errorf("routes: there are %d, at most %d are allowed", len(n.Routes), maxRoutes)

@@ -38,11 +38,16 @@ const (
 	// RecordVersion9 marks a record with a setting that release 0.4.0 does not know, such as dhcp.sendHostname. That
 	// release refuses the record for its version and the journal entry for the field, and so leaves the device alone.
 	RecordVersion9 = 9
+	// RecordVersion10 marks a record with a setting that release 0.5.0 does not know, such as keepOnEth0. That release
+	// leaves the device alone, for the same reasons.
+	RecordVersion10 = 10
 )
 
 // RecordVersionOf returns the version in which a device with the configuration is recorded.
 func RecordVersionOf(cfg DeviceConfig) int {
 	switch {
+	case cfg.needsVersion10():
+		return RecordVersion10
 	case cfg.needsVersion9():
 		return RecordVersion9
 	case !cfg.fitsVersion7():
@@ -62,6 +67,10 @@ func RecordVersionOf(cfg DeviceConfig) int {
 	default:
 		return RecordVersion
 	}
+}
+
+func (c DeviceConfig) needsVersion10() bool {
+	return c.Joined != nil && len(c.Joined.KeepOnEth0) > 0
 }
 
 func (c DeviceConfig) needsVersion9() bool {

@@ -39,8 +39,8 @@ type networkVersion7 struct {
 	}
 }
 
-// fitsVersion7 reports whether release 0.3.0 knows every field of the recorded configuration. A new field therefore
-// changes the version of exactly those records that have it, provided that its zero value is omitted.
+// fitsVersion7 reports whether release 0.3.0 knows every field of the recorded configuration. It cannot tell the
+// later versions apart, so [RecordVersionOf] must name each of their fields.
 func (c DeviceConfig) fitsVersion7() bool {
 	encoded, err := json.Marshal(c.WithLease(nil))
 	return err == nil && strictjson.Unmarshal(encoded, &configVersion7{}) == nil

@@ -74,6 +74,14 @@ interface: {sysctlIPv4: {arp_filter: "1"}, sysctlIPv6: {router_solicitations: "-
 	{Name: "VRF with policy routing", YAML: `
 {namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24}], policyRouting: {}, interface: {vrf: {name: red}}}`, Field: "spec.interface.vrf"},
 	{Name: "DHCP with an IPv4 subnet", YAML: `{namespaceSelector: {}, dhcp: {}, subnets: [{cidr: 192.0.2.0/24}]}`, Field: "spec.dhcp"},
+	{Name: "DHCP with discovery", YAML: `
+{namespaceSelector: {}, dhcp: {}, routes: [{to: 224.0.0.0/4}, {to: 255.255.255.255, via: 0.0.0.0}]}`},
+	{Name: "DHCP with a unicast route", YAML: `{namespaceSelector: {}, dhcp: {}, routes: [{to: 224.0.0.0/3}]}`, Field: "spec.routes"},
+	{Name: "ranges on eth0", YAML: `
+{namespaceSelector: {}, dhcp: {}, keepOnEth0: [192.0.2.9, 192.0.2.16/28, 192.0.2.240 - 192.0.2.250]}`},
+	{Name: "bad range on eth0", YAML: `{namespaceSelector: {}, dhcp: {}, keepOnEth0: [lan]}`, Field: "spec.keepOnEth0[0]"},
+	{Name: "range on eth0 of another family", YAML: `
+{namespaceSelector: {}, dhcp: {}, keepOnEth0: ["2001:db8::1"]}`, Field: "spec.keepOnEth0"},
 	{Name: "preferred route to a subnet", YAML: `
 {namespaceSelector: {}, subnets: [{cidr: 192.0.2.0/24, gateway: 192.0.2.1}], routes: [{to: 10.0.0.0/8, preferred: true}]}`,
 		Field: "spec.routes[0].preferred"},
