@@ -202,13 +202,15 @@ func linkRequest(msgType, flags, index int) (*nl.NetlinkRequest, *nl.IfInfomsg) 
 	return req, info
 }
 
-// ByIndex returns the link with the given index, or nil if there is none.
+// ByIndex returns the link with the given index, or nil if there is none. Use [Conn.RequireIndex] unless a
+// missing link is a normal result.
 func (c *Conn) ByIndex(index int) (netlink.Link, error) {
 	req, _ := linkRequest(unix.RTM_GETLINK, 0, index)
 	return c.get(req, fmt.Sprintf("link with index %d", index))
 }
 
 // ByName returns the link that has the name as its interface name or as an alternative name, or nil if there is none.
+// Use [Conn.RequireName] unless a missing link is a normal result.
 func (c *Conn) ByName(name string) (netlink.Link, error) {
 	req, _ := linkRequest(unix.RTM_GETLINK, 0, 0)
 	attr := unix.IFLA_IFNAME // this attribute finds alternative names too
@@ -217,6 +219,24 @@ func (c *Conn) ByName(name string) (netlink.Link, error) {
 	}
 	req.AddData(nl.NewRtAttr(attr, nl.ZeroTerminated(name)))
 	return c.get(req, fmt.Sprintf("link %q", name))
+}
+
+// RequireIndex is like [Conn.ByIndex], but a missing link is an error that wraps ENODEV.
+func (c *Conn) RequireIndex(index int) (netlink.Link, error) {
+	link, err := c.ByIndex(index)
+	if err == nil && link == nil {
+		err = fmt.Errorf("look up link with index %d in %s: %w", index, c.netns, unix.ENODEV)
+	}
+	return link, err
+}
+
+// RequireName is like [Conn.ByName], but a missing link is an error that wraps ENODEV.
+func (c *Conn) RequireName(name string) (netlink.Link, error) {
+	link, err := c.ByName(name)
+	if err == nil && link == nil {
+		err = fmt.Errorf("look up link %q in %s: %w", name, c.netns, unix.ENODEV)
+	}
+	return link, err
 }
 
 func (c *Conn) get(req *nl.NetlinkRequest, what string) (netlink.Link, error) {

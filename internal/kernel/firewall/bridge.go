@@ -22,7 +22,7 @@ type Master struct {
 	IsBridge bool
 }
 
-// Master returns the master of the interface with the index.
+// Master returns the master of the interface with the index. A missing interface has none.
 func (Kernel) Master(netns string, index int) (Master, error) {
 	c, err := rtlink.DialPath(slog.New(slog.DiscardHandler), netns)
 	if err != nil {
@@ -30,11 +30,11 @@ func (Kernel) Master(netns string, index int) (Master, error) {
 	}
 	defer c.Close()
 	link, err := c.ByIndex(index)
-	if err != nil || link.Attrs().MasterIndex == 0 {
+	if link == nil || link.Attrs().MasterIndex == 0 {
 		return Master{}, err
 	}
 	master, err := c.ByIndex(link.Attrs().MasterIndex)
-	if err != nil {
+	if master == nil {
 		return Master{}, err
 	}
 	return Master{master.Attrs().Index, master.Type() == "bridge"}, nil
@@ -111,6 +111,9 @@ func (b *builder) checkGuestSource(chain *nftables.Chain) {
 	arpSender := append(etherType(unix.ETH_P_ARP), networkHeader(14, 4)...)
 	advertised := append(icmpv6(neighborAdvertisement, neighborAdvertisement), header(8, 16)...)
 	targets := b.chain("advertised")
+	for _, router := range b.t.Routers {
+		b.rule(targets, advertised, equals(router.AsSlice()...), drop(netpolicy.Egress))
+	}
 	b.rule(targets, advertised, linkLocal(), leave())
 	for _, addr := range append([]netip.Addr{netip.IPv4Unspecified()}, b.t.Addresses...) {
 		if addr.Is4() {
@@ -128,6 +131,9 @@ func (b *builder) checkGuestSource(chain *nftables.Chain) {
 	if !b.t.hasAddress(ipv4) {
 		b.rule(chain, b.only(ipv4), accept())
 		b.rule(chain, etherType(unix.ETH_P_ARP), accept())
+	}
+	for _, router := range b.t.Routers {
+		b.rule(chain, b.source(ipv6), equals(router.AsSlice()...), drop(netpolicy.Egress))
 	}
 	b.acceptOwnSources(chain)
 	b.acceptDHCPRequests(chain)

@@ -130,6 +130,7 @@ func delivers(t *testing.T, from, to *host, frame []byte) (arrived bool) {
 // TestGuestFrames sends the frames that a guest can forge. Each passes without a policy and without the source check.
 func TestGuestFrames(t *testing.T) {
 	const own, forged, peer, toGuest = "192.0.2.1", "192.0.2.2", "192.0.2.3", true
+	const router = "fe80::fe"
 	allowed, denied := datagram(own, peer, 1000, 80), datagram(own, peer, 1000, 81)
 	frames := []struct {
 		name                            string
@@ -153,6 +154,9 @@ func TestGuestFrames(t *testing.T) {
 		{"forged ARP", false, arpRequest(unix.ETH_P_ARP, forged), true, false},
 		{"a neighbor advertisement", false, neighborDiscovery(136, "2001:db8::1"), true, true},
 		{"a forged neighbor advertisement", false, neighborDiscovery(136, "2001:db8::2"), true, false},
+		{"a link-local neighbor advertisement", false, neighborDiscovery(136, "fe80::1"), true, true},
+		{"an advertisement of the router's address", false, neighborDiscovery(136, router), true, false},
+		{"the router's source address", false, datagram(router, "2001:db8::3", 1000, 80), true, false},
 		{"a router advertisement", false, neighborDiscovery(134, "::"), true, false},
 		{"a DHCP broadcast", false, datagram("0.0.0.0", "255.255.255.255", 68, 67), true, true},
 		{"a DHCPv6 request", false, datagram("fe80::1", "ff02::1:2", 546, 547), true, true},
@@ -167,6 +171,7 @@ func TestGuestFrames(t *testing.T) {
 		// The hosts must not answer, because conntrack would take their answers for the start of connections.
 		testenv.IP(t, guest.netns, "addr flush dev net1")
 		testenv.IP(t, outside.netns, "addr flush dev net1")
+		guest.table.Routers = []netip.Addr{netip.MustParseAddr(router)}
 		const port80 = "[{ports: [{port: 80, protocol: UDP}]}]"
 		for _, stage := range []string{"open", "policy", "source check"} {
 			guest.table.CheckSource = stage == "source check"

@@ -51,7 +51,9 @@ type Table struct {
 	InVRF     bool
 	// CheckSource drops packets that the pod sends from other addresses of the same families.
 	CheckSource bool
-	Rules       netpolicy.Rules
+	// Routers are link-local IPv6 addresses that CheckSource denies to a guest. It may use all others.
+	Routers []netip.Addr
+	Rules   netpolicy.Rules
 }
 
 // id returns the table's family and name.
