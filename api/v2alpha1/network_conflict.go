@@ -93,17 +93,38 @@ func (n *CiliumNetworkDriverNetwork) IsDisjoint(all []CiliumNetworkDriverNetwork
 }
 
 // overlap returns the first subnet in which one network could allocate an address that the other allocates too or uses
-// as a router. It returns "" if there is none.
+// as a router. It returns "" if there is none. A subnet that has only the router's address is meant for the router's pod.
 func (s *CiliumNetworkDriverNetworkSpec) overlap(other *CiliumNetworkDriverNetworkSpec) string {
 	own, theirs := s.ManagedAddresses(), other.ManagedAddresses()
 	var common netipx.IPSetBuilder
-	common.AddSet(without(own, without(own, theirs, other.routers())))
-	common.AddSet(without(theirs, without(theirs, s.routers())))
+	common.AddSet(without(own, without(own, theirs, without(other.routers(), s.soleAddresses()))))
+	common.AddSet(without(theirs, without(theirs, s.routers()), other.soleAddresses()))
 	prefixes := s.prefixes()
 	if i := slices.IndexFunc(prefixes, build(&common).OverlapsPrefix); i >= 0 {
 		return prefixes[i].String()
 	}
 	return ""
+}
+
+// soleAddresses returns the address of each subnet that allocates exactly one.
+func (s *CiliumNetworkDriverNetworkSpec) soleAddresses() *netipx.IPSet {
+	return s.collect(func(sets subnetSets) *netipx.IPSet {
+		if CountAddresses(sets.managed) != 1 {
+			return nil
+		}
+		return sets.managed
+	})
+}
+
+// AllocatesRouterOf reports whether this network can give a pod the address of a gateway or next hop of the other
+// network, on the same L2 segment.
+func (n *CiliumNetworkDriverNetwork) AllocatesRouterOf(other *CiliumNetworkDriverNetwork, segment SharedSegment) bool {
+	for pair := range n.Spec.neighbors(&other.Spec, segment) {
+		if pair.own.ManagedAddresses().Overlaps(pair.other.routers()) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *CiliumNetworkDriverNetworkSpec) sharesSubnet(other *CiliumNetworkDriverNetworkSpec) bool {
