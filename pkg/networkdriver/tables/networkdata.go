@@ -5,6 +5,7 @@ package tables
 
 import (
 	"cmp"
+	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
 
@@ -27,5 +28,12 @@ func (a *DRAAllocation) NetworkData() *resourceapi.NetworkDeviceData {
 	if a.Attachment == nil {
 		return nil
 	}
-	return a.Attachment.NetworkData()
+	attachment := *a.Attachment
+	// The target of a migration has IPv6 turned off, but its guest has all addresses.
+	if vm := a.Config.VirtualMachine(); vm != nil && vm.Target {
+		for _, address := range a.Config.Joined.Addresses {
+			attachment.IPs = append(slices.Clip(attachment.IPs), address.String())
+		}
+	}
+	return attachment.NetworkData()
 }

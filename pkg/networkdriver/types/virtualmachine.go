@@ -21,3 +21,15 @@ func (c DeviceConfig) VirtualMachine() *VirtualMachine {
 	}
 	return c.Joined.VirtualMachine
 }
+
+// Guest describes the virtual machine that gets an interface's routes from its pod.
+type Guest int
+
+const (
+	// NoGuest means that the pod runs no virtual machine.
+	NoGuest Guest = iota
+	// GuestWithPodNetwork may have a default route through the pod's primary interface.
+	GuestWithPodNetwork
+	// GuestWithoutPodNetwork is known to have no such route.
+	GuestWithoutPodNetwork
+)
