@@ -5,6 +5,7 @@ package v2alpha1
 
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 )
 
 const (
@@ -80,10 +81,40 @@ type CiliumNetworkDriverClusterConfigSpec struct {
 	// +optional
 	NodeSelector *LabelSelector `json:"nodeSelector,omitempty"`
 
-	// spec is copied unchanged into each node config.
+	// spec is copied into each node config, with the changes of the node's groups.
 	//
 	// +required
 	Spec CiliumNetworkDriverNodeConfigSpec `json:"spec"`
+
+	// nodeGroups add to spec on some of the selected nodes. All groups that match a node apply, in this order.
+	//
+	// +optional
+	// +listType=map
+	// +listMapKey=name
+	// +kubebuilder:validation:MaxItems=32
+	NodeGroups []NodeGroup `json:"nodeGroups,omitempty"`
+}
+
+// NodeGroup adds to the configuration of some nodes of a cluster config. The operator validates the selector and the
+// patch, and reports a mistake in the cluster config's condition Ready.
+type NodeGroup struct {
+	// name identifies the group.
+	//
+	// +required
+	// +kubebuilder:validation:MinLength=1
+	// +kubebuilder:validation:MaxLength=63
+	Name string `json:"name"`
+
+	// nodeSelector selects nodes by the labels of their CiliumNode objects.
+	//
+	// +required
+	NodeSelector metav1.LabelSelector `json:"nodeSelector"`
+
+	// patch has the fields of spec that these nodes add or override. The entries of pools, parents and ifaces are
+	// merged by their names. Any other list replaces that of spec.
+	//
+	// +required
+	Patch runtime.RawExtension `json:"patch"`
 }
 
 // CiliumNetworkDriverClusterConfigStatus reports how the operator applied the cluster config.

@@ -160,6 +160,12 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +kubebuilder:validation:Enum=Pod;VirtualMachine
 	AddressOwner string `json:"addressOwner,omitempty"`
 
+	// allowChosenMAC lets claims and pod annotations choose a MAC address in a pool with claims: NetworkOnly. A pod can
+	// then take the frames of another host, such as the router.
+	//
+	// +optional
+	AllowChosenMAC bool `json:"allowChosenMAC,omitempty"`
+
 	// routes are added in the pod, besides the subnet routes. A route that the pod already has is refused. Routes of
 	// other interfaces are not changed. With dhcp, the IPv4 routes must be for multicast or 255.255.255.255.
 	//

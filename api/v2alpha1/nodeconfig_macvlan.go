@@ -10,6 +10,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
+// DefaultParent is the name of a macvlan parent that stands for the NIC of each node's default route. The kernel gives
+// no interface this name.
+const DefaultParent = "default"
+
 // MacvlanDeviceManagerConfig configures the manager of macvlan subinterfaces. Each pod gets its own subinterface of a
 // parent NIC, which stays on the host.
 //
@@ -41,7 +45,7 @@ type MacvlanDeviceManagerConfig struct {
 // MacvlanParent is a NIC on which the agent creates macvlan subinterfaces.
 type MacvlanParent struct {
 	// ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs and the node's addresses. It must
-	// not be a VF or a port of a bond or bridge.
+	// not be a VF or a port of a bond or bridge. The name default stands for the NIC of the node's default route.
 	//
 	// +required
 	// +kubebuilder:validation:MaxLength=15

@@ -5,6 +5,7 @@ package types
 
 import (
 	"reflect"
+	"slices"
 )
 
 // MaxVLAN is the highest VLAN id (IEEE 802.1Q; 4095 is reserved).
@@ -49,6 +50,8 @@ type DeviceConfig struct {
 	IPv6Addr Address `json:"ipv6Addr,omitzero"`
 	// MAC is the hardware address in the pod, in lower-case colon notation.
 	MAC string `json:"mac,omitempty"`
+	// Annotated is the part of Addresses and MAC that the pod's annotations have added, or nil. No parameter sets it.
+	Annotated *Annotated `json:"annotated,omitempty"`
 	// MACIsDerived is true if MAC comes from address reuse and not from a parameter. A device that refuses such an
 	// address keeps its own address. Neither field is stored in that case.
 	MACIsDerived bool `json:"-"`
@@ -80,12 +83,30 @@ type DeviceConfig struct {
 	AllocateOnly bool `json:"allocateOnly,omitempty"`
 }
 
+// Annotated holds the values that a device has from its pod's annotations and not from its claim.
+type Annotated struct {
+	Addresses []Address `json:"addresses,omitempty"`
+	MAC       string    `json:"mac,omitempty"`
+}
+
 // VLAN returns the VLAN id to configure, 0 for none.
 func (c DeviceConfig) VLAN() int { return c.Tag().VLAN }
 
 // Asked returns only the claim's parameters, without the fields that the agent looked up.
 func (c DeviceConfig) Asked() DeviceConfig {
 	c.Joined, c.AllocateOnly, c.BondMember, c.Userspace = nil, false, 0, false
+	if a := c.Annotated; a != nil {
+		all := c.Addresses
+		c.Annotated, c.Addresses = nil, nil
+		for _, address := range all {
+			if !slices.Contains(a.Addresses, address) {
+				c.Addresses = append(c.Addresses, address)
+			}
+		}
+		if c.MAC == a.MAC {
+			c.MAC = ""
+		}
+	}
 	return c
 }
 

@@ -7,12 +7,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/cilium/networkdriver/internal/objects/ifsysctl"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
@@ -130,24 +130,7 @@ func (c DeviceConfig) getsIPv6() bool {
 
 // CanonicalMAC returns a unicast Ethernet address in lower-case colon notation. It accepts colons, hyphens, dots or no
 // separator, in upper or lower case. Between colons, a byte may lack its leading zero, as BSD tools print it.
-func CanonicalMAC(text string) (string, error) {
-	groups := strings.Split(text, ":")
-	for i, group := range groups {
-		if len(group) == 1 {
-			groups[i] = "0" + group
-		}
-	}
-	mac, err := net.ParseMAC(strings.Join(groups, ":"))
-	switch {
-	case err != nil || len(mac) != 6:
-		return "", fmt.Errorf("%.64q is not a MAC address such as 02:00:5e:10:00:01", text)
-	case mac[0]&1 != 0:
-		return "", fmt.Errorf("%s is a multicast address; the first byte must be even, such as 02", text)
-	case slices.Max(mac) == 0:
-		return "", fmt.Errorf("%s is all zero; choose another address or leave the field out", text)
-	}
-	return mac.String(), nil
-}
+func CanonicalMAC(text string) (string, error) { return ipspec.CanonicalMAC(text) }
 
 func parseMAC(raw json.RawMessage) (string, error) {
 	text, err := parseString(raw)

@@ -76,6 +76,8 @@ type Network struct {
 	VirtualMachine *VirtualMachine `json:"virtualMachine,omitempty"`
 	// ForVirtualMachines is true if the network's addressOwner is VirtualMachine. It is not stored.
 	ForVirtualMachines bool `json:"-"`
+	// AllowsChosenMAC is the network's allowChosenMAC. It is not stored.
+	AllowsChosenMAC bool `json:"-"`
 	// Offer holds the candidates for the addresses. It is nil once they are allocated, or if the network has no
 	// subnets. It is not stored.
 	Offer *Offer `json:"-"`

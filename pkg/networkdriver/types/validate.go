@@ -32,6 +32,9 @@ func (c DeviceConfig) Check() error {
 	if err := c.checkConflicts(); err != nil {
 		return err
 	}
+	if c.Annotated != nil && c.Network == "" {
+		return errors.New("annotated: is set although no network is named")
+	}
 	if err := c.checkNetwork(); err != nil {
 		return err
 	}
