@@ -33,6 +33,7 @@ type clusterConfig struct {
 type clusterConfigSpec struct {
 	NodeSelector *v2alpha1.LabelSelector `json:"nodeSelector,omitempty"`
 	Spec         json.RawMessage         `json:"spec,omitempty"`
+	NodeGroups   []v2alpha1.NodeGroup    `json:"nodeGroups,omitempty"`
 }
 
 type clusterConfigList struct {
@@ -54,6 +55,9 @@ func (c *clusterConfig) DeepCopyObject() runtime.Object {
 	out := &clusterConfig{TypeMeta: c.TypeMeta}
 	c.ObjectMeta.DeepCopyInto(&out.ObjectMeta)
 	out.Spec = clusterConfigSpec{NodeSelector: c.Spec.NodeSelector.DeepCopy(), Spec: slices.Clone(c.Spec.Spec)}
+	for _, group := range c.Spec.NodeGroups {
+		out.Spec.NodeGroups = append(out.Spec.NodeGroups, *group.DeepCopy())
+	}
 	c.Status.DeepCopyInto(&out.Status)
 	return out
 }

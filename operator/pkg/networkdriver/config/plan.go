@@ -6,7 +6,11 @@ package config
 import (
 	"encoding/json"
 
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/objects/nodegroup"
+	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
 
 // operation is what to do with a node config.
@@ -28,8 +32,7 @@ type change struct {
 	// frozenBy is set if no cluster config manages the node but its node config must be kept. It names the cluster
 	// config from which the node config was created.
 	frozenBy string
-	spec     json.RawMessage
-	digest   digest
+	nodeSpec
 	// actual is the object to update or delete.
 	actual *nodeConfig
 }
@@ -52,16 +55,46 @@ func (l *tracker) diff(node string) change {
 		return c
 	}
 	g := l.configs[c.clusterConfig]
-	c.spec, c.digest, c.clusterConfigUID = g.object.Spec.Spec, g.digest, g.object.UID
+	set, _ := l.assignment.Labels(node)
+	c.nodeSpec, c.clusterConfigUID = g.specFor(set), g.object.UID
 	switch {
 	case c.actual == nil:
 		c.operation = opCreate
 	case c.actual.DeletionTimestamp != nil:
 		// The node config is recreated once the deletion has finished.
-	case !c.actual.Is(c.clusterConfig, g.digest):
+	case !c.actual.Is(c.clusterConfig, c.digest):
 		c.operation = opUpdate
 	}
 	return c
+}
+
+// nodeSpec is the desired spec of a node config.
+type nodeSpec struct {
+	spec   json.RawMessage
+	digest digest
+}
+
+// specFor returns the spec for a node with these labels. If the node's groups contradict each other, the API server
+// refuses the result, and the cluster config's status names the node.
+func (g *trackedConfig) specFor(node labels.Set) nodeSpec {
+	var key []byte
+	var patches [][]byte
+	for i, group := range g.groups {
+		if group.Selector.Matches(node) {
+			key, patches = append(key, byte(i)), append(patches, group.Patch)
+		}
+	}
+	if len(patches) == 0 {
+		return nodeSpec{g.object.Spec.Spec, g.digest}
+	}
+	s, known := g.specs[string(key)]
+	if !known {
+		// Neither call can fail, because Parse has decoded the spec and each patch.
+		s.spec, _, _ = nodegroup.Apply(g.object.Spec.Spec, patches...)
+		s.digest, _ = nodeconfigs.DigestOf(s.spec)
+		g.specs[string(key)] = s
+	}
+	return s
 }
 
 // frozenBy decides whether to keep the node config of a node that no cluster config manages. It returns the cluster

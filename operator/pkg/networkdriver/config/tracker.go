@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 
+	"github.com/cilium/networkdriver/internal/objects/nodegroup"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config/assignment"
 )
@@ -56,7 +57,10 @@ type trackedConfig struct {
 	// selector is the last valid node selector, or nil if it is unknown.
 	selector labels.Selector
 	digest   digest
-	inSync   int
+	// groups are the node groups. specs caches the result for each combination of them that a node has had.
+	groups []nodegroup.Group
+	specs  map[string]nodeSpec
+	inSync int
 	// failed holds the nodes whose write was refused, and frozen those whose node config is no longer reconciled.
 	failed, frozen *btree.BTreeG[string]
 }
@@ -249,6 +253,10 @@ func (l *tracker) observeConfig(name string, object *clusterConfig, gone bool) b
 	}
 	if err == nil {
 		g.digest, err = nodeconfigs.DigestOf(object.Spec.Spec)
+	}
+	if err == nil {
+		g.specs = map[string]nodeSpec{}
+		g.groups, err = nodegroup.Parse(object.Spec.Spec, object.Spec.NodeGroups)
 	}
 	if err != nil {
 		l.log.Error("Cluster config is invalid; its existing node configs are no longer updated", "clusterConfig", name,

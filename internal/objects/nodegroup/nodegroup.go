@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package nodegroup derives a node's spec from a ClusterConfig that has node groups. It works on JSON, so that it keeps
+// the fields that a newer release has added to the spec.
+package nodegroup
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+)
+
+// Group is a node group with its parsed selector.
+type Group struct {
+	Selector labels.Selector
+	Patch    []byte
+}
+
+// Parse returns the groups, if each of them turns the spec into a valid one.
+func Parse(spec []byte, groups []v2alpha1.NodeGroup) (parsed []Group, _ error) {
+	for i, g := range groups {
+		selector, err := metav1.LabelSelectorAsSelector(&g.NodeSelector)
+		if err != nil {
+			return nil, fmt.Errorf("spec.nodeGroups[%d].nodeSelector: %w", i, err)
+		}
+		if err := check(spec, g.Patch.Raw); err != nil {
+			return nil, fmt.Errorf("spec.nodeGroups[%d].patch: %w", i, err)
+		}
+		parsed = append(parsed, Group{selector, g.Patch.Raw})
+	}
+	return parsed, nil
+}
+
+// check refuses unknown fields, as the API server would, so that a misspelled restriction is not dropped.
+func check(spec, patch []byte) error {
+	var content map[string]any
+	if err := json.Unmarshal(patch, &content); err != nil {
+		return err
+	}
+	var typed v2alpha1.CiliumNetworkDriverNodeConfigSpec
+	if err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(content, &typed, true); err != nil {
+		return err
+	}
+	_, result, err := Apply(spec, patch)
+	if err != nil {
+		return err
+	}
+	return result.Validate()
+}
+
+// Apply returns the spec with the patches, as JSON and decoded. The result has the API server's defaults, so that it
+// equals the stored NodeConfig.
+func Apply(spec []byte, patches ...[]byte) ([]byte, *v2alpha1.CiliumNetworkDriverNodeConfigSpec, error) {
+	merged, err := mergeAll(append([][]byte{spec}, patches...)...)
+	if err != nil {
+		return nil, nil, err
+	}
+	typed := &v2alpha1.CiliumNetworkDriverNodeConfigSpec{}
+	if err := json.Unmarshal(merged, typed); err != nil {
+		return nil, nil, err
+	}
+	typed.Default()
+	defaulted, err := json.Marshal(typed)
+	if err == nil {
+		merged, err = mergeAll(defaulted, merged)
+	}
+	return merged, typed, err
+}
+
+func mergeAll(documents ...[]byte) ([]byte, error) {
+	var merged any
+	for _, document := range documents {
+		var patch any
+		if err := json.Unmarshal(document, &patch); err != nil {
+			return nil, err
+		}
+		merged = merge("", merged, patch)
+	}
+	return json.Marshal(merged)
+}
+
+// merge applies a patch to the value of the named field. It may modify the value.
+func merge(name string, value, patch any) any {
+	switch patch := patch.(type) {
+	case nil:
+		return value
+	case map[string]any:
+		if object, ok := value.(map[string]any); ok {
+			for key, child := range patch {
+				object[key] = merge(key, object[key], child)
+			}
+			return object
+		}
+	case []any:
+		if list, ok := value.([]any); ok && (name == "pools" || name == "parents" || name == "ifaces") {
+			return mergeByName(list, patch)
+		}
+	}
+	return patch
+}
+
+func mergeByName(list, patch []any) []any {
+	for _, entry := range patch {
+		if i := slices.IndexFunc(list, func(other any) bool { return nameOf(other) == nameOf(entry) }); i >= 0 {
+			list[i] = merge("", list[i], entry)
+		} else {
+			list = append(list, entry)
+		}
+	}
+	return list
+}
+
+func nameOf(entry any) string {
+	object, _ := entry.(map[string]any)
+	for _, key := range []string{"name", "ifName", "parentIfName"} {
+		if name, ok := object[key].(string); ok {
+			return name
+		}
+	}
+	return ""
+}
