@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/admission"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/l2segment"
@@ -83,6 +84,11 @@ func (s nodeState) pciAddresses(pod kubetypes.UID) map[string]string {
 func (s nodeState) shared(device string) bool {
 	for row := range s.allocations.List(s.db.ReadTxn(), tables.AllocationsOf(device)) {
 		if row.DeviceName != device {
+			return true
+		}
+	}
+	for row := range s.allocations.List(s.db.ReadTxn(), tables.AllocationsOf(subinterface.DefaultDevice)) {
+		if subinterface.IsOn(row.PreparedDevice, device) {
 			return true
 		}
 	}

@@ -26,6 +26,8 @@ type Info struct {
 	KernelIfName string
 	// AltNames are the alternative names of that interface.
 	AltNames []string
+	// IsDefaultParent is true for the parent that follows the default route. Filters know it only as "default".
+	IsDefaultParent bool
 	// MTU is in bytes, and MAC is in colon notation.
 	MTU int
 	MAC string

@@ -69,16 +69,23 @@ func HasPeer(linkInfo []byte) bool {
 func (k Kernel) DefaultRoutes() ([]DefaultRoute, error) {
 	var routes []DefaultRoute
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		header := nl.NewRtMsg()
-		header.Family = family
-		found, err := rtlink.Dump(k.Conn, unix.RTM_GETROUTE, unix.RTM_NEWROUTE, defaultRoutes, header)
-		// A kernel without IPv6 refuses the family.
-		if err != nil && !errors.Is(err, unix.EOPNOTSUPP) && !errors.Is(err, unix.EAFNOSUPPORT) {
+		found, err := dumpRoutes(k.Conn, family, defaultRoutes)
+		if err != nil {
 			return nil, err
 		}
 		routes = append(routes, found...)
 	}
 	return routes, nil
+}
+
+func dumpRoutes[T any](conn *rtlink.Conn, family uint8, parse func([]byte) ([]T, error)) ([]T, error) {
+	header := nl.NewRtMsg()
+	header.Family = family
+	found, err := rtlink.Dump(conn, unix.RTM_GETROUTE, unix.RTM_NEWROUTE, parse, header)
+	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT) { // a kernel without IPv6
+		return nil, nil
+	}
+	return found, err
 }
 
 // defaultRoutes returns the outgoing interfaces of a route if it is a default route. It rejects other routes by their

@@ -72,6 +72,8 @@ type state struct {
 	remembered sync.Map
 	// watched holds the indexes of the interfaces that the last Examine has read.
 	watched atomic.Pointer[map[int]bool]
+	// defaultNIC is the last result of [kernel.defaultNIC].
+	defaultNIC atomic.Pointer[string]
 }
 
 func (k kernel) open() (*rtlink.Conn, error) { return rtlink.DialPath(k.log, k.netns) }

@@ -47,12 +47,12 @@ func (m *Manager) sweep(ctx context.Context) error {
 	if m.kernel.isForBridges() {
 		return m.kernel.sweepBridges(ctx)
 	}
-	return m.kernel.sweepVLANs(ctx, m.parents)
+	return m.kernel.sweepVLANs(ctx, m.resolvedParents())
 }
 
 func (m *Manager) watch(ctx context.Context, notify func()) error {
 	return m.kernel.watch(ctx, notify, func(l netlink.Link) bool {
-		return isParent(l, m.parents) || m.kernel.isForBridges() && isUplink(l)
+		return isParent(l, m.resolvedParents()) || m.kernel.isForBridges() && isUplink(l)
 	})
 }
 
@@ -66,16 +66,30 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	}
 	configured := map[int]string{} // the first name under which the configuration lists each interface
 	for i, p := range m.parents {
+		ifName, subject, isDefault := p.IfName, p.IfName, m.followsDefaultRoute(p, nics)
 		problem := func(field, message string) {
 			s.Problems = append(s.Problems, types.Problem{
-				Field: fmt.Sprintf("%s.parents[%d].%s", m.kind, i, field), Message: p.IfName + " " + message,
+				Field: fmt.Sprintf("%s.parents[%d].%s", m.kind, i, field), Message: subject + " " + message,
 			})
 		}
 		skip := func(f types.Fault) {
 			s.Skipped = append(s.Skipped,
 				types.Skipped{Device: nameOf(m.kind, p.IfName), Cause: f.Cause, Of: f.Of, Reason: f.Message})
 		}
-		found, ok := nics[p.IfName]
+		if isDefault {
+			var refusal string
+			if ifName, refusal, err = m.kernel.defaultNIC(nics); err != nil {
+				return s, err
+			}
+			if refusal != "" {
+				problem("ifName", refusal)
+				skip(types.Fault{Message: "its parent " + p.IfName + " " + refusal})
+				continue
+			}
+			m.kernel.state.defaultNIC.Store(&ifName)
+			subject += " (" + ifName + ")"
+		}
+		found, ok := nics[ifName]
 		if p.Mode == modeCreate && (!ok || isOurBridge(found.attrs)) {
 			// The device does not change when its bridge is created or deleted.
 			s.Devices = append(s.Devices, device.Row(&parent{
@@ -86,15 +100,17 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		if !ok {
 			problem("ifName", "is not an interface of the node "+device.Candidates(candidatesOf(nics)))
 			skip(types.Fault{Cause: types.CauseLinkMissing, Of: types.OfPF,
-				Message: "its parent " + p.IfName + " is not there"})
+				Message: "its parent " + subject + " is not there"})
 			continue
 		}
-		if first := configured[found.attrs.Index]; first != "" {
+		if first := configured[found.attrs.Index]; first != "" && !isDefault {
 			problem("ifName", "is the same interface as "+first+": remove one of the two entries")
 			skip(types.Fault{Message: fmt.Sprintf("its parent %s is the same interface as %s", p.IfName, first)})
 			continue
 		}
-		configured[found.attrs.Index] = p.IfName
+		if !isDefault {
+			configured[found.attrs.Index] = p.IfName
+		}
 		if found.unsuitable != "" {
 			problem("ifName", fmt.Sprintf("%s, so that it cannot have %s links %s", found.unsuitable, m.kind,
 				device.Candidates(candidatesOf(nics))))
@@ -110,7 +126,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		}
 		dev := &parent{
 			kernel: m.kernel, Parent: p, manager: m.kind, kernelName: found.attrs.Name, altNames: found.attrs.AltNames,
-			mtu: found.attrs.MTU, ports: found.ports,
+			mtu: found.attrs.MTU, ports: found.ports, isDefault: isDefault,
 		}
 		p.IfName = found.attrs.Name // sysfs does not know alternative names
 		if dev.hardware = m.kernel.hardwareOf(p, found.cards); p.RDMA && dev.hardware.rdma.Name == "" {

@@ -6,6 +6,7 @@ package subinterface
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 
@@ -106,13 +107,18 @@ func describe(upper nic.Upper) string {
 }
 
 // sharesOf returns the prepared subinterfaces of both kinds that a parent has.
-func (k kernel) sharesOf(parent *netlink.LinkAttrs) (shares []share) {
+func (k kernel) sharesOf(parent *netlink.LinkAttrs) []share {
+	return slices.DeleteFunc(k.shares(), func(s share) bool { return !hasName(parent, s.placement.Parent) })
+}
+
+// shares returns the prepared subinterfaces whose parent is known.
+func (k kernel) shares() (shares []share) {
 	if k.node == nil || k.node.PreparedShares == nil {
 		return nil
 	}
 	for _, p := range k.node.PreparedShares() {
 		l, ok := device.From(p.Device).(*link)
-		if ok && l.placement != nil && hasName(parent, l.placement.Parent) {
+		if ok && l.placement != nil {
 			shares = append(shares, share{l, p.Config, p.Attachment})
 		}
 	}

@@ -25,6 +25,8 @@ type parent struct {
 	mtu        int
 	ports      []string
 	hardware   hardware
+	// isDefault is true if the configuration names the interface only as that of the default route.
+	isDefault bool
 }
 
 // Info implements [device.Device]. It has no link, because the parent itself never moves.
@@ -34,7 +36,7 @@ func (p *parent) Info() device.Info {
 		PCI: p.hardware.topology, RDMAName: p.hardware.rdma.Name, LinkType: p.kernel.linkType(),
 		// The ports of a bond or bridge may have VFs, which are on the same L2 segment as the subinterfaces.
 		Ports:  append([]string{p.kernelName}, p.ports...),
-		Shares: p.Links, NewShare: p.newShare,
+		Shares: p.Links, NewShare: p.newShare, IsDefaultParent: p.isDefault,
 	}
 }
 
@@ -44,6 +46,9 @@ func (p *parent) newShare(name, owner string) device.Device {
 	l := &link{
 		kernel: p.kernel, manager: p.manager, name: name, of: p.name(), owner: hash("alias of " + owner),
 		placement: &placement{p.Parent.IfName, p.Mode}, mtu: p.mtu, rdma: p.hardware.rdma,
+	}
+	if p.isDefault {
+		l.placement.Parent = p.kernelName
 	}
 	if l.hasOwnMAC() {
 		l.mac = macOf(owner)
