@@ -50,6 +50,7 @@ type LifecycleParams struct {
 	BeforeWork  func(context.Context, allocation.Key) context.Context
 
 	VirtualMachineOf admission.VirtualMachineOf
+	ChoicesOf        admission.ChoicesOf
 
 	ClaimMetrics *allocation.Metrics
 	MoveMetrics  *executor.Metrics
@@ -82,7 +83,7 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 		DriverName: p.DriverName, NodeName: p.Config.NodeName, Sandboxes: hooks,
 		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Permit: p.Permit, Events: p.Events,
 		Unhooked: p.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: p.Config.AllowSharedRDMA,
-		KnowsClusterCIDRs: p.Config.ClusterCIDRs != "", VirtualMachineOf: p.VirtualMachineOf,
+		KnowsClusterCIDRs: p.Config.ClusterCIDRs != "", VirtualMachineOf: p.VirtualMachineOf, ChoicesOf: p.ChoicesOf,
 	})
 	manager := allocation.New(allocation.Params{
 		Logger: p.Logger, Executor: exec, Admission: checker, Restorer: restorer, Claims: p.Claims,

@@ -114,6 +114,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Logger: log, Objects: a.networks, Node: node, Held: state.held, Metrics: a.metrics.ipam,
 		NodeAddresses: hostnet.OwnAddresses(log),
 	})
+	ipam.ExplainHolders(keeper.Keeper, a.Clientset.CoreV1())
 	checkers := map[types.DeviceManagerType]executor.DriftChecker{}
 	for _, m := range managers {
 		checkers[m.Type()] = m
@@ -159,7 +160,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(permit), Events: a.events,
 		Managers: managers, Observer: writer, Journal: records, Addresses: keeper, AdmitBySpec: guard.Admit,
-		Status: writer, MayUse: guard.MayUse, VirtualMachineOf: vms.Read,
+		Status: writer, MayUse: guard.MayUse, VirtualMachineOf: vms.Read, ChoicesOf: consumers.WatchAnnotations(guard).Read,
 		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 	})

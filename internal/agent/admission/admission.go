@@ -26,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/objects/podaddress"
 	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -50,9 +51,10 @@ type Params struct {
 	Classes  Classes
 	// Permit returns an error if the pod must not get the device that is about to be prepared. It may be nil.
 	Permit func(context.Context, *tables.DRAAllocation) error
-	// Events and VirtualMachineOf may be nil.
+	// Events, VirtualMachineOf and ChoicesOf may be nil.
 	Events           Events
 	VirtualMachineOf VirtualMachineOf
+	ChoicesOf        ChoicesOf
 	// Unhooked is true if the gate hook is disabled. A container gets a VFIO device file by IOMMU group number, and
 	// only the hook can detect that the number now belongs to another device.
 	Unhooked bool
@@ -136,6 +138,7 @@ type wanted struct {
 	name      string // the device's name on the node
 	config    types.DeviceConfig
 	asked     Asked                 // the parameters from the claim and its class; config is built from them
+	choice    podaddress.Choice     // what the pod's annotations add to them
 	row       *tables.DRAAllocation // the state from an earlier Prepare for this claim and pod, or nil
 	entry     *tables.DRADevice     // the inventory entry; nil if the device is already set up
 	device    types.Device          // the device to set up; nil if it is already set up
@@ -167,6 +170,9 @@ func (c *Checker) Admit(ctx context.Context, claim *resourceapi.ResourceClaim, r
 	}
 	stale := matchRows(rows, pod, devices)
 	if err := c.checkMisdirected(claim, pod, devices); err != nil {
+		return Request{}, stage.In("parameters", err)
+	}
+	if err := c.readChoices(ctx, ref, pod, devices, stale); err != nil {
 		return Request{}, stage.In("parameters", err)
 	}
 	if err := c.resolveNetworks(ctx, claim, devices); err != nil {

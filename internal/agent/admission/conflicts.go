@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/cilium/statedb"
@@ -72,6 +73,10 @@ func (c *Checker) reserve(claim tables.ClaimRef, pod resourceapi.ResourceClaimCo
 		if w.name != entry.Name {
 			share := shareKey(entry.Name, w.name)
 			resources[share], clashes[share] = w.request, clashes[key]
+		}
+		if w.isAnnotated() {
+			key := "annotation/" + string(pod.UID) + "/" + w.config.Network
+			resources[key], clashes[key] = w.request, func(holder) error { return w.errSeveralDevices() }
 		}
 		for _, name := range ifNames(w.config, w.device) {
 			// The other claim belongs to the same pod, so the conflict is permanent and waiting would not help.
@@ -142,6 +147,9 @@ func errStillHeld(request string, row *tables.DRAAllocation) error {
 // that conflict in the pod, and configurations that a device does not support.
 func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, devices []*wanted) error {
 	txn := c.DB.ReadTxn()
+	if err := c.checkOneDevice(txn, claim, pod.UID, devices); err != nil {
+		return err
+	}
 	for _, w := range devices {
 		if _, row := holdersOf(c.Allocations.List(txn, tables.AllocationsByDevice(w.name)), claim.UID); row != nil {
 			return errStillHeld(w.request, row)
@@ -196,7 +204,10 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 		if w.device == nil {
 			continue
 		}
-		if err := c.Node.Validate(w.device, w.config); err != nil {
+		err := c.Node.Validate(w.device, w.config)
+		if err != nil && w.choice.MAC != "" && strings.HasPrefix(err.Error(), "mac:") {
+			return w.annotationError(err)
+		} else if err != nil {
 			return permanentError{fmt.Errorf("request %q: device %s: parameters: %w", w.request, w.name, err)}
 		}
 		if c.Unhooked && w.config.Driver == types.DriverVFIO {

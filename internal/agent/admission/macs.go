@@ -17,7 +17,8 @@ import (
 
 // errMACInUse does not name the address's user, which may be another tenant.
 func errMACInUse(w *wanted) error {
-	return fmt.Errorf("request %q: mac: %s is in use on the same PF or parent NIC; choose another address",
+	return fmt.Errorf("request %q: mac: %s is in use on the same PF or parent NIC; choose another address, or, if "+
+		"this pod replaces one of its Deployment, give the Deployment the strategy Recreate",
 		w.request, w.config.MAC)
 }
 

@@ -168,6 +168,9 @@ func newPermission(pools Pools, classes Classes, driver string) *permission {
 // in the allocation must match the DeviceClass, because anyone who can write the claim's status can forge an
 // allocation.
 func (p *permission) check(ctx context.Context, pool string, asked Asked) error {
+	if rule, _ := p.pools.ClaimParameters(pool); rule == v2alpha1.ClaimsNetworkOnly && asked.Network != "" {
+		asked.ByClaim.MAC = "" // The network decides; see CheckChosen.
+	}
 	if err := mayAsk(p.pools, pool, asked.ByClaim); err != nil {
 		return fmt.Errorf("parameters: %w", err)
 	}
@@ -230,6 +233,15 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 	}
 	for i, network := range found {
 		w := places[i]
+		if err := w.addChoice(network); err != nil {
+			return w.annotationError(err)
+		}
+		if err := CheckChosen(c.Pools, w.pool, w.asked.ByClaim, w.config, network); err != nil && w.config.Annotated != nil {
+			return w.annotationError(err)
+		} else if err != nil {
+			return fmt.Errorf("request %q: parameters: %w", w.request, err)
+		}
+		network.AllowsChosenMAC = false // A restored configuration must equal this one.
 		if w.config.BondMember > 0 {
 			w.config.Joined = withoutAddresses(network)
 			continue
@@ -243,7 +255,9 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 		if network.Interface.AcceptRA == nil && claimChoosesPlugin(c.Pools, w) {
 			network.Interface.AcceptRA = new(0)
 		}
-		if w.config, err = Join(w.config, network); err != nil {
+		if w.config, err = Join(w.config, network); err != nil && w.config.Annotated != nil {
+			return w.annotationError(err)
+		} else if err != nil {
 			return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
 		}
 	}

@@ -86,6 +86,10 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 		case err == nil && configErr == nil && !reflect.DeepEqual(row.Config.Asked(), configs[i].DeviceConfig):
 			err = errors.New("the record's configuration is not what the claim asks for")
 		case err == nil:
+			var byClaim types.DeviceConfig
+			if configErr == nil {
+				byClaim = configs[i].ByClaim
+			}
 			asked := retryWithBackoff(ctx, func() (again bool) {
 				switch rule, limited := r.Pools.ClaimParameters(pool); {
 				case !limited || rule == v2alpha1.ClaimsAny:
@@ -96,7 +100,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 					err = admission.CheckPermission(ctx, r.Pools, r.Classes, r.DriverName, pool, configs[i])
 				}
 				if err == nil && row.Config.Joined != nil {
-					err = r.proveNetwork(ctx, row)
+					err = r.proveNetwork(ctx, row, byClaim)
 				}
 				return apiclient.IsUnanswered(err)
 			}, func(delay time.Duration) {
@@ -133,12 +137,18 @@ func (r *Restorer) namesJournal(entry *resourceapi.AllocatedDeviceStatus) bool {
 
 // proveNetwork returns an error if the record's network settings cannot be trusted. The check is needed only if the
 // device's journal entry has been removed, because a journal entry is always trusted.
-func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation) error {
+func (r *Restorer) proveNetwork(ctx context.Context, row *tables.DRAAllocation, byClaim types.DeviceConfig) error {
 	found, err := r.Networks.Resolve(ctx, []ipam.Query{{Network: row.Config.Network, Namespace: row.ClaimNamespace, Pool: row.Pool}})
 	if err != nil {
 		return fmt.Errorf("the record's network cannot be compared: %w", err)
 	}
+	if _, isConfigured := r.Pools.ClaimParameters(row.Pool); isConfigured {
+		if err := admission.CheckChosen(r.Pools, row.Pool, byClaim, row.Config, found[0]); err != nil {
+			return err
+		}
+	}
 	now, recorded := *found[0], *row.Config.Joined
+	now.AllowsChosenMAC, recorded.OutsideRanges = false, false
 	now.Offer, recorded.Addresses, recorded.Routes, recorded.Reservation = nil, nil, nil, nil
 	now.ForVirtualMachines, recorded.VirtualMachine = false, nil
 	if strings.HasPrefix(recorded.RailIfName, now.RailIfName+"-") {

@@ -33,7 +33,7 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 	if network == nil || network.Offer == nil {
 		return row, nil
 	}
-	network, err := k.withoutUsedAddresses(network)
+	network, err := k.withoutUsedAddresses(network, row.Config.Annotated != nil)
 	if err != nil {
 		return nil, fmt.Errorf("network %s: %w", row.Config.Network, err)
 	}
@@ -200,7 +200,7 @@ func (a *allocation) allocateStatic(ctx context.Context, subnet types.Subnet, ad
 	if ok, err := a.reallocate(ctx, subnet, addr, present); ok || err != nil {
 		return err
 	}
-	return takenError(a.row, present)
+	return a.takenError(ctx, a.row, present)
 }
 
 // reallocate allocates an address if an earlier attempt for the same device created the address's object. It returns

@@ -14,8 +14,8 @@ import (
 )
 
 // withoutUsedAddresses returns a copy of the network that offers neither the node's own addresses nor the next hops of
-// the network's routes, including routes that the claim adds.
-func (k *Keeper) withoutUsedAddresses(n *types.Network) (*types.Network, error) {
+// the network's routes, including routes that the claim adds. It refuses an annotation with an address of the node.
+func (k *Keeper) withoutUsedAddresses(n *types.Network, isAnnotated bool) (*types.Network, error) {
 	var used []netip.Addr
 	for _, route := range n.Offer.Routes {
 		used = append(used, route.Via)
@@ -24,6 +24,11 @@ func (k *Keeper) withoutUsedAddresses(n *types.Network) (*types.Network, error) 
 		own, err := k.nodeAddresses()
 		if err != nil {
 			return nil, fmt.Errorf("read the node's own addresses: %w", err)
+		}
+		for _, s := range n.Offer.Subnets {
+			if i := slices.IndexFunc(own, s.Addresses.Contains); isAnnotated && s.Certain && i >= 0 {
+				return nil, fmt.Errorf("address %s is the node's own; choose another address in the pod's annotation", own[i])
+			}
 		}
 		used = append(used, own...)
 	}

@@ -4,6 +4,8 @@
 package ipam
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 
@@ -53,9 +55,11 @@ func describeHolder(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDri
 
 // takenError reports that an address belongs to another device. It wraps errFull, because a request for a static IP has
 // no other address to choose from.
-func takenError(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress) error {
-	message := fmt.Sprintf("address %s is taken by %s; request another address, or ask an administrator to check %s %s",
-		holder.Spec.Address, describeHolder(row, holder), v2alpha1.AddressKind, holder.Name)
+func (k *Keeper) takenError(ctx context.Context, row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress,
+) error {
+	advice := cmp.Or(k.explainHolder(ctx, row, holder),
+		fmt.Sprintf("request another address, or ask an administrator to check %s %s", v2alpha1.AddressKind, holder.Name))
+	message := fmt.Sprintf("address %s is taken by %s; %s", holder.Spec.Address, describeHolder(row, holder), advice)
 	return &holderError{message, errFull, holder}
 }
 

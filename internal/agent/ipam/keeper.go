@@ -69,6 +69,8 @@ type Keeper struct {
 	waits func(row *tables.DRAAllocation, message string)
 	// nodeAddresses is [Params.NodeAddresses].
 	nodeAddresses func() ([]netip.Addr, error)
+	// cluster is nil until [ExplainHolders] sets it.
+	cluster Cluster
 
 	mu sync.Mutex // guards the fields below
 	// retained lists the devices that stayed in a pod after their claim was dropped. See [Keeper.Retain].

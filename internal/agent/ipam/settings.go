@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"go4.org/netipx"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -89,6 +90,7 @@ func settings(spec *v2alpha1.CiliumNetworkDriverNetworkSpec) *types.Network {
 	n.DHCP, n.Routes = spec.DHCP, routesBesideLease(spec)
 	n.KeepOnEth0 = ipspec.ValidRanges(spec.KeepOnEth0)
 	n.Policy = spec.Policy
+	n.AllowsChosenMAC = spec.AllowChosenMAC
 	n.ForVirtualMachines = spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
 	if spec.DuplicateAddressDetection != v2alpha1.DetectionReport {
 		n.Detection = spec.DuplicateAddressDetection

@@ -19,6 +19,7 @@ import (
 	"k8s.io/utils/lru"
 
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/podaddress"
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
@@ -52,6 +53,7 @@ type spec struct {
 	policy     netpolicy.Pod
 	hostname   string
 	launcher   launcher
+	choices    map[string]podaddress.Choice
 	// restarts is the result of [restartsAll].
 	restarts bool
 }
@@ -63,7 +65,7 @@ func specOf(pod *corev1.Pod) spec {
 	}
 	return spec{
 		uses: uses, containers: containersOf(pod), policy: netpolicy.PodOf(pod), hostname: hostnameOf(pod),
-		restarts: restartsAll(pod), launcher: launcherOf(pod),
+		restarts: restartsAll(pod), launcher: launcherOf(pod), choices: podaddress.Parse(pod.Annotations),
 	}
 }
 
@@ -125,6 +127,7 @@ func (g *Guard) Assume(pods []*corev1.Pod) {
 // store is a reflector's store of pods.
 type store struct {
 	changed func(namespace string) // may be nil
+	review  func(*corev1.Pod)      // may be nil
 
 	mu    sync.Mutex             // guards the fields below
 	specs map[kubetypes.UID]spec // nil until the pods were listed

@@ -44,7 +44,14 @@ func (g *Guard) OnPodChange(changed func(namespace string)) { g.pods.changed = c
 // notify reports changed pods. The caller must not hold the store's lock.
 func (s *store) notify(pods ...any) {
 	for _, object := range pods {
-		if pod := object.(*corev1.Pod); s.changed != nil && len(usesOf(pod)) > 0 {
+		pod := object.(*corev1.Pod)
+		if len(usesOf(pod)) == 0 {
+			continue
+		}
+		if s.review != nil {
+			s.review(pod)
+		}
+		if s.changed != nil {
 			s.changed(pod.Namespace)
 		}
 	}

@@ -75,7 +75,7 @@ func (e *Executor) releaseLeases(ctx context.Context, moves []*move) (unreachabl
 		if i.Config().Lease() == nil || slices.ContainsFunc(i.Present(), stays) {
 			continue
 		}
-		if err := e.releaseLease(ctx, i); err != nil && e.deps.Links.CheckNetNS(i.Link().NetNS) != nil {
+		if err := e.releaseLease(ctx, i); err != nil && mayRelease(i) && e.deps.Links.CheckNetNS(i.Link().NetNS) != nil {
 			unreachable = append(unreachable, podinterface.Interface{Members: snapshots(i.Members)})
 		} else {
 			e.logUnreleased(i, err)
@@ -100,11 +100,15 @@ func (e *Executor) releaseLease(ctx context.Context, i podinterface.Interface) e
 	if lease == nil || i.Link() == nil {
 		return nil
 	}
-	if err := e.deps.Interfaces.RemoveAddress(i.Link(), lease.Address); err != nil {
+	if err := e.deps.Interfaces.RemoveAddress(i.Link(), lease.Address); err != nil || !mayRelease(i) {
 		return err
 	}
 	return e.deps.Leases.Release(ctx, i.Row())
 }
+
+// mayRelease reports whether the lease is the pod's alone. The server knows a pod with a chosen MAC address by that
+// address, so a release would end the lease of a successor that already runs on another node.
+func mayRelease(i podinterface.Interface) bool { return i.Stored().Config.MAC == "" }
 
 // releaseWithoutPod releases the lease of an interface whose device has returned to the host. CRI-O deletes a pod's
 // network namespace before it reports the stop.

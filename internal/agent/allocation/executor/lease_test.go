@@ -133,3 +133,20 @@ func TestProbeResultEndsWithAttachment(t *testing.T) {
 	require.NoError(t, f.Detach(t.Context(), pod))
 	require.Zero(t, f.row("a").Probe)
 }
+
+// The successor of such a pod may hold the same lease on another node.
+func TestLeaseOfChosenMACIsNeverReleased(t *testing.T) {
+	for _, isNamespaceGone := range []bool{false, true} {
+		f, pod := newLeaseFixture(t), newSandbox("pod", "s1")
+		f.insert(f.row("a").With(func(r *tables.DRAAllocation) { r.Config.MAC = "02:00:5e:10:00:07" }))
+		require.NoError(t, f.Attach(t.Context(), pod))
+		if isNamespaceGone {
+			f.node.gone[pod.NetNS], f.node.fail["remove 192.0.2.50/24"] = true, errors.New("no such namespace")
+			f.node.end(f.row("a").PreparedDevice.Link())
+		}
+		require.NoError(t, f.Detach(t.Context(), pod))
+		calls := f.node.takeCalls()
+		require.Contains(t, calls, "remove 192.0.2.50/24")
+		require.NotContains(t, calls, "release 192.0.2.50/24")
+	}
+}
