@@ -73,7 +73,7 @@ ResourceClaims and the driver's own resources.
 	flags.BoolVar(&options.Unhealthy, "unhealthy", false, "Show only devices that have a problem")
 	root.PersistentFlags().StringVar(&options.Driver, "driver", "",
 		"Show only devices of this driver (default: all drivers that the NodeConfigs name)")
-	root.AddCommand(createCommand(config, print, streams), deleteCommand(config, streams))
+	root.AddCommand(createCommand(config, print, streams), setCommand(config, streams), deleteCommand(config, streams))
 	root.AddCommand(podCommand(config, print, streams, &options))
 	root.AddCommand(convertCommand(config, print, streams))
 	root.AddCommand(connectivityCommand(config, print, streams, &options.Driver))

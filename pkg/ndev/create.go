@@ -33,17 +33,18 @@ func createCommand(config *genericclioptions.ConfigFlags, print *printing, strea
 ) *cobra.Command {
 	c := &creation{config: config}
 	cmd := &cobra.Command{
-		Use:   "create NAME (--macvlan|--ipvlan|--bridge|--sriov|--nic) INTERFACE [--dhcp|--subnet CIDR]",
+		Use:   "create NAME [--dhcp|--subnet CIDR] [(--macvlan|--ipvlan|--bridge|--sriov|--nic) INTERFACE]",
 		Short: "Create a network for pods on an interface of the nodes",
 		Long: `Creates a network, a DeviceClass and a claim template, and adds a pool to the configs that manage the nodes.
+Without an interface, each node uses macvlan on the NIC of its default route.
 Waits for the nodes, and prints what to add to a pod. If the network works on no node, the command undoes its changes.
 
 Running the command again adds only what is missing. If Helm, Argo CD or Flux manages a config, the command prints
 the change instead of making it.`,
-		Example: `  kubectl ndev create lan --macvlan eth0 --dhcp
+		Example: `  kubectl ndev create lan --dhcp
   kubectl ndev create lan --macvlan eth0 --subnet 192.168.1.0/24 --range 192.168.1.200-192.168.1.249
   kubectl ndev create storage --sriov ens1f0 --vfs 4 --vlan 100 --subnet 10.1.0.0/24
-  kubectl ndev create lan --macvlan eth0 --dhcp --dry-run=client -o yaml    # for GitOps; needs no cluster`,
+  kubectl ndev create lan --dhcp --dry-run=client -o yaml    # for GitOps; needs no cluster`,
 		Args: oneNetwork,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.Name = args[0]
@@ -79,12 +80,11 @@ the change instead of making it.`,
 	flags.Int32Var(&c.MTU, "mtu", 0, "The MTU in pods (default: that of the NIC)")
 	flags.BoolVar(&c.DHCP, "dhcp", false, "Get IPv4 addresses from the DHCP server, and send it each pod's host name")
 	flags.StringSliceVar(&c.Subnets, "subnet", nil, "Allocate addresses from this subnet; repeat it for IPv4 and IPv6")
-	flags.StringSliceVar(&c.Ranges, "range", nil, "Allocate only the addresses FIRST-LAST of a subnet")
-	flags.StringSliceVar(&c.Gateways, "gateway", nil, "The router through which pods answer clients in other subnets")
+	addSettingsFlags(flags, &c.Settings)
+	flags.Lookup("namespaces").Usage += " (default: the current one)"
+	flags.Lookup("allow-mac").Usage += " (default: true for macvlan with one namespace)"
 	flags.StringVar(&c.Interface, "interface", "", "The name of the interface in pods (default: NAME)")
 	flags.StringVarP(&c.Selector, "selector", "l", "", "Use only the nodes with these labels")
-	flags.StringSliceVar(&c.Namespaces, "namespaces", nil, "The namespaces that may join (default: the current one)")
-	flags.BoolVarP(&c.AllNamespaces, "all-namespaces", "A", false, "Let pods of every namespace join")
 	flags.StringVar(&c.Pool, "pool", "", "The pool to use if the NIC has several, or the name of a new pool")
 	flags.StringVar(&c.Driver, "driver", "", "The driver's name, if it is not "+v2alpha1.DefaultDriverName)
 	flags.StringVar(&c.dryRun, "dry-run", "none",
@@ -92,6 +92,7 @@ the change instead of making it.`,
 	flags.Lookup("dry-run").NoOptDefVal = "client"
 	flags.BoolVar(&c.wait, "wait", true, "Wait for the nodes")
 	flags.DurationVar(&c.timeout, "timeout", 3*time.Minute, "How long to wait for the nodes")
+	refuseRepeats(flags)
 	return cmd
 }
 
@@ -109,14 +110,17 @@ func (c *creation) complete(cmd *cobra.Command) error {
 		return !cmd.Flags().Changed(deviceFlags[manager])
 	})
 	switch {
-	case len(chosen) != 1:
+	case len(chosen) > 1:
 		return errors.New("name the nodes' interface with one of --macvlan, --ipvlan, --bridge, --sriov and --nic")
-	case !slices.Contains([]string{"none", "client", "server"}, c.dryRun):
-		return fmt.Errorf("--dry-run: %q is not one of none, client and server", c.dryRun)
 	case c.timeout <= 0:
 		return fmt.Errorf("--timeout: %s is not a positive duration such as 10m", c.timeout)
 	}
-	c.Manager, c.NIC = chosen[0], cmd.Flag(deviceFlags[chosen[0]]).Value.String()
+	if err := checkDryRun(c.dryRun); err != nil {
+		return err
+	}
+	if len(chosen) == 1 {
+		c.Manager, c.NIC = chosen[0], cmd.Flag(deviceFlags[chosen[0]]).Value.String()
+	}
 	if len(c.Namespaces) > 0 {
 		return nil
 	}
@@ -127,7 +131,7 @@ func (c *creation) complete(cmd *cobra.Command) error {
 
 func (c *creation) run(cmd *cobra.Command, progress io.Writer) ([]*unstructured.Unstructured, error) {
 	if c.dryRun == "client" {
-		objects, err := provision.Objects(c.Request)
+		objects, err := provision.Objects(c.Request, progress)
 		if err == nil {
 			fmt.Fprintln(progress, "A node has only one config. If your nodes have one, merge this ClusterConfig into it.")
 		}

@@ -55,7 +55,11 @@ func TestCreateWithoutCluster(t *testing.T) {
 func TestCreateRefusesBadInput(t *testing.T) {
 	for line, want := range map[string]string{
 		"--macvlan eth0":                                   "needs one name",
-		"lan":                                              "name the nodes' interface with one of",
+		"lan --macvlan eth0 --macvlan eth1":                "give it only once",
+		"lan -l a=1 -l b=1":                                "give it only once",
+		"lan --macvlan --dhcp":                             "is not the name of an interface",
+		"lan --ipvlan default":                             "only macvlan",
+		"lan --dhcp --static-range 10.0.0.1-10.0.0.9":      "--static-range",
 		"lan --macvlan eth0 --sriov eth0":                  "name the nodes' interface with one of",
 		"LAN --macvlan eth0":                               "is not the name of a network",
 		"default --macvlan eth0":                           "choose one with --interface",
@@ -123,6 +127,12 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "UsersPool", s.testUsersPool)
 	s.scenario(t, "UsersAdditions", s.testUsersAdditions)
 	s.scenario(t, "Selectors", s.testSelectors)
+	s.scenario(t, "NodeGroups", s.testNodeGroups)
+	s.scenario(t, "SelectorFirst", s.testSelectorFirst)
+	s.scenario(t, "Set", s.testSet)
+	s.scenario(t, "OpenPool", s.testOpenPool)
+	s.scenario(t, "PoolOfOthers", s.testPoolOfOthers)
+	s.scenario(t, "OtherHosts", s.testOtherHosts)
 	s.scenario(t, "GitOps", s.testGitOps)
 	s.scenario(t, "Refusals", s.testRefusals)
 	s.scenario(t, "WrongNIC", s.testWrongNIC)
@@ -263,13 +273,12 @@ func (s *site) testSelectors(t *testing.T) {
 	require.NotContains(t, s.configs(t), "NodeConfig/node2")
 	s.must(t, "delete b")
 	// A ClusterConfig with this selector would also select node1.
-	require.Contains(t, s.must(t, "create b --macvlan eth0 -l !gpu --wait=false"), "Created NodeConfig node2")
+	require.Contains(t, s.must(t, "create b --macvlan eth0 -l !gpu --wait=false"), "Created ClusterConfig")
 	s.must(t, "delete b")
 	s.must(t, "delete lan")
 	require.Empty(t, s.snapshot(t))
 
 	s.apply(t, clusterConfigOf("name: own", "", ownSpec))
-	s.refuses(t, createLAN+" -l rack=1", "ClusterConfig own manages node1, which is selected, and node2, which is not")
 	s.apply(t, clusterConfigOf("name: second", `rack: "2"`, ownSpec))
 	s.refuses(t, createLAN, "both select node2")
 }
@@ -286,6 +295,8 @@ func (s *site) testGitOps(t *testing.T) {
 		_, change, _ := strings.Cut(out, "\n")
 		requireGolden(t, "create-change.yaml", change)
 	}
+	require.Contains(t, s.refuses(t, createStorage+" -l rack=1", "nothing was changed"), "  nodeGroups:\n")
+
 	// The source has the pool of eth1 already.
 	before := s.snapshot(t)
 	s.must(t, "create lan --macvlan eth1 --dhcp")
@@ -369,4 +380,6 @@ func TestAPICreateWithoutExtendedResources(t *testing.T) {
 	require.NotRegexp(t, "Created|Updated", s.must(t, createLAN+" --wait=false"))
 	s.must(t, "delete lan")
 	require.Empty(t, s.snapshot(t))
+
+	t.Run("PreviousCRDs", s.testPreviousCRDs)
 }

@@ -143,7 +143,7 @@ func condition(kind, message string) metav1.Condition {
 func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	has := func(name string) bool {
 		nic, _, _ := strings.Cut(name, "#")
-		return slices.Contains([]string{"eth0", "eth1", "ens1f0"}, nic) || nic == "eth2" && n.Name == "node1"
+		return slices.Contains([]string{"eth0", "eth1", "ens1f0", "default"}, nic) || nic == "eth2" && n.Name == "node1"
 	}
 	status := v2alpha1.CiliumNetworkDriverNodeConfigStatus{ObservedGeneration: n.Generation, DriverName: n.Spec.DriverName}
 	var problems []string

@@ -5,8 +5,10 @@ package provision
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -61,6 +63,8 @@ func attributeOf(network string) string {
 type addition struct {
 	*request
 	pool string
+	// inGroup is true if the config can also manage nodes that the network does not select.
+	inGroup bool
 	// pfSelector is the entry of pfSelectors that configures the PF, or nil. An entry in ifaces would override it.
 	pfSelector *v2alpha1.SRIOVPFSelector
 }
@@ -161,47 +165,103 @@ func (a addition) write(spec *configSpec, parts []part) {
 	}
 }
 
+// groupIn returns the existing node group to which the network adds, or nil.
+func (a addition) groupIn(c *config) *group {
+	if !a.inGroup {
+		return nil
+	}
+	return c.groupOf(a.selector)
+}
+
 // applyTo adds what is missing to a config, and records it. It reports whether the config needs to be written.
 func (a addition) applyTo(c *config) (changed bool, err error) {
-	parts, err := a.missing(&c.spec)
+	g := a.groupIn(c)
+	spec, err := c.specWith(g)
+	if err != nil {
+		return false, err
+	}
+	parts, err := a.missing(spec)
 	if err != nil {
 		return false, fmt.Errorf("cannot add to %s: %w", c, err)
 	}
 	if c.isNew() {
 		parts = append(parts, partConfig)
 	}
-	u := c.uses[a.Name]
-	if len(parts) == 0 && (u != nil || len(c.uses) == 0 || c.owner() != "") {
+	if len(parts) == 0 && (c.uses[a.Name] != nil || len(c.uses) == 0 || c.owner() != "") {
 		return false, nil
 	}
-	if u == nil {
-		u = &use{port: a.port(), Pool: a.pool}
-		c.uses[a.Name] = u
+	return true, a.add(c, parts)
+}
+
+// add writes and records parts in the config's spec or in its node group.
+func (a addition) add(c *config, parts []part) (err error) {
+	if !a.inGroup || len(parts) == 0 {
+		a.write(&c.spec, parts)
+		a.record(&c.layer, parts...)
+		return nil
 	}
-	a.write(&c.spec, parts)
+	a.record(&c.layer) // The group builds on the spec.
+	g := a.groupIn(c)
+	if g == nil {
+		if g, err = c.addGroup(a.selector); err != nil {
+			return err
+		}
+		a.record(&g.layer, partConfig)
+	}
+	// A patch repeats the sections that contain its parts. The caller has checked for the errors of missing.
+	before, _ := a.missing(&g.spec)
+	a.write(&g.spec, parts)
+	after, _ := a.missing(&g.spec)
+	repeated := slices.DeleteFunc(before, func(p part) bool { return p == partPool || slices.Contains(after, p) })
+	a.record(&g.layer, append(repeated, parts...)...)
+	return g.save()
+}
+
+func (a addition) record(l *layer, parts ...part) {
+	u := cmp.Or(l.uses[a.Name], &use{port: a.port(), Pool: a.pool})
 	u.Added = slices.Compact(slices.Sorted(slices.Values(append(u.Added, parts...))))
-	return true, nil
+	l.uses[a.Name] = u
+}
+
+// remove calls [layer.remove] for the node groups and the spec.
+func (c *config) remove(network string, keepsPool func(*use) bool) (isUnused bool, err error) {
+	c.groups = slices.DeleteFunc(c.groups, func(g *group) bool {
+		if g.uses[network] == nil {
+			return false
+		}
+		isUnused := g.remove(network, keepsPool(g.uses[network]))
+		err = errors.Join(err, g.save())
+		return isUnused
+	})
+	return c.layer.remove(network, keepsPool(c.uses[network])) && len(c.groups) == 0, err
 }
 
 // remove removes the parts that a network has added. It passes a part to another network that needs it, and leaves to
 // the config's author what the author now depends on. keepPool is true if that includes the pool. remove reports
-// whether the config itself is to be deleted.
-func (c *config) remove(network string, keepPool bool) (isUnused bool) {
-	u := c.uses[network]
-	delete(c.uses, network)
+// whether the config or the group itself is to be deleted.
+func (l *layer) remove(network string, keepPool bool) (isUnused bool) {
+	u := l.uses[network]
+	delete(l.uses, network)
 	removes := map[part]bool{}
 	for _, p := range u.Added {
 		removes[p] = true
-		for _, name := range slices.Sorted(maps.Keys(c.uses)) {
-			if heir := c.uses[name]; heir.needs(p, u) {
+		for _, name := range slices.Sorted(maps.Keys(l.uses)) {
+			if heir := l.uses[name]; heir.needs(p, u) {
 				heir.Added, removes[p] = append(heir.Added, p), false
 				break
 			}
 		}
 	}
-	spec := &c.spec
+	spec := &l.spec
 	if pool := findPool(spec, u.Pool); pool != nil && removes[partAttribute] {
 		delete(pool.Attributes, attributeOf(network))
+		if len(pool.Attributes) == 0 {
+			pool.Attributes = nil
+		}
+		// The entry of a patch may have had only the attribute.
+		spec.Pools = slices.DeleteFunc(spec.Pools, func(p poolConfig) bool {
+			return reflect.DeepEqual(p, poolConfig{PoolName: u.Pool})
+		})
 	}
 	if keepPool {
 		return false

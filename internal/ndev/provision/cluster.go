@@ -7,9 +7,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"path"
+	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -41,13 +44,15 @@ var (
 	clusterConfigKind = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.ClusterConfigKind)
 	networkKind       = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.NetworkKind)
 	ciliumNodeKind    = v2alpha1.CiliumNodeGroupVersion.WithKind(v2alpha1.CiliumNodeKind)
+	addressKind       = v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.AddressKind)
+	nodeKind          = corev1.SchemeGroupVersion.WithKind("Node")
 	classKind         = resourceapi.SchemeGroupVersion.WithKind("DeviceClass")
 	templateKind      = resourceapi.SchemeGroupVersion.WithKind("ResourceClaimTemplate")
 	claimKind         = resourceapi.SchemeGroupVersion.WithKind("ResourceClaim")
 	sliceKind         = resourceapi.SchemeGroupVersion.WithKind("ResourceSlice")
 )
 
-// Cluster creates and deletes networks.
+// Cluster creates, changes and deletes networks.
 type Cluster struct {
 	api      dynamic.Interface
 	progress io.Writer
@@ -64,6 +69,12 @@ func Connect(config *rest.Config, progress io.Writer) (*Cluster, error) {
 // report prints a line of progress, which may quote the cluster.
 func (c *Cluster) report(format string, args ...any) {
 	fmt.Fprintln(c.progress, clusterdevices.Safe(fmt.Sprintf(format, args...)))
+}
+
+func warn(progress io.Writer, warnings []string) {
+	for _, warning := range slices.Compact(warnings) {
+		fmt.Fprintln(progress, "Warning:", clusterdevices.Safe(warning))
+	}
 }
 
 func (c *Cluster) client(kind schema.GroupVersionKind, namespace string) dynamic.ResourceInterface {
@@ -134,6 +145,9 @@ func (c *Cluster) write(ctx context.Context, object *unstructured.Unstructured, 
 	} else {
 		written, err = client.Update(ctx, object, metav1.UpdateOptions(options))
 	}
+	if err != nil && strings.Contains(err.Error(), "unknown field") {
+		err = fmt.Errorf("%w; upgrade the driver and its CRDs to the version of kubectl-ndev", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("write %s: %w", describe(object), err)
 	}
@@ -191,6 +205,19 @@ func (c *Cluster) readConfigs(ctx context.Context) (*state, error) {
 func (c *Cluster) readState(ctx context.Context) (*state, error) {
 	s, err := c.readConfigs(ctx)
 	if err != nil {
+		return nil, err
+	}
+	s.addresses = map[netip.Addr]string{}
+	err = eachAs(ctx, c, nodeKind, "", func(node *corev1.Node) {
+		for _, a := range node.Status.Addresses {
+			if addr, err := netip.ParseAddr(a.Address); err == nil {
+				s.addresses[addr] = node.Name
+			}
+		}
+	})
+	if apierrors.IsForbidden(err) {
+		c.report("You may not list Nodes, so the command cannot compare subnets with their addresses.")
+	} else if err != nil {
 		return nil, err
 	}
 	return s, c.each(ctx, ciliumNodeKind, "", func(node *unstructured.Unstructured) error {

@@ -5,6 +5,7 @@ package provision
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,29 +24,47 @@ type (
 	nodeConfig = v2alpha1.CiliumNetworkDriverNodeConfig
 )
 
-// usesAnnotation holds a config's [config.uses] as JSON.
+// usesAnnotation holds a config's [layer.uses] as JSON.
 const usesAnnotation = "networkdriver.cilium.io/ndev-networks"
 
 // config is a NodeConfig or a ClusterConfig. [config.encode] writes spec and uses back to the object.
 type config struct {
 	object *unstructured.Unstructured
-	spec   configSpec
-	// uses has an entry for each network that has added to the config, or that depends on what another has added.
-	uses map[string]*use
+	layer
+	groups []*group
 	// unwritable is why a write would lose some of the object's content, or nil.
 	unwritable error
 }
 
+// layer is a place to which networks add: the spec of a config, or the patch of one of its node groups.
+type layer struct {
+	spec configSpec
+	// uses has an entry for each network that has added to the layer, or that depends on what another has added.
+	uses map[string]*use
+}
+
+func newLayer(uses map[string]use) layer {
+	l := layer{uses: map[string]*use{}}
+	for network, u := range uses {
+		l.uses[network] = &u
+	}
+	return l
+}
+
 // newConfig returns an empty config that is not in the cluster yet.
 func newConfig(kind, name, driver string) *config {
-	c := &config{object: &unstructured.Unstructured{}, spec: configSpec{DriverName: driver}, uses: map[string]*use{}}
+	c := &config{object: &unstructured.Unstructured{}, layer: newLayer(nil)}
+	c.spec.DriverName = driver
 	c.object.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(kind))
 	c.object.SetName(name)
 	return c
 }
 
 func decodeConfig(object *unstructured.Unstructured) *config {
-	c := &config{object: object, uses: map[string]*use{}}
+	c := &config{object: object}
+	var uses map[string]use
+	c.unwritable = c.readAnnotation(usesAnnotation, &uses)
+	c.layer = newLayer(uses)
 	spec, _, err := unstructured.NestedMap(object.Object, c.specPath()...)
 	if err == nil {
 		err = runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(spec, &c.spec, true)
@@ -53,16 +72,27 @@ func decodeConfig(object *unstructured.Unstructured) *config {
 	if err != nil {
 		c.unwritable = fmt.Errorf("cannot read all of %s; upgrade kubectl-ndev to the driver's version: %w", c, err)
 	}
-	if text, found := object.GetAnnotations()[usesAnnotation]; found {
-		var uses map[string]use
-		if err := json.Unmarshal([]byte(text), &uses); err != nil {
-			c.unwritable = fmt.Errorf("the annotation %s of %s is damaged; remove it: %w", usesAnnotation, c, err)
-		}
-		for network, u := range uses {
-			c.uses[network] = &u
-		}
+	if c.unwritable == nil && c.isClusterConfig() {
+		c.unwritable = c.decodeGroups()
 	}
 	return c
+}
+
+func (c *config) readAnnotation(key string, into any) error {
+	if text, found := c.object.GetAnnotations()[key]; found {
+		if err := json.Unmarshal([]byte(text), into); err != nil {
+			return fmt.Errorf("the annotation %s of %s is damaged; remove it: %w", key, c, err)
+		}
+	}
+	return nil
+}
+
+func writeAnnotation[T any](object *unstructured.Unstructured, key string, records map[string]T) {
+	unstructured.RemoveNestedField(object.Object, "metadata", "annotations", key)
+	if len(records) > 0 {
+		text, _ := json.Marshal(records) // Marshaling cannot fail for these field types.
+		annotate(object, key, string(text))
+	}
 }
 
 // encode returns the object to write.
@@ -70,35 +100,41 @@ func (c *config) encode() (*unstructured.Unstructured, error) {
 	if c.unwritable != nil {
 		return nil, c.unwritable
 	}
-	checked := c.spec.DeepCopy()
-	checked.Default()
-	if err := checked.Validate(); err != nil {
-		return nil, fmt.Errorf("%s would be invalid: %w", c, err)
-	}
-	object, err := c.withSpec(c.object, &c.spec)
-	if err != nil {
+	if err := c.validate(); err != nil {
 		return nil, err
 	}
-	unstructured.RemoveNestedField(object.Object, "metadata", "annotations", usesAnnotation)
-	if len(c.uses) > 0 {
-		text, _ := json.Marshal(c.uses) // Marshaling cannot fail for these field types.
-		annotate(object, usesAnnotation, string(text))
-	}
-	return object, nil
+	return c.marshal()
 }
 
-// withSpec returns a copy of an object of the config's kind, with another spec.
-func (c *config) withSpec(object *unstructured.Unstructured, spec *configSpec) (*unstructured.Unstructured, error) {
-	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(spec)
+// marshal is [config.encode] without its checks.
+func (c *config) marshal() (*unstructured.Unstructured, error) {
+	content, err := contentOf(&c.spec)
 	if err != nil {
 		return nil, err
 	}
+	object := c.object.DeepCopy()
+	writeAnnotation(object, usesAnnotation, c.uses)
+	return object, errors.Join(unstructured.SetNestedMap(object.Object, content, c.specPath()...), c.encodeGroups(object))
+}
+
+// contentOf returns a spec without the values that the API server fills in.
+func contentOf(spec *configSpec) (map[string]any, error) {
+	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(spec)
 	omitZeros(content)
 	if spec.DriverName == "" || spec.DriverName == v2alpha1.DefaultDriverName {
 		delete(content, "driverName")
 	}
-	object = object.DeepCopy()
-	return object, unstructured.SetNestedMap(object.Object, content, c.specPath()...)
+	return content, err
+}
+
+// isOurs reports whether this command has created the config, and may still change it.
+func (c *config) isOurs() bool {
+	for _, u := range c.uses {
+		if slices.Contains(u.Added, partConfig) {
+			return c.owner() == ""
+		}
+	}
+	return false
 }
 
 func (c *config) specPath() []string {
@@ -132,23 +168,25 @@ func (c *config) selector() (labels.Selector, error) {
 	return selector, nil
 }
 
-// owner names the program that would revert a change to the config, or returns "".
-func (c *config) owner() string {
+func (c *config) owner() string { return ownerOf(c.object) }
+
+// ownerOf names the program that would revert a change to the object, or returns "".
+func ownerOf(object metav1.Object) string {
 	has := func(keys ...string) bool {
 		return slices.ContainsFunc(keys, func(key string) bool {
-			return c.object.GetLabels()[key] != "" || c.object.GetAnnotations()[key] != ""
+			return object.GetLabels()[key] != "" || object.GetAnnotations()[key] != ""
 		})
 	}
 	// With its default tracking, Argo CD 2 sets only the label app.kubernetes.io/instance, which anyone may use.
-	writtenByArgo := slices.ContainsFunc(c.object.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool {
+	writtenByArgo := slices.ContainsFunc(object.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool {
 		return strings.HasPrefix(e.Manager, "argocd")
 	})
-	switch controller := metav1.GetControllerOf(c.object); {
+	switch controller := metav1.GetControllerOf(object); {
 	case has("kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"):
 		return "Flux"
 	case has("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"), writtenByArgo:
 		return "Argo CD"
-	case has("meta.helm.sh/release-name"), c.object.GetLabels()["app.kubernetes.io/managed-by"] == "Helm":
+	case has("meta.helm.sh/release-name"), object.GetLabels()["app.kubernetes.io/managed-by"] == "Helm":
 		return "Helm"
 	case controller != nil:
 		return controller.Kind + " " + controller.Name

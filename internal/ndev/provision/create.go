@@ -13,9 +13,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/podaddress"
 )
 
 // undoTimeout limits the removal of a network that does not work.
@@ -41,6 +43,13 @@ func (c *Cluster) Create(ctx context.Context, r Request, o Options) ([]*unstruct
 	}
 	// The dry run finds missing permissions and namespaces, and what admission policies refuse.
 	objects, err := c.apply(ctx, p, true)
+	if err != nil && r.AllowMAC == nil && strings.Contains(err.Error(), `unknown field "spec.allowChosenMAC"`) {
+		p.spec.AllowChosenMAC = false // The cluster has the CRDs of release 0.5.0.
+		objects, err = c.apply(ctx, p, true)
+	}
+	if err == nil {
+		warn(c.progress, p.warnings)
+	}
 	if err != nil || o.DryRun {
 		return objects, err
 	}
@@ -66,11 +75,15 @@ func (c *Cluster) plan(ctx context.Context, r Request) (_ *plan, isNew bool, _ e
 	if err != nil {
 		return nil, false, err
 	}
-	i := slices.IndexFunc(s.networks, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == r.Name })
-	if i >= 0 && wasCreatedHere(&s.networks[i]) {
-		if have := s.networks[i].Annotations[settingsAnnotation]; have != parsed.settings() {
-			return nil, false, fmt.Errorf("the network %s exists with other settings (%s); edit it, or remove it with "+
-				"\"kubectl ndev delete %[1]s\"", r.Name, have)
+	existing := s.network(r.Name)
+	if existing != nil && wasCreatedHere(existing) {
+		have := existing.Annotations[settingsAnnotation]
+		if allows := existing.Spec.AllowChosenMAC; ptr.Deref(r.AllowMAC, allows) != allows {
+			have += fmt.Sprint(" --allow-mac=", allows)
+		}
+		if have != parsed.settings() {
+			return nil, false, fmt.Errorf("the network %s exists with other settings (%s); change it with "+
+				"\"kubectl ndev set %[1]s\", or remove it with \"kubectl ndev delete %[1]s\"", r.Name, have)
 		}
 	}
 	targets, err := parsed.targets(s)
@@ -78,20 +91,25 @@ func (c *Cluster) plan(ctx context.Context, r Request) (_ *plan, isNew bool, _ e
 		return nil, false, err
 	}
 	p, err := parsed.plan(s, targets)
-	return p, i < 0, err
+	return p, existing == nil, err
 }
 
 // checkOwners prints the changes to configs that another program would revert, and returns an error if there are any.
 func (c *Cluster) checkOwners(p *plan) error {
 	var owned []string
 	for _, t := range p.targets {
-		parts, err := t.addition.missing(&t.spec)
+		parts, err := t.addition.missing(t.seen)
 		if err != nil || len(parts) == 0 || t.owner() == "" {
 			continue // The dry run reports the error.
 		}
-		var change configSpec
-		t.addition.write(&change, parts)
-		object, err := t.withSpec(newConfig(t.object.GetKind(), t.object.GetName(), "").object, &change)
+		change := newConfig(t.object.GetKind(), t.object.GetName(), "")
+		if g := t.addition.groupIn(t.config); g != nil {
+			change.groups = []*group{{g.NodeGroup, newLayer(nil), g.selector}}
+		}
+		if err := t.addition.add(change, parts); err != nil {
+			return err
+		}
+		object, err := change.marshal()
 		if err != nil {
 			return err
 		}
@@ -200,7 +218,11 @@ func (c *Cluster) applyConfig(ctx context.Context, t *target, dryRun bool) (writ
 	if err != nil || dryRun {
 		return written, err
 	}
-	c.report("%s %s, which makes %s available to pods as the device pool %s.", verb, t, t.addition.NIC, t.addition.pool)
+	c.report("%s %s, which makes %s available to pods as the device pool %s.",
+		verb, t, t.addition.port().label(), t.addition.pool)
+	if t.addition.inGroup {
+		c.report("  Its nodeGroups limit that to the nodes with the labels %s.", t.addition.selector)
+	}
 	if verb == "Updated" && written.GetAnnotations()[corev1.LastAppliedConfigAnnotation] != "" {
 		c.report("  Copy the change to its file, or the next \"kubectl apply\" removes it.")
 	}
@@ -242,6 +264,9 @@ func (c *Cluster) advise(p *plan, written []*unstructured.Unstructured) {
 	if slices.ContainsFunc(p.targets, (*target).refusesNetRaw) {
 		c.report("Pods must drop the capability NET_RAW, unless you set podCapabilities: NetRaw in the existing pool.")
 	}
+	if ranges := p.StaticRanges; len(ranges) > 0 {
+		c.report("A pod chooses an address of %s with the annotation %s.", ranges[0], podaddress.AddressKey(p.Name))
+	}
 	where := "the namespace " + strings.Join(p.Namespaces, " or ")
 	// An API server without the feature DRAExtendedResource drops the field.
 	_, hasResource, _ := unstructured.NestedString(written[1].Object, "spec", "extendedResourceName")
@@ -274,7 +299,7 @@ A pod in %s gets the interface %s if its spec has:
 
 // refusesNetRaw reports whether the target's pool exists and refuses ordinary pods.
 func (t *target) refusesNetRaw() bool {
-	pool := findPool(&t.spec, t.addition.pool)
+	pool := findPool(t.seen, t.addition.pool)
 	return pool != nil && (pool.PodCapabilities == v2alpha1.CapabilitiesNone ||
 		pool.PodCapabilities == "" && pool.Claims != v2alpha1.ClaimsAny && t.addition.port().isParent())
 }

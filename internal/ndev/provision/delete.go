@@ -4,6 +4,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -38,26 +39,29 @@ func (c *Cluster) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	configs := slices.DeleteFunc(s.configs, func(c *config) bool { return c.uses[name] == nil })
-	i := slices.IndexFunc(s.networks, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == name })
+	configs := slices.DeleteFunc(slices.Clone(s.configs), func(c *config) bool { return c.uses[name] == nil })
 	switch {
 	case len(objects)+len(configs) > 0:
-	case i >= 0:
+	case s.network(name) != nil:
 		return fmt.Errorf("\"kubectl ndev create\" has not created the network %s; use \"kubectl delete ndnet %[1]s\"", name)
 	default:
-		return fmt.Errorf("there is no network %s; \"kubectl get ndnet\" lists the networks", name)
+		return errNoNetwork(name)
 	}
 	if users, err := c.usersOf(ctx, name); err != nil {
 		return err
 	} else if len(users) > 0 {
 		return fmt.Errorf("the network %s is in use; first delete %s", name, abbreviate(users))
 	}
+	others, err := c.readPoolUsers(ctx, s, name)
+	if err != nil {
+		return err
+	}
 	var pf string
 	for _, config := range configs {
 		if u := config.uses[name]; u.Manager == blueprint.SRIOV {
 			pf = u.NIC
 		}
-		if err := c.removeFrom(ctx, config, name, s.networks); err != nil {
+		if err := c.removeFrom(ctx, config, name, others); err != nil {
 			return err
 		}
 	}
@@ -111,7 +115,7 @@ func (c *Cluster) usersOf(ctx context.Context, network string) (users []string, 
 			users = append(users, fmt.Sprintf("pod %s/%s", claim.Namespace, owner.Name))
 		}
 	})
-	return slices.Compact(slices.Sorted(slices.Values(users))), err
+	return sorted(users), err
 }
 
 // joins reports whether a claim requests the network's class, or has parameters that name the network.
@@ -137,9 +141,7 @@ func joins(claim *resourceapi.ResourceClaim, network string) bool {
 }
 
 // removeFrom removes a network's parts from a config.
-func (c *Cluster) removeFrom(ctx context.Context, from *config, name string,
-	networks []v2alpha1.CiliumNetworkDriverNetwork,
-) error {
+func (c *Cluster) removeFrom(ctx context.Context, from *config, name string, others *poolUsers) error {
 	return c.modify(ctx, from.object, func(current *unstructured.Unstructured) error {
 		if current == nil {
 			return nil
@@ -153,11 +155,16 @@ func (c *Cluster) removeFrom(ctx context.Context, from *config, name string,
 			c.report("Kept %s, because %s manages it now. It has the pool %s.", config, owner, u.Pool)
 			return nil
 		}
-		user := slices.IndexFunc(networks, func(n v2alpha1.CiliumNetworkDriverNetwork) bool {
-			return !wasCreatedHere(&n) && slices.Contains(n.Spec.AllowedPools(), u.Pool)
+		var user string
+		isUnused, err := config.remove(name, func(u *use) bool {
+			found := others.of(u, config)
+			user = cmp.Or(user, found)
+			return found != ""
 		})
-		keepPool := user >= 0 && slices.Contains(u.Added, partPool)
-		if config.remove(name, keepPool) && config.unwritable == nil {
+		if err != nil {
+			return err
+		}
+		if isUnused && config.unwritable == nil {
 			if err := c.delete(ctx, current); err != nil || !config.isClusterConfig() {
 				return err
 			}
@@ -170,8 +177,8 @@ func (c *Cluster) removeFrom(ctx context.Context, from *config, name string,
 		switch {
 		case err != nil:
 			return err
-		case keepPool:
-			c.report("Kept the pool %s of %s, because the network %s uses it.", u.Pool, config, networks[user].Name)
+		case user != "":
+			c.report("Kept the pool %s of %s, because %s uses it.", u.Pool, config, user)
 		default:
 			c.report("Removed the network from %s.", config)
 		}

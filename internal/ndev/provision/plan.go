@@ -6,16 +6,16 @@ package provision
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"maps"
+	"net/netip"
 	"slices"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
@@ -27,16 +27,17 @@ type plan struct {
 	pools []string
 	// selectsNIC is true if those pools can have other devices, so that the class must name the NIC.
 	selectsNIC bool
+	warnings   []string
 }
 
-// Objects returns the objects of a network for a cluster that has no config yet.
-func Objects(r Request) ([]*unstructured.Unstructured, error) {
+// Objects returns the objects of a network for a cluster that has no config yet. It prints warnings to progress.
+func Objects(r Request, progress io.Writer) ([]*unstructured.Unstructured, error) {
 	parsed, err := r.parse()
 	if err != nil {
 		return nil, err
 	}
 	parsed.Driver = cmp.Or(parsed.Driver, v2alpha1.DefaultDriverName)
-	c, err := parsed.newClusterConfig()
+	c, err := newClusterConfig(parsed.selector, parsed.Driver)
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +48,7 @@ func Objects(r Request) ([]*unstructured.Unstructured, error) {
 	if _, err := p.targets[0].addition.applyTo(c); err != nil {
 		return nil, err
 	}
+	warn(progress, p.warnings)
 	clear(c.uses) // The objects belong to whoever applies them.
 	object, err := c.encode()
 	if err != nil {
@@ -63,49 +65,40 @@ func (r *request) plan(s *state, targets []*target) (*plan, error) {
 			return nil, fmt.Errorf("%s is for the driver %s, not %s; choose the nodes of one driver with --selector",
 				t, t.spec.DriverName, r.Driver)
 		}
-		t.reported = s.reported
-		pool, err := r.choosePool(t)
-		if err != nil {
+		t.reported, t.addition.request = s.reported, r
+		var err error
+		if t.seen, err = t.specWith(t.addition.groupIn(t.config)); err != nil {
 			return nil, err
 		}
-		t.addition = addition{request: r, pool: pool}
+		if t.addition.pool, err = r.choosePool(t); err != nil {
+			return nil, err
+		}
 		if r.Manager == blueprint.SRIOV {
 			t.addition.pfSelector = t.pfSelectorOf(r.NIC)
 		}
-		p.pools = append(p.pools, pool)
+		if err := p.checkPools(s, t); err != nil {
+			return nil, err
+		}
+		p.pools = append(p.pools, t.addition.pool)
 	}
-	p.pools = slices.Compact(slices.Sorted(slices.Values(p.pools)))
+	p.pools = sorted(p.pools)
 	for _, t := range targets {
-		p.selectsNIC = p.selectsNIC || slices.ContainsFunc(t.spec.Pools, func(pool poolConfig) bool {
+		p.selectsNIC = p.selectsNIC || slices.ContainsFunc(t.seen.Pools, func(pool poolConfig) bool {
 			return slices.Contains(p.pools, pool.PoolName) && r.port().coverageBy(pool) != equals
 		})
 	}
-	return p, p.checkAddresses(s)
-}
-
-// checkAddresses refuses a network that would conflict with another.
-func (p *plan) checkAddresses(s *state) error {
-	segments := l2segment.NewTable()
-	for _, t := range p.targets {
-		for _, node := range t.nodes {
-			pfs := map[string][]string{t.addition.pool: {p.NIC}}
-			for _, pool := range cmp.Or(s.reported[node], &nodeConfig{}).Status.Pools {
-				pfs[pool.Name] = append(pfs[pool.Name], pool.PFs...)
-			}
-			segments.Set(node, pfs)
+	for i, text := range r.Subnets {
+		if cidr, _ := netip.ParsePrefix(text); cidr != cidr.Masked() {
+			p.warnings = append(p.warnings, fmt.Sprintf("%s means the whole subnet %s.", text, r.spec.Subnets[i].CIDR))
 		}
 	}
-	network := p.network()
-	// Conflict considers only older networks, and the client's clock may be behind.
-	others := slices.Clone(s.networks)
-	for i := range others {
-		others[i].CreationTimestamp = metav1.Time{}
+	if s.network(r.Name) == nil {
+		p.warnings = append(p.warnings, s.protectHosts(&r.spec, r.fixedFlags())...)
 	}
-	network.CreationTimestamp = metav1.Now()
-	if conflict := network.Conflict(others, segments.Between); conflict != "" {
-		return fmt.Errorf("%s; choose another --subnet, --range or --vlan", conflict)
+	if conflict := s.conflictOf(p.network(), targets); conflict != "" {
+		return nil, fmt.Errorf("%s; choose another --subnet, --range or --vlan", conflict)
 	}
-	return nil
+	return p, nil
 }
 
 func (p *plan) network() *v2alpha1.CiliumNetworkDriverNetwork {
@@ -121,8 +114,9 @@ func (p *plan) resourceName() string { return v2alpha1.DefaultDriverName + "/" +
 func (p *plan) class() *resourceapi.DeviceClass {
 	var conditions []string
 	if p.selectsNIC {
+		attribute, value := p.port().attribute()
 		conditions = append(conditions, fmt.Sprintf("?deviceManager.orValue(\"\") == %q", p.Manager),
-			fmt.Sprintf("?%s.orValue(\"\") == %q", p.port().attribute(), p.NIC))
+			fmt.Sprintf("?%s.orValue(\"\") == %q", attribute, value))
 	}
 	if !p.selector.Empty() {
 		conditions = append(conditions, fmt.Sprintf("?%s.hasValue()", attributeOf(p.Name)))
@@ -137,13 +131,20 @@ func (p *plan) class() *resourceapi.DeviceClass {
 }
 
 // objects returns the network, the class and the templates, in that order.
-func (p *plan) objects() (objects []*unstructured.Unstructured, err error) {
-	typed := []runtime.Object{p.network(), p.class()}
-	for _, namespace := range p.Namespaces {
-		template := blueprint.Template(namespace, p.Name)
-		template.Spec.Spec.Devices.Requests = blueprint.OneDevice(blueprint.ClassName(p.Name))
-		typed = append(typed, template)
+func (p *plan) objects() ([]*unstructured.Unstructured, error) {
+	return manifests(append([]runtime.Object{p.network(), p.class()}, templatesOf(p.Name, p.Namespaces)...))
+}
+
+func templatesOf(network string, namespaces []string) (templates []runtime.Object) {
+	for _, namespace := range namespaces {
+		template := blueprint.Template(namespace, network)
+		template.Spec.Spec.Devices.Requests = blueprint.OneDevice(blueprint.ClassName(network))
+		templates = append(templates, template)
 	}
+	return templates
+}
+
+func manifests(typed []runtime.Object) (objects []*unstructured.Unstructured, _ error) {
 	for _, t := range typed {
 		object, err := blueprint.Manifest(t)
 		if err != nil {

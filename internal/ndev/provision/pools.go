@@ -71,12 +71,23 @@ func (p port) names(f *v2alpha1.CiliumNetworkDriverDeviceFilter) *[]string {
 	return &f.ParentIfNames
 }
 
-// attribute returns the attribute in which the port's devices have its name.
-func (p port) attribute() string {
-	if p.Manager == blueprint.SRIOV {
-		return "pfName"
+// attribute returns an attribute that only the port's devices have among those of its device manager.
+func (p port) attribute() (name, value string) {
+	switch {
+	case p.Manager == blueprint.SRIOV:
+		return "pfName", p.NIC
+	case p.NIC == v2alpha1.DefaultParent:
+		return "ifName", p.Manager + "-" + p.NIC
 	}
-	return "kernelIfName"
+	return "kernelIfName", p.NIC
+}
+
+// label names the NIC in a sentence.
+func (p port) label() string {
+	if p.NIC == v2alpha1.DefaultParent {
+		return "the NIC of the default route"
+	}
+	return p.NIC
 }
 
 // coverage is what a pool's filter says about a port.
@@ -137,7 +148,7 @@ func (r *request) choosePool(t *target) (string, error) {
 		return earlier.Pool, nil
 	}
 	var pools []string
-	for _, pool := range t.spec.Pools {
+	for _, pool := range t.seen.Pools {
 		if c := r.port().coverageBy(pool); c >= includes || c == mayInclude && t.reportsPort(pool.PoolName, r.NIC) {
 			pools = append(pools, pool.PoolName)
 		}
@@ -148,7 +159,7 @@ func (r *request) choosePool(t *target) (string, error) {
 	}
 	name := r.newPoolName()
 	switch {
-	case len(pools) == 0 && findPool(&t.spec, name) != nil:
+	case len(pools) == 0 && findPool(t.seen, name) != nil:
 		return "", fmt.Errorf("%s has a pool %s for other devices; name the new pool with --pool", t, name)
 	case len(pools) == 0:
 		return name, nil
@@ -158,7 +169,7 @@ func (r *request) choosePool(t *target) (string, error) {
 		return "", fmt.Errorf("%s has the devices of %s in these pools: %s; choose one with --pool",
 			t, r.NIC, strings.Join(pools, ", "))
 	}
-	if findPool(&t.spec, name).Mode == v2alpha1.ModeAllocateOnly {
+	if findPool(t.seen, name).Mode == v2alpha1.ModeAllocateOnly {
 		return "", fmt.Errorf("the pool %s of %s leaves the devices of %s to a CNI plugin; change its mode to %s",
 			name, t, r.NIC, v2alpha1.ModeAttach)
 	}

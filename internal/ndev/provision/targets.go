@@ -8,12 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
@@ -27,6 +29,8 @@ type state struct {
 	// reported has all NodeConfigs, for their status.
 	reported map[string]*nodeConfig
 	networks []v2alpha1.CiliumNetworkDriverNetwork
+	// addresses maps each address of a Node to its name.
+	addresses map[netip.Addr]string
 }
 
 // target is a config that manages some of the selected nodes.
@@ -35,6 +39,8 @@ type target struct {
 	nodes    []string
 	reported map[string]*nodeConfig
 	addition addition
+	// seen is the spec as it applies to all of the selected nodes.
+	seen *configSpec
 }
 
 // reportsPort reports whether one of the target's agents has devices of the NIC in the pool.
@@ -46,7 +52,7 @@ func (t *target) reportsPort(pool, nic string) bool {
 
 // pfSelectorOf returns the entry of pfSelectors that one of the target's agents applies to the PF, or nil.
 func (t *target) pfSelectorOf(nic string) *v2alpha1.SRIOVPFSelector {
-	for i, selector := range pfSelectors(&t.spec) {
+	for i, selector := range pfSelectors(t.seen) {
 		for _, node := range t.nodes {
 			if pf := pfStatus(t.reported[node], nic); pf.Entry == fmt.Sprintf("sriov.pfSelectors[%d]", i) {
 				return &selector
@@ -55,6 +61,9 @@ func (t *target) pfSelectorOf(nic string) *v2alpha1.SRIOVPFSelector {
 	}
 	return nil
 }
+
+// maxNewConfigs limits the ClusterConfigs that cover the nodes which the existing ones leave out.
+const maxNewConfigs = 8
 
 // targets returns the configs that manage the selected nodes, and new configs for the nodes that have none.
 func (r *request) targets(s *state) ([]*target, error) {
@@ -65,78 +74,99 @@ func (r *request) targets(s *state) ([]*target, error) {
 	case len(selected) == 0:
 		return nil, fmt.Errorf("--selector: no node has the labels %s", r.selector)
 	}
-	managing, fitsClusterConfig, err := r.managingConfigs(s)
+	targets, uncovered, err := r.clusterConfigs(s)
 	if err != nil {
 		return nil, err
 	}
-	var targets []*target
-	var unmanaged []string
-	for _, node := range selected {
-		switch t := managing[node]; {
-		case t == nil:
-			unmanaged = append(unmanaged, node)
-		case t.nodes[0] == node:
-			targets = append(targets, t)
+	unmanaged := sets.New(selected...)
+	for _, t := range targets {
+		unmanaged.Delete(t.nodes...)
+	}
+	for _, c := range s.configs {
+		// The labels of a node that has no CiliumNode yet can be anything.
+		name := c.object.GetName()
+		if _, isKnown := s.nodes[name]; c.isClusterConfig() || isKnown && !unmanaged.Has(name) {
+			continue
+		}
+		uncovered = nil // A new ClusterConfig would replace this NodeConfig.
+		if unmanaged.Has(name) {
+			targets = append(targets, &target{config: c, nodes: []string{name}})
+			unmanaged.Delete(name)
 		}
 	}
 	if len(targets) > 0 {
 		r.Driver = cmp.Or(r.Driver, targets[0].spec.DriverName)
 	}
 	r.Driver = cmp.Or(r.Driver, v2alpha1.DefaultDriverName)
-	if fitsClusterConfig && len(targets) == 0 {
-		c, err := r.newClusterConfig()
-		return []*target{{config: c, nodes: unmanaged}}, err
+	for _, selector := range uncovered {
+		c, err := newClusterConfig(selector, r.Driver)
+		if err != nil {
+			return nil, err
+		}
+		t := &target{config: c, nodes: s.matching(selector)}
+		targets = append(targets, t)
+		unmanaged.Delete(t.nodes...)
 	}
-	for _, node := range unmanaged {
+	for _, node := range sets.List(unmanaged) {
 		targets = append(targets, &target{config: newConfig(v2alpha1.NodeConfigKind, node, r.Driver), nodes: []string{node}})
 	}
 	return targets, nil
 }
 
-// managingConfigs returns the target of each selected node that has a config. It also reports whether a ClusterConfig
-// with the request's selector could never conflict with another, and would not replace a NodeConfig.
-func (r *request) managingConfigs(s *state) (managing map[string]*target, fitsClusterConfig bool, err error) {
-	managing, fitsClusterConfig = map[string]*target{}, true
-	isOutside := func(node string) bool { return !r.selector.Matches(s.nodes[node]) }
+// clusterConfigs returns the targets among the existing ClusterConfigs, and selectors for new ones that cover the other
+// selected nodes without a conflict. There are no new ones beside a user's config, who may want to write more.
+func (r *request) clusterConfigs(s *state) (targets []*target, uncovered []labels.Selector, _ error) {
+	uncovered = []labels.Selector{r.selector}
 	selectedBy := map[string][]*config{}
-	var clusterConfigs []*target
+	var affected []string
 	for _, c := range s.configs {
-		name := c.object.GetName()
 		if !c.isClusterConfig() {
-			// The labels of a node that has no CiliumNode yet can be anything.
-			if _, isKnown := s.nodes[name]; !isKnown || !isOutside(name) {
-				managing[name], fitsClusterConfig = &target{config: c, nodes: []string{name}}, false
-			}
 			continue
 		}
 		selector, err := c.selector()
 		if err != nil {
-			return nil, false, err
+			return nil, nil, err
 		}
-		fitsClusterConfig = fitsClusterConfig && areDisjoint(selector, r.selector)
-		t := &target{config: c, nodes: s.matching(selector)}
-		for _, node := range t.nodes {
-			selectedBy[node] = append(selectedBy[node], c)
+		t, nodes := &target{config: c, addition: addition{inGroup: !implies(selector, r.selector)}}, s.matching(selector)
+		for _, node := range nodes {
+			if selectedBy[node] = append(selectedBy[node], c); r.selector.Matches(s.nodes[node]) {
+				t.nodes = append(t.nodes, node)
+			}
 		}
-		clusterConfigs = append(clusterConfigs, t)
-	}
-	for _, t := range clusterConfigs {
-		inside := slices.DeleteFunc(slices.Clone(t.nodes), isOutside)
-		if len(inside) == 0 {
+		if areDisjoint(selector, r.selector) {
 			continue
 		}
-		for _, node := range t.nodes {
-			switch both := selectedBy[node]; {
-			case isOutside(node):
-				return nil, false, fmt.Errorf("--selector: %s manages %s, which is selected, and %s, which is not; "+
-					"select all of its nodes, or divide it into two ClusterConfigs", t, inside[0], node)
-			case len(both) > 1:
-				return nil, false, fmt.Errorf("%s and %s both select %s; resolve that conflict first", both[0], both[1], node)
-			}
-			managing[node] = t
+		if len(t.nodes) > 0 || c.isOurs() && c.spec.DriverName == cmp.Or(r.Driver, v2alpha1.DefaultDriverName) {
+			targets, affected = append(targets, t), append(affected, nodes...)
+		}
+		var rest []labels.Selector
+		for _, u := range uncovered {
+			rest = append(rest, subtract(u, selector)...)
+		}
+		if uncovered = rest; !c.isOurs() || len(rest) > maxNewConfigs {
+			uncovered = nil
 		}
 	}
-	return managing, fitsClusterConfig, nil
+	for _, node := range affected {
+		if both := selectedBy[node]; len(both) > 1 {
+			return nil, nil, fmt.Errorf("%s and %s both select %s; resolve that conflict first", both[0], both[1], node)
+		}
+	}
+	return targets, uncovered, nil
+}
+
+// newClusterConfig returns an empty ClusterConfig for the nodes.
+func newClusterConfig(nodes labels.Selector, driver string) (*config, error) {
+	c := newConfig(v2alpha1.ClusterConfigKind, nameOfNodes(nodes), driver)
+	selector, err := labelSelectorOf(nodes)
+	if err != nil || nodes.Empty() {
+		return c, err
+	}
+	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&selector)
+	if err != nil {
+		return nil, err
+	}
+	return c, unstructured.SetNestedMap(c.object.Object, content, "spec", "nodeSelector")
 }
 
 // matching returns the names of the nodes that the selector matches, in order.
@@ -146,45 +176,6 @@ func (s *state) matching(selector labels.Selector) []string {
 	})
 }
 
-// areDisjoint reports whether no node can match both selectors, whatever labels it gets.
-func areDisjoint(a, b labels.Selector) bool {
-	first, _ := a.Requirements()
-	second, _ := b.Requirements()
-	byKey := map[string][]labels.Requirement{}
-	for _, r := range slices.Concat(first, second) {
-		byKey[r.Key()] = append(byKey[r.Key()], r)
-	}
-	for key, requirements := range byKey {
-		// A label is missing, has a value that no requirement can name, or has one of the named values.
-		cases := []labels.Set{{}, {key: "?"}}
-		for _, r := range requirements {
-			for _, value := range r.ValuesUnsorted() {
-				cases = append(cases, labels.Set{key: value})
-			}
-		}
-		both := labels.NewSelector().Add(requirements...)
-		if !slices.ContainsFunc(cases, func(node labels.Set) bool { return both.Matches(node) }) {
-			return true
-		}
-	}
-	return false
-}
-
-// newClusterConfig returns an empty ClusterConfig for the selected nodes. Its name depends only on the selector, because
-// later networks share it.
-func (r *request) newClusterConfig() (*config, error) {
-	selector, err := r.nodeSelector()
-	if err != nil || selector == nil {
-		return newConfig(v2alpha1.ClusterConfigKind, "all-nodes", r.Driver), err
-	}
-	c := newConfig(v2alpha1.ClusterConfigKind, "nodes-"+shortHash(r.selector.String()), r.Driver)
-	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(selector)
-	if err != nil {
-		return nil, err
-	}
-	return c, unstructured.SetNestedMap(c.object.Object, content, "spec", "nodeSelector")
-}
-
 // abbreviate lists the first few names.
 func abbreviate(names []string) string {
 	const shown = 5
@@ -192,4 +183,12 @@ func abbreviate(names []string) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 	}
 	return strings.Join(names, ", ")
+}
+
+// network returns nil if no network has the name.
+func (s *state) network(name string) *v2alpha1.CiliumNetworkDriverNetwork {
+	if i := slices.IndexFunc(s.networks, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == name }); i >= 0 {
+		return &s.networks[i]
+	}
+	return nil
 }

@@ -149,10 +149,12 @@ func (a addition) judge(n *nodeConfig) result {
 		return result{waiting, pf.Message}
 	case pool.Devices == 0, a.VFs != 0 && pf.Name != "" && pf.VFs != a.VFs:
 		return result{waiting, "its agent has not published the devices yet"}
+	case a.NIC == v2alpha1.DefaultParent && a.pool == a.port().poolName() && len(pool.PFs) == 1:
+		return result{ready, fmt.Sprintf("%s has the default route, and is in the pool %s", pool.PFs[0], a.pool)}
 	case a.Manager == blueprint.SRIOV && pf.VFs > 0:
 		return result{ready, fmt.Sprintf("%s has %d VFs, which all its networks share", a.NIC, pf.VFs)}
 	}
-	return result{ready, fmt.Sprintf("%s is in the pool %s", a.NIC, a.pool)}
+	return result{ready, fmt.Sprintf("%s is in the pool %s", a.port().label(), a.pool)}
 }
 
 // causeOfFailure returns why the agent cannot provide the NIC's devices, or "".
@@ -231,13 +233,14 @@ func (c *Cluster) publishedMTUs(ctx context.Context, p *plan) (map[string]*int64
 		return nil, nil
 	}
 	mtus := map[string]*int64{}
+	attribute, value := p.port().attribute()
 	selector := fields.OneTermEqualSelector(resourceapi.ResourceSliceSelectorDriver, p.Driver).String()
 	return mtus, eachAs(ctx, c, sliceKind, selector, func(slice *resourceapi.ResourceSlice) {
 		for _, d := range slice.Spec.Devices {
 			text := func(name string) string {
 				return ptr.Deref(d.Attributes[resourceapi.QualifiedName(name)].StringValue, "")
 			}
-			if slices.Contains(p.pools, text("pool")) && (!p.selectsNIC || text(p.port().attribute()) == p.NIC) {
+			if slices.Contains(p.pools, text("pool")) && (!p.selectsNIC || text(attribute) == value) {
 				mtus[ptr.Deref(slice.Spec.NodeName, "")] = cmp.Or(d.Attributes["mtu"].IntValue, new(int64))
 			}
 		}

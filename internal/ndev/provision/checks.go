@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
+)
+
+// This file keeps a new or changed network from harming other networks and hosts.
+
+// checkPools checks the target's spec, also with each other node group that a selected node can be in.
+func (p *plan) checkPools(s *state, t *target) error {
+	if err := p.checkCapture(s, t, t.seen); err != nil {
+		return err
+	}
+	own := t.addition.groupIn(t.config)
+	for _, g := range t.groups {
+		if g == own || areDisjoint(g.selector, p.selector) {
+			continue
+		}
+		spec, err := t.specWith(own, g)
+		if err != nil {
+			return err
+		}
+		if _, err := t.addition.missing(spec); err != nil {
+			return fmt.Errorf("a selected node can be in the node group %s (%s) of %s: %w", g.Name, g.selector, t, err)
+		}
+		if err := p.checkCapture(s, t, spec); err != nil {
+			return err
+		}
+		for _, pool := range spec.Pools {
+			isUsed, hasPort := pool.PoolName == t.addition.pool, p.port().coverageBy(pool) >= includes
+			if findPool(t.seen, pool.PoolName) == nil && isUsed != hasPort {
+				return fmt.Errorf("the pool %s in the node group %s (%s) of %s would clash with the new pool %s; "+
+					"change --pool or --selector", pool.PoolName, g.Name, g.selector, t, t.addition.pool)
+			}
+		}
+	}
+	return nil
+}
+
+// checkCapture refuses new devices that would enter a pool which others use, unless the pool's filter names the NIC or
+// the user has named the pool.
+func (p *plan) checkCapture(s *state, t *target, spec *configSpec) error {
+	parts, _ := t.addition.missing(spec) // The dry run reports the error.
+	addsDevices := slices.ContainsFunc(parts, func(added part) bool {
+		return added == partManager || added == partVFCount || added == partNIC && p.port().isParent()
+	})
+	for _, pool := range spec.Pools {
+		users := s.otherUsersOf(pool)
+		if !addsDevices || users == "" || p.port().coverageBy(pool) < includes {
+			continue
+		}
+		risk := fmt.Sprintf("pool %s of %s offers %s to %s", pool.PoolName, t, p.port().label(), users)
+		if len(*p.port().names(pool.Filter)) == 0 && p.Pool != pool.PoolName {
+			list := map[string]string{blueprint.SRIOV: "pfNames", blueprint.Netdev: "ifNames"}[p.Manager]
+			return fmt.Errorf("with this network, the %s; first narrow that pool's filter with deviceManagers and %s, "+
+				"or accept that with --pool %s", risk, cmp.Or(list, "parentIfNames"), pool.PoolName)
+		}
+		p.warnings = append(p.warnings, "The "+risk+".")
+	}
+	return nil
+}
+
+// otherUsersOf describes who can get any device of a pool, or returns "". The classes of this command name their NIC.
+func (s *state) otherUsersOf(pool poolConfig) string {
+	if pool.Claims != v2alpha1.ClaimsNetworkOnly {
+		return "the claims of every namespace"
+	}
+	for _, n := range s.networks {
+		if pools := n.Spec.AllowedPools(); !wasCreatedHere(&n) && (len(pools) == 0 || slices.Contains(pools, pool.PoolName)) {
+			return "the pods of the network " + n.Name
+		}
+	}
+	return ""
+}
+
+// protectHosts makes pods probe their addresses if other hosts are likely to have some of them, and returns warnings.
+func (s *state) protectHosts(spec *networkSpec, flags fixedFlags) (warnings []string) {
+	// A subnet can be a part of the LAN without containing a node.
+	isOnLAN := spec.Vlan == 0 && cmp.Or(flags["macvlan"], flags["ipvlan"], flags["bridge"]) != ""
+	managed, nodes := spec.ManagedAddresses(), slices.SortedFunc(maps.Keys(s.addresses), netip.Addr.Compare)
+	for _, subnet := range spec.Subnets {
+		cidr := subnet.Prefix()
+		i := slices.IndexFunc(nodes, func(a netip.Addr) bool {
+			return cidr.Contains(a) && (len(subnet.Ranges) == 0 || managed.Contains(a))
+		})
+		var risk string
+		switch {
+		case i >= 0:
+			risk = fmt.Sprintf("The pods' addresses in %s include %s of %s.", cidr, nodes[i], s.addresses[nodes[i]])
+		case isOnLAN && len(subnet.Ranges) == 0 && cidr.Addr().Is4():
+			risk = fmt.Sprintf("Other hosts on the NIC's LAN may have addresses in %s.", cidr)
+		default:
+			continue
+		}
+		spec.DuplicateAddressDetection = cmp.Or(spec.DuplicateAddressDetection, v2alpha1.DetectionPrevent)
+		if spec.DuplicateAddressDetection == v2alpha1.DetectionPrevent {
+			risk += " The network has duplicateAddressDetection: Prevent, which protects only the hosts that are running."
+		}
+		warnings = append(warnings, risk+" Give it a --range that no other host uses.")
+	}
+	return warnings
+}
+
+// conflictOf returns why a network would conflict with another once the targets have their pools, or "".
+func (s *state) conflictOf(network *v2alpha1.CiliumNetworkDriverNetwork, targets []*target) string {
+	added := map[string]addition{}
+	for _, t := range targets {
+		for _, node := range t.nodes {
+			added[node] = t.addition
+		}
+	}
+	segments := l2segment.NewTable()
+	for _, node := range sorted(slices.AppendSeq(slices.Collect(maps.Keys(added)), maps.Keys(s.reported))) {
+		pfs := map[string][]string{}
+		if a, found := added[node]; found {
+			pfs[a.pool] = []string{a.NIC}
+		}
+		for _, pool := range cmp.Or(s.reported[node], &nodeConfig{}).Status.Pools {
+			pfs[pool.Name] = append(pfs[pool.Name], pool.PFs...)
+		}
+		segments.Set(node, pfs)
+	}
+	// Conflict considers only older networks, and the client's clock may be behind.
+	newest, others := *network, slices.Clone(s.networks)
+	for i := range others {
+		others[i].CreationTimestamp = metav1.Time{}
+	}
+	newest.CreationTimestamp = metav1.Now()
+	return newest.Conflict(others, segments.Between)
+}

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package ndev
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"k8s.io/cli-runtime/pkg/genericclioptions"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/cilium/networkdriver/internal/ndev/provision"
+)
+
+func setCommand(config *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
+	var settings provision.Settings
+	var dryRun string
+	cmd := &cobra.Command{
+		Use:   "set NAME",
+		Short: "Change the namespaces, ranges or routes of a network",
+		Long: `Changes only what the flags name. A list replaces the present one, and an empty value such as --gateway=""
+removes it. Running pods keep their addresses and routes; the command names those that could not start again.`,
+		Example: `  kubectl ndev set lan --namespaces home,media
+  kubectl ndev set lan --static-range 192.168.1.50-192.168.1.59 --dry-run`,
+		Args: oneNetwork,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch flags := cmd.Flags(); {
+			case flags.Changed("output"):
+				return errors.New("--output: set prints no objects; use \"kubectl get ndnet\"")
+			case flags.Changed("all-namespaces") && !settings.AllNamespaces && settings.Namespaces == nil:
+				return errors.New("--all-namespaces=false: name the namespaces that may join with --namespaces")
+			}
+			if err := checkDryRun(dryRun); err != nil {
+				return err
+			}
+			cluster, err := connectToProvision(config, streams.Out)
+			if err != nil {
+				return err
+			}
+			return safe(cluster.Set(cmd.Context(), args[0], settings, dryRun != "none"))
+		},
+	}
+	flags := cmd.Flags()
+	flags.SortFlags = false
+	addSettingsFlags(flags, &settings)
+	flags.StringVar(&dryRun, "dry-run", "none", "Only check the change against the cluster, and print its effects")
+	flags.Lookup("dry-run").NoOptDefVal = "server"
+	refuseRepeats(flags)
+	return cmd
+}
+
+func checkDryRun(value string) error {
+	if !slices.Contains([]string{"none", "client", "server"}, value) {
+		return fmt.Errorf("--dry-run: %q is not one of none, client and server", value)
+	}
+	return nil
+}
+
+// addSettingsFlags adds the flags that create and set share.
+func addSettingsFlags(flags *pflag.FlagSet, s *provision.Settings) {
+	flags.StringSliceVar(&s.Ranges, "range", nil, "Allocate only the addresses FIRST-LAST of a subnet")
+	flags.StringSliceVar(&s.StaticRanges, "static-range", nil, "Keep the addresses FIRST-LAST for pods that choose one")
+	flags.StringSliceVar(&s.Gateways, "gateway", nil, "The router through which pods answer clients in other subnets")
+	flags.StringSliceVar(&s.Namespaces, "namespaces", nil, "The namespaces that may join")
+	flags.BoolVarP(&s.AllNamespaces, "all-namespaces", "A", false, "Let pods of every namespace join")
+	optionalBoolVar(flags, &s.AllowMAC, "allow-mac", "Let pods choose their MAC addresses")
+}
+
+// optionalBoolVar adds a Boolean flag whose variable stays nil unless the flag is given.
+func optionalBoolVar(flags *pflag.FlagSet, target **bool, name, usage string) {
+	value := flags.Bool(name, false, usage)
+	afterSet(flags.Lookup(name), func() error { *target = value; return nil })
+}
+
+// refuseRepeats makes each flag that is not a list refuse a second, different value.
+func refuseRepeats(flags *pflag.FlagSet) {
+	flags.VisitAll(func(flag *pflag.Flag) {
+		if _, isList := flag.Value.(pflag.SliceValue); isList {
+			return
+		}
+		var first string
+		afterSet(flag, func() error {
+			if flag.Changed && flag.Value.String() != first {
+				return fmt.Errorf("the flag already has the value %q; give it only once", first)
+			}
+			first = flag.Value.String()
+			return nil
+		})
+	})
+}
+
+func afterSet(flag *pflag.Flag, hook func() error) { flag.Value = hookedValue{flag.Value, hook} }
+
+// hookedValue calls a function after each value that it has accepted.
+type hookedValue struct {
+	pflag.Value
+	hook func() error
+}
+
+func (v hookedValue) Set(text string) error {
+	if err := v.Value.Set(text); err != nil {
+		return err
+	}
+	return v.hook()
+}
