@@ -142,6 +142,7 @@ func TestAPIChart(t *testing.T) {
 	t.Run("DryRun", c.testDryRun)
 	t.Run("Policies", c.testPolicies)
 	t.Run("OperatorPolicy", c.testOperatorPolicy)
+	t.Run("WorkloadPolicies", c.testWorkloadPolicies)
 	t.Run("Elsewhere", c.testElsewhere)
 	t.Run("ConfigsPolicy", c.testConfigsPolicy) // It replaces CRDs, so it runs last.
 }

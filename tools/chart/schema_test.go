@@ -79,7 +79,7 @@ func TestNoValue(t *testing.T) {
 				without = map[string]any{outer: without}
 			}
 			// The values of release 0.3.0 lack these two policies, which must then be on.
-			if slices.Equal(path, []string{"admissionPolicies"}) && (name == "configs" || name == "operator") {
+			if slices.Equal(path, []string{"admissionPolicies"}) && name != "agents" && name != "parameters" {
 				on := map[string]any{"enabled": true}
 				without["networkDriver"] = on
 				want, wantErr := Render(map[string]any{"networkDriver": on}, Options{})

@@ -53,6 +53,10 @@ admissionPolicies:
   operator: true
   # Reject writes to ClusterConfigs and NodeConfigs while a foreign CRD would drop their restrictions.
   configs: true
+  # Warn of a Deployment that would run two pods with the same fixed address.
+  fixedAddresses: true
+  # Reject a new pod that has both nodeName and the limit of a network, because it would run without that network.
+  nodeName: true
 
 # Create OpenShift's SecurityContextConstraints for the agent and the operator.
 securityContextConstraints: false

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package chart
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/rest"
+)
+
+func (c *cluster) testWorkloadPolicies(t *testing.T) {
+	c.install(t, enabled(), Options{})
+	require.NoError(t, c.apply(t, "", metav1.PatchOptions{},
+		object(t, "{apiVersion: v1, kind: ServiceAccount, metadata: {namespace: networking, name: default}}")))
+	t.Run("NodeName", c.testNodeNamePolicy)
+	t.Run("FixedAddresses", c.testFixedAddressesPolicy)
+}
+
+func (c *cluster) testNodeNamePolicy(t *testing.T) {
+	create := func(node, initLimits, limits string) error {
+		return c.apply(t, "", metav1.PatchOptions{DryRun: dryRun}, object(t, `{apiVersion: v1, kind: Pod,
+  metadata: {namespace: networking, name: a}, spec: {nodeName: %q,
+  initContainers: [{name: a, image: a, resources: {limits: {%s}}}],
+  containers: [{name: b, image: a, resources: {limits: {%s}}}]}}`, node, initLimits, limits))
+	}
+	const lan = "networkdriver.cilium.io/lan: 1"
+	for _, limits := range [][2]string{{"", lan}, {lan, ""}, {"", "deviceclass.resource.kubernetes.io/lan.networkdriver.cilium.io: 1"}} {
+		waitDenied(t, func() error { return create("worker1", limits[0], limits[1]) },
+			"nodeSelector: {kubernetes.io/hostname: worker1}")
+	}
+	require.NoError(t, create("", lan, lan))
+	require.NoError(t, create("worker1", "", "cpu: 1, example.com/gpu: 1, networkdriver.cilium.io/lan: 0"))
+}
+
+func (c *cluster) testFixedAddressesPolicy(t *testing.T) {
+	warnings := func(annotations, spec string) string {
+		var out strings.Builder
+		config := rest.CopyConfig(c.config)
+		config.WarningHandler = rest.NewWarningWriter(&out, rest.WarningWriterOptions{})
+		deployment := object(t, `{apiVersion: apps/v1, kind: Deployment, metadata: {namespace: networking, name: a},
+  spec: {selector: {matchLabels: {a: b}}, template: {metadata: {labels: {a: b}, annotations: {%s}},
+  spec: {containers: [{name: a, image: a}]}}, %s}}`, annotations, spec)
+		_, err := c.resource(t, dynamic.NewForConfigOrDie(config), deployment).
+			Create(t.Context(), deployment, metav1.CreateOptions{DryRun: dryRun})
+		assert.NoError(t, err)
+		return out.String()
+	}
+	const address = "lan.networkdriver.cilium.io/address: 192.0.2.7"
+	require.Eventually(t, func() bool { return strings.Contains(warnings(address, ""), "Recreate") },
+		testTimeout, 50*time.Millisecond)
+	assert.Contains(t, warnings("lan.networkdriver.cilium.io/mac: a", "strategy: {rollingUpdate: {maxSurge: 1}}"), "Recreate")
+	assert.Contains(t, warnings(address, "replicas: 2, strategy: {type: Recreate}"), "spec.replicas to 1")
+	assert.Empty(t, warnings(address, "strategy: {type: Recreate}"))
+	assert.Empty(t, warnings(address, "strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}"))
+	assert.Empty(t, warnings("", "replicas: 2"))
+	assert.Empty(t, warnings(`a: b, lan.networkdriver.cilium.io/address: ""`, ""))
+}
