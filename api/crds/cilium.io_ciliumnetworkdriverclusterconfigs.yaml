@@ -79,6 +79,82 @@ spec:
           spec:
             description: spec selects the nodes and holds their configuration.
             properties:
+              nodeGroups:
+                description: nodeGroups add to spec on some of the selected nodes.
+                  All groups that match a node apply, in this order.
+                items:
+                  description: |-
+                    NodeGroup adds to the configuration of some nodes of a cluster config. The operator validates the selector and the
+                    patch, and reports a mistake in the cluster config's condition Ready.
+                  properties:
+                    name:
+                      description: name identifies the group.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    nodeSelector:
+                      description: nodeSelector selects nodes by the labels of their
+                        CiliumNode objects.
+                      properties:
+                        matchExpressions:
+                          description: matchExpressions is a list of label selector
+                            requirements. The requirements are ANDed.
+                          items:
+                            description: |-
+                              A label selector requirement is a selector that contains values, a key, and an operator that
+                              relates the key and values.
+                            properties:
+                              key:
+                                description: key is the label key that the selector
+                                  applies to.
+                                type: string
+                              operator:
+                                description: |-
+                                  operator represents a key's relationship to a set of values.
+                                  Valid operators are In, NotIn, Exists and DoesNotExist.
+                                type: string
+                              values:
+                                description: |-
+                                  values is an array of string values. If the operator is In or NotIn,
+                                  the values array must be non-empty. If the operator is Exists or DoesNotExist,
+                                  the values array must be empty. This array is replaced during a strategic
+                                  merge patch.
+                                items:
+                                  type: string
+                                type: array
+                                x-kubernetes-list-type: atomic
+                            required:
+                            - key
+                            - operator
+                            type: object
+                          type: array
+                          x-kubernetes-list-type: atomic
+                        matchLabels:
+                          additionalProperties:
+                            type: string
+                          description: |-
+                            matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels
+                            map is equivalent to an element of matchExpressions, whose key field is "key", the
+                            operator is "In", and the values array contains only "value". The requirements are ANDed.
+                          type: object
+                      type: object
+                      x-kubernetes-map-type: atomic
+                    patch:
+                      description: |-
+                        patch has the fields of spec that these nodes add or override. The entries of pools, parents and ifaces are
+                        merged by their names. Any other list replaces that of spec. A pool of spec can only gain attributes.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                  required:
+                  - name
+                  - nodeSelector
+                  - patch
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               nodeSelector:
                 description: nodeSelector selects nodes by the labels of their CiliumNode
                   objects. If unset or empty, it matches every node.
@@ -160,7 +236,8 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               spec:
-                description: spec is copied unchanged into each node config.
+                description: spec is copied into each node config, with the changes
+                  of the node's groups.
                 properties:
                   deviceManagerConfigs:
                     description: deviceManagerConfigs configures the device managers.
@@ -389,7 +466,7 @@ spec:
                                 ifName:
                                   description: |-
                                     ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs and the node's addresses. It must
-                                    not be a VF or a port of a bond or bridge.
+                                    not be a VF or a port of a bond or bridge. The name default stands for the NIC of the node's default route.
                                   maxLength: 15
                                   type: string
                                   x-kubernetes-validations:
@@ -794,7 +871,7 @@ spec:
                             parentIfNames:
                               description: |-
                                 parentIfNames matches the parent of a subinterface, or a bridge. VFs ignore this field. Dummy links and physical
-                                NICs never match.
+                                NICs never match. A macvlan parent with the name default matches only that name.
                               items:
                                 maxLength: 127
                                 type: string

@@ -136,6 +136,11 @@ spec:
                 required:
                 - mode
                 type: object
+              allowChosenMAC:
+                description: |-
+                  allowChosenMAC lets claims and pod annotations choose a MAC address in a pool with claims: NetworkOnly. A pod can
+                  then take the frames of another host, such as the router.
+                type: boolean
               dhcp:
                 description: dhcp gets the IPv4 address from a DHCP server instead
                   of subnets. An empty object enables it.

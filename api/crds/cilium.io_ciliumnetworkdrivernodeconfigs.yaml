@@ -312,7 +312,7 @@ spec:
                             ifName:
                               description: |-
                                 ifName names a physical NIC, bond, bridge or VLAN interface. It may have VFs and the node's addresses. It must
-                                not be a VF or a port of a bond or bridge.
+                                not be a VF or a port of a bond or bridge. The name default stands for the NIC of the node's default route.
                               maxLength: 15
                               type: string
                               x-kubernetes-validations:
@@ -710,7 +710,7 @@ spec:
                         parentIfNames:
                           description: |-
                             parentIfNames matches the parent of a subinterface, or a bridge. VFs ignore this field. Dummy links and physical
-                            NICs never match.
+                            NICs never match. A macvlan parent with the name default matches only that name.
                           items:
                             maxLength: 127
                             type: string

@@ -111,7 +111,7 @@ type NodeGroup struct {
 	NodeSelector metav1.LabelSelector `json:"nodeSelector"`
 
 	// patch has the fields of spec that these nodes add or override. The entries of pools, parents and ifaces are
-	// merged by their names. Any other list replaces that of spec.
+	// merged by their names. Any other list replaces that of spec. A pool of spec can only gain attributes.
 	//
 	// +required
 	Patch runtime.RawExtension `json:"patch"`

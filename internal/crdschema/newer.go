@@ -32,6 +32,10 @@ type newerField struct {
 var newerFields = []newerField{
 	// New pods look for these addresses on the network's own interface.
 	{v2alpha1.NetworkKind, "spec.keepOnEth0", refuse},
+	// Pods in a restricted pool cannot choose a MAC address.
+	{v2alpha1.NetworkKind, "spec.allowChosenMAC", refuse},
+	// Each node gets only the common spec. The pods of a group's pools keep their devices.
+	{v2alpha1.ClusterConfigKind, "spec.nodeGroups", refuse},
 }
 
 // absentField is a newer field that the cluster's CRD lacks.

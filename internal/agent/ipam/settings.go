@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"go4.org/netipx"
-	"k8s.io/client-go/dynamic"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -48,9 +49,20 @@ func check(spec, patch []byte) error {
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(content, &typed, true); err != nil {
 		return err
 	}
+	_, common, err := Apply(spec)
+	if err != nil {
+		return err
+	}
 	_, result, err := Apply(spec, patch)
 	if err != nil {
 		return err
+	}
+	// Under the CRDs of the previous release, the groups read as unset. That must not lift a restriction.
+	for i, pool := range common.Pools {
+		if pool.Attributes = result.Pools[i].Attributes; !equality.Semantic.DeepEqual(pool, result.Pools[i]) {
+			return fmt.Errorf("can change only the attributes of pool %s, which spec.spec has; remove its other fields "+
+				"from the patch", pool.PoolName)
+		}
 	}
 	return result.Validate()
 }

@@ -70,7 +70,7 @@ func RecordVersionOf(cfg DeviceConfig) int {
 }
 
 func (c DeviceConfig) needsVersion10() bool {
-	return c.Joined != nil && len(c.Joined.KeepOnEth0) > 0
+	return c.Annotated != nil || c.Joined != nil && len(c.Joined.KeepOnEth0) > 0
 }
 
 func (c DeviceConfig) needsVersion9() bool {
