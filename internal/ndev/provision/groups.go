@@ -133,6 +133,13 @@ func (c *config) specJSON() []byte {
 
 // validate checks the spec alone, with each group, and with each two groups that a node can be in.
 func (c *config) validate() error {
+	var stored []v2alpha1.NodeGroup
+	for _, g := range c.groups {
+		stored = append(stored, g.NodeGroup)
+	}
+	if _, err := nodegroup.Parse(c.specJSON(), stored); err != nil {
+		return fmt.Errorf("%s would be invalid: %w", c, err)
+	}
 	groups := append([]*group{nil}, c.groups...)
 	for i, a := range groups {
 		for _, b := range groups[i:] {

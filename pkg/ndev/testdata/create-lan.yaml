@@ -25,6 +25,7 @@ kind: CiliumNetworkDriverNetwork
 metadata:
   name: lan
 spec:
+  allowChosenMAC: true
   dhcp:
     sendHostname: true
   namespaceSelector:
