@@ -29,6 +29,7 @@ spec:
   namespaceSelector:
     matchLabels: {kubernetes.io/metadata.name: default}
   pools: [macvlan-eth0]
+  allowChosenMAC: true
   dhcp: {sendHostname: true}
 ---
 apiVersion: resource.k8s.io/v1

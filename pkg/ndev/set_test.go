@@ -104,8 +104,8 @@ func (s *site) testSet(t *testing.T) {
   ownerReferences: [{apiVersion: v1, kind: Pod, name: app, uid: a, controller: true}]},
   spec: {devices: {requests: [{name: a, exactly: {deviceClassName: lan.networkdriver.cilium.io}}]}}}`)
 	s.add(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverAddress, metadata: {name: lan.10.1.0.10},
-  spec: {network: lan, address: 10.1.0.10, node: node1, namespace: default, request: a, device: a, pool: macvlan-default,
-    claim: {name: a, uid: a}, pod: {name: app, uid: a}}}`)
+  spec: {network: lan, address: 10.1.0.10, node: node1, namespace: default, request: a, device: a,
+    pool: macvlan-default, claim: {name: a, uid: a}, pod: {name: app, uid: a}}}`)
 	for flags, want := range map[string]string{
 		"lan":                              "name what to change",
 		"missing -A":                       "there is no network missing",

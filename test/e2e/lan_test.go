@@ -50,11 +50,13 @@ func (e *T) createWithWrongNames() {
 }
 
 // readmeBlock returns the first block of the README that contains the text.
-func (e *T) readmeBlock(text string) string {
+func (e *T) readmeBlock(text string) string { return e.pageBlock("README.md", text) }
+
+func (e *T) pageBlock(page, text string) string {
 	blocks, err := docs.Blocks(repository)
 	require.NoError(e, err)
-	i := slices.IndexFunc(blocks, func(b docs.Block) bool { return b.File == "README.md" && strings.Contains(b.Text, text) })
-	require.GreaterOrEqual(e, i, 0, "the README has no block with %q", text)
+	i := slices.IndexFunc(blocks, func(b docs.Block) bool { return b.File == page && strings.Contains(b.Text, text) })
+	require.GreaterOrEqual(e, i, 0, "%s has no block with %q", page, text)
 	return blocks[i].Text
 }
 
@@ -71,7 +73,7 @@ func (e *T) joinLAN() {
 	require.NoError(e, err)
 	e.stopAtEnd(server)
 
-	out := e.mustShell(strings.ReplaceAll(e.readmeBlock("ndev create lan"), "eth0", "mgmt0"))
+	out := e.mustShell(e.readmeBlock("ndev create lan"))
 	e.Log(out)
 	require.Contains(e, out, "ready on 2 of 2 nodes")
 	require.Contains(e, out, "networkdriver.cilium.io/lan: 1")

@@ -23,9 +23,11 @@ const LANServerAddress, LANDomain = "10.88.0.2", "lan.test"
 
 // StartLANServer is the router of a small site on the nodes' own network: dnsmasq leases addresses in the nodes' subnet,
 // and resolves the host names that its clients send. It keeps its files in dir.
-func (l *Lab) StartLANServer(dir string) (*Server, error) {
-	return l.startServer(dir, managementBridge, LANServerAddress, 24,
-		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--interface="+managementBridge, "--bind-interfaces",
-		"--no-resolv", "--no-hosts", "--domain="+LANDomain, "--local=/"+LANDomain+"/", "--log-queries",
-		"--dhcp-range=10.88.0.100,10.88.0.149,10m", "--dhcp-leasefile="+filepath.Join(dir, "leases"))
+// The options are added to its command line.
+func (l *Lab) StartLANServer(dir string, options ...string) (*Server, error) {
+	return l.startServer(dir, managementBridge, LANServerAddress, 24, append([]string{
+		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--interface=" + managementBridge, "--bind-interfaces",
+		"--no-resolv", "--no-hosts", "--domain=" + LANDomain, "--local=/" + LANDomain + "/", "--log-queries",
+		"--dhcp-range=10.88.0.100,10.88.0.149,10m", "--dhcp-leasefile=" + filepath.Join(dir, "leases"),
+	}, options...)...)
 }

@@ -11,3 +11,9 @@ func (l *Lab) StartPing(dir, address string) (*Server, error) {
 	return l.startServer(dir, uplinkBridge, "10.77.9.250", 24,
 		filepath.Join(l.arts.Node.QEMU, busyboxPath), "ping", "-i", "0.2", address)
 }
+
+// StartLANPing is [Lab.StartPing] for a host on the nodes' own network.
+func (l *Lab) StartLANPing(dir, address string) (*Server, error) {
+	return l.startServer(dir, managementBridge, "10.88.0.250", 24,
+		filepath.Join(l.arts.Node.QEMU, busyboxPath), "ping", "-i", "0.2", address)
+}

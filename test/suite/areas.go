@@ -193,6 +193,12 @@ var areas = []area{
 		name: "cilium", tier: long, likeMain: true, tests: []string{"TestBesideCilium", "TestInsideCilium"},
 		paths: []string{"integration/cilium/", "internal/crdschema/"},
 	},
+	{
+		name: "fixed-addresses", tier: long, likeMain: true, tests: []string{"TestLongFixedAddresses"},
+		paths: []string{
+			"internal/objects/podaddress/", agent + "admission/annotations.go", devices + "subinterface/default.go",
+		},
+	},
 	{name: "outdated-crds", tier: long, tests: []string{"TestLongOutdatedCRDs"}, paths: []string{"internal/crdschema/"}},
 	{name: "long-slow", tier: long, likeMain: true, tests: []string{"TestLongTwoPhysicalNICs", "TestLongSevenVFs"}},
 	{name: "long-interfaces", tier: long, tests: []string{"TestLongInterfaces"}},

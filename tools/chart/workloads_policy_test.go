@@ -31,7 +31,9 @@ func (c *cluster) testNodeNamePolicy(t *testing.T) {
   containers: [{name: b, image: a, resources: {limits: {%s}}}]}}`, node, initLimits, limits))
 	}
 	const lan = "networkdriver.cilium.io/lan: 1"
-	for _, limits := range [][2]string{{"", lan}, {lan, ""}, {"", "deviceclass.resource.kubernetes.io/lan.networkdriver.cilium.io: 1"}} {
+	for _, limits := range [][2]string{
+		{"", lan}, {lan, ""}, {"", "deviceclass.resource.kubernetes.io/lan.networkdriver.cilium.io: 1"},
+	} {
 		waitDenied(t, func() error { return create("worker1", limits[0], limits[1]) },
 			"nodeSelector: {kubernetes.io/hostname: worker1}")
 	}
@@ -55,7 +57,8 @@ func (c *cluster) testFixedAddressesPolicy(t *testing.T) {
 	const address = "lan.networkdriver.cilium.io/address: 192.0.2.7"
 	require.Eventually(t, func() bool { return strings.Contains(warnings(address, ""), "Recreate") },
 		testTimeout, 50*time.Millisecond)
-	assert.Contains(t, warnings("lan.networkdriver.cilium.io/mac: a", "strategy: {rollingUpdate: {maxSurge: 1}}"), "Recreate")
+	assert.Contains(t, warnings("lan.networkdriver.cilium.io/mac: a", "strategy: {rollingUpdate: {maxSurge: 1}}"),
+		"Recreate")
 	assert.Contains(t, warnings(address, "replicas: 2, strategy: {type: Recreate}"), "spec.replicas to 1")
 	assert.Empty(t, warnings(address, "strategy: {type: Recreate}"))
 	assert.Empty(t, warnings(address, "strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}"))

@@ -26,8 +26,8 @@ type ChoicesOf func(context.Context, *tables.DRAAllocation) (map[string]podaddre
 
 // readChoices gives each device what its pod's annotations request on the device's network. stale are the devices of
 // the claim's previous pod.
-func (c *Checker) readChoices(ctx context.Context, claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference,
-	devices []*wanted, stale []*tables.DRAAllocation) error {
+func (c *Checker) readChoices(ctx context.Context, claim tables.ClaimRef,
+	pod resourceapi.ResourceClaimConsumerReference, devices []*wanted, stale []*tables.DRAAllocation) error {
 	for _, w := range devices {
 		if c.ChoicesOf == nil || w.config.Network == "" || w.row != nil && !w.row.Releasing {
 			continue
@@ -120,7 +120,8 @@ func CheckChosen(pools Pools, pool string, byClaim, config types.DeviceConfig, n
 func (w *wanted) isAnnotated() bool { return len(w.choice.Keys) > 0 && w.config.BondMember == 0 }
 
 // checkOneDevice refuses annotations that two interfaces of the pod would share.
-func (c *Checker) checkOneDevice(txn statedb.ReadTxn, claim tables.ClaimRef, pod kubetypes.UID, devices []*wanted) error {
+func (c *Checker) checkOneDevice(txn statedb.ReadTxn, claim tables.ClaimRef, pod kubetypes.UID, devices []*wanted,
+) error {
 	interfaces := map[string]int{}
 	for row := range c.Allocations.List(txn, tables.AllocationsByPod(pod)) {
 		if row.ClaimUID != claim.UID && row.Config.BondMember == 0 {

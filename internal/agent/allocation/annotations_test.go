@@ -41,7 +41,8 @@ func (f *fixture) annotate(address, mac string) {
 }
 
 func lanClaim(name, device string, options ...claimOption) *resourceapi.ResourceClaim {
-	return newClaim(name, append([]claimOption{forPod("p"), with("net", device), fromClaim(`{"network":"lan"}`)}, options...)...)
+	return newClaim(name,
+		append([]claimOption{forPod("p"), with("net", device), fromClaim(`{"network":"lan"}`)}, options...)...)
 }
 
 func TestAnnotationsCountAsParameters(t *testing.T) {
@@ -151,7 +152,8 @@ func TestRestoreAnnotatedValues(t *testing.T) {
 	})
 	for _, optIn := range []bool{true, false} {
 		r := newRestored(t, claimtest.NewAPI(lanClaim("c", "a", recorded("a", record))))
-		r.Networks.Rules["pool"], r.Networks.ByName["lan"] = v2alpha1.ClaimsNetworkOnly, &types.Network{AllowsChosenMAC: optIn}
+		r.Networks.Rules["pool"] = v2alpha1.ClaimsNetworkOnly
+		r.Networks.ByName["lan"] = &types.Network{AllowsChosenMAC: optIn}
 		require.NoError(t, r.restorer.Restore(t.Context(), []*corev1.Pod{podWith("p", "c")}))
 		require.Equal(t, optIn, len(r.Rows()) == 1, r.log.String())
 	}

@@ -31,10 +31,10 @@ type Cluster interface {
 // ExplainHolders makes the keeper look up why a static IP is still taken. Call it before the first allocation.
 func ExplainHolders(k *Keeper, cluster Cluster) { k.cluster = cluster }
 
-// explainHolder returns why the holder still has an address, and the fix. It returns "" if it cannot find out, or if the
-// holder is another tenant.
-func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress,
-) string {
+// explainHolder returns why the holder still has an address, and the fix. It returns "" if it cannot find out, or if
+// the holder is another tenant.
+func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation,
+	holder *v2alpha1.CiliumNetworkDriverAddress) string {
 	spec := &holder.Spec
 	if k.cluster == nil || spec.Namespace != row.ClaimNamespace {
 		return ""
@@ -56,7 +56,7 @@ func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation, h
 	switch {
 	case err != nil:
 		return ""
-	case string(pod.UID) != spec.Pod.UID || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed:
+	case string(pod.UID) != spec.Pod.UID, pod.Status.Phase == corev1.PodSucceeded, pod.Status.Phase == corev1.PodFailed:
 		return "that pod has terminated, but its node has not released the address yet: if this lasts, check the agent there"
 	case pod.DeletionTimestamp != nil:
 		return "that pod is terminating: wait until it has stopped"
@@ -70,7 +70,8 @@ func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation, h
 
 // readPod returns an empty pod if none has the name. The agent may list pods, but not get them.
 func (k *Keeper) readPod(ctx context.Context, namespace, name string) (*corev1.Pod, error) {
-	list, err := k.cluster.Pods(namespace).List(ctx, metav1.SingleObject(metav1.ObjectMeta{Name: name, ResourceVersion: "0"}))
+	list, err := k.cluster.Pods(namespace).List(ctx,
+		metav1.SingleObject(metav1.ObjectMeta{Name: name, ResourceVersion: "0"}))
 	if err != nil {
 		return nil, err
 	}
@@ -109,5 +110,7 @@ func isReady(node *corev1.Node) bool {
 }
 
 func isOutOfService(node *corev1.Node) bool {
-	return slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeOutOfService })
+	return slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool {
+		return t.Key == corev1.TaintNodeOutOfService
+	})
 }

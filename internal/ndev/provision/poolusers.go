@@ -113,8 +113,8 @@ func expressionsOf(class *resourceapi.DeviceClass) (expressions []string) {
 	return expressions
 }
 
-func selectsAny(ctx context.Context, programs *cel.Cache, class *resourceapi.DeviceClass, slice *resourceapi.ResourceSlice,
-) bool {
+func selectsAny(ctx context.Context, programs *cel.Cache, class *resourceapi.DeviceClass,
+	slice *resourceapi.ResourceSlice) bool {
 	return slices.ContainsFunc(slice.Spec.Devices, func(d resourceapi.Device) bool {
 		input := cel.Device{
 			Driver: slice.Spec.Driver, Attributes: d.Attributes, Capacity: d.Capacity,

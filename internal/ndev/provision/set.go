@@ -143,8 +143,10 @@ func decodeForUpdate(object *unstructured.Unstructured) (*v2alpha1.CiliumNetwork
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
 	object = object.DeepCopy()
 	delete(object.Object, "status")
-	if err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(object.Object, network, true); err != nil {
-		return nil, fmt.Errorf("cannot read all of %s; upgrade kubectl-ndev to the driver's version: %w", describe(object), err)
+	err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(object.Object, network, true)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read all of %s; upgrade kubectl-ndev to the driver's version: %w",
+			describe(object), err)
 	}
 	return network, nil
 }
@@ -187,8 +189,8 @@ func (c *Cluster) checkAccess(ctx context.Context, u *update, before, after *v2a
 			"they cannot start again: "+abbreviate(excluded)+".")
 	}
 	had, hadAll := namespacesOf(&before.Spec)
-	widens := !hadAll &&
-		(to.AllNamespaces || slices.ContainsFunc(to.Namespaces, func(name string) bool { return !slices.Contains(had, name) }))
+	isNew := func(name string) bool { return !slices.Contains(had, name) }
+	widens := !hadAll && (to.AllNamespaces || slices.ContainsFunc(to.Namespaces, isNew))
 	switch allowed, allows := before.Spec.AllowChosenMAC, after.Spec.AllowChosenMAC; {
 	case allows && (widens || !allowed):
 		u.warnings = append(u.warnings, "The pods of all the network's namespaces may choose a MAC address, and so take "+

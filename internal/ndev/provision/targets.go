@@ -187,7 +187,8 @@ func abbreviate(names []string) string {
 
 // network returns nil if no network has the name.
 func (s *state) network(name string) *v2alpha1.CiliumNetworkDriverNetwork {
-	if i := slices.IndexFunc(s.networks, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == name }); i >= 0 {
+	i := slices.IndexFunc(s.networks, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == name })
+	if i >= 0 {
 		return &s.networks[i]
 	}
 	return nil

@@ -13,7 +13,8 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-const spec = `{"newer": 1, "deviceManagerConfigs": {"sriov": {"enabled": true, "ifaces": [{"ifName": "a", "mtu": 9000}]}},
+const spec = `{"newer": 1,
+	"deviceManagerConfigs": {"sriov": {"enabled": true, "ifaces": [{"ifName": "a", "mtu": 9000}]}},
 	"pools": [{"name": "p", "claims": "None", "filter": {"pfNames": ["a"]}}]}`
 
 func TestApplyChangesOnlyWhatAPatchNames(t *testing.T) {

@@ -22,8 +22,8 @@ import (
 // configuration also lists its NIC by name, because one configuration serves nodes with different NICs.
 const DefaultDevice = "macvlan-" + v2alpha1.DefaultParent
 
-// followsDefaultRoute reports whether a parent stands for the NIC of the default route. No interface can have that name,
-// but an administrator can choose the NIC by giving it that alternative name.
+// followsDefaultRoute reports whether a parent stands for the NIC of the default route. No interface can have that
+// name, but an administrator can choose the NIC by giving it that alternative name.
 func (m *Manager) followsDefaultRoute(p Parent, nics map[string]nicInfo) bool {
 	_, isAltName := nics[p.IfName]
 	return m.kind == types.DeviceManagerTypeMacvlan && p.IfName == v2alpha1.DefaultParent && !isAltName
