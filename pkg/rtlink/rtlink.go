@@ -92,6 +92,10 @@ func dialIn(log *slog.Logger, name string, ns netns.NsHandle) (*Conn, error) {
 // CheckStrictly makes the kernel apply the filters of a [Dump], such as another namespace's ID, instead of ignoring
 // them. The kernel may then refuse the requests of the other methods.
 func (c *Conn) CheckStrictly() error {
+	// Such a dump can fail, and the netlink library panics if the kernel adds an explanation to that failure.
+	if err := c.socket.Socket.SetExtAck(false); err != nil {
+		return err
+	}
 	return unix.SetsockoptInt(c.socket.Socket.GetFd(), unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1)
 }
 
