@@ -57,7 +57,7 @@ LAST_RELEASE := _out/last-release
 FAULTS := _out/faults
 # UNIT are the packages with unit tests.
 UNIT := ./api/... ./cmd/... ./internal/... ./operator/... ./pkg/... \
-	./test/benchlab ./test/cputime ./test/faults ./test/lab/... ./test/nodestate ./test/oracle ./test/suite ./test/versions
+	./test/benchlab ./test/cputime ./test/faults ./test/lab/... ./test/nodestate ./test/oracle ./test/paths ./test/suite ./test/versions
 # COMPAT_TOOLS are the compatibility checks in the module of the tools.
 COMPAT_TOOLS := ./compat/... ./crdcompat
 # API are the packages of the main module with tests against a real API server. Such tests are named TestAPI...
@@ -247,6 +247,10 @@ test-fuzz: ## Run each fuzz target for FUZZTIME (1m).
 .PHONY: test-crash
 test-crash: ## Kill the CNI plugin at random moments, with CRASH (50x20) NICs x rounds. Needs root.
 	NETWORKDRIVER_REQUIRE=privileged NETWORKDRIVER_CRASH=$(CRASH) $(GOTEST) -count=1 -v -timeout 60m -run '^TestKilledAnywhere$$' ./pkg/hostdevice
+
+.PHONY: test-paths
+test-paths: ## Compare a pod's paths with and without its second network, for 2,000 seeds. Needs root.
+	NETWORKDRIVER_REQUIRE=privileged $(GOTEST) -count=1 -timeout 30m ./test/paths -cases 2000
 
 .PHONY: test-simulation-short
 test-simulation-short: ## Run 20,000 steps of the simulation, and check that it detects its mutants.

@@ -194,15 +194,18 @@ func (m *Mover) bringUp(
 	if err := m.configure(pod, *attrs, config, resuming); err != nil {
 		return err
 	}
-	if isSubinterface(dev.Link().Kind) {
-		if err := m.inPod(pod.NS.Path, m.routeToNode); err != nil {
-			return err
-		}
-	}
 	if err := ignoreGuestTraffic(pod, attrs.Index, config); err != nil {
 		return err
 	}
-	return m.copyHostAddressing(pod, link, dev, config)
+	if err := m.copyHostAddressing(pod, link, dev, config); err != nil {
+		return err
+	}
+	host, err := m.openHost()
+	if err != nil {
+		return err
+	}
+	defer host.Close()
+	return m.keepPrimary(host, pod, dev.Link().Kind, attrs.Index)
 }
 
 // describeAttachment returns the attachment of a link, including its current addresses. Member 0 of a bond stands for

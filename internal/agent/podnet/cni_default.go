@@ -21,15 +21,14 @@ const (
 // routes of eth0 in both families, as Multus does.
 func (p *plan) takeDefaultRoute(eth0 primary, cluster *netipx.IPSet, exclusively bool) {
 	for _, r := range eth0.routes {
-		if !isDefault(r) {
+		if !isDefault(r) || r.Table != unix.RT_TABLE_MAIN {
 			continue
 		}
-		r.Flags &= unix.RTNH_F_ONLINK // the other flags report a state
 		kept := r
 		kept.Table = primaryTable
 		p.route(addIfMissing, &kept)
 		p.rules = append(p.rules, specificRule(r.Family, specificPriority))
-		p.rules = append(p.rules, eth0.clusterRules(cluster, r.Family, primaryPriority, primaryTable)...)
+		p.rules = append(p.rules, clusterRules(cluster, r.Family, primaryPriority, primaryTable)...)
 		if exclusively {
 			p.route(remove, &r)
 		}

@@ -86,24 +86,21 @@ func (m *Mover) detach(ctx context.Context, netnsPath string, dev types.Device) 
 // RemoveRules removes the routing rules that the device's link left behind in a pod's network namespace, and its bond
 // and VRF if it was their last port. It is not an error if the path is empty or the namespace no longer exists.
 func (m *Mover) RemoveRules(netnsPath string, dev types.Device, config types.DeviceConfig) error {
-	leavesNothing := len(ruleSources(dev, config)) == 0 && len(preferredFamilies(config)) == 0 &&
-		config.Bond == nil && config.LinkSettings().VRF.Name == "" && !isSubinterface(dev.Link().Kind)
-	if netnsPath == "" || leavesNothing {
+	if netnsPath == "" || dev.Link().IsZero() {
 		return nil
 	}
 	err := m.inPod(netnsPath, func(host, pod *nic.Place) error { return m.removeLeftovers(host, pod, dev, config) })
-	if errors.Is(err, netnamespace.ErrNone) {
+	if isAny(err, netnamespace.ErrNone, ErrHostNamespace) {
 		return nil
 	}
 	return err
 }
 
 func (m *Mover) removeLeftovers(host, pod *nic.Place, dev types.Device, config types.DeviceConfig) error {
-	if isSubinterface(dev.Link().Kind) {
-		if err := m.routeToNode(host, pod); err != nil {
-			return err
-		}
-	}
+	return errors.Join(m.removeOwnLeftovers(pod, dev, config), m.keepPrimary(host, pod, dev.Link().Kind, 0))
+}
+
+func (m *Mover) removeOwnLeftovers(pod *nic.Place, dev types.Device, config types.DeviceConfig) error {
 	if name := config.BondName(); name != "" {
 		if err := m.removeUnusedMaster(pod, "bond", name); err != nil {
 			return err

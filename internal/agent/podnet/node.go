@@ -4,8 +4,6 @@
 package podnet
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -16,9 +14,9 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
-	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // A subinterface cannot exchange frames with its parent. If the parent has an address in the pod's subnet, the route to
@@ -27,8 +25,6 @@ import (
 //
 // Packets from the subinterface's own addresses are exempt. The pod's CNI plugin would drop them on eth0, whereas a
 // switch with hairpin forwarding delivers them.
-//
-// The rules follow from the kernel's state alone, so they also cover addresses from SLAAC or from the pod itself.
 const (
 	nodeTable = primaryTable - 1
 	// These priorities come after the tables of single links, and before the rules for default routes.
@@ -45,99 +41,37 @@ type hiddenAddress struct {
 
 func isSubinterface(kind string) bool { return kind == "macvlan" || kind == "ipvlan" }
 
-// NodeRouteDrift returns a [device.RepairableDrift] if the device is a subinterface whose pod needs other routes to its
-// node, for example because the parent's address has changed. It changes nothing, and returns nil for a pod that it
-// cannot read.
-func NodeRouteDrift(m *Mover, dev types.Device, a *types.Attachment) error {
-	if a == nil || a.Moved || !isSubinterface(dev.Link().Kind) {
-		return nil
-	}
-	drift, _ := m.nodeRouteDrift(a.NetNS)
-	return drift
+// isVEPA reports whether a link is a macvlan for a switch with hairpin forwarding, through which it reaches its parent.
+func isVEPA(link netlink.Link) bool {
+	macvlan, ok := link.(*netlink.Macvlan)
+	return ok && macvlan.Mode == netlink.MACVLAN_MODE_VEPA
 }
 
-func (m *Mover) nodeRouteDrift(netns string) (drift, err error) {
-	var outdated bool
-	err = m.inPod(netns, func(host, pod *nic.Place) error {
-		_, stale, missing, err := m.compareNodeRules(host, pod)
-		outdated = len(stale)+len(missing) > 0
-		return err
-	})
-	if err != nil || !outdated {
-		return nil, err
-	}
-	return device.RepairableDrift{
-		Reason: "the pod's routes to its node no longer match the addresses of the parent and the pod",
-		Repair: func(context.Context) error { return m.inPod(netns, m.routeToNode) },
-	}, nil
-}
-
-// routeToNode updates the rules and routes by which the pod reaches the parents of all its subinterfaces.
-func (m *Mover) routeToNode(host, pod *nic.Place) error {
-	unlock, err := m.podLocks.Lock(context.Background(), pod.NS.ID)
-	if err != nil {
-		return err
-	}
-	defer unlock()
+// planNode returns the update by which the pod reaches the parents of all its subinterfaces. The rules show whether
+// the work is done.
+func (m *Mover) planNode(host, pod *nic.Place, strict *rtlink.Conn, eth0 primary) (update, error) {
 	hidden, stale, missing, err := m.compareNodeRules(host, pod)
 	if err != nil || len(stale)+len(missing) == 0 {
-		return err
+		return update{}, err
 	}
-	for _, rule := range stale {
-		if err := pod.DeleteRule(rule); err != nil {
-			return fmt.Errorf("remove the rule for the node's former address %s: %w", rule.Dst, err)
-		}
-	}
-	routes, err := pod.Routes(netlink.FAMILY_ALL, &netlink.Route{}, netlink.RT_FILTER_TABLE)
-	if err != nil {
-		return err
-	}
-	eth0, err := pod.ByName(primaryInterface)
-	if err != nil || eth0 == nil {
-		return err
-	}
-	// The routes come before the rules, whose presence shows that the work is done. A pod that has broken the next hop
-	// of eth0 must not mark its node as Degraded.
-	if err := planNodeRoutes(hidden, routes, eth0.Attrs().Index).apply(pod, false); errors.Is(err, ErrPodConflict) {
-		m.log.Warn("A pod cannot reach its node, because the next hop of its eth0 is unusable",
-			"netns", pod.NS.Path, "error", err)
-	} else if err != nil {
-		return fmt.Errorf("route to the node through %s: %w", primaryInterface, err)
-	}
-	return (&plan{rules: missing}).apply(pod, false)
-}
-
-// planNodeRoutes returns the changes that leave one route for each hidden address in the node's table. routes are all
-// routes of the pod, and eth0 is the index of that interface.
-func planNodeRoutes(hidden []hiddenAddress, routes []netlink.Route, eth0 int) *plan {
-	p := &plan{}
-	routes = slices.DeleteFunc(splitIPv6Multipath(routes), func(r netlink.Route) bool {
-		return r.LinkIndex != eth0 || r.Dst == nil
-	})
-	for _, r := range routes {
-		isNeeded := func(h hiddenAddress) bool { return r.Dst.Contains(h.node.AsSlice()) }
-		if r.Flags = 0; r.Table == nodeTable && !slices.ContainsFunc(hidden, isNeeded) {
-			p.route(remove, &r)
-		}
-	}
-	slices.SortStableFunc(routes, func(a, b netlink.Route) int {
-		return cmp.Or(slices.Compare(b.Dst.Mask, a.Dst.Mask), cmp.Compare(a.Priority, b.Priority))
-	})
+	var wanted []netlink.Route
 	for _, h := range hidden {
-		i := slices.IndexFunc(routes, func(r netlink.Route) bool {
-			return (r.Table == unix.RT_TABLE_MAIN || r.Table == primaryTable) && r.Dst.Contains(h.node.AsSlice())
-		})
-		if i >= 0 {
-			route := routes[i] // the copy keeps the MTU that an overlay needs
-			route.Table, route.Dst, route.Flags = nodeTable, netipx.AddrIPNet(h.node), route.Flags&unix.RTNH_F_ONLINK
-			p.route(prepend, &route)
+		if route := eth0.routeTo(netip.PrefixFrom(h.node, h.node.BitLen()), nodeTable); route != nil {
+			wanted = append(wanted, *route)
 		}
 	}
-	return p
+	var present []netlink.Route
+	for _, family := range eth0.families {
+		routes, err := listRoutes(strict, routeFilter{family: family, table: nodeTable, limit: maxListedRoutes})
+		if err != nil {
+			return update{}, err
+		}
+		present = append(present, routes...)
+	}
+	return update{changeRoutes(present, wanted), stale, missing}, nil
 }
 
-// compareNodeRules returns the pod's hidden addresses, the rules that it no longer needs, and those that it lacks. It
-// lists no routes, of which a router's pod can have a million.
+// compareNodeRules returns the pod's hidden addresses, the rules that it no longer needs, and those that it lacks.
 func (m *Mover) compareNodeRules(host, pod *nic.Place,
 ) (hidden []hiddenAddress, stale, missing []*netlink.Rule, _ error) {
 	hidden, err := m.hiddenAddresses(host, pod)
@@ -190,7 +124,7 @@ func (m *Mover) hiddenAddresses(host, pod *nic.Place) (hidden []hiddenAddress, _
 	}
 	ofHost, err := host.Addrs(0)
 	candidates := slices.DeleteFunc(slices.Clone(links), func(l netlink.Link) bool {
-		return l == links[eth0] || !isSubinterface(l.Type()) || routedLink(l, links) == 0 ||
+		return l == links[eth0] || !isSubinterface(l.Type()) || isVEPA(l) || routedLink(l, links) == 0 ||
 			len(unicast(ofHost, l.Attrs().ParentIndex, netlink.FAMILY_ALL)) == 0
 	})
 	if err != nil || len(candidates) == 0 {
@@ -250,13 +184,19 @@ func unicast(all []netlink.Addr, index, family int) (addrs []netip.Addr) {
 	return addrs
 }
 
-// hasDirectPath reports whether the node reaches the subinterface's addresses through a macvlan of its own, which also
+// hasDirectPath reports whether the node reaches the subinterface's addresses through a sibling of its own, which also
 // answers for the parent's addresses. It does so only in IPv4, and only without arp_ignore. An error counts as false,
 // because the path through eth0 works in either case.
 func (m *Mover) hasDirectPath(host *nic.Place, link netlink.Link, own []netip.Addr) bool {
 	isSibling := func(l netlink.Link) bool {
-		macvlan, ok := l.(*netlink.Macvlan)
-		return ok && macvlan.Mode == netlink.MACVLAN_MODE_BRIDGE && macvlan.ParentIndex == link.Attrs().ParentIndex
+		switch l := l.(type) {
+		case *netlink.Macvlan:
+			return l.Mode == netlink.MACVLAN_MODE_BRIDGE && l.ParentIndex == link.Attrs().ParentIndex
+		case *netlink.IPVlan:
+			return l.Mode == netlink.IPVLAN_MODE_L2 && l.Flag == netlink.IPVLAN_FLAG_BRIDGE &&
+				l.ParentIndex == link.Attrs().ParentIndex
+		}
+		return false
 	}
 	if len(own) == 0 || !own[0].Is4() || !isSibling(link) {
 		return false

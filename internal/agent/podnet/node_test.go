@@ -105,11 +105,12 @@ func (f *lanFixture) attach(kind string, config types.DeviceConfig) {
 	f.requireKind(map[string]netlink.Link{
 		"macvlan": &netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE},
 		"ipvlan":  &netlink.IPVlan{LinkAttrs: attrs, Mode: netlink.IPVLAN_MODE_L2},
+		"vepa":    &netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_VEPA},
 	}[kind])
 	link := f.host.link("sub")
 	require.NoError(f.tb, f.host.LinkSetAlias(link, config.PodIfName))
 	f.dev = fakeDevice{
-		name: "sub", id: nic.Identity{Kind: kind, Index: link.Attrs().Index, Alias: config.PodIfName},
+		name: "sub", id: nic.Identity{Kind: link.Type(), Index: link.Attrs().Index, Alias: config.PodIfName},
 		host: nic.State{Name: "sub"},
 	}
 	var err error
@@ -159,7 +160,7 @@ func (f *lanFixture) examine() Finding {
 func (f *lanFixture) repair() {
 	f.tb.Helper()
 	require.Error(f.tb, f.examine().Drift)
-	drift, found := errors.AsType[device.RepairableDrift](NodeRouteDrift(f.Mover, f.dev, f.attached))
+	drift, found := errors.AsType[device.RepairableDrift](RouteDrift(f.Mover, f.dev, f.attached))
 	require.True(f.tb, found)
 	require.NoError(f.tb, drift.Repair(f.ctx))
 	require.NoError(f.tb, f.examine().Drift)
@@ -354,6 +355,20 @@ func TestPodsThatNeedNoRouteToTheirNode(t *testing.T) {
 		f.requireKeepsNode(lan4)
 		require.NotContains(t, strings.Join(f.nodeRoutes(), "\n"), lan6.node)
 	})
+	t.Run("the switch has hairpin forwarding", func(t *testing.T) {
+		f := setupLAN(t)
+		f.attach("vepa", withAddresses(false))
+		require.Empty(t, f.nodeRoutes())
+		connect(f.host, lan4.node, f.pod, lan4.podEth0)
+	})
+	t.Run("the node has its own ipvlan", func(t *testing.T) {
+		f, attrs := setupLAN(t), netlink.NewLinkAttrs()
+		attrs.Name, attrs.ParentIndex = "shim", f.host.link("nic").Attrs().Index
+		f.requireKind(&netlink.IPVlan{LinkAttrs: attrs, Mode: netlink.IPVLAN_MODE_L2})
+		f.host.ip("link set shim up", "address add 192.0.2.254/32 dev shim", "route add 192.0.2.8/29 dev shim")
+		f.attach("ipvlan", withAddresses(false))
+		require.Equal(t, lan4.podLAN, connect(f.pod, "", f.host, lan4.node))
+	})
 	t.Run("VRF", func(t *testing.T) {
 		f, config := setupLAN(t), withAddresses(false)
 		f.requireKind(&netlink.Vrf{LinkAttrs: netlink.LinkAttrs{Name: "probe"}, Table: 7})
@@ -370,7 +385,7 @@ func TestBrokenEth0IsNoLastingDrift(t *testing.T) {
 		f := setupLAN(t)
 		f.pod.ip(command)
 		f.attach("macvlan", withAddresses(false))
-		require.NoError(t, NodeRouteDrift(f.Mover, f.dev, f.attached), command)
+		require.NoError(t, RouteDrift(f.Mover, f.dev, f.attached), command)
 	}
 }
 

@@ -48,6 +48,25 @@ func (p *plan) route(action routeAction, route *netlink.Route) {
 	p.routes = append(p.routes, routeChange{action, route})
 }
 
+// changeRoutes returns the changes that turn the present routes of a table into the wanted ones.
+func changeRoutes(present, wanted []netlink.Route) (changes []routeChange) {
+	key := func(r netlink.Route) string { return fmt.Sprint(r.Dst, r.Priority, r.LinkIndex, r.Gw, r.MTU) }
+	forAllBut := func(action routeAction, routes, others []netlink.Route) {
+		known := map[string]bool{}
+		for _, r := range others {
+			known[key(r)] = true
+		}
+		for _, r := range routes {
+			if !known[key(r)] {
+				changes = append(changes, routeChange{action, &r})
+			}
+		}
+	}
+	forAllBut(remove, present, wanted)
+	forAllBut(prepend, wanted, present)
+	return changes
+}
+
 // apply carries the plan out. If resuming is true, an earlier attempt may have done some of it. apply undoes nothing on
 // failure: the kernel drops the addresses and routes when the link leaves, and the caller removes the rules.
 func (p *plan) apply(pod *nic.Place, resuming bool) error {

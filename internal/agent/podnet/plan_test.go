@@ -74,7 +74,6 @@ func TestPlans(t *testing.T) {
 		}},
 		"a preferred route": {types.Network{Routes: []types.Route{favored}}, nil, []string{
 			"rule 1100 to 10.96.0.0/12: main",
-			"rule 1100 from 10.244.1.5/32: main",
 			"rule 1100 suppress 0: main",
 			"rule 1101: preferred",
 			"add 0.0.0.0/0 via 192.0.2.1 dev 3: preferred",
@@ -84,7 +83,6 @@ func TestPlans(t *testing.T) {
 			[]string{
 				"rule 1200 suppress 0: main",
 				"rule 1201 to 10.96.0.0/12: primary",
-				"rule 1201 from 10.244.1.5/32: primary",
 				"ensure 0.0.0.0/0 via 169.254.1.1 dev 2: primary",
 				"remove 0.0.0.0/0 via 169.254.1.1 dev 2: main",
 				"prepend 0.0.0.0/0 via 192.0.2.1 dev 3: main",

@@ -12,7 +12,6 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
-	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -23,14 +22,13 @@ import (
 //
 //   - destinations for which the main table has a route other than its default route,
 //   - destinations in the cluster, and
-//   - packets from the addresses of eth0, which are replies to traffic that arrived on eth0.
+//   - packets from the addresses of eth0, which skip these rules; see replies.go.
 const (
 	// preferredTable is the table for preferred routes. Its number cannot collide with a link's own table, because no
 	// link has index 0.
 	preferredTable    = firstTable
 	exceptionPriority = rulePriority + 100
 	preferredPriority = exceptionPriority + 1
-	primaryInterface  = "eth0"
 )
 
 // ErrNoClusterCIDRs refuses a preferred route on a node that does not know the cluster's ranges.
@@ -57,46 +55,13 @@ func familyOf(a netip.Addr) int {
 	return netlink.FAMILY_V4
 }
 
-// primary describes the interface that the pod's CNI plugin has created. It is zero if the pod has none.
-type primary struct {
-	addresses []netip.Addr
-	// routes are its routes in the main table.
-	routes []netlink.Route
-}
-
-func readPrimary(pod *nic.Place) (eth0 primary, _ error) {
-	link, err := pod.ByName(primaryInterface)
-	if err != nil || link == nil {
-		return eth0, err
-	}
-	found, err := pod.Addrs(link.Attrs().Index)
-	if err != nil {
-		return eth0, err
-	}
-	for _, a := range found {
-		if addr, ok := netipx.FromStdIP(a.IP); ok && a.Scope != unix.RT_SCOPE_LINK {
-			eth0.addresses = append(eth0.addresses, addr)
-		}
-	}
-	eth0.routes, err = pod.Routes(netlink.FAMILY_ALL, &netlink.Route{LinkIndex: link.Attrs().Index},
-		netlink.RT_FILTER_OIF)
-	return eth0, err
-}
-
-// clusterRules returns the rules that select a table for the cluster's ranges and for packets from eth0's addresses.
-func (eth0 primary) clusterRules(cluster *netipx.IPSet, family, priority, table int) (rules []*netlink.Rule) {
-	add := func() *netlink.Rule {
-		rules = append(rules, newRule(family, priority, table))
-		return rules[len(rules)-1]
-	}
+// clusterRules returns the rules that select a table for the cluster's ranges.
+func clusterRules(cluster *netipx.IPSet, family, priority, table int) (rules []*netlink.Rule) {
 	for _, cidr := range cmp.Or(cluster, &netipx.IPSet{}).Prefixes() {
 		if familyOf(cidr.Addr()) == family {
-			add().Dst = netipx.PrefixIPNet(cidr)
-		}
-	}
-	for _, a := range eth0.addresses {
-		if familyOf(a) == family {
-			add().Src = netipx.AddrIPNet(a)
+			rule := newRule(family, priority, table)
+			rule.Dst = netipx.PrefixIPNet(cidr)
+			rules = append(rules, rule)
 		}
 	}
 	return rules
@@ -116,10 +81,7 @@ func removePreferredRules(pod *nic.Place, family int) error {
 		if rule.Protocol != ruleProtocol || rule.Priority != exceptionPriority && rule.Priority != preferredPriority {
 			continue
 		}
-		// This deletes the first rule with that priority and protocol, whatever it selects.
-		one := netlink.NewRule()
-		one.Family, one.Priority, one.Protocol = family, rule.Priority, ruleProtocol
-		if err := pod.DeleteRule(one); err != nil {
+		if err := pod.DeleteRule(firstLike(rule)); err != nil {
 			return fmt.Errorf("remove the rules of a preferred route: %w", err)
 		}
 	}

@@ -19,8 +19,8 @@ import (
 
 // RemoveAddress removes an address and its routing rule from an attached interface, if the interface has them.
 func (m *Mover) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
-	return m.changeAttached(a, func(_, pod *nic.Place, link netlink.LinkAttrs) error {
-		if err := pod.DeleteAddr(link.Index, &netlink.Addr{IPNet: netipx.PrefixIPNet(address)}); err != nil {
+	return m.changeAttached(a, func(_, pod *nic.Place, link netlink.Link) error {
+		if err := pod.DeleteAddr(link.Attrs().Index, &netlink.Addr{IPNet: netipx.PrefixIPNet(address)}); err != nil {
 			return fmt.Errorf("remove address %s: %w", address, err)
 		}
 		return removeRules(pod, []netip.Addr{address.Addr()})
@@ -31,13 +31,15 @@ func (m *Mover) RemoveAddress(a *types.Attachment, address netip.Prefix) error {
 // lease's lifetime, so that the kernel removes it in time even if the agent is down.
 func (m *Mover) ApplyLease(a *types.Attachment, config types.DeviceConfig) error {
 	lease, leased := config.Lease(), *config.Joined
-	leased.Addresses, leased.Routes = nil, nil // skip the other addresses and routes, which the pod may have changed
+	// The kernel removes a link's IPv4 routes with its last address. The pod may have changed what it has in IPv6.
+	leased.Addresses, leased.Routes = nil, onlyIPv4(leased.Routes)
 	config.Joined = &leased
 	seconds := int(time.Until(lease.Expires).Seconds())
 	if seconds <= 0 {
 		return errors.New("the lease has expired already")
 	}
-	return m.changeAttached(a, func(host, pod *nic.Place, link netlink.LinkAttrs) error {
+	return m.changeAttached(a, func(host, pod *nic.Place, found netlink.Link) error {
+		link := *found.Attrs()
 		if bridged, err := checkGuestLease(pod, link.Index, lease); bridged || err != nil {
 			return err
 		}
@@ -48,17 +50,21 @@ func (m *Mover) ApplyLease(a *types.Attachment, config types.DeviceConfig) error
 		if err := m.configure(pod, link, config, true); err != nil {
 			return err
 		}
-		return m.routeToNode(host, pod)
+		// A pod that has set the link down, or that has the router's address itself, still keeps its lease.
+		if err := m.routeThroughRouter(pod, link, config); err != nil {
+			m.log.Warn("A pod cannot answer other subnets through its lease's router",
+				"netns", pod.NS.Path, "router", lease.Router, "error", err)
+		}
+		return m.keepPrimary(host, pod, found.Type(), link.Index)
 	})
 }
 
-func (m *Mover) changeAttached(a *types.Attachment, change func(host, pod *nic.Place, link netlink.LinkAttrs) error,
-) error {
+func (m *Mover) changeAttached(a *types.Attachment, change func(host, pod *nic.Place, link netlink.Link) error) error {
 	return m.inPod(a.NetNS, func(host, pod *nic.Place) error {
 		link, err := packet.Find(pod.Conn, a)
 		if err != nil {
 			return err
 		}
-		return change(host, pod, *link.Attrs())
+		return change(host, pod, link)
 	})
 }

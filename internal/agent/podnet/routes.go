@@ -35,8 +35,14 @@ func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.D
 			return podConflict{fmt.Errorf("set cni.txQueueLength: %w", err)}
 		}
 	}
-	if slices.ContainsFunc(config.InPod().Routes, func(r types.Route) bool { return r.Preferred || r.To.Bits() == 0 }) {
-		if eth0, err = readPrimary(pod); err != nil {
+	n := config.InPod()
+	if len(n.KeepOnEth0) > 0 || slices.ContainsFunc(n.Routes, func(r types.Route) bool { return r.To.Bits() == 0 }) {
+		strict, err := m.dialStrict(pod.NS)
+		if err != nil {
+			return err
+		}
+		defer strict.Close()
+		if eth0, err = readPrimary(pod, strict); err != nil {
 			return err
 		}
 	}
@@ -59,18 +65,27 @@ func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cl
 	} else {
 		p.routeNetwork(n, vrfTable(config.LinkSettings().VRF))
 	}
-	// A socket without a source address matches no rule, and would reach the other nodes of a rail through eth0.
+	// A socket without a source address matches no rule, and would use eth0 for these destinations.
 	for _, r := range n.Routes {
-		if r.AlsoInMain && (config.CNI == nil || n.RailIfName != "") { // without rails, sbr decides on the main table
+		switch {
+		case r.AlsoInMain && (config.CNI == nil || n.RailIfName != ""): // without rails, sbr decides on the main table
 			r.Metric = firstTable + link.Index // two devices can be on one rail
 			p.route(addIfMissing, p.kernelRoute(r, 0))
+		case n.PolicyRouting && config.CNISettings().SourceRouting == nil && ipspec.IsMulticastOrBroadcast(r.To):
+			if r.To.Addr().Is4() {
+				r.Metric += firstTable // the copy must not collide with the route of another network
+			}
+			p.route(addIfMissing, p.kernelRoute(r, 0))
 		}
+	}
+	if config.LinkSettings().VRF.Name == "" { // a VRF takes nothing from eth0
+		p.keepOnEth0(n.KeepOnEth0, eth0)
 	}
 	for _, family := range preferredFamilies(config) {
 		if cluster == nil {
 			return nil, podConflict{ErrNoClusterCIDRs}
 		}
-		p.rules = slices.Concat(p.rules, eth0.clusterRules(cluster, family, exceptionPriority, unix.RT_TABLE_MAIN),
+		p.rules = slices.Concat(p.rules, clusterRules(cluster, family, exceptionPriority, unix.RT_TABLE_MAIN),
 			[]*netlink.Rule{specificRule(family, exceptionPriority), newRule(family, preferredPriority, preferredTable)})
 	}
 	return p, nil

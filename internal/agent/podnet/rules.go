@@ -49,9 +49,18 @@ func specificRule(family, priority int) *netlink.Rule {
 	return rule
 }
 
+// firstLike returns a request that deletes the first rule with the family, priority, protocol and source of another,
+// whatever else it selects.
+func firstLike(other netlink.Rule) *netlink.Rule {
+	rule := newRule(other.Family, other.Priority, unix.RT_TABLE_UNSPEC)
+	rule.Protocol, rule.Src = other.Protocol, other.Src
+	return rule
+}
+
 // ruleSources returns the addresses of a device's link that may be the source of a routing rule in the pod.
 func ruleSources(dev types.Device, config types.DeviceConfig) (addrs []netip.Addr) {
-	if n := config.InPod(); n != nil && (n.PolicyRouting || config.CNISettings().SourceRouting != nil) {
+	if n := config.InPod(); n != nil &&
+		(n.PolicyRouting || n.DHCP != nil || len(n.KeepOnEth0) > 0 || config.CNISettings().SourceRouting != nil) {
 		for _, a := range n.Addresses {
 			addrs = append(addrs, a.Addr())
 		}
@@ -78,9 +87,8 @@ func removeRules(pod *nic.Place, from []netip.Addr) error {
 			if rule.Protocol != ruleProtocol || rule.Src == nil || rule.Src.String() != want.Src.String() {
 				continue
 			}
-			want.Table = rule.Table
 			bound := newRule(want.Family, boundPriority, rule.Table)
-			if err := errors.Join(pod.DeleteRule(bound), pod.DeleteRule(want)); err != nil {
+			if err := errors.Join(pod.DeleteRule(bound), pod.DeleteRule(firstLike(rule))); err != nil {
 				return fmt.Errorf("remove the rule from %s to table %d: %w", a, rule.Table, err)
 			}
 		}

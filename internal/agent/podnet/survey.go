@@ -21,22 +21,22 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// recheckInterval limits how long the routes to the node stay wrong after a change that involves no address, such as a
-// pod that deletes the rules.
+// recheckInterval limits how long the routes through eth0 stay wrong after a change that involves no address, such as
+// a pod that deletes the rules.
 const recheckInterval = 5 * time.Minute
 
 // Finding is what a [Survey] knows about one device.
 type Finding struct {
 	// InPod is true if the link is where its attachment says. Otherwise, only [Mover.Locate] can tell where it is.
 	InPod bool
-	// Drift is the result of [NodeRouteDrift].
+	// Drift is the result of [RouteDrift].
 	Drift error
 }
 
 // Survey examines the links in pods for the periodic scan. Entering a pod's network namespace costs several times more
 // than reading it from the host, so a survey enters only the pods whose addresses, or whose node's, have changed.
 type Survey struct {
-	// passed holds the addresses with which each link's routes to the node were right in the last round.
+	// passed holds the addresses with which each link's routes through eth0 were right in the last round.
 	passed atomic.Pointer[map[linkInPod]addressState]
 }
 
@@ -60,12 +60,11 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 		return findings
 	}
 	defer host.Close()
-	strict, err := rtlink.Dial(m.log, host.NS)
+	strict, err := m.dialStrict(host.NS)
 	if err != nil {
 		return findings
 	}
 	defer strict.Close()
-	strictErr := strict.CheckStrictly()
 	ofHost, hostErr := digestOfAddresses(strict, ownNamespace)
 	period := time.Now().Truncate(recheckInterval)
 	for i, p := range devices {
@@ -74,14 +73,14 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 			continue
 		}
 		namespace, found := findFromHost(host, a, id)
-		if findings[i].InPod = found; !isSubinterface(id.Kind) {
+		if findings[i].InPod = found; p.Config.AllocateOnly {
 			continue
 		}
 		ofPod, podErr := digestOfAddresses(strict, namespace)
 		link, state := linkInPod{a.NetNS, a.DeviceIndex()}, addressState{ofHost, ofPod, period}
-		known := found && errors.Join(strictErr, hostErr, podErr) == nil
+		known := found && errors.Join(hostErr, podErr) == nil
 		if !known || before[link] != state {
-			findings[i].Drift, err = m.nodeRouteDrift(a.NetNS)
+			findings[i].Drift, err = m.routeDrift(p.Device, a)
 			known = known && err == nil && findings[i].Drift == nil
 		}
 		if known {
@@ -112,7 +111,7 @@ func findFromHost(host *nic.Place, a *types.Attachment, id nic.Identity) (namesp
 const ownNamespace = -1
 
 // digestOfAddresses reads the addresses of a namespace through a strict socket on the host. It omits lifetimes, flags
-// and link-local addresses, which the kernel changes by itself and on which the routes to the node do not depend.
+// and link-local addresses, which the kernel changes by itself and on which the routes through eth0 do not depend.
 func digestOfAddresses(strict *rtlink.Conn, namespace int) (uint64, error) {
 	request := []nl.NetlinkRequestData{nl.NewIfAddrmsg(unix.AF_UNSPEC)}
 	if namespace != ownNamespace {

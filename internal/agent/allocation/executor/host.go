@@ -167,7 +167,7 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 	errs := h.askManagers(ctx, rows)
 	for i, row := range rows {
 		if errs[i] == nil && !row.Config.AllocateOnly {
-			errs[i] = podnet.NodeRouteDrift(h.Mover, row.PreparedDevice, row.Attachment)
+			errs[i] = podnet.RouteDrift(h.Mover, row.PreparedDevice, row.Attachment)
 		}
 	}
 	return errs
@@ -177,7 +177,7 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 func (h *Host) examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
 	devices := make([]types.Prepared, len(rows))
 	for i, row := range rows {
-		devices[i] = types.Prepared{Device: row.PreparedDevice, Attachment: row.Attachment}
+		devices[i] = types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment}
 	}
 	findings := h.survey.Examine(h.Mover, devices)
 	for i, err := range h.askManagers(ctx, rows) {

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+)
+
+// Replies from a leased address to other subnets would follow the default route out of eth0, where the pod's CNI plugin
+// drops them. The lease's router gets them instead. Nobody has asked for that route, so it yields to all other rules,
+// to more specific routes, and to a default route that the workload sets on the link itself:
+//
+//	32765: from 192.168.1.50 lookup main suppress_prefixlength 0
+//	32765: from 192.168.1.50 lookup main suppress_ifgroup 0
+//	32765: from 192.168.1.50 lookup firstLeaseTable+index
+const (
+	firstLeaseTable = 1 << 28
+	// leaseGroup tells the link from eth0, because a rule can test only the link group of a route's interface.
+	leaseGroup = ruleProtocol
+)
+
+// routeThroughRouter adds those rules, and follows a change of the router. A converted network gets only what the dhcp
+// plugin would give it, and a VRF has only its own table.
+func (m *Mover) routeThroughRouter(pod *nic.Place, link netlink.LinkAttrs, config types.DeviceConfig) error {
+	lease := config.Lease()
+	if !lease.Router.IsValid() || config.CNI != nil || config.LinkSettings().VRF.Name != "" {
+		return nil
+	}
+	if link.Group == 0 {
+		if err := pod.Change(link.Index, rtlink.Change{Group: new(uint32(leaseGroup))}); err != nil {
+			return fmt.Errorf("set the link group of %s: %w", link.Name, err)
+		}
+	}
+	strict, err := m.dialStrict(pod.NS)
+	if err != nil {
+		return err
+	}
+	defer strict.Close()
+	p, table := &plan{link: link}, firstLeaseTable+link.Index
+	present, err := listRoutes(strict, routeFilter{family: netlink.FAMILY_V4, table: table, limit: maxListedRoutes})
+	if err != nil {
+		return err
+	}
+	route := types.Route{To: netip.PrefixFrom(netip.IPv4Unspecified(), 0), Via: lease.Router, OnLink: true}
+	p.routes = changeRoutes(present, []netlink.Route{*p.kernelRoute(route, table)})
+	add := func(table int) *netlink.Rule {
+		rule := ruleFrom(lease.Address.Addr(), table)
+		rule.Priority, p.rules = latePriority, append(p.rules, rule)
+		return rule
+	}
+	add(unix.RT_TABLE_MAIN).SuppressPrefixlen = 0
+	add(unix.RT_TABLE_MAIN).SuppressIfgroup = 0
+	add(table)
+	return p.apply(pod, false)
+}

@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
+	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+	"github.com/cilium/networkdriver/pkg/rtlink"
+)
+
+// A second network must take nothing from a pod that the pod had on eth0. This file reads that interface, and keeps
+// the rules of node.go and replies.go up to date. Both follow from the kernel's state alone, so they also cover running
+// pods after an upgrade, and addresses from SLAAC or from the pod itself.
+
+const primaryInterface = "eth0"
+
+// primary describes the interface that the pod's CNI plugin has created. It is zero if the pod has none.
+type primary struct {
+	index     int
+	addresses []netip.Addr
+	families  []int
+	// routes are its routes in the main table and in primaryTable, in the families of its addresses. The kernel prefers
+	// earlier ones.
+	routes []netlink.Route
+}
+
+func readPrimary(pod *nic.Place, strict *rtlink.Conn) (eth0 primary, _ error) {
+	link, err := pod.ByName(primaryInterface)
+	if err != nil || link == nil {
+		return eth0, err
+	}
+	eth0.index = link.Attrs().Index
+	found, err := pod.Addrs(eth0.index)
+	if err != nil {
+		return eth0, err
+	}
+	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
+		own := unicast(found, eth0.index, family)
+		if len(own) == 0 {
+			continue
+		}
+		eth0.families = append(eth0.families, family)
+		eth0.addresses = append(eth0.addresses, own[:min(len(own), types.MaxAddresses)]...) // a pod can add any number
+		for _, table := range []int{unix.RT_TABLE_MAIN, primaryTable} {
+			routes, err := listRoutes(strict,
+				routeFilter{family: family, table: table, link: eth0.index, limit: maxListedRoutes})
+			if err != nil {
+				return eth0, err
+			}
+			eth0.routes = append(eth0.routes, routes...)
+		}
+	}
+	eth0.routes = slices.DeleteFunc(eth0.routes, func(r netlink.Route) bool { return r.LinkIndex != eth0.index })
+	slices.SortStableFunc(eth0.routes, func(a, b netlink.Route) int {
+		return cmp.Or(slices.Compare(b.Dst.Mask, a.Dst.Mask), cmp.Compare(a.Priority, b.Priority))
+	})
+	return eth0, nil
+}
+
+// routeTo returns a route for the table that sends the prefix to the next hop that eth0 has for it, or nil.
+func (eth0 primary) routeTo(to netip.Prefix, table int) *netlink.Route {
+	for _, r := range eth0.routes {
+		if ipspec.Covers(destination(r), to) {
+			r.Dst, r.Table = netipx.PrefixIPNet(to), table
+			return &r
+		}
+	}
+	return nil
+}
+
+// RouteDrift returns a [device.RepairableDrift] if the device's pod needs other routes through eth0, for example
+// because an address has changed. It changes nothing, and returns nil for a pod that it cannot read.
+func RouteDrift(m *Mover, dev types.Device, a *types.Attachment) error {
+	if a == nil || a.Moved || dev.Link().IsZero() {
+		return nil
+	}
+	drift, _ := m.routeDrift(dev, a)
+	return drift
+}
+
+func (m *Mover) routeDrift(dev types.Device, a *types.Attachment) (drift, err error) {
+	var outdated bool
+	err = m.inPod(a.NetNS, func(host, pod *nic.Place) error {
+		return m.planPrimary(host, pod, dev.Link().Kind, a.IfIndex, func(update) error {
+			outdated = true
+			return nil
+		})
+	})
+	if err != nil || !outdated {
+		return nil, err
+	}
+	return device.RepairableDrift{
+		Reason: "the pod's routes through eth0 no longer match the addresses and routes of the pod and its node",
+		Repair: func(context.Context) error {
+			return m.inPod(a.NetNS, func(host, pod *nic.Place) error {
+				return m.keepPrimary(host, pod, dev.Link().Kind, a.IfIndex)
+			})
+		},
+	}, nil
+}
+
+// keepPrimary updates the pod's routes through eth0 after a link of the given kind has arrived or changed. index is 0
+// if the link has left.
+func (m *Mover) keepPrimary(host, pod *nic.Place, kind string, index int) error {
+	unlock, err := m.podLocks.Lock(context.Background(), pod.NS.ID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return m.planPrimary(host, pod, kind, index, func(u update) error { return m.applyUpdate(pod, u) })
+}
+
+// update is a change of the routes through eth0, and of the rules that select them.
+type update struct {
+	routes         []routeChange
+	stale, missing []*netlink.Rule
+}
+
+// planPrimary calls handle for each update that the pod needs. A later update depends on the earlier ones.
+func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int, handle func(update) error) error {
+	strict, err := m.dialStrict(pod.NS)
+	if err != nil {
+		return err
+	}
+	defer strict.Close()
+	eth0, err := readPrimary(pod, strict)
+	if err != nil {
+		return err
+	}
+	step := func(u update, err error) error {
+		if err != nil || len(u.routes)+len(u.stale)+len(u.missing) == 0 {
+			return err
+		}
+		return handle(u)
+	}
+	if isSubinterface(kind) || kind == "bond" {
+		if err := step(m.planNode(host, pod, strict, eth0)); err != nil {
+			return err
+		}
+	}
+	return step(planReplies(pod, strict, eth0, index))
+}
+
+// applyUpdate changes the routes before the rules, so that no rule selects an incomplete table.
+func (m *Mover) applyUpdate(pod *nic.Place, u update) error {
+	// A pod that has broken the next hop of eth0 must not mark its node as Degraded.
+	if err := (&plan{routes: u.routes}).apply(pod, false); errors.Is(err, ErrPodConflict) {
+		m.log.Warn("A pod cannot keep its traffic on eth0, because the next hop of that interface is unusable",
+			"netns", pod.NS.Path, "error", err)
+	} else if err != nil {
+		return fmt.Errorf("route through %s: %w", primaryInterface, err)
+	}
+	for _, rule := range u.stale {
+		if err := pod.DeleteRule(rule); err != nil {
+			return fmt.Errorf("remove the outdated routing rule of priority %d: %w", rule.Priority, err)
+		}
+	}
+	return (&plan{rules: u.missing}).apply(pod, false)
+}

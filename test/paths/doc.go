@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package paths tests that a second network takes no path from a pod.
+//
+// Network namespaces stand for two nodes, their pods, a LAN and a host behind its router. A seed determines the primary
+// network, the pod's second network and the workload's own routing. Every path that carries TCP and UDP without the
+// second network must do so with it, except those that the manual lists.
+package paths

@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package paths
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+)
+
+var (
+	cases     = flag.Uint64("cases", 60, "The number of seeds")
+	firstSeed = flag.Uint64("seed", 1, "The first seed")
+	modules   = flag.Bool("modules", false, "Generate cases that need ipvlan or a VRF")
+	patience  = flag.Duration("patience", 20*time.Second, "How long a working path may take to answer")
+)
+
+// exceptions recognizes the paths that a pod loses, by their names in the manual. seen is the client's address as the
+// server saw it without the second network.
+var exceptions = map[string]func(s scenario, p path, seen netip.Addr) bool{
+	"Some UDP servers": func(s scenario, p path, seen netip.Addr) bool {
+		return p.port%1000 == plainPort && (s.routesToLAN(p.family, seen) || s.lacksRoute(p.family, seen))
+	},
+	"LoadBalancer addresses": func(s scenario, p path, _ netip.Addr) bool {
+		return p.to == loadBalancer && !s.keepsBalancer && s.routesToLAN(p.family, p.family.addr(p.to))
+	},
+	"Default routes from Multus": func(s scenario, p path, _ netip.Addr) bool {
+		isMultipath := s.routing == convertedRoute && p.family == ipv6 && p.to == remoteHost &&
+			slices.Contains(s.lanFamilies, ipv6)
+		return p.from == podAddress && !p.bound && (isMultipath || s.lacksRoute(p.family, p.family.addr(p.to)))
+	},
+}
+
+// routesToLAN reports whether a socket without a source address is meant to use the second network.
+func (s scenario) routesToLAN(f family, to netip.Addr) bool {
+	switch {
+	case !slices.Contains(s.lanFamilies, f) || s.routing == vrf || s.routing == sbr || clusterRanges().Contains(to):
+		return false
+	case to == f.addr(ownNode):
+		return !strings.HasSuffix(s.kind, "vlan")
+	}
+	return to != f.addr(remoteHost) ||
+		slices.Contains([]routing{remoteRoute, preferred, convertedRoute, multusDefault}, s.routing)
+}
+
+// lacksRoute reports whether Multus would remove the default route of IPv4, which the second network lacks. Without a
+// route, IPv6 chooses a source address and tries again.
+func (s scenario) lacksRoute(f family, to netip.Addr) bool {
+	return s.routing == multusDefault && f == ipv4 && !slices.Contains(s.lanFamilies, f) && !clusterRanges().Contains(to)
+}
+
+func (s scenario) exception(p path, seen netip.Addr) string {
+	for name, applies := range exceptions {
+		if applies(s, p, seen) {
+			return name
+		}
+	}
+	return ""
+}
+
+// gainedPaths returns the paths to the pod's LAN address.
+func (s scenario) gainedPaths() (all []path) {
+	for _, f := range s.lanFamilies {
+		clients := []string{lanHost, otherNode}
+		if s.dhcp && f == ipv4 && s.cni() == nil ||
+			slices.Contains([]routing{remoteRoute, policyRouting, preferred, multusDefault, sbr}, s.routing) {
+			clients = append(clients, remoteHost)
+		}
+		for _, client := range clients {
+			if s.routing != vrf { // the servers are outside the VRF
+				all = append(all, path{f, "tcp", client, false, s.lanAddress(), serverPort})
+			}
+		}
+	}
+	return all
+}
+
+// start starts the pod. attach runs before the workload.
+func (p plainPod) start(t *testing.T, s *site, attach func(pod string)) {
+	pod := s.newPod(t, 1, 5, p.families, fmt.Sprint("ipv4/conf/all/rp_filter=", p.rpFilter))
+	s.hosts[podAddress] = pod
+	attach(pod)
+	testenv.IP(t, pod, "link add own up type veth peer name own-peer", "link set own-peer up")
+	ip(t, pod, p.families, workloads[p.workload])
+}
+
+var nextHop = regexp.MustCompile(`(via|dev|mtu) \S+`)
+
+// replyRoutes returns the next hops for packets from the address of eth0 that the workloads' routing affects.
+func (p plainPod) replyRoutes(t *testing.T, s *site) []string {
+	var lookups []string
+	for _, f := range p.families {
+		for _, to := range []string{
+			"10.88.0.130", "10.50.7.7", "10.77.0.7", lanHost + " mark 0x111", ownNode + " mark 0x111",
+			remoteHost + " mark 0x111", "10.244.2.9 mark 0x111",
+		} {
+			lookups = append(lookups, f.of("route get "+to+" from "+podAddress))
+		}
+	}
+	return nextHop.FindAllString(testenv.IP(t, s.hosts[podAddress], lookups...), -1)
+}
+
+// baseline is what a pod does without a second network.
+type baseline struct {
+	seen        map[path]netip.Addr
+	replyRoutes []string
+}
+
+func (p plainPod) measure(t *testing.T, s *site) *baseline {
+	b := &baseline{seen: map[path]netip.Addr{}}
+	require.True(t, t.Run("without", func(t *testing.T) {
+		p.start(t, s, func(string) {})
+		for _, f := range p.families {
+			for _, path := range ordinaryPaths(f) {
+				b.seen[path] = path.probe(s.hosts[path.from], *patience)
+				require.True(t, b.seen[path].IsValid(), "%+v does not work even without a second network", path)
+			}
+		}
+		b.replyRoutes = p.replyRoutes(t, s)
+	}))
+	return b
+}
+
+func TestSecondNetworkTakesNothing(t *testing.T) {
+	sites, baselines := map[bool]*site{false: newSite(t, false), true: newSite(t, true)}, map[string]*baseline{}
+	counts := map[string]int{}
+	for seed := *firstSeed; seed < *firstSeed+*cases; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			s := generate(seed, *modules)
+			site, key := sites[s.overlay], fmt.Sprint(s.plainPod)
+			t.Logf("%+v", s)
+			if baselines[key] == nil {
+				baselines[key] = s.measure(t, site)
+			}
+			var requireNoDrift func()
+			s.start(t, site, func(pod string) { requireNoDrift = s.attach(t, site, pod) })
+			var kept []path
+			for p, seen := range baselines[key].seen {
+				name := s.exception(p, seen)
+				if counts[name]++; name == "" {
+					kept = append(kept, p)
+				}
+			}
+			for _, p := range append(kept, s.gainedPaths()...) {
+				if !p.probe(site.hosts[p.from], *patience).IsValid() {
+					t.Fatalf("%+v does not work. The pod has:\n%s", p,
+						testenv.IP(t, site.hosts[podAddress], "rule", "route show table all type unicast"))
+				}
+			}
+			require.Equal(t, baselines[key].replyRoutes, s.replyRoutes(t, site), "the workload's own routing must win")
+			if s.multicast {
+				requireDiscovery(t, site, s.lanAddress())
+			}
+			requireNoDrift()
+		})
+	}
+	t.Logf("Paths by exception: %v", counts)
+}
+
+// requireDiscovery sends from a socket that names neither an interface nor an address. Every host joins 224.0.0.1.
+func requireDiscovery(t *testing.T, s *site, source string) {
+	open := func(host string) *net.UDPConn {
+		conn, err := testenv.InNetNS(s.hosts[host], func() (*net.UDPConn, error) { return net.ListenUDP("udp4", nil) })
+		require.NoError(t, err)
+		t.Cleanup(func() { conn.Close() })
+		require.NoError(t, conn.SetDeadline(time.Now().Add(*patience)))
+		return conn
+	}
+	for _, to := range []net.IP{net.IPv4allsys, net.IPv4bcast} {
+		receiver := open(lanHost)
+		_, err := open(podAddress).WriteTo([]byte{0}, &net.UDPAddr{IP: to, Port: receiver.LocalAddr().(*net.UDPAddr).Port})
+		require.NoError(t, err)
+		_, sender, err := receiver.ReadFromUDP(make([]byte, 1))
+		require.NoError(t, err, "to %s", to)
+		require.Equal(t, source, sender.IP.String())
+	}
+}
+
+// This also shows that a probe can fail.
+func TestExceptionsAreReal(t *testing.T) {
+	site := newSite(t, false)
+	s := scenario{plainPod: plainPod{families: []family{ipv4, ipv6}}, kind: "macvlan", lanFamilies: []family{ipv6},
+		routing: multusDefault}
+	before := s.measure(t, site)
+	s.start(t, site, func(pod string) { s.attach(t, site, pod) })
+	var names []string
+	for _, p := range []path{
+		{ipv6, "udp", lanHost, false, ownNode, localPorts + plainPort},
+		{ipv6, "tcp", podAddress, false, loadBalancer, serverPort},
+		{ipv4, "tcp", podAddress, false, remoteHost, serverPort},
+	} {
+		require.Contains(t, before.seen, p)
+		require.Zero(t, p.probe(site.hosts[p.from], time.Second/2), "%+v", p)
+		names = append(names, s.exception(p, before.seen[p]))
+	}
+	require.ElementsMatch(t, slices.Collect(maps.Keys(exceptions)), names)
+}
+
+func TestManualListsTheExceptions(t *testing.T) {
+	page, err := os.ReadFile("../../Documentation/lan.md")
+	require.NoError(t, err)
+	_, table, _ := strings.Cut(string(page), "| Exception | Cause | Remedy |\n|---|---|---|\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	var listed []string
+	for row := range strings.Lines(table) {
+		listed = append(listed, strings.TrimSpace(strings.Split(row, "|")[1]))
+	}
+	require.ElementsMatch(t, slices.Collect(maps.Keys(exceptions)), listed)
+}

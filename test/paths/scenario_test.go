@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package paths
+
+import (
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go4.org/netipx"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/multus/dryrun"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// plainPod describes a pod without its second network.
+type plainPod struct {
+	overlay  bool
+	families []family
+	rpFilter int
+	workload string
+}
+
+// workloads holds the routing that a pod's own programs add after the pod has started.
+var workloads = map[string]string{
+	"none": "",
+	// Istio's ambient mode delivers marked replies to its proxy.
+	"mesh": "rule add priority 32764 fwmark 0x111/0xfff lookup 100\nroute add local default dev lo table 100",
+	// A VPN sidecar or KubeVirt adds routes, here inside and outside those of the second network.
+	"routes": "route add 10.88.0.128/26 dev own\nroute add 10.50.7.0/24 dev own\nroute add 10.77.0.0/16 dev own",
+	"table":  "rule add priority 5270 lookup 52\nroute add 10.88.0.130 dev own table 52\nroute add 10.77.0.0/16 dev own table 52",
+}
+
+// routing is how the second network routes beyond its subnet.
+type routing string
+
+const (
+	subnetOnly     routing = "subnet only"
+	remoteRoute    routing = "route to the remote subnet"
+	fallback       routing = "default route with a high metric"
+	policyRouting  routing = "policy routing"
+	preferred      routing = "preferred route"
+	vrf            routing = "VRF"
+	converted      routing = "converted NAD"
+	convertedRoute routing = "converted NAD with a default route"
+	multusDefault  routing = "default-route of Multus"
+	sbr            routing = "sbr"
+)
+
+// kinds are the kinds of devices. A veth to the switch stands for a VF or a physical NIC.
+var kinds = []string{"macvlan", "bridge port", "NIC", "ipvlan"}
+
+type scenario struct {
+	plainPod
+	kind                           string
+	lanFamilies                    []family
+	routing                        routing
+	dhcp, multicast, keepsBalancer bool
+}
+
+// generate returns the scenario of a seed. With modules, it has ipvlan or a VRF, which not every kernel has.
+func generate(seed uint64, modules bool) scenario {
+	r := rand.New(rand.NewPCG(seed, 0))
+	families := [][]family{{ipv4}, {ipv6}, {ipv4, ipv6}, {ipv4, ipv6}}
+	s := scenario{
+		plainPod: plainPod{pick(r, false, true), pick(r, families...), r.IntN(3), pick(r, "none", "mesh", "routes", "table")},
+		kind:     pick(r, kinds[:3]...), lanFamilies: pick(r, families...),
+		routing: pick(r, subnetOnly, subnetOnly, remoteRoute, fallback, policyRouting, preferred, converted, convertedRoute,
+			multusDefault, sbr),
+		keepsBalancer: pick(r, false, true),
+	}
+	if modules {
+		if s.kind = pick(r, "ipvlan", s.kind); s.kind != "ipvlan" {
+			s.routing = vrf
+		}
+	}
+	s.dhcp = s.lanFamilies[0] == ipv4 && pick(r, false, true)
+	s.multicast = s.lanFamilies[0] == ipv4 && s.cni() == nil && s.routing != vrf && pick(r, false, true)
+	return s
+}
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+// lanAddress differs between the kinds, because hosts remember the MAC address of an earlier pod.
+func (s scenario) lanAddress() string { return fmt.Sprint("10.88.0.", 50+slices.Index(kinds, s.kind)) }
+
+func (s scenario) cni() *types.CNIConfig {
+	return map[routing]*types.CNIConfig{
+		converted:      {Plugin: "macvlan"},
+		convertedRoute: {Plugin: "macvlan"},
+		multusDefault:  {Plugin: "macvlan", ReplaceDefaultRoutes: true},
+		sbr:            {Plugin: "macvlan", SourceRouting: &types.SourceRouting{}},
+	}[s.routing]
+}
+
+// routes returns the routes through the router.
+func (s scenario) routes(f family) []v2alpha1.NetworkRoute {
+	route := v2alpha1.NetworkRoute{To: f.of("0.0.0.0/0"), Preferred: s.routing == preferred || s.routing == multusDefault}
+	switch s.routing {
+	case subnetOnly, converted:
+		return nil
+	case remoteRoute:
+		route.To = f.of(remoteSubnet)
+	case fallback:
+		route.Metric = 2000
+	}
+	return []v2alpha1.NetworkRoute{route}
+}
+
+// config joins the scenario's network with the agent's own code.
+func (s scenario) config(t *testing.T) types.DeviceConfig {
+	network := &v2alpha1.CiliumNetworkDriverNetwork{}
+	spec := &network.Spec
+	network.Name, spec.NamespaceSelector = "lan", &v2alpha1.LabelSelector{}
+	for _, f := range s.lanFamilies {
+		if s.keepsBalancer {
+			spec.KeepOnEth0 = append(spec.KeepOnEth0, f.of("10.88.0.235-10.88.0.245"))
+		}
+		if s.dhcp && f == ipv4 {
+			spec.DHCP = &v2alpha1.NetworkDHCP{}
+			continue
+		}
+		spec.Routes = append(spec.Routes, s.routes(f)...)
+		spec.Subnets = append(spec.Subnets, v2alpha1.NetworkSubnet{
+			CIDR: f.of(lanSubnet), Gateway: f.of(router),
+			Ranges: []v2alpha1.AddressRange{{From: f.of(s.lanAddress()), To: f.of(s.lanAddress())}},
+		})
+		if s.routing == policyRouting {
+			spec.PolicyRouting = &v2alpha1.NetworkPolicyRouting{}
+		}
+	}
+	if s.multicast {
+		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: "224.0.0.0/4"}, v2alpha1.NetworkRoute{To: "255.255.255.255"})
+	}
+	if s.routing == vrf {
+		spec.Interface = &v2alpha1.NetworkInterface{VRF: &v2alpha1.NetworkVRF{Name: "blue"}}
+	}
+	resolver := ipam.NewResolver(dryrun.New([]runtime.Object{network}), func() labels.Set { return nil },
+		func(_, _ []string) string { return "" })
+	found, err := resolver.Resolve(t.Context(), []ipam.Query{{Network: "lan", Namespace: "default"}})
+	require.NoError(t, err)
+	config, err := admission.Join(types.DeviceConfig{Network: "lan", PodIfName: "lan", CNI: s.cni()}, found[0])
+	require.NoError(t, err)
+	config.Joined, err = ipam.Preview(config.Joined, nil)
+	require.NoError(t, err)
+	return config
+}
+
+func (s scenario) lease(address, via string) *types.Lease {
+	lease := &types.Lease{Address: netip.MustParsePrefix(address + "/24"), Expires: time.Now().Add(time.Hour)}
+	lease.Router = ipv4.addr(via)
+	for _, r := range s.routes(ipv4) {
+		lease.Routes = append(lease.Routes,
+			types.Route{To: netip.MustParsePrefix(r.To), Via: ipv4.addr(via), Metric: 1005, Preferred: r.Preferred})
+	}
+	return lease
+}
+
+func clusterRanges() *netipx.IPSet {
+	var ranges netipx.IPSetBuilder
+	for _, text := range []string{"10.244.0.0/16", "10.96.0.0/16"} {
+		ranges.AddPrefix(netip.MustParsePrefix(text))
+		ranges.AddPrefix(netip.MustParsePrefix(ipv6.of(text)))
+	}
+	set, _ := ranges.IPSet()
+	return set
+}
+
+// prepared is a link on the node in place of a prepared device.
+type prepared struct {
+	device.Device
+	id nic.Identity
+}
+
+func (p prepared) Info() device.Info {
+	return device.Info{Name: "lan", KernelIfName: "lan", ReadLink: func() nic.Identity { return p.id }}
+}
+
+// attach gives the pod its second network. It returns a function that requires the periodic scan to find no drift.
+func (s scenario) attach(t *testing.T, site *site, pod string) (requireNoDrift func()) {
+	config, node, id := s.config(t), site.hosts[ownNode], nic.Identity{Kind: "veth", Alias: "lan"}
+	mac := fmt.Sprint(" address 02:00:00:00:04:0", slices.Index(kinds, s.kind))
+	switch s.kind {
+	case "macvlan":
+		id.Kind = s.kind
+		testenv.IP(t, node, "link add lan link nic"+mac+" type macvlan mode bridge")
+	case "ipvlan":
+		id.Kind = s.kind
+		testenv.IP(t, node, "link add lan link nic type ipvlan mode l2")
+	case "bridge port":
+		testenv.IP(t, node, "link add port up master nic type veth peer name lan"+mac)
+	default:
+		testenv.IP(t, site.hosts[router], "link add port up master switch type veth peer name lan"+mac+" netns "+node)
+	}
+	owner := node
+	t.Cleanup(func() { deleteLink(t, owner, "lan") })
+	testenv.IP(t, node, "link set lan alias lan")
+	link, err := testenv.InNetNS(node, func() (*net.Interface, error) { return net.InterfaceByName("lan") })
+	require.NoError(t, err)
+	id.Index = link.Index
+
+	mover := podnet.New(slog.New(slog.DiscardHandler), podnet.Config{HostNetNS: node, ClusterCIDRs: clusterRanges()})
+	dev := device.Row(prepared{id: id})
+	attached, err := mover.Attach(t.Context(), pod, dev, 0, config)
+	require.NoError(t, err)
+	if owner = pod; s.dhcp {
+		former := s.lease("10.89.0.50", "10.89.0.1")
+		require.NoError(t, mover.ApplyLease(attached, config.WithLease(former)))
+		require.NoError(t, mover.RemoveAddress(attached, former.Address))
+		require.NoError(t, mover.ApplyLease(attached, config.WithLease(s.lease(s.lanAddress(), router))))
+	}
+	return func() { require.NoError(t, podnet.RouteDrift(mover, dev, attached)) }
+}
