@@ -65,6 +65,8 @@ func addSettingsFlags(flags *pflag.FlagSet, s *provision.Settings) {
 	flags.StringSliceVar(&s.Ranges, "range", nil, "Allocate only the addresses FIRST-LAST of a subnet")
 	flags.StringSliceVar(&s.StaticRanges, "static-range", nil, "Keep the addresses FIRST-LAST for pods that choose one")
 	flags.StringSliceVar(&s.Gateways, "gateway", nil, "The router through which pods answer clients in other subnets")
+	optionalBoolVar(flags, &s.Multicast, "multicast", "Send multicasts and broadcasts to this network, as mDNS and SSDP need")
+	flags.StringSliceVar(&s.KeepOnEth0, "keep-on-eth0", nil, "Reach the LoadBalancer addresses FIRST-LAST through eth0")
 	flags.StringSliceVar(&s.Namespaces, "namespaces", nil, "The namespaces that may join")
 	flags.BoolVarP(&s.AllNamespaces, "all-namespaces", "A", false, "Let pods of every namespace join")
 	optionalBoolVar(flags, &s.AllowMAC, "allow-mac", "Let pods choose their MAC addresses")

@@ -91,7 +91,11 @@ func (c *Cluster) plan(ctx context.Context, r Request) (_ *plan, isNew bool, _ e
 		return nil, false, err
 	}
 	p, err := parsed.plan(s, targets)
-	return p, existing == nil, err
+	if err != nil {
+		return nil, false, err
+	}
+	p.warnings = append(p.warnings, c.checkLoadBalancers(ctx, s, r.Name, &p.spec)...)
+	return p, existing == nil, nil
 }
 
 // checkOwners prints the changes to configs that another program would revert, and returns an error if there are any.

@@ -102,7 +102,7 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		return nil, fmt.Errorf("the network would be invalid: %w", err)
 	}
 	flags := parseFlags(before.Annotations[settingsAnnotation])
-	if !equality.Semantic.DeepEqual(before.Spec.Subnets, after.Spec.Subnets) {
+	if !equality.Semantic.DeepEqual(before.Spec.Subnets, after.Spec.Subnets) || to.KeepOnEth0 != nil {
 		if conflict := s.conflictOf(after, nil); conflict != "" {
 			return nil, fmt.Errorf("%s; choose another range", conflict)
 		}

@@ -34,6 +34,10 @@ type Settings struct {
 	Gateways, Ranges, StaticRanges []string
 	// AllowMAC says whether pods may choose their MAC addresses.
 	AllowMAC *bool
+	// Multicast says whether multicasts and broadcasts use the network if their sender names no interface.
+	Multicast *bool
+	// KeepOnEth0 replaces the ranges that pods keep reaching through eth0.
+	KeepOnEth0 []string
 }
 
 type (
@@ -55,6 +59,12 @@ func (s Settings) applyTo(spec *networkSpec) error {
 	}
 	if err := setGateways(spec, s.Gateways); err != nil {
 		return fmt.Errorf("--gateway: %w", err)
+	}
+	if err := setMulticast(spec, s.Multicast); err != nil {
+		return fmt.Errorf("--multicast: %w", err)
+	}
+	if err := setKeepOnEth0(spec, s.KeepOnEth0); err != nil {
+		return fmt.Errorf("--keep-on-eth0: %w", err)
 	}
 	spec.AllowChosenMAC = ptr.Deref(s.AllowMAC, spec.AllowChosenMAC)
 	return nil
@@ -223,6 +233,8 @@ func describeSettings(fixed fixedFlags, spec *networkSpec) string {
 			add("--static-range", true, addresses.From+"-"+addresses.To)
 		}
 	}
+	add("--multicast", slices.ContainsFunc(spec.Routes, isDiscoveryRoute))
+	add("--keep-on-eth0", len(spec.KeepOnEth0) > 0, strings.Join(spec.KeepOnEth0, ","))
 	addFixed("interface", "selector")
 	names, all := namespacesOf(spec)
 	add("--all-namespaces", all)

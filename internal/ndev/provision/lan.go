@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"go4.org/netipx"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
+)
+
+// This file chooses between eth0 and the network for multicast and for LoadBalancer addresses.
+
+const multicastIPv4, broadcastIPv4, multicastIPv6 = "224.0.0.0/4", "255.255.255.255/32", "ff00::/8"
+
+func isDiscoveryRoute(r v2alpha1.NetworkRoute) bool {
+	to, _ := ipspec.ParseDestination(r.To)
+	return slices.Contains([]string{multicastIPv4, broadcastIPv4, multicastIPv6}, to.String())
+}
+
+// setMulticast derives the routes' metric from the VLAN, so that a pod can join several such networks.
+func setMulticast(spec *networkSpec, wanted *bool) error {
+	if wanted == nil {
+		return nil
+	}
+	if spec.Routes = slices.DeleteFunc(spec.Routes, isDiscoveryRoute); !*wanted {
+		return nil
+	}
+	if spec.DHCP == nil && len(spec.Subnets) == 0 {
+		return errors.New("pods need an address to send from; add --dhcp or --subnet")
+	}
+	hasSubnet := func(inFamily func(netip.Addr) bool) bool {
+		return slices.ContainsFunc(spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return inFamily(s.Prefix().Addr()) })
+	}
+	if spec.DHCP != nil || hasSubnet(netip.Addr.Is4) {
+		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: multicastIPv4, Metric: spec.Vlan},
+			v2alpha1.NetworkRoute{To: broadcastIPv4, Metric: spec.Vlan})
+	}
+	if hasSubnet(netip.Addr.Is6) { // the metric must be below that of the kernel's own route on eth0
+		spec.Routes = append(spec.Routes,
+			v2alpha1.NetworkRoute{To: multicastIPv6, Metric: 1 + spec.Vlan%(ipspec.SubnetMetricIPv6-1)})
+	}
+	return nil
+}
+
+func setKeepOnEth0(spec *networkSpec, texts []string) error {
+	if texts == nil {
+		return nil
+	}
+	var kept netipx.IPSetBuilder
+	for _, text := range texts {
+		addresses, err := ipspec.ParseRange(strings.TrimSpace(text))
+		if err != nil {
+			return fmt.Errorf("%q %w", text, err)
+		}
+		kept.AddRange(addresses)
+	}
+	spec.KeepOnEth0 = rangeTexts(&kept)
+	return nil
+}
+
+func rangeTexts(addresses *netipx.IPSetBuilder) (texts []string) {
+	set, _ := addresses.IPSet() // the callers add only valid ranges
+	for _, r := range set.Ranges() {
+		texts = append(texts, strings.TrimSuffix(r.String(), "-"+r.From().String()))
+	}
+	return texts
+}
+
+// checkLoadBalancers warns of the LoadBalancer addresses that pods would look for on the network. It is only advice, so
+// a caller who may not list Services gets none.
+func (c *Cluster) checkLoadBalancers(ctx context.Context, s *state, name string, spec *networkSpec) []string {
+	var wanted netipx.IPSetBuilder
+	for _, r := range ipspec.ValidRanges(spec.KeepOnEth0) {
+		wanted.AddRange(r)
+	}
+	kept, _ := wanted.IPSet()
+	var found []string
+	kind := corev1.SchemeGroupVersion.WithKind("Service")
+	err := eachAs(ctx, c, kind, "spec.type=LoadBalancer", func(service *corev1.Service) {
+		for _, ingress := range service.Status.LoadBalancer.Ingress {
+			// The agent keeps a node's own address reachable without being asked.
+			if a, _ := netip.ParseAddr(ingress.IP); s.mayBeOn(spec, a) && s.addresses[a] == "" && !kept.Contains(a) {
+				wanted.Add(a)
+				found = append(found, fmt.Sprintf("%s (%s/%s)", a, service.Namespace, service.Name))
+			}
+		}
+	})
+	if err != nil || len(found) == 0 {
+		return nil
+	}
+	ranges := rangeTexts(&wanted)
+	if len(ranges) > v2alpha1.MaxKeepOnEth0 {
+		ranges = []string{"FIRST-LAST"}
+	}
+	return []string{fmt.Sprintf("These LoadBalancer addresses seem to be on this LAN: %s. A pod may not reach one that "+
+		"its own node announces. Keep them, or better their whole pool, on eth0: kubectl ndev set %s --keep-on-eth0 %s",
+		abbreviate(found), name, strings.Join(ranges, ","))}
+}
+
+// mayBeOn reports whether an address may be in the network's subnets. The subnet of a DHCP server is not known yet, so
+// an untagged network counts the addresses in the /16 of a node.
+func (s *state) mayBeOn(spec *networkSpec, a netip.Addr) bool {
+	if spec.DHCP != nil && spec.Vlan == 0 && a.Is4() {
+		for node := range s.addresses {
+			if netip.PrefixFrom(a, 16).Contains(node) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(spec.Subnets, func(subnet v2alpha1.NetworkSubnet) bool { return subnet.Prefix().Contains(a) })
+}
