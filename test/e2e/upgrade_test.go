@@ -30,6 +30,10 @@ const releasedEnv = "NETWORKDRIVER_RELEASED"
 const pingTarget, pinger = "192.0.2.1", `ip address add 192.0.2.2/24 dev sriov0
 until ping -c 1 -W 1 192.0.2.1 >/dev/null; do :; done; exec ping -i 0.2 192.0.2.1`
 
+// repliesThroughEth0 succeeds if a pod answers the DHCP server's subnet through eth0 from the address of eth0.
+const repliesThroughEth0 = `set -- $(ip -4 -brief address show eth0) && ip route get ` + lab.DHCPServerAddress +
+	` from ${3%/*} | grep -q "dev eth0"`
+
 // TestUpgrade uses Helm to upgrade from the last release to this source tree and to roll back, while pods use VFs in
 // VLANs and bonds with leases. No ping or lease may be lost, and each agent version must recover and release the
 // devices that the other prepared.
@@ -67,6 +71,7 @@ func TestUpgrade(t *testing.T) {
 	e.waitRunning("new")
 	e.startBondedPod("new-bond", second)
 	e.waitForRenewals(server, "old-bond")
+	e.waitInPod("old-bond", repliesThroughEth0)
 	discoveries := strings.Count(server.Log(), "DHCPDISCOVER")
 
 	e.replaceAgents("helm rollback network-driver 1 -n kube-system")
@@ -74,6 +79,7 @@ func TestUpgrade(t *testing.T) {
 	e.vlanPod("again", first, 1002, "exec sleep 1000000")
 	e.waitRunning("again")
 	e.waitForRenewals(server, "old-bond", "new-bond")
+	e.mustInPod("new-bond", repliesThroughEth0)
 
 	// The old agents changed only the journal, so the new agents must replace their outdated backups.
 	e.replaceAgents(upgrade)

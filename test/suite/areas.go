@@ -27,6 +27,9 @@ const (
 	longLikeMain tier = "long-like-main"
 	// onRDMAKernel is the cluster of an area that needsRDMA.
 	onRDMAKernel tier = "rdma-kernel"
+	// withIPTables and withNFTables are clusters with kube-proxy, each on another primary network.
+	withIPTables tier = "iptables"
+	withNFTables tier = "nftables"
 	// upgrade needs the images of the last release, which "make test-upgrade" builds.
 	upgrade tier = "upgrade"
 )
@@ -45,11 +48,15 @@ type area struct {
 	likeMain bool
 	// needsRDMA gives the nodes a kernel whose Soft-RoCE carries traffic in pods.
 	needsRDMA bool
+	// proxy is withIPTables or withNFTables if the area needs Services.
+	proxy tier
 }
 
 // cluster returns the tier whose cluster the area runs in.
 func (a area) cluster() tier {
 	switch {
+	case a.proxy != "":
+		return a.proxy
 	case a.needsRDMA:
 		return onRDMAKernel
 	case a.needsTwoRoots:
@@ -234,6 +241,12 @@ var areas = []area{
 		name: "vm-lease", tier: long, likeMain: true, tests: []string{"TestLongGuestLease"},
 		paths: []string{agent + "packet/guest.go"},
 	},
+	{
+		name: "services-iptables", tier: long, proxy: withIPTables, tests: []string{"TestLongServicesWithIPTables"},
+		paths: []string{agent + "podnet/replies.go", agent + "podnet/primary.go", "test/lab/primary.go"},
+	},
+	{name: "services-nftables", tier: long, proxy: withNFTables, tests: []string{"TestLongServicesWithNFTables"}},
+	{name: "paths", tier: long, likeMain: true, tests: []string{"TestLongPaths"}},
 	{name: "migrated", tier: long, likeMain: true, tests: []string{"TestLongMigratedPods"}},
 	{name: "oracle", tier: long, likeMain: true, tests: []string{"TestLongOracle"}},
 	{name: "long-chart", tier: long, tests: []string{"TestLongChartKinds", "TestLongAgentGone"}},
@@ -254,6 +267,10 @@ func (t tier) env() []string {
 		return []string{"NETWORKDRIVER_E2E_NODES=1", lab.DefaultNRITimeoutEnv + "=1"}
 	case onRDMAKernel:
 		return []string{lab.KernelEnv + "=" + lab.KernelRDMA}
+	case withIPTables:
+		return []string{lab.KubeProxyEnv + "=" + lab.IPTables, lab.PrimaryNetworkEnv + "=" + lab.Routed}
+	case withNFTables:
+		return []string{lab.KubeProxyEnv + "=" + lab.NFTables, lab.PrimaryNetworkEnv + "=" + lab.Overlay}
 	case longLikeMain:
 		return append(always.env(), lab.PFsEnv+"=2")
 	case withTwoRoots:

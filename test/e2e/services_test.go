@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/test/lab"
+)
+
+// TestLongPaths runs the seeds of test/paths that need ipvlan or a VRF.
+func TestLongPaths(t *testing.T) {
+	needsLab(t)
+	output, status := runOnNode(t, cluster.Nodes()[0], "test/paths", "-test.v -test.run=TakesNothing -modules -cases=24")
+	require.Zero(t, status, output)
+	require.Contains(t, output, "--- PASS: TestSecondNetworkTakesNothing/24")
+}
+
+func TestLongServicesWithIPTables(t *testing.T) { testServices(t, lab.IPTables) }
+func TestLongServicesWithNFTables(t *testing.T) { testServices(t, lab.NFTables) }
+
+// webServer is a Deployment behind a Service. It takes a name, a node, a number for its ports, and its limits.
+const webServer = `
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: %[1]s}
+spec:
+  selector: {matchLabels: {app: %[1]s}}
+  template:
+    metadata: {labels: {app: %[1]s}}
+    spec:
+      nodeSelector: {kubernetes.io/hostname: %[2]s}
+      terminationGracePeriodSeconds: 1
+      containers:
+      - name: app
+        image: ` + lab.TestImage + `
+        command: [busybox, nc, -ll, -p, "80", -e, busybox, echo, %[1]s]
+        ports: [{containerPort: 80, hostPort: 808%[3]d}]
+        resources: {limits: {%[4]s}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: %[1]s}
+spec:
+  type: LoadBalancer
+  externalTrafficPolicy: Local
+  selector: {app: %[1]s}
+  ports: [{port: 80, nodePort: 3008%[3]d}]
+`
+
+// balancer is the LoadBalancer address of the workload without a second network.
+const balancer = "10.88.0.240"
+
+// testServices checks the table "What reaches what" of lan.md, for a network with DHCP and one with a gateway.
+func testServices(t *testing.T, mode string) {
+	if os.Getenv(lab.KubeProxyEnv) != mode {
+		t.Skip("the cluster needs kube-proxy; run make test-e2e AREA=services-" + mode)
+	}
+	e := startWithoutDriver(t)
+	own, other := e.nodes[0], e.nodes[1]
+	dhcp, err := cluster.StartLANServer(t.TempDir())
+	require.NoError(e, err)
+	e.stopAtEnd(dhcp)
+	dns, err := cluster.StartDNS(e.ctx, t.TempDir())
+	require.NoError(e, err)
+	e.stopAtEnd(dns)
+	e.onNode(own, "echo install nf_conntrack_bridge false >/etc/modprobe.d/missing.conf")
+	e.atEnd(func() {
+		e.mustShell(`kubectl delete --ignore-not-found --cascade=foreground deployment,service plain lan fixed
+kubectl ndev delete lan || true; kubectl ndev delete fixed || true`)
+	})
+	deploy := func(name string, number int, limits string) {
+		e.mustShell("kubectl apply -f - <<'END'" + fmt.Sprintf(webServer, name, own.Name(), number, limits) + "END")
+	}
+	deploy("plain", 0, "")
+	e.mustShell(`kubectl patch service plain --subresource=status -p '{"status":{"loadBalancer":{"ingress":[{"ip":"` +
+		balancer + `"}]}}}'
+helm install network-driver "$CHART" -n kube-system \
+  --set networkDriver.enabled=true,networkPolicy.enabled=true,operator.replicas=1` + rolledOut)
+	// Like MetalLB, the node answers ARP requests for an address that its NIC does not have.
+	e.onNode(own, "ip route add local "+balancer+" dev lo")
+	advice := regexp.MustCompile(`kubectl ndev set lan .*`).FindString(e.mustShell("kubectl ndev create lan --dhcp --multicast"))
+	require.Contains(e, advice, balancer)
+	e.mustShell(advice + `
+kubectl ndev create fixed --subnet 10.88.0.0/24 --range 10.88.0.150-10.88.0.159 --gateway 10.88.0.1 --multicast \
+  --interface lan
+kubectl patch ndnet fixed --type=merge -p '{"spec":{"policy":{}}}'`)
+	deploy("lan", 1, "networkdriver.cilium.io/lan: 1")
+	deploy("fixed", 2, "networkdriver.cilium.io/fixed: 1")
+	e.mustShell("kubectl wait --for=condition=Available --timeout=5m deployment --all")
+
+	for number, name := range []string{"plain", "lan", "fixed"} {
+		pod := e.podOfWorkload(name)
+		for _, client := range []string{lab.LANServerAddress, cluster.RemoteAddress()} {
+			e.requireServes(name, e.netNSClient(client, own.Address(), 30080+number))
+			e.requireServes(name, e.netNSClient(client, own.Address(), 8080+number))
+		}
+		for _, n := range e.nodes {
+			e.requireServes(name, e.nodeClient(n, pod.Status.PodIP))
+			e.waitReachable(pod.Name, n.Address())
+		}
+		e.requireServes("plain", e.podClient(pod, "plain.default.svc.cluster.local"))
+		if name == "fixed" {
+			require.NotContains(e, e.podClient(pod, balancer)(), "plain", "this network does not keep the address on eth0")
+		} else {
+			e.requireServes("plain", e.podClient(pod, balancer))
+		}
+		if name == "plain" {
+			continue
+		}
+		onLAN := e.leaseOf(pod.Name)
+		e.requireServes(name, e.podClient(e.podOfWorkload("plain"), name+".default.svc.cluster.local"))
+		e.requireServes(name, e.netNSClient(lab.LANServerAddress, onLAN, 80))
+		e.requireServes(name, e.netNSClient(cluster.RemoteAddress(), onLAN, 80))
+		e.requireServes(name, e.nodeClient(other, onLAN))
+		require.NotContains(e, e.nodeClient(own, onLAN)(), name, "a parent cannot reach its subinterface")
+		e.requireDiscovery(pod, onLAN)
+	}
+	e.deleteLinkWithPolicy(e.podOfWorkload("fixed"))
+}
+
+func (e *T) podOfWorkload(name string) *corev1.Pod {
+	pods, err := e.Client.CoreV1().Pods(e.ns).List(e.ctx, metav1.ListOptions{LabelSelector: "app=" + name})
+	require.NoError(e, err)
+	require.Len(e, pods.Items, 1)
+	return &pods.Items[0]
+}
+
+// webClient makes one connection, and returns the answer or the failure.
+type webClient func() string
+
+func (e *T) requireServes(name string, connect webClient) {
+	e.Helper()
+	e.eventually("the answer of "+name, func() string {
+		if answer := connect(); !regexp.MustCompile(`^` + name + `\s*$`).MatchString(answer) {
+			return "got: " + answer
+		}
+		return ""
+	})
+}
+
+func (e *T) netNSClient(from, to string, port int) webClient {
+	return func() (answer string) {
+		dialer := net.Dialer{Deadline: time.Now().Add(10 * time.Second), LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
+		conn, err := testenv.InNetNS(cluster.NetNS(), func() (net.Conn, error) {
+			return dialer.Dial("tcp", fmt.Sprint(to, ":", port))
+		})
+		if err != nil {
+			return err.Error()
+		}
+		defer conn.Close()
+		require.NoError(e, conn.SetDeadline(dialer.Deadline))
+		_, _ = fmt.Fscan(conn, &answer)
+		return answer
+	}
+}
+
+func (e *T) nodeClient(n *lab.Node, to string) webClient {
+	return func() string { return e.onNode(n, "timeout 10 bash -c 'cat </dev/tcp/"+to+"/80' 2>&1 || true") }
+}
+
+func (e *T) podClient(pod *corev1.Pod, to string) webClient {
+	return func() string {
+		answer, _ := e.inPod(pod.Name, "timeout 10 busybox nc "+to+" 80 </dev/null")
+		return answer
+	}
+}
+
+// requireDiscovery pings all hosts without naming an interface, and receives that on a host of the LAN.
+func (e *T) requireDiscovery(pod *corev1.Pod, source string) {
+	for _, to := range []string{"224.0.0.1", "255.255.255.255"} {
+		conn, err := testenv.InNetNS(cluster.NetNS(), func() (net.PacketConn, error) { return net.ListenPacket("ip4:1", to) })
+		require.NoError(e, err)
+		defer conn.Close()
+		out, _ := e.inPod(pod.Name, "busybox ping -c 1 -W 1 "+to)
+		require.NoError(e, conn.SetDeadline(time.Now().Add(30*time.Second)))
+		_, sender, err := conn.ReadFrom(make([]byte, 128))
+		require.NoError(e, err, out)
+		require.Equal(e, source, sender.String())
+	}
+}
+
+// deleteLinkWithPolicy requires the agent to report a missing link on a node without nf_conntrack_bridge.
+func (e *T) deleteLinkWithPolicy(pod *corev1.Pod) {
+	require.NotContains(e, e.onNode(e.podNode(pod.Name), "lsmod"), "nf_conntrack_bridge")
+	waitForHealth := func(want metav1.ConditionStatus) {
+		e.eventually("the claim's health", func() string {
+			claim, err := e.Client.ResourceV1().ResourceClaims(e.ns).
+				Get(e.ctx, pod.Status.ExtendedResourceClaimStatus.ResourceClaimName, metav1.GetOptions{})
+			require.NoError(e, err)
+			if found := claim.Status.Devices[0].Conditions; !meta.IsStatusConditionPresentAndEqual(found, "Healthy", want) {
+				return fmt.Sprintf("%+v", found)
+			}
+			return ""
+		})
+	}
+	waitForHealth(metav1.ConditionTrue)
+	e.mustInPod(pod.Name, "ip link delete lan")
+	waitForHealth(metav1.ConditionFalse)
+	require.Never(e, func() bool { return e.agentPods()[pod.Spec.NodeName].Status.ContainerStatuses[0].RestartCount > 0 },
+		25*time.Second, 4*time.Second, "the agent must survive two scans")
+}
