@@ -19,6 +19,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -304,6 +305,9 @@ type tableRoute struct {
 // sharedRoutes returns the device's routes in the tables that it shares with other devices.
 func sharedRoutes(config types.DeviceConfig) (routes []tableRoute) {
 	for _, key := range append(config.MainRoutes(), config.VRFRoutes()...) {
+		if ipspec.IsMulticastOrBroadcast(key.To) {
+			continue // a pod may join several networks with discovery, and the first one gets the route
+		}
 		routes = append(routes, tableRoute{config.LinkSettings().VRF.Name, key})
 	}
 	return routes

@@ -6,6 +6,7 @@ package podnet
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -16,7 +17,7 @@ import (
 )
 
 // Replies from a leased address to other subnets would follow the default route out of eth0, where the pod's CNI plugin
-// drops them. The lease's router gets them instead. Nobody has asked for that route, so it yields to all other rules,
+// drops them. The lease's router gets them instead. Nobody has asked for that route, so it yields to the workload's rules,
 // to more specific routes, and to a default route that the workload sets on the link itself:
 //
 //	32765: from 192.168.1.50 lookup main suppress_prefixlength 0
@@ -52,13 +53,17 @@ func (m *Mover) routeThroughRouter(pod *nic.Place, link netlink.LinkAttrs, confi
 	}
 	route := types.Route{To: netip.PrefixFrom(netip.IPv4Unspecified(), 0), Via: lease.Router, OnLink: true}
 	p.routes = changeRoutes(present, []netlink.Route{*p.kernelRoute(route, table)})
-	add := func(table int) *netlink.Rule {
+	add := func(priority, table int) *netlink.Rule {
 		rule := ruleFrom(lease.Address.Addr(), table)
-		rule.Priority, p.rules = latePriority, append(p.rules, rule)
+		rule.Priority, p.rules = priority, append(p.rules, rule)
 		return rule
 	}
-	add(unix.RT_TABLE_MAIN).SuppressPrefixlen = 0
-	add(unix.RT_TABLE_MAIN).SuppressIfgroup = 0
-	add(table)
+	add(latePriority, unix.RT_TABLE_MAIN).SuppressPrefixlen = 0
+	add(latePriority, unix.RT_TABLE_MAIN).SuppressIfgroup = 0
+	add(latePriority, table)
+	if !slices.Contains(preferredFamilies(config), netlink.FAMILY_V4) { // another device's preferred route must not apply
+		add(resumePriority, unix.RT_TABLE_UNSPEC).Type = unix.FR_ACT_NOP
+		add(exceptionPriority-1, unix.RT_TABLE_UNSPEC).Goto = resumePriority
+	}
 	return p.apply(pod, false)
 }

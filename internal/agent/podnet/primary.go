@@ -6,7 +6,6 @@ package podnet
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -49,7 +48,7 @@ func readPrimary(pod *nic.Place, strict *rtlink.Conn) (eth0 primary, _ error) {
 		return eth0, err
 	}
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		own := unicast(found, eth0.index, family)
+		own := slices.Compact(slices.SortedFunc(slices.Values(unicast(found, eth0.index, family)), netip.Addr.Compare))
 		if len(own) == 0 {
 			continue
 		}
@@ -157,12 +156,14 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int, handle
 
 // applyUpdate changes the routes before the rules, so that no rule selects an incomplete table.
 func (m *Mover) applyUpdate(pod *nic.Place, u update) error {
-	// A pod that has broken the next hop of eth0 must not mark its node as Degraded.
-	if err := (&plan{routes: u.routes}).apply(pod, false); errors.Is(err, ErrPodConflict) {
-		m.log.Warn("A pod cannot keep its traffic on eth0, because the next hop of that interface is unusable",
-			"netns", pod.NS.Path, "error", err)
-	} else if err != nil {
-		return fmt.Errorf("route through %s: %w", primaryInterface, err)
+	var refusal error
+	for _, change := range u.routes {
+		refusal = cmp.Or(refusal, (&plan{routes: []routeChange{change}}).apply(pod, false))
+	}
+	// The routes are copies of the pod's own, and a pod that has broken those must not mark its node as Degraded.
+	if refusal != nil {
+		m.log.Warn("A pod cannot keep its traffic on eth0; check the next hops of that interface",
+			"netns", pod.NS.Path, "error", refusal)
 	}
 	for _, rule := range u.stale {
 		if err := pod.DeleteRule(rule); err != nil {

@@ -22,10 +22,11 @@ import (
 //
 //	1049:  from 10.244.1.5 goto 1202
 //	1202:  from 10.244.1.5 nop
+//	32765: from 10.244.1.5 lookup nodeTable
 //	32765: from 10.244.1.5 lookup main suppress_prefixlength 24
 //	32765: from 10.244.1.5 lookup firstReplyTable+24
 //
-// The jump skips this package's rules that select by destination. The last two rules come after those of the workload,
+// The jump skips this package's rules that select by destination. The last rules come after those of the workload,
 // such as Istio's of priority 32764. The reply tables have a route through eth0 for each prefix that a device takes in
 // the main table. Each prefix length has its own table and pair of rules, longest first, so that a more specific route
 // of the main table wins as soon as the workload adds it.
@@ -148,13 +149,14 @@ func (eth0 primary) replyRules(family int, routes []netlink.Route, skip bool) ma
 			rules[priority] = append(rules[priority], rule)
 			return rule
 		}
-		for _, length := range slices.Backward(lengths) {
-			add(latePriority, unix.RT_TABLE_MAIN).SuppressPrefixlen = length
-			add(latePriority, firstReplyTable+length)
-		}
 		if skip {
 			add(skipPriority, unix.RT_TABLE_UNSPEC).Goto = resumePriority
 			add(resumePriority, unix.RT_TABLE_UNSPEC).Type = unix.FR_ACT_NOP
+			add(latePriority, nodeTable) // the pod's own links can hide the node too, and get no reply routes
+		}
+		for _, length := range slices.Backward(lengths) {
+			add(latePriority, unix.RT_TABLE_MAIN).SuppressPrefixlen = length
+			add(latePriority, firstReplyTable+length)
 		}
 	}
 	return rules

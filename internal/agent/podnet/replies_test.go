@@ -112,7 +112,7 @@ func TestLeasedAddressAnswersThroughItsRouter(t *testing.T) {
 		require.NoError(t, f.ApplyLease(f.attached, config))
 		require.Contains(t, f.pod.ip(lookUp), "via "+router+" dev net1")
 		require.Equal(t, "eth0", f.pod.interfaceFor("203.0.113.1", ""))
-		require.Equal(t, 4, strings.Count(f.pod.ip("rule"), "192.0.2.50"), "a renewal adds no rules")
+		require.Equal(t, 6, strings.Count(f.pod.ip("rule"), "192.0.2.50"), "a renewal adds no rules")
 	}
 	require.Contains(t, f.pod.ip("route replace default via 192.0.2.7", lookUp), "via 192.0.2.7 ",
 		"the workload has chosen a VPN gateway")
@@ -134,4 +134,37 @@ func TestListRoutesOfMissingObjects(t *testing.T) {
 	}
 	_, err := digestOfAddresses(strict, 77)
 	require.Error(t, err, "a namespace can vanish during the scan")
+}
+
+func TestLeaseBesideAnotherDevice(t *testing.T) {
+	f, other, multicast := setupLAN(t), preferred(false), types.Route{To: netip.MustParsePrefix("224.0.0.0/4")}
+	f.cfg.ClusterCIDRs = &netipx.IPSet{}
+	other.Joined.Routes = append(other.Joined.Routes, multicast)
+	f.attachNIC(other)
+	config := types.DeviceConfig{PodIfName: "net2", Network: "lan", Joined: &types.Network{
+		DHCP: &v2alpha1.NetworkDHCP{}, Routes: []types.Route{multicast},
+	}}
+	f.attachNIC(config)
+	require.NoError(t, f.ApplyLease(f.attached, config.WithLease(&types.Lease{
+		Address: netip.MustParsePrefix("198.51.100.9/24"), Router: netip.MustParseAddr("198.51.100.1"),
+		Expires: time.Now().Add(time.Hour),
+	})))
+	for from, want := range map[string]string{"198.51.100.9": "net2", "": "net1", lan4.podEth0: "eth0"} {
+		require.Equal(t, want, f.pod.interfaceFor("203.0.113.1", from), from)
+	}
+}
+
+func TestRepliesReachTheNodeWithoutAReplyRoute(t *testing.T) {
+	f := setupLAN(t)
+	f.attach("macvlan", types.DeviceConfig{PodIfName: "net1"})
+	f.pod.ip("route add 192.0.2.0/24 dev net1", "address add 10.244.1.5/24 dev eth0")
+	f.repair()
+	require.Equal(t, "eth0", f.pod.interfaceFor(lan4.node, lan4.podEth0))
+}
+
+func TestUnusableNextHopIsThePodsProblem(t *testing.T) {
+	f := setupLAN(t)
+	f.pod.ip("route add fd00::1 dev eth0", "route replace 0.0.0.0/0 via inet6 fd00::1 dev eth0", "route del fd00::1")
+	f.attachNIC(withAddresses(false))
+	require.Equal(t, "eth0", f.pod.interfaceFor(lan6.neighbor, lan6.podEth0))
 }

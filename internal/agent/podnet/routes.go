@@ -72,9 +72,6 @@ func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cl
 			r.Metric = firstTable + link.Index // two devices can be on one rail
 			p.route(addIfMissing, p.kernelRoute(r, 0))
 		case n.PolicyRouting && config.CNISettings().SourceRouting == nil && ipspec.IsMulticastOrBroadcast(r.To):
-			if r.To.Addr().Is4() {
-				r.Metric += firstTable // the copy must not collide with the route of another network
-			}
 			p.route(addIfMissing, p.kernelRoute(r, 0))
 		}
 	}
@@ -100,7 +97,11 @@ func (p *plan) routeNetwork(n *types.Network, table int) {
 		}
 	}
 	for _, r := range n.Routes {
-		p.route(addOrFail, p.kernelRoute(r, table))
+		action := addOrFail
+		if ipspec.IsMulticastOrBroadcast(r.To) {
+			action = addIfMissing // a pod may join several networks with discovery
+		}
+		p.route(action, p.kernelRoute(r, table))
 	}
 }
 

@@ -87,8 +87,10 @@ func removeRules(pod *nic.Place, from []netip.Addr) error {
 			if rule.Protocol != ruleProtocol || rule.Src == nil || rule.Src.String() != want.Src.String() {
 				continue
 			}
-			bound := newRule(want.Family, boundPriority, rule.Table)
-			if err := errors.Join(pod.DeleteRule(bound), pod.DeleteRule(firstLike(rule))); err != nil {
+			if rule.Priority == rulePriority {
+				err = pod.DeleteRule(newRule(want.Family, boundPriority, rule.Table))
+			}
+			if err := errors.Join(err, pod.DeleteRule(firstLike(rule))); err != nil {
 				return fmt.Errorf("remove the rule from %s to table %d: %w", a, rule.Table, err)
 			}
 		}

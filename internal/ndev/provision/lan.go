@@ -27,7 +27,7 @@ func isDiscoveryRoute(r v2alpha1.NetworkRoute) bool {
 	return slices.Contains([]string{multicastIPv4, broadcastIPv4, multicastIPv6}, to.String())
 }
 
-// setMulticast derives the routes' metric from the VLAN, so that a pod can join several such networks.
+// setMulticast makes the VLAN the metric in IPv4, so that the same network wins in each pod that joins several.
 func setMulticast(spec *networkSpec, wanted *bool) error {
 	if wanted == nil {
 		return nil
@@ -45,9 +45,8 @@ func setMulticast(spec *networkSpec, wanted *bool) error {
 		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: multicastIPv4, Metric: spec.Vlan},
 			v2alpha1.NetworkRoute{To: broadcastIPv4, Metric: spec.Vlan})
 	}
-	if hasSubnet(netip.Addr.Is6) { // the metric must be below that of the kernel's own route on eth0
-		spec.Routes = append(spec.Routes,
-			v2alpha1.NetworkRoute{To: multicastIPv6, Metric: 1 + spec.Vlan%(ipspec.SubnetMetricIPv6-1)})
+	if hasSubnet(netip.Addr.Is6) {
+		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: multicastIPv6})
 	}
 	return nil
 }
