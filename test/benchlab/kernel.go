@@ -53,7 +53,7 @@ func measureKernel(name string, times int) ([]kernelTimes, error) {
 		return nil, err
 	}
 	defer hostConn.Close()
-	pf, err := hostConn.ByName(lab.Uplink)
+	pf, err := hostConn.RequireName(lab.Uplink)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func attachAndDetach(hostConn *rtlink.Conn, host, pod *netnamespace.Namespace, p
 		return kernelTimes{}, err
 	}
 	defer podConn.Close()
-	vf, err := hostConn.ByName(name)
+	vf, err := hostConn.RequireName(name)
 	if err != nil {
 		return kernelTimes{}, err
 	}
@@ -97,7 +97,7 @@ func attachAndDetach(hostConn *rtlink.Conn, host, pod *netnamespace.Namespace, p
 		return kernelTimes{}, err
 	}
 	took := kernelTimes{In: ownCPU() - start}
-	inPod, err := podConn.ByName(podIfName)
+	inPod, err := podConn.RequireName(podIfName)
 	if err != nil {
 		return kernelTimes{}, err
 	}

@@ -18,6 +18,7 @@ import (
 	"honnef.co/go/tools/unused"
 
 	"github.com/cilium/networkdriver/tools/lint/dumps"
+	"github.com/cilium/networkdriver/tools/lint/links"
 )
 
 func main() {
@@ -27,7 +28,7 @@ func main() {
 	cmd := lintcmd.NewCommand("lint")
 	cmd.ParseFlags(os.Args[1:])
 	cmd.AddBareAnalyzers(vet.Suite...)
-	cmd.AddBareAnalyzers(dumps.Analyzer)
+	cmd.AddBareAnalyzers(dumps.Analyzer, links.Analyzer)
 	cmd.AddAnalyzers(simple.Analyzers...)
 	cmd.AddAnalyzers(staticcheck.Analyzers...)
 	cmd.AddAnalyzers(stylecheck.Analyzers...)

@@ -178,11 +178,7 @@ func (k kernelLinks) add(h *rtlink.Conn, name string) (netlink.Link, error) {
 	case err != nil:
 		return nil, fmt.Errorf("create link %s: %w", name, err)
 	}
-	l, err := h.ByName(name)
-	if err == nil && l == nil {
-		err = fmt.Errorf("link %s is gone right after its creation", name)
-	}
-	return l, err
+	return h.RequireName(name)
 }
 
 // watchModule returns a function that deletes [moduleDefaultLink] if loading the dummy module has created it in the

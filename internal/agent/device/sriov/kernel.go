@@ -188,10 +188,7 @@ func (k rtnetlink) Link(index int) (l link, err error) {
 
 func (k rtnetlink) withLink(index int, do func(*nic.Place, netlink.Link) error) error {
 	return k.with(func(host *nic.Place) error {
-		found, err := host.ByIndex(index)
-		if err == nil && found == nil {
-			err = fmt.Errorf("look up link with index %d: %w", index, unix.ENODEV)
-		}
+		found, err := host.RequireIndex(index)
 		if err != nil {
 			return err
 		}
