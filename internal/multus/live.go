@@ -31,3 +31,12 @@ const (
 
 // SplitList returns the comma-separated names in the value of an annotation.
 func SplitList(text string) []string { return strings.Fields(strings.ReplaceAll(text, ",", " ")) }
+
+// LiveNetworkPrefix and a digest form the names of the networks that the operator creates for NADs.
+const LiveNetworkPrefix = "nad-"
+
+// IsLiveNetworkName reports whether a name has that form.
+func IsLiveNetworkName(name string) bool {
+	digest, found := strings.CutPrefix(name, LiveNetworkPrefix)
+	return found && len(digest) == 16 && strings.Trim(digest, "0123456789abcdef") == ""
+}

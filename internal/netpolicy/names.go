@@ -36,12 +36,30 @@ func (p *Policy) Attachment(entry string) string {
 }
 
 // Networks returns the networks that an entry of a policy's For means. A name without a namespace is the definition in
-// the policy's own namespace if some network lists that definition, and only otherwise the name of a network.
+// the policy's own namespace. It is also the network of that name, unless an administrator has listed the definition.
+// The operator lists whatever a tenant creates, which must not take a policy away from a network.
 func (a Attachments) Networks(p *Policy, entry string) []string {
-	if listing := a[p.Attachment(entry)]; len(listing) > 0 || strings.Contains(entry, "/") {
+	listing := a[p.Attachment(entry)]
+	isAdministrators := func(network string) bool { return !multus.IsLiveNetworkName(network) }
+	if strings.Contains(entry, "/") || slices.ContainsFunc(listing, isAdministrators) {
 		return listing
 	}
-	return []string{entry}
+	return append(slices.Clip(listing), entry)
+}
+
+// peerNetworks returns the networks on which the selectors of a policy match, for its pods on one network. A name with
+// two meanings does not connect them.
+func (a Attachments) peerNetworks(p *Policy, from string) (networks []string) {
+	for _, entry := range p.For {
+		meant := a.Networks(p, entry)
+		if listing := a[p.Attachment(entry)]; slices.Contains(listing, from) {
+			meant = listing
+		} else if slices.Contains(meant, from) {
+			meant = []string{from}
+		}
+		networks = append(networks, meant...)
+	}
+	return networks
 }
 
 // IsFor reports whether the policy applies to the network.
@@ -96,7 +114,8 @@ func (a Attachments) Gap(policies []*Policy, pod Pod, d Device) error {
 	for _, p := range policies {
 		applies := a.IsFor(p, d.Network)
 		named := slices.ContainsFunc(p.For, func(entry string) bool { return p.Attachment(entry) == d.Attachment })
-		if applies && d.Enforcing || !applies && !named || !p.Selects(pod) {
+		hidden := d.Enforcing && a.Hides(p, d.Network)
+		if applies && d.Enforcing || !applies && !named && !hidden || !p.Selects(pod) {
 			continue
 		}
 		var cause string
@@ -104,6 +123,10 @@ func (a Attachments) Gap(policies []*Policy, pod Pod, d Device) error {
 		case applies:
 			cause = fmt.Sprintf("the pod joined network %s while that had no spec.policy: recreate the pod, after an "+
 				"administrator has set that field", d.Network)
+		case hidden && !named:
+			cause = fmt.Sprintf("the name %s in it means NetworkAttachmentDefinition %s, which another network lists: "+
+				"write %[2]s if you mean that; otherwise ask an administrator to remove it from that list",
+				d.Network, p.Attachment(d.Network))
 		case d.Network == "":
 			cause = fmt.Sprintf("NetworkAttachmentDefinition %s had no network when the pod started: recreate the pod, "+
 				"after giving the definition the annotation %s=%s", d.Attachment, multus.PolicyAnnotation,

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -23,6 +24,17 @@ type Network struct {
 	Namespaces []Namespace
 	// Used has those addresses, and also the ones whose pod is in doubt.
 	Used sets.Set[netip.Addr]
+	// Admits reports whether a namespace may join the network, and so may learn its addresses. Nil admits all.
+	Admits func(namespace string) bool
+}
+
+// Selects reports whether a network, which may be nil, selects a namespace with the labels.
+func Selects(n *v2alpha1.CiliumNetworkDriverNetwork, namespace labels.Set) bool {
+	if n == nil {
+		return false
+	}
+	selector, err := metav1.LabelSelectorAsSelector(n.Spec.NamespaceSelector.AsLabelSelector())
+	return err == nil && selector.Matches(namespace)
 }
 
 // Namespace holds one namespace's addresses on a network.
@@ -32,15 +44,14 @@ type Namespace struct {
 	Pods   map[netip.Addr]Pod
 }
 
-// Networks returns the scope's own network, followed by those of the given networks that its policies also name.
+// Networks returns the scope's own network, followed by those of the given networks that its policies also name and
+// that admit their namespace.
 func (s Scope) Networks(among map[string]Network) []string {
 	others := sets.New[string]()
 	for _, p := range s.Policies {
-		for _, entry := range p.For {
-			for _, name := range s.attachments.Networks(p, entry) {
-				if _, found := among[name]; found && name != s.network {
-					others.Insert(name)
-				}
+		for _, name := range s.attachments.peerNetworks(p, s.network) {
+			if n, found := among[name]; found && name != s.network && (n.Admits == nil || n.Admits(p.Namespace)) {
+				others.Insert(name)
 			}
 		}
 	}
@@ -95,7 +106,7 @@ func (s Scope) selectorsOn(network string) map[string]*selector {
 	}
 	selectors := map[string]*selector{}
 	for _, p := range s.Policies {
-		if !s.attachments.IsFor(p, network) {
+		if !slices.Contains(s.attachments.peerNetworks(p, s.network), network) {
 			continue
 		}
 		for _, r := range slices.Concat(p.rules[:]...) {

@@ -5,11 +5,13 @@ package allocation
 
 import (
 	"errors"
+	"net/netip"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
@@ -17,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/netpolicy/policytest"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 func TestBridgedFramesOnEachKernel(t *testing.T) {
@@ -117,5 +120,38 @@ func TestUnlistedDefinitionIsReported(t *testing.T) {
 		require.NoError(t, errors.Join(err, f.start("a")))
 		require.Equal(t, netpolicy.ReasonNotEnforced, f.scanned().Reason)
 		require.Contains(t, f.Row("a").Policy.Message, "spec.policy.attachments")
+	})
+}
+
+func TestDefinitionWithTheNameOfNetwork(t *testing.T) {
+	for listing, reason := range map[string]string{
+		"nad-0123456789abcdef": netpolicy.ReasonEnforced, "administered": netpolicy.ReasonNotEnforced,
+	} {
+		policyTest(t, func(t *testing.T, f *policyFixture) {
+			f.addPolicy("closed", "")
+			require.NoError(t, errors.Join(f.prepare("a"), f.start("a")))
+			set := &unstructured.Unstructured{Object: map[string]any{
+				"spec": map[string]any{"network": listing, "namespace": f.namespace},
+			}}
+			set.SetGroupVersionKind(v2alpha1.SchemeGroupVersion.WithKind(v2alpha1.PeerSetKind))
+			set.SetName(netpolicy.AttachmentSetName(listing, f.namespace))
+			set.SetAnnotations(map[string]string{netpolicy.AttachmentsAnnotation: f.namespace + "/blue"})
+			require.NoError(t, f.api.Tracker().Create(peerSets, set, ""))
+			require.Equal(t, reason, f.scanned().Reason)
+			require.Equal(t, reason == netpolicy.ReasonNotEnforced, f.accepts("eth1", 80))
+		})
+	}
+}
+
+func TestGuestRulesKnowTheRouter(t *testing.T) {
+	policyTest(t, func(t *testing.T, f *policyFixture) {
+		router := netip.MustParseAddr("fe80::1")
+		f.Networks.ByName["blue"].Routes = []types.Route{
+			{To: netip.MustParsePrefix("2001:db8::/32"), Via: router},
+			{To: netip.MustParsePrefix("10.0.0.0/8"), Via: netip.MustParseAddr("169.254.0.1")},
+		}
+		require.NoError(t, errors.Join(f.prepare("a"), f.start("a")))
+		f.scanned()
+		require.Equal(t, []netip.Addr{router}, f.bridged.Load().Routers)
 	})
 }

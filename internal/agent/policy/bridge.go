@@ -4,15 +4,23 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
+
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
+
+var errNoBond = errors.New("the bond or its members have left the pod")
 
 // link locates an interface by index, because a pod that bridges the interface may also rename it.
 type link struct {
@@ -64,7 +72,9 @@ func (e *Enforcer) coverBridge(in input, table firewall.Table, last bridgeState,
 	if now.index == 0 {
 		var bond firewall.Master
 		bond, now.cause = e.Firewall.Master(in.netns, in.link.memberIndex)
-		now.index = bond.Index
+		if now.index = bond.Index; now.index == 0 {
+			now.cause = cmp.Or(now.cause, errNoBond)
+		}
 	}
 	table.Layer, table.Index = firewall.Bridge, now.index
 	switch {
@@ -97,4 +107,16 @@ func (e *Enforcer) scanBridge(last memory) (isPort, retry bool) {
 	}
 	master, _ := e.Firewall.Master(last.input.netns, last.bridge.index) // a link that is gone has no guest
 	return master.IsBridge, master.IsBridge || last.input.hasGuest || !last.bridge.kernelLacksFeature()
+}
+
+// linkLocalRouters returns the interface's gateways and next hops that have a link-local IPv6 address.
+func linkLocalRouters(config types.DeviceConfig) []netip.Addr {
+	cni := config.CNISettings()
+	routers := slices.Concat(cni.Gateways, ptr.Deref(cni.SourceRouting, types.SourceRouting{}).Gateways)
+	for _, r := range ptr.Deref(config.InPod(), types.Network{}).Routes {
+		routers = append(routers, r.Via)
+	}
+	routers = slices.DeleteFunc(routers, func(a netip.Addr) bool { return !a.Is6() || !a.IsLinkLocalUnicast() })
+	slices.SortFunc(routers, netip.Addr.Compare)
+	return slices.Compact(routers)
 }

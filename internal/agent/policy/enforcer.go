@@ -223,7 +223,7 @@ func (e *Enforcer) inputOf(netns string, i podinterface.Interface) (in input, co
 	w, last := e.watch(row.ClaimNamespace), e.recall(row)
 	in = input{netns: netns, changes: w.changes.Load(), link: linkOf(i), table: firewall.Table{
 		Name: tableName(i), Interface: i.Name(), Addresses: addressesOf(i), InVRF: row.Config.LinkSettings().VRF.Name != "",
-		CheckSource: row.Enforcement().Mode == v2alpha1.PolicyStrict,
+		CheckSource: row.Enforcement().Mode == v2alpha1.PolicyStrict, Routers: linkLocalRouters(i.Config()),
 	}}
 	if i.IsBond() {
 		for _, member := range i.Members {
@@ -266,7 +266,7 @@ func (e *Enforcer) Enforce(netns string, i podinterface.Interface) (tables.Polic
 	}
 	w, table := e.watch(row.ClaimNamespace), in.table
 	found := findings{table: &table, held: in.held, hasGuest: in.hasGuest, bypass: cmp.Or(deviceBypass(row), in.bypass)}
-	found.gap, found.diverted = w.gap(row, in.pod), w.diverted(row, in.pod)
+	found.gap = w.gap(row, in.pod)
 	if table.Rules, found.refusal = w.rules(row, in.pod); in.held {
 		table.Rules = netpolicy.Rules{{Isolated: true}, {Isolated: true}}
 	}

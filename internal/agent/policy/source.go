@@ -109,18 +109,6 @@ func (w *namespaceWatch) gap(row *tables.DRAAllocation, pod netpolicy.Pod) error
 	})
 }
 
-// diverted returns a policy that selects the pod and seems to name the device's network, but does not apply. It returns
-// nil if there is none.
-func (w *namespaceWatch) diverted(row *tables.DRAAllocation, pod netpolicy.Pod) *netpolicy.Policy {
-	attachments, network := w.attachments(row), row.Config.Network
-	for _, p := range w.policies.all() {
-		if attachments.Hides(p, network) && !attachments.IsFor(p, network) && p.Selects(pod) {
-			return p
-		}
-	}
-	return nil
-}
-
 // peerSet is the content of a peer set.
 type peerSet struct {
 	v2alpha1.CiliumNetworkDriverPeerSetSpec

@@ -19,7 +19,6 @@ type findings struct {
 	bridge         bridgeState
 	held, hasGuest bool
 	refusal, gap   error
-	diverted       *netpolicy.Policy
 	bypass         string
 }
 
@@ -45,10 +44,6 @@ func (f findings) state() tables.PolicyState {
 	}
 	if f.gap != nil {
 		add(netpolicy.ReasonNotEnforced, f.gap.Error())
-	}
-	if f.diverted != nil {
-		add(netpolicy.ReasonEnforced, fmt.Sprintf("policy %s does not apply, because the network's name in it means a "+
-			"NetworkAttachmentDefinition of this namespace", f.diverted.Name))
 	}
 	if cause := f.bridge.cause; cause != nil {
 		problem, effect := netpolicy.ReasonBridgeNotFiltered, "not filtered"

@@ -196,11 +196,16 @@ func (n names) decide(d netpolicy.Direction, self, peer endpoint, to service) Si
 
 // byPolicies runs the code of the operator and the agent on each policy alone.
 func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service) Side {
+	// Selectors match only on the networks that admit the policy's namespace.
+	mayBeClosed := (n.hidden || self.labelsHidden) && peer.Network != self.Network && peer.namespace != self.namespace
 	members := map[string]netpolicy.Network{}
 	if !peer.outside.IsValid() {
 		pods := map[netip.Addr]netpolicy.Pod{peer.addr: peer.pod}
 		members[peer.Network] = netpolicy.Network{
 			Namespaces: []netpolicy.Namespace{{Name: peer.namespace, Labels: peer.labels, Pods: pods}},
+			Admits: func(string) bool {
+				return mayBeClosed || peer.namespace == self.namespace || netpolicy.Selects(n.networks[peer.Network], self.labels)
+			},
 		}
 	}
 	deciding := map[Verdict][]string{}
@@ -211,7 +216,8 @@ func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service
 		switch {
 		case !rules[d].Isolated:
 			continue
-		case peer.labelsHidden && policy.ReadsNamespaceLabels(d):
+		case peer.labelsHidden && policy.ReadsNamespaceLabels(d),
+			mayBeClosed && len(peers) > 0 && rules[d].Allows(peer.addr, to.protocol, to.port):
 			verdict = Unknown
 		case rules[d].Allows(peer.addr, to.protocol, to.port):
 			verdict = Allowed
@@ -221,7 +227,7 @@ func (n names) byPolicies(d netpolicy.Direction, self, peer endpoint, to service
 		deciding[verdict] = append(deciding[verdict], policy.Namespace+"/"+policy.Name)
 	}
 	hidden := "you may not read the labels of namespace " + peer.namespace
-	if peer.claimsHidden {
+	if peer.claimsHidden || mayBeClosed && !peer.labelsHidden {
 		hidden = "a selector may match the other end"
 	}
 	for _, side := range []Side{

@@ -149,17 +149,21 @@ func (c Cluster) eachDevice(ctx context.Context, namespace string,
 // names is what the entries of policies mean.
 type names struct {
 	attachments netpolicy.Attachments
+	networks    map[string]*v2alpha1.CiliumNetworkDriverNetwork
 	// hidden is true if attachments has only what the claims of the two ends show.
 	hidden bool
 }
 
 // readNames combines the networks' present attachments with those that the ends' devices have kept.
 func (c Cluster) readNames(ctx context.Context, ends []*end) (names, error) {
-	n := names{attachments: netpolicy.Attachments{}}
+	n := names{attachments: netpolicy.Attachments{}, networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{}}
 	networks := v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.NetworkResource)
 	err := c.each(ctx, networks, "", func(object *unstructured.Unstructured) error {
-		listed, _, err := unstructured.NestedStringSlice(object.Object, "spec", "policy", "attachments")
-		n.attachments.Add(object.GetName(), listed...)
+		network := &v2alpha1.CiliumNetworkDriverNetwork{}
+		err := runtime.DefaultUnstructuredConverter.FromUnstructured(object.Object, network)
+		if n.networks[network.Name] = network; network.Spec.Policy != nil {
+			n.attachments.Add(network.Name, network.Spec.Policy.Attachments...)
+		}
 		return err
 	})
 	if n.hidden = apierrors.IsForbidden(err); err != nil && !n.hidden && !apierrors.IsNotFound(err) {

@@ -140,7 +140,8 @@ spec: {namespaceSelector: {}, policy: {attachments: [default/blue]}}}`))
 		apitest.Eventually(t, func(t *assert.CollectT) {
 			state, err := agent.Enforce("app", podinterface.Interface{Members: []*tables.DRAAllocation{app}})
 			require.NoError(t, err)
-			require.Contains(t, state.Message, "policy web does not apply")
+			require.Contains(t, state.Message, "policy web selects the pod but is not enforced")
+			require.Equal(t, netpolicy.ReasonNotEnforced, state.Reason)
 			require.Equal(t, want, [...]bool{rules["app"][0].Isolated, rules["app"][1].Isolated})
 		})
 	}

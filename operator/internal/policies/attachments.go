@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
@@ -36,6 +37,7 @@ func (in *cluster) attachments() map[string]netpolicy.Attachments {
 			add(namespace, definition, networks)
 		}
 	}
+	retained := in.retained()
 	for namespace, policies := range in.policies {
 		// A prepared device keeps the list that its network had then.
 		kept := netpolicy.Attachments{}
@@ -47,9 +49,26 @@ func (in *cluster) attachments() map[string]netpolicy.Attachments {
 		for _, p := range policies {
 			for _, entry := range p.For {
 				definition := p.Attachment(entry)
-				add(namespace, definition, slices.Concat(listed[definition], kept[definition]))
+				add(namespace, definition, slices.Concat(listed[definition], kept[definition], retained[namespace][definition]))
 			}
 		}
+	}
+	return all
+}
+
+// retained returns what the agents know about the operator's networks on which a namespace still has pods. Deleting or
+// changing a live definition thus takes no policy away from those pods, whoever owns the definition.
+func (in *cluster) retained() map[string]netpolicy.Attachments {
+	all := map[string]netpolicy.Attachments{}
+	for _, set := range in.stored {
+		network, namespace, listed := set.Spec.Network, set.Spec.Namespace, set.Annotations[netpolicy.AttachmentsAnnotation]
+		if listed == "" || !multus.IsLiveNetworkName(network) || !in.hasMember(network, namespace) {
+			continue
+		}
+		if all[namespace] == nil {
+			all[namespace] = netpolicy.Attachments{}
+		}
+		all[namespace].Add(network, multus.SplitList(listed)...)
 	}
 	return all
 }

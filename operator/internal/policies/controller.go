@@ -223,6 +223,7 @@ func (in *cluster) candidates(recorded owners) (map[string]netpolicy.Network, ma
 		network := networks[at.network]
 		if network.Used == nil {
 			network.Used = sets.New[netip.Addr]()
+			network.Admits = func(namespace string) bool { return in.admits(at.network, namespace) }
 		}
 		network.Used.Insert(at.addr)
 		if !disputed && (recorded[a] == nil || recorded[a].HasAny(uids...)) {

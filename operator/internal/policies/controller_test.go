@@ -61,7 +61,7 @@ func newFixture(t *testing.T) *fixture {
 		reader: reader{cache: f.api}, writer: writer{client: f.api}, reporter: reporter{events: f.events},
 	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "blue"}}
-	network.Spec.Policy = f.enforcement
+	network.Spec.Policy, network.Spec.NamespaceSelector = f.enforcement, &v2alpha1.LabelSelector{}
 	f.create(network, policytest.Object(t, "x", "clients", "blue", fromClients),
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "x"}},
 		&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "y"}})

@@ -18,6 +18,7 @@ import (
 func (f *fixture) addNetwork(name, definition string, listed ...string) {
 	n := &v2alpha1.CiliumNetworkDriverNetwork{}
 	n.Name, n.Annotations = name, map[string]string{multus.DefinitionsAnnotation: definition}
+	n.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
 	if len(listed) > 0 {
 		n.Spec.Policy = &v2alpha1.PolicyEnforcement{Attachments: listed}
 	}
@@ -52,6 +53,7 @@ func TestDefinitionThatDoesNotEnforce(t *testing.T) {
 
 func TestPeerOnAnotherNetwork(t *testing.T) {
 	f := newFixture(t)
+	f.addNetwork("red", "")
 	f.network = "red"
 	remote := f.pod("y", "client-red", "10.0.0.2")
 	require.Empty(t, f.pass(), "no policy names both networks")
@@ -91,4 +93,49 @@ func TestMigratingVirtualMachineStaysAPeer(t *testing.T) {
 	require.ElementsMatch(t, []string{"x 10.0.0.2", "client-target 10.0.0.2"}, f.pass())
 	f.pod("x", "client-forged", "10.0.0.2")
 	require.NotContains(t, f.pass(), "x 10.0.0.2", "a pod of another namespace claims the same owner")
+}
+
+func TestPeerOnNetworkOfAnotherTenant(t *testing.T) {
+	f := newFixture(t)
+	red := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "red"}}
+	red.Spec.NamespaceSelector = &v2alpha1.LabelSelector{MatchLabels: map[string]v2alpha1.LabelValue{"team": "red"}}
+	red.Spec.Policy, f.network = f.enforcement, "red"
+	f.pod("y", "client-red", "10.0.0.2")
+	f.create(red, policytest.Object(t, "x", "both", "blue,red", fromClients))
+	require.Empty(t, f.pass(), "the address is neither listed nor held")
+	require.Contains(t, f.warnings(), `"red" does not select this namespace`)
+
+	red.Spec.NamespaceSelector.MatchLabels = nil
+	require.NoError(t, f.api.Update(t.Context(), red))
+	require.Contains(t, f.pass(), "x 10.0.0.2")
+}
+
+const liveNetwork = multus.LiveNetworkPrefix + "0123456789abcdef"
+
+func TestLiveDefinitionWithTheNameOfNetwork(t *testing.T) {
+	f := newFixture(t)
+	f.pod("y", "client-blue", "10.0.0.2")
+	before := f.pass()
+	require.Contains(t, before, "x 10.0.0.2")
+	f.addNetwork(liveNetwork, "x/blue", "x/blue")
+	f.network = liveNetwork
+	f.pod("y", "client-live", "10.0.0.3")
+	require.ElementsMatch(t, append(before, "x: "+liveNetwork+" lists x/blue"), f.pass(), "no peer is lost or added")
+	require.Contains(t, f.warnings(), "PolicyAmbiguous The name blue means both")
+}
+
+func TestPolicyOutlivesLiveDefinition(t *testing.T) {
+	for network, stays := range map[string]bool{liveNetwork: true, "administered": false} {
+		f := newFixture(t)
+		f.addNetwork(network, "y/shared", "y/shared")
+		f.network = network
+		pod := f.pod("x", "db", "10.0.0.2")
+		f.create(policytest.Object(t, "x", "closed", "y/shared", ""))
+		require.Equal(t, []string{"x: " + network + " lists y/shared"}, f.pass())
+		require.NoError(t, f.api.Delete(t.Context(),
+			&v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: network}}))
+		require.Equal(t, stays, len(f.pass()) == 1, network)
+		require.NoError(t, f.api.Delete(t.Context(), pod))
+		require.Empty(t, f.pass())
+	}
 }

@@ -30,6 +30,15 @@ type cluster struct {
 	stored  map[string]*v2alpha1.CiliumNetworkDriverPeerSet
 }
 
+// admits reports whether the network selects the namespace, or still has one of its pods.
+func (in *cluster) admits(network, namespace string) bool {
+	return netpolicy.Selects(in.networks[network], in.labels[namespace]) || in.hasMember(network, namespace)
+}
+
+func (in *cluster) hasMember(network, namespace string) bool {
+	return slices.ContainsFunc(in.members[namespace], func(m member) bool { return m.Network == network })
+}
+
 // member is a pod's device.
 type member struct {
 	claimdevices.Device

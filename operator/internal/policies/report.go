@@ -93,6 +93,7 @@ func (in *cluster) unenforcedEntry(p *netpolicy.Policy, attachments netpolicy.At
 	if len(p.For) == 0 {
 		return "The policy names no network: set the annotation " + netpolicy.ForAnnotation
 	}
+	admits := func(name string) bool { return in.admits(name, p.Namespace) }
 	enforces := func(name string) bool { return in.networks[name] != nil && in.networks[name].Spec.Policy != nil }
 	for _, entry := range p.For {
 		definition, enforced := p.Attachment(entry), slices.ContainsFunc(attachments.Networks(p, entry), enforces)
@@ -110,6 +111,9 @@ func (in *cluster) unenforcedEntry(p *netpolicy.Policy, attachments netpolicy.At
 		case !enforced:
 			return fmt.Sprintf("No network enforces policy for %.320q: ask an administrator to set spec.policy in that "+
 				"network, and to list a NetworkAttachmentDefinition in spec.policy.attachments", entry)
+		case !slices.ContainsFunc(attachments.Networks(p, entry), admits):
+			return fmt.Sprintf("The network of %.320q does not select this namespace, so no selector matches its pods: "+
+				"use ipBlock, or ask an administrator to extend its namespaceSelector", entry)
 		}
 	}
 	return ""
@@ -131,7 +135,12 @@ func (in *cluster) unenforcedPod(p *netpolicy.Policy, attachments netpolicy.Atta
 // returns "".
 func (in *cluster) ambiguousEntry(p *netpolicy.Policy, attachments netpolicy.Attachments) string {
 	for _, entry := range p.For {
-		if in.networks[entry] != nil && attachments.Hides(p, entry) {
+		switch listing := attachments[p.Attachment(entry)]; {
+		case in.networks[entry] == nil || len(listing) == 0 || slices.Contains(listing, entry):
+		case !attachments.Hides(p, entry):
+			return fmt.Sprintf("The name %[1]s means both the network %[1]s and NetworkAttachmentDefinition %[2]s: "+
+				"write %[2]s for the definition alone; for the network alone, rename %[2]s", entry, p.Attachment(entry))
+		default:
 			return fmt.Sprintf("The name %[1]s means NetworkAttachmentDefinition %[2]s, and not the network %[1]s: "+
 				"write %[2]s to confirm that; for the network, name one of its own definitions or rename %[2]s",
 				entry, p.Attachment(entry))
