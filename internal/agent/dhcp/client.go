@@ -228,8 +228,8 @@ func (a *acquisition) checkOverlap(lease *types.Lease) error {
 		return nil
 	}
 	for _, cidr := range a.cluster.Prefixes() {
-		if covers(lease.Address, cidr) {
-			return fmt.Errorf("server %s offered %s, whose subnet covers the cluster's range %s of the Helm value "+
+		if lease.Address.Overlaps(cidr) {
+			return fmt.Errorf("server %s offered %s, whose subnet overlaps the cluster's range %s of the Helm value "+
 				"clusterCIDRs", lease.Server, lease.Address, cidr)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 
 func TestOfferThatCoversTheCluster(t *testing.T) {
 	var builder netipx.IPSetBuilder
-	for _, cidr := range []string{"10.96.0.0/12", "10.244.0.0/16", "172.16.0.0/12", "192.0.2.0/24"} {
+	for _, cidr := range []string{"10.96.0.0/12", "10.244.0.0/16", "10.42.0.0/16", "10.43.0.0/16", "192.0.2.0/24"} {
 		builder.AddPrefix(netip.MustParsePrefix(cidr))
 	}
 	cluster, err := builder.IPSet()
@@ -34,14 +34,15 @@ func TestOfferThatCoversTheCluster(t *testing.T) {
 		covered string
 		change  func(*types.DeviceConfig)
 	}{
-		"a larger subnet":                {offer: "10.20.30.40/8", covered: "10.96.0.0/12"},
-		"no subnet mask":                 {offer: "10.20.30.40/0", covered: "10.96.0.0/12"},
-		"the pod range":                  {offer: "10.244.9.9/16", covered: "10.244.0.0/16"},
-		"another subnet":                 {offer: "10.20.30.40/24"},
-		"the node's subnet":              {offer: "192.0.2.50/24"},
-		"a LAN inside the nodes' ranges": {offer: "172.20.1.5/24"},
-		"a VRF":                          {offer: "10.20.30.40/8", change: vrf},
-		"sbr":                            {offer: "10.20.30.40/8", change: sbr},
+		"a larger subnet":            {offer: "10.20.30.40/8", covered: "10.96.0.0/12"},
+		"no subnet mask":             {offer: "10.20.30.40/0", covered: "10.96.0.0/12"},
+		"the pod range":              {offer: "10.244.9.9/16", covered: "10.244.0.0/16"},
+		"another subnet":             {offer: "10.20.30.40/24"},
+		"the node's subnet":          {offer: "192.0.2.50/24"},
+		"a part of a range":          {offer: "10.96.0.50/24", covered: "10.96.0.0/12"},
+		"one of two adjacent ranges": {offer: "10.43.0.50/16", covered: "10.42.0.0/15"},
+		"a VRF":                      {offer: "10.20.30.40/8", change: vrf},
+		"sbr":                        {offer: "10.20.30.40/8", change: sbr},
 		"policy routing": {
 			offer: "10.20.30.40/8", covered: "10.96.0.0/12",
 			change: func(c *types.DeviceConfig) { c.Joined.PolicyRouting = true },
@@ -60,7 +61,7 @@ func TestOfferThatCoversTheCluster(t *testing.T) {
 				}
 				lease, err := acquire(t.Context(), client, row)
 				if c.covered != "" {
-					require.ErrorContains(t, err, "covers the cluster's range "+c.covered)
+					require.ErrorContains(t, err, "overlaps the cluster's range "+c.covered)
 					return
 				}
 				require.NoError(t, err)
