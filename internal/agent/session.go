@@ -147,6 +147,8 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		}
 		return enforcer.Permit(ctx, row)
 	}
+	var plugin *nri.Plugin
+	hookBlocks := func() bool { return nri.HookBlocks(plugin) }
 	lifecycle := NewLifecycle(LifecycleParams{
 		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Config: a.Config,
 		DriverName: driver, BootID: a.bootID,
@@ -155,7 +157,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 			Links:       host, Devices: host, Journal: records, Addresses: keeper, Status: writer, Claims: writer,
 			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
 			AddressSteps: []executor.AddressStep{preventer}, Policies: enforcer, EarlyGate: gate, Restarts: guard.Restarts,
-			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events}, VM: vms.Of,
+			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events}, VM: vms.Of, HookGivesUp: hookBlocks,
 		},
 		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(permit), Events: a.events,
@@ -173,8 +175,8 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Events: a.events, Metrics: a.metrics.health, ExamineShare: a.Config.examineShare(),
 		FailedMembers: lifecycle.Manager.SetFailedMembers,
 	})
-	plugin := nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, lifecycle.Hooks, a.metrics.nri, a.Logger)
-	cdi.LimitWaiting(gate, func() bool { return nri.HookBlocks(plugin) })
+	plugin = nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, lifecycle.Hooks, a.metrics.nri, a.Logger)
+	cdi.LimitWaiting(gate, hookBlocks)
 	compared := make(chan struct{})
 	kubelet := dra.New(dra.Params{
 		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Pools: a.Pools,

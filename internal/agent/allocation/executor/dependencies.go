@@ -39,6 +39,8 @@ type Dependencies struct {
 	// to restart each of the pod's containers after a failure.
 	EarlyGate EarlyGate
 	Restarts  func(pod kubetypes.UID) bool
+	// HookGivesUp reports whether the gate hook waits only briefly on this runtime. It may be nil.
+	HookGivesUp func() bool
 	// Policies is needed only for networks that enforce policy.
 	Policies Policies
 	// AuditPolicy, unless it is nil, returns from memory the state of policy of a device on any other network.

@@ -75,7 +75,8 @@ func (e *Executor) watchForDelay(claims []kubetypes.UID, moves []*move, s Sandbo
 }
 
 // earlyGates returns the gates of all of the pod's claims, or nil if its containers must not wait in the gate hook.
-// Kubelet counts a hook that gives up as a failed container, so containers wait only for a first attempt.
+// Kubelet counts a hook that gives up as a failed container, so containers wait only for a first attempt. The
+// network can take longer than a brief wait. Behind a closed gate, kubelet retries without counting a failure.
 func (e *Executor) earlyGates(claims []kubetypes.UID, s Sandbox) (gates []cdi.Gate) {
 	if e.deps.EarlyGate == nil || !e.deps.Restarts(s.PodUID) {
 		return nil
@@ -84,6 +85,9 @@ func (e *Executor) earlyGates(claims []kubetypes.UID, s Sandbox) (gates []cdi.Ga
 	// The RDMA variables of a container on a shared parent hold the pod's address.
 	needsAddress := func(r *tables.DRAAllocation) bool {
 		return r.Config.RDMAEnv && r.Inventoried() != r.DeviceName && e.waitsForNetwork(r)
+	}
+	if e.deps.HookGivesUp != nil && e.deps.HookGivesUp() && slices.ContainsFunc(e.rowsOfPod(s.PodUID), e.waitsForNetwork) {
+		return nil
 	}
 	for _, claim := range claims {
 		rows := e.rowsOf(claim, nil)
