@@ -68,6 +68,8 @@ with status 1.`, manifest.MaxMiB),
 	flags.StringVar(&c.ResourcePrefix, "resource-prefix", "openshift.io",
 		"The prefix of the SR-IOV Network Operator's resource names")
 	flags.StringVar(&c.DefaultMaster, "default-master", "", "The parent of macvlan and ipvlan networks that name none")
+	flags.StringSliceVar(&c.KeepMasters, "keep-master", nil,
+		"Use a master such as lan.50 as the parent, instead of VLAN 50 of the link lan")
 	flags.StringVar(&c.DriverName, "driver", "", "The driver's name, if it is not "+v2alpha1.DefaultDriverName)
 	return cmd
 }

@@ -36,12 +36,16 @@ type attachment struct {
 	// forMachines is true if the attachment needs a network whose addresses follow virtual machines.
 	forMachines bool
 
+	// forPods is true if its annotation asks for the opposite.
+	forPods bool
 	// resourceName is the extended resource that the attachment's pods request.
 	resourceName string
 	// otherResource is an extended resource that the pods request although it does not provide their interface.
 	otherResource string
 	// ownPool is the pool of the attachment's devices if no extended resource provides them.
 	ownPool *pool
+	// vlanMaster is the VLAN interface that the configuration names, while the parent is the link below it.
+	vlanMaster string
 	// resource is set by completeAttachments, except for a bond.
 	resource  *resource
 	bondLinks []string
@@ -124,6 +128,7 @@ func (c *converter) completeAttachments() []*attachment {
 	all = slices.DeleteFunc(all, hasFailed)
 	c.shareRDMA(all)
 	separateParents(all)
+	refuseBothVLANForms(all)
 	markSharedSubnets(all)
 	for _, a := range all {
 		if r := c.resources[c.findResource(a.resourceName)]; r != nil {

@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/pager"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus/manifest"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
@@ -36,7 +37,7 @@ func Connect(config *rest.Config) (*Cluster, error) {
 	return &Cluster{objects}, err
 }
 
-// Objects returns the objects to convert, the nodes, the quotas, and one pod of each workload.
+// Objects returns the objects to convert, the nodes and their links, the quotas, and one pod of each workload.
 func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 	var all []manifest.Object
 	for _, query := range []struct{ group, version, resource string }{
@@ -67,6 +68,15 @@ func (c *Cluster) Objects(ctx context.Context) ([]manifest.Object, error) {
 	pods, podsErr := c.list(ctx, core.WithResource("pods"), distinctPods{}.keep)
 	nodes, nodesErr := c.list(ctx, core.WithResource("nodes"), isInput)
 	quotas, quotasErr := c.list(ctx, core.WithResource("resourcequotas"), isInput)
+	for _, resource := range []schema.GroupVersionResource{
+		v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.NodeConfigResource),
+		{Group: "nmstate.io", Version: "v1beta1", Resource: "nodenetworkstates"},
+	} {
+		states, err := c.list(ctx, resource, isInput)
+		if all = append(all, states...); err != nil && !apierrors.IsForbidden(err) { // The report then names the risk.
+			return nil, err
+		}
+	}
 	return slices.Concat(all, pods, nodes, quotas), errors.Join(podsErr, nodesErr, quotasErr)
 }
 
@@ -93,7 +103,9 @@ func (c *Cluster) list(ctx context.Context, r schema.GroupVersionResource, keep 
 	pages.PageSize, pages.PageBufferSize = 200, 0 // Most pods and ConfigMaps are discarded.
 	err := pages.EachListItem(ctx, metav1.ListOptions{}, func(object runtime.Object) error {
 		if o := object.(*unstructured.Unstructured); keep(o) {
-			delete(o.Object, "status")
+			if !showsLinks(o.GetKind()) {
+				delete(o.Object, "status")
+			}
 			o.SetManagedFields(nil)
 			objects = append(objects, manifest.Object{Content: o.Object})
 		}

@@ -45,6 +45,10 @@ type Options struct {
 	ResourcePrefix string
 	// DefaultMaster is the parent for macvlan and ipvlan networks that name none. It may be empty.
 	DefaultMaster string
+	// KeepMasters are the VLAN interfaces, such as eth1.10, that become parents themselves.
+	KeepMasters []string
+	// CurrentClass is the DeviceClass that a live NAD uses already. It stays if several fit.
+	CurrentClass string
 	// NamespaceIsolation restricts networks to their own namespace, like the Multus option of that name.
 	NamespaceIsolation bool
 	// NewChecker gets the converted objects. If it is nil or returns nil, workloads get only the converter's own checks.
@@ -84,6 +88,8 @@ type converter struct {
 	workloads []*workload
 	quotas    []manifest.Object
 	nodes     []labels.Set
+	// links is what the input shows about the interfaces of nodes.
+	links nodeLinks
 	// definedBy maps each extended resource of the input to an object that defines it, converted or not.
 	definedBy  map[string]*source
 	sharedRDMA []sharedRDMA
@@ -141,7 +147,9 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 		return Result{}, errors.New("the input has no objects of Multus, the SR-IOV Network Operator or its device " +
 			"plugin; check their apiVersion and kind")
 	}
+	c.chooseVLANForms()
 	attachments := c.completeAttachments()
+	noteSplitMasters(attachments)
 	c.provideGUIDs(attachments)
 	configs, err := c.clusterConfigs()
 	if err != nil {
@@ -221,7 +229,7 @@ func noteMetadata(root *fields) {
 		values, _ := metadata[section].(map[string]any)
 		keys := slices.DeleteFunc(slices.Sorted(maps.Keys(values)), func(key string) bool {
 			return key == multus.ResourceNameAnnotation || key == corev1.LastAppliedConfigAnnotation ||
-				key == multus.PolicyAnnotation
+				key == multus.PolicyAnnotation || key == multus.AddressOwnerAnnotation
 		})
 		if len(keys) > 0 {
 			root.source.remarkf("metadata.%s: not carried: %s", section, strings.Join(keys, ", "))

@@ -74,6 +74,30 @@ func newDefinition(
 	return d, nil
 }
 
+// Over returns the spec of a network after the NAD has changed it. What no NAD can express stays as it is.
+func (d *Definition) Over(s v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.CiliumNetworkDriverNetworkSpec {
+	own, before := d.Network, s.Subnets
+	s.Pools, s.Vlan, s.VlanPriority, s.VlanProtocol = own.Pools, own.Vlan, own.VlanPriority, own.VlanProtocol
+	s.MTU, s.VF, s.PartitionKey, s.Interface = own.MTU, own.VF, own.PartitionKey, own.Interface
+	s.Subnets, s.DHCP, s.Routes, s.PolicyRouting = slices.Clone(own.Subnets), own.DHCP, own.Routes, own.PolicyRouting
+	if d.NamesAddressOwner() {
+		s.AddressOwner = own.AddressOwner
+	}
+	for i := range s.Subnets {
+		for _, old := range before {
+			if subnet := &s.Subnets[i]; subnet.Prefix().Overlaps(old.Prefix()) {
+				subnet.StaticRanges, subnet.NodeSelector = old.StaticRanges, old.NodeSelector
+			}
+		}
+	}
+	return s
+}
+
+// NamesAddressOwner reports whether the NAD has [multus.AddressOwnerAnnotation].
+func (d *Definition) NamesAddressOwner() bool {
+	return d.attachment.forMachines || d.attachment.forPods
+}
+
 // Template returns the template that replaces the NAD. network is the name that Network has got, if there is one.
 func (d *Definition) Template(network string) *resourceapi.ResourceClaimTemplate {
 	a := *d.attachment
@@ -92,7 +116,7 @@ func (d *Definition) chooseClass(classes []resourceapi.DeviceClass) (pools []str
 		return nil
 	}
 	if a.plugin != pluginBond { // The members of a bond can be of any class.
-		classes = a.classFor(classes)
+		classes = a.classFor(classes, d.converter.CurrentClass)
 	}
 	for i := range classes {
 		pools = append(pools, multus.SplitList(classes[i].Annotations[multus.ClassPoolsAnnotation])...)
@@ -112,18 +136,19 @@ func (d *Definition) chooseClass(classes []resourceapi.DeviceClass) (pools []str
 	return slices.Compact(pools)
 }
 
-// classFor returns at most one class. For a subinterface in a VLAN, it falls back to a published VLAN interface.
-func (a *attachment) classFor(classes []resourceapi.DeviceClass) []resourceapi.DeviceClass {
+// classFor returns at most one class. For a subinterface in a VLAN, it falls back to a published VLAN interface,
+// and stays there if that is the current class.
+func (a *attachment) classFor(classes []resourceapi.DeviceClass, current string) []resourceapi.DeviceClass {
 	find := func(device string) int {
 		return slices.IndexFunc(classes, func(c resourceapi.DeviceClass) bool {
 			return c.Annotations[multus.ClassDeviceAnnotation] == device
 		})
 	}
 	i := find(a.device())
-	if p := a.ownPool; i < 0 && p != nil && p.mode != "" && a.spec.Vlan != 0 {
+	if p := a.ownPool; p != nil && p.mode != "" && a.spec.Vlan != 0 {
 		tagged := &pool{resourceKey: fmt.Sprintf("%s.%d", p.resourceKey, a.spec.Vlan), mode: p.mode}
-		if i = find(tagged.device()); i >= 0 {
-			a.spec.Vlan = 0
+		if j := find(tagged.device()); j >= 0 && (i < 0 || classes[j].Name == current) {
+			i, a.spec.Vlan = j, 0
 		}
 	}
 	if i < 0 {

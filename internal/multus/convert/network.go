@@ -6,6 +6,7 @@ package convert
 import (
 	"cmp"
 	"encoding/json"
+	"net/netip"
 	"slices"
 
 	"go4.org/netipx"
@@ -46,6 +47,7 @@ func (c *converter) networks(attachments []*attachment) []runtime.Object {
 		n.attachments, a.parameters.Network = append(n.attachments, a), n.name
 	}
 	noteOverlaps(all)
+	noteRouters(all)
 	var objects []runtime.Object
 	for _, n := range all {
 		objects = append(append(objects, n.prefixSets()...), c.networkObject(n))
@@ -106,6 +108,34 @@ func noteOverlaps(networks []*network) {
 		}
 		if s.vlan != furthest.vlan || furthest.To().Less(s.To()) {
 			furthest = s
+		}
+	}
+}
+
+// noteRouters reports a network that can give any of its pods the address of another network's gateway. A subnet with
+// only that address is meant for the gateway's pod.
+func noteRouters(networks []*network) {
+	gateways := map[int32]map[netip.Addr]*network{}
+	for _, n := range networks {
+		a := n.attachments[0]
+		if gateways[a.spec.Vlan] == nil {
+			gateways[a.spec.Vlan] = map[netip.Addr]*network{}
+		}
+		for _, s := range a.subnets {
+			gateways[a.spec.Vlan][s.gateway] = n
+		}
+	}
+	for _, n := range networks {
+		a := n.attachments[0]
+		for i := range a.spec.Subnets {
+			addresses, _ := a.spec.Addresses(i) // The spec is valid.
+			for gateway, other := range gateways[a.spec.Vlan] {
+				if addresses.Contains(gateway) && other.attachments[0].resource == a.resource &&
+					v2alpha1.CountAddresses(addresses) > 1 {
+					a.source.notef("changed: it conflicts with network %s, whose gateway %s is in its range; exclude "+
+						"that address, or make it the whole range if a pod is the gateway", other.name, gateway)
+				}
+			}
 		}
 	}
 }

@@ -47,6 +47,8 @@ func (c *converter) readOthers(objects []manifest.Object) {
 			c.newSource(describe(o)).failf("%s", reason)
 		case kind == "Node" && o.Text("apiVersion") == "v1":
 			c.nodes = append(c.nodes, textsAt(o.Content, "metadata", "labels"))
+		case showsLinks(kind):
+			c.links.read(o)
 		case kind == "ResourceQuota":
 			c.quotas = append(c.quotas, o)
 		case !isWorkload && !c.noteReferences(o):

@@ -30,6 +30,9 @@ func splitVLAN(name string) (lower string, vlan int32, isVLAN bool) {
 // readSubinterface reads the plugins macvlan, ipvlan and vlan.
 func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
 	parent := cmp.Or(f.text("master"), defaultMaster)
+	if parent == "" && a.plugin == pluginMacvlan {
+		parent = v2alpha1.DefaultParent
+	}
 	if parent == "" {
 		f.fail("master", "is missing; pass the interface of the nodes' default route as --default-master")
 	}
@@ -48,8 +51,7 @@ func (a *attachment) readSubinterface(f *fields, defaultMaster string) {
 	}
 	if lower, vlan, isVLAN := splitVLAN(parent); isVLAN && a.plugin != pluginVLAN && mode != "L3" {
 		parent, a.spec.Vlan = lower, vlan
-		a.source.advise("A master such as eth1.10 is taken as VLAN 10 of eth1. " +
-			"The agent creates the VLAN interface if it is missing.")
+		a.vlanMaster = fmt.Sprintf("%s.%d", lower, vlan)
 	}
 	a.setParent(manager, parent, mode)
 }
@@ -68,7 +70,7 @@ func (a *attachment) replaceVirtualDevice(f *fields, keepsAddresses bool) {
 			"use a macvlan on it, or set pciBusID if it is hardware", name)
 		return
 	}
-	a.plugin, a.spec.Vlan = pluginVLAN, vlan
+	a.plugin, a.spec.Vlan, a.vlanMaster = pluginVLAN, vlan, name
 	a.setParent(managerMacvlan, parent, "bridge")
 	f.changed("device", "in place of %s itself, each pod gets a macvlan interface in VLAN %d of %s, with its own MAC "+
 		"address", name, vlan, parent)
@@ -130,10 +132,7 @@ func separateParents(attachments []*attachment) {
 				continue
 			}
 			if modes[parent] = cmp.Or(modes[parent], p.mode); modes[parent] != p.mode && canMove {
-				a.setParent(p.filter.DeviceManagers[0], fmt.Sprintf("%s.%d", parent, a.spec.Vlan), p.mode)
-				a.spec.Vlan = 0
-				a.source.remarkf("its parent is %s, which must stay on the nodes, because %s has another kind or mode",
-					a.parent(), parent)
+				a.keepVLANInterface(parent + " has another kind or mode")
 			}
 		}
 	}

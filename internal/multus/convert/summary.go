@@ -96,7 +96,7 @@ func (c *converter) judge(w *workload) {
 		w.addChanges("network "+s.Network.Name, a.source)
 		c.addResourceChanges(w, a.resourceName)
 		if w.isMachine {
-			w.judgeMachine(a)
+			w.judgeMachine(a, w.coreBindings[i])
 		}
 		if s.DefaultRoute {
 			w.changes = append(w.changes,

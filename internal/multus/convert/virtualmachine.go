@@ -14,7 +14,9 @@ import (
 
 func (a *attachment) readAddressOwner(definition manifest.Object) {
 	switch definition.Text("metadata", "annotations", multus.AddressOwnerAnnotation) {
-	case "", v2alpha1.AddressOwnerPod:
+	case "":
+	case v2alpha1.AddressOwnerPod:
+		a.forPods = true
 	case v2alpha1.AddressOwnerVirtualMachine:
 		a.forMachines = true
 	default:
@@ -30,7 +32,7 @@ func (w *workload) serveMachine() {
 			continue
 		}
 		if !a.forMachines && a.digest != "" {
-			a.source.remarkf("its addresses follow virtual machines; as a live NAD, it needs the annotation %s=%s",
+			a.source.remarkf("its addresses follow virtual machines; a live copy of it needs the annotation %s=%s",
 				multus.AddressOwnerAnnotation, v2alpha1.AddressOwnerVirtualMachine)
 		}
 		a.forMachines = true
@@ -38,8 +40,14 @@ func (w *workload) serveMachine() {
 }
 
 // judgeMachine reports what will not work for a KubeVirt machine on one of its networks.
-func (w *workload) judgeMachine(a *attachment) {
+func (w *workload) judgeMachine(a *attachment, binding string) {
 	prefix := "network " + a.name.Name + ": "
+	// The driver of a resource outside the input is unknown.
+	if r := a.resource; r != nil && r.poolCount > 0 && binding == "sriov" && r.driver == "" {
+		w.failf("%sthe binding sriov needs a VF on vfio-pci; use a resource with that deviceType, or the binding bridge", prefix)
+	} else if r != nil && binding == "bridge" && r.driver != "" {
+		w.failf("%sa VF on vfio-pci has no interface for the binding bridge; use the binding sriov", prefix)
+	}
 	kind := map[string]string{pluginMacvlan: pluginMacvlan, pluginVLAN: pluginMacvlan, pluginIPvlan: pluginIPvlan}[a.plugin]
 	if kind != "" && len(w.bindings) == 0 {
 		w.changes = append(w.changes, prefix+kubevirt.NotBridgeable(kind))
@@ -48,6 +56,18 @@ func (w *workload) judgeMachine(a *attachment) {
 		w.changes = append(w.changes, prefix+"its addresses cannot follow the machine, so the agent refuses a live "+
 			"migration; remove ipam, and let the guest run DHCP itself")
 	}
+}
+
+// coreBinding returns "sriov" or "bridge" if a machine's interface of that name has such a binding, and otherwise "".
+func coreBinding(machine map[string]any, name string) string {
+	for _, item := range listAt(machine, "domain", "devices", "interfaces") {
+		for _, binding := range []string{"sriov", "bridge"} {
+			if textsAt(item)["name"] == name && valueAt(item, binding) != nil {
+				return binding
+			}
+		}
+	}
+	return ""
 }
 
 // addressOwner returns the network's spec.addressOwner. Attachments share a network whether or not machines use them.

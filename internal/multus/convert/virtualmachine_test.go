@@ -43,7 +43,8 @@ func TestExamplesOfVirtualMachines(t *testing.T) {
 		if b.File == "Documentation/virtual-machines.md" && strings.Contains(b.Text, "kind: VirtualMachine") {
 			result := has(b.Text, followsMachines).require(t)
 			require.Zero(t, result.Failed+result.Incomplete+result.Stopped, "%s: %v", b, result)
-			t.Log(result.Report, result.Summary)
+			swapped := strings.NewReplacer("bridge: {}", "sriov: {}", "sriov: {}", "bridge: {}").Replace(b.Text)
+			has(swapped, "will not start: ", "the binding sriov").require(t)
 			examples++
 		}
 	}

@@ -38,6 +38,8 @@ type workload struct {
 	doubts []string
 	// bindings are the binding plugins of a KubeVirt machine.
 	bindings []string
+	// coreBindings has its other bindings, by the index of the selection.
+	coreBindings map[int]string
 	// isMachine is true for a KubeVirt machine.
 	isMachine bool
 }
@@ -125,16 +127,17 @@ func findPods(content map[string]any) (pods []*workload) {
 				w.doubts = []string{"only its network was checked; to have the rest checked, include a pod of Ceph"}
 			}
 		case m["domain"] != nil && len(listAt(m, "networks")) > 0:
-			annotations := map[string]string{}
+			annotations, core := map[string]string{}, map[int]string{}
 			for _, network := range listAt(m, "networks") {
 				if n := textsAt(network, "multus"); n["default"] == "true" {
 					annotations[multus.DefaultNetworkAnnotation] = n["networkName"]
-				} else {
+				} else if n["networkName"] != "" {
 					annotations[multus.NetworksAnnotation] += n["networkName"] + ","
+					core[len(core)] = coreBinding(m, textsAt(network)["name"])
 				}
 			}
 			w := add(annotations, nil)
-			w.isMachine, w.bindings = true, bindingPlugins(m)
+			w.isMachine, w.bindings, w.coreBindings = true, bindingPlugins(m), core
 		default:
 			return true
 		}
