@@ -8,14 +8,17 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -35,6 +38,9 @@ type cluster struct {
 	networks  []*network
 	templates map[client.ObjectKey]*template
 	segments  v2alpha1.SharedSegment
+	// stored has the networks by name.
+	stored map[client.ObjectKey]*network
+	memos  *memos
 	// hasAddresses reports whether a pod holds or has reserved an address of the network.
 	hasAddresses func(*network) bool
 }
@@ -46,8 +52,12 @@ type nad struct {
 	namespaceLabels labels.Set
 	// classes are those that are published for its namespace.
 	classes []resourceapi.DeviceClass
-	// version changes with the NAD and its classes.
-	version string
+	// version changes with the NAD, its namespace and its classes.
+	version    nadVersion
+	name       string
+	uid        kubetypes.UID
+	generation int64
+	created    time.Time
 	// digest is the digest that kubectl ndev convert writes for this version.
 	digest string
 	// forms are the ways to divide the NAD's settings between a network and a template. The operator's own networks
@@ -56,48 +66,44 @@ type nad struct {
 	err   error
 }
 
-// read reads the objects from a cache or from the API server. Their order ensures that a NAD is at least as new as
-// the output that an administrator has converted from it.
-func (r *reconciler) read(ctx context.Context, from client.Reader) (*cluster, error) {
+type nadVersion struct{ object, namespace, currentClass string }
+
+// read reads the objects from the cache, with the reconciler's own writes.
+func (r *reconciler) read(ctx context.Context) (*cluster, error) {
 	templates, networks := &resourceapi.ResourceClaimTemplateList{}, &v2alpha1.CiliumNetworkDriverNetworkList{}
 	classes, namespaces, nads := &resourceapi.DeviceClassList{}, &metav1.PartialObjectMetadataList{},
 		&unstructured.UnstructuredList{}
 	namespaces.SetGroupVersionKind(corev1.SchemeGroupVersion.WithKind("NamespaceList"))
 	nads.SetGroupVersionKind(groupVersion.WithKind(kind + "List"))
-	nodes, shared := &nodeconfigs.List{}, client.UnsafeDisableDeepCopy
+	from, nodes, shared := r.cache, &nodeconfigs.List{}, client.UnsafeDisableDeepCopy
 	if err := cmp.Or(
 		from.List(ctx, templates, shared, client.MatchingLabels{multus.AttachmentLabel: "true"}),
 		from.List(ctx, networks, shared), from.List(ctx, classes, shared),
 		from.List(ctx, namespaces, shared, client.MatchingLabelsSelector{Selector: r.Namespaces}),
-		r.listNADs(ctx, from, nads), r.nodeConfigs.List(ctx, nodes, shared),
+		from.List(ctx, nads, shared), r.nodeConfigs.List(ctx, nodes, shared),
 	); err != nil {
 		return nil, err
 	}
 	c := &cluster{
-		nads: r.convertAll(nads.Items, namespaces.Items, classes.Items), templates: map[client.ObjectKey]*template{},
-		segments: segmentsOf(nodes.Items), hasAddresses: r.addressLookup(ctx),
+		templates: make(map[client.ObjectKey]*template, len(templates.Items)),
+		stored:    make(map[client.ObjectKey]*network, len(networks.Items)),
+		segments:  segmentsOf(nodes.Items), hasAddresses: r.addressLookup(ctx), memos: &r.memos,
 	}
 	for i := range templates.Items {
 		c.templates[client.ObjectKeyFromObject(&templates.Items[i])] = &templates.Items[i]
 	}
 	for i := range networks.Items {
-		c.networks = append(c.networks, &networks.Items[i])
+		c.stored[client.ObjectKeyFromObject(&networks.Items[i])] = &networks.Items[i]
 	}
-	slices.SortFunc(c.networks, func(a, b *network) int { return compareAge(a, b) })
+	if err := cmp.Or(catchUp(ctx, r.api, r.recentTemplates, c.templates, isAttachment),
+		catchUp(ctx, r.api, r.recentNetworks, c.stored, func(*network) bool { return true })); err != nil {
+		return nil, err
+	}
+	c.networks = slices.SortedFunc(maps.Values(c.stored), func(a, b *network) int {
+		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), strings.Compare(a.Name, b.Name))
+	})
+	c.nads = r.convertAll(nads.Items, tenantsOf(namespaces.Items, classes.Items), c.templates)
 	return c, nil
-}
-
-// listNADs falls back to the cache after the CRD has been deleted. The cache has then seen the deletion of each NAD.
-func (r *reconciler) listNADs(ctx context.Context, from client.Reader, nads *unstructured.UnstructuredList) error {
-	if err := from.List(ctx, nads, client.UnsafeDisableDeepCopy); !apierrors.IsNotFound(err) {
-		return err
-	}
-	return r.cache.List(ctx, nads, client.UnsafeDisableDeepCopy)
-}
-
-func compareAge(a, b metav1.Object) int {
-	return cmp.Or(a.GetCreationTimestamp().Compare(b.GetCreationTimestamp().Time),
-		cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
 }
 
 func segmentsOf(nodes []nodeconfigs.NodeConfig) v2alpha1.SharedSegment {
@@ -126,46 +132,74 @@ func (r *reconciler) addressLookup(ctx context.Context) func(*network) bool {
 	}
 }
 
-// convertAll returns the NADs of the namespaces. It converts only those that have changed since the last call.
-func (r *reconciler) convertAll(
-	objects []unstructured.Unstructured, namespaces []metav1.PartialObjectMetadata, classes []resourceapi.DeviceClass,
-) (nads []*nad) {
+// tenant is a selected namespace.
+type tenant struct {
+	labels labels.Set
+	// classes are those that are published for the namespace.
+	classes []resourceapi.DeviceClass
+	version string
+}
+
+func tenantsOf(namespaces []metav1.PartialObjectMetadata, classes []resourceapi.DeviceClass) map[string]*tenant {
 	slices.SortFunc(classes, func(a, b resourceapi.DeviceClass) int { return cmp.Compare(a.Name, b.Name) })
-	labelsOf := map[string]labels.Set{}
-	for i := range namespaces {
-		labelsOf[namespaces[i].Name] = namespaces[i].Labels
+	tenants := map[string]*tenant{}
+	for _, namespace := range namespaces {
+		tenants[namespace.Name] = &tenant{labels: namespace.Labels, version: namespace.ResourceVersion}
 	}
-	converted := map[client.ObjectKey]*nad{}
-	for i := range objects {
-		n := &nad{key: client.ObjectKeyFromObject(&objects[i]), object: &objects[i], version: objects[i].GetResourceVersion()}
-		var isSelected bool
-		if n.namespaceLabels, isSelected = labelsOf[n.key.Namespace]; !isSelected {
-			continue
-		}
-		for _, class := range classes {
-			allowed := multus.SplitList(class.Annotations[multus.ClassNamespacesAnnotation])
-			if slices.Contains(allowed, n.key.Namespace) || slices.Contains(allowed, "*") {
-				n.classes, n.version = append(n.classes, class), fmt.Sprint(n.version, " ", class.ResourceVersion)
+	for _, class := range classes {
+		allowed := multus.SplitList(class.Annotations[multus.ClassNamespacesAnnotation])
+		for name, t := range tenants {
+			if slices.Contains(allowed, name) || slices.Contains(allowed, "*") {
+				t.classes, t.version = append(t.classes, class), t.version+" "+class.ResourceVersion
 			}
 		}
-		if before := r.converted[n.key]; before != nil && before.version == n.version {
-			n.digest, n.forms, n.err = before.digest, before.forms, before.err
-		} else {
+	}
+	return tenants
+}
+
+// convertAll returns the NADs of the tenants. It converts only those that have changed since the last call.
+func (r *reconciler) convertAll(
+	objects []unstructured.Unstructured, tenants map[string]*tenant, templates map[client.ObjectKey]*template,
+) (nads []*nad) {
+	converted := make(map[client.ObjectKey]*nad, len(objects))
+	for i := range objects {
+		o := &objects[i]
+		key := client.ObjectKeyFromObject(o)
+		t, n := tenants[key.Namespace], r.converted[key]
+		if t == nil {
+			continue
+		}
+		if v := (nadVersion{o.GetResourceVersion(), t.version, classOf(templates[key])}); n == nil || n.version != v {
+			n = &nad{
+				key: key, object: new(*o), namespaceLabels: t.labels, classes: t.classes, version: v,
+				name: key.String(), uid: o.GetUID(), generation: o.GetGeneration(), created: o.GetCreationTimestamp().Time,
+			}
 			n.convert(r.Isolation)
 		}
 		if err := n.omitNewerFields(r.crds); err != nil {
 			n.forms, n.err = nil, err
 		}
-		nads, converted[n.key] = append(nads, n), n
+		nads, converted[key] = append(nads, n), n
 	}
 	r.converted = converted
-	slices.SortFunc(nads, func(a, b *nad) int { return compareAge(a.object, b.object) })
+	slices.SortFunc(nads, func(a, b *nad) int {
+		return cmp.Or(a.created.Compare(b.created), strings.Compare(a.name, b.name))
+	})
 	return nads
+}
+
+// classOf returns the class of a template's first request, or "".
+func classOf(t *template) string {
+	if t == nil || len(t.Spec.Spec.Devices.Requests) == 0 || t.Spec.Spec.Devices.Requests[0].Exactly == nil {
+		return ""
+	}
+	return t.Spec.Spec.Devices.Requests[0].Exactly.DeviceClassName
 }
 
 func (n *nad) convert(isolation bool) {
 	object := manifest.Object{Content: n.object.Object}
-	d, err := convert.NewDefinition(object, n.classes, convert.Options{NamespaceIsolation: isolation})
+	d, err := convert.NewDefinition(object, n.classes,
+		convert.Options{NamespaceIsolation: isolation, CurrentClass: n.version.currentClass})
 	if n.digest, n.err = convert.Digest(object), err; err != nil {
 		return
 	}
@@ -177,7 +211,7 @@ func (n *nad) convert(isolation bool) {
 // omitNewerFields reduces the NAD's networks to what an outdated CRD stores. After the CRD is upgraded, a new reconciler
 // converts the NAD again.
 func (n *nad) omitNewerFields(crds CRDs) error {
-	for _, d := range n.forms {
+	for i, d := range n.forms {
 		if d.Network == nil {
 			continue
 		}
@@ -187,7 +221,8 @@ func (n *nad) omitNewerFields(crds CRDs) error {
 			return fmt.Errorf("compare its network with the CRD: %w", err)
 		}
 		for _, path := range omitted {
-			d.Network = &wanted.Spec
+			d = new(*d) // The memos know a form by its address.
+			n.forms[i], d.Network = d, &wanted.Spec
 			d.Notes = append(slices.Clip(d.Notes), "its network lacks "+path+" until the driver's CRDs are upgraded")
 		}
 	}
@@ -234,5 +269,7 @@ func digestOf(t *template) string {
 	}
 	return t.Annotations[multus.DigestAnnotation]
 }
+
+func isAttachment(t *template) bool { return t.Labels[multus.AttachmentLabel] == "true" }
 
 func isLive(object client.Object) bool { return object.GetLabels()[multus.LiveLabel] == "true" }

@@ -15,6 +15,7 @@ package definitions
 
 import (
 	"context"
+	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -81,6 +82,7 @@ func setup(shared manager.Manager, settings Settings, crds CRDs) error {
 		Settings: settings, cache: mgr.GetCache(), nodeConfigs: shared.GetCache(), api: mgr.GetAPIReader(),
 		writer: mgr.GetClient(), dryRunner: client.NewDryRunClient(mgr.GetClient()), crds: crds,
 		reporter: reporter{events: mgr.GetEventRecorder("cilium-operator")}, rejected: map[client.ObjectKey]rejection{},
+		recentTemplates: recent{}, recentNetworks: recent{}, pausedUntil: map[string]time.Time{},
 	}
 	pass := handler.EnqueueRequestsFromMapFunc(func(context.Context, client.Object) []reconcile.Request {
 		return []reconcile.Request{{}}

@@ -7,7 +7,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -15,7 +15,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -28,11 +27,6 @@ type (
 	networkSpec = v2alpha1.CiliumNetworkDriverNetworkSpec
 )
 
-// namePrefix and a digest form the names of the networks that the operator creates.
-const namePrefix = "nad-"
-
-var ownName = regexp.MustCompile("^" + namePrefix + "[0-9a-f]{16}$")
-
 func digest(text string) string {
 	hash := sha256.Sum256([]byte(text))
 	return fmt.Sprintf("%x", hash[:8])
@@ -40,7 +34,7 @@ func digest(text string) string {
 
 // isOwn reports whether the operator has created the network. All others are the administrator's. One of those has the
 // label too once the operator has changed its settings.
-func isOwn(n *network) bool { return isLive(n) && ownName.MatchString(n.Name) }
+func isOwn(n *network) bool { return isLive(n) && multus.IsLiveNetworkName(n.Name) }
 
 // listed returns the NADs that use one of the operator's networks, or from which the administrator has converted one.
 func listed(n *network) []string {
@@ -49,11 +43,12 @@ func listed(n *network) []string {
 
 func lists(n *network, nad client.ObjectKey) bool { return slices.Contains(listed(n), nad.String()) }
 
-func selects(n *network, namespace labels.Set) bool {
-	selector, err := metav1.LabelSelectorAsSelector(n.Spec.NamespaceSelector.AsLabelSelector())
-	return err == nil && selector.Matches(namespace)
+func subnetsOf(spec *networkSpec) (subnets []netip.Prefix) {
+	for i := range spec.Subnets {
+		subnets = append(subnets, spec.Subnets[i].Prefix())
+	}
+	return subnets
 }
-
 func countsAddresses(n *network) bool { return n.Status.UsedAddresses+n.Status.ReservedAddresses > 0 }
 
 func isConflicting(n *network) bool {

@@ -6,19 +6,28 @@ package definitions
 import (
 	"errors"
 	"fmt"
+	"iter"
+	"net/netip"
 	"slices"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/convert"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
 // errOverlap does not name the other network, whose name can contain another tenant's.
 var errOverlap = errors.New("its addresses overlap with those of another network on the same L2 segment; " +
 	"use a separate range, or give all NetworkAttachmentDefinitions with this range the same settings and ask an " +
 	"administrator whether that network selects this namespace")
+
+var errForeignRouter = errors.New("its address is the gateway of a network that is not only this namespace's; " +
+	"use another address, or ask an administrator to convert it")
 
 // placer puts NADs on networks.
 type placer struct {
@@ -28,6 +37,7 @@ type placer struct {
 	byName, ownOf map[string]*network
 	requests      []*request
 
+	paused sets.Set[string]
 	// slots are sorted by age, and slotOf finds that of a present network.
 	slots  []*slot
 	slotOf map[*network]*slot
@@ -37,14 +47,16 @@ type placer struct {
 type slot struct {
 	// present is nil if the network is new.
 	present, wanted *network
+	// facts are those of wanted.
+	*facts
 	// isFixed is true if something depends on the settings in wanted.
 	isFixed bool
 	// holders may go on using the network with their previous versions.
 	holders []*request
 }
 
-// place gives each request a form and a slot, or a refusal. A NAD that a present network fits comes first, so no NAD
-// loses its network to another.
+// place gives each request a form and a slot, or a refusal. A NAD that is in effect and that a present network fits
+// comes first, so no NAD loses its network to another.
 func (p *placer) place() {
 	p.reset()
 	var changed, added []*request
@@ -52,10 +64,8 @@ func (p *placer) place() {
 		r.form, r.slot, r.refusal = nil, nil, r.invalid
 		switch {
 		case r.refusal != nil:
-		case r.forms[0].Network == nil:
-			if r.refusal = r.checkEnforcement(unenforced); r.refusal == nil {
-				r.form = r.forms[0]
-			}
+		case r.current == nil && p.templates[r.key] == nil:
+			added = append(added, r)
 		case p.joinAny(r):
 		case r.current != nil:
 			changed = append(changed, r)
@@ -63,22 +73,29 @@ func (p *placer) place() {
 			added = append(added, r)
 		}
 	}
+	served := p.paused.Clone()
 	for _, r := range slices.Concat(changed, added) {
-		if !p.joinAny(r) {
+		isNew := r.current == nil && p.templates[r.key] == nil
+		if isNew && served.Has(r.key.Namespace) {
+			r.refusal = errWaiting
+		} else if !p.joinAny(r) {
 			r.refusal = p.provide(r)
+		}
+		if isNew && r.refusal == nil {
+			served.Insert(r.key.Namespace)
 		}
 	}
 }
 
 func (p *placer) reset() {
-	p.slots, p.slotOf = nil, map[*network]*slot{}
+	p.slots, p.slotOf = nil, make(map[*network]*slot, len(p.networks))
 	for _, n := range p.networks {
 		if p.byName[n.Name] != nil {
-			p.slotOf[n] = &slot{present: n, wanted: n}
+			p.slotOf[n] = &slot{present: n, wanted: n, facts: p.memos.factsOf(n)}
 			p.slots = append(p.slots, p.slotOf[n])
 		}
 	}
-	requested := sets.New[*template]()
+	requested := make(sets.Set[*template], len(p.requests))
 	for _, r := range p.requests {
 		if requested.Insert(r.previous); r.holds {
 			p.slotOf[r.current].holders = append(p.slotOf[r.current].holders, r)
@@ -89,7 +106,7 @@ func (p *placer) reset() {
 		if isLive(t) || requested.Has(t) {
 			continue
 		}
-		if n := p.byName[networkOf(t)]; n != nil && !isOwn(n) && lists(n, key) {
+		if n := p.byName[p.memos.networkOf(t)]; n != nil && !isOwn(n) && lists(n, key) {
 			p.slotOf[n].isFixed = true
 		}
 	}
@@ -97,12 +114,23 @@ func (p *placer) reset() {
 
 // joinAny puts a NAD on a network that fits it, preferably its current one.
 func (p *placer) joinAny(r *request) bool {
+	if r.forms[0].Network == nil {
+		return false
+	}
+	subnets := subnetsOf(r.forms[0].Network)
 	join := func(s *slot) bool {
+		if !slices.Equal(s.subnets, subnets) || len(subnets) == 0 && !slices.Contains(s.listed, r.name) {
+			return false
+		}
 		// Without subnets, sharing a network would have no benefit, and would extend one NAD's policies to the other.
 		if isOwn(s.wanted) && len(s.wanted.Spec.Subnets) == 0 && s.isFixed {
 			return false
 		}
-		return r.take(s, p.formFor(r, s.wanted))
+		fit := func() *convert.Definition { return p.formFor(r, s.wanted) }
+		if s.wanted != s.present {
+			return r.take(s, fit())
+		}
+		return r.take(s, p.memos.fits.get(fitting{pairing{r.forms[0], versionOf(s.present)}, r.promises}, fit))
 	}
 	return r.current != nil && join(p.slotOf[r.current]) || slices.ContainsFunc(p.slots, join)
 }
@@ -115,23 +143,28 @@ func (r *request) take(s *slot, form *convert.Definition) bool {
 }
 
 // formFor returns the form in which a network fits a NAD, or nil. The administrator's network must select the NAD's
-// namespace already, and may have more pools and a stricter policy.
+// namespace already, and may have more pools and a stricter policy. If it was converted from the NAD, it may also have
+// settings that the NAD does not express.
 func (p *placer) formFor(r *request, n *network) *convert.Definition {
 	if r.invalid != nil || r.forms[0].Network == nil || len(n.Spec.Subnets) == 0 && !lists(n, r.key) {
 		return nil
 	}
 	if d := r.forms[0]; isOwn(n) {
 		e := p.ownEnforcement(&n.Spec)
-		if e >= r.least && e == p.ownEnforcement(d.Network) && slices.Equal(n.Spec.Pools, d.Network.Pools) &&
-			sameSettings(n.Spec, *d.Network) {
+		if r.checkPromises(e, n.Spec.AddressOwner) == nil && e == p.ownEnforcement(d.Network) &&
+			slices.Equal(n.Spec.Pools, d.Network.Pools) && sameSettings(n.Spec, *d.Network) {
 			return d
 		}
 		return nil
 	}
 	for _, d := range r.forms {
 		hasPools := len(n.Spec.Pools) == 0 || sets.New(n.Spec.Pools...).HasAll(d.Network.Pools...)
-		if hasPools && enforcementOf(&n.Spec) >= max(r.least, enforcementOf(d.Network)) &&
-			sameSettings(n.Spec, *d.Network) && selects(n, r.namespaceLabels) {
+		wanted, e := *d.Network, enforcementOf(&n.Spec)
+		if lists(n, r.key) {
+			wanted = d.Over(n.Spec)
+		}
+		if hasPools && e >= enforcementOf(d.Network) && r.checkPromises(e, n.Spec.AddressOwner) == nil &&
+			sameSettings(n.Spec, wanted) && netpolicy.Selects(n, r.namespaceLabels) {
 			return d
 		}
 	}
@@ -141,15 +174,25 @@ func (p *placer) formFor(r *request, n *network) *convert.Definition {
 // provide changes or adds a network for a NAD that none fits. It prefers a change, because a new network would conflict
 // with the addresses that pods still hold.
 func (p *placer) provide(r *request) error {
+	if r.forms[0].Network == nil {
+		err := r.checkPromises(unenforced, "")
+		if err == nil {
+			r.form = r.forms[0]
+		}
+		return err
+	}
 	for _, d := range r.forms {
 		switch obstacles := p.obstacles(d); {
+		case len(obstacles) > 1 || len(obstacles) == 1 && obstacles[0].isFixed:
+		case p.takesForeignRouter(r, d):
+			return errForeignRouter
 		case len(obstacles) == 0 && r.current != nil && p.change(p.slotOf[r.current], r, d),
 			len(obstacles) == 1 && p.change(obstacles[0], r, d):
 			return nil
 		}
 	}
 	d := r.forms[0]
-	if err := r.checkEnforcement(p.ownEnforcement(d.Network)); err != nil {
+	if err := r.checkPromises(p.ownEnforcement(d.Network), d.Network.AddressOwner); err != nil {
 		return err
 	}
 	// In a conflict the older network wins, so a tenant could otherwise disable a newer network by editing a NAD.
@@ -158,13 +201,18 @@ func (p *placer) provide(r *request) error {
 	}
 	s := &slot{wanted: &network{ObjectMeta: metav1.ObjectMeta{Name: p.freeName(r)}, Spec: *d.Network}}
 	metav1.SetMetaDataLabel(&s.wanted.ObjectMeta, multus.LiveLabel, "true")
-	p.slots = append(p.slots, s)
+	p.slots, s.facts = append(p.slots, s), &facts{subnets: subnetsOf(d.Network)}
 	r.take(s, d)
 	return nil
 }
 
-// checkEnforcement refuses a change that would end or weaken the enforcement that someone has asked for.
-func (r *request) checkEnforcement(e enforcement) error {
+// checkPromises refuses a network that would weaken the enforcement that someone has asked for, or whose addresses would
+// no longer follow virtual machines.
+func (r *request) checkPromises(e enforcement, addressOwner string) error {
+	if r.forMachines && addressOwner != v2alpha1.AddressOwnerVirtualMachine && !r.forms[0].NamesAddressOwner() {
+		return fmt.Errorf("the addresses of its network follow virtual machines; add the annotation %s with the value "+
+			"%s or %s", multus.AddressOwnerAnnotation, v2alpha1.AddressOwnerVirtualMachine, v2alpha1.AddressOwnerPod)
+	}
 	if e >= r.least {
 		return nil
 	}
@@ -172,15 +220,51 @@ func (r *request) checkEnforcement(e enforcement) error {
 		"network's spec.policy", multus.PolicyAnnotation, r.least.mode())
 }
 
-// obstacles returns the networks that overlap a form's addresses and will not be deleted.
+// neighbors yields the slots that have a part of a form's subnets.
+func (p *placer) neighbors(d *convert.Definition) iter.Seq[*slot] {
+	subnets := subnetsOf(d.Network)
+	isShared := func(subnet netip.Prefix) bool { return slices.ContainsFunc(subnets, subnet.Overlaps) }
+	return func(yield func(*slot) bool) {
+		for _, s := range p.slots {
+			if slices.ContainsFunc(s.subnets, isShared) && !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// obstacles returns the networks that overlap a form's addresses and will not be deleted. It stops once no change of a
+// single network could help.
 func (p *placer) obstacles(d *convert.Definition) (obstacles []*slot) {
-	wanted := &network{Spec: *d.Network}
-	for _, s := range p.slots {
-		if p.overlap(wanted, s.wanted) && (s.isFixed || len(s.holders) > 0 || !isOwn(s.wanted) || p.hasAddresses(s.present)) {
-			obstacles = append(obstacles, s)
+	for s := range p.neighbors(d) {
+		if p.overlaps(d, s) && (s.isFixed || len(s.holders) > 0 || !isOwn(s.wanted) || p.hasAddresses(s.present)) {
+			if obstacles = append(obstacles, s); s.isFixed || len(obstacles) > 1 {
+				break
+			}
 		}
 	}
 	return obstacles
+}
+
+func (p *placer) overlaps(d *convert.Definition, s *slot) bool {
+	compare := func() bool { return p.overlap(&network{Spec: *d.Network}, s.wanted) }
+	if s.wanted != s.present || !slices.Equal(d.Network.Pools, s.wanted.Spec.Pools) { // The nodes' segments can change.
+		return compare()
+	}
+	return p.memos.overlaps.get(pairing{d, versionOf(s.present)}, compare)
+}
+
+// takesForeignRouter reports whether a form would make a pod the router of anything but its own namespace's NADs.
+func (p *placer) takesForeignRouter(r *request, d *convert.Definition) bool {
+	wanted := &network{Spec: *d.Network}
+	isForeign := func(name string) bool { return !strings.HasPrefix(name, r.key.Namespace+"/") }
+	for s := range p.neighbors(d) {
+		if (len(s.listed) == 0 || slices.ContainsFunc(s.listed, isForeign)) && !p.overlaps(d, s) &&
+			wanted.AllocatesRouterOf(s.wanted, p.segments) && (r.current == nil || !r.current.AllocatesRouterOf(s.wanted, p.segments)) {
+			return true
+		}
+	}
+	return false
 }
 
 // change gives a network the settings of a form, if all its users ask for them.
@@ -189,19 +273,24 @@ func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
 		return false
 	}
 	n := s.present.DeepCopy()
-	n.Spec = *d.Network
-	n.Spec.NamespaceSelector, n.Spec.Policy = s.present.Spec.NamespaceSelector, s.present.Spec.Policy
+	n.Spec = d.Over(n.Spec)
 	metav1.SetMetaDataLabel(&n.ObjectMeta, multus.LiveLabel, "true")
 	if isOwn(s.present) {
+		n.Spec = *d.Network
 		n.Spec.Policy = newPolicy(p.ownEnforcement(d.Network), attachmentsOf(s.present))
 	} else if e := enforcementOf(d.Network); e > enforcementOf(&n.Spec) {
-		n.Spec.Policy = newPolicy(e, slices.Concat(attachmentsOf(s.present), listed(n)))
+		// In the administrator's list, a NAD would take the policies of another network that has its name.
+		added := slices.DeleteFunc(listed(n), func(nad string) bool {
+			_, name, _ := strings.Cut(nad, "/")
+			return name != n.Name && p.byName[name] != nil
+		})
+		n.Spec.Policy = newPolicy(e, slices.Concat(attachmentsOf(s.present), added))
 	}
 	if slices.ContainsFunc(s.holders, func(holder *request) bool { return p.formFor(holder, n) == nil }) ||
 		!r.take(s, p.formFor(r, n)) {
 		return false
 	}
-	s.wanted = n
+	s.wanted, s.facts = n, &facts{listed: s.listed, subnets: subnetsOf(&n.Spec)}
 	return true
 }
 
@@ -209,21 +298,21 @@ func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
 // NAD without a template may be waiting for the administrator's, unless the operator has changed the network before.
 func (r *request) mayChange(n *network) bool {
 	return lists(n, r.key) && r.hasChanged && (r.current == n || isLive(n)) &&
-		!ownName.MatchString(n.Name) // The label would make such a network the operator's.
+		!multus.IsLiveNetworkName(n.Name) // The label would make such a network the operator's.
 }
 
 // freeName returns a name that reveals nothing about the NAD. A network that was deleted gets its former name, and so
 // the addresses of its running pods stay valid.
 func (p *placer) freeName(r *request) string {
 	isTaken := func(name string) bool {
-		return slices.ContainsFunc(p.networks, func(n *network) bool { return n.Name == name }) ||
+		return p.stored[client.ObjectKey{Name: name}] != nil ||
 			slices.ContainsFunc(p.slots, func(s *slot) bool { return s.wanted.Name == name })
 	}
-	if former := networkOf(p.templates[r.key]); ownName.MatchString(former) && !isTaken(former) {
+	if former := networkOf(p.templates[r.key]); multus.IsLiveNetworkName(former) && !isTaken(former) {
 		return former
 	}
 	for name := r.key.String(); ; {
-		if name = namePrefix + digest(name); !isTaken(name) {
+		if name = multus.LiveNetworkPrefix + digest(name); !isTaken(name) {
 			return name
 		}
 	}

@@ -8,13 +8,19 @@ import (
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus/convert"
+	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
 var errForeignTemplate = errors.New("a ResourceClaimTemplate with its name is managed by someone else; " +
 	"delete that template, or apply the output of kubectl ndev convert again")
+
+var errTerminatingTemplate = errors.New("the ResourceClaimTemplate with its name is being deleted; " +
+	"remove that template's finalizers")
 
 // plan is the wanted state. Where that is the present state, it has the cluster's own object.
 type plan struct {
@@ -40,18 +46,22 @@ type outcome struct {
 }
 
 // newPlan computes the wanted networks and templates from the present objects. It treats the NADs in blocked as refused.
+// It adds at most one new NAD for each namespace, and none for those in paused.
 //
 // At first it assumes that every changed NAD gives up its previous version, so that NADs can exchange or divide their
 // ranges. A NAD that turns out to be refused keeps that version, and the others are placed again around it.
-func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error) *plan {
-	p := &placer{Settings: s, cluster: c, byName: map[string]*network{}, ownOf: map[string]*network{}}
+func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, paused sets.Set[string]) *plan {
+	p := &placer{
+		Settings: s, cluster: c, paused: paused,
+		byName: make(map[string]*network, len(c.networks)), ownOf: make(map[string]*network, len(c.networks)),
+	}
 	yielding := c.yielding()
 	for _, n := range c.networks {
 		if yielding[n] {
 			continue
 		}
 		p.byName[n.Name] = n
-		for _, name := range listed(n) {
+		for _, name := range c.memos.factsOf(n).listed {
 			if isOwn(n) {
 				p.ownOf[name] = n
 			}
@@ -61,7 +71,7 @@ func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error) *plan {
 	for _, nad := range c.nads {
 		// The output of kubectl ndev convert stays until its NAD changes, because that command had more input.
 		if t := c.templates[nad.key]; t != nil && !isLive(t) && digestOf(t) == nad.digest {
-			result.outcomes = append(result.outcomes, &outcome{nad: nad, template: t, network: p.byName[networkOf(t)]})
+			result.outcomes = append(result.outcomes, &outcome{nad: nad, template: t, network: p.byName[c.memos.networkOf(t)]})
 		} else {
 			p.requests = append(p.requests, p.newRequest(nad, blocked[nad.key]))
 		}
@@ -99,6 +109,12 @@ func (c *cluster) yielding() map[*network]bool {
 
 func (c *cluster) overlap(a, b *network) bool { return a.HasOverlap([]network{*b}, c.segments) }
 
+// promises are the properties of a NAD's network that an edit must not end in passing.
+type promises struct {
+	least       enforcement
+	forMachines bool
+}
+
 // request is a NAD that the operator has to convert.
 type request struct {
 	*nad
@@ -110,8 +126,7 @@ type request struct {
 	current *network
 	// hasChanged is false if the present template was converted from this version.
 	hasChanged bool
-	// least is the enforcement that a change must keep.
-	least enforcement
+	promises
 	// holds is true if the placement must assume that pods go on using previous.
 	holds bool
 
@@ -123,22 +138,25 @@ type request struct {
 
 func (p *placer) newRequest(nad *nad, blocked error) *request {
 	t := p.templates[nad.key]
-	name := networkOf(t)
-	r := &request{nad: nad, invalid: nad.err, current: p.ownOf[nad.key.String()]}
+	name := p.memos.networkOf(t)
+	r := &request{nad: nad, invalid: nad.err, current: p.ownOf[nad.name]}
 	switch {
 	case r.invalid != nil:
+	case t != nil && t.DeletionTimestamp != nil:
+		r.invalid = errTerminatingTemplate
 	case t != nil && digestOf(t) == "":
 		r.invalid = errForeignTemplate
 	default:
 		r.invalid = blocked
 	}
 	r.hasChanged = !slices.ContainsFunc(nad.forms, func(d *convert.Definition) bool {
-		return digestOf(liveTemplate(d, name)) == digestOf(t)
+		return t != nil && digestOf(p.memos.liveTemplate(d, name)) == digestOf(t)
 	})
 	// Tenants can write templates, so the network has to confirm what the template says.
 	n := p.byName[name]
-	if n != nil && (isOwn(n) && lists(n, nad.key) && isLive(t) || !isOwn(n) && selects(n, nad.namespaceLabels)) {
-		r.current = n
+	if n != nil && (isOwn(n) && slices.Contains(p.memos.factsOf(n).listed, nad.name) && isLive(t) ||
+		!isOwn(n) && netpolicy.Selects(n, nad.namespaceLabels)) {
+		r.current, r.forMachines = n, n.Spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine
 		// BestEffort on the operator's network may be only the cluster's default.
 		if e := enforcementOf(&n.Spec); e == strict || !isOwn(n) {
 			r.least = e
@@ -168,7 +186,7 @@ func (p *placer) holdPreviousVersions() (again bool) {
 
 // complete adds the objects that follow from the placement.
 func (p *placer) complete(result *plan) {
-	users := map[*slot][]client.ObjectKey{}
+	users := make(map[*slot][]client.ObjectKey, len(p.slots))
 	for _, r := range p.requests {
 		if r.refusal != nil && r.needsCurrent() {
 			r.slot = p.slotOf[r.current]
@@ -176,34 +194,42 @@ func (p *placer) complete(result *plan) {
 		users[r.slot] = append(users[r.slot], r.key)
 	}
 	for _, s := range p.slots {
-		if isOwn(s.wanted) {
-			s.wanted = p.forNADs(s.wanted, users[s])
-		}
-		if equality.Semantic.DeepEqual(s.wanted, s.present) {
-			s.wanted = s.present
-		}
+		p.finish(s, users[s])
 		if isOwn(s.wanted) && len(users[s]) == 0 {
 			result.unused = append(result.unused, s.wanted)
 		} else {
 			result.networks = append(result.networks, s.wanted)
 		}
 	}
-	needed := map[client.ObjectKey]bool{}
+	needed := make(map[client.ObjectKey]bool, len(p.requests))
 	for _, r := range p.requests {
 		o, name := &outcome{nad: r.nad, template: r.previous, form: r.form, refusal: r.refusal}, ""
 		if r.slot != nil {
 			o.network, name = r.slot.wanted, r.slot.wanted.Name
 		}
 		if r.form != nil {
-			if o.template = liveTemplate(r.form, name); digestOf(o.template) == digestOf(p.templates[r.key]) {
+			if o.template = p.memos.liveTemplate(r.form, name); digestOf(o.template) == digestOf(p.templates[r.key]) {
 				o.template = p.templates[r.key]
 			}
 		}
 		result.outcomes, needed[r.key] = append(result.outcomes, o), o.template != nil
 	}
 	for key, t := range p.templates {
-		if isLive(t) && !needed[key] {
+		if isLive(t) && !needed[key] && t.DeletionTimestamp == nil {
 			result.obsolete = append(result.obsolete, t)
 		}
+	}
+}
+
+// finish gives a slot its final network, which is the present one if nothing differs.
+func (p *placer) finish(s *slot, users []client.ObjectKey) {
+	if s.wanted == s.present && (!isOwn(s.present) || len(users) > 0 && slices.Equal(s.rightFor, users)) {
+		return
+	}
+	if isOwn(s.wanted) {
+		s.wanted = p.forNADs(s.wanted, users)
+	}
+	if equality.Semantic.DeepEqual(s.wanted, s.present) {
+		s.wanted, s.rightFor = s.present, users
 	}
 }

@@ -14,60 +14,73 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 )
 
 const (
-	// One pass writes at most changesPerNamespace templates for a namespace, and deletes at most deletionsPerPass
+	// One pass replaces at most changesPerNamespace templates for a namespace, and deletes at most deletionsPerPass
 	// objects of a kind, so that one tenant's backlog does not delay the others.
 	changesPerNamespace, deletionsPerPass = 16, 32
+	// backlogPause separates the new NADs of a namespace in which more than changesPerNamespace are waiting. That leaves
+	// time, and a part of the operator's rate limit, to the others.
+	backlogPause = 100 * time.Millisecond
 	// firstRetry and lastRetry limit the time after which a NAD that the API server has rejected is tried again.
 	firstRetry, lastRetry = 500 * time.Millisecond, time.Minute
 )
 
 var errPostponed = errors.New("its namespace has had its share of this pass")
 
+// errWaiting is like errPostponed, but no other NAD depends on the outcome.
+var errWaiting = errors.New("a later pass will convert it")
+
 // reconciler applies the difference between the plan and the cluster. One pass covers all NADs, as they share networks.
 type reconciler struct {
 	Settings
-	// cache shows whether there is work. Changes are based on api, because the cache may lack the previous change.
 	cache, nodeConfigs, api client.Reader
 	writer, dryRunner       client.Writer
 	reporter                reporter
 	crds                    CRDs
 
-	// converted and rejected only save work. The wanted state does not depend on them.
+	recentTemplates, recentNetworks recent
+	// pausedUntil is keyed by namespace.
+	pausedUntil map[string]time.Time
+
+	// These only save work. The wanted state does not depend on them.
 	converted map[client.ObjectKey]*nad
 	rejected  map[client.ObjectKey]rejection
+	memos     memos
 }
 
 // rejection is the API server's answer to the objects of one version of a NAD.
 type rejection struct {
 	err     error
-	version string
+	version nadVersion
 	at      time.Time
 	delay   time.Duration
 }
 
 // Reconcile implements [reconcile.Reconciler]. The request is empty.
 func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconcile.Result, error) {
-	c, err := r.read(ctx, r.cache)
+	r.memos.sweep()
+	c, err := r.read(ctx)
 	if err != nil {
 		return reconcile.Result{}, err
 	}
 	// No watch reports that the nodes' L2 segments have changed, or that an event is about to expire.
-	result, p := reconcile.Result{RequeueAfter: lastRetry}, newPlan(r.Settings, c, r.blocked(c))
+	result, p := reconcile.Result{RequeueAfter: lastRetry}, r.admit(ctx, c, changesPerNamespace)
+	replaces := func(o *outcome) bool { return c.needsTemplate(o) && c.templates[o.key] != nil }
+	if p.postpones() && !slices.ContainsFunc(p.outcomes, replaces) {
+		p = r.admit(ctx, c, math.MaxInt) // These NADs can only change together.
+	}
 	if c.differsFrom(p) {
-		if c, err = r.read(ctx, r.api); err != nil {
-			return reconcile.Result{}, err
-		}
-		if p = r.admit(ctx, c, changesPerNamespace); p.postpones() && !slices.ContainsFunc(p.outcomes, c.needsTemplate) {
-			p = r.admit(ctx, c, math.MaxInt) // These NADs can only change together.
-		}
 		err = r.apply(ctx, c, p)
 		// Each write causes another pass. Without one, a network may be waiting for its status to count an address.
 		result.RequeueAfter = firstRetry
+	}
+	if r.pauseBacklogs(p) {
+		result.RequeueAfter = backlogPause
 	}
 	if ctx.Err() == nil {
 		r.reporter.report(r.Settings, p, time.Now())
@@ -81,19 +94,35 @@ func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 	return result, nil
 }
 
+// pauseBacklogs reports whether any NAD is waiting.
+func (r *reconciler) pauseBacklogs(p *plan) bool {
+	waiting := map[string]int{}
+	for _, o := range p.outcomes {
+		if errors.Is(o.refusal, errWaiting) {
+			waiting[o.key.Namespace]++
+		}
+	}
+	for namespace, count := range waiting {
+		if count > changesPerNamespace && r.pausedUntil[namespace].IsZero() {
+			r.pausedUntil[namespace] = time.Now().Add(backlogPause)
+		}
+	}
+	return len(waiting) > 0
+}
+
 func (c *cluster) differsFrom(p *plan) bool {
 	return len(p.obsolete) > 0 || slices.ContainsFunc(p.outcomes, c.needsTemplate) ||
 		slices.ContainsFunc(p.networks, c.lacks) || slices.ContainsFunc(p.unused, c.needsCleanup)
 }
 
-func (c *cluster) lacks(n *network) bool { return !slices.Contains(c.networks, n) }
+func (c *cluster) lacks(n *network) bool { return c.stored[client.ObjectKeyFromObject(n)] != n }
 
 func (c *cluster) needsTemplate(o *outcome) bool {
 	return o.refusal == nil && o.template != c.templates[o.key]
 }
 
 func (c *cluster) needsCleanup(unused *network) bool {
-	return c.lacks(unused) || !countsAddresses(unused)
+	return c.lacks(unused) || !countsAddresses(unused) && unused.DeletionTimestamp == nil
 }
 
 func (p *plan) postpones() bool {
@@ -116,8 +145,9 @@ func (r *reconciler) blocked(c *cluster) map[client.ObjectKey]error {
 // before its successor is created, and must not be if admission would reject the successor.
 func (r *reconciler) admit(ctx context.Context, c *cluster, limit int) *plan {
 	blocked, passed, changes := r.blocked(c), map[client.ObjectKey]string{}, map[string]int{}
-	for {
-		p, before := newPlan(r.Settings, c, blocked), len(blocked)
+	maps.DeleteFunc(r.pausedUntil, func(_ string, end time.Time) bool { return time.Now().After(end) })
+	for paused := sets.KeySet(r.pausedUntil); ; {
+		p, before := newPlan(r.Settings, c, blocked, paused), len(blocked)
 		for _, o := range p.outcomes {
 			if !c.needsTemplate(o) || passed[o.key] == digestOf(o.template) {
 				continue
@@ -127,7 +157,11 @@ func (r *reconciler) admit(ctx context.Context, c *cluster, limit int) *plan {
 			}
 			if passed[o.key] == "" && changes[o.key.Namespace] > limit {
 				blocked[o.key] = errPostponed
-			} else if err := r.dryRun(ctx, c, o); err != nil {
+				paused.Insert(o.key.Namespace)
+			} else if err := r.dryRun(ctx, c, o); errors.Is(err, errWaiting) {
+				blocked[o.key] = err
+			} else if err != nil {
+				paused.Insert(o.key.Namespace)
 				delay := min(max(2*r.rejected[o.key].delay, firstRetry), lastRetry)
 				blocked[o.key], r.rejected[o.key] = err, rejection{err, o.version, time.Now(), delay}
 			} else {
@@ -142,16 +176,22 @@ func (r *reconciler) admit(ctx context.Context, c *cluster, limit int) *plan {
 }
 
 func (r *reconciler) dryRun(ctx context.Context, c *cluster, o *outcome) error {
+	if err := r.confirm(ctx, c, o); err != nil {
+		return err
+	}
 	// Admission precedes the check of the name.
 	switch err := r.dryRunner.Create(ctx, o.template.DeepCopy()); {
 	case apierrors.IsAlreadyExists(err) && c.templates[o.key] == nil:
+		if t := (&template{}); r.api.Get(ctx, o.key, t) != nil || isAttachment(t) {
+			return errWaiting // The cache lacks it.
+		}
 		return errForeignTemplate
 	case client.IgnoreAlreadyExists(err) != nil:
 		return fmt.Errorf("create its ResourceClaimTemplate: %w", err)
 	case o.network == nil || !c.lacks(o.network):
 		return nil
 	}
-	if err := writeNetwork(ctx, r.dryRunner, o.network); !isOutdated(err) {
+	if err := writeNetwork(ctx, r.dryRunner, o.network.DeepCopy()); !isOutdated(err) {
 		return err
 	}
 	return nil
@@ -163,7 +203,7 @@ func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 	failed := map[*network]error{}
 	for _, n := range p.networks {
 		if c.lacks(n) {
-			failed[n] = writeNetwork(ctx, r.writer, n)
+			failed[n] = r.putNetwork(ctx, n)
 			errs = append(errs, failed[n])
 		}
 	}
@@ -184,21 +224,29 @@ func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 	unused := slices.DeleteFunc(p.unused, func(n *network) bool { return stillUsed[n.Name] || !c.needsCleanup(n) })
 	for _, n := range unused[:min(len(unused), deletionsPerPass)] {
 		switch {
-		case !c.hasAddresses(n):
+		case n.DeletionTimestamp == nil && !c.hasAddresses(n):
+			r.recentNetworks[client.ObjectKeyFromObject(n)] = ""
 			err := r.writer.Delete(ctx, n, client.Preconditions{ResourceVersion: &n.ResourceVersion})
 			errs = append(errs, client.IgnoreNotFound(err))
 		case c.lacks(n):
-			errs = append(errs, writeNetwork(ctx, r.writer, n))
+			errs = append(errs, r.putNetwork(ctx, n))
 		}
 	}
 	return errors.Join(errs...)
 }
 
+func (r *reconciler) putNetwork(ctx context.Context, n *network) error {
+	n = n.DeepCopy()
+	err := writeNetwork(ctx, r.writer, n)
+	r.recentNetworks.add(n, err)
+	return err
+}
+
 func writeNetwork(ctx context.Context, writer client.Writer, n *network) (err error) {
 	if n.ResourceVersion == "" {
-		err = writer.Create(ctx, n.DeepCopy())
+		err = writer.Create(ctx, n)
 	} else {
-		err = writer.Update(ctx, n.DeepCopy())
+		err = writer.Update(ctx, n)
 	}
 	if err != nil {
 		return fmt.Errorf("write its network: %w", err)
@@ -210,7 +258,9 @@ func (r *reconciler) replaceTemplate(ctx context.Context, present, wanted *templ
 	if err := r.deleteTemplate(ctx, present); err != nil {
 		return fmt.Errorf("delete its previous ResourceClaimTemplate: %w", err)
 	}
-	if err := r.writer.Create(ctx, wanted.DeepCopy()); err != nil {
+	wanted = wanted.DeepCopy()
+	err := r.writer.Create(ctx, wanted)
+	if r.recentTemplates.add(wanted, err); err != nil {
 		return fmt.Errorf("create its ResourceClaimTemplate: %w", err)
 	}
 	return nil
@@ -220,7 +270,8 @@ func (r *reconciler) deleteTemplate(ctx context.Context, t *template) error {
 	if t == nil {
 		return nil
 	}
-	return client.IgnoreNotFound(r.writer.Delete(ctx, t, client.Preconditions{UID: &t.UID}))
+	r.recentTemplates[client.ObjectKeyFromObject(t)] = ""
+	return client.IgnoreNotFound(r.writer.Delete(ctx, t, client.Preconditions{ResourceVersion: &t.ResourceVersion}))
 }
 
 // isOutdated reports whether a write has failed only because someone else was faster.

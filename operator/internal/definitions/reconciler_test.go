@@ -50,13 +50,14 @@ func newFixture(t *testing.T, policies bool) *fixture {
 	scheme, builder := runtime.NewScheme(), runtime.NewSchemeBuilder(corev1.AddToScheme, resourceapi.AddToScheme, v2alpha1.AddToScheme)
 	require.NoError(t, builder.AddToScheme(scheme))
 	f := &fixture{
-		T: t, Client: fake.NewClientBuilder().WithScheme(scheme).Build(), events: map[string]string{},
-		actions: map[string]string{},
+		T: t, Client: fake.NewClientBuilder().WithScheme(scheme).WithGlobalResourceVersionCounter().Build(),
+		events: map[string]string{}, actions: map[string]string{},
 	}
 	f.reconciler = &reconciler{
 		Settings: Settings{Namespaces: labels.Everything(), Isolation: true, Policies: policies},
 		cache:    f, api: f, nodeConfigs: noNodes{}, writer: f, dryRunner: client.NewDryRunClient(f),
 		reporter: reporter{events: f}, rejected: map[client.ObjectKey]rejection{}, crds: &crdschema.Guard{},
+		recentTemplates: recent{}, recentNetworks: recent{}, pausedUntil: map[string]time.Time{},
 	}
 	for _, name := range []string{"default", "red", "blue"} {
 		f.create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
@@ -127,11 +128,12 @@ func (f *fixture) pass() {
 
 // converge runs passes until there is nothing left to write, and returns the networks.
 func (f *fixture) converge() []*network {
-	for range 20 {
+	for range 100 {
+		clear(f.reconciler.pausedUntil)
 		f.pass()
-		c, err := f.reconciler.read(f.Context(), f)
+		c, err := f.reconciler.read(f.Context())
 		require.NoError(f, err)
-		if !c.differsFrom(newPlan(f.reconciler.Settings, c, nil)) {
+		if !c.differsFrom(newPlan(f.reconciler.Settings, c, nil, nil)) {
 			f.pass()
 			return c.networks
 		}
@@ -205,7 +207,7 @@ func TestNetworksOfEarlierRelease(t *testing.T) {
 		networks[0].Spec.Policy)
 
 	t.Log("Without the feature, the network costs nothing again.")
-	f.reconciler.Policies = false
+	f.reconciler.Policies, f.reconciler.memos = false, memos{}
 	networks = f.converge()
 	require.Equal(t, old.UID, networks[0].UID)
 	require.Nil(t, networks[0].Spec.Policy)
@@ -327,7 +329,9 @@ func TestBacklogOfOneNamespace(t *testing.T) {
 	f.put("red/a", inRange("10.2.0.0/24"), "")
 	f.pass()
 	f.requireConverted("red/a", "10.2.0.0/24")
-	require.Len(t, f.events, changesPerNamespace+1)
+	require.Len(t, f.events, 2)
+	require.Contains(t, f.reconciler.pausedUntil, "blue")
+	require.NotContains(t, f.reconciler.pausedUntil, "red")
 	f.converge()
 
 	t.Log("More NADs than one pass takes can change together.")
@@ -341,11 +345,11 @@ func TestRefusalIsRepeated(t *testing.T) {
 	f.put("red/good", inRange("10.1.0.0/24"), "")
 	f.put("red/bad", "invalid", "")
 	f.converge()
-	c, err := f.reconciler.read(t.Context(), f)
+	c, err := f.reconciler.read(t.Context())
 	require.NoError(t, err)
 	for after, want := range []int{0, 1} {
 		clear(f.events)
-		f.reconciler.reporter.report(f.reconciler.Settings, newPlan(f.reconciler.Settings, c, nil),
+		f.reconciler.reporter.report(f.reconciler.Settings, newPlan(f.reconciler.Settings, c, nil, nil),
 			time.Now().Add(time.Duration(after)*repeatProblems))
 		require.Len(t, f.events, want)
 	}

@@ -38,26 +38,28 @@ type reporter struct {
 }
 
 type report struct {
-	// version identifies the NAD's spec and template.
-	version string
-	notes   []note
-	at      time.Time
+	// generation and digest identify the NAD's spec and template.
+	generation int64
+	digest     string
+	notes      []note
+	at         time.Time
 }
 
 type note struct{ reason, message string }
 
 func (r *reporter) report(s Settings, p *plan, now time.Time) {
-	reported, isIncomplete := map[types.UID]report{}, p.postpones()
+	reported, isIncomplete := make(map[types.UID]report, len(p.outcomes)), p.postpones()
 	for _, o := range p.outcomes {
-		uid := o.object.GetUID()
-		last, next := r.reported[uid], report{fmt.Sprint(o.object.GetGeneration(), digestOf(o.template)), s.notesOf(o), now}
+		uid := o.uid
+		last, next := r.reported[uid], report{o.generation, digestOf(o.template), s.notesOf(o), now}
 		isDue := now.Sub(last.at) >= repeatProblems && slices.ContainsFunc(next.notes, func(n note) bool {
 			return n.reason == reasonFailed || n.reason == reasonNotReady
 		})
 		// The next pass can resolve these refusals by itself.
-		isTransient := isOutdated(o.refusal) || errors.Is(o.refusal, errPostponed) ||
+		isTransient := errors.Is(o.refusal, errWaiting) || errors.Is(o.refusal, errPostponed) || isOutdated(o.refusal) ||
 			isIncomplete && errors.Is(o.refusal, errOverlap)
-		if isTransient || !isDue && last.version == next.version && slices.Equal(last.notes, next.notes) {
+		isKnown := last.generation == next.generation && last.digest == next.digest && slices.Equal(last.notes, next.notes)
+		if isTransient || isKnown && !isDue {
 			reported[uid] = last
 			continue
 		}
@@ -85,13 +87,13 @@ func (s Settings) notesOf(o *outcome) (notes []note) {
 			"pods of another network still have its addresses; ask an administrator to read its condition Ready",
 			o.network.Name)})
 	default:
-		notes = append(notes, note{reasonConverted, fmt.Sprintf("New pods get generation %d", o.object.GetGeneration())})
+		notes = append(notes, note{reasonConverted, fmt.Sprintf("New pods get generation %d", o.generation)})
 	}
 	if o.refusal == nil && o.form != nil && len(o.form.Notes) > 0 {
 		notes = append(notes, note{reasonChanged, strings.Join(o.form.Notes, "\n")})
 	}
 	isExpected := s.Policies || o.form != nil && enforcementOf(o.form.Network) != unenforced
-	if isExpected && o.template != nil && !slices.Contains(attachmentsOf(o.network), o.key.String()) {
+	if isExpected && o.template != nil && !slices.Contains(attachmentsOf(o.network), o.name) {
 		notes = append(notes, note{reasonNotEnforced, "A MultiNetworkPolicy that names it has no effect, because " + gapOf(o)})
 	}
 	return notes

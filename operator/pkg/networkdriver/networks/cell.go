@@ -110,7 +110,7 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 		segments: l2segment.NewTable(), metrics: o.metrics, prefixes: nodePrefixes,
 		events: mgr.GetEventRecorder("cilium-operator")}
 	err = builder.ControllerManagedBy(mgr).Named("network-status").
-		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.all)).
+		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.affected)).
 		Watches(&nodeconfigs.NodeConfig{}, statuses.nodeConfigs()).
 		WatchesRawSource(addresses.source(network)).
 		WatchesRawSource(nodePrefixes.Reported()).

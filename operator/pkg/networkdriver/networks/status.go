@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -65,7 +66,7 @@ func (r *statusReconciler) nodeConfigs() handler.EventHandler {
 		if !r.segments.Set(node.GetName(), pfs) {
 			return
 		}
-		for _, request := range r.all(ctx, node) {
+		for _, request := range r.requests(ctx, func(*v2alpha1.CiliumNetworkDriverNetwork) bool { return true }) {
 			q.Add(request)
 		}
 	}
@@ -81,16 +82,44 @@ func (r *statusReconciler) nodeConfigs() handler.EventHandler {
 	}
 }
 
-// all returns a request for every network, because a change to one network can start or resolve another's conflict.
-func (r *statusReconciler) all(ctx context.Context, _ client.Object) []reconcile.Request {
-	list := &v2alpha1.CiliumNetworkDriverNetworkList{}
-	if err := r.client.List(ctx, list); err != nil {
-		r.log.Error("Cannot list networks", "error", err)
-		return nil
+// affected returns a request for a network, and for those whose conflicts it can start or resolve.
+func (r *statusReconciler) affected(ctx context.Context, changed client.Object) []reconcile.Request {
+	return append(r.requests(ctx, sharesSubnetWith(changed.(*v2alpha1.CiliumNetworkDriverNetwork))),
+		reconcile.Request{NamespacedName: client.ObjectKeyFromObject(changed)})
+}
+
+type networkFilter func(*v2alpha1.CiliumNetworkDriverNetwork) bool
+
+func sharesSubnetWith(network *v2alpha1.CiliumNetworkDriverNetwork) networkFilter {
+	var own []netip.Prefix
+	for _, s := range network.Spec.Subnets {
+		own = append(own, s.Prefix())
 	}
-	var requests []reconcile.Request
-	for i := range list.Items {
-		requests = append(requests, reconcile.Request{NamespacedName: types.NamespacedName{Name: list.Items[i].Name}})
+	return func(other *v2alpha1.CiliumNetworkDriverNetwork) bool {
+		return slices.ContainsFunc(other.Spec.Subnets,
+			func(s v2alpha1.NetworkSubnet) bool { return slices.ContainsFunc(own, s.Prefix().Overlaps) })
+	}
+}
+
+// list returns networks of the cache, which must not be changed.
+func (r *statusReconciler) list(ctx context.Context, keep networkFilter) (kept []v2alpha1.CiliumNetworkDriverNetwork, _ error) {
+	all := &v2alpha1.CiliumNetworkDriverNetworkList{}
+	err := r.client.List(ctx, all, client.UnsafeDisableDeepCopy)
+	for i := range all.Items {
+		if keep(&all.Items[i]) {
+			kept = append(kept, all.Items[i])
+		}
+	}
+	return kept, err
+}
+
+func (r *statusReconciler) requests(ctx context.Context, keep networkFilter) (requests []reconcile.Request) {
+	networks, err := r.list(ctx, keep)
+	if err != nil {
+		r.log.Error("Cannot list networks", "error", err)
+	}
+	for i := range networks {
+		requests = append(requests, reconcile.Request{NamespacedName: types.NamespacedName{Name: networks[i].Name}})
 	}
 	return requests
 }
@@ -100,20 +129,19 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	if !r.index.ready() {
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
-	networks := &v2alpha1.CiliumNetworkDriverNetworkList{}
-	if err := r.client.List(ctx, networks); err != nil {
+	network := &v2alpha1.CiliumNetworkDriverNetwork{}
+	if err := r.client.Get(ctx, request.NamespacedName, network); err != nil {
+		r.metrics.forget(request.Name)
+		return reconcile.Result{}, client.IgnoreNotFound(err)
+	}
+	neighbors, err := r.list(ctx, sharesSubnetWith(network))
+	if err != nil {
 		return reconcile.Result{}, err
 	}
-	i := slices.IndexFunc(networks.Items, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == request.Name })
-	if i < 0 {
-		r.metrics.forget(request.Name)
-		return reconcile.Result{}, nil
-	}
-	network := &networks.Items[i]
 	before := network.DeepCopy()
 	network.Status.ObservedGeneration = network.Generation
 	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
-	setConditions(network, networks.Items, r.index.ofNetworks(func(name string) bool { return name != network.Name }),
+	setConditions(network, neighbors, r.index.ofNetworks(func(name string) bool { return name != network.Name }),
 		r.segments.Between)
 	r.metrics.set(network)
 	var result reconcile.Result

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package definitions
+
+import (
+	"cmp"
+	"context"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+)
+
+// A pass reads the cache, because the time of a list from the API server grows with all tenants' objects. This file
+// covers the two ways in which a lagging cache could mislead it.
+
+// recent has the resource versions of the objects that the reconciler has written, until the cache has caught up. The
+// version is empty after a deletion or a failure.
+type recent map[client.ObjectKey]string
+
+func (r recent) add(written client.Object, err error) {
+	key := client.ObjectKeyFromObject(written)
+	if r[key] = ""; err == nil {
+		r[key] = written.GetResourceVersion()
+	}
+}
+
+// catchUp replaces the cached objects that lack one of the recent writes.
+func catchUp[T any, P interface {
+	*T
+	client.Object
+}](ctx context.Context, api client.Reader, writes recent, cached map[client.ObjectKey]P, counts func(P) bool) error {
+	for key, written := range writes {
+		old, now := cached[key], P(new(T))
+		if old != nil && old.GetResourceVersion() == written {
+			delete(writes, key)
+			continue
+		}
+		switch err := api.Get(ctx, key, now); {
+		case client.IgnoreNotFound(err) != nil:
+			return err
+		case err == nil && counts(now):
+			cached[key], writes[key] = now, now.GetResourceVersion()
+		case old != nil:
+			delete(cached, key)
+		default:
+			delete(writes, key)
+		}
+	}
+	return nil
+}
+
+// confirm returns [errWaiting] unless the pass has seen the present version of a NAD, of its template and of the network
+// that the template names. Each kind has its own watch, so a NAD could otherwise seem older than the output that an
+// administrator has converted from it.
+func (r *reconciler) confirm(ctx context.Context, c *cluster, o *outcome) error {
+	t := c.templates[o.key]
+	if t == nil {
+		return nil // Nothing can be lost.
+	}
+	expect := func(key client.ObjectKey, now client.Object, seen string) error {
+		err := client.IgnoreNotFound(r.api.Get(ctx, key, now))
+		if err == nil && now.GetResourceVersion() != seen {
+			return errWaiting
+		}
+		return err
+	}
+	err := cmp.Or(expect(o.key, &template{}, t.ResourceVersion), expect(o.key, newNAD(), o.object.GetResourceVersion()))
+	// A write of a network has a precondition, so only a missing one needs a check.
+	if key := (client.ObjectKey{Name: networkOf(t)}); len(validation.IsDNS1123Label(key.Name)) == 0 && c.stored[key] == nil {
+		err = cmp.Or(err, expect(key, &network{}, ""))
+	}
+	return err
+}

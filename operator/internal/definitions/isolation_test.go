@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package definitions
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
+)
+
+func (f *fixture) annotate(name, key, value string) {
+	nad := newNAD()
+	require.NoError(f, f.Get(f.Context(), keyOf(name), nad))
+	nad.SetAnnotations(map[string]string{key: value})
+	require.NoError(f, f.Update(f.Context(), nad))
+}
+
+func (f *fixture) templateOf(name string) *template {
+	t := &template{}
+	require.NoError(f, f.Get(f.Context(), keyOf(name), t))
+	return t
+}
+
+func TestEditKeepsTheAdministratorsSettings(t *testing.T) {
+	f := newFixture(t, false)
+	f.migrate(true, f.put("red/a", inRange("10.1.0.0/24"), ""))
+	n := f.networkOf("red/a")
+	n.Spec.AddressOwner, n.Spec.DuplicateAddressDetection = v2alpha1.AddressOwnerVirtualMachine, v2alpha1.DetectionPrevent
+	n.Spec.Subnets[0].StaticRanges = []v2alpha1.AddressRange{{From: "10.1.0.5", To: "10.1.0.9"}}
+	require.NoError(t, f.Update(t.Context(), n))
+
+	f.put("red/a", inRange("10.1.0.0/23"), "")
+	n.Spec.Subnets[0].CIDR = "10.1.0.0/23"
+	require.Equal(t, n.Spec, f.converge()[0].Spec)
+	f.requireConverted("red/a", "10.1.0.0/23")
+
+	f.put("red/a", `"ipam": {}`, "")
+	f.converge()
+	require.Contains(t, f.events["red/a"], "add the annotation "+multus.AddressOwnerAnnotation)
+	require.Equal(t, n.Spec, f.networkOf("red/a").Spec)
+
+	f.put("red/a", inRange("10.1.0.0/23"), "")
+	f.annotate("red/a", multus.AddressOwnerAnnotation, v2alpha1.AddressOwnerPod)
+	n.Spec.AddressOwner = ""
+	require.Equal(t, n.Spec, f.converge()[0].Spec)
+}
+
+func TestEditHidesNoNetworkFromPolicies(t *testing.T) {
+	for name, want := range map[string][]string{"red/guarded": nil, "red/other": {"red/other"}} {
+		f := newFixture(t, true)
+		f.create(&network{ObjectMeta: metav1.ObjectMeta{Name: "guarded"}})
+		f.migrate(true, f.put(name, inRange("10.1.0.0/24"), ""))
+		f.put(name, inRange("10.1.0.0/24"), v2alpha1.PolicyStrict)
+		f.converge()
+		require.Equal(t, want, f.networkOf(name).Spec.Policy.Attachments)
+	}
+}
+
+func TestFinalizers(t *testing.T) {
+	f := newFixture(t, false)
+	nad := &unstructured.Unstructured{Object: f.put("red/a", inRange("10.1.0.0/24"), "").Content}
+	for _, object := range []client.Object{f.converge()[0], f.templateOf("red/a")} {
+		object.SetFinalizers([]string{"example.com/keep"})
+		require.NoError(t, f.Update(t.Context(), object))
+	}
+	require.NoError(t, f.Delete(t.Context(), nad))
+	f.converge()
+	f.put("red/a", inRange("10.2.0.0/24"), "")
+	f.converge()
+	require.Contains(t, f.events["red/a"], "remove that template's finalizers")
+
+	kept := f.templateOf("red/a")
+	kept.Finalizers = nil
+	require.NoError(t, f.Update(t.Context(), kept))
+	f.converge()
+	f.requireConverted("red/a", "10.2.0.0/24")
+}
+
+func TestOnlyItsNamespaceProvidesGateway(t *testing.T) {
+	const ipam = `"ipam": {"type": "whereabouts", "range": "10.5.0.0/24", `
+	for name, want := range map[string]string{"red/vpn": "Converted: New pods", "blue/vpn": "is the gateway of a network"} {
+		f := newFixture(t, false)
+		f.put("red/clients", ipam+`"range_end": "10.5.0.100", "gateway": "10.5.0.254"}`, "")
+		f.converge()
+		f.put(name, ipam+`"range_start": "10.5.0.254"}`, "")
+		f.converge()
+		require.Contains(t, f.events[name], want)
+	}
+}
+
+func TestNADKeepsTheFormOfItsVLAN(t *testing.T) {
+	for _, parents := range [][]string{{"eth2", "eth2.3"}, {"eth2.3", "eth2"}} {
+		f := newFixture(t, false)
+		f.put("red/a", `"type": "ipvlan", "master": "eth2.3", `+inRange("10.1.0.0/24"), "")
+		for i, parent := range parents {
+			f.create(&resourceapi.DeviceClass{ObjectMeta: metav1.ObjectMeta{Name: parent, Annotations: map[string]string{
+				multus.ClassNamespacesAnnotation: "*", multus.ClassDeviceAnnotation: "ipvlan " + parent + " L2",
+				multus.ClassPoolsAnnotation: fmt.Sprint("pool", i),
+			}}})
+			f.converge()
+			require.Equal(t, []string{"pool0"}, f.networkOf("red/a").Spec.Pools)
+		}
+	}
+}
+
+// frozen is a cache that returns its first list of some kinds again and again.
+type frozen struct {
+	client.Reader
+	lists []client.ObjectList
+}
+
+func (c frozen) List(ctx context.Context, list client.ObjectList, options ...client.ListOption) error {
+	for _, old := range c.lists {
+		if reflect.TypeOf(old) == reflect.TypeOf(list) {
+			reflect.ValueOf(list).Elem().Set(reflect.ValueOf(old).Elem())
+			return nil
+		}
+	}
+	return c.Reader.List(ctx, list, options...)
+}
+
+func TestLaggingCache(t *testing.T) {
+	t.Log("The cache lacks the reconciler's own writes.")
+	f := newFixture(t, false)
+	f.reconciler.cache = frozen{f, []client.ObjectList{
+		&v2alpha1.CiliumNetworkDriverNetworkList{}, &resourceapi.ResourceClaimTemplateList{},
+	}}
+	f.put("red/a", inRange("10.1.0.0/24"), "")
+	f.pass()
+	f.put("blue/a", inRange("10.1.0.0/23"), "")
+	require.Len(t, f.converge(), 1)
+	require.Contains(t, f.events["blue/a"], errOverlap.Error())
+
+	t.Log("The cache has the administrator's output, but not the version of the NAD from which that was converted.")
+	f = newFixture(t, false)
+	old := unstructured.Unstructured{Object: f.put("red/a", inRange("10.1.0.0/24"), "").Content}
+	f.reconciler.cache = frozen{f, []client.ObjectList{&unstructured.UnstructuredList{Items: []unstructured.Unstructured{old}}}}
+	f.migrate(true, f.put("red/a", inRange("10.1.0.0/23"), ""))
+	f.pass()
+	require.False(t, isLive(f.templateOf("red/a")))
+	require.Equal(t, "10.1.0.0/23", f.networkOf("red/a").Spec.Subnets[0].CIDR)
+}
