@@ -111,6 +111,10 @@ rules:
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates]
   verbs: [list, watch, create, delete]
+# The webhook reads a guest's MAC addresses, and whether it has the pod network.
+- apiGroups: [kubevirt.io]
+  resources: [virtualmachineinstances]
+  verbs: [get]
 # The operator detects whether Multus runs.
 - apiGroups: [apps]
   resources: [daemonsets]

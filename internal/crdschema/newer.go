@@ -28,7 +28,8 @@ type newerField struct {
 
 // newerFields lists every field that was added since the previous release. Under that release's CRDs, such a field
 // reads as unset even if it is stored. Unset must therefore mean what that release did, and must not lift a
-// restriction. A CRD that lacks any other field is not usable.
+// restriction. A CRD that lacks any other field is not usable. The API server erases the stored value with the
+// object's next write, so the changelog must name the field under "Upgrading".
 var newerFields = []newerField{
 	// New pods look for these addresses on the network's own interface.
 	{v2alpha1.NetworkKind, "spec.keepOnEth0", refuse},

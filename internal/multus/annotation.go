@@ -39,6 +39,9 @@ type Selection struct {
 	UnknownKeys []string
 	// Sysctls are the pod's sysctls of the interface, by their full names. They do not come from the annotation.
 	Sysctls map[string]string
+	// VM and GuestMAC are the name of the virtual machine that migrates to the pod, and its address on the interface.
+	// They do not come from the annotation either.
+	VM, GuestMAC string
 }
 
 // ParseNetworks parses the short or the JSON form of the networks annotation of a pod in the given namespace. It

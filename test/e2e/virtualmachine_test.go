@@ -12,17 +12,19 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-var guestBinding = kubevirttest.Binding(kubevirttest.InterfaceName("lan"))
+var guestBinding = kubevirttest.Binding(kubevirt.InterfaceName("lan"))
 
 // launcherPod is a pod of the model of KubeVirt. A network namespace on its node stands for its guest.
 type launcherPod struct {
@@ -30,13 +32,19 @@ type launcherPod struct {
 	name         string
 	on           *lab.Node
 	mac, address string
+	lease        kubevirttest.Lease
 }
 
 // startVirtualMachines installs the chart, and publishes a bridge with a spoof check for a network on each node.
 func startVirtualMachines(t *testing.T, network string) *T {
-	e := startChart(t)
+	e := startWithoutDriver(t)
+	require.NoError(e, e.Apply(e.ctx, []byte(kubevirttest.InstanceCRD)))
+	e.mustShell(`helm install network-driver ./install/helm/cilium-network-driver -n kube-system \
+  --set networkDriver.enabled=true,operator.replicas=1,multusAnnotations.enabled=true \
+  --set 'clusterCIDRs={10.88.0.0/24,10.244.0.0/16,10.96.0.0/12}'` + rolledOut)
+	require.NoError(e, e.Apply(e.ctx, kubevirttest.Instance(e.ns, "", false)))
 	e.atEnd(func() {
-		e.mustShell("kubectl delete pods --all --timeout=2m")
+		e.mustShell("kubectl delete pods --all --timeout=2m; kubectl delete crd virtualmachineinstances.kubevirt.io")
 		e.deletePodsAndWaitForRelease()
 		for _, n := range e.nodes {
 			e.onNode(n, "ip link delete br0; for ns in /run/netns/guest-*; do [ ! -e $ns ] || ip netns delete ${ns##*/}; done")
@@ -52,28 +60,51 @@ func startVirtualMachines(t *testing.T, network string) *T {
 		e.waitDevices(n.Name(), "bridged", 1)
 	}
 	e.class("bridged", "bridged")
-	e.network("lan", network)
-	e.networkTemplate("lan", "bridged", "lan",
-		`{"network": %q, "podIfName": "`+string(guestBinding)+`", "cni": {"plugin": "bridge"}, "bridgePort": {"spoofCheck": true}}`)
+	e.guestNetwork("lan", network)
 	return e
 }
 
-// launch starts a pod of the one virtual machine.
-func (e *T) launch(name string, n *lab.Node, target bool) *launcherPod {
-	e.customPod(name, n.Name(), "lan", func(pod *corev1.Pod) {
-		*pod = *kubevirttest.Launcher(pod, kubevirt.VM{Name: "db", UID: "uid-of-db", Target: target})
+// guestNetwork creates a network and the template that replaces its NAD.
+func (e *T) guestNetwork(name, spec string) {
+	e.network(name, spec)
+	e.networkTemplate(name, "bridged", name, `{"network": %q, "cni": {"plugin": "bridge"}, "bridgePort": {"spoofCheck": true}}`)
+	e.mustShell("kubectl label resourceclaimtemplate " + name + " " + multus.AttachmentLabel + "=true")
+}
+
+// launch starts a pod of the one virtual machine, through the webhook.
+func (e *T) launch(name, network string, n *lab.Node, target bool) *launcherPod {
+	uid := e.mustShell("kubectl get virtualmachineinstance db -o jsonpath='{.metadata.uid}'")
+	pod := kubevirttest.Launcher(e.podObject(name, n.Name()), kubevirt.VM{Name: "db", UID: kubetypes.UID(uid), Target: target})
+	pod.Annotations = map[string]string{multus.NetworksAnnotation: network + "@" + string(guestBinding)}
+	pod.Spec.Containers[0].Command = []string{"sh", "-c", "trap 'exit 0' TERM; sleep 100000 & wait"}
+	e.eventually("the webhook", func() string {
+		created, err := e.Client.CoreV1().Pods(e.ns).Create(e.ctx, pod, metav1.CreateOptions{})
+		if err != nil {
+			return err.Error()
+		}
+		name = created.Name
+		return ""
 	})
 	e.waitRunning(name)
 	data := e.waitForNetworkData(e.claimOf(name).Name).Status.Devices[0].NetworkData
-	require.Len(e, data.IPs, 1)
-	return &launcherPod{T: e, name: name, on: n, mac: data.HardwareAddress, address: data.IPs[0]}
+	return &launcherPod{T: e, name: name, on: n, mac: data.HardwareAddress, address: strings.Join(data.IPs, ",")}
+}
+
+// switchTo moves the guest to the target. Its former pod stays, with the phase Succeeded.
+func (l *launcherPod) switchTo(target *launcherPod) {
+	l.run(l.guest(), kubevirttest.Pause)
+	target.mac, target.address, target.lease = l.mac, l.address, l.lease
+	target.resume()
+	l.mustShell("kubectl annotate pod " + target.name + " " + kubevirt.SwitchedAnnotation + "=now\n" +
+		"kubectl exec " + l.name + " -- sh -c 'kill 1' || true\n" +
+		"kubectl wait --timeout=2m --for=jsonpath='{.status.phase}'=Succeeded pod " + l.name)
 }
 
 func (l *launcherPod) guest() string { return "/run/netns/guest-" + l.name }
 
-func (l *launcherPod) run(netns, script string) {
+func (l *launcherPod) run(netns, script string) string {
 	l.Helper()
-	l.onNode(l.on, fmt.Sprintf("nsenter --net=%s sh -e <<'END'\n%sEND", netns, script))
+	return l.onNode(l.on, fmt.Sprintf("nsenter --net=%s sh -e <<'END'\n%sEND", netns, script))
 }
 
 // bridge does virt-handler's work, and connects a guest that does not run yet.
@@ -82,12 +113,19 @@ func (l *launcherPod) bridge() {
 	rows := l.podAgentAllocations(l.on)
 	i := slices.IndexFunc(rows, func(a allocation) bool { return a.PodUID == pod })
 	require.GreaterOrEqual(l, i, 0, "%+v", rows)
+	if l.address != "" {
+		var err error
+		l.lease, err = kubevirttest.Answer(l.address, l.run(rows[i].Attachment.NetNS, guestBinding.Discover()))
+		require.NoError(l, err)
+	}
 	l.onNode(l.on, "ip netns add guest-"+l.name)
 	l.run(rows[i].Attachment.NetNS, guestBinding.Bridge()+guestBinding.Connect(l.guest()))
 }
 
-func (l *launcherPod) resume() { l.run(l.guest(), kubevirttest.Resume(l.mac, l.address)) }
-
+func (l *launcherPod) resume() {
+	l.run(l.guest(), kubevirttest.Resume(l.mac, l.address)+l.lease.Apply())
+	require.NoError(l, l.Apply(l.ctx, kubevirttest.Instance(l.ns, l.mac, false)))
+}
 func (l *launcherPod) ip() string { return strings.Split(l.address, "/")[0] }
 
 // killAgent kills the agent of the pod's node. Its successor must describe the guest, and not the bridged link.
@@ -142,14 +180,18 @@ func (e *T) waitForUsers(nodes ...string) {
 	})
 }
 
-// TestLongMigration aborts one migration and completes another, while a third host pings the guest.
+// TestLongMigration aborts one migration and completes two, while a third host pings the guest. The last one changes
+// the network.
 func TestLongMigration(t *testing.T) {
 	e := startVirtualMachines(t, `{namespaceSelector: {}, addressOwner: VirtualMachine,
-  subnets: [{cidr: 10.77.9.0/24, ranges: [{from: 10.77.9.10, to: 10.77.9.49}]}]}`)
+  subnets: [{cidr: 10.77.9.0/24, ranges: [{from: 10.77.9.10, to: 10.77.9.49}]}],
+  routes: [{to: 0.0.0.0/0, via: 10.77.9.1, preferred: true}]}`)
+	e.guestNetwork("plain", `{namespaceSelector: {}, addressOwner: VirtualMachine}`)
 	from, to := e.nodes[0], e.nodes[1]
-	source := e.launch("source", from, false)
+	source := e.launch("source", "lan", from, false)
 	source.bridge()
 	source.resume()
+	require.Equal(e, "10.77.9.1", source.lease.Router)
 	awaitReply := source.pingFromSwitch()
 	awaitReply()
 	capture, err := cluster.CaptureUplinks()
@@ -161,14 +203,15 @@ func TestLongMigration(t *testing.T) {
 		})
 	}
 	migrate := func(name string) *launcherPod {
-		target := e.launch(name, to, true)
+		target := e.launch(name, "lan", to, true)
 		require.Equal(e, []string{source.mac, source.address}, []string{target.mac, target.address})
 		e.waitForUsers(from.Name(), to.Name())
 		return target
 	}
 
-	migrate("aborted").bridge()
-	e.deletePods("aborted")
+	aborted := migrate("aborted")
+	aborted.bridge()
+	e.deletePods(aborted.name)
 	e.waitForUsers(from.Name())
 	awaitReply()
 
@@ -181,17 +224,18 @@ func TestLongMigration(t *testing.T) {
 	require.True(e, guestSentOn(from))
 	require.False(e, guestSentOn(to), "the targets are silent")
 
-	source.run(source.guest(), kubevirttest.Pause)
-	target.resume()
-	e.mustShell("kubectl annotate pod target " + kubevirt.SwitchedAnnotation + "=now")
-	e.deletePods("source")
+	source.switchTo(target)
 	e.waitForUsers(to.Name())
 	awaitReply()
 	require.True(e, guestSentOn(to))
-	require.NotContains(e, fmt.Sprint(e.events("target")), "AddressNotKept")
+	require.NotContains(e, fmt.Sprint(e.events(target.name)), "AddressNotKept")
 
-	e.deletePods("target")
+	moved := e.launch("moved", "plain", from, true)
+	require.Equal(e, source.mac, moved.mac)
+	moved.bridge()
+	target.switchTo(moved)
 	e.waitForUsers()
+	awaitReply()
 }
 
 // TestLongGuestLease keeps a guest's two-minute lease for five minutes, across a crash of the agent.
@@ -200,7 +244,7 @@ func TestLongGuestLease(t *testing.T) {
 	server, err := cluster.StartDHCPServer(t.TempDir())
 	require.NoError(e, err)
 	e.stopAtEnd(server)
-	guest := e.launch("guest", e.node, false)
+	guest := e.launch("guest", "lan", e.node, false)
 	guest.bridge()
 	guest.resume()
 	offers := strings.Count(server.Log(), "DHCPOFFER")
@@ -216,7 +260,7 @@ func TestLongGuestLease(t *testing.T) {
 		}
 	}
 	require.Equal(e, offers, strings.Count(server.Log(), "DHCPOFFER"), "the lease never ended")
-	require.True(e, meta.IsStatusConditionTrue(e.claimOf("guest").Status.Devices[0].Conditions, "Healthy"))
+	require.True(e, meta.IsStatusConditionTrue(e.claimOf(guest.name).Status.Devices[0].Conditions, "Healthy"))
 	guest.pingFromSwitch()()
-	e.deletePodsAndWaitForRelease("guest")
+	e.deletePodsAndWaitForRelease(guest.name)
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -42,7 +43,7 @@ func TestQEMUGuestMigrates(t *testing.T) {
 	}
 	node, dir := testenv.NetNS(t), t.TempDir()
 	testenv.IP(t, node, "link add br0 up type bridge", "address add "+guestRouter+"/24 dev br0")
-	binding, arts := kubevirttest.Binding(kubevirttest.InterfaceName("lan")), guestArtifacts(t, dir)
+	binding, arts := kubevirttest.Binding(kubevirt.InterfaceName("lan")), guestArtifacts(t, dir)
 	launch := func(name string, silent bool, args ...string) (awaitReplies func()) {
 		pod, console := attachGuestPort(t, node, name, binding, silent), filepath.Join(dir, name)
 		kubevirttest.Run(t, pod, binding.Bridge())

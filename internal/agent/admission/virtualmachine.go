@@ -60,7 +60,7 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, claim *resourceapi.Re
 			w.config.Network, source, vm.Name)}
 	}
 	// KubeVirt names an interface after the VM's network. The position of its claim changes when another is unplugged.
-	position := fmt.Sprintf("%s/%s/%d", nameInPod(claim), resourceclaim.BaseRequestRef(w.request), w.ordinal)
+	position := kubevirt.Position(nameInPod(claim), resourceclaim.BaseRequestRef(w.request), w.ordinal)
 	owned := *network
 	owned.Reservation, owned.VirtualMachine = nil, &types.VirtualMachine{
 		AddressVirtualMachine: v2alpha1.AddressVirtualMachine{

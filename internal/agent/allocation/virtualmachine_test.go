@@ -47,6 +47,10 @@ func TestVirtualMachines(t *testing.T) {
 		"a target with a node's prefix": {
 			network: types.Network{ForVirtualMachines: true, Offer: &types.Offer{PerNode: true}}, vm: target, refusal: "perNode",
 		},
+		"a source with policy routing": {
+			network: types.Network{ForVirtualMachines: true, DHCP: dhcp, PolicyRouting: true}, vm: source,
+			want: &types.VirtualMachine{AddressVirtualMachine: owner}, warning: "RouteNotOffered.*preferred",
+		},
 		"an unread pod":           {network: types.Network{ForVirtualMachines: true}, unread: errors.New("down"), refusal: "down"},
 		"an unread pod elsewhere": {unread: errors.New("down")},
 		"a source elsewhere":      {network: types.Network{DHCP: dhcp}, vm: source},
@@ -84,6 +88,7 @@ func TestVirtualMachines(t *testing.T) {
 				ID: "sandbox", NetNS: "/run/netns/pod", PodUID: row.PodUID, PodNamespace: row.ClaimNamespace,
 			}))
 			require.Equal(t, c.want != nil && c.want.Target, f.Row("a").Config.Silent)
+			require.Equal(t, c.want != nil, f.Row("a").Config.Guest == types.GuestWithPodNetwork)
 		})
 	}
 }

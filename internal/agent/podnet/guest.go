@@ -85,3 +85,45 @@ func checkGuestLease(pod *nic.Place, index int, lease *types.Lease) (bridged boo
 	}
 	return true, err
 }
+
+// guestMetric puts a copied route behind all others, so that it does not replace the default route of eth0.
+const guestMetric = 1 << 30
+
+// offerToGuest copies the link's IPv4 routes from the driver's tables to the main table, the only one that KubeVirt
+// reads. KubeVirt offers them to the guest without metrics or rules. A default route that is meant only for replies
+// would thus compete with that of the guest's pod network.
+func (p *plan) offerToGuest(config types.DeviceConfig) {
+	if config.Guest == types.NoGuest || config.LinkSettings().VRF.Name != "" {
+		return
+	}
+	isPreferred := func(c routeChange) bool { return c.route.Table == preferredTable }
+	takesAnyDefault := !hasPreferredIPv4(config) &&
+		(config.Guest == types.GuestWithoutPodNetwork || config.CNISettings().SourceRouting != nil)
+	// Of several routes to one destination, the kernel keeps the first copy.
+	byMetric := func(a, b routeChange) int { return cmp.Compare(a.route.Priority, b.route.Priority) }
+	for _, c := range slices.SortedStableFunc(slices.Values(p.routes), byMetric) {
+		r := *c.route
+		if c.action == remove || r.LinkIndex != p.link.Index || r.Family != netlink.FAMILY_V4 || r.Table < firstTable ||
+			isDefault(r) && !isPreferred(c) && !takesAnyDefault {
+			continue
+		}
+		r.Table, r.Priority, r.Src = unix.RT_TABLE_MAIN, guestMetric+p.link.Index, nil
+		p.route(addIfMissing, &r)
+	}
+}
+
+func hasPreferredIPv4(config types.DeviceConfig) bool {
+	return slices.ContainsFunc(slices.Concat(config.InPod().Routes, config.Routes),
+		func(r types.Route) bool { return r.Preferred && r.To.Addr().Is4() })
+}
+
+// HasOnlyReplyRoute reports whether the interface's only IPv4 default route is that of policy routing, which a guest
+// with the pod network does not get.
+func HasOnlyReplyRoute(config types.DeviceConfig) bool {
+	n, cni := config.InPod(), config.CNISettings()
+	if n == nil || config.Userspace || !n.PolicyRouting || cni.SourceRouting != nil || hasPreferredIPv4(config) {
+		return false
+	}
+	return n.DHCP != nil || cni.Gateway(netip.IPv4Unspecified()).IsValid() ||
+		slices.ContainsFunc(n.Routes, func(r types.Route) bool { return r.To.Bits() == 0 && r.To.Addr().Is4() })
+}

@@ -4,15 +4,18 @@
 package podnet
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/packet"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt/kubevirttest"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -20,7 +23,7 @@ import (
 
 const guestMAC = "02:00:5e:10:00:07"
 
-var binding = kubevirttest.Binding(kubevirttest.InterfaceName("lan"))
+var binding = kubevirttest.Binding(kubevirt.InterfaceName("lan"))
 
 // guestConfig has the sysctls of the bridge plugin, with which the kernel announces an address by itself.
 func guestConfig(t *testing.T) types.DeviceConfig {
@@ -106,4 +109,51 @@ func TestBridgedLinkDescribesGuest(t *testing.T) {
 	require.Equal(t, att, seen.Attachment)
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
 	f.host.requireRestored(dev)
+}
+
+func TestRoutesOfGuest(t *testing.T) {
+	const address, gateway = "192.0.2.10/24", "192.0.2.1"
+	const toAll, toOffice = "default via " + gateway, "198.51.100.0/24 via " + gateway
+	via := netip.MustParseAddr(gateway)
+	joined := func(preferred, policyRouting bool, cni *types.CNIConfig) types.DeviceConfig {
+		return types.DeviceConfig{PodIfName: string(binding), Network: "lan", CNI: cni, Joined: &types.Network{
+			Addresses: []netip.Prefix{netip.MustParsePrefix(address)}, PolicyRouting: policyRouting,
+			Routes: []types.Route{
+				{To: netip.MustParsePrefix("0.0.0.0/0"), Via: via, Preferred: preferred},
+				{To: netip.MustParsePrefix("198.51.100.0/24"), Via: via},
+			},
+		}}
+	}
+	both, office := []string{toAll, toOffice}, []string{toOffice}
+	type offers = map[types.Guest][]string
+	const pod, beside, alone = types.NoGuest, types.GuestWithPodNetwork, types.GuestWithoutPodNetwork
+	for name, c := range map[string]struct {
+		config types.DeviceConfig
+		want   offers
+	}{
+		"preferred":      {joined(true, false, nil), offers{pod: office, beside: both, alone: both}},
+		"policy routing": {joined(false, true, nil), offers{pod: nil, beside: office, alone: both}},
+		"sbr": {
+			joined(false, false, &types.CNIConfig{SourceRouting: &types.SourceRouting{}}),
+			offers{pod: nil, beside: both, alone: both},
+		},
+	} {
+		require.Equal(t, !slices.Contains(c.want[beside], toAll), HasOnlyReplyRoute(c.config), name)
+		for guest, want := range c.want {
+			t.Run(fmt.Sprint(name, guest), func(t *testing.T) {
+				f := setup(t)
+				f.cfg.ClusterCIDRs = &netipx.IPSet{}
+				testenv.IP(t, f.pod.path, "link add name eth0 up type veth peer name node", "link set node up",
+					"address add 10.244.0.2/24 dev eth0", "route add default via 10.244.0.1")
+				c.config.Guest, c.config.Silent = guest, guest == alone
+				_, err := f.Attach(f.ctx, f.pod.path, f.host.addLink("v0"), c.config)
+				require.NoError(t, err)
+				lease, err := kubevirttest.Answer(address, kubevirttest.Run(t, f.pod.path, binding.Discover()))
+				require.Equal(t, name == "sbr" && guest == pod, err != nil, "%v", err)
+				require.Equal(t, want, lease.Routes)
+				require.Equal(t, slices.Contains(want, toAll), lease.Router == gateway)
+				require.Regexp(t, "^default via 10.244.0.1", testenv.IP(t, f.pod.path, "route show default"))
+			})
+		}
+	}
 }

@@ -85,6 +85,7 @@ func planFor(link netlink.LinkAttrs, config types.DeviceConfig, eth0 primary, cl
 		p.rules = slices.Concat(p.rules, clusterRules(cluster, family, exceptionPriority, unix.RT_TABLE_MAIN),
 			[]*netlink.Rule{specificRule(family, exceptionPriority), newRule(family, preferredPriority, preferredTable)})
 	}
+	p.offerToGuest(config)
 	return p, nil
 }
 

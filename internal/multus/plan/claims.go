@@ -86,6 +86,7 @@ func Claims(ctx context.Context, objects Objects, selections []multus.Selection,
 		if a.isBond() {
 			devices = slices.DeleteFunc(slices.Clone(attachments), func(m *attachment) bool { return bondOf[m] != a })
 		}
+		a.keepGuestMAC(namespace)
 		template, err := generateTemplate(a, devices, namespace)
 		if err != nil {
 			return Plan{}, fmt.Errorf("network %s: %w", a.Network, err)

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 )
 
 // SysctlsAnnotation holds, as a JSON object, the sysctls that have moved from a pod's securityContext into its claims.
@@ -63,7 +64,9 @@ func selectionsIn(networks string, pod *corev1.Pod, namespace string) ([]multus.
 		}
 		byInterface[ifName][name] = value
 	}
+	vm, guest := kubevirt.Of(pod), kubevirt.GuestOf(pod)
 	for i := range selections {
+		selections[i].VM, selections[i].GuestMAC = vm.Name, guest.MACs[selections[i].Interface]
 		selections[i].Sysctls = byInterface[selections[i].Interface]
 	}
 	return selections, nil

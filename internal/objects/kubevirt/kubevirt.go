@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package kubevirt recognizes the pods of KubeVirt's virtual machines by their metadata, without KubeVirt's API.
+// Package kubevirt recognizes the pods of KubeVirt's virtual machines by their metadata, without importing KubeVirt.
 // Whoever creates a pod writes that metadata, so it is only as trustworthy as the pod's namespace.
 package kubevirt
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -28,6 +30,8 @@ type VM struct {
 	UID  types.UID
 	// Target is true while the pod waits for a guest that still runs in another pod.
 	Target bool
+	// LacksPodNetwork is true if the guest is known to have no interface on the pod's primary network.
+	LacksPodNetwork bool
 }
 
 // Exists reports whether the pod runs a VM.
@@ -40,7 +44,17 @@ func Of(pod metav1.Object) VM {
 		return VM{}
 	}
 	target := pod.GetLabels()[MigrationLabel] != "" && pod.GetAnnotations()[SwitchedAnnotation] == ""
-	return VM{Name: owner.Name, UID: owner.UID, Target: target}
+	return VM{Name: owner.Name, UID: owner.UID, Target: target, LacksPodNetwork: GuestOf(pod).LacksPodNetwork}
+}
+
+// InterfaceName returns the name of the pod's link for the network that a VM lists under this name.
+func InterfaceName(network string) string {
+	return fmt.Sprintf("pod%x", sha256.Sum256([]byte(network)))[:len("pod")+11]
+}
+
+// Position identifies an interface of a VM that has no link in the pod.
+func Position(claimInPod, request string, ordinal int32) string {
+	return fmt.Sprintf("%s/%s/%d", claimInPod, request, ordinal)
 }
 
 // FormerNames returns the names that a link may have had before the bridge binding renamed it, or nil if the binding

@@ -24,9 +24,9 @@ func TestOf(t *testing.T) {
 		"another group":  {metav1.ObjectMeta{OwnerReferences: owned("kubevirt.io.example/v1", InstanceKind, true)}, VM{}},
 		"another kind":   {metav1.ObjectMeta{OwnerReferences: owned("kubevirt.io/v1", "KubeVirt", true)}, VM{}},
 		"no controller":  {metav1.ObjectMeta{OwnerReferences: owned("kubevirt.io/v1", InstanceKind, false)}, VM{}},
-		"the first pod":  {metav1.ObjectMeta{OwnerReferences: instance}, VM{"db", "1", false}},
-		"a target":       {metav1.ObjectMeta{OwnerReferences: instance, Labels: migration}, VM{"db", "1", true}},
-		"after a switch": {metav1.ObjectMeta{OwnerReferences: instance, Labels: migration, Annotations: switched}, VM{"db", "1", false}},
+		"the first pod":  {metav1.ObjectMeta{OwnerReferences: instance}, VM{Name: "db", UID: "1"}},
+		"a target":       {metav1.ObjectMeta{OwnerReferences: instance, Labels: migration}, VM{Name: "db", UID: "1", Target: true}},
+		"after a switch": {metav1.ObjectMeta{OwnerReferences: instance, Labels: migration, Annotations: switched}, VM{Name: "db", UID: "1"}},
 	} {
 		require.Equal(t, c.want, Of(&c.pod), name)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 )
 
 // keepAdmitted carries the admitted networks over an update, also for a pod of an earlier release, which has no record
@@ -41,7 +42,7 @@ func removeCopied(pod *corev1.Pod) (warnings []string) {
 	delete(pod.Labels, plan.GeneratedLabel)
 	for _, key := range []string{
 		multus.AdmittedAnnotation, plan.SysctlsAnnotation, allocatedAnnotation, multus.ResourceDevicesAnnotation,
-		multus.NetworkStatusAnnotation,
+		multus.NetworkStatusAnnotation, kubevirt.GuestAnnotation,
 	} {
 		delete(pod.Annotations, key)
 	}

@@ -31,6 +31,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	clientscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
@@ -236,13 +237,17 @@ func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 	if err != nil {
 		return err
 	}
+	api, err := dynamic.NewForConfig(unlimited)
+	if err != nil {
+		return err
+	}
 	server := webhook.NewServer(webhook.Options{
 		Host: o.host, Port: o.Config.NetworkDriverWebhookPort,
 		TLSOpts: []func(*tls.Config){func(c *tls.Config) { c.GetCertificate = o.certificate.GetCertificate }},
 	})
 	handler := &admission.Webhook{Handler: mutator{
 		objects: objects, parents: parents.NewAllocator(objects), early: newEarlyTemplates(o.Logger, writer),
-		multusNamespaces: o.Config.NetworkDriverMultusNamespaces,
+		multusNamespaces: o.Config.NetworkDriverMultusNamespaces, api: api,
 	}}
 	server.Register(webhookPath, handler)
 	server.Register(updatePath, handler)

@@ -16,6 +16,7 @@ import (
 	admissionv1 "k8s.io/api/admission/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
@@ -31,9 +32,10 @@ const (
 	cacheRetries, cacheRetryDelay = 10, 100 * time.Millisecond
 )
 
-// mutator adds claims to new pods. It reads only caches.
+// mutator adds claims to new pods. It reads only caches, except for the pod of a virtual machine.
 type mutator struct {
 	objects client.Reader
+	api     dynamic.Interface
 	parents parents.Allocator
 	// multusNamespaces are the namespaces in which a DaemonSet can count as Multus.
 	multusNamespaces []string
@@ -81,6 +83,9 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	// its primary network.
 	if pod.Spec.HostNetwork || besideMultus != nil && strings.TrimSpace(pod.Annotations[multus.NetworksAnnotation]) == "" {
 		return plan.Plan{Warnings: removeCopied(pod)}, nil
+	}
+	if err := m.describeGuest(ctx, pod, namespace); err != nil {
+		return plan.Plan{}, err
 	}
 	selections, err := plan.Selections(pod, namespace)
 	switch {

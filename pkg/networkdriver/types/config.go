@@ -58,6 +58,8 @@ type DeviceConfig struct {
 	// Silent is true if the pod itself must send nothing on the interface, because the interface's guest still runs in
 	// another pod. No parameter sets this field, and it is not stored.
 	Silent bool `json:"-"`
+	// Guest is set if the pod runs a virtual machine. No parameter sets this field, and it is not stored.
+	Guest Guest `json:"-"`
 	// PodMTU is the MTU of the interface in the pod, in bytes. Read it through [DeviceConfig.MTU].
 	PodMTU int `json:"mtu,omitempty"`
 	// InterfaceSysctlIPv4 and InterfaceSysctlIPv6 are sysctls of the interface in the pod, such as arp_filter. They

@@ -65,7 +65,7 @@ func (e *Executor) attachRows(ctx context.Context, rows []*tables.DRAAllocation,
 			// The pod of a restored row may come from the claim's status, which is untrusted.
 			return fmt.Errorf("%s: the claim is not in the namespace of pod %s", describe(row), s.Pod())
 		case !attachedTo(row, s.ID) || row.Progress.Incomplete:
-			moves = append(moves, e.silence(begin(row)))
+			moves = append(moves, e.forGuest(begin(row)))
 		}
 	}
 	if err := e.enter(ctx, claimsOf(rows), moves, s, caller); err != nil {

@@ -4,11 +4,10 @@
 package executor
 
 import (
-	"crypto/sha256"
 	"fmt"
-	"net"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/macseed"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -26,16 +25,14 @@ func configWithMAC(row *tables.DRAAllocation) types.DeviceConfig {
 	case config.BondHasFixedMAC():
 		seed = fmt.Sprintf("%s/%s", row.ClaimUID, config.BondName())
 	case config.Bond == nil && config.VirtualMachine() != nil:
-		seed = fmt.Sprintf("%s/%s", config.Network, config.VirtualMachine().Label(row.ClaimNamespace))
+		seed = macseed.OfGuest(config.Network, row.ClaimNamespace, config.VirtualMachine().AddressVirtualMachine)
 	case config.Bond != nil || config.Joined == nil || config.Joined.Reservation == nil:
 		return config
 	default:
 		r := config.Joined.Reservation
 		seed = fmt.Sprintf("%s/%s/%s/%s/%d", config.Network, row.Pod(), r.Claim, r.Request, r.Ordinal)
 	}
-	sum := sha256.Sum256([]byte(seed))
-	sum[0] = sum[0]&^1 | 2 // unicast, and locally administered
-	config.MAC, config.MACIsDerived = net.HardwareAddr(sum[:6]).String(), config.Bond == nil
+	config.MAC, config.MACIsDerived = macseed.Address(seed), config.Bond == nil
 	if info := device.InfoOf(row.PreparedDevice); !info.Supports("mac") || info.Validate(config) != nil {
 		return row.Config
 	}

@@ -192,6 +192,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 	if err == nil {
 		row = taken
 		e.warnIfNotInherited(row)
+		e.warnIfRouteWithheld(row)
 		crashpoint.Here(crashpoint.SetupBefore)
 		prepared, err = e.deps.Devices.Setup(ctx, row.PreparedDevice, row.Config)
 		err = stage.In("setup", err)

@@ -6,15 +6,41 @@ package executor
 import (
 	"fmt"
 
+	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-// silence marks the interface of a migration's target. A frame from the guest's MAC address would make the switches
+// ReasonRouteNotOffered is the reason for a virtual machine's pod whose guest does not get a default route.
+const ReasonRouteNotOffered = "RouteNotOffered"
+
+func (e *Executor) vmOf(row *tables.DRAAllocation) kubevirt.VM {
+	if e.deps.VM == nil {
+		return kubevirt.VM{}
+	}
+	return e.deps.VM(row.PodUID)
+}
+
+func (e *Executor) guestOf(row *tables.DRAAllocation) types.Guest {
+	switch vm := e.vmOf(row); {
+	case vm.LacksPodNetwork:
+		return types.GuestWithoutPodNetwork
+	case vm.Exists() || row.Config.VirtualMachine() != nil:
+		return types.GuestWithPodNetwork
+	}
+	return types.NoGuest
+}
+
+// forGuest marks the interface of a virtual machine's pod.
+//
+// The target of a migration is silent. A frame from the guest's MAC address would make the switches
 // send the guest's traffic to this node. Nothing has to end the silence: the guest's own frames pass, and QEMU
 // announces the guest when it has arrived.
-func (e *Executor) silence(m *move) *move {
+func (e *Executor) forGuest(m *move) *move {
 	vm := m.row.Config.VirtualMachine()
-	m.now.Config.Silent = vm != nil && vm.Target || e.deps.VM != nil && e.deps.VM(m.row.PodUID).Target
+	m.now.Config.Silent = vm != nil && vm.Target || e.vmOf(m.row).Target
+	m.now.Config.Guest = e.guestOf(m.row)
 	return m
 }
 
@@ -24,5 +50,14 @@ func (e *Executor) warnIfNotInherited(row *tables.DRAAllocation) {
 		e.deps.Events.Warn(podOf(row), ReasonAddressNotKept, fmt.Sprintf("network %s: virtual machine %s had no address "+
 			"to share. Unless this migration adds the interface, the guest started before the network had addressOwner, "+
 			"and its address is released with the source pod; restart the virtual machine", row.Config.Network, vm.Name))
+	}
+}
+
+// warnIfRouteWithheld reports the default route of policy routing that a guest with the pod network does not get.
+func (e *Executor) warnIfRouteWithheld(row *tables.DRAAllocation) {
+	if e.guestOf(row) == types.GuestWithPodNetwork && podnet.HasOnlyReplyRoute(row.Config) {
+		e.deps.Events.Warn(podOf(row), ReasonRouteNotOffered, fmt.Sprintf("network %s: the guest does not get the default "+
+			"route of policyRouting, which would compete with that of its pod network; remove the virtual machine's pod "+
+			"network, make the route preferred, or add the route in the guest", row.Config.Network))
 	}
 }

@@ -6,7 +6,7 @@
 package kubevirttest
 
 import (
-	"crypto/sha256"
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -21,20 +21,26 @@ import (
 // qemuUser is the user and group of a launcher that is not root.
 const qemuUser int64 = 107
 
-// InterfaceName returns the name of the pod's link for the network that a VM lists under this name.
-func InterfaceName(network string) string {
-	return fmt.Sprintf("pod%x", sha256.Sum256([]byte(network)))[:len("pod")+11]
-}
-
-// Launcher returns the pod with the owner, label, restart policy and security context of the VM's launcher.
+// Launcher returns the pod as the VM's launcher. The pod's name becomes the prefix of a generated one.
 func Launcher(pod *corev1.Pod, vm kubevirt.VM) *corev1.Pod {
 	pod = pod.DeepCopy()
 	pod.OwnerReferences = []metav1.OwnerReference{{
 		APIVersion: kubevirt.Group + "/v1", Kind: kubevirt.InstanceKind, Name: vm.Name, UID: vm.UID, Controller: new(true),
 	}}
+	const createdBy = "kubevirt.io/created-by"
+	metav1.SetMetaDataLabel(&pod.ObjectMeta, createdBy, string(vm.UID))
 	if vm.Target {
 		metav1.SetMetaDataLabel(&pod.ObjectMeta, kubevirt.MigrationLabel, "migration-to-"+pod.Name)
+		pod.Spec.Affinity = cmp.Or(pod.Spec.Affinity, &corev1.Affinity{})
+		pod.Spec.Affinity.PodAntiAffinity = &corev1.PodAntiAffinity{
+			RequiredDuringSchedulingIgnoredDuringExecution: []corev1.PodAffinityTerm{{
+				LabelSelector: &metav1.LabelSelector{MatchLabels: map[string]string{createdBy: string(vm.UID)}},
+				TopologyKey:   corev1.LabelHostname,
+			}},
+		}
 	}
+	pod.GenerateName, pod.Name = pod.Name+"-", ""
+	pod.Spec.ReadinessGates = []corev1.PodReadinessGate{{ConditionType: "kubevirt.io/virtual-machine-unpaused"}}
 	pod.Spec.RestartPolicy = corev1.RestartPolicyNever
 	for i := range pod.Spec.Containers {
 		pod.Spec.Containers[i].SecurityContext = &corev1.SecurityContext{
@@ -42,7 +48,43 @@ func Launcher(pod *corev1.Pod, vm kubevirt.VM) *corev1.Pod {
 			Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}, Add: []corev1.Capability{"NET_BIND_SERVICE"}},
 		}
 	}
+	if c := pod.Spec.Containers; len(c) > 0 {
+		pod.Spec.InitContainers = append(pod.Spec.InitContainers, corev1.Container{
+			Name: "container-disk", Image: c[0].Image, Command: []string{"true"}, SecurityContext: c[0].SecurityContext,
+		})
+	}
 	return pod
+}
+
+// InstanceCRD lets an API server store the result of [Instance].
+const InstanceCRD = `
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: virtualmachineinstances.kubevirt.io}
+spec:
+  group: kubevirt.io
+  scope: Namespaced
+  names: {kind: VirtualMachineInstance, plural: virtualmachineinstances}
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+`
+
+// Instance returns the manifest of the instance db, which has the interface lan. mac is empty until its guest runs.
+func Instance(namespace, mac string, podNetwork bool) []byte {
+	networks := "{name: lan, multus: {networkName: lan}}"
+	if podNetwork {
+		networks += ", {name: default, pod: {}}"
+	}
+	return fmt.Appendf(nil, `
+apiVersion: kubevirt.io/v1
+kind: VirtualMachineInstance
+metadata: {name: db, namespace: %s}
+spec: {networks: [%s]}
+status: {interfaces: [{name: lan, mac: %q}]}
+`, namespace, networks, mac)
 }
 
 // Binding is the bridge binding of the pod's link with this name. Its methods return shell scripts, which a test runs
@@ -99,10 +141,12 @@ ip link set eth0 address %s up
 // Pause stops a guest. The script runs in the guest.
 const Pause = "ip link set eth0 down\n"
 
-// Run runs a script in the network namespace at the path.
-func Run(tb testing.TB, netns, script string) {
+// Run runs a script in the network namespace at the path, and returns its output.
+func Run(tb testing.TB, netns, script string) string {
 	tb.Helper()
-	if out, err := testenv.Command(tb, netns, "sh", "-ec", script).CombinedOutput(); err != nil {
+	out, err := testenv.Command(tb, netns, "sh", "-ec", script).CombinedOutput()
+	if err != nil {
 		tb.Fatalf("%s: %v: %s", script, err, out)
 	}
+	return string(out)
 }
