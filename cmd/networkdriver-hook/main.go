@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/gatehook"
+	"github.com/cilium/networkdriver/internal/objects/gaterefusal"
 )
 
 func main() {
@@ -20,6 +21,6 @@ func main() {
 	}
 	if err := gatehook.Run(os.Stdin, os.Args[1], os.Args[2:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+		os.Exit(int(gaterefusal.Of(err)))
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cilium/networkdriver/internal/objects/gaterefusal"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -159,7 +160,7 @@ func run(state io.Reader, file string, groups []string, sysfsRoot string, waitTi
 	for began := time.Now(); ; {
 		// Waiting cannot help a container that already got another device's device file.
 		if err := checkGroups(groups, sysfsRoot); err != nil {
-			return err
+			return gaterefusal.DeviceLost.Wrap(err)
 		}
 		err := c.check(ns.ID, file, sysfsRoot)
 		waited := time.Since(began)
@@ -190,7 +191,8 @@ func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 	data, err := statedir.Read(file, maxPlace)
 	if errors.Is(err, fs.ErrNotExist) {
 		// The attach has not finished, or the devices have left the sandbox.
-		return fmt.Errorf("the devices of the claim with uid %s are in no pod, or are being moved", strings.TrimSuffix(filepath.Base(file), Suffix))
+		return gaterefusal.NotAttached.Wrap(fmt.Errorf("the devices of the claim with uid %s are in no pod, or are being moved",
+			strings.TrimSuffix(filepath.Base(file), Suffix)))
 	}
 	p := &Place{}
 	if err == nil {
@@ -200,12 +202,13 @@ func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 		return fmt.Errorf("the location of the claim's devices is not known: read %s: %w", file, err)
 	}
 	if p.NetNS != netns || !c.isIn(p.Sandbox) {
-		return fmt.Errorf("claim %s is in use by pod %s, which has the devices in another sandbox: give each pod its own "+
+		err := fmt.Errorf("claim %s is in use by pod %s, which has the devices in another sandbox: give each pod its own "+
 			"claim with a ResourceClaimTemplate, or make the Deployment delete the old pod first (strategy Recreate); if this "+
 			"pod's own sandbox was recreated, it gets the devices once the network driver's agent on the node is running", p.Claim, p.Pod)
+		return gaterefusal.OtherSandbox.Wrap(err)
 	}
 	if c.deviceFiles != "" && c.deviceFiles != p.DeviceFiles {
-		return fmt.Errorf("claim %s: %w", p.Claim, errOtherDeviceFiles)
+		return gaterefusal.OtherDeviceFiles.Wrap(fmt.Errorf("claim %s: %w", p.Claim, errOtherDeviceFiles))
 	}
 	needed := p.Hardware
 	for _, members := range p.Bonds {
@@ -215,8 +218,9 @@ func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 	}
 	for _, d := range needed {
 		if why := d.lost(sysfsRoot); why != "" {
-			return fmt.Errorf("device %s of claim %s is lost: %s; the network driver's agent on the node returns it to "+
+			err := fmt.Errorf("device %s of claim %s is lost: %s; the network driver's agent on the node returns it to "+
 				"the pod once the agent is running and the device has an interface", d.Name, p.Claim, why)
+			return gaterefusal.DeviceLost.Wrap(err)
 		}
 	}
 	return nil
