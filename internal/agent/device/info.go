@@ -50,6 +50,8 @@ type Info struct {
 	PCI PCI
 	// VF is set for an SR-IOV virtual function.
 	VF VF
+	// VLANFiltering is set for a bridge that the driver does not manage, and is true if it separates VLANs.
+	VLANFiltering *bool
 	// RDMAName is the name of the device's RDMA device at the time of the scan.
 	RDMAName string
 	// ReadRDMAPort returns the number of the port that the interface uses. If it is nil, that is the first port.

@@ -55,6 +55,14 @@ func isOurBridge(attrs *netlink.LinkAttrs) bool {
 
 func filtersVLANs(bridge *netlink.Bridge) bool { return ptr.Deref(bridge.VlanFiltering, false) }
 
+// vlanFilteringOf returns nil for the driver's own bridges, which filter VLANs as soon as a claim needs that.
+func vlanFilteringOf(l netlink.Link) *bool {
+	if bridge, ok := l.(*netlink.Bridge); ok && !isOurBridge(l.Attrs()) {
+		return new(filtersVLANs(bridge))
+	}
+	return nil
+}
+
 // isUplink reports whether the interface is a port that leads to other nodes, and not to a pod or a virtual machine.
 func isUplink(l netlink.Link) bool {
 	return l.Attrs().MasterIndex != 0 && l.Type() != "veth" && l.Type() != "tuntap"

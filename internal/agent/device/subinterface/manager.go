@@ -126,7 +126,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		}
 		dev := &parent{
 			kernel: m.kernel, Parent: p, manager: m.kind, kernelName: found.attrs.Name, altNames: found.attrs.AltNames,
-			mtu: found.attrs.MTU, ports: found.ports, isDefault: isDefault,
+			mtu: found.attrs.MTU, ports: found.ports, vlanFiltering: found.vlanFiltering, isDefault: isDefault,
 		}
 		p.IfName = found.attrs.Name // sysfs does not know alternative names
 		if dev.hardware = m.kernel.hardwareOf(p, found.cards); p.RDMA && dev.hardware.rdma.Name == "" {

@@ -34,6 +34,8 @@ type nicInfo struct {
 	cards []string
 	// uplinks are the ports of a bridge that lead to other nodes.
 	uplinks []netlink.Link
+	// vlanFiltering is nil unless the interface is an administrator's bridge.
+	vlanFiltering *bool
 	// unsuitable is why the NIC cannot be a parent, as a phrase that follows its name, or "" if it can be one.
 	unsuitable string
 }
@@ -87,7 +89,7 @@ func (k kernel) nics() (map[string]nicInfo, error) {
 		for _, name := range append([]string{attrs.Name}, attrs.AltNames...) {
 			nics[name] = nicInfo{
 				attrs: attrs, uppers: uppers[attrs.Index], ports: ports[attrs.Index], unsuitable: unsuitable,
-				cards: cards, uplinks: uplinks[attrs.Index], kind: l.Type(),
+				cards: cards, uplinks: uplinks[attrs.Index], kind: l.Type(), vlanFiltering: vlanFilteringOf(l),
 			}
 		}
 	}

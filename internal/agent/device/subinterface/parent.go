@@ -25,6 +25,8 @@ type parent struct {
 	mtu        int
 	ports      []string
 	hardware   hardware
+
+	vlanFiltering *bool
 	// isDefault is true if the configuration names the interface only as that of the default route.
 	isDefault bool
 }
@@ -36,7 +38,7 @@ func (p *parent) Info() device.Info {
 		PCI: p.hardware.topology, RDMAName: p.hardware.rdma.Name, LinkType: p.kernel.linkType(),
 		// The ports of a bond or bridge may have VFs, which are on the same L2 segment as the subinterfaces.
 		Ports:  append([]string{p.kernelName}, p.ports...),
-		Shares: p.Links, NewShare: p.newShare, IsDefaultParent: p.isDefault,
+		Shares: p.Links, NewShare: p.newShare, VLANFiltering: p.vlanFiltering, IsDefaultParent: p.isDefault,
 	}
 }
 
