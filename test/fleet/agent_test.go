@@ -42,6 +42,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/test/hostnode"
 )
 
 // devices is how many VFs each node has.
@@ -78,7 +79,7 @@ func (c *cluster) newAgent(name string, requests *requests) *agent {
 	config := c.connect(requests)
 	// These are the agent's default rate limits.
 	background, priority := newClientset(tb, config, 10, 20), newClientset(tb, config, 50, 100)
-	a := &agent{name: name, node: claimtest.NewNode(tb), kubelet: &kubelet{root: socketDir(tb)}}
+	a := &agent{name: name, node: claimtest.NewNode(tb), kubelet: &kubelet{root: hostnode.SocketDir(tb)}}
 	a.addDevices()
 
 	var err error

@@ -8,8 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	goruntime "runtime"
-	"syscall"
 	"testing"
 	"time"
 
@@ -27,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/api/crds"
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/test/hostnode"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
@@ -130,8 +129,8 @@ func (c *cluster) addNode(name string) error {
 
 // startOperator builds and runs the operator, as a process of its own so that its memory can be read.
 func (c *cluster) startOperator() {
-	dir := socketDir(c.tb)
-	c.operatorPID = c.startDaemon(exec.CommandContext(c.tb.Context(), build(c.tb, repository, "./cmd/cilium-operator"),
+	dir := hostnode.SocketDir(c.tb)
+	c.operatorPID = hostnode.StartDaemon(c.tb, exec.CommandContext(c.tb.Context(), build(c.tb, repository, "./cmd/cilium-operator"),
 		"--enable-network-driver", "--k8s-kubeconfig-path="+c.plane.Kubeconfig(),
 		"--socket-path="+filepath.Join(dir, "dbg.sock"), "--shell-sock-path="+filepath.Join(dir, "shell.sock"),
 		"--network-driver-agent-selector=")) // the agents have no pods
@@ -139,42 +138,12 @@ func (c *cluster) startOperator() {
 
 // build builds a program of the module in dir, and returns its path.
 func build(tb testing.TB, dir, pkg string) string {
-	program := filepath.Join(socketDir(tb), filepath.Base(pkg))
+	program := filepath.Join(hostnode.SocketDir(tb), filepath.Base(pkg))
 	command := exec.CommandContext(tb.Context(), "go", "build", "-ldflags=-s -w", "-o", program, pkg)
 	command.Dir = dir
 	out, err := command.CombinedOutput()
 	require.NoError(tb, err, "%s", out)
 	return program
-}
-
-// startDaemon runs a command that has the benchmark's context, and returns its process ID.
-func (c *cluster) startDaemon(daemon *exec.Cmd) int {
-	log := &testenv.LogBuffer{}
-	daemon.Stderr, daemon.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	started, ended := make(chan error), make(chan struct{})
-	go func() {
-		// The kernel sends Pdeathsig when the parent thread ends, and a thread that has entered a namespace does end.
-		goruntime.LockOSThread()
-		defer close(ended)
-		started <- daemon.Start()
-		_ = daemon.Wait() // the end of the context kills it
-	}()
-	require.NoError(c.tb, <-started)
-	c.tb.Cleanup(func() {
-		<-ended
-		if c.tb.Failed() {
-			c.tb.Logf("%s:\n%s", daemon, log)
-		}
-	})
-	return daemon.Process.Pid
-}
-
-// socketDir returns a temporary directory whose path is short enough for unix sockets.
-func socketDir(tb testing.TB) string {
-	dir, err := os.MkdirTemp("", "fleet")
-	require.NoError(tb, err)
-	tb.Cleanup(func() { _ = os.RemoveAll(dir) })
-	return dir
 }
 
 func (c *cluster) awaitNetwork(is func(*v2alpha1.CiliumNetworkDriverNetwork) bool) {

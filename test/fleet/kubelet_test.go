@@ -8,19 +8,16 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"path/filepath"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
-	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/claimtest"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/test/hostnode"
 )
 
 // kubelet makes kubelet's calls to one agent.
@@ -29,33 +26,8 @@ type kubelet struct {
 	plugin drapb.DRAPluginClient
 }
 
-// dial connects to a socket until the context ends. Calls wait for the socket to appear.
-func dial(ctx context.Context, path string) (*grpc.ClientConn, error) {
-	conn, err := grpc.NewClient("unix://"+path, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
-	if err == nil {
-		context.AfterFunc(ctx, func() { _ = conn.Close() })
-	}
-	return conn, err
-}
-
-func (k *kubelet) register(ctx context.Context) error {
-	registering, done := context.WithTimeout(ctx, patience)
-	defer done()
-	conn, err := dial(registering, filepath.Join(k.root, "plugins_registry", claimtest.Driver+"-reg.sock"))
-	if err != nil {
-		return err
-	}
-	registrar := registerapi.NewRegistrationClient(conn)
-	info, err := registrar.GetInfo(registering, &registerapi.InfoRequest{})
-	if err != nil {
-		return err
-	}
-	if conn, err = dial(ctx, info.Endpoint); err != nil {
-		return err
-	}
-	k.plugin = drapb.NewDRAPluginClient(conn)
-	_, err = registrar.NotifyRegistrationStatus(registering, &registerapi.RegistrationStatus{PluginRegistered: true})
+func (k *kubelet) register(ctx context.Context) (err error) {
+	k.plugin, err = hostnode.Register(ctx, k.root)
 	return err
 }
 

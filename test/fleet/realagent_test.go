@@ -4,7 +4,6 @@
 package fleet
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -27,7 +26,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/claimtest"
-	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/test/hostnode"
 )
 
 var agentProgram = flag.String("agent", "", "The agent's program, from make build; the gate hook must be beside it")
@@ -66,33 +65,12 @@ func (c *cluster) installRealDriver(subnet netip.Prefix) *realDriver {
 
 // startAgent starts the program on the node, and waits until it has published the node's NIC.
 func (d *realDriver) startAgent(node *realNode, program string) *realAgent {
-	tb, ctx, dir := d.tb, d.tb.Context(), socketDir(d.tb)
+	tb, ctx, dir := d.tb, d.tb.Context(), hostnode.SocketDir(d.tb)
 	a := &realAgent{kubelet: &kubelet{root: dir}}
-	var err error
-	a.runtime, err = adaptation.New("containerd", "v2.4.2",
-		func(ctx context.Context, synchronize adaptation.SyncCB) error {
-			var pods []*api.PodSandbox
-			for pod := range a.running.Range {
-				pods = append(pods, pod.(*api.PodSandbox))
-			}
-			_, err := synchronize(ctx, pods, nil)
-			return err
-		},
-		func(context.Context, []*api.ContainerUpdate) ([]*api.ContainerUpdate, error) { return nil, nil },
-		adaptation.WithSocketPath(filepath.Join(dir, "nri.sock")), adaptation.WithPluginPath(filepath.Join(dir, "nri")),
-		adaptation.WithPluginConfigPath(filepath.Join(dir, "nri")))
-	require.NoError(tb, err)
-	require.NoError(tb, a.runtime.Start())
-	tb.Cleanup(a.runtime.Stop)
-
-	// The agent gets the node's sysfs, and a /run of its own for the journal and the CDI specs.
-	const mounts = `mount -t sysfs sysfs /sys && mount -t tmpfs -o mode=755 tmpfs /run && mkdir "$0/plugins_registry" && exec "$@"`
-	a.pid = d.startDaemon(testenv.Command(tb, node.netns, "unshare", "--mount", "sh", "-c", mounts, dir, program,
-		"--enable-network-driver", "--node-name="+node.name, "--k8s-kubeconfig-path="+d.kubeconfig(agentUser, ""),
-		"--kubelet-root-dir="+dir, "--nri-socket-path="+filepath.Join(dir, "nri.sock"),
-		"--socket-path="+filepath.Join(dir, "dbg.sock"), "--shell-sock-path="+filepath.Join(dir, "shell.sock"),
-		"--gate-hook-path="+filepath.Join(filepath.Dir(*agentProgram), "networkdriver-hook"),
-		"--auto-create-cilium-node-resource=false"))
+	a.runtime = hostnode.StartRuntime(tb, dir, &a.running)
+	a.pid = hostnode.StartDaemon(tb, hostnode.Agent(tb, node.netns, dir, program, "--node-name="+node.name,
+		"--k8s-kubeconfig-path="+d.kubeconfig(agentUser, ""),
+		"--gate-hook-path="+filepath.Join(filepath.Dir(*agentProgram), "networkdriver-hook")))
 	require.NoError(tb, a.kubelet.register(ctx))
 	require.EventuallyWithT(tb, func(t *assert.CollectT) {
 		list, err := d.admin.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + node.name})

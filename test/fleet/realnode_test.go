@@ -6,10 +6,7 @@ package fleet
 import (
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/netip"
-	"net/url"
 	"os"
 	"path/filepath"
 	"time"
@@ -22,6 +19,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/internal/util/osthread"
+	"github.com/cilium/networkdriver/test/hostnode"
 )
 
 // parentName is the NIC of each node, and podIfName is its macvlan interface in a pod.
@@ -35,42 +33,12 @@ type realNode struct {
 
 // addRealNode creates a node with one NIC, on whose loopback address the API server answers.
 func (c *cluster) addRealNode(name string) *realNode {
-	n := &realNode{name: name, netns: testenv.NetNS(c.tb)}
+	n := &realNode{name: name, netns: hostnode.NetNS(c.tb, c.adminConfig.Host)}
 	switchPort := testenv.NetNS(c.tb)
-	testenv.IP(c.tb, n.netns, "link set lo up", "link add name "+parentName+" up type veth peer name port netns "+switchPort)
+	testenv.IP(c.tb, n.netns, "link add name "+parentName+" up type veth peer name port netns "+switchPort)
 	testenv.IP(c.tb, switchPort, "link set port up")
 	require.NoError(c.tb, c.addNode(name))
-	server, err := url.Parse(c.adminConfig.Host)
-	require.NoError(c.tb, err)
-	var listener net.Listener
-	require.NoError(c.tb, n.run(func() (err error) {
-		listener, err = net.Listen("tcp", server.Host)
-		return err
-	}))
-	c.tb.Cleanup(func() { _ = listener.Close() })
-	go func() {
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go forward(conn, server.Host)
-		}
-	}()
 	return n
-}
-
-func forward(client net.Conn, address string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", address)
-	if err != nil {
-		return // the client reports the closed connection
-	}
-	go func() {
-		defer server.Close()
-		_, _ = io.Copy(server, client)
-	}()
-	_, _ = io.Copy(client, server)
 }
 
 // run calls the function in the node's network namespace. A program that the function starts runs there too.

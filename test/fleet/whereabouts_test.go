@@ -19,6 +19,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/util/uuid"
+
+	"github.com/cilium/networkdriver/test/hostnode"
 )
 
 const (
@@ -110,7 +112,7 @@ func (w *whereabouts) assignSlices() map[netip.Prefix]string {
 	controller := exec.CommandContext(w.tb.Context(), build(w.tb, whereaboutsDir, whereaboutsModule+"/cmd/nodeslicecontroller"),
 		"-kubeconfig", w.plane.Kubeconfig())
 	controller.Env = append(os.Environ(), "WHEREABOUTS_NAMESPACE="+w.namespace)
-	w.startDaemon(controller)
+	hostnode.StartDaemon(w.tb, controller)
 	var pool struct {
 		Status struct {
 			Allocations []struct {
