@@ -57,7 +57,7 @@ LAST_RELEASE := _out/last-release
 FAULTS := _out/faults
 # UNIT are the packages with unit tests.
 UNIT := ./api/... ./cmd/... ./internal/... ./operator/... ./pkg/... \
-	./test/benchlab ./test/cputime ./test/faults ./test/lab/... ./test/nodestate ./test/oracle ./test/paths ./test/suite ./test/versions
+	./test/benchlab ./test/cputime ./test/diagnosis ./test/faults ./test/lab/... ./test/nodestate ./test/oracle ./test/paths ./test/suite ./test/versions
 # COMPAT_TOOLS are the compatibility checks in the module of the tools.
 COMPAT_TOOLS := ./compat/... ./crdcompat
 # API are the packages of the main module with tests against a real API server. Such tests are named TestAPI...
@@ -273,6 +273,14 @@ api-main:
 	$(GOTEST) $(LAZY_GC) -count=1 -p 3 -run '^TestAPI' $(API)
 api-tools:
 	cd tools && $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./chart
+
+# The rows mostly wait, so eight run at a time. The new network namespace keeps the webhook's port off the machine.
+.PHONY: test-diagnosis
+test-diagnosis: SMALL =
+test-diagnosis: setup build $(LAB) ## Cause each reason for which a pod can wait, and check what kubectl ndev pod answers. Needs root.
+	$(LAB) build --control-plane
+	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -exec 'unshare --net' -count=1 \
+		-parallel 8 -timeout 20m ./test/diagnosis -programs $(CURDIR)/bin $(DIAGNOSIS_FLAGS)
 
 .PHONY: test-model
 test-model: $(LAB) ## Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.

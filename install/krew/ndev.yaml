@@ -9,15 +9,16 @@ metadata:
 spec:
   version: VERSION
   homepage: https://github.com/cilium/networkdriver
-  shortDescription: Show SR-IOV and other network devices and their pods
+  shortDescription: Create and inspect additional networks for pods
   description: |
-    Lists the devices of the Cilium Network Driver on all nodes, with their
-    pool, claim, pod, interface, network and health. For a pod, it shows the
-    requested and allocated devices, what is missing, and how to fix it. It
-    reads only from the API server and needs no access to nodes.
+    Creates, changes and deletes the networks of the Cilium Network Driver on
+    macvlan, SR-IOV and other devices. Shows which pod has which address and
+    device, explains why a pod waits, and tests a network's wiring.
   caveats: |
     Listing the whole cluster requires the ClusterRole
     cilium-network-driver-viewer, which the driver's Helm chart creates.
+    For tab completion, run:
+      ln -s kubectl-ndev "${KREW_ROOT:-$HOME/.krew}/bin/kubectl_complete-ndev"
   platforms:
   - selector:
       matchLabels: {os: linux, arch: amd64}

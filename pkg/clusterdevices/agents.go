@@ -38,7 +38,7 @@ func (a agents) drivers() []string {
 
 func (c *Cluster) readNodes(ctx context.Context, node string) (agents, error) {
 	nodes := agents{}
-	err := c.nodeConfigs(ctx, node, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+	err := c.read.NodeConfigs(ctx, node, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 		nodes[config.Name] = AgentOf(config)
 	})
 	return nodes, err

@@ -5,14 +5,22 @@ package clusterdevices
 
 import (
 	"context"
-	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/dynamic-resource-allocation/cel"
-	"k8s.io/dynamic-resource-allocation/resourceclaim"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
+	"github.com/cilium/networkdriver/internal/objects/scheduling"
 )
+
+// maxTrials limits the nodes on which a diagnosis runs the scheduler's allocator, because each needs an API request.
+const maxTrials = 16
 
 // Availability counts the devices for a request. It shows whether a class matches nothing or its devices are in use.
 type Availability struct {
@@ -32,144 +40,177 @@ type Availability struct {
 	NoClass bool `json:"noClass,omitempty"`
 }
 
-// counter counts the devices for one request.
-type counter struct {
-	request   *Request
-	selectors []cel.CompilationResult
-	nodes     map[string]bool
+// schedulerView is what a diagnosis knows about a pod that still needs a node or devices.
+type schedulerView struct {
+	// limits are the extended resources that neither a claim nor a device plugin provides.
+	limits         []limit
+	demands        []*demand
+	nodes          []*corev1.Node
+	classes        scheduling.Classes
+	clusterConfigs []*v2alpha1.CiliumNetworkDriverClusterConfig
+	// publishing is the set of nodes that have a ResourceSlice of this driver.
+	publishing map[string]bool
+	// fits has the allocator's result for each node that it has tried.
+	fits map[string]bool
+	// These are false if the caller may not read the nodes, the classes, or the devices and claims.
+	nodesRead, classesRead, counted bool
 }
 
-// count fills in the availability of each request of the unallocated claims.
-func (t *diagnoser) count(ctx context.Context) {
-	var all []*counter
+// demand is a request or a subrequest that has no devices yet.
+type demand struct {
+	*Request
+	supply.Counter
+	claim *ClaimState
+}
+
+// isMetOn reports whether the node has enough free devices for this demand alone.
+func (d *demand) isMetOn(node string) bool {
+	s := d.Nodes[node]
+	if d.Count == 0 {
+		return s.Free > 0 && s.Free == s.Matching()
+	}
+	return int64(s.Free+d.Nodes[""].Free) >= d.Count
+}
+
+// isAlternativeTo reports whether the two are the same, or subrequests of one request.
+func (d *demand) isAlternativeTo(other *demand) bool {
+	request, _, _ := strings.Cut(d.Name, "/")
+	return d == other ||
+		d.claim == other.claim && d.claim.PodClaim != limitsClaim && strings.HasPrefix(other.Name, request+"/")
+}
+
+// unmetOn returns the first demand that the node cannot meet with any of its alternatives, or nil.
+func (t *diagnoser) unmetOn(node string) *demand {
+	for _, d := range t.demands {
+		if !slices.ContainsFunc(t.demands, func(o *demand) bool { return d.isAlternativeTo(o) && o.isMetOn(node) }) {
+			return d
+		}
+	}
+	return nil
+}
+
+func (t *diagnoser) unallocated() (claims []*resourceapi.ResourceClaim) {
+	for _, state := range t.Claims {
+		if claim := t.claims[state.PodClaim]; claim != nil && claim.Status.Allocation == nil {
+			claims = append(claims, claim)
+		}
+	}
+	return claims
+}
+
+// readSupply reads what the scheduler knows, for a pod that still needs a node or devices.
+func (t *diagnoser) readSupply(ctx context.Context) {
+	t.schedulerView = schedulerView{limits: limitsOf(t.pod), publishing: map[string]bool{}, fits: map[string]bool{}}
+	if len(t.limits)+len(t.unallocated()) == 0 && (t.pod.Spec.NodeName != "" || len(t.claims) == 0) {
+		return
+	}
+	t.nodesRead = t.wasRead("the nodes", t.read.Nodes(ctx, t.pod.Spec.NodeName, func(n *corev1.Node) {
+		t.nodes = append(t.nodes, &corev1.Node{
+			ObjectMeta: metav1.ObjectMeta{Name: n.Name, Labels: n.Labels},
+			Spec:       n.Spec, Status: corev1.NodeStatus{Allocatable: n.Status.Allocatable},
+		})
+	}))
+	t.limits = slices.DeleteFunc(t.limits, t.isOfDevicePlugin)
+	var err error
+	t.classes, err = t.read.Classes(ctx)
+	if t.classesRead = t.wasRead("the device classes", err); !t.classesRead {
+		return
+	}
+	t.addLimitsClaim()
+	t.addDemands()
+	if len(t.demands) > 0 {
+		t.count(ctx)
+	}
+}
+
+func (t *diagnoser) addDemands() {
 	for i := range t.Claims {
-		claim := t.claims[t.Claims[i].PodClaim]
-		if claim == nil || claim.Status.Allocation != nil {
+		state := &t.Claims[i]
+		if claim := t.claims[state.PodClaim]; claim == nil || claim.Status.Allocation != nil {
 			continue
 		}
-		for j := range t.Claims[i].Requests {
-			c, err := t.newCounter(ctx, &t.Claims[i].Requests[j])
+		for j := range state.Requests {
+			r := &state.Requests[j]
+			class, err := t.classes.Get(r.Class)
 			if err != nil {
-				t.unread("device class "+t.Claims[i].Requests[j].Class, err)
+				r.Offered = &Availability{NoClass: true}
 				continue
 			}
-			all = append(all, c)
-		}
-	}
-	if len(all) == 0 {
-		return
-	}
-	drivers := t.drivers
-	if nodes, err := t.readNodes(ctx, ""); err == nil && t.Pod.Node == "" {
-		drivers = nodes.drivers()
-		t.drivers = drivers
-	}
-	uses, err := t.uses(ctx, "", drivers)
-	if err != nil {
-		t.unread("the devices of other claims", err)
-		return
-	}
-	shares := SharesOf(uses)
-	for _, driver := range drivers {
-		err := t.slices(ctx, driver, "", func(slice *resourceapi.ResourceSlice) {
-			for _, d := range slice.Spec.Devices {
-				k := Key{Driver: driver, Pool: slice.Spec.Pool.Name, Device: d.Name}
-				taken := len(shares[k])
-				if uses[k] != nil {
-					taken++
-				}
-				inUse := taken >= maxClaims(&d)
-				for _, c := range all {
-					c.add(ctx, slice, &d, inUse)
-				}
-			}
-		})
-		if err != nil {
-			t.unread("the published devices", err)
-			for _, c := range all {
-				c.request.Offered = nil
-			}
-			return
+			t.demands = append(t.demands, &demand{Request: r, claim: state, Counter: supply.Counter{
+				Selector: supply.NewSelector(class, r.Selectors...), Tolerations: r.tolerations,
+				Nodes: map[string]supply.Stock{},
+			}})
 		}
 	}
 }
 
-func (t *diagnoser) newCounter(ctx context.Context, r *Request) (*counter, error) {
-	r.Offered = &Availability{}
-	c := &counter{request: r, nodes: map[string]bool{}}
-	class, err := t.kube.ResourceV1().DeviceClasses().Get(ctx, r.Class, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		r.Offered.NoClass = true
-		return c, nil
-	}
-	if err != nil {
-		r.Offered = nil
-		return nil, explain("get device class", err)
-	}
-	compiler := cel.GetCompiler(cel.Features{EnableConsumableCapacity: true, EnableListTypeAttributes: true})
-	var expressions []string
-	for _, s := range class.Spec.Selectors {
-		if s.CEL != nil {
-			expressions = append(expressions, s.CEL.Expression)
-		}
-	}
-	for _, expression := range append(expressions, r.Selectors...) {
-		compiled := compiler.CompileCELExpression(expression, cel.Options{DisableCostEstimation: true})
-		if compiled.Error != nil {
-			r.Offered.Error = compiled.Error.Error()
-		}
-		c.selectors = append(c.selectors, compiled)
-	}
-	return c, nil
-}
-
-// add counts one device.
-func (c *counter) add(ctx context.Context, slice *resourceapi.ResourceSlice, d *resourceapi.Device, inUse bool) {
-	o := c.request.Offered
-	o.All++
-	if o.NoClass || o.Error != "" {
+// count counts the devices of all drivers, because a pod can wait for a GPU and a NIC together.
+func (t *diagnoser) count(ctx context.Context) {
+	taken, all := supply.NewTaken(), 0
+	if !t.wasRead("the devices of other claims", t.read.Claims(ctx, "", taken.Add)) {
 		return
 	}
-	for _, s := range c.selectors {
-		matches, _, err := s.DeviceMatches(ctx, cel.Device{
-			Driver: slice.Spec.Driver, AllowMultipleAllocations: d.AllowMultipleAllocations, Attributes: d.Attributes, Capacity: d.Capacity,
-		})
-		if err != nil {
-			o.Error = fmt.Sprintf("device %s of pool %s: %v", d.Name, slice.Spec.Pool.Name, err)
-			return
+	rules, err := t.read.TaintRules(ctx)
+	t.wasRead("the rules that taint devices", err)
+	err = t.read.Slices(ctx, "", "", func(slice *resourceapi.ResourceSlice) {
+		scheduling.ApplyTaints(&slice.Spec, rules)
+		if t.isOurs(slice.Spec.Driver) {
+			all += len(slice.Spec.Devices)
+			t.publishing[ptr.Deref(slice.Spec.NodeName, "")] = true
 		}
-		if !matches {
-			return
+		for _, d := range t.demands {
+			d.Add(ctx, slice, taken)
 		}
+	})
+	if t.counted = t.wasRead("the published devices", err); !t.counted {
+		return
 	}
-	o.Matching++
-	switch {
-	case inUse:
-		o.InUse++
-	case c.isTainted(d):
-		o.Tainted++
-	default:
-		o.Free++
-		if node := slice.Spec.NodeName; node != nil && !c.nodes[*node] {
-			c.nodes[*node] = true
-			o.FreeOn++
-		}
+	for _, d := range t.demands {
+		d.Offered = availabilityOf(d.Nodes, all)
 	}
+	t.wasRead("the ClusterConfigs", t.read.ClusterConfigs(ctx, func(c *v2alpha1.CiliumNetworkDriverClusterConfig) {
+		t.clusterConfigs = append(t.clusterConfigs, c)
+	}))
+	t.tryNodes(ctx, taken, rules)
 }
 
-// isTainted reports whether the device has a taint that the request does not tolerate.
-func (c *counter) isTainted(d *resourceapi.Device) bool {
-taints:
-	for _, taint := range d.Taints {
-		if taint.Effect != resourceapi.DeviceTaintEffectNoSchedule && taint.Effect != resourceapi.DeviceTaintEffectNoExecute {
+func availabilityOf(nodes map[string]supply.Stock, all int) *Availability {
+	a := &Availability{All: all}
+	for _, node := range slices.Sorted(maps.Keys(nodes)) {
+		s := nodes[node]
+		a.Matching, a.InUse, a.Tainted, a.Free = a.Matching+s.Matching(), a.InUse+s.InUse, a.Tainted+s.Tainted, a.Free+s.Free
+		a.FreeOn += min(s.Free, 1)
+		if s.Err != nil && a.Error == "" {
+			a.Error = s.Err.Error()
+		}
+	}
+	return a
+}
+
+// tryNodes runs the allocator on the nodes whose counts suffice, until one fits. Counts alone miss constraints, and
+// requests that compete for a device.
+func (t *diagnoser) tryNodes(ctx context.Context, taken *supply.Taken, rules []resourceapi.DeviceTaintRule) {
+	if slices.ContainsFunc(t.demands, func(d *demand) bool { return d.Nodes[""].Matching() > 0 }) {
+		return // The slices of a node do not have such devices.
+	}
+	for _, node := range t.candidates() {
+		if t.unmetOn(node.Name) != nil || len(t.fits) == maxTrials {
 			continue
 		}
-		for _, toleration := range c.request.tolerations {
-			if resourceclaim.ToleratesTaint(toleration, taint) {
-				continue taints
-			}
+		var published []*resourceapi.ResourceSlice
+		err := t.read.Slices(ctx, "", node.Name, func(slice *resourceapi.ResourceSlice) {
+			scheduling.ApplyTaints(&slice.Spec, rules)
+			published = append(published, slice)
+		})
+		if !t.wasRead("the devices of node "+node.Name, err) {
+			return
 		}
-		return true
+		fits, err := taken.Fits(ctx, node, published, t.classes, t.unallocated())
+		if err != nil {
+			return // The scheduler gets the same error, and reports it in the pod.
+		}
+		if t.fits[node.Name] = fits; fits {
+			return
+		}
 	}
-	return false
 }

@@ -10,7 +10,6 @@ import (
 
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/internal/netpolicy"
@@ -22,7 +21,7 @@ const reasonBondDegraded = "BondDegraded"
 // uses returns how claims use the given drivers' devices, in one namespace or, if namespace is empty, in all.
 func (c *Cluster) uses(ctx context.Context, namespace string, drivers []string) (map[Key]*Use, error) {
 	uses := map[Key]*Use{}
-	err := c.claims(ctx, namespace, func(claim *resourceapi.ResourceClaim) {
+	err := c.read.Claims(ctx, namespace, func(claim *resourceapi.ResourceClaim) {
 		for k, use := range UsesOf(claim) {
 			if slices.Contains(drivers, k.Driver) {
 				uses[k] = use
@@ -30,12 +29,6 @@ func (c *Cluster) uses(ctx context.Context, namespace string, drivers []string) 
 		}
 	})
 	return uses, err
-}
-
-func (c *Cluster) claims(ctx context.Context, namespace string, visit func(*resourceapi.ResourceClaim)) error {
-	return each(ctx, "ResourceClaims", metav1.ListOptions{}, func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-		return c.kube.ResourceV1().ResourceClaims(namespace).List(ctx, options)
-	}, visit)
 }
 
 // UsesOf returns the devices that a claim holds. It skips results with admin access, which only monitor a device.
@@ -80,6 +73,7 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 	for _, c := range s.Conditions {
 		if c.Type == conditionReady {
 			u.state, u.Message = intern(c.Reason), intern(c.Message)
+			u.ready, u.since = c.Status == metav1.ConditionTrue, c.LastTransitionTime
 		}
 		if c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
 			continue

@@ -51,7 +51,7 @@ func TestRecord(t *testing.T) {
 func TestSections(t *testing.T) {
 	source, err := os.ReadFile("findings.go")
 	require.NoError(t, err)
-	found := regexp.MustCompile(`"(\w+\.md)#([-\w]+)"`).FindAllStringSubmatch(string(source), -1)
+	found := regexp.MustCompile(`"([-\w]+\.md)#([-\w]+)"`).FindAllStringSubmatch(string(source), -1)
 	require.Greater(t, len(found), 10)
 	for _, f := range found {
 		text, err := os.ReadFile(filepath.Join("..", "..", "Documentation", f[1]))

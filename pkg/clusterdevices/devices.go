@@ -6,7 +6,6 @@ package clusterdevices
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"unique"
 
@@ -108,6 +107,9 @@ type Use struct {
 
 	state    string
 	problems []Problem
+	// ready and since are the status of the Ready condition, and the time of its last change.
+	ready bool
+	since metav1.Time
 }
 
 // Problem is something that is wrong with a device.
@@ -156,20 +158,6 @@ func (k Key) name() string {
 	return k.Device + "-" + k.Share
 }
 
-// capacityLinks is the capacity that holds a parent's maximum number of subinterfaces.
-const capacityLinks = "links"
-
-// maxClaims returns the number of claims that can use the device at the same time.
-func maxClaims(d *resourceapi.Device) int {
-	if d.AllowMultipleAllocations == nil || !*d.AllowMultipleAllocations {
-		return 1
-	}
-	if links, ok := d.Capacity[capacityLinks]; ok {
-		return int(links.Value.Value())
-	}
-	return math.MaxInt
-}
-
 // SharesOf maps each shared device to the keys of its allocated shares.
 func SharesOf(uses map[Key]*Use) map[Key][]Key {
 	shares := map[Key][]Key{}
@@ -214,7 +202,7 @@ func (c *Cluster) Devices(ctx context.Context, o Options) (*DeviceList, error) {
 	}
 	shares, published := SharesOf(uses), map[Key]bool{}
 	for _, driver := range drivers {
-		if err := c.slices(ctx, driver, o.Node, func(slice *resourceapi.ResourceSlice) {
+		if err := c.read.Slices(ctx, driver, o.Node, func(slice *resourceapi.ResourceSlice) {
 			for _, device := range PublishedDevices(slice) {
 				published[device.Key()] = true
 				device.Visit(uses, shares, add)

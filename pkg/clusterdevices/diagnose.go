@@ -14,11 +14,11 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/runtime"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/reader"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
 )
 
 // diagnoser collects the data for a [Diagnosis].
@@ -28,22 +28,28 @@ type diagnoser struct {
 	pod     *corev1.Pod
 	drivers []string
 	claims  map[string]*resourceapi.ResourceClaim // Keyed by the claim's name in the pod spec.
-	config  *v2alpha1.CiliumNetworkDriverNodeConfig
 	// noTemplate is the set of the pod's claims whose template does not exist.
 	noTemplate map[string]bool
 	namespace  *corev1.Namespace
-	// networks holds the existing networks that the claims name. It is valid only if networksRead is true.
-	networks     map[string]*v2alpha1.CiliumNetworkDriverNetwork
-	networksRead bool
-	configRead   bool
+	// networks holds the existing networks that the claims name.
+	networks map[string]*v2alpha1.CiliumNetworkDriverNetwork
+	// configs has the config of the pod's node, or those of all nodes if the pod is not scheduled.
+	configs     map[string]*v2alpha1.CiliumNetworkDriverNodeConfig
+	configsRead bool
+	// events has all events, oldest first.
+	events []Event
+	schedulerView
 }
 
 // Diagnose collects the state of a pod's devices and looks for problems. Data that the caller is not permitted to read
 // is omitted and listed in [Diagnosis.Unread].
 func (c *Cluster) Diagnose(ctx context.Context, namespace, name, driver string) (*Diagnosis, error) {
-	pod, err := c.kube.CoreV1().Pods(namespace).Get(ctx, name, metav1.GetOptions{})
+	pod, err := c.read.Kube.CoreV1().Pods(namespace).Get(ctx, name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil, fmt.Errorf("get pod %s/%s: %w; check its name and its namespace", namespace, name, err)
+	}
 	if err != nil {
-		return nil, explain(fmt.Sprintf("get pod %s/%s", namespace, name), err)
+		return nil, reader.Explain(fmt.Sprintf("get pod %s/%s", namespace, name), err)
 	}
 	t := &diagnoser{
 		Cluster: c, pod: pod, claims: map[string]*resourceapi.ResourceClaim{}, noTemplate: map[string]bool{},
@@ -52,25 +58,24 @@ func (c *Cluster) Diagnose(ctx context.Context, namespace, name, driver string) 
 			Missing: []Finding{}},
 	}
 	t.Pod = podState(pod)
-	t.readNode(ctx)
-	t.drivers = []string{cmp.Or(driver, v2alpha1.DefaultDriverName)}
-	if driver == "" && t.config != nil {
-		t.drivers = append(t.drivers, driverOf(t.config))
-	}
+	t.readConfigs(ctx, driver)
 	if err := t.readClaims(ctx); err != nil {
 		return nil, err
 	}
 	t.readDevices(ctx)
 	t.readNetworks(ctx)
 	t.readEvents(ctx)
+	t.readSupply(ctx)
 	t.find()
 	return t.Diagnosis, nil
 }
 
-func (t *diagnoser) unread(what string, err error) {
+// wasRead reports whether a read has succeeded, and otherwise notes what the diagnosis lacks.
+func (t *diagnoser) wasRead(what string, err error) bool {
 	if err != nil {
 		t.Unread = append(t.Unread, what+": "+err.Error())
 	}
+	return err == nil
 }
 
 func (t *diagnoser) isOurs(driver string) bool { return slices.Contains(t.drivers, driver) }
@@ -100,17 +105,20 @@ func podState(pod *corev1.Pod) PodState {
 	return state
 }
 
-func (t *diagnoser) readNode(ctx context.Context) {
-	if t.pod.Spec.NodeName == "" {
-		return
-	}
-	err := t.nodeConfigs(ctx, t.pod.Spec.NodeName, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
-		t.config = config.DeepCopy()
+// readConfigs also finds the names of the driver, unless the caller has chosen one.
+func (t *diagnoser) readConfigs(ctx context.Context, driver string) {
+	t.configs = map[string]*v2alpha1.CiliumNetworkDriverNodeConfig{}
+	t.drivers = []string{cmp.Or(driver, v2alpha1.DefaultDriverName)}
+	err := t.read.NodeConfigs(ctx, t.pod.Spec.NodeName, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+		config.ManagedFields, config.Status.SkippedDevices = nil, nil // These are most of its size.
+		t.configs[config.Name] = config
+		if name := driverOf(config); driver == "" && !t.isOurs(name) {
+			t.drivers = append(t.drivers, name)
+		}
 	})
-	t.unread("the driver on the pod's node", err)
-	t.configRead = err == nil
-	if t.config != nil {
-		t.Node = &NodeState{Name: t.config.Name, Driver: driverOf(t.config), Conditions: t.config.Status.Conditions}
+	t.configsRead = t.wasRead("the driver on the pod's node", err)
+	if config := t.configs[t.pod.Spec.NodeName]; config != nil {
+		t.Node = &NodeState{Name: config.Name, Driver: driverOf(config), Conditions: config.Status.Conditions}
 	}
 }
 
@@ -138,7 +146,7 @@ func (t *diagnoser) readClaims(ctx context.Context) error {
 		t.Claims = append(t.Claims, state)
 	}
 	if s := t.pod.Status.ExtendedResourceClaimStatus; s != nil {
-		state := ClaimState{PodClaim: "extended resources", Name: s.ResourceClaimName}
+		state := ClaimState{PodClaim: limitsClaim, Name: s.ResourceClaimName}
 		for _, m := range s.RequestMappings {
 			if !slices.Contains(state.Containers, m.ContainerName) {
 				state.Containers = append(state.Containers, m.ContainerName)
@@ -156,20 +164,20 @@ func (t *diagnoser) readClaims(ctx context.Context) error {
 
 func (t *diagnoser) readClaim(ctx context.Context, state *ClaimState) error {
 	if state.Name == "" {
-		_, err := t.kube.ResourceV1().ResourceClaimTemplates(t.pod.Namespace).Get(ctx, state.Template, metav1.GetOptions{})
+		_, err := t.read.Kube.ResourceV1().ResourceClaimTemplates(t.pod.Namespace).Get(ctx, state.Template, metav1.GetOptions{})
 		if apierrors.IsNotFound(err) {
 			t.noTemplate[state.PodClaim] = true
 			return nil
 		}
-		t.unread("claim template "+state.Template, err)
+		t.wasRead("claim template "+state.Template, err)
 		return nil
 	}
-	claim, err := t.kube.ResourceV1().ResourceClaims(t.pod.Namespace).Get(ctx, state.Name, metav1.GetOptions{})
+	claim, err := t.read.Kube.ResourceV1().ResourceClaims(t.pod.Namespace).Get(ctx, state.Name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
 	if err != nil {
-		return explain("get claim "+state.Name, err)
+		return reader.Explain("get claim "+state.Name, err)
 	}
 	t.claims[state.PodClaim] = claim
 	for _, r := range claim.Spec.Devices.Requests {
@@ -229,16 +237,11 @@ func newRequest(name, class string, mode resourceapi.DeviceAllocationMode, count
 	if mode == resourceapi.DeviceAllocationModeAll {
 		r.Count = 0
 	}
-	for _, s := range selectors {
-		if s.CEL != nil {
-			r.Selectors = append(r.Selectors, s.CEL.Expression)
-		}
-	}
+	r.Selectors = supply.Expressions(selectors)
 	return r
 }
 
-// readDevices adds the ResourceSlice data to the allocated devices, and counts the available devices for unallocated
-// claims.
+// readDevices adds the ResourceSlice data to the allocated devices.
 func (t *diagnoser) readDevices(ctx context.Context) {
 	published := map[Key]PublishedDevice{}
 	nodes := map[string]bool{}
@@ -251,15 +254,15 @@ func (t *diagnoser) readDevices(ctx context.Context) {
 	}
 	slicesRead := true
 	for node := range nodes {
-		for _, driver := range slices.Compact(slices.Sorted(slices.Values(t.drivers))) {
-			err := t.slices(ctx, driver, node, func(slice *resourceapi.ResourceSlice) {
+		for _, driver := range t.drivers {
+			err := t.read.Slices(ctx, driver, node, func(slice *resourceapi.ResourceSlice) {
 				for _, o := range PublishedDevices(slice) {
 					published[o.Key()] = o
 				}
 			})
 			if err != nil {
 				slicesRead = false
-				t.unread("the node's published devices and their health", err)
+				t.wasRead("the node's published devices and their health", err)
 			}
 		}
 	}
@@ -286,14 +289,14 @@ func (t *diagnoser) readDevices(ctx context.Context) {
 			}
 		}
 	}
-	t.count(ctx)
 }
 
 func (t *diagnoser) readNetworks(ctx context.Context) {
 	names := map[string]bool{}
 	for _, claim := range t.Claims {
 		for _, p := range claim.Parameters {
-			if name := networkOf(p); t.isOurs(p.Driver) && name != "" {
+			config := &resourceapi.OpaqueDeviceConfiguration{Driver: p.Driver, Parameters: *p.Values}
+			if name := supply.NetworkIn(config, t.drivers); name != "" {
 				names[name] = true
 			}
 		}
@@ -301,26 +304,25 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 	if len(names) == 0 {
 		return
 	}
-	err := t.Cluster.networks(ctx, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
+	err := t.read.Networks(ctx, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
 		if names[n.Name] {
 			t.networks[n.Name] = n.DeepCopy()
 		}
 	})
-	t.unread("the networks that the claims name", err)
-	t.networksRead = err == nil
-	namespace, err := t.kube.CoreV1().Namespaces().Get(ctx, t.pod.Namespace, metav1.GetOptions{})
-	t.unread("the labels of the pod's namespace", err)
+	t.wasRead("the networks that the claims name", err)
+	namespace, err := t.read.Kube.CoreV1().Namespaces().Get(ctx, t.pod.Namespace, metav1.GetOptions{})
+	t.wasRead("the labels of the pod's namespace", err)
 	if err == nil {
 		t.namespace = namespace
 	}
 	held := map[string][]HeldAddress{}
 	if t.pod.Spec.NodeName != "" {
-		err := t.addresses(ctx, t.pod.Spec.NodeName, func(a *v2alpha1.CiliumNetworkDriverAddress) {
+		err := t.read.Addresses(ctx, t.pod.Spec.NodeName, func(a *v2alpha1.CiliumNetworkDriverAddress) {
 			if a.Spec.Namespace == t.pod.Namespace && a.Spec.Pod.Name == t.pod.Name {
 				held[a.Spec.Network] = append(held[a.Spec.Network], HeldAddress{a.Spec.Address, a.Spec.State, a.Spec.Node, a.Spec.Pod.UID})
 			}
 		})
-		t.unread("the addresses of the node's devices", err)
+		t.wasRead("the addresses of the node's devices", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		state := NetworkState{Name: name, Addresses: held[name]}
@@ -333,8 +335,7 @@ func (t *diagnoser) readNetworks(ctx context.Context) {
 	}
 }
 
-// readEvents reads the events of the pod and its claims. It selects them by UID, because an earlier pod with the same
-// name may also have events.
+// readEvents reads the events of the pod and its claims.
 func (t *diagnoser) readEvents(ctx context.Context) {
 	subjects := map[kubetypes.UID]string{t.pod.UID: "pod"}
 	for _, claim := range t.claims {
@@ -342,19 +343,15 @@ func (t *diagnoser) readEvents(ctx context.Context) {
 	}
 	var events []Event
 	for uid, object := range subjects {
-		options := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector("involvedObject.uid", string(uid)).String()}
-		err := each(ctx, "Events", options, func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			return t.kube.CoreV1().Events(t.pod.Namespace).List(ctx, options)
-		}, func(e *corev1.Event) { events = append(events, eventOf(e, object)) })
-		if err != nil {
-			t.unread("events", err)
+		err := t.read.Events(ctx, t.pod.Namespace, uid, func(e *corev1.Event) { events = append(events, eventOf(e, object)) })
+		if !t.wasRead("events", err) {
 			break
 		}
 	}
 	slices.SortFunc(events, func(a, b Event) int {
 		return cmp.Or(a.Last.Compare(b.Last.Time), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Message, b.Message))
 	})
-	t.Events = events[max(0, len(events)-maxEvents):]
+	t.events, t.Events = events, events[max(0, len(events)-maxEvents):]
 }
 
 func eventOf(e *corev1.Event, object string) Event {

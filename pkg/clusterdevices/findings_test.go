@@ -5,30 +5,71 @@ package clusterdevices
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
-func TestUnpreparedDeviceQuotesTheWaitForAnAddress(t *testing.T) {
-	const full = "network fabric: no address is left in 10.0.0.0/30: node node1 has used up its prefix"
-	waits := Event{Reason: "WaitsForAddress", Message: full}
-	failed := func(cause string) Event {
-		return Event{Reason: "FailedPrepareDynamicResources", Message: "Failed to prepare dynamic resources: " + cause}
-	}
-	for _, c := range []struct {
-		events []Event
-		want   string
+// TestFindings has the cases that the catalogue in test/diagnosis cannot cause with its model of kubelet.
+func TestFindings(t *testing.T) {
+	const crun = "OCI runtime create failed: error executing hook `/opt/networkdriver-hook` "
+	prepared := metav1.Now()
+	event := func(reason, message string) Event { return Event{Reason: reason, Message: message, Last: prepared} }
+	for name, c := range map[string]struct {
+		state      string
+		events     []Event
+		startError string
+		want       string
 	}{
-		{nil, "check that kubelet"},
-		{[]Event{waits}, full},
-		{[]Event{waits, failed(full)}, full},
-		{[]Event{failed("the device is gone"), waits}, full},
-		{[]Event{waits, failed("the device is gone")}, "check the FailedPrepareDynamicResources events"},
+		"no event": {state: StateAllocated, want: "no event gives a cause"},
+		"newest event": {state: StateAllocated, want: "is gone", events: []Event{
+			event("WaitsForAddress", "no address is left"), event("FailedPrepare", "device a is gone: why"),
+		}},
+		"volume": {state: StateAllocated, events: []Event{event("FailedMount", "no secret")}, want: "provide the volume"},
+		"network exists by now": {state: StateAllocated, want: "the cause of the last failure is gone", events: []Event{
+			event(failedPrepare, "network lan: "+noNetwork),
+		}},
+		"event before the Prepare": {state: "Prepared", want: "run this command again", events: []Event{
+			{Reason: failedPrepare, Message: "old", Last: metav1.NewTime(prepared.Add(-time.Minute))},
+		}},
+		"primary CNI":    {state: "Prepared", events: []Event{event(failedSandbox, "no IP")}, want: "primary CNI plugin"},
+		"without device": {state: "Prepared", events: []Event{event("RunsWithoutDevice", "too early")}, want: "too early"},
+		"VM on macvlan":  {state: "Attached", events: []Event{event("NotBridgeable", "no; use a VF")}, want: "no|use a VF"},
+		"VM's address":   {state: "Attached", events: []Event{event("AddressNotKept", "no; restart it")}, want: "no|restart"},
+		"old failure":    {state: "Attached", events: []Event{event("FailedAttach", "old")}},
+		"lost VF":        {state: "Attached", startError: crun + "(exit code: 12)", want: "has left the pod"},
+		"hook of 0.5.0":  {state: "Attached", startError: crun + "(exit code: 1)", want: "discarded its message"},
+		"another hook":   {state: "Attached", startError: "error executing hook `/bin/gpu-hook` (exit code: 12)"},
+		"runc": {state: "Attached", want: "another sandbox",
+			startError: "error running hook #0: error running hook: exit status 11, stdout: , stderr: claim a/b is in use"},
 	} {
-		d := &diagnoser{Diagnosis: &Diagnosis{Events: c.events}, pod: &corev1.Pod{}}
-		d.findInDevice(&ClaimState{}, &Device{State: StateAllocated, Use: &Use{}})
-		require.Len(t, d.Missing, 1)
-		require.Contains(t, d.Missing[0].What+d.Missing[0].Do, c.want)
+		t.Run(name, func(t *testing.T) {
+			use := &Use{Pod: "app", ready: c.state == "Attached", since: prepared}
+			d := &diagnoser{
+				Diagnosis: &Diagnosis{Claims: []ClaimState{
+					{PodClaim: "net", Containers: []string{"app"}, Devices: []Device{{Driver: "d", State: c.state, Use: use}}},
+				}},
+				pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "app"}, Spec: corev1.PodSpec{NodeName: "node1"}},
+				claims: map[string]*resourceapi.ResourceClaim{
+					"net": {Status: resourceapi.ResourceClaimStatus{Allocation: &resourceapi.AllocationResult{}}},
+				},
+				drivers: []string{"d"}, events: c.events, networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{"lan": {}},
+			}
+			status := corev1.ContainerStatus{}
+			status.State.Waiting = &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}
+			status.LastTerminationState.Terminated = &corev1.ContainerStateTerminated{Reason: "StartError", Message: c.startError}
+			d.pod.Status.ContainerStatuses = []corev1.ContainerStatus{status}
+			if d.find(); c.want == "" {
+				require.Empty(t, d.Missing)
+				return
+			}
+			require.Len(t, d.Missing, 1)
+			require.Contains(t, d.Missing[0].What+"|"+d.Missing[0].Do, c.want)
+		})
 	}
 }

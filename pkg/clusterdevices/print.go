@@ -9,18 +9,21 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 )
 
 // page prints a diagnosis as text. It escapes all strings that come from the cluster.
 type page struct {
 	io.Writer
-	wide bool
-	now  time.Time
+	now time.Time
 }
 
 // line writes one line, and escapes the string arguments with [Safe].
@@ -33,38 +36,102 @@ func (p page) line(format string, args ...any) {
 	fmt.Fprintf(p.Writer, format+"\n", args...)
 }
 
-// Print writes the diagnosis as text. Event ages are relative to now, and wide adds device details.
+// Print writes the diagnosis as text, with the cause and the fix first. wide adds the claims, devices, networks and
+// events, whose ages are relative to now.
 func (s *Diagnosis) Print(w io.Writer, wide bool, now time.Time) error {
 	var out bytes.Buffer
-	to := page{&out, wide, now}
-	to.pod(s)
-	for i := range s.Claims {
-		to.claim(&s.Claims[i])
-	}
-	for i := range s.Networks {
-		to.network(&s.Networks[i])
-	}
-	to.node(s.Node)
-	to.events(s.Events)
-	to.missing(s)
-	_, err := out.WriteTo(w)
-	return err
-}
-
-func (p page) pod(s *Diagnosis) {
+	to := page{&out, now}
 	where := ", not scheduled yet"
 	if s.Pod.Node != "" {
 		where = " on " + s.Pod.Node
 	}
-	p.line("Pod %s/%s: %s%s", s.Pod.Namespace, s.Pod.Name, s.Pod.Phase, where)
-	for _, w := range s.Pod.Waiting {
-		p.line("  waiting   %s", w)
+	to.line("Pod %s/%s: %s%s", s.Pod.Namespace, s.Pod.Name, s.Pod.Phase, where)
+	if len(s.Missing)+len(s.Unread) == 0 {
+		to.line("\nNothing is missing. This diagnosis covers only the pod's claims and devices.")
+	}
+	if wide {
+		to.details(s)
+	} else {
+		to.summary(s)
+	}
+	_, err := out.WriteTo(w)
+	return err
+}
+
+// summary fits on one screen.
+func (p page) summary(s *Diagnosis) {
+	const maxFindings = 2
+	p.findings(s.Missing[:min(len(s.Missing), maxFindings)])
+	if len(s.Missing) == 0 {
+		p.interfaces(s.Claims)
+		p.waiting(s.Pod)
+	}
+	var unread []string
+	for _, u := range s.Unread {
+		what, _, _ := strings.Cut(u, ": ")
+		unread = append(unread, what)
+	}
+	if len(unread) > 0 {
+		p.line("\nCould not read %s.", strings.Join(unread, "; "))
+	}
+	more := ""
+	if n := len(s.Missing) - maxFindings; n > 0 {
+		more = advice.Count(n, "more finding") + ", and "
+	}
+	p.line("\nAdd -o wide for %sthe claims, devices and events.", more)
+}
+
+func (p page) details(s *Diagnosis) {
+	p.findings(s.Missing)
+	for _, u := range s.Unread {
+		p.line("\nCould not read %s", u)
+	}
+	p.waiting(s.Pod)
+	for i := range s.Claims {
+		p.claim(&s.Claims[i])
+	}
+	for i := range s.Networks {
+		p.network(&s.Networks[i])
+	}
+	p.node(s.Node)
+	p.events(s.Events)
+}
+
+func (p page) findings(findings []Finding) {
+	label := "Cause:"
+	for _, f := range findings {
+		p.line("\n%-6s %s\nFix:   %s", label, f.What, f.Do)
+		if f.See != "" {
+			p.line("See:   Documentation/%s", f.See)
+		}
+		label = "Also:"
+	}
+}
+
+func (p page) interfaces(claims []ClaimState) {
+	for _, c := range claims {
+		for _, d := range c.Devices {
+			if u := d.Use; u.Message != "" {
+				p.line("  %s: %s", cmp.Or(strings.Join(u.Addresses, ", "), d.Device), u.Message)
+			}
+		}
+	}
+}
+
+func (p page) waiting(pod PodState) {
+	if len(pod.Waiting) > 0 {
+		p.line("\nKubernetes reports:")
+	}
+	for _, w := range pod.Waiting {
+		p.line("  %s", w)
 	}
 }
 
 func (p page) claim(c *ClaimState) {
 	from := ""
 	switch {
+	case c.Name == "" && c.Template == "":
+		from = "not created yet"
 	case c.Name == "":
 		from = "not created yet, template " + c.Template
 	case c.Template != "":
@@ -107,11 +174,9 @@ func (p page) claim(c *ClaimState) {
 func (p page) device(d *Device) {
 	p.line("  allocated %s from pool %s on %s, for request %s", d.Device, cmp.Or(d.Pool, "-"), cmp.Or(d.Node, "-"),
 		d.Use.Request)
-	if p.wide {
-		p.line("            driver %s, manager %s, PF %s, on the host %s", d.Driver, cmp.Or(d.Manager, "-"),
-			cmp.Or(d.PF, "-"),
-			cmp.Or(d.HostInterface, "-"))
-	}
+	p.line("            driver %s, manager %s, PF %s, on the host %s", d.Driver, cmp.Or(d.Manager, "-"),
+		cmp.Or(d.PF, "-"),
+		cmp.Or(d.HostInterface, "-"))
 	p.line("  status    %s", strings.TrimSuffix(d.State+": "+d.Use.Message, ": "))
 	if u := d.Use; u.Interface != "" || u.MAC != "" {
 		p.line("            interface %s, MAC %s, addresses %s", cmp.Or(u.Interface, "-"), cmp.Or(u.MAC, "-"),
@@ -136,7 +201,10 @@ func (p page) network(n *NetworkState) {
 		addresses = "addresses from DHCP"
 	}
 	p.line("\nNetwork %s: VLAN %d, pools %s, %s", n.Name, n.VLAN, cmp.Or(strings.Join(n.Pools, ", "), "all"), addresses)
-	p.conditions(n.Conditions)
+	// Ready covers a conflict, and the line above shows the VLAN.
+	p.conditions(slices.DeleteFunc(slices.Clone(n.Conditions), func(c metav1.Condition) bool {
+		return c.Type == v2alpha1.ConditionNetworkConflicting || c.Type == v2alpha1.ConditionNetworkUntagged
+	}))
 	for _, a := range n.Addresses {
 		p.line("  address  %s, %s on %s", a.Address, a.State, a.Node)
 	}
@@ -164,26 +232,6 @@ func (p page) events(events []Event) {
 	for _, e := range events {
 		p.line("  %s ago  %s  %s  %s (x%d, %s): %s", duration.HumanDuration(p.now.Sub(e.Last.Time)), e.Type, e.Object, e.Reason, e.Count,
 			e.From, e.Message)
-	}
-}
-
-func (p page) missing(s *Diagnosis) {
-	for _, u := range s.Unread {
-		p.line("\nCould not read %s", u)
-	}
-	if len(s.Missing) == 0 {
-		if len(s.Unread) == 0 {
-			p.line("\nNothing is missing. This diagnosis covers only the pod's claims and devices.")
-		}
-		return
-	}
-	p.line("\nWhat is missing, and what to do:")
-	for i, m := range s.Missing {
-		p.line("%d. %s", i+1, m.What)
-		p.line("   -> %s", m.Do)
-		if m.See != "" {
-			p.line("   see Documentation/%s", m.See)
-		}
 	}
 }
 

@@ -5,27 +5,13 @@ package clusterdevices
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/runtime"
-)
 
-// slices visits a driver's ResourceSlices on one node, or on all nodes if node is empty.
-func (c *Cluster) slices(ctx context.Context, driver, node string, visit func(*resourceapi.ResourceSlice)) error {
-	selector := fields.Set{resourceapi.ResourceSliceSelectorDriver: driver}
-	if node != "" {
-		selector[resourceapi.ResourceSliceSelectorNodeName] = node
-	}
-	return each(ctx, "ResourceSlices", metav1.ListOptions{FieldSelector: fields.SelectorFromSet(selector).String()},
-		func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			return c.kube.ResourceV1().ResourceSlices().List(ctx, options)
-		}, visit)
-}
+	"github.com/cilium/networkdriver/internal/ndev/supply"
+)
 
 // PublishedDevice is a device in a ResourceSlice.
 type PublishedDevice struct {
@@ -45,13 +31,8 @@ func PublishedDevices(slice *resourceapi.ResourceSlice) []PublishedDevice {
 	}
 	_, configured := split(published)
 	for _, d := range slice.Spec.Devices {
-		text := func(name resourceapi.QualifiedName) string {
-			if value := d.Attributes[name].StringValue; value != nil {
-				return *value
-			}
-			return ""
-		}
-		o := PublishedDevice{published: published, maxClaims: maxClaims(&d), Device: Device{
+		text := func(name resourceapi.QualifiedName) string { return supply.Attribute(&d, name) }
+		o := PublishedDevice{published: published, maxClaims: supply.MaxClaims(&d), Device: Device{
 			Node: node, Pool: intern(cmp.Or(text("pool"), configured)), Device: d.Name, Driver: driver,
 			Manager: intern(text("deviceManager")), PF: intern(text("pfName")),
 			HostInterface: cmp.Or(text("kernelIfName"), text("ifName")),

@@ -142,7 +142,7 @@ func TestAPI(t *testing.T) {
 	out, errOut, err := run("--node", node1, "--no-headers", "-n", "default")
 	require.NoError(t, err)
 	require.Empty(t, errOut)
-	require.Equal(t, "node1 pool dev-1 Attached default/net default/app sriov0 storage agent=False(WaitingForNRI)",
+	require.Equal(t, "node1 pool dev-1 Attached default/app storage 192.0.2.7/24,2001:db8::7/64 agent=False(WaitingForNRI)",
 		strings.Join(strings.Fields(out), " "))
 
 	var diagnosis clusterdevices.Diagnosis
@@ -154,9 +154,14 @@ func TestAPI(t *testing.T) {
 	require.Equal(t, []clusterdevices.HeldAddress{{Address: "192.0.2.7", State: "InUse", Node: node1,
 		PodUID: string(pod.UID)}}, diagnosis.Networks[0].Addresses)
 	require.Len(t, diagnosis.Missing, 1, "%+v", diagnosis.Missing)
-	require.Equal(t, "node node1: Ready is False (WaitingForNRI): NRI is away", diagnosis.Missing[0].What)
+	require.Equal(t, "node node1: the agent is not ready (WaitingForNRI): NRI is away", diagnosis.Missing[0].What)
 
-	out, _, err = run("pod", "default/pending")
+	out, errOut, err = run("describe", "storage")
+	require.NoError(t, err)
+	require.Empty(t, errOut)
+	require.Regexp(t, `default/app +node1 +sriov0 +192.0.2.7/24`, out)
+
+	out, _, err = run("pod", "default/pending", "-o", "wide")
 	require.NoError(t, err)
 	require.NotContains(t, out, "Could not read")
 	require.Contains(t, out, fmt.Sprintf("of %d devices %d match: 1 in use, 0 tainted, %d free on %d nodes", nodes*perNode, nodes*perNode,

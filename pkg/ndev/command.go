@@ -33,24 +33,22 @@ func command(streams genericiooptions.IOStreams, print *printing) *cobra.Command
 	var options clusterdevices.Options
 	root := &cobra.Command{
 		Use:   "kubectl-ndev",
-		Short: "List the network devices of all nodes and the pods that use them",
-		Long: `Lists the network driver's devices of all nodes with pool, claim, pod, interface, network and health.
+		Short: "Create networks for pods, show their addresses and devices, and explain why a pod waits",
+		Long: `Creates and changes networks for pods, shows which pod has which address, and explains why a pod waits.
+Without a command, it lists the devices of all nodes. It needs no access to nodes or agents.`,
+		Example: `  kubectl ndev create lan --macvlan eth0 --dhcp    # give pods addresses on the nodes' LAN
+  kubectl ndev list                                # all networks
+  kubectl ndev describe lan                        # a network's pods, addresses and nodes
+  kubectl ndev pod team-a/app                      # why a pod waits, and the fix
 
-All data comes from the API server. You need no access to nodes or agents, only permission to list ResourceSlices,
-ResourceClaims and the driver's own resources.
-
-"kubectl ndev create" makes a network for pods, and "kubectl ndev pod NAME" diagnoses one pod.`,
-		Example: `  kubectl ndev                         # all devices
+  kubectl ndev                         # all devices
   kubectl ndev --unhealthy             # only devices with a problem
-  kubectl ndev --node node1 -o wide    # one node, with PF, MAC, VLAN and addresses
-  kubectl ndev -n team-a               # the devices of a namespace's claims
-  kubectl ndev pod team-a/app          # diagnose a pod's devices
-
-  kubectl ndev create lan --macvlan eth0 --dhcp    # give pods addresses on the nodes' LAN`,
+  kubectl ndev --node node1 -o wide    # one node, with claim, PF, interface, MAC and VLAN
+  kubectl ndev -n team-a               # the devices of a namespace's claims`,
 		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl ndev"},
-		Version:     version.String(), SilenceUsage: true, Args: cobra.NoArgs,
+		Version:     version.String(), SilenceUsage: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if flag := cmd.Flags().Lookup("namespace"); flag != nil && flag.Changed {
+			if !wantsAllNamespaces(cmd) {
 				options.Namespace = *config.Namespace
 			}
 			c, err := connect(config)
@@ -61,11 +59,12 @@ ResourceClaims and the driver's own resources.
 			if err != nil {
 				return err
 			}
-			return print.devices(streams, list)
+			return print.devices(streams, list, options)
 		},
 	}
 	addConnectionFlags(root, config)
 	print.addFlags(root)
+	addAllNamespacesFlag(root)
 	flags := root.Flags()
 	flags.StringVar(&options.Node, "node", "", "Show only devices on this node")
 	flags.StringVar(&options.Pool, "pool", "", "Show only devices in this pool, by its configured name")
@@ -78,6 +77,11 @@ ResourceClaims and the driver's own resources.
 	root.AddCommand(convertCommand(config, print, streams))
 	root.AddCommand(connectivityCommand(config, print, streams, &options.Driver))
 	root.AddCommand(policyCommand(config, print))
+	root.AddCommand(listCommand(config, print), describeCommand(config, print), versionCommand())
+	addCompletions(root, config)
+	// Cobra adds these only after it has looked for a mistyped command, and would take the next word as their value.
+	root.InitDefaultHelpFlag()
+	root.InitDefaultVersionFlag()
 	root.SetIn(streams.In)
 	root.SetOut(streams.Out)
 	root.SetErr(streams.ErrOut)
@@ -112,12 +116,18 @@ func safe(err error) error {
 func podCommand(config *genericclioptions.ConfigFlags, print *printing, streams genericiooptions.IOStreams,
 	options *clusterdevices.Options) *cobra.Command {
 	return &cobra.Command{
-		Use:     "pod [NAMESPACE/]NAME",
-		Aliases: []string{"pods", "po"},
-		Short:   "Diagnose a pod's devices: requests, allocation, status, events, problems and fixes",
+		Use:        "pod [NAMESPACE/]NAME",
+		Aliases:    []string{"pods", "po"},
+		Short:      "Explain why a pod waits for its devices or has no traffic, and how to fix that",
+		SuggestFor: []string{"diagnose", "explain", "why"},
 		Example: `  kubectl ndev pod team-a/app
-  kubectl ndev pod app -n team-a -o yaml`,
-		Args: cobra.ExactArgs(1),
+  kubectl ndev pod app -n team-a -o wide    # with its claims, devices and events`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return errors.New(`pod needs the name of one pod; "kubectl ndev" lists the pods that have devices`)
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			namespace, name, both := strings.Cut(args[0], "/")
 			if !both {

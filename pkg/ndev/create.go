@@ -152,21 +152,33 @@ func (c *creation) run(cmd *cobra.Command, progress io.Writer) ([]*unstructured.
 }
 
 func deleteCommand(config *genericclioptions.ConfigFlags, streams genericiooptions.IOStreams) *cobra.Command {
-	return &cobra.Command{
-		Use:   "delete NAME",
-		Short: `Delete a network that "create" has made`,
+	var options provision.DeleteOptions
+	var dryRun string
+	cmd := &cobra.Command{
+		Use:        "delete NAME",
+		SuggestFor: []string{"rm", "remove"},
+		Short:      `Delete a network that "create" has made`,
 		Long: `Removes what "kubectl ndev create" has added for the network, except what another network still needs.
 Refuses while pods use the network. VFs stay on the nodes.`,
 		Example: `  kubectl ndev delete lan`,
 		Args:    oneNetwork,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkDryRun(dryRun); err != nil {
+				return err
+			}
+			options.DryRun = dryRun != "none"
 			cluster, err := connectToProvision(config, streams.Out)
 			if err != nil {
 				return err
 			}
-			return safe(cluster.Delete(cmd.Context(), args[0]))
+			return safe(cluster.Delete(cmd.Context(), args[0], options))
 		},
 	}
+	flags := cmd.Flags()
+	flags.StringVar(&dryRun, "dry-run", "none", `With "client" or "server", only print what the command would remove`)
+	flags.Lookup("dry-run").NoOptDefVal = "server"
+	flags.BoolVar(&options.IgnoreNotFound, "ignore-not-found", false, "Succeed if the network does not exist")
+	return cmd
 }
 
 func connectToProvision(config *genericclioptions.ConfigFlags, progress io.Writer) (*provision.Cluster, error) {

@@ -143,7 +143,10 @@ func emptyList(path, resource string) map[string]any {
 	kinds := map[string]string{
 		"resourceslices": "ResourceSliceList", "resourceclaims": "ResourceClaimList", "events": "EventList",
 		"ciliumnetworkdrivernodeconfigs": "CiliumNetworkDriverNodeConfigList", "ciliumnetworkdrivernetworks": "CiliumNetworkDriverNetworkList",
-		"ciliumnetworkdriveraddresses": "CiliumNetworkDriverAddressList",
+		"ciliumnetworkdriveraddresses": "CiliumNetworkDriverAddressList", "nodes": "NodeList",
+		"devicetaintrules": "DeviceTaintRuleList", "deviceclasses": "DeviceClassList",
+		"resourceclaimtemplates":            "ResourceClaimTemplateList",
+		"ciliumnetworkdriverclusterconfigs": "CiliumNetworkDriverClusterConfigList",
 	}
 	parts := strings.Split(strings.Trim(path, "/"), "/")
 	version := "v1"

@@ -32,3 +32,15 @@ func addConnectionFlags(root *cobra.Command, config *genericclioptions.ConfigFla
 Use "kubectl ndev options" for kubectl's connection flags, such as --kubeconfig and --context.
 `)
 }
+
+func versionCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:     "version",
+		Short:   "Print the plugin's version",
+		Example: "  kubectl ndev version",
+		Args:    cobra.NoArgs,
+		Run: func(cmd *cobra.Command, _ []string) {
+			cmd.Println(cmd.Root().DisplayName(), "version", cmd.Root().Version)
+		},
+	}
+}

@@ -61,6 +61,7 @@ func TestOutput(t *testing.T) {
 		{"pod-second.txt", "pod default/second"},
 		{"pod-agent-down.txt", "pod default/away"},
 		{"pod-pending.txt", "pod default/pending"},
+		{"pod-pending-wide.txt", "pod default/pending -o wide"},
 		{"pod-plain.txt", "pod default/plain"},
 	} {
 		t.Run(tt.golden, func(t *testing.T) {
@@ -77,9 +78,9 @@ func TestGroup(t *testing.T) {
 	out, _, err := newFakeAPI(t, "testdata/group.yaml").run("pod", "default/member")
 	require.NoError(t, err)
 	require.Contains(t, out, "claim net: it is reserved for podgroup workers, and a network device can only be given to one pod\n"+
-		"   -> remove the claim from the PodGroup's spec.resourceClaims, and reference a ResourceClaimTemplate in "+
+		"Fix:   remove the claim from the PodGroup's spec.resourceClaims, and reference a ResourceClaimTemplate in "+
 		"each pod's spec.resourceClaims instead\n"+
-		"   see Documentation/use.md#pod-groups\n")
+		"See:   Documentation/use.md#pod-groups\n")
 	require.NotContains(t, out, "another pod uses the claim")
 }
 
@@ -93,6 +94,7 @@ func TestSelectors(t *testing.T) {
 		{"--pool fast-net", []string{"node1/dummy0"}},
 		{"--network storage", []string{"node1/0000-03-00-1"}},
 		{"-n default --node node1", []string{"node1/0000-03-00-1", "node1/0000-03-00-2"}},
+		{"-n other -A --pool fast-net", []string{"node1/dummy0"}},
 		{"--driver gpu.example.com", []string{"node1/gpu-0"}},
 		{"--node node3", nil},
 	} {
@@ -134,7 +136,7 @@ func TestPermissions(t *testing.T) {
 		{denied: "events", args: "pod default/app", reported: "events"},
 		{denied: "namespaces", args: "pod default/app", reported: "the labels of the pod's namespace"},
 		{denied: "ciliumnetworkdrivernodeconfigs", args: "pod default/app", reported: "the driver on the pod's node"},
-		{denied: "deviceclasses", args: "pod default/pending", reported: "device class sriov"},
+		{denied: "deviceclasses", args: "pod default/pending", reported: "the device classes"},
 		{denied: "resourceslices", args: "pod default/pending", reported: "the published devices"},
 		{denied: "resourceclaimtemplates", args: "pod default/pending", reported: "claim template ghost"},
 		{denied: "pods", args: "pod default/app", fails: "get pod default/app: "},
@@ -164,8 +166,12 @@ func TestWrongArguments(t *testing.T) {
 		"pod a/b/c":             `invalid pod "a/b/c": use NAME or NAMESPACE/NAME`,
 		"pod /b":                `invalid pod "/b": use NAME or NAMESPACE/NAME`,
 		"pod default/app -n x":  "the pod's namespace differs from --namespace",
-		"pod default/app other": "accepts 1 arg(s), received 2",
-		"pod default/ghost":     `get pod default/ghost: `,
+		"pod default/app other": "pod needs the name of one pod",
+		"pod default/ghost":     "check its name and its namespace",
+		"craete lan --dhcp":     "Did you mean this?\n\tcreate",
+		"describe storag":       `there is no network "storag"; the networks are: storage`,
+		"describe pod app":      `for a pod, use "kubectl ndev pod NAME"`,
+		"get storage":           `use "kubectl ndev describe NAME"`,
 		"devices":               `unknown command "devices"`,
 	} {
 		_, _, err := api.run(strings.Fields(args)...)

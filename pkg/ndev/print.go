@@ -7,6 +7,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -43,12 +44,16 @@ func (p *printing) addFlags(cmd *cobra.Command) {
 	formats := append([]string{"wide"}, append(p.jsonYAML.AllowedFormats(), p.templates.AllowedFormats()...)...)
 	flags := cmd.PersistentFlags()
 	flags.StringVarP(&p.output, "output", "o", "", "Output format. One of: "+strings.Join(formats, ", "))
-	cmd.Flags().BoolVar(&p.noHeaders, "no-headers", false, "Do not print column headers")
+	p.addHeadersFlag(cmd)
 	// The printers register their flags on a single command, so copy them to make them persistent.
 	printerFlags := &cobra.Command{}
 	p.jsonYAML.AddFlags(printerFlags)
 	p.templates.AddFlags(printerFlags)
 	flags.AddFlagSet(printerFlags.Flags())
+}
+
+func (p *printing) addHeadersFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&p.noHeaders, "no-headers", false, "Do not print column headers")
 }
 
 // printer returns nil unless the user chose a machine-readable format.
@@ -93,10 +98,19 @@ func (p *printing) manifests(w io.Writer, objects []*unstructured.Unstructured) 
 	return err
 }
 
+// layout says which table has a column.
+type layout int
+
+const (
+	both layout = iota
+	narrow
+	wide
+)
+
 // column is a column of the device table.
 type column struct {
 	name string
-	wide bool
+	in   layout
 	cell func(*clusterdevices.Device) string
 }
 
@@ -110,44 +124,66 @@ func ofUse(text func(*clusterdevices.Use) string) func(*clusterdevices.Device) s
 	}
 }
 
+// withoutShareID returns the name of a subinterface's parent, or that of any other device.
+func withoutShareID(d *clusterdevices.Device) string {
+	if d.Use == nil {
+		return d.Device
+	}
+	return shareID.ReplaceAllString(d.Device, "")
+}
+
+var shareID = regexp.MustCompile(`-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+
 var columns = []column{
-	{"NODE", false, func(d *clusterdevices.Device) string { return d.Node }},
-	{"POOL", false, func(d *clusterdevices.Device) string { return d.Pool }},
-	{"DEVICE", false, func(d *clusterdevices.Device) string { return d.Device }},
-	{"MANAGER", true, func(d *clusterdevices.Device) string { return d.Manager }},
-	{"PF", true, func(d *clusterdevices.Device) string { return d.PF }},
-	{"HOST-INTERFACE", true, func(d *clusterdevices.Device) string { return d.HostInterface }},
-	{"STATE", false, func(d *clusterdevices.Device) string { return d.State }},
-	{"CLAIM", false, ofUse(func(u *clusterdevices.Use) string { return u.Namespace + "/" + u.Claim })},
-	{"REQUEST", true, ofUse(func(u *clusterdevices.Use) string { return u.Request })},
-	{"POD", false, ofUse((*clusterdevices.Use).PodName)},
-	{"INTERFACE", false, ofUse(func(u *clusterdevices.Use) string { return u.Interface })},
-	{"NETWORK", false, ofUse(func(u *clusterdevices.Use) string { return u.Network })},
-	{"VLAN", true, ofUse(func(u *clusterdevices.Use) string {
+	{"NODE", both, func(d *clusterdevices.Device) string { return d.Node }},
+	{"POOL", both, func(d *clusterdevices.Device) string { return d.Pool }},
+	{"DEVICE", narrow, withoutShareID},
+	{"DEVICE", wide, func(d *clusterdevices.Device) string { return d.Device }},
+	{"MANAGER", wide, func(d *clusterdevices.Device) string { return d.Manager }},
+	{"PF", wide, func(d *clusterdevices.Device) string { return d.PF }},
+	{"HOST-INTERFACE", wide, func(d *clusterdevices.Device) string { return d.HostInterface }},
+	{"STATE", both, func(d *clusterdevices.Device) string { return d.State }},
+	{"CLAIM", wide, ofUse(func(u *clusterdevices.Use) string { return u.Namespace + "/" + u.Claim })},
+	{"REQUEST", wide, ofUse(func(u *clusterdevices.Use) string { return u.Request })},
+	{"POD", both, ofUse((*clusterdevices.Use).PodName)},
+	{"INTERFACE", wide, ofUse(func(u *clusterdevices.Use) string { return u.Interface })},
+	{"NETWORK", both, ofUse(func(u *clusterdevices.Use) string { return u.Network })},
+	{"VLAN", wide, ofUse(func(u *clusterdevices.Use) string {
 		if u.VLAN == 0 {
 			return ""
 		}
 		return strconv.Itoa(u.VLAN)
 	})},
-	{"MAC", true, ofUse(func(u *clusterdevices.Use) string { return u.MAC })},
-	{"ADDRESSES", true, ofUse(func(u *clusterdevices.Use) string { return strings.Join(u.Addresses, ",") })},
-	{"HEALTH", false, (*clusterdevices.Device).Health},
+	{"MAC", wide, ofUse(func(u *clusterdevices.Use) string { return u.MAC })},
+	{"ADDRESSES", both, ofUse(func(u *clusterdevices.Use) string { return strings.Join(u.Addresses, ",") })},
+	{"HEALTH", both, (*clusterdevices.Device).Health},
 }
 
-// devices prints a list of devices.
-func (p *printing) devices(streams genericiooptions.IOStreams, list *clusterdevices.DeviceList) error {
-	for _, unread := range list.Unread {
-		fmt.Fprintf(streams.ErrOut, "Could not read %s\n", clusterdevices.Safe(unread))
+func warnUnread(w io.Writer, unread []string) {
+	for _, what := range unread {
+		fmt.Fprintf(w, "Could not read %s\n", clusterdevices.Safe(what))
 	}
-	if printed, err := p.object(streams.Out, list); printed {
+}
+
+// devices prints the devices that a filter has selected.
+func (p *printing) devices(streams genericiooptions.IOStreams, list *clusterdevices.DeviceList,
+	filter clusterdevices.Options,
+) error {
+	warnUnread(streams.ErrOut, list.Unread)
+	switch printed, err := p.object(streams.Out, list); {
+	case printed:
 		return err
+	case len(list.Items) > 0:
+		return p.table(streams.Out, list.Items)
+	case filter.Unhealthy:
+		fmt.Fprintln(streams.ErrOut, "No unhealthy devices found.")
+	case filter != clusterdevices.Options{}:
+		fmt.Fprintln(streams.ErrOut, "No devices match the flags.")
+	default:
+		fmt.Fprintln(streams.ErrOut, `No devices found. Create a network with "kubectl ndev create", `+
+			`or check the nodes with "kubectl get ndnc".`)
 	}
-	if len(list.Items) == 0 {
-		fmt.Fprintln(streams.ErrOut, "No devices found. NodeConfigs specify which devices the nodes publish: "+
-			"kubectl get ndnc")
-		return nil
-	}
-	return p.table(streams.Out, list.Items)
+	return nil
 }
 
 // diagnosis prints a pod's diagnosis.
@@ -163,7 +199,7 @@ func (p *printing) diagnosis(streams genericiooptions.IOStreams, s *clusterdevic
 func (p *printing) table(w io.Writer, devices []clusterdevices.Device) error {
 	var shown []column
 	for _, c := range columns {
-		if !c.wide || p.output == "wide" {
+		if c.in == both || (c.in == wide) == (p.output == "wide") {
 			shown = append(shown, c)
 		}
 	}

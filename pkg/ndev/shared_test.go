@@ -12,7 +12,7 @@ import (
 
 // TestShared checks that a macvlan or ipvlan parent is listed once for itself and once for each subinterface.
 func TestShared(t *testing.T) {
-	out, errOut, err := newFakeAPI(t, "testdata/shared.yaml").run("--no-headers")
+	out, errOut, err := newFakeAPI(t, "testdata/shared.yaml").run("--no-headers", "-o", "wide")
 	require.NoError(t, err)
 	require.Empty(t, errOut)
 	lines := strings.Split(strings.TrimSpace(out), "\n")

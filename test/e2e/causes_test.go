@@ -15,6 +15,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/test/lab"
 )
 
@@ -93,7 +94,7 @@ func TestLongCauses(t *testing.T) {
 				e.eventually("slice", func() string { return c.sliceProblem(e, device) })
 				require.NotEqual(e, "0", e.unhealthyMetric(c.name))
 				require.Contains(e, e.mustShell("kubectl ndev --node "+e.node.Name()), "Healthy=False("+c.name+")")
-				require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/user"), message)
+				require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/user"), advice.Split(message, "").Cause)
 			}()
 
 			e.waitForHealth("user", "")

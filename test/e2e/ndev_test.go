@@ -70,8 +70,8 @@ func TestNdev(t *testing.T) {
 	e.waitForEvent("two", "cannot allocate all claims")
 	e.waitForEvent("green", "cannot allocate all claims")
 	e.waitForEvent("ghost", "there is no CiliumNetworkDriverNetwork of this name")
-	require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/two"), "of 6 devices 2 match: ")
-	require.Contains(e, e.mustShell("kubectl ndev pod green -n "+e.ns), "matches none of the network driver's 6 devices")
+	require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/two -o wide"), "of 6 devices 2 match: ")
+	require.Contains(e, e.mustShell("kubectl ndev pod green -n "+e.ns), "no device matches")
 	require.Contains(e, e.mustShell("kubectl ndev pod ghost -n "+e.ns), "network ghost: there is no CiliumNetworkDriverNetwork of this name")
 
 	const report = "/run/bugreport.tar.gz"

@@ -106,7 +106,7 @@ func (e *T) testSlowAttach() {
 	require.NoError(e, err)
 	require.Greater(e, started, opened)
 	e.Logf("the container started %.2f s after the attach", started-opened)
-	e.waitForOutput("kubectl ndev pod "+name, "net1 is Up, next step: renew the lease", "addresses from DHCP")
+	e.waitForOutput("kubectl ndev pod -o wide "+name, "net1 is Up, next step: renew the lease", "addresses from DHCP")
 }
 
 // testLeasedDefaultRoute also checks that a container that lists no claim waits for the attach.
@@ -170,7 +170,7 @@ func (e *T) testBondLosesMember() {
 	e.onNode(e.node, "echo "+first+" >/sys/bus/pci/drivers/igbvf/unbind")
 	bind := sync.OnceFunc(func() { e.onNode(e.node, "echo "+first+" >/sys/bus/pci/drivers/igbvf/bind") })
 	e.atEnd(bind)
-	e.waitForOutput("kubectl ndev pod "+pod+" || true", "the device is lost", "bond0 is Degraded")
+	e.waitForOutput("kubectl ndev pod -o wide "+pod+" || true", "the device is lost", "bond0 is Degraded")
 	e.inPod(pod, "echo >/tmp/exit") // the container may exit before this command does
 	e.waitForOutput("kubectl get pod "+pod+" -o jsonpath='{.status.containerStatuses[0]}'", `"restartCount":1`, `"running"`)
 	e.waitReachable(pod, lab.DHCPServerAddress)

@@ -16,16 +16,7 @@ import (
 // TestRuntimes runs the main job with crun, and then pods with other runtime handlers.
 func TestRuntimes(t *testing.T) {
 	needsLab(t)
-	e := on(t, cluster.Nodes()...)
-	err := e.AddRuntimes(e.ctx, lab.Crun)
-	if errors.Is(err, lab.ErrNoMicromamba) {
-		t.Skip(err)
-	}
-	require.NoError(e, err)
-	e.atEnd(func() {
-		e.mustShell("kubectl delete runtimeclasses --all")
-		require.NoError(e, e.RemoveRuntimes(e.ctx))
-	})
+	on(t, cluster.Nodes()...).useCrun()
 	startChart(t).runMainJob(
 		step{"RunsOnCrun", func(e *T) {
 			require.NotEmpty(e, e.onNode(e.node, "/usr/local/bin/crun --root /run/containerd/crun/k8s.io list --quiet"))
@@ -33,6 +24,19 @@ func TestRuntimes(t *testing.T) {
 		step{"UserNamespaceWithRunc", func(e *T) { e.userNamespacePod(lab.CurrentRunc) }},
 		step{"GVisor", (*T).refuseGVisor},
 	)
+}
+
+// useCrun makes crun the nodes' default runtime for this test, and adds the other handlers.
+func (e *T) useCrun() {
+	err := e.AddRuntimes(e.ctx, lab.Crun)
+	if errors.Is(err, lab.ErrNoMicromamba) {
+		e.Skip(err)
+	}
+	require.NoError(e, err)
+	e.atEnd(func() {
+		e.mustShell("kubectl delete runtimeclasses --all")
+		require.NoError(e, e.RemoveRuntimes(e.ctx))
+	})
 }
 
 // runtimePod creates a pod that has the handler as its name and runtime, and a VF in the server's VLAN.

@@ -184,6 +184,10 @@ var areas = []area{
 		name: "connectivity", tier: regular, tests: []string{"TestConnectivity"},
 		paths: []string{"internal/ndev/connectivity/", "pkg/ndev/connectivity.go", "cmd/cilium-dbg/probe.go"},
 	},
+	{
+		name: "diagnosis", tier: regular, likeMain: true, tests: []string{"TestDiagnosis"},
+		paths: []string{"pkg/clusterdevices/", "internal/ndev/advice/", "internal/ndev/networks/", "internal/ndev/supply/"},
+	},
 	{name: "runtimes", tier: regular, likeMain: true, tests: []string{"TestRuntimes"}, paths: []string{agent + "nri/"}},
 	{name: "privileges", tier: regular, tests: []string{"TestChartPrivileges"}, paths: []string{"install/helm/"}},
 	{name: "pages", tier: regular, tests: []string{"TestPages"}, paths: []string{"README.md", "Documentation/", "examples/"}},

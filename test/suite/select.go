@@ -19,7 +19,7 @@ const e2eDir = "test/e2e"
 // stepsOutsideAreas are the steps of "make test-all" that are not an end-to-end area. "test" includes the main job.
 var stepsOutsideAreas = []string{
 	"test", "test-race", "test-simulation", "test-fuzz FUZZTIME=20s", "test-crash", "test-faults-short", "test-churn",
-	"test-matrix-turn", "test-lab", "test-cilium", "test-paths",
+	"test-matrix-turn", "test-lab", "test-cilium", "test-paths", "test-diagnosis",
 }
 
 // shardSteps returns the steps of one share of all tests. The shard has the form "i/n".

@@ -155,13 +155,17 @@ func (c *Cluster) write(ctx context.Context, object *unstructured.Unstructured, 
 }
 
 // delete deletes an object, unless it has changed since it was read.
-func (c *Cluster) delete(ctx context.Context, object *unstructured.Unstructured) error {
+func (c *Cluster) delete(ctx context.Context, object *unstructured.Unstructured, dryRun bool) error {
 	options := metav1.NewRVDeletionPrecondition(object.GetResourceVersion())
+	verb := "Deleted"
+	if dryRun {
+		verb, options.DryRun = "Would delete", []string{metav1.DryRunAll}
+	}
 	err := c.client(object.GroupVersionKind(), object.GetNamespace()).Delete(ctx, object.GetName(), *options)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("delete %s: %w", describe(object), err)
 	}
-	c.report("Deleted %s.", describe(object))
+	c.report("%s %s.", verb, describe(object))
 	return nil
 }
 

@@ -5,6 +5,7 @@ package provision
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/objects/podaddress"
 )
 
@@ -55,6 +57,9 @@ func (c *Cluster) Create(ctx context.Context, r Request, o Options) ([]*unstruct
 	}
 	if objects, err = c.apply(ctx, p, false); err == nil && o.Wait > 0 {
 		err = c.wait(ctx, p, o.Wait)
+	}
+	if err != nil && ctx.Err() != nil {
+		err = errors.New("the command was interrupted")
 	}
 	if err != nil && isNew {
 		err = c.undo(ctx, p, err)
@@ -249,7 +254,7 @@ func (c *Cluster) undo(ctx context.Context, p *plan, cause error) error {
 		return cause
 	}
 	if err == nil {
-		err = c.Delete(ctx, p.Name)
+		err = c.Delete(ctx, p.Name, DeleteOptions{})
 	}
 	if err != nil {
 		return fmt.Errorf("%w; undo the changes with \"kubectl ndev delete %s\", which has failed: %w", cause, p.Name, err)
@@ -277,25 +282,12 @@ func (c *Cluster) advise(p *plan, written []*unstructured.Unstructured) {
 	if hasResource && p.AllNamespaces {
 		where = "any namespace"
 	}
+	fmt.Fprintf(c.progress, "\nA pod in %s gets the interface %s ", where, p.Interface)
 	if hasResource {
-		fmt.Fprintf(c.progress, `
-A pod in %s gets the interface %s if one of its containers has:
-
-    resources:
-      limits:
-        %s: 1
-`, where, p.Interface, p.resourceName())
+		fmt.Fprint(c.progress, advice.LimitLines(p.resourceName()))
 		return
 	}
-	fmt.Fprintf(c.progress, `
-A pod in %s gets the interface %s if its spec has:
-
-  resourceClaims:
-  - {name: %s, resourceClaimTemplateName: %[3]s}
-  containers:
-  - resources:
-      claims: [{name: %[3]s}]
-`, where, p.Interface, p.Name)
+	fmt.Fprint(c.progress, advice.TemplateLines(p.Name))
 	if p.AllNamespaces {
 		fmt.Fprintln(c.progress, "\nTo give another namespace the template, run this command again with --namespace.")
 	}

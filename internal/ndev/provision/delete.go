@@ -25,9 +25,16 @@ import (
 // cleanUpWait limits the wait for the operator after the deletion of a ClusterConfig.
 const cleanUpWait = 15 * time.Second
 
+// DeleteOptions are those of "kubectl delete".
+type DeleteOptions struct {
+	// DryRun makes the API server check the changes without storing them.
+	DryRun         bool
+	IgnoreNotFound bool
+}
+
 // Delete removes what [Cluster.Create] has added for a network, even if a user has deleted some of it. It refuses while
 // pods use the network.
-func (c *Cluster) Delete(ctx context.Context, name string) error {
+func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
@@ -44,6 +51,8 @@ func (c *Cluster) Delete(ctx context.Context, name string) error {
 	case len(objects)+len(configs) > 0:
 	case s.network(name) != nil:
 		return fmt.Errorf("\"kubectl ndev create\" has not created the network %s; use \"kubectl delete ndnet %[1]s\"", name)
+	case o.IgnoreNotFound:
+		return nil
 	default:
 		return errNoNetwork(name)
 	}
@@ -61,7 +70,7 @@ func (c *Cluster) Delete(ctx context.Context, name string) error {
 		if u := config.uses[name]; u.Manager == blueprint.SRIOV {
 			pf = u.NIC
 		}
-		if err := c.removeFrom(ctx, config, name, others); err != nil {
+		if err := c.removeFrom(ctx, config, name, others, o.DryRun); err != nil {
 			return err
 		}
 	}
@@ -70,7 +79,7 @@ func (c *Cluster) Delete(ctx context.Context, name string) error {
 			if current == nil || !wasCreatedHere(current) {
 				return nil
 			}
-			return c.delete(ctx, current)
+			return c.delete(ctx, current, o.DryRun)
 		})
 		if err != nil {
 			return err
@@ -141,7 +150,7 @@ func joins(claim *resourceapi.ResourceClaim, network string) bool {
 }
 
 // removeFrom removes a network's parts from a config.
-func (c *Cluster) removeFrom(ctx context.Context, from *config, name string, others *poolUsers) error {
+func (c *Cluster) removeFrom(ctx context.Context, from *config, name string, others *poolUsers, dryRun bool) error {
 	return c.modify(ctx, from.object, func(current *unstructured.Unstructured) error {
 		if current == nil {
 			return nil
@@ -165,20 +174,22 @@ func (c *Cluster) removeFrom(ctx context.Context, from *config, name string, oth
 			return err
 		}
 		if isUnused && config.unwritable == nil {
-			if err := c.delete(ctx, current); err != nil || !config.isClusterConfig() {
+			if err := c.delete(ctx, current, dryRun); err != nil || dryRun || !config.isClusterConfig() {
 				return err
 			}
 			return c.awaitNodeConfigs(ctx, current.GetName())
 		}
 		object, err := config.encode()
 		if err == nil {
-			_, err = c.write(ctx, object, false)
+			_, err = c.write(ctx, object, dryRun)
 		}
 		switch {
 		case err != nil:
 			return err
 		case user != "":
 			c.report("Kept the pool %s of %s, because %s uses it.", u.Pool, config, user)
+		case dryRun:
+			c.report("Would remove the network from %s.", config)
 		default:
 			c.report("Removed the network from %s.", config)
 		}

@@ -85,7 +85,7 @@ func (c *Cluster) Set(ctx context.Context, name string, to Settings, dryRun bool
 }
 
 func errNoNetwork(name string) error {
-	return fmt.Errorf("there is no network %s; \"kubectl get ndnet\" lists the networks", name)
+	return fmt.Errorf("there is no network %s; \"kubectl ndev list\" shows the networks", name)
 }
 
 func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructured.Unstructured, to Settings,
@@ -240,7 +240,7 @@ func (c *Cluster) applyUpdate(ctx context.Context, u *update, dryRun bool) error
 		return nil
 	}
 	for _, template := range u.obsolete {
-		if err := c.delete(ctx, template); err != nil {
+		if err := c.delete(ctx, template, false); err != nil {
 			return err
 		}
 	}

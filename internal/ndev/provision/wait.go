@@ -11,21 +11,28 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
 // pollInterval returns the time between two reads of all NodeConfigs.
 func pollInterval(nodes int) time.Duration { return time.Duration(200+5*nodes) * time.Millisecond }
+
+// quietTime is how long a node may take before the command says what it waits for.
+const quietTime = 20 * time.Second
 
 // phase is how far a node has come.
 type phase string
@@ -34,6 +41,8 @@ const (
 	waiting phase = "waiting"
 	ready   phase = "ready"
 	failed  phase = "failed"
+	// unavailable means that the settings are right, but the devices are unhealthy or in use.
+	unavailable phase = "unavailable"
 	// conflicting means that the new pool competes with another for devices.
 	conflicting phase = "conflicting"
 )
@@ -44,14 +53,19 @@ type result struct {
 	message string
 }
 
-// wait reports each node's progress until all have a result. It returns an error unless the network works on at least
+// wait returns when all nodes have a result. It returns an error unless the network works on at least
 // one node, because the nodes of one config may have different NICs.
 func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) error {
-	deadline, results := time.Now().Add(timeout), map[string]result{}
+	start, results, shown := time.Now(), map[string]result{}, map[string]result{}
 	for {
 		problem, err := c.poll(ctx, p, results)
 		if err != nil {
 			return err
+		}
+		waited := time.Since(start)
+		c.reportNodes(results, shown, failed, conflicting)
+		if waited >= min(quietTime, timeout) {
+			c.reportNodes(results, shown, waiting)
 		}
 		nodes := map[phase][]string{}
 		for _, node := range slices.Sorted(maps.Keys(results)) {
@@ -64,49 +78,80 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 			return fmt.Errorf("no node can provide the network %s: see each node's cause above", p.Name)
 		case problem.phase == failed:
 			return fmt.Errorf("the network %s is not ready: %s", p.Name, problem.message)
-		case (len(nodes[waiting]) > 0 || problem.phase == waiting) && time.Now().Before(deadline):
+		case (len(nodes[waiting]) > 0 || problem.phase == waiting) && waited < timeout:
 			if !pause.For(ctx, pollInterval(len(results))) {
 				return context.Cause(ctx)
 			}
 			continue
 		case problem.phase == waiting:
 			return fmt.Errorf("after %s, %s", timeout, problem.message)
-		case len(nodes[ready]) == 0:
+		case len(nodes[ready])+len(nodes[unavailable]) == 0:
 			return fmt.Errorf("no node was ready after %s; check the agents, or raise --timeout", timeout)
 		}
-		c.report("The network %s is ready on %d of %d nodes.", p.Name, len(nodes[ready]), len(results))
-		if others := slices.Concat(nodes[failed], nodes[waiting]); len(others) > 0 {
-			c.report("Its pods do not run on %s. \"kubectl get ndnc -o wide\" shows the cause.", abbreviate(others))
-		}
+		c.reportNodes(results, shown, ready, unavailable)
+		c.summarize(p, nodes, len(results))
 		return nil
 	}
 }
 
-// poll updates the result of each node, reports those that have changed, and returns the result of the network itself.
+// reportNodes prints the results in these phases that it has not shown yet, with one line for nodes that are alike.
+func (c *Cluster) reportNodes(results, shown map[string]result, phases ...phase) {
+	var order []result
+	groups := map[result][]string{}
+	for _, node := range slices.Sorted(maps.Keys(results)) {
+		if r := results[node]; r != shown[node] && slices.Contains(phases, r.phase) {
+			if shown[node], groups[r] = r, append(groups[r], node); len(groups[r]) == 1 {
+				order = append(order, r)
+			}
+		}
+	}
+	for _, r := range order {
+		c.report("%s: %s: %s", advice.Some(groups[r]), r.phase, r.message)
+	}
+}
+
+func (c *Cluster) summarize(p *plan, nodes map[phase][]string, all int) {
+	if len(nodes[ready]) == 0 {
+		c.report("The network %s exists, but no pod can start on it until a device is available.", p.Name)
+		return
+	}
+	condition := ""
+	if p.DHCP { // Only a pod's device can ask the server.
+		condition = ", provided that a DHCP server answers there"
+	}
+	c.report("The network %s is ready on %d of %d nodes%s.", p.Name, len(nodes[ready]), all, condition)
+	if others := slices.Concat(nodes[failed], nodes[waiting], nodes[unavailable]); len(others) > 0 {
+		c.report("Its pods do not run on %s. \"kubectl ndev describe %s\" shows each node.", abbreviate(others), p.Name)
+	}
+}
+
+// poll updates the result of each node, and returns the result of the network itself.
 func (c *Cluster) poll(ctx context.Context, p *plan, results map[string]result) (result, error) {
 	reported := map[string]*nodeConfig{}
 	if err := eachAs(ctx, c, nodeConfigKind, "", func(n *nodeConfig) { reported[n.Name] = n }); err != nil {
 		return result{}, err
 	}
-	mtus, err := c.publishedMTUs(ctx, p)
-	if err != nil {
-		return result{}, err
-	}
+	devices := sync.OnceValues(func() (map[string]result, error) { return c.judgeDevices(ctx, p) })
 	for _, t := range p.targets {
 		for _, node := range t.nodes {
 			r := t.addition.judge(reported[node])
-			if r.phase == ready && mtus != nil {
-				r = p.judgeDevice(r, mtus[node])
+			if r.phase == ready && results[node].phase != ready { // The slices are large, so read them only for news.
+				published, err := devices()
+				switch device, found := published[node]; {
+				case err != nil:
+					return result{}, err
+				case found && device.phase != ready:
+					r = device
+				case !found && p.needsDevices():
+					r = result{waiting, "its agent has not published a device of " + p.NIC}
+				}
 			}
-			if r != results[node] {
-				results[node] = r
-				c.report("%s: %s: %s", node, r.phase, r.message)
-			}
+			results[node] = r
 		}
 	}
 	network := result{failed, "it was deleted"}
 	selector := fields.OneTermEqualSelector(metav1.ObjectNameField, p.Name).String()
-	err = eachAs(ctx, c, networkKind, selector, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
+	err := eachAs(ctx, c, networkKind, selector, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
 		switch condition := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady); {
 		case condition == nil || n.Status.ObservedGeneration != n.Generation:
 			network = result{waiting, "the operator has not checked the network; make sure that it runs"}
@@ -149,6 +194,8 @@ func (a addition) judge(n *nodeConfig) result {
 		return result{waiting, pf.Message}
 	case pool.Devices == 0, a.VFs != 0 && pf.Name != "" && pf.VFs != a.VFs:
 		return result{waiting, "its agent has not published the devices yet"}
+	case !a.port().isParent() && pool.Free == 0 && pool.Allocated >= pool.Devices:
+		return result{unavailable, "other pods have all devices of " + a.NIC + "; delete one of them, or add devices"}
 	case a.NIC == v2alpha1.DefaultParent && a.pool == a.port().poolName() && len(pool.PFs) == 1:
 		return result{ready, fmt.Sprintf("%s has the default route, and is in the pool %s", pool.PFs[0], a.pool)}
 	case a.Manager == blueprint.SRIOV && pf.VFs > 0:
@@ -226,34 +273,37 @@ func pfStatus(n *nodeConfig, name string) v2alpha1.PFStatus {
 	return v2alpha1.PFStatus{}
 }
 
-// publishedMTUs returns the MTU of the NIC's device on each node that publishes one. It returns nil if the NodeConfigs
-// say enough, which is unless the pools can have other devices or a parent's MTU may be too small.
-func (c *Cluster) publishedMTUs(ctx context.Context, p *plan) (map[string]*int64, error) {
-	if !p.selectsNIC && (p.MTU == 0 || !p.port().isParent()) {
-		return nil, nil
-	}
-	mtus := map[string]*int64{}
+// needsDevices reports whether only a published device can show that the network works, and a NodeConfig cannot.
+func (p *plan) needsDevices() bool {
+	return p.selectsNIC || p.MTU != 0 && p.port().isParent() || p.VLAN != 0 && p.Manager == blueprint.Bridge
+}
+
+// judgeDevices returns the result of the NIC's best device, for each node that publishes one.
+func (c *Cluster) judgeDevices(ctx context.Context, p *plan) (map[string]result, error) {
+	results := map[string]result{}
 	attribute, value := p.port().attribute()
 	selector := fields.OneTermEqualSelector(resourceapi.ResourceSliceSelectorDriver, p.Driver).String()
-	return mtus, eachAs(ctx, c, sliceKind, selector, func(slice *resourceapi.ResourceSlice) {
+	err := eachAs(ctx, c, sliceKind, selector, func(slice *resourceapi.ResourceSlice) {
+		node := ptr.Deref(slice.Spec.NodeName, "")
 		for _, d := range slice.Spec.Devices {
-			text := func(name string) string {
-				return ptr.Deref(d.Attributes[resourceapi.QualifiedName(name)].StringValue, "")
-			}
-			if slices.Contains(p.pools, text("pool")) && (!p.selectsNIC || text(attribute) == value) {
-				mtus[ptr.Deref(slice.Spec.NodeName, "")] = cmp.Or(d.Attributes["mtu"].IntValue, new(int64))
+			if results[node].phase != ready && slices.Contains(p.pools, supply.Attribute(&d, "pool")) &&
+				(!p.selectsNIC || supply.Attribute(&d, resourceapi.QualifiedName(attribute)) == value) {
+				results[node] = p.judgeDevice(&d)
 			}
 		}
 	})
+	if apierrors.IsForbidden(err) && !p.needsDevices() {
+		return results, nil
+	}
+	return results, err
 }
 
-// judgeDevice corrects the result of a node whose pool has devices. mtu is nil if none of them belongs to the NIC.
-func (p *plan) judgeDevice(r result, mtu *int64) result {
-	switch {
-	case mtu == nil:
-		return result{waiting, "its agent has not published a device of " + p.NIC}
-	case p.port().isParent() && *mtu != 0 && *mtu < int64(p.MTU):
-		return result{failed, fmt.Sprintf("%s has the MTU %d; raise it on the node, or lower --mtu", p.NIC, *mtu)}
+func (p *plan) judgeDevice(d *resourceapi.Device) result {
+	if taint, found := supply.TaintTrouble(d, nil); found {
+		return result{unavailable, taint.String()}
 	}
-	return r
+	if trouble, found := supply.DeviceTrouble(d, p.VLAN, p.MTU); found {
+		return result{failed, trouble.String()}
+	}
+	return result{phase: ready}
 }

@@ -20,6 +20,8 @@ import (
 	"k8s.io/dynamic-resource-allocation/structured"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/cilium/networkdriver/internal/objects/scheduling"
 )
 
 const (
@@ -118,13 +120,13 @@ func (a Allocator) search(
 		return nil, err
 	}
 	for i := range published.Items {
-		applyTaints(&published.Items[i].Spec, rules)
+		scheduling.ApplyTaints(&published.Items[i].Spec, rules)
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	features.ConsumableCapacity = true
 	allocator, err := structured.NewAllocator(ctx, features, structured.AllocatedState{AggregatedCapacity: used},
-		classList(pointers(classes.Items)), pointers(published.Items), a.programs)
+		scheduling.Classes(pointers(classes.Items)), pointers(published.Items), a.programs)
 	if err != nil {
 		return nil, err
 	}
@@ -136,39 +138,10 @@ func (a Allocator) search(
 	return results, err
 }
 
-// applyTaints does what the scheduler's tracker of slices does. That tracker needs a watch of the rules, which would
-// never start before Kubernetes 1.37.
-func applyTaints(slice *resourceapi.ResourceSliceSpec, rules []resourceapi.DeviceTaintRule) {
-	matches := func(selected *string, name string) bool { return selected == nil || *selected == name }
-	for _, rule := range rules {
-		s := rule.Spec.DeviceSelector
-		if s == nil || !matches(s.Driver, slice.Driver) || !matches(s.Pool, slice.Pool.Name) {
-			continue
-		}
-		for i := range slice.Devices {
-			if d := &slice.Devices[i]; matches(s.Device, d.Name) {
-				d.Taints = append(d.Taints, rule.Spec.Taint)
-			}
-		}
-	}
-}
-
 func pointers[T any](items []T) []*T {
 	all := make([]*T, len(items))
 	for i := range items {
 		all[i] = &items[i]
 	}
 	return all
-}
-
-// classList implements [structured.DeviceClassLister].
-type classList []*resourceapi.DeviceClass
-
-func (l classList) List() ([]*resourceapi.DeviceClass, error) { return l, nil }
-
-func (l classList) Get(name string) (*resourceapi.DeviceClass, error) {
-	if i := slices.IndexFunc(l, func(c *resourceapi.DeviceClass) bool { return c.Name == name }); i >= 0 {
-		return l[i], nil
-	}
-	return nil, errors.New("it does not exist; create it")
 }

@@ -310,3 +310,7 @@ kind: Pod
 metadata: {name: plain, namespace: default, uid: pod-plain}
 spec: {nodeName: node1, containers: [{name: app, image: x}]}
 status: {phase: Running}
+---
+apiVersion: v1
+kind: Node
+metadata: {name: node1}

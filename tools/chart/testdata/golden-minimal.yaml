@@ -132,15 +132,21 @@ rules:
 - apiGroups: [cilium.io]
   resources: [ciliumnetworkdrivernodeconfigs, ciliumnetworkdrivernetworks, ciliumnetworkdriveraddresses]
   verbs: [get, list]
-# The diagnosis of a pod: its requests and its events.
+# The diagnosis of a pod: its requests, the nodes that can meet them, and its events.
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaimtemplates, deviceclasses]
-  verbs: [get]
+  verbs: [get, list]
+- apiGroups: [resource.k8s.io]
+  resources: [devicetaintrules]
+  verbs: [list]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkdriverclusterconfigs]
+  verbs: [list]
 - apiGroups: [""]
   resources: [pods, namespaces]
   verbs: [get]
 - apiGroups: [""]
-  resources: [events]
+  resources: [events, nodes]
   verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package networks
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	resourceapi "k8s.io/api/resource/v1"
+
+	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/plan"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/scheduling"
+)
+
+// usage returns the shortest way for a pod to join: a limit, an existing template, or a new template.
+func (s *survey) usage(ctx context.Context, e *entry) string {
+	for _, class := range s.classes {
+		if name := class.Spec.ExtendedResourceName; name != nil && supply.NetworkOfClass(class, s.drivers) == e.Name {
+			return "A pod joins " + advice.LimitLines(*name)
+		}
+	}
+	var found *resourceapi.ResourceClaimTemplate
+	err := s.read.Templates(ctx, s.Namespace, func(t *resourceapi.ResourceClaimTemplate) {
+		if t.Labels[plan.GeneratedLabel] == "" && s.joins(t, e.Name) && (found == nil || t.Name == e.Name) {
+			found = t
+		}
+	})
+	s.wasRead("the claim templates", err)
+	pod := "A pod in the namespace " + s.Namespace + " joins "
+	switch {
+	case found == nil:
+		return s.newTemplate(e) + "\nIt then joins " + advice.TemplateLines(e.Name)
+	case found.Labels[multus.AttachmentLabel] == "true":
+		return pod + advice.TemplateLines(found.Name) + fmt.Sprintf(
+			"\nWith the Helm value multusAnnotations.enabled, this annotation is enough:\n\n    %s: %s\n",
+			multus.NetworksAnnotation, found.Name)
+	}
+	return pod + advice.TemplateLines(found.Name)
+}
+
+// joins reports whether a template's parameters, or else those of its classes, name the network.
+func (s *survey) joins(t *resourceapi.ResourceClaimTemplate, network string) bool {
+	var named string
+	for _, config := range t.Spec.Spec.Devices.Config {
+		named = cmp.Or(supply.NetworkIn(config.Opaque, s.drivers), named)
+	}
+	if named != "" {
+		return named == network
+	}
+	return slices.ContainsFunc(t.Spec.Spec.Devices.Requests, func(r resourceapi.DeviceRequest) bool {
+		if r.Exactly == nil {
+			return false
+		}
+		if class, err := scheduling.Classes(s.classes).Get(r.Exactly.DeviceClassName); err == nil {
+			return supply.NetworkOfClass(class, s.drivers) == network
+		}
+		return r.Exactly.DeviceClassName == blueprint.ClassName(network) // A tenant cannot read classes.
+	})
+}
+
+// newTemplate returns a template with the network's own class, or else with a class for one of its pools.
+func (s *survey) newTemplate(e *entry) string {
+	const template = `A pod needs this template in its namespace:
+
+  apiVersion: resource.k8s.io/v1
+  kind: ResourceClaimTemplate
+  metadata: {name: %q}
+  spec:
+    spec:
+      devices:
+        requests:
+        - {name: net, exactly: {deviceClassName: %s}}
+`
+	var general string
+	for _, class := range s.classes {
+		switch supply.NetworkOfClass(class, s.drivers) {
+		case e.Name:
+			return fmt.Sprintf(template, e.Name, class.Name)
+		case "":
+			if selector := supply.NewSelector(class); !selector.IsForOtherDriver(s.drivers) && e.hasPoolFor(selector) {
+				general = cmp.Or(general, class.Name)
+			}
+		}
+	}
+	text := fmt.Sprintf(template+"        config:\n        - opaque: {driver: %s, parameters: {network: %[1]q}}\n",
+		e.Name, cmp.Or(general, "CLASS"), s.drivers[0])
+	if general == "" {
+		text += "\nReplace CLASS with a DeviceClass for the network's pools, as in Documentation/use.md.\n"
+	}
+	return text
+}
+
+func (e *entry) hasPoolFor(selector supply.Selector) bool {
+	for _, node := range e.nodes {
+		if slices.ContainsFunc(node.pools, func(p poolState) bool { return selector.MayUse(p.config) }) {
+			return true
+		}
+	}
+	return false
+}

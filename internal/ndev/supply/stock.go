@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package supply
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/dynamic-resource-allocation/cel"
+	"k8s.io/dynamic-resource-allocation/structured"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/objects/scheduling"
+)
+
+const (
+	// capacityLinks is the capacity that holds a parent's maximum number of subinterfaces.
+	capacityLinks = "links"
+	// searchTimeout limits the work that a tenant's selectors and constraints can cause.
+	searchTimeout  = 2 * time.Second
+	cachedPrograms = 16
+)
+
+// MaxClaims returns the number of claims that can use the device at the same time.
+func MaxClaims(d *resourceapi.Device) int {
+	if !ptr.Deref(d.AllowMultipleAllocations, false) {
+		return 1
+	}
+	if links, ok := d.Capacity[capacityLinks]; ok {
+		return int(links.Value.Value())
+	}
+	return math.MaxInt
+}
+
+// Taken is what the cluster's claims have allocated.
+type Taken struct {
+	state  structured.AllocatedState
+	claims map[structured.DeviceID]int
+}
+
+// NewTaken returns the state of a cluster without claims.
+func NewTaken() *Taken {
+	return &Taken{claims: map[structured.DeviceID]int{}, state: structured.AllocatedState{
+		AllocatedDevices: sets.New[structured.DeviceID](), AggregatedCapacity: structured.NewConsumedCapacityCollection(),
+	}}
+}
+
+// Add records the devices of a claim.
+func (t *Taken) Add(claim *resourceapi.ResourceClaim) {
+	for _, r := range ptr.Deref(claim.Status.Allocation, resourceapi.AllocationResult{}).Devices.Results {
+		id := structured.MakeDeviceID(r.Driver, r.Pool, r.Device)
+		switch {
+		case ptr.Deref(r.AdminAccess, false):
+			continue
+		case r.ShareID == nil:
+			t.state.AllocatedDevices.Insert(id)
+		default:
+			t.state.AggregatedCapacity.Insert(structured.NewDeviceConsumedCapacity(id, r.ConsumedCapacity))
+		}
+		t.claims[id]++
+	}
+}
+
+// Fits runs the scheduler's allocator, and reports whether a node's slices have devices for all claims together.
+func (t *Taken) Fits(ctx context.Context, node *corev1.Node, slices []*resourceapi.ResourceSlice,
+	classes scheduling.Classes, claims []*resourceapi.ResourceClaim,
+) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	features := structured.Features{
+		AdminAccess: true, ConsumableCapacity: true, DeviceBindingAndStatus: true, DeviceTaints: true,
+		ListTypeAttributes: true, PartitionableDevices: true, PrioritizedList: true,
+	}
+	programs := cel.NewCache(cachedPrograms, celFeatures())
+	allocator, err := structured.NewAllocator(ctx, features, t.state, classes, slices, programs)
+	if err != nil {
+		return false, err
+	}
+	results, err := allocator.Allocate(ctx, node, claims)
+	return len(results) > 0, err
+}
+
+// Stock counts the devices of one node that match a request.
+type Stock struct {
+	InUse, Tainted, Free int
+	// Shared is true if the devices are parents, which are in use when they have no subinterface left.
+	Shared bool
+	// Taint explains the first tainted device.
+	Taint advice.Advice
+	// Err is the first error of the selector.
+	Err error
+}
+
+// Matching returns the number of devices.
+func (s Stock) Matching() int { return s.InUse + s.Tainted + s.Free }
+
+// Counter counts the devices for one request.
+type Counter struct {
+	Selector    Selector
+	Tolerations []resourceapi.DeviceToleration
+	// Nodes has the stock of each node. The key "" is for the devices that belong to no single node.
+	Nodes map[string]Stock
+}
+
+// Add counts the devices of a slice.
+func (c *Counter) Add(ctx context.Context, slice *resourceapi.ResourceSlice, taken *Taken) {
+	node := ptr.Deref(slice.Spec.NodeName, "")
+	s := c.Nodes[node]
+	for i := 0; i < len(slice.Spec.Devices) && s.Err == nil; i++ {
+		d := &slice.Spec.Devices[i]
+		var matches bool
+		if matches, s.Err = c.Selector.Matches(ctx, slice, d); !matches {
+			continue
+		}
+		_, s.Shared = d.Capacity[capacityLinks]
+		switch taint, tainted := TaintTrouble(d, c.Tolerations); {
+		case taken.claims[structured.MakeDeviceID(slice.Spec.Driver, slice.Spec.Pool.Name, d.Name)] >= MaxClaims(d):
+			s.InUse++
+		case tainted:
+			s.Tainted, s.Taint = s.Tainted+1, cmp.Or(s.Taint, taint)
+		default:
+			s.Free++
+		}
+	}
+	c.Nodes[node] = s
+}

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package supply
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/dynamic-resource-allocation/resourceclaim"
+	"k8s.io/utils/ptr"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+)
+
+// The advice in this file does not name its node, so that callers can group the nodes that have the same trouble.
+
+// CheckAgent is the fix for an agent that does not answer.
+const CheckAgent = "start the node's agent, or read its log; to find it, run: " +
+	"kubectl get pods -A -o wide -l app.kubernetes.io/name=cilium-network-driver"
+
+// NoSlices is the trouble of a node whose agent has crashed. Kubelet deletes its slices before its status changes.
+func NoSlices() advice.Advice {
+	return advice.Advice{Cause: "the agent's ResourceSlices are missing", Fix: CheckAgent}
+}
+
+// EditConfig returns the command that edits the source of a node's config.
+func EditConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig) string {
+	if source := config.Annotations[v2alpha1.AnnotationClusterConfig]; source != "" {
+		return "kubectl edit ndcc " + source
+	}
+	return "kubectl edit ndnc " + config.Name
+}
+
+// AgentTrouble returns why a node's agent is not ready. config is nil for a node that has none.
+func AgentTrouble(config *v2alpha1.CiliumNetworkDriverNodeConfig) (_ advice.Advice, found bool) {
+	if config == nil {
+		return advice.Advice{
+			Cause: "there is no NodeConfig, so the driver is disabled",
+			Fix:   `make a ClusterConfig select the node ("kubectl get ndcc"), or create a NodeConfig with its name`,
+		}, true
+	}
+	ready := meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionReady)
+	if ready == nil {
+		return advice.Advice{Cause: "no agent has reported a status", Fix: CheckAgent}, true
+	}
+	if ready.Status == metav1.ConditionTrue {
+		return advice.Advice{}, false
+	}
+	fix := CheckAgent
+	switch ready.Reason {
+	case "InvalidConfig":
+		fix = "correct the config: " + EditConfig(config)
+	case "WaitingForNRI":
+		fix = "start the container runtime with NRI enabled, and check the Helm value agent.nriSocketPath"
+	case "Registering", "RegistrationFailed":
+		fix = "check that kubelet runs, and that the Helm value agent.kubeletRootDir is its directory"
+	}
+	return advice.Split(fmt.Sprintf("the agent is not ready (%s): %s", ready.Reason, ready.Message), fix), true
+}
+
+// NICs returns the interfaces that a pool's filter names.
+func NICs(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) []string {
+	f := ptr.Deref(pool.Filter, v2alpha1.CiliumNetworkDriverDeviceFilter{})
+	names := slices.Concat(f.ParentIfNames, f.PfNames, f.IfNames)
+	for i := range names {
+		names[i], _, _ = strings.Cut(names[i], "#")
+	}
+	return names
+}
+
+// problemStart finds the problems that the agent has joined in the condition Degraded. Its group is a parent's kind.
+var problemStart = regexp.MustCompile(`(?:^|; )(?:(\w+)\.parents\[\d+\]\.\w+: |\w+\.\S+: |device \S+ (?:of|matches) )`)
+
+// PoolTrouble returns why a pool has no devices on a node whose agent is ready.
+func PoolTrouble(config *v2alpha1.CiliumNetworkDriverNodeConfig, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig,
+) (_ advice.Advice, found bool) {
+	status := &config.Status
+	i := slices.IndexFunc(status.Pools, func(p v2alpha1.DevicePoolStatus) bool { return p.Name == pool.PoolName })
+	switch {
+	case i < 0:
+		return advice.Advice{Cause: "the agent has not applied the pool " + pool.PoolName, Fix: CheckAgent}, true
+	case status.Pools[i].Devices > 0:
+		return advice.Advice{}, false
+	}
+	message := cmp.Or(nicProblem(status, pool), status.Pools[i].Message, "the agent publishes none of its devices")
+	return advice.Split("pool "+pool.PoolName+" is empty: "+message,
+		"give the node such a NIC, or correct the config: "+EditConfig(config)), true
+}
+
+// nicProblem returns what the agent reports about a PF or a parent that the pool may use, or "".
+func nicProblem(status *v2alpha1.CiliumNetworkDriverNodeConfigStatus, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig,
+) string {
+	uses := func(manager, nic string) bool {
+		if pool.Filter == nil {
+			return false
+		}
+		managers, nics := pool.Filter.DeviceManagers, NICs(pool)
+		return (len(managers) == 0 || slices.Contains(managers, manager)) && (len(nics) == 0 || slices.Contains(nics, nic))
+	}
+	for _, pf := range status.PFs {
+		if pf.State != v2alpha1.PFConfigured && uses("sr-iov", pf.Name) {
+			return pf.Message
+		}
+	}
+	degraded := meta.FindStatusCondition(status.Conditions, v2alpha1.ConditionDegraded)
+	if degraded == nil {
+		return ""
+	}
+	messages := problemStart.Split(degraded.Message, -1)
+	for i, start := range problemStart.FindAllStringSubmatch(degraded.Message, -1) {
+		if nic, _, _ := strings.Cut(messages[i+1], " "); start[1] != "" && uses(start[1], nic) {
+			return messages[i+1]
+		}
+	}
+	return ""
+}
+
+// NICOf returns the host interface through which a device sends: its PF, its parent or the device itself.
+func NICOf(d *resourceapi.Device) string {
+	return cmp.Or(Attribute(d, "pfName"), Attribute(d, "kernelIfName"), d.Name)
+}
+
+// TaintTrouble explains the first taint that keeps the scheduler from allocating a device.
+func TaintTrouble(d *resourceapi.Device, tolerations []resourceapi.DeviceToleration) (_ advice.Advice, found bool) {
+	for _, taint := range d.Taints {
+		tolerates := func(t resourceapi.DeviceToleration) bool { return resourceclaim.ToleratesTaint(t, taint) }
+		if taint.Effect != resourceapi.DeviceTaintEffectNone && !slices.ContainsFunc(tolerations, tolerates) {
+			return ExplainTaint(taint.Key, NICOf(d)), true
+		}
+	}
+	return advice.Advice{}, false
+}
+
+// ExplainTaint puts the taint of a NIC's device into words.
+func ExplainTaint(key, nic string) advice.Advice {
+	cause, fix := "has a device with the taint "+key,
+		`delete the rule that sets it ("kubectl get devicetaintrules"), or tolerate the taint in the claim`
+	switch path.Base(key) {
+	case "pf-down":
+		cause, fix = "is down", "on the node, run: ip link set "+nic+" up"
+	case "no-carrier":
+		cause, fix = "has no carrier", "check its cable and its switch port"
+	case "link-missing", "driver-gone":
+		cause, fix = "has a device without an interface or a driver", "read dmesg on the node, and bind the driver again"
+	case "duplicate-mac":
+		cause, fix = "has two functions with one MAC address", "on the node, run: ip link set "+nic+" vf N mac ADDRESS"
+	case "slow-link":
+		cause, fix = "has become slower", "check its cable, or restart the agent if the speed is intended"
+	case "lease-lost":
+		cause, fix = "has a device whose DHCP lease has ended", "check the DHCP server"
+	case "failing", "vlan-filtered":
+		fix = `remove the cause that "kubectl describe ndnc" shows`
+	}
+	return advice.Advice{Cause: nic + " " + cause, Fix: fix}
+}
+
+// DeviceTrouble returns why no pod can start with a published device on a network with that VLAN and MTU.
+func DeviceTrouble(d *resourceapi.Device, vlan, mtu int32) (_ advice.Advice, found bool) {
+	hasParent := slices.Contains([]string{"macvlan", "ipvlan", "bridge"}, Attribute(d, "deviceManager"))
+	switch nic, limit := NICOf(d), ptr.Deref(d.Attributes["mtu"].IntValue, 0); {
+	case hasParent && limit != 0 && limit < int64(mtu):
+		return advice.Advice{
+			Cause: fmt.Sprintf("%s has the MTU %d", nic, limit), Fix: "raise it on the node, or lower the network's MTU",
+		}, true
+	case vlan != 0 && !ptr.Deref(d.Attributes["vlanFiltering"].BoolValue, true):
+		return advice.Advice{
+			Cause: "the bridge " + nic + " does not separate VLANs",
+			Fix:   "on the node, run: ip link set " + nic + " type bridge vlan_filtering 1",
+		}, true
+	}
+	return TaintTrouble(d, nil)
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package clusterdevices
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
+	"github.com/cilium/networkdriver/internal/objects/gaterefusal"
+)
+
+var (
+	// crunRefusal has the hook's exit code. runcRefusal has the hook's message too, but not its name.
+	crunRefusal = regexp.MustCompile(`networkdriver-hook\S* \(exit code: (\d+)\)`)
+	runcRefusal = regexp.MustCompile(`hook.*exit status (\d+).*stderr: (.*(?:claim|is lost).*)`)
+)
+
+// checkContainers checks that neither the gate nor the agent refuses a container.
+func (t *diagnoser) checkContainers() {
+	for _, s := range slices.Concat(t.pod.Status.InitContainerStatuses, t.pod.Status.ContainerStatuses) {
+		if a, refused := t.explainContainer(startFailure(s)); refused {
+			t.advise(seeGate, "container "+s.Name+" was refused", a)
+			t.checkAgent()
+			return
+		}
+	}
+}
+
+// startFailure returns the runtime's message about a container that does not run.
+func startFailure(s corev1.ContainerStatus) string {
+	exited := s.State.Terminated
+	if waiting := s.State.Waiting; waiting != nil {
+		if waiting.Reason != "CrashLoopBackOff" {
+			return waiting.Message
+		}
+		exited = s.LastTerminationState.Terminated
+	}
+	if exited == nil || exited.Reason != "StartError" { // Any other message is the container's own.
+		return ""
+	}
+	return exited.Message
+}
+
+func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused bool) {
+	if m := crunRefusal.FindStringSubmatch(message); m != nil {
+		return explainHook(m[1], "the gate hook has failed, and the runtime has discarded its message"), true
+	}
+	if m := runcRefusal.FindStringSubmatch(message); m != nil {
+		return explainHook(m[1], m[2]), true
+	}
+	if _, cause, found := strings.Cut(message, "cannot start until its pod has its devices: "); found {
+		return advice.Split(plain(cause), readAgentLog), true
+	}
+	_, devices, _ := strings.Cut(message, "unresolvable CDI devices")
+	if slices.ContainsFunc(t.drivers, func(driver string) bool { return strings.Contains(devices, driver) }) {
+		return advice.Advice{
+			Cause: "the runtime has found no CDI spec for its devices, which exists only while they are in the pod",
+			Fix:   "check that the node's agent runs, and that the runtime reads the agent's directory of CDI specs",
+		}, true
+	}
+	return advice.Advice{Cause: "kubelet has lost its record of the claim", Fix: "recreate the pod"},
+		strings.Contains(message, "unable to get claim info")
+}
+
+// explainHook explains an exit code of the gate hook. message is for a code that has no meaning of its own.
+func explainHook(exitCode, message string) advice.Advice {
+	code, _ := strconv.Atoi(exitCode)
+	a := advice.Advice{Fix: "a running agent repairs this before kubelet retries, so " + supply.CheckAgent}
+	switch gaterefusal.Code(code) {
+	case gaterefusal.NotAttached:
+		a.Cause = "its devices were not in the pod yet"
+	case gaterefusal.OtherSandbox:
+		a.Cause = "its devices were in another sandbox, such as the one that the pod had before a restart"
+	case gaterefusal.DeviceLost:
+		a.Cause = "one of its devices has left the pod, because the device was recreated or moved"
+	case gaterefusal.OtherDeviceFiles:
+		a.Cause, a.Fix = "its device files changed during the attach", "wait until kubelet restarts the container"
+	default:
+		return advice.Split(message, supply.CheckAgent)
+	}
+	return a
+}

@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package clusterdevices
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
+)
+
+// Kubelet's events about the start of a pod.
+const (
+	failedPrepare = "FailedPrepareDynamicResources"
+	failedSandbox = "FailedCreatePodSandBox"
+)
+
+// devices yields the pod's allocated devices of this driver.
+func (t *diagnoser) devices(yield func(*ClaimState, *Device) bool) {
+	for i := range t.Claims {
+		for j := range t.Claims[i].Devices {
+			if d := &t.Claims[i].Devices[j]; t.isOurs(d.Driver) && !yield(&t.Claims[i], d) {
+				return
+			}
+		}
+	}
+}
+
+// latest returns the newest event with one of the reasons, or the zero value.
+func (t *diagnoser) latest(reasons ...string) Event {
+	for _, e := range slices.Backward(t.events) {
+		if slices.Contains(reasons, e.Reason) {
+			return e
+		}
+	}
+	return Event{}
+}
+
+// checkAgent adds a finding if the agent of the pod's node cannot handle claims, and reports whether it has.
+func (t *diagnoser) checkAgent() bool {
+	config := t.configs[t.pod.Spec.NodeName]
+	if config != nil {
+		ready := meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionReady)
+		if ready != nil && (ready.Reason == "InvalidConfig" || ready.Reason == "PublicationFailed") {
+			return false // The agent still serves the devices that are allocated.
+		}
+	}
+	a, found := supply.AgentTrouble(config)
+	if found && t.configsRead {
+		t.advise(seeAgent, "node "+t.pod.Spec.NodeName, a)
+	}
+	return found && t.configsRead
+}
+
+// checkPrepare checks that the node has prepared each device for this pod.
+func (t *diagnoser) checkPrepare() {
+	for state, d := range t.devices {
+		if d.State != StateAllocated && d.Use.Pod == t.pod.Name {
+			continue
+		}
+		// Kubelet waits for the primary network and for the volumes before it prepares claims.
+		e := t.latest(failedPrepare, "WaitsForAddress", "FailedPrepare", "ClaimInUse", "FailedMount", "FailedAttachVolume",
+			"NetworkNotReady")
+		switch {
+		case t.checkAgent():
+		case e.Message != "":
+			t.quoteEvent(state, e)
+		default:
+			t.missing(seeCreating, "wait a minute; if nothing changes, check that kubelet runs on the node",
+				"%s has not prepared the pod's devices yet, and no event gives a cause", t.pod.Spec.NodeName)
+		}
+		return
+	}
+}
+
+// checkAttach checks that each prepared device is in the pod.
+func (t *diagnoser) checkAttach() {
+	for _, check := range []func(*ClaimState, *Device){t.checkFailed, t.checkWaiting} {
+		for state, d := range t.devices {
+			if len(t.Missing) == 0 && !d.Use.ready && !t.checkAgent() {
+				check(state, d)
+			}
+		}
+	}
+}
+
+func (t *diagnoser) checkFailed(state *ClaimState, d *Device) {
+	// The agent gives up all devices of a pod if one fails.
+	if d.State == "Failed" && !strings.Contains(d.Use.Message, "another device of the pod has failed") {
+		if t.checkLink(d); len(t.Missing) == 0 {
+			t.advise(seeNotUp, "the agent on "+d.Node+" cannot attach the device", t.explain(state, d.Use.Message))
+		}
+	}
+}
+
+// checkLink reports a NIC that passes no frames, which is the cause of whatever else fails on it.
+func (t *diagnoser) checkLink(d *Device) {
+	for _, p := range d.Problems {
+		if p.Name == conditionHealthy && slices.Contains([]string{"LinkMissing", "DriverGone", "PFDown", "NoCarrier",
+			"VLANFiltered", "MTUTooSmall"}, p.Value) {
+			t.reportCondition(d, p)
+		}
+	}
+}
+
+func (t *diagnoser) checkWaiting(state *ClaimState, d *Device) {
+	if t.checkLink(d); len(t.Missing) > 0 {
+		return
+	}
+	e := t.latest(failedPrepare, failedSandbox, "FailedAttach", "FailedPrepare", "SandboxedRuntime", "RunsWithoutDevice")
+	if e.Message != "" && !e.Last.Before(&d.Use.since) { // An older event is about an attempt before the Prepare.
+		t.quoteEvent(state, e)
+		return
+	}
+	if t.checkContainers(); len(t.Missing) > 0 {
+		return
+	}
+	a := advice.Advice{Cause: "it is " + d.Use.Message, Fix: "wait a minute, and run this command again"}
+	if n := t.networks[d.Use.Network]; n != nil && n.Spec.DHCP != nil {
+		a.Cause = "it has no DHCP lease yet"
+		a.Fix = "if this lasts more than a few seconds, check that a DHCP server serves the network " + n.Name
+	}
+	t.advise(seeCreating, deviceSubject(d), a)
+}
+
+// quoteEvent reports the last failed attempt to start the pod. state is its claim, unless the event names another.
+func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
+	for i, other := range t.Claims {
+		if strings.Contains(e.Message, "ResourceClaim "+other.Name+":") {
+			state = &t.Claims[i]
+		}
+	}
+	a := t.explain(state, e.Message)
+	isForeign := e.Reason == failedSandbox && !devicePrefix.MatchString(e.Message) && !podPrefix.MatchString(e.Message)
+	switch {
+	case t.isResolved(e.Message):
+		t.missing(seeCreating, "wait up to 90 seconds, or run: kubectl annotate --overwrite pod -n "+t.pod.Namespace+" "+
+			t.pod.Name+" retry=$RANDOM", "the cause of the last failure is gone, and kubelet has not tried again yet")
+		return
+	case e.Reason == "FailedMount" || e.Reason == "FailedAttachVolume":
+		a = advice.Advice{Cause: e.Message, Fix: "provide the volume; kubelet prepares the devices after it"}
+	case e.Reason == "NetworkNotReady" || isForeign:
+		a = advice.Advice{Cause: e.Message, Fix: "check the node's container runtime and its primary CNI plugin"}
+	}
+	t.advise(seeCreating, "the pod could not start on "+t.pod.Spec.NodeName, a)
+}
+
+// checkTermination handles a pod that will not start any more. Its claims may be gone for that reason alone.
+func (t *diagnoser) checkTermination() {
+	switch status := t.pod.Status; {
+	case t.pod.DeletionTimestamp != nil:
+		for state, d := range t.devices {
+			if d.Use.Pod == t.pod.Name && !t.checkAgent() && d.State == "Failed" {
+				t.advise(seeTerminating, deviceSubject(d), t.explain(state, d.Use.Message))
+			}
+		}
+		t.missing(seeTerminating, "wait until its containers have stopped and the agent has released its devices",
+			"the pod is being deleted")
+	case status.Phase == corev1.PodSucceeded || status.Phase == corev1.PodFailed:
+		if strings.HasPrefix(status.Reason, "OutOf") && len(t.limits) > 0 { // Kubelet has refused a limit.
+			t.checkNodeName()
+		}
+		t.checkContainers()
+		t.missing("", "recreate the pod to run it again", "the pod has terminated, so it has no devices: %s",
+			cmp.Or(status.Message, string(status.Phase)))
+	}
+}

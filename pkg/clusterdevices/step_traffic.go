@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package clusterdevices
+
+import (
+	"cmp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
+	"github.com/cilium/networkdriver/internal/netpolicy"
+)
+
+const conditionHealthy = "Healthy"
+
+func deviceSubject(d *Device) string {
+	if d.Use.Interface != "" {
+		return "interface " + d.Use.Interface + " on " + d.Node
+	}
+	return "the device of pool " + d.Pool + " on " + d.Node
+}
+
+// checkTraffic reports what the agent knows against a device that is in the pod.
+func (t *diagnoser) checkTraffic() {
+	for _, d := range t.devices {
+		for _, p := range d.Use.problems {
+			t.reportCondition(d, p)
+		}
+		// A taint says the same as the claim's condition, in fewer words. It can arrive first.
+		if len(d.Use.problems) == 0 && len(d.Problems) > 0 && d.Problems[0].Kind == "taint" {
+			t.advise(seeHealth, deviceSubject(d), supply.ExplainTaint(d.Problems[0].Name, cmp.Or(d.PF, d.HostInterface)))
+		}
+	}
+}
+
+func (t *diagnoser) reportCondition(d *Device, p Problem) {
+	see, fix := seeHealth, readAgentLog
+	switch p.Name {
+	case netpolicy.ConditionPolicyEnforced:
+		see, fix = seePolicy, "read the policies' events: kubectl describe multi-networkpolicies -n "+t.pod.Namespace
+	case "UniqueAddresses":
+		see = seeDuplicate
+	case conditionHealthy:
+		fix = "recreate the pod to get another device"
+		if i := slices.IndexFunc(d.Problems, func(p Problem) bool { return p.Kind == "taint" }); i >= 0 {
+			fix = supply.ExplainTaint(d.Problems[i].Name, cmp.Or(d.PF, d.HostInterface)).Fix
+		}
+	}
+	t.advise(see, deviceSubject(d)+" reports "+p.Value, advice.Split(p.Message, fix))
+}
+
+// checkRisks reports what does not stop the pod, but is unlikely to be what its author wants.
+func (t *diagnoser) checkRisks() {
+	t.checkMultusAnnotation()
+	t.checkEditedAddresses()
+	gate := corev1.PodReadinessGate{ConditionType: multus.NetworkStatusGate}
+	if t.pod.Status.Phase == corev1.PodRunning && slices.Contains(t.pod.Spec.ReadinessGates, gate) &&
+		t.podCondition(gate.ConditionType).Status != corev1.ConditionTrue {
+		t.missing(seeMultus, checkOperator, "the pod is not Ready until the operator has written its network-status")
+	}
+	for _, reason := range []string{"ParametersIgnored", "NotBridgeable", "AddressNotKept"} { // These last as the pod does.
+		if e := t.latest(reason); e.Message != "" {
+			t.advise("", "the agent reports "+reason, advice.Split(plain(e.Message), "correct the claim, and recreate the pod"))
+		}
+	}
+	for state, d := range t.devices {
+		if len(state.Containers) == 0 {
+			t.missing(seeNever, "list it under resources.claims of the containers that need the device",
+				"claim %s: no container lists it, so containers can start without the device", state.PodClaim)
+		}
+		if t.checkAgent() {
+			continue
+		}
+		if slices.ContainsFunc(d.Problems, func(p Problem) bool { return p.Kind == "slice" }) {
+			t.missing(seeNoDevices, "check the agent, and the pool in: kubectl describe ndnc "+d.Node,
+				"%s: the node no longer publishes its device", deviceSubject(d))
+		}
+		if t.Node != nil && meta.IsStatusConditionFalse(t.Node.Conditions, v2alpha1.ConditionContainerGate) {
+			message := meta.FindStatusCondition(t.Node.Conditions, v2alpha1.ConditionContainerGate).Message
+			t.advise(seeGate, "node "+d.Node, advice.Split(message, "restart the agent's pod, which installs the hook"))
+		}
+	}
+}

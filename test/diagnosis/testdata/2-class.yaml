@@ -1,0 +1,39 @@
+- name: no class
+  admitted: [kubectl delete deviceclass $ID]
+  reasons: [Unschedulable]
+  cause: no DeviceClass
+  fix: create
+  repair: [create class]
+- name: the class has no extended resource
+  ways: [limit]
+  patch: {class: {spec: {extendedResourceName: null}}}
+  reasons: [Unschedulable]
+  cause: DeviceClass $ID has no extendedResourceName
+  fix: '"(kubectl ndev describe $ID)"'
+  repair:
+  - "$FIX -n $ID | grep -F '{name: $ID, resourceClaimTemplateName: $ID}'"
+  - "recreate-pod {pod: {spec: {resourceClaims: [{name: $ID, resourceClaimTemplateName: $ID}]}},
+    container: {resources: {limits: null, claims: [{name: $ID}]}}}"
+- name: a selector reads a missing attribute
+  patch: {selector: {expression: 'device.attributes["networkdriver.cilium.io"].pfName == "lan0"'}}
+  reasons: [FailedScheduling]
+  cause: "a selector fail.*no such key: pfName"
+  fix: correct the selector
+- name: misspelled pool
+  patch: {selector: {expression: 'device.attributes["networkdriver.cilium.io"].pool == "typo"'}}
+  reasons: [Unschedulable]
+  cause: 'no device matches .*"typo"; the node''s pools are: $ID'
+  fix: correct the selector in (DeviceClass \w+)
+  repair:
+  - >-
+    patch $FIX {spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.io"].pool == "$ID"'}}]}}
+- name: no device has the attribute's value
+  patch: {selector: {expression: 'device.attributes["networkdriver.cilium.io"].mtu == 9001'}}
+  reasons: [Unschedulable]
+  cause: no device matches .*mtu == 9001$
+  fix: correct the selector in DeviceClass $ID
+- name: the class is for an absent driver
+  patch: {selector: {expression: device.driver == "gpu.example.com"}}
+  reasons: [Unschedulable]
+  cause: no device matches .*gpu.example.com
+  fix: check the driver that it names

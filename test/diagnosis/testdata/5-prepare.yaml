@@ -1,0 +1,137 @@
+- name: the agent has stopped
+  ways: [limit]
+  scheduled: [stop agent]
+  reasons: [AgentStopped, FailedPrepareDynamicResources]
+  cause: AgentStopped
+  fix: start the node's agent
+  repair: [start agent]
+- name: the agent has crashed
+  <<: &limit {ways: [limit], reasons: [FailedPrepareDynamicResources]}
+  scheduled: [kill agent]
+  cause: is not registered
+  fix: start the node's agent
+  repair: [start agent]
+- name: the NIC is gone
+  ways: [limit]
+  scheduled: [on-node ip link delete lan0, await ConfigNotMet]
+  reasons: [DeviceGone]
+  cause: is gone
+  fix: recreate the pod
+- name: no network
+  admitted: [kubectl delete ndnet $ID]
+  reasons: [FailedPrepareDynamicResources]
+  cause: "network $ID: there is no CiliumNetworkDriverNetwork"
+  fix: create
+  repair: [create network]
+- name: the namespace may not join
+  admitted: ["patch ndnet $ID {spec: {namespaceSelector: {matchLabels: {team: a}}}}"]
+  reasons: [FailedPrepareDynamicResources]
+  cause: namespace $ID may not join.*team=a
+  fix: "select the namespace $ID.*kubectl edit (ndnet $ID)"
+  repair: ["patch $FIX {spec: {namespaceSelector: {matchLabels: {team: null, kubernetes.io/metadata.name: $ID}}}}"]
+- name: the network has other pools
+  <<: *limit
+  patch: {network: {spec: {pools: [$ID-b]}}}
+  cause: from pool $ID, but spec.pools allows only
+  fix: "add the device's pool to the network: kubectl edit (.*)"
+  repair: ["patch $FIX {spec: {pools: [$ID]}}"]
+- name: the network overlaps another
+  ways: [limit]
+  patch: {network: null}
+  before: ["create network {metadata: {name: a-$ID}}", create network, await Conflicting]
+  reasons: [Conflicting, FailedPrepareDynamicResources]
+  cause: conflict
+  fix: ndnet $ID|Conflicting condition|subnet|range
+- name: no subnet selects the node
+  <<: *limit
+  patch: {subnet: {nodeSelector: {matchLabels: {rack: "9"}}}}
+  cause: no subnet selects this node
+  fix: nodeSelector
+- name: the node has no prefix
+  ways: [limit]
+  patch: {subnet: {ranges: null, perNode: {source: Listed}}}
+  reasons: [NotListed]
+  cause: this node has no prefix
+  fix: list one in
+- name: the network is full
+  ways: [limit]
+  patch: {subnet: {ranges: [{from: 10.9.0.10, to: 10.9.0.10}]}}
+  before: [start holder]
+  reasons: [WaitsForAddress]
+  cause: no address is
+  fix: delete a pod that has an address
+  repair: [kubectl delete pod -n $ID holder]
+- name: the static IP is taken
+  ways: [template]
+  patch: {parameters: {addresses: [10.9.0.12]}}
+  before: [start holder]
+  reasons: [WaitsForAddress]
+  cause: address 10.9.0.12 is taken by pod $ID/holder
+  fix: another address
+- name: the static IP is outside the subnet
+  <<: &template {ways: [template], reasons: [FailedPrepareDynamicResources]}
+  patch: {parameters: {addresses: [10.8.0.12]}}
+  cause: 10.8.0.12 is in none of the network's subnets
+  fix: choose an address in 10.9.0.0/24
+- name: the address annotation is malformed
+  <<: *limit
+  patch: {pod: {metadata: {annotations: {$ID.networkdriver.cilium.io/address: 10.9.0}}}}
+  cause: annotation $ID.networkdriver.cilium.io/address.*10.9.0
+  fix: annotation|write
+- name: the annotation's name is misspelled
+  <<: *limit
+  patch: {pod: {metadata: {annotations: {$ID.networkdriver.cilium.io/adress: 10.9.0.12}}}}
+  cause: adress.*is unknown
+  fix: /address or /mac
+- name: the network allows no chosen MAC address
+  <<: *limit
+  patch:
+    pool: {claims: NetworkOnly, podCapabilities: NetRaw}
+    pod: {metadata: {annotations: {$ID.networkdriver.cilium.io/mac: "02:00:00:00:00:07"}}}
+  cause: does not let pods choose a MAC address
+  fix: (allowChosenMAC)
+  repair: ["patch ndnet $ID {spec: {$FIX: true}}"]
+- name: unknown parameter in the class
+  <<: *limit
+  patch: {classParameters: {vlna: 7}}
+  cause: vlna
+  fix: DeviceClass $ID
+- name: invalid parameter in the claim
+  <<: *template
+  patch: {parameters: {mtu: 5}}
+  cause: mtu
+  fix: ResourceClaimTemplate $ID
+- name: misspelled driver
+  ways: [template]
+  patch: {devices: {config: [{opaque: {driver: networkdriver.cillium.io, parameters: {mtu: 1400}}}]}}
+  reasons: [ParametersIgnored]
+  cause: networkdriver.cillium.io
+  fix: correct the
+- name: the pool restricts claims
+  <<: *template
+  patch: {pool: {claims: None, podCapabilities: NetRaw}, parameters: {mtu: 1400}}
+  cause: claims may not have parameters
+  fix: ResourceClaimTemplate $ID
+- name: NET_ADMIN
+  <<: *limit
+  patch:
+    pool: {claims: NetworkOnly, podCapabilities: NetRaw}
+    container: {securityContext: {capabilities: {add: [NET_ADMIN]}}}
+  cause: container app has NET_ADMIN
+  fix: "set the pool's (podCapabilities: \\w+)"
+  repair: ["patch ndnc $ID {spec: {pools: [{name: $ID, filter: {}, claims: NetworkOnly, $FIX}]}}"]
+- name: the MTU is too large
+  <<: *limit
+  patch: {network: {spec: {mtu: 9000}}}
+  cause: 9000 is more than the MTU
+  fix: lower it
+  repair: ["patch ndnet $ID {spec: {mtu: 1500}}"]
+- name: the bridge has no VLAN filtering
+  <<: *limit
+  patch:
+    spec: {deviceManagerConfigs: {bridge: {enabled: true, parents: [{ifName: br0, links: 8}]}}}
+    pool: {filter: {deviceManagers: [bridge]}}
+    network: {spec: {vlan: 30}}
+  boot: [on-node ip link add br0 up type bridge, start agent, await Serving]
+  cause: the bridge br0 does not separate VLANs
+  fix: "on the node, run: ip link set br0 type bridge vlan_filtering 1"

@@ -1,0 +1,75 @@
+- name: no DHCP server
+  ways: [limit]
+  patch: {network: {spec: {subnets: null, dhcp: {}}}}
+  reasons: [FailedPrepareDynamicResources]
+  cause: no DHCP server answered
+  fix: check that one serves
+  repair: [start dhcp]
+- name: the pod still waits for a DHCP server
+  ways: [limit]
+  patch: {network: {spec: {subnets: null, dhcp: {}}}}
+  reasons: [Prepared]
+  cause: no DHCP lease yet
+  fix: check that a DHCP server serves the network $ID
+- name: hostNetwork
+  ways: [limit, template]
+  patch: {pod: {spec: {hostNetwork: true}}}
+  reasons: [FailedCreatePodSandBox]
+  cause: the pod runs on the host network
+  fix: remove hostNetwork
+  repair: [recreate-pod]
+- name: sandboxed runtime
+  ways: [limit]
+  patch: {pod: {spec: {runtimeClassName: runsc}}}
+  reasons: [SandboxedRuntime]
+  cause: runtime handler runsc
+  fix: remove the pod's runtimeClassName
+  repair: [recreate-pod]
+- name: the interface name is taken
+  ways: [limit]
+  patch: {classParameters: {podIfName: tunl9}}
+  reasons: [FailedCreatePodSandBox|FailedAttach]
+  cause: '"tunl9" is taken'
+  fix: another podIfName in (DeviceClass $ID)
+  repair:
+  - "patch $FIX {spec: {config: [{opaque: {driver: networkdriver.cilium.io, parameters: {podIfName: lan}}}]}}"
+  - recreate-pod
+- name: the pod has the route already
+  ways: [limit]
+  patch: {network: {spec: {routes: [{to: 0.0.0.0/0, via: 10.9.0.1}]}}}
+  reasons: [FailedCreatePodSandBox|FailedAttach]
+  cause: "route to 0.0.0.0/0: the pod has one already"
+  fix: "or (metric: 2000)"
+  repair: ["patch ndnet $ID {spec: {routes: [{to: 0.0.0.0/0, via: 10.9.0.1, $FIX}]}}", recreate-pod]
+- name: a preferred route without clusterCIDRs
+  ways: [limit]
+  patch: {network: {spec: {routes: [{to: 0.0.0.0/0, via: 10.9.0.1, preferred: true}]}}}
+  cause: a preferred route would cut the pod off
+  fix: clusterCIDRs
+- name: another host has the static IP
+  ways: [template]
+  patch: {network: {spec: {duplicateAddressDetection: Prevent}}, parameters: {addresses: [10.9.0.12]}}
+  before: [on-lan ip address add 10.9.0.12/24 dev port]
+  reasons: [FailedAttach]
+  cause: the host with MAC address .* has 10.9.0.12
+  fix: remove it from that host
+  repair: [on-lan ip address delete 10.9.0.12/24 dev port]
+- name: crun refuses a container in a new sandbox
+  ways: [limit]
+  running: [await Attached, kill agent, recreate sandbox]
+  reasons: [CreateContainerError]
+  cause: "container app was refused: its devices were in another sandbox"
+  fix: start the node's agent
+  repair: [start agent]
+- name: the CDI spec is gone
+  ways: [limit]
+  running: [await Attached, kill agent, rm -r $DIR/cdi, recreate sandbox]
+  reasons: [CreateContainerError]
+  cause: no CDI spec
+  fix: check that the node's agent runs
+- name: the pod terminates without an agent
+  ways: [limit]
+  running: [stop agent, kubectl delete pod -n $ID app --wait=false]
+  cause: AgentStopped
+  fix: start the node's agent
+  also: the pod is being deleted

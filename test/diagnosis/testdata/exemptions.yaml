@@ -1,0 +1,36 @@
+# The reasons of events and conditions that no row causes.
+- because: These are types of conditions, or report that something works.
+  reasons: [Degraded, ContainerGate, Untagged, PrefixesAssigned, Resolved, NotSeen, Configured, NoConflict, VLAN, Assigned,
+    DeviceHealthy, ConflictResolved, Converted, ConvertedWithChanges, TakenOver, LeaderElection, Enforced]
+- because: These are steps that end by themselves.
+  reasons: [Starting, Restoring, Discovering, Configuring, Pending]
+- because: These concern a Service, a policy or a node, and keep no device from a pod.
+  reasons: [InvalidNetworkService, NoPodOnNetwork, FailedToUpdateEndpointSlices, ForeignEndpointSlices, PolicyNotEnforced,
+    PolicyAmbiguous, Bypassable, OutsideClusterCIDRs, RestartRequired, OutdatedCRD, PartFailed]
+- because: No pod is left to diagnose, because the webhook refuses it or the operator deletes it.
+  reasons: [NotConverted, NetworkChanged]
+- because: These events repeat a condition that has a row.
+  reasons: [ConfigurationConflict, NetworkNotReady]
+- because: >-
+    These need another API server, other CRDs or permissions, or agents in pods, which the rows' shared cluster lacks.
+    The diagnosis quotes the config's Ready condition, or its absence, as in the rows "NRI is off" and "no agent".
+  reasons: [UnsupportedKubernetes, ForeignCRD, LastConfig, PublicationFailed, WriteFailed, AgentGone, InvalidConfig]
+- because: >-
+    The agent refuses the claim with the operator's finding, as in the rows "the network overlaps another" and "the node
+    has no prefix".
+  reasons: [Invalid, Exhausted, Overlap]
+- because: >-
+    These leave a pool empty, as in the row "the node lacks the PF". They need VFs, RDMA or a stuck kernel.
+  reasons: [InProgress, Quarantined, DeviceQuarantined, NotRepresentable, OtherAgent, RDMAUnknown]
+- because: >-
+    These need VFs, or kernel modules that only the lab's nodes have. The diagnosis quotes the claim's condition, as in
+    the row "the NIC goes down". The end-to-end tests of health conditions and bonds cause them.
+  reasons: [DriverGone, DuplicateMAC, SlowLink, Failing, VLANFiltered, WrongMode, BondDegraded, DeviceExpelled, DeviceAstray]
+- because: A lease of dnsmasq lasts at least two minutes. The diagnosis quotes the claim's condition.
+  reasons: [LeaseLost]
+- because: The diagnosis quotes the condition PolicyEnforced, which the end-to-end tests of policy check.
+  reasons: [NotEnforced, BridgeNotFiltered, BridgeBlocked, AddressHeld, RulesOutdated, PolicyRefused]
+- because: >-
+    These need a PodGroup, KubeVirt, or a runtime that lists its containers. TestGroup and TestFindings cover them with
+    written objects.
+  reasons: [ReservedForGroup, NotBridgeable, AddressNotKept, RunsWithoutDevice, FailedPrepare]
