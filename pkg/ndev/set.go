@@ -65,17 +65,18 @@ func addSettingsFlags(flags *pflag.FlagSet, s *provision.Settings) {
 	flags.StringSliceVar(&s.Ranges, "range", nil, "Allocate only the addresses FIRST-LAST of a subnet")
 	flags.StringSliceVar(&s.StaticRanges, "static-range", nil, "Keep the addresses FIRST-LAST for pods that choose one")
 	flags.StringSliceVar(&s.Gateways, "gateway", nil, "The router through which pods answer clients in other subnets")
-	optionalBoolVar(flags, &s.Multicast, "multicast", "Send multicasts and broadcasts to this network, as mDNS and SSDP need")
+	flags.Bool("multicast", false, "Send multicasts and broadcasts to this network, as mDNS and SSDP need")
+	bindOptional(flags.Lookup("multicast"), &s.Multicast)
 	flags.StringSliceVar(&s.KeepOnEth0, "keep-on-eth0", nil, "Reach the LoadBalancer addresses FIRST-LAST through eth0")
 	flags.StringSliceVar(&s.Namespaces, "namespaces", nil, "The namespaces that may join")
 	flags.BoolVarP(&s.AllNamespaces, "all-namespaces", "A", false, "Let pods of every namespace join")
-	optionalBoolVar(flags, &s.AllowMAC, "allow-mac", "Let pods choose their MAC addresses")
+	flags.Bool("allow-mac", false, "Let pods choose their MAC addresses")
+	bindOptional(flags.Lookup("allow-mac"), &s.AllowMAC)
 }
 
-// optionalBoolVar adds a Boolean flag whose variable stays nil unless the flag is given.
-func optionalBoolVar(flags *pflag.FlagSet, target **bool, name, usage string) {
-	value := flags.Bool(name, false, usage)
-	afterSet(flags.Lookup(name), func() error { *target = value; return nil })
+// bindOptional stores a Boolean flag in a variable that stays nil unless the flag is given.
+func bindOptional(flag *pflag.Flag, target **bool) {
+	afterSet(flag, func() error { *target = new(flag.Value.String() == "true"); return nil })
 }
 
 // refuseRepeats makes each flag that is not a list refuse a second, different value.
