@@ -111,7 +111,8 @@ func (w *podWorker) start(ctx context.Context) (running bool) {
 		phase, state = w.pod.Status.Phase, fmt.Sprintf(`{"waiting":{"reason":"CreateContainerError","message":%q}}`, refusal)
 	}
 	_, err := pods.Patch(ctx, w.pod.Name, kubetypes.MergePatchType,
-		fmt.Appendf(nil, `{"status":{"phase":%q,"containerStatuses":[{"name":"app","state":%s}]}}`, phase, state),
+		fmt.Appendf(nil, `{"status":{"phase":%q,"podIP":"10.244.0.2","containerStatuses":[{"name":"app","state":%s}]}}`,
+			phase, state),
 		metav1.PatchOptions{}, "status")
 	return refusal == nil && err == nil
 }

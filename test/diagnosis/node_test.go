@@ -4,7 +4,7 @@
 package diagnosis
 
 import (
-	"os"
+	"os/exec"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -43,7 +43,7 @@ func newNode(t *testing.T, c *cluster, name string) *node {
 	}
 	testenv.IP(t, n.netns, "link add name lan0 up type veth peer name port netns "+n.lan)
 	testenv.IP(t, n.lan, "link set port up", "address add 10.9.0.1/24 dev port")
-	require.NoError(t, os.Symlink(filepath.Join(*programs, "networkdriver-hook"), n.path("networkdriver-hook")))
+	require.NoError(t, exec.Command("cp", filepath.Join(*programs, "networkdriver-hook"), n.dir).Run())
 	n.runtime = hostnode.StartRuntime(t, n.dir, &n.sandboxes)
 	return n
 }

@@ -58,7 +58,7 @@ func (s *scenario) run() {
 	if s.Cause == "" {
 		s.awaitRunning("app")
 	}
-	require.EventuallyWithT(s.t, s.checkFindings, *settling, time.Second)
+	require.EventuallyWithT(s.t, s.checkFindings, *settling, 2*time.Second)
 	text, lines := s.diagnose(s.t), 0
 	s.t.Log("\n" + text)
 	for line := range strings.Lines(text) {
@@ -68,7 +68,8 @@ func (s *scenario) run() {
 	if s.Repair != nil {
 		s.do(s.Repair...)
 		s.awaitRunning("app")
-		eventually(s.t, func(c *assert.CollectT) { require.Empty(c, s.findings(c), "after the repair") })
+		repaired := func(c *assert.CollectT) { require.Empty(c, s.findings(c), "after the repair") }
+		require.EventuallyWithT(s.t, repaired, patience, 2*time.Second)
 	}
 }
 

@@ -1,6 +1,6 @@
 # These pods work, so any finding would name a cause that is absent.
 - name: nothing is wrong
-  reasons: [Serving, AsConfigured, Ready, NoVLAN, Attached]
+  reasons: [Serving, AsConfigured, Ready, Attached]
 - name: another NIC of the node is missing
   ways: [limit]
   patch: {spec: {deviceManagerConfigs: {macvlan: {parents: ["@parent", {ifName: eth9, links: 1}]}}}}

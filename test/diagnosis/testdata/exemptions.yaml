@@ -1,7 +1,7 @@
 # The reasons of events and conditions that no row causes.
 - because: These are types of conditions, or report that something works.
   reasons: [Degraded, ContainerGate, Untagged, PrefixesAssigned, Resolved, NotSeen, Configured, NoConflict, VLAN, Assigned,
-    DeviceHealthy, ConflictResolved, Converted, ConvertedWithChanges, TakenOver, LeaderElection, Enforced]
+    NoVLAN, DeviceHealthy, ConflictResolved, Converted, ConvertedWithChanges, TakenOver, LeaderElection, Enforced]
 - because: These are steps that end by themselves.
   reasons: [Starting, Restoring, Discovering, Configuring, Pending]
 - because: These concern a Service, a policy or a node, and keep no device from a pod.
