@@ -85,7 +85,8 @@ func (e *T) testSpanningTree() {
 	e.customPod("leased", e.node.Name(), "lan", withRestarts)
 	e.waitRunning("leased")
 	e.mustInPod("leased", "ping -c 1 -W 5 "+lab.DHCPServerAddress)
-	require.NotRegexp(e, "Unhealthy|Failed|NoCarrier", fmt.Sprint(e.events("leased")))
+	e.requireCleanStart("leased")
+	require.NotRegexp(e, "Unhealthy|NoCarrier", fmt.Sprint(e.events("leased")))
 }
 
 // testSwitchWithoutLACP bonds both NICs, whose switch is a plain Linux bridge.

@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	utilversion "k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/test/docs"
@@ -76,6 +77,24 @@ func (e *T) requireNoWarning(pod string) {
 		"kubectl get events -o jsonpath='{.items[*].message}' --field-selector type=Warning,involvedObject.name="+pod)))
 }
 
+// waitsInHook reports whether the node's containerd lets a container wait for the network in the gate hook.
+func (e *T) waitsInHook() bool {
+	runtime := e.mustShell("kubectl get node " + e.node.Name() + " -o jsonpath='{.status.nodeInfo.containerRuntimeVersion}'")
+	return utilversion.MustParseGeneric(strings.TrimPrefix(runtime, "containerd://")).AtLeast(utilversion.MustParseGeneric("2.3.2"))
+}
+
+// requireCleanStart checks that a pod's wait for the network has not counted as a failure of its container.
+func (e *T) requireCleanStart(name string) {
+	e.Helper()
+	pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, name, metav1.GetOptions{})
+	require.NoError(e, err)
+	require.Zero(e, pod.Status.ContainerStatuses[0].RestartCount)
+	require.Zero(e, pod.Status.ContainerStatuses[0].LastTerminationState)
+	if e.waitsInHook() {
+		e.requireNoWarning(name)
+	}
+}
+
 func withRestarts(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPolicyAlways }
 
 // testSlowAttach starts a Deployment whose DHCP server takes 5 seconds.
@@ -97,7 +116,7 @@ func (e *T) testSlowAttach() {
 	e.mustShell("kubectl rollout status deployment/slow --timeout=2m")
 	name := strings.TrimSpace(e.mustShell("kubectl get pods -l app=slow -o jsonpath='{.items[0].metadata.name}'"))
 
-	e.requireNoWarning(name)
+	e.requireCleanStart(name)
 	data := e.metadataAtStart(name).Requests[0].Devices[0].NetworkData
 	require.Contains(e, fmt.Sprint(data), "10.77.9.", "the file was mounted before the attach had ended")
 	var opened, started float64
@@ -122,7 +141,7 @@ func (e *T) testLeasedDefaultRoute() {
 	e.waitRunning("router")
 	require.Contains(e, e.waitForFile("router", "/tmp/route"), "via "+lab.DHCPServerAddress+" dev net1")
 	require.Contains(e, e.mustInPod("router", "ip route get 10.96.0.10"), "dev eth0")
-	e.requireNoWarning("router")
+	e.requireCleanStart("router")
 }
 
 func (e *T) waitInPod(pod, condition string) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -56,6 +57,7 @@ spec:
 	for _, s := range []step{
 		{"EqualNames", (*T).testEqualPolicyNames}, {"BridgedGuest", (*T).testBridgedGuest},
 		{"JoinedBeforePolicy", (*T).testJoinedBeforePolicy}, {"LiveDefinition", (*T).testPolicyForLiveDefinition},
+		{"DefinitionWithNetworkName", (*T).testDefinitionWithNetworkName},
 	} {
 		e.runSteps([]step{s})
 		e.mustShell("kubectl delete multi-policy --all")
@@ -115,7 +117,7 @@ func (e *T) testEqualPolicyNames() {
 	e.waitReachable("own", lanAddress)
 	e.applyPolicy("open", "lan", "ingress: [{}]")
 	e.applyPolicy("closed", "shared/lan", "policyTypes: [Ingress]")
-	e.waitPolicyOf("lan", "Enforced: ingress is isolated")
+	e.waitPolicyOf("lan", "NotEnforced: ingress is isolated")
 	e.waitPolicyOf("own", "Enforced: ingress is isolated")
 	e.requireUnreachable("own", lanAddress)
 	e.waitReachable("lan", ownAddress)
@@ -176,4 +178,48 @@ func (e *T) testPolicyForLiveDefinition() {
 	e.applyPolicy("closed", "live", "policyTypes: [Ingress]")
 	e.waitPolicyOf("live", "Enforced: ingress is isolated")
 	e.requireUnreachable("late", liveAddress)
+}
+
+func (e *T) testDefinitionWithNetworkName() {
+	e.waitReachable("late", ownAddress)
+	e.applyPolicy("closed", "own", "policyTypes: [Ingress]")
+	e.waitPolicyOf("own", "Enforced: ingress is isolated, egress is open")
+	e.mustShell(`kubectl create -f - <<END
+apiVersion: k8s.cni.cncf.io/v1
+kind: NetworkAttachmentDefinition
+metadata: {name: own}
+spec: {config: '{"type": "bridge", "bridge": "br-pods", "ipam": {"type": "whereabouts", "range": "10.77.53.0/24"}}'}
+END`)
+	e.waitOutput("", "kubectl get ndpeers -o yaml", "default/own")
+	// The next version of the rules shows that the agent has caught up.
+	e.applyPolicy("later", "own", "policyTypes: [Egress]")
+	e.waitPolicyOf("own", "Enforced: ingress is isolated, egress is isolated")
+	e.requireUnreachable("late", ownAddress)
+}
+
+// TestLongPolicyWithoutLink deletes the link below a pod, on a node that cannot filter bridged frames. The agent's scan
+// then looks at the pod's link again and again.
+func TestLongPolicyWithoutLink(t *testing.T) {
+	e := startWithoutDriver(t)
+	n, parent := e.node, lab.Uplink+".100"
+	e.eventually("the module to be unused", func() string { return e.onNode(n, "modprobe -r nf_conntrack_bridge 2>&1 || true") })
+	module := strings.TrimSpace(e.onNode(n, "find /lib/modules/ -name 'nf_conntrack_bridge.ko*'"))
+	e.onNode(n, "mv "+module+" /tmp/hidden.ko && ip link add "+parent+" up link "+lab.Uplink+" type vlan id 100")
+	e.atEnd(func() {
+		e.onNode(n, "ip link delete "+parent+"; mv /tmp/hidden.ko "+module)
+		e.mustShell("kubectl delete pods --all --timeout=2m; kubectl delete crd multi-networkpolicies.k8s.cni.cncf.io")
+	})
+	e.mustShell(`helm install network-driver ./install/helm/cilium-network-driver -n kube-system \
+  --set networkDriver.enabled=true,networkPolicy.enabled=true,operator.replicas=1` + rolledOut + `
+kubectl ndev create lan --subnet 10.77.54.0/24 --macvlan ` + parent + ` -l kubernetes.io/hostname=` + n.Name() + `
+kubectl patch ndnet lan --type=merge -p '{"spec": {"policy": {}}}'`)
+	e.casePod("lan", "", "resourceClaims: [{name: net, resourceClaimTemplateName: lan}]")
+	e.waitRunning("lan")
+	e.waitPolicyOf("lan", "lacks the module nf_conntrack_bridge")
+	e.waitForClaimHealth("lan", "")
+
+	e.onNode(n, "ip link delete "+parent)
+	e.waitForClaimHealth("lan", "LinkMissing")
+	restarted := func() bool { return e.agentPods()[n.Name()].Status.ContainerStatuses[0].RestartCount > 0 }
+	require.Never(e, restarted, 25*time.Second, time.Second, "two scans")
 }

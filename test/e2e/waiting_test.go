@@ -83,7 +83,7 @@ func TestLongWaitingPods(t *testing.T) {
 }
 
 // TestLongWaitingNIC covers the pod that still waits for its DHCP server in the gate hook: one with a physical NIC. Run it
-// on containerd 2.1.9 too, where the statistics arrive in time only because the hook's wait is short there.
+// on containerd 2.1.9 too, where the statistics arrive in time only because the pod stays out of the hook there.
 func TestLongWaitingNIC(t *testing.T) {
 	e := startWithPlainPFs(t)
 	e.onNode(e.node, "ip link set up dev "+lab.Uplink)
@@ -100,12 +100,16 @@ func TestLongWaitingNIC(t *testing.T) {
 	e.pod("bystander", e.node.Name())
 	e.waitRunning("bystander")
 	e.customPod("unanswered", e.node.Name(), "lan", withRestarts)
-	e.eventually("a container in the gate hook", func() string {
-		if e.onNode(e.node, "grep -lsa -E '[-]-(early|brief)=' /proc/[0-9]*/cmdline || true") == "" {
-			return "no hook is running"
-		}
-		return ""
-	})
+	if e.waitsInHook() {
+		e.eventually("a container in the gate hook", func() string {
+			if e.onNode(e.node, "grep -lsa -E '[-]-(early|brief)=' /proc/[0-9]*/cmdline || true") == "" {
+				return "no hook is running"
+			}
+			return ""
+		})
+	} else {
+		e.waitForEvent("unanswered", "CDI")
+	}
 	e.Logf("statistics beside the hook: %v", e.readStatistics())
 	pod, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, "unanswered", metav1.GetOptions{})
 	require.NoError(e, err)
@@ -119,7 +123,7 @@ func TestLongWaitingNIC(t *testing.T) {
 	e.customPod("answered", e.node.Name(), "lan", withRestarts)
 	e.waitRunning("answered")
 	e.mustInPod("answered", "ping -c 1 -W 5 "+lab.DHCPServerAddress)
-	require.NotContains(e, fmt.Sprint(e.events("answered")), "Failed")
+	e.requireCleanStart("answered")
 	e.deletePods("answered")
 	e.waitNoAllocations(e.node)
 }
