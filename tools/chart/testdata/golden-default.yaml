@@ -1521,6 +1521,79 @@ spec:
     reason: Invalid
     messageExpression: "'parameters for the network driver: ' + variables.problems[0]"
 ---
+# Only one pod can have a fixed address, but a rolling update starts the new pod before it stops the old one.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-fixed-addresses
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.6.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.6.0-dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [apps]
+      apiVersions: [v1]
+      operations: [CREATE, UPDATE]
+      resources: [deployments]
+  matchConditions:
+  - name: has-fixed-address
+    expression: >-
+      object.spec.template.?metadata.?annotations.orValue({}).exists(key, value, value != '' &&
+      key.matches('(?i)[.]networkdriver[.]cilium[.]io/(address|mac)$'))
+  validations:
+  - expression: >-
+      object.spec.strategy.type == 'Recreate' || string(object.spec.strategy.rollingUpdate.maxSurge) in ['0', '0%']
+    message: >-
+      the pods have a fixed address, which the old pod still holds during a rolling update; set spec.strategy.type to
+      Recreate
+  - expression: object.spec.replicas <= 1
+    message: the pods have a fixed address, which only one of them can hold; set spec.replicas to 1
+---
+# Only the scheduler creates the claim for a limit, and kubelet ignores a limit that its node does not advertise.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: cilium-network-driver-node-name
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.6.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.6.0-dev
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [CREATE]
+      resources: [pods]
+  matchConditions:
+  # A static pod runs even if its mirror pod is refused.
+  - name: bypasses-scheduler
+    expression: >-
+      object.spec.?nodeName.orValue('') != '' &&
+      !('kubernetes.io/config.mirror' in object.metadata.?annotations.orValue({}))
+  - name: requests-network
+    expression: >-
+      (object.spec.containers + object.spec.?initContainers.orValue([])).exists(c,
+      dyn(c).?resources.?limits.orValue({}).exists(name, count, string(count) != '0' &&
+      (name.startsWith('networkdriver.cilium.io/') ||
+      name.startsWith('deviceclass.resource.kubernetes.io/') && name.endsWith('.networkdriver.cilium.io'))))
+  validations:
+  - expression: "false"
+    reason: Invalid
+    messageExpression: >-
+      'a pod with nodeName bypasses the scheduler, so it would run without the network in its limits; ' +
+      'replace nodeName with nodeSelector: {kubernetes.io/hostname: ' + object.spec.nodeName + '}'
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -1629,4 +1702,34 @@ metadata:
     helm.sh/chart: cilium-network-driver-0.6.0-dev
 spec:
   policyName: cilium-network-driver-parameters
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-fixed-addresses
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.6.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.6.0-dev
+spec:
+  policyName: cilium-network-driver-fixed-addresses
+  validationActions: [Warn]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: cilium-network-driver-node-name
+  labels:
+    app.kubernetes.io/name: cilium-network-driver
+    app.kubernetes.io/instance: "network-driver"
+    app.kubernetes.io/part-of: cilium-network-driver
+    app.kubernetes.io/version: "0.6.0-dev"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: cilium-network-driver-0.6.0-dev
+spec:
+  policyName: cilium-network-driver-node-name
   validationActions: [Deny]
