@@ -79,7 +79,8 @@ func setup(shared manager.Manager, settings Settings, crds CRDs) error {
 		return err
 	}
 	r := &reconciler{
-		Settings: settings, cache: mgr.GetCache(), nodeConfigs: shared.GetCache(), api: mgr.GetAPIReader(),
+		Settings: settings, cache: mgr.GetCache(), nodeConfigs: shared.GetCache(),
+		api:    listOnly{mgr.GetAPIReader(), mgr.GetScheme()},
 		writer: mgr.GetClient(), dryRunner: client.NewDryRunClient(mgr.GetClient()), crds: crds,
 		reporter: reporter{events: mgr.GetEventRecorder("cilium-operator")}, rejected: map[client.ObjectKey]rejection{},
 		recentTemplates: recent{}, recentNetworks: recent{}, pausedUntil: map[string]time.Time{},

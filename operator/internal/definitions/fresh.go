@@ -7,8 +7,14 @@ import (
 	"cmp"
 	"context"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/apiutil"
 )
 
 // A pass reads the cache, because the time of a list from the API server grows with all tenants' objects. This file
@@ -71,4 +77,25 @@ func (r *reconciler) confirm(ctx context.Context, c *cluster, o *outcome) error 
 		err = cmp.Or(err, expect(key, &network{}, ""))
 	}
 	return err
+}
+
+// listOnly gets an object by listing its name, for which the operator needs no more permissions than for its watches.
+type listOnly struct {
+	client.Reader
+	scheme *runtime.Scheme
+}
+
+// Get implements [client.Reader].
+func (r listOnly) Get(ctx context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
+	kind, err := apiutil.GVKForObject(into, r.scheme)
+	if err != nil {
+		return err
+	}
+	list := &unstructured.UnstructuredList{}
+	list.SetGroupVersionKind(kind.GroupVersion().WithKind(kind.Kind + "List"))
+	err = r.List(ctx, list, client.InNamespace(key.Namespace), client.MatchingFields{metav1.ObjectNameField: key.Name})
+	if err != nil || len(list.Items) == 0 {
+		return cmp.Or[error](err, apierrors.NewNotFound(schema.GroupResource{Resource: kind.Kind}, key.Name))
+	}
+	return runtime.DefaultUnstructuredConverter.FromUnstructured(list.Items[0].Object, into)
 }
