@@ -44,7 +44,7 @@ type Cluster struct {
 }
 
 // Start starts a cluster that has the driver's CRDs and stops with the test.
-func Start(t *testing.T) *Cluster {
+func Start(t testing.TB) *Cluster {
 	t.Helper()
 	options := lab.ControlPlaneOptions{Dir: t.TempDir(), Bin: []string{testenv.KubeBin(t)}}
 	server, err := lab.StartControlPlane(t.Context(), options)
@@ -62,12 +62,15 @@ func Start(t *testing.T) *Cluster {
 }
 
 // AsOperator returns a client configuration with the identity of the operator's service account.
-func (c *Cluster) AsOperator(t *testing.T) *rest.Config {
+func (c *Cluster) AsOperator(t testing.TB) *rest.Config {
 	t.Helper()
 	restConfig, err := c.server.UserRESTConfig("system:serviceaccount:kube-system:cilium-network-driver-operator")
 	require.NoError(t, err)
 	return restConfig
 }
+
+// Kubeconfig returns the path of the administrator's kubeconfig.
+func (c *Cluster) Kubeconfig() string { return c.server.Kubeconfig() }
 
 // OperatorConfig returns the flags of an operator that is enabled and becomes the leader quickly.
 func OperatorConfig() config.Config {
@@ -79,7 +82,7 @@ func OperatorConfig() config.Config {
 }
 
 // Apply applies the objects of a YAML manifest.
-func (c *Cluster) Apply(t *testing.T, manifest []byte) {
+func (c *Cluster) Apply(t testing.TB, manifest []byte) {
 	t.Helper()
 	for decoder := yaml.NewYAMLToJSONDecoder(bytes.NewReader(manifest)); ; {
 		object := &unstructured.Unstructured{}

@@ -33,7 +33,7 @@ type cluster struct {
 	config Config
 }
 
-func startCluster(t *testing.T) cluster {
+func startCluster(t testing.TB) cluster {
 	c := cluster{Cluster: apitest.Start(t)}
 	webhookManifest, err := os.ReadFile("../../../install/kubernetes/multus-annotations.yaml")
 	require.NoError(t, err)
@@ -129,7 +129,7 @@ func (c cluster) requireStatus(t *testing.T, pod *corev1.Pod, want string) {
 		require.JSONEq(collect, `[{"name": "default", "interface": "eth0", "ips": ["10.244.1.2"], "default": true},`+want+"]",
 			pod.Annotations[multus.NetworkStatusAnnotation])
 	})
-	require.Equal(t, pod.Spec.ReadinessGates[0].ConditionType, pod.Status.Conditions[0].Type)
+	require.Contains(t, pod.Spec.ReadinessGates, corev1.PodReadinessGate{ConditionType: pod.Status.Conditions[0].Type})
 }
 
 func TestAPIMultusAnnotations(t *testing.T) {

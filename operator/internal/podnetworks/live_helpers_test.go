@@ -4,22 +4,34 @@
 package podnetworks
 
 import (
+	"context"
+	"log/slog"
 	"net/netip"
 	"os"
 	"testing"
+	"time"
 
+	"github.com/cilium/hive"
+	"github.com/cilium/hive/cell"
+	"github.com/cilium/hive/job"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/operator/internal/policies"
+	"github.com/cilium/networkdriver/operator/internal/runner"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
+	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 )
 
 // startLiveCluster returns a cluster whose operator will convert the NADs of the selected namespaces.
-func startLiveCluster(t *testing.T, namespaces string) cluster {
+func startLiveCluster(t testing.TB, namespaces string) cluster {
 	c := startCluster(t)
 	permissions, err := os.ReadFile("../../../install/kubernetes/live-nads.yaml")
 	require.NoError(t, err)
@@ -73,4 +85,29 @@ func (c cluster) createAddress(t *testing.T, n *network, addr netip.Addr, node s
 	}
 	require.NoError(t, c.Create(t.Context(), address))
 	return address
+}
+
+// runControllers runs the webhook and the controllers of NADs, networks, prefixes and policies.
+func (c cluster) runControllers(t testing.TB, flags config.Config, withPolicies bool) (stop func()) {
+	restConfig, log := c.AsOperator(t), slog.New(slog.DiscardHandler)
+	h := hive.New(job.Cell, cell.SimpleHealthCell, networks.Cell, policies.Cell,
+		cell.Provide(config.Config.ManagerSettings, runner.NewManager,
+			func(jobs job.Registry, health cell.Health) job.Group { return jobs.NewGroup(health) },
+			func() (config.Config, *rest.Config, prometheus.Registerer) {
+				return flags, restConfig, prometheus.NewRegistry()
+			}),
+		cell.Invoke(func(jobs job.Group, controllers *runner.Manager) error {
+			p := params{
+				Config: c.config, Operator: flags, Logger: log, RESTConfig: restConfig, Jobs: jobs, Controllers: controllers,
+			}
+			p.Policies.NetworkDriverPolicies = withPolicies
+			o, err := newOperator(p)
+			if err == nil {
+				o.host, o.templateGrace = "127.0.0.1", time.Second
+			}
+			return err
+		}))
+	hive.AddConfigOverride(h, func(c *policies.Config) { c.NetworkDriverPolicies = withPolicies })
+	require.NoError(t, h.Start(log, t.Context()))
+	return func() { require.NoError(t, h.Stop(log, context.Background())) }
 }

@@ -41,8 +41,8 @@ type network = v2alpha1.CiliumNetworkDriverNetwork
 
 // nadSpec is a version of a macvlan NAD. Without a cidr it has no IPAM, and without a parent it is invalid.
 type nadSpec struct {
-	parent, cidr, policy string
-	mtu                  int
+	parent, cidr, policy, owner string
+	mtu                         int
 }
 
 // appliedNetwork is a network as the administrator wrote it.
@@ -50,6 +50,8 @@ type appliedNetwork struct {
 	*network
 	// hasEditedNAD is true once a NAD from which it was converted may have changed.
 	hasEditedNAD bool
+	// hasNamedOwner is true once such a NAD may have asked for an addressOwner.
+	hasNamedOwner bool
 }
 
 // appliedTemplate is a template that the administrator has converted from source.
@@ -66,9 +68,7 @@ func (s nadSpec) object(key client.ObjectKey, version int) *unstructured.Unstruc
 		fields += fmt.Sprintf(`, "ipam": {"type": "whereabouts", "range": %q}`, s.cidr)
 	}
 	nad := newNAD(key.Namespace, key.Name, fields+strings.Repeat(" ", version%1000))
-	if s.policy != "" {
-		nad.SetAnnotations(map[string]string{multus.PolicyAnnotation: s.policy})
-	}
+	nad.SetAnnotations(map[string]string{multus.PolicyAnnotation: s.policy, multus.AddressOwnerAnnotation: s.owner})
 	return nad
 }
 
@@ -81,6 +81,7 @@ func (m *model) anySpec() nadSpec {
 	return nadSpec{
 		parent: pick(m, "eth1", "eth1", "eth1", "eth2"), cidr: pick(m, ranges...), mtu: pick(m, 0, 0, 0, 1400),
 		policy: pick(m, "", "", "", "", v2alpha1.PolicyBestEffort, v2alpha1.PolicyStrict),
+		owner:  pick(m, "", "", "", "", "", "", v2alpha1.AddressOwnerPod, v2alpha1.AddressOwnerVirtualMachine),
 	}
 }
 
@@ -146,7 +147,7 @@ func (m *model) putNAD(key client.ObjectKey, spec nadSpec) {
 	for _, n := range m.networks {
 		if slices.Contains(multus.SplitList(n.Annotations[multus.DefinitionsAnnotation]), key.String()) &&
 			(m.templates[key] == nil || m.templates[key].hasEditedNAD) {
-			n.hasEditedNAD = true
+			n.hasEditedNAD, n.hasNamedOwner = true, n.hasNamedOwner || spec.owner != ""
 		}
 	}
 	m.versions++
@@ -168,6 +169,18 @@ func (m *model) patch(object client.Object, operations ...map[string]any) {
 	raw, err := json.Marshal(operations)
 	require.NoError(m.t, err)
 	require.NoError(m.t, m.Patch(m.t.Context(), object, client.RawPatch(types.JSONPatchType, raw)))
+}
+
+// merge patches an object, unless it is gone.
+func (m *model) merge(object client.Object, patch string) {
+	err := m.Patch(m.t.Context(), object.DeepCopyObject().(client.Object), client.RawPatch(types.MergePatchType, []byte(patch)))
+	require.NoError(m.t, client.IgnoreNotFound(err))
+}
+
+func (m *model) setFinalizers(object client.Object, finalizers ...string) {
+	list, err := json.Marshal(finalizers)
+	require.NoError(m.t, err)
+	m.merge(object, fmt.Sprintf(`{"metadata": {"finalizers": %s}}`, list))
 }
 
 func (m *model) deleteNAD(key client.ObjectKey) {
@@ -216,6 +229,9 @@ func (m *model) migrate() {
 		}
 	}
 	networks, templates := m.convertNADs(nads, pick(m, true, true, false))
+	if spec.owner == "" && pick(m, true, false) {
+		addOwnSettings(networks[0])
+	}
 	m.applyNetwork(networks[0])
 	for _, template := range templates {
 		m.applyTemplate(template, nads[client.ObjectKeyFromObject(template)])
@@ -225,6 +241,11 @@ func (m *model) migrate() {
 			m.putNAD(key, nads[key])
 		}
 	}
+}
+
+// addOwnSettings adds what the converter derives from a virtual machine in its input, and what no NAD can express.
+func addOwnSettings(n *network) {
+	n.Spec.AddressOwner, n.Spec.DuplicateAddressDetection = v2alpha1.AddressOwnerVirtualMachine, v2alpha1.DetectionPrevent
 }
 
 // writeNetwork applies a network that a NAD can be equal to, for the namespaces with a label.
@@ -262,6 +283,7 @@ func (m *model) recreate(object client.Object) {
 func (m *model) applyNetwork(n *network) {
 	m.t.Log("apply network", n.Name, describe(n))
 	applied := &appliedNetwork{network: n.DeepCopy(), hasEditedNAD: n.Labels[multus.LiveLabel] != ""}
+	applied.hasNamedOwner = applied.hasEditedNAD
 	m.recreate(applied.network)
 	m.networks[n.Name] = applied
 }

@@ -59,8 +59,9 @@ func (m *model) isJoinable(s *snapshot, n *network) bool {
 }
 
 // checkStatus checks that the agents are told the truth about each network. The operator collects the changes of
-// addresses for seconds, unless a network changes, so the check changes a bystander instead of waiting.
+// addresses for seconds, unless a network changes, so the check annotates the network instead of waiting.
 func (m *model) checkStatus(s *snapshot) (problems []error) {
+	isDue := time.Since(m.nudged) > nudgeInterval
 	for name, n := range s.networks {
 		used := len(slices.DeleteFunc(m.addresses(), func(a *v2alpha1.CiliumNetworkDriverAddress) bool {
 			return a.Spec.Network != name
@@ -68,13 +69,11 @@ func (m *model) checkStatus(s *snapshot) (problems []error) {
 		if n.Status.ObservedGeneration != n.Generation || int(n.Status.UsedAddresses) != used ||
 			meta.IsStatusConditionTrue(n.Status.Conditions, v2alpha1.ConditionReady) != m.isJoinable(s, n) {
 			problems = append(problems, fmt.Errorf("status: network %s has %d addresses, but says %+v", name, used, n.Status))
+			if isDue {
+				m.nudged = time.Now()
+				m.merge(n, fmt.Sprintf(`{"metadata": {"annotations": {"changed": "%d"}}}`, m.nudged.UnixNano()))
+			}
 		}
-	}
-	if len(problems) > 0 && time.Since(m.nudged) > nudgeInterval {
-		m.nudged = time.Now()
-		m.patch(&network{ObjectMeta: metav1.ObjectMeta{Name: bystanders[1]}}, map[string]any{
-			"op": "add", "path": "/metadata/annotations", "value": map[string]string{"changed": time.Now().String()},
-		})
 	}
 	return problems
 }
@@ -87,9 +86,9 @@ func (m *model) checkAccess(s *snapshot) (problems []error) {
 			continue
 		}
 		class := t.Spec.Spec.Devices.Requests[0].Exactly.DeviceClassName
-		if _, exists := m.nads[key]; !exists || !slices.ContainsFunc(parentNames, func(parent string) bool {
+		if _, exists := m.nads[key]; t.DeletionTimestamp == nil && (!exists || !slices.ContainsFunc(parentNames, func(parent string) bool {
 			return classOf(parent, "").Name == class && m.mayUse(key.Namespace, parent)
-		}) {
+		})) {
 			problems = append(problems, fmt.Errorf("access: template %s has no NAD that may use its class", key))
 		}
 		entitled[parametersOf(t).Network] = append(entitled[parametersOf(t).Network], key.Namespace)
@@ -154,6 +153,10 @@ func (m *model) checkAdministrator(s *snapshot) (problems []error) {
 		if n != nil && applied.hasEditedNAD && !inUse[name] {
 			want.Spec = *n.Spec.DeepCopy()
 			want.Spec.NamespaceSelector = applied.Spec.NamespaceSelector
+			want.Spec.DuplicateAddressDetection = applied.Spec.DuplicateAddressDetection
+			if !applied.hasNamedOwner {
+				want.Spec.AddressOwner = applied.Spec.AddressOwner
+			}
 			if strength(n.Spec.Policy) < strength(applied.Spec.Policy) {
 				want.Spec.Policy = applied.Spec.Policy
 			}
@@ -233,6 +236,8 @@ func (m *model) checkVerdicts(s *snapshot) (problems []error) {
 			!slices.Equal(n.Spec.Pools, []string{"macvlan-" + spec.parent}) ||
 			strength(n.Spec.Policy) < strength(&v2alpha1.PolicyEnforcement{Mode: spec.policy}):
 			problem = "has a network with other settings"
+		case spec.owner != "" && spec.owner != cmp.Or(n.Spec.AddressOwner, v2alpha1.AddressOwnerPod):
+			problem = "has a network with another addressOwner"
 		case !m.selects(n, key.Namespace):
 			problem = "has a network that does not select its namespace"
 		case m.isJoinable(s, n) != (reason == "Converted"):

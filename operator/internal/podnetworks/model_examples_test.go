@@ -33,6 +33,8 @@ func (m *model) runExamples(t *testing.T) {
 		{"copy of a converted NAD", m.copyConvertedNAD}, {"recreated NAD", m.recreateSharingNAD},
 		{"copy with a policy", m.copyNADWithPolicy}, {"rejected template", m.editRejectedNAD},
 		{"range of a running pod", m.reuseRangeOfPod}, {"full parent", m.fillParent},
+		{"edit for virtual machines", m.editNADOfMachines}, {"commands", m.runCommands},
+		{"NAD with the name of a network", m.nameNADAfterNetwork},
 	} {
 		t.Run(example.name, func(t *testing.T) {
 			m.start(t, 0)
@@ -172,4 +174,41 @@ func (m *model) fillParent() {
 	require.True(m.t, isAllocated(nodeNames[1]))
 	m.setTaint(nodeNames[1], true)
 	require.False(m.t, isAllocated(nodeNames[1]))
+}
+
+func (m *model) editNADOfMachines() {
+	networks, templates := m.convertNADs(map[client.ObjectKey]nadSpec{greenA: lan}, true)
+	addOwnSettings(networks[0])
+	m.applyNetwork(networks[0])
+	m.applyTemplate(templates[0], lan)
+	for _, owner := range []string{"", v2alpha1.AddressOwnerPod} {
+		m.putNAD(greenA, nadSpec{parent: "eth1", cidr: "10.1.0.0/23", owner: owner})
+		s := m.rest()
+		require.Equal(m.t, "Converted", s.verdicts[greenA].reason)
+		require.Equal(m.t, owner == "", s.networkOf(greenA).Spec.AddressOwner == v2alpha1.AddressOwnerVirtualMachine)
+	}
+}
+
+func (m *model) runCommands() {
+	run := func(verb string, flags ...string) (err error) {
+		m.step(m.observe(), func() author { err = m.command(verb, "lan", flags...); return author{network: "lan"} })
+		return err
+	}
+	for _, namesParent := range []bool{false, true} {
+		m.writeSharedNode(namesParent)
+		require.Equal(m.t, namesParent, run("create", "--macvlan=eth0", "--subnet=10.30.0.0/24", "--wait=false") == nil)
+	}
+	require.NoError(m.t, run("set", "--namespaces=green"))
+	require.NoError(m.t, run("delete"))
+}
+
+func (m *model) nameNADAfterNetwork() {
+	m.setPolicies(true)
+	m.writeGuarded()
+	p, key := m.startMember("green", m.rest().networks[guarded]), client.ObjectKey{Namespace: "green", Name: guarded}
+	require.False(m.t, m.observe().filters[p].Isolated, "the control")
+	m.createPolicy(key, policySpec{networks: guarded})
+	now := m.step(m.observe(), func() author { m.putNAD(key, lan); return author{} })
+	require.Equal(m.t, "Converted", now.verdicts[key].reason)
+	require.True(m.t, now.filters[p].Isolated)
 }

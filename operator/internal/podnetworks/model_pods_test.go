@@ -14,7 +14,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -209,8 +208,7 @@ func (m *model) stop(p *runningPod) {
 	}
 	if p.claim != nil {
 		m.delete(p.claim)
-		unprotect := client.RawPatch(types.MergePatchType, []byte(`{"metadata": {"finalizers": null}}`))
-		require.NoError(m.t, client.IgnoreNotFound(m.Patch(m.t.Context(), p.claim.DeepCopy(), unprotect)))
+		m.setFinalizers(p.claim)
 	}
 	if p.address != nil {
 		m.delete(p.address)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -80,22 +81,25 @@ func (l *eventLog) sorted() []*corev1.Event {
 	})
 }
 
-// watch starts the mirror, which watches a kind from its first read.
+// startMirror starts a cache, which watches a kind from its first read.
+func (c cluster) startMirror(t testing.TB) cache.Cache {
+	mirror, err := cache.New(c.RESTConfig, cache.Options{Scheme: c.Scheme(), Mapper: c.RESTMapper()})
+	require.NoError(t, err)
+	var running sync.WaitGroup
+	running.Go(func() { assert.NoError(t, mirror.Start(t.Context())) })
+	t.Cleanup(running.Wait)
+	require.True(t, mirror.WaitForCacheSync(t.Context()))
+	return mirror
+}
+
 func (m *model) watch() {
-	ctx := m.root.Context()
-	mirror, err := cache.New(m.RESTConfig, cache.Options{Scheme: m.Scheme(), Mapper: m.RESTMapper()})
-	require.NoError(m.t, err)
+	mirror := m.startMirror(m.root)
 	m.mirror, m.events = mirror, &eventLog{}
-	events, err := mirror.GetInformer(ctx, &corev1.Event{})
+	events, err := mirror.GetInformer(m.root.Context(), &corev1.Event{})
 	require.NoError(m.t, err)
 	_, err = events.AddEventHandler(toolscache.ResourceEventHandlerFuncs{AddFunc: m.events.add})
 	require.NoError(m.t, err)
-	var running sync.WaitGroup
-	running.Go(func() { assert.NoError(m.root, mirror.Start(ctx)) })
-	m.root.Cleanup(running.Wait)
-	require.True(m.t, mirror.WaitForCacheSync(ctx))
 }
-
 func (m *model) read(from client.Reader) *snapshot {
 	s := &snapshot{
 		networks: map[string]*network{}, templates: map[client.ObjectKey]*resourceapi.ResourceClaimTemplate{},

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -18,22 +17,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cilium/hive"
-	"github.com/cilium/hive/cell"
-	"github.com/cilium/hive/job"
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/util/backoff"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
-	"github.com/cilium/networkdriver/operator/internal/runner"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/config"
-	"github.com/cilium/networkdriver/operator/pkg/networkdriver/networks"
 )
 
 const (
@@ -75,6 +67,11 @@ type model struct {
 	nodes     map[string]bool
 	tainted   map[string]bool
 	pods      []*runningPod
+
+	// members, rules and shared belong to the single steps of model_steps_test.go.
+	members []*member
+	rules   map[client.ObjectKey]policySpec
+	shared  *v2alpha1.CiliumNetworkDriverNodeConfig
 }
 
 // TestAPIModel changes a cluster in random order, and checks the invariants of model_checks_test.go whenever the
@@ -103,8 +100,10 @@ func newModel(t *testing.T) *model {
 		cluster: startLiveCluster(t, "nads=live"), t: t, root: t, labels: map[string]map[string]string{},
 		classes: map[string]string{}, nads: map[client.ObjectKey]nadSpec{}, networks: map[string]*appliedNetwork{},
 		templates: map[client.ObjectKey]*appliedTemplate{}, nodes: map[string]bool{}, tainted: map[string]bool{},
-		stored: map[client.ObjectKey]*unstructured.Unstructured{},
+		stored: map[client.ObjectKey]*unstructured.Unstructured{}, rules: map[client.ObjectKey]policySpec{},
 	}
+	m.installPolicies()
+	m.installCommandNode()
 	m.watch()
 	t.Cleanup(m.pauseOperator)
 	for _, name := range append(tenants[1:], sentinel.Namespace) {
@@ -130,10 +129,10 @@ func (m *model) start(t *testing.T, seed int) {
 	for _, parent := range parentNames {
 		m.publish(parent, "*")
 	}
-	m.setPolicies(seed/4%2 == 1) // A restart is expensive, so four seeds in a row have the same setting.
+	m.setPolicies(seed/4%4 != 0) // A restart is expensive, so four seeds in a row have the same setting.
 }
 
-// runSeed makes random changes, in bursts that race with the operator.
+// runSeed makes random changes, first in bursts that race with the operator, and then in single steps.
 func (m *model) runSeed() {
 	for range roundsOfSeed {
 		for range 2 + m.random.IntN(4) {
@@ -144,6 +143,7 @@ func (m *model) runSeed() {
 			m.startPod(s)
 		}
 	}
+	m.runSteps()
 	m.compareWithEmptyCluster()
 }
 
@@ -163,34 +163,16 @@ func (m *model) pauseOperator() {
 	}
 }
 
-// resumeOperator runs the webhook and the controllers of NADs, networks and prefixes, unless they are running.
+// resumeOperator starts the operator unless it is running.
 func (m *model) resumeOperator() {
 	if m.stopOperator != nil {
 		return
 	}
-	flags, restConfig, log := apitest.OperatorConfig(), m.AsOperator(m.root), slog.New(slog.DiscardHandler)
+	flags := apitest.OperatorConfig()
 	flags.NetworkDriverWriteQPS, flags.NetworkDriverWriteBurst = 1000, 1000
 	flags.LeaderElectionLeaseDuration, flags.LeaderElectionRenewDeadline = time.Minute, 50*time.Second
 	flags.LeaderElectionRetryPeriod, flags.NetworkDriverAddressGracePeriod = 10*time.Second, time.Second
-	h := hive.New(job.Cell, cell.SimpleHealthCell, networks.Cell,
-		cell.Provide(config.Config.ManagerSettings, runner.NewManager,
-			func(jobs job.Registry, health cell.Health) job.Group { return jobs.NewGroup(health) },
-			func() (config.Config, *rest.Config, prometheus.Registerer) {
-				return flags, restConfig, prometheus.NewRegistry()
-			}),
-		cell.Invoke(func(jobs job.Group, controllers *runner.Manager) error {
-			p := params{
-				Config: m.config, Operator: flags, Logger: log, RESTConfig: restConfig, Jobs: jobs, Controllers: controllers,
-			}
-			p.Policies.NetworkDriverPolicies = m.policies
-			o, err := newOperator(p)
-			if err == nil {
-				o.host, o.templateGrace = "127.0.0.1", time.Second
-			}
-			return err
-		}))
-	require.NoError(m.t, h.Start(log, m.root.Context()))
-	m.stopOperator = func() { require.NoError(m.root, h.Stop(log, context.Background())) }
+	m.stopOperator = m.runControllers(m.root, flags, m.policies)
 }
 
 // until repeats an attempt until it succeeds.
@@ -240,6 +222,7 @@ func (m *model) editSentinel() {
 
 // clear deletes all pods, NADs, classes, templates and networks.
 func (m *model) clear() {
+	m.clearSteps()
 	m.stopPods(func(*runningPod) bool { return true })
 	for key := range m.nads {
 		m.deleteNAD(key)
@@ -249,6 +232,7 @@ func (m *model) clear() {
 	}
 	s := m.read(m.Client)
 	for _, template := range s.templates {
+		m.setFinalizers(template)
 		m.delete(template)
 	}
 	for _, network := range s.networks {

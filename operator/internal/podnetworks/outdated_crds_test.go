@@ -60,6 +60,6 @@ func (c cluster) testOutdatedCRDs(t *testing.T) {
 			},
 		}, client.DryRunAll)
 	}
-	require.NoError(t, create())
+	require.ErrorContains(t, create(), "is forbidden", "the control reaches the API server")
 	require.ErrorContains(t, create("192.0.2.240"), "would drop the field spec.keepOnEth0")
 }

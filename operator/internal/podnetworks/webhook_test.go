@@ -28,7 +28,7 @@ import (
 
 const vfResource = "example.com/vf"
 
-func networksManifest(t *testing.T) []byte {
+func networksManifest(t testing.TB) []byte {
 	manifest, err := os.ReadFile("testdata/networks.yaml")
 	require.NoError(t, err)
 	return manifest
