@@ -108,6 +108,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
 		Owed: records.ClaimsToReprepare, Attributes: state.pools.attributes, GateOpened: gate.WasOpened, RDMADevices: rdmaport.In,
 	})
+	annotations := consumers.WatchAnnotations(guard)
 	vms := consumers.VMs{Guard: guard}
 	metadata.ServeKubeVirt(files, vms.Of)
 	keeper := ipam.NewBackgroundKeeper(ipam.Params{
@@ -162,7 +163,7 @@ func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *se
 		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(permit), Events: a.events,
 		Managers: managers, Observer: writer, Journal: records, Addresses: keeper, AdmitBySpec: guard.Admit,
-		Status: writer, MayUse: guard.MayUse, VirtualMachineOf: vms.Read, ChoicesOf: consumers.WatchAnnotations(guard).Read,
+		Status: writer, MayUse: guard.MayUse, VirtualMachineOf: vms.Read, ChoicesOf: annotations.Read,
 		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 	})

@@ -128,6 +128,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "UsersAdditions", s.testUsersAdditions)
 	s.scenario(t, "Selectors", s.testSelectors)
 	s.scenario(t, "NodeGroups", s.testNodeGroups)
+	s.scenario(t, "GroupsOfOthers", s.testGroupsOfOthers)
 	s.scenario(t, "SelectorFirst", s.testSelectorFirst)
 	s.scenario(t, "Set", s.testSet)
 	s.scenario(t, "OpenPool", s.testOpenPool)
@@ -217,7 +218,8 @@ spec:
   driver: networkdriver.cilium.io
   nodeName: node1
   pool: {name: node1/parents, generation: 1, resourceSliceCount: 1}
-  devices: [{name: a, attributes: {pool: {string: parents}, kernelIfName: {string: eth0}, mtu: {int: 1500}}}]`)
+  devices: [{name: a, attributes: {pool: {string: parents}, kernelIfName: {string: eth0}, mtu: {int: 1500},
+    deviceManager: {string: macvlan}}}]`)
 	before := s.snapshot(t)
 	s.refuses(t, createStorage, "in these pools: dpdk, rest; choose one with --pool")
 	s.must(t, createStorage+" --pool rest")

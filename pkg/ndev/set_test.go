@@ -85,6 +85,30 @@ func (s *site) testNodeGroups(t *testing.T) {
 	require.Empty(t, s.snapshot(t))
 }
 
+// testGroupsOfOthers deletes networks on which a wider network and a user's group depend.
+func (s *site) testGroupsOfOthers(t *testing.T) {
+	s.must(t, "create lan --dhcp --wait=false")
+	require.Contains(t, s.must(t, "create red --dhcp -n red --wait=false"), "--allow-mac=false on both networks")
+	s.must(t, createStorage+" -l rack=1 --wait=false")
+	s.must(t, "create b --sriov ens1f0 --vlan 200 --wait=false")
+	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig, metadata: {name: all-nodes},
+  spec: {spec: {pools: [{name: sriov-ens1f0, claims: None}]}, nodeGroups: [{name: own, nodeSelector: {},
+  patch: {deviceManagerConfigs: {macvlan: {parents: [{ifName: eth1}]}}}}]}}`)
+	for _, network := range []string{"storage", "lan", "red"} {
+		s.must(t, "delete "+network)
+	}
+	eventually(t, func(c *assert.CollectT) {
+		var config v2alpha1.CiliumNetworkDriverNodeConfig
+		require.NoError(c, s.Get(t.Context(), client.ObjectKey{Name: "node1"}, &config))
+		require.Len(c, config.Spec.Pools, 1)
+		require.Equal(c, v2alpha1.ClaimsNone, config.Spec.Pools[0].Claims)
+		require.EqualValues(c, 4, config.Spec.DeviceManagerConfigs.SRIOV.Ifaces[0].VfCount)
+		require.True(c, config.Spec.DeviceManagerConfigs.Macvlan.Enabled)
+	})
+	s.must(t, "delete b")
+	require.NotContains(t, s.snapshot(t)["ClusterConfig/all-nodes"], "sriov")
+}
+
 func (s *site) testSelectorFirst(t *testing.T) {
 	s.must(t, createStorage+" -l rack")
 	s.must(t, "create lan --dhcp")
@@ -139,6 +163,7 @@ func (s *site) testSet(t *testing.T) {
 	s.refuses(t, create+ranges, "kubectl ndev set lan")
 	s.must(t, "set lan --gateway= --allow-mac=false")
 	require.Empty(t, s.network(t, "lan").Routes)
+	require.Nil(t, s.network(t, "lan").PolicyRouting)
 	s.refuses(t, create+ranges+" --namespaces red --allow-mac", "--allow-mac=false")
 
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork,
@@ -156,8 +181,18 @@ func (s *site) testOpenPool(t *testing.T) {
 	require.True(t, s.selects(t, "b", "pool", "own", "deviceManager", "macvlan", "ifName", "macvlan-default"))
 	require.False(t, s.selects(t, "b", "pool", "own", "deviceManager", "macvlan", "ifName", "macvlan-eth1"))
 	s.must(t, "delete b")
-	s.apply(t, clusterConfigOf("name: own", "", ownSpec))
-	s.must(t, createLAN+" --wait=false")
+
+	s.apply(t, clusterConfigOf("name: own", "",
+		strings.Replace(ownSpec, ", parentIfNames: [eth1]}", "}, claims: NetworkOnly", 1)))
+	s.refuses(t, createLAN, "to the pods of the network a")
+	s.must(t, "delete a")
+	s.must(t, createLAN+" --dry-run=server")
+	s.apply(t, `{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: tagged},
+  spec: {config: [{opaque: {driver: networkdriver.cilium.io, parameters: {vlan: 7}}}]}}`)
+	s.refuses(t, createLAN, "such as tagged")
+	s.apply(t, clusterConfigOf("name: own", "", ownSpec), `{apiVersion: cilium.io/v2alpha1,
+  kind: CiliumNetworkDriverNetwork, metadata: {name: any}, spec: {namespaceSelector: {}}}`)
+	require.Contains(t, s.must(t, createLAN+" --wait=false"), "The network any lists no pools")
 }
 
 func (s *site) testPoolOfOthers(t *testing.T) {

@@ -205,7 +205,7 @@ var areas = []area{
 		paths: []string{"integration/cilium/", "internal/crdschema/"},
 	},
 	{
-		name: "fixed-addresses", tier: long, likeMain: true, tests: []string{"TestLongFixedAddresses"},
+		name: "fixed-addresses", tier: long, tests: []string{"TestLongFixedAddresses"},
 		paths: []string{
 			"internal/objects/podaddress/", agent + "admission/annotations.go", devices + "subinterface/default.go",
 		},

@@ -89,7 +89,12 @@ func (p *Preventer) Run(ctx context.Context, row *tables.DRAAllocation, save fun
 func (p *Preventer) replace(ctx context.Context, row *tables.DRAAllocation, c Conflict, tried int,
 	save func(*types.Network) error) (err error) {
 	const fix = "exclude the addresses of other hosts from the network, or find the host that answers every probe"
-	if slices.ContainsFunc(row.Config.Addresses, func(a types.Address) bool { return a.Addr == c.Address }) {
+	isTaken := func(a types.Address) bool { return a.Addr == c.Address }
+	if a := row.Config.Annotated; a != nil && slices.ContainsFunc(a.Addresses, isTaken) {
+		return errors.New("the pod's annotation requests that address; recreate the pod with another one, or remove it " +
+			"from that host")
+	}
+	if slices.ContainsFunc(row.Config.Addresses, isTaken) {
 		return errors.New("the claim requests that address; request another one, or remove it from that host")
 	}
 	foreign, ok := p.foreign.add(row.Config.Network, c.Address)

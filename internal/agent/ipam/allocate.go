@@ -33,7 +33,7 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 	if network == nil || network.Offer == nil {
 		return row, nil
 	}
-	network, err := k.withoutUsedAddresses(network, row.Config.Annotated != nil)
+	network, err := k.withoutUsedAddresses(network, row.Config.Annotated)
 	if err != nil {
 		return nil, fmt.Errorf("network %s: %w", row.Config.Network, err)
 	}

@@ -9,13 +9,14 @@ import (
 	"slices"
 
 	"go4.org/netipx"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // withoutUsedAddresses returns a copy of the network that offers neither the node's own addresses nor the next hops of
 // the network's routes, including routes that the claim adds. It refuses an annotation with an address of the node.
-func (k *Keeper) withoutUsedAddresses(n *types.Network, isAnnotated bool) (*types.Network, error) {
+func (k *Keeper) withoutUsedAddresses(n *types.Network, annotated *types.Annotated) (*types.Network, error) {
 	var used []netip.Addr
 	for _, route := range n.Offer.Routes {
 		used = append(used, route.Via)
@@ -25,9 +26,9 @@ func (k *Keeper) withoutUsedAddresses(n *types.Network, isAnnotated bool) (*type
 		if err != nil {
 			return nil, fmt.Errorf("read the node's own addresses: %w", err)
 		}
-		for _, s := range n.Offer.Subnets {
-			if i := slices.IndexFunc(own, s.Addresses.Contains); isAnnotated && s.Certain && i >= 0 {
-				return nil, fmt.Errorf("address %s is the node's own; choose another address in the pod's annotation", own[i])
+		for _, a := range ptr.Deref(annotated, types.Annotated{}).Addresses {
+			if slices.Contains(own, a.Addr) {
+				return nil, fmt.Errorf("address %s is the node's own; choose another address in the pod's annotation", a)
 			}
 		}
 		used = append(used, own...)

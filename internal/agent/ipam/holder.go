@@ -88,7 +88,8 @@ func explainRivals(own, holder *corev1.Pod) string {
 	case a != nil && b != nil && a.UID == b.UID:
 		return "both pods are replicas of one workload: run one replica, or remove the fixed address"
 	case name != "" && name == deploymentOf(holder):
-		return "a rolling update keeps that pod until this one is ready: give Deployment " + name + " the strategy Recreate"
+		return "a rolling update keeps that pod until this one is ready: give Deployment " + name +
+			" the strategy Recreate, and remove its rollingUpdate"
 	}
 	return "that pod still uses it: request another address, or delete that pod"
 }

@@ -67,7 +67,7 @@ func TestAnnotationCannotChooseTheNodesAddress(t *testing.T) {
 		s.Certain = true
 		n.nodeAddresses = func() ([]netip.Addr, error) { return []netip.Addr{netip.MustParseAddr(own)}, nil }
 		row := rowFor("a", s)
-		row.Config.Annotated = &types.Annotated{}
+		row.Config.Annotated = &types.Annotated{Addresses: []types.Address{{Addr: s.Prefix.Addr(), Bits: -1}}}
 		_, err := n.Allocate(t.Context(), row, n.save)
 		assert.Equal(t, isRefused, err != nil, err)
 	}

@@ -52,7 +52,8 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 				"the network or broadcast address, or belongs to another network; choose another address", i, a, subnet.Prefix)
 		case !offer.AllowSpare:
 			return nil, fmt.Errorf("addresses[%d]: %s is not assignable in subnet %s: it is outside the ranges; "+
-				"ask an administrator to list it in the subnet's staticRanges", i, a, subnet.Prefix)
+				"ask an administrator to list it in the subnet's staticRanges (kubectl ndev set --static-range)",
+				i, a, subnet.Prefix)
 		default:
 			// When the operator looks for addresses that pods still have from another network, it checks only the
 			// ranges.

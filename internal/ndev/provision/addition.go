@@ -53,6 +53,10 @@ func (u *use) needs(p part, other *use) bool {
 	return false
 }
 
+func (u *use) forget(p part) {
+	u.Added = slices.DeleteFunc(u.Added, func(added part) bool { return added == p })
+}
+
 // attributeOf returns the attribute that marks the pools of a network with a node selector. A DeviceClass cannot select
 // nodes, and other nodes can have a pool of the same name.
 func attributeOf(network string) string {
@@ -195,10 +199,11 @@ func (a addition) applyTo(c *config) (changed bool, err error) {
 
 // add writes and records parts in the config's spec or in its node group.
 func (a addition) add(c *config, parts []part) (err error) {
+	a.shareVFs(c)
 	if !a.inGroup || len(parts) == 0 {
 		a.write(&c.spec, parts)
 		a.record(&c.layer, parts...)
-		return nil
+		return c.dropCopiesOf(a.pool)
 	}
 	a.record(&c.layer) // The group builds on the spec.
 	g := a.groupIn(c)
@@ -217,6 +222,16 @@ func (a addition) add(c *config, parts []part) (err error) {
 	return g.save()
 }
 
+// shareVFs makes a network without its own VFs an heir in each group that may create them on its nodes.
+func (a addition) shareVFs(c *config) {
+	for _, g := range c.groups {
+		if a.Manager == blueprint.SRIOV && a.VFs == 0 && len(g.uses) > 0 && findPF(&g.spec, a.NIC) != nil &&
+			!areDisjoint(g.selector, a.selector) {
+			a.record(&g.layer)
+		}
+	}
+}
+
 func (a addition) record(l *layer, parts ...part) {
 	u := cmp.Or(l.uses[a.Name], &use{port: a.port(), Pool: a.pool})
 	u.Added = slices.Compact(slices.Sorted(slices.Values(append(u.Added, parts...))))
@@ -233,7 +248,13 @@ func (c *config) remove(network string, keepsPool func(*use) bool) (isUnused boo
 		err = errors.Join(err, g.save())
 		return isUnused
 	})
-	return c.layer.remove(network, keepsPool(c.uses[network])) && len(c.groups) == 0, err
+	u := c.uses[network]
+	// A user's group may rely on the spec to enable its device manager.
+	relies := func(g *group) bool { return len(g.uses) == 0 && sectionOf(&g.spec, u.Manager) != nil }
+	if slices.ContainsFunc(c.groups, relies) {
+		u.forget(partManager)
+	}
+	return c.layer.remove(network, keepsPool(u)) && len(c.groups) == 0, err
 }
 
 // remove removes the parts that a network has added. It passes a part to another network that needs it, and leaves to

@@ -5,11 +5,14 @@ package provision
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
 
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -23,6 +26,10 @@ import (
 func (p *plan) checkPools(s *state, t *target) error {
 	if err := p.checkCapture(s, t, t.seen); err != nil {
 		return err
+	}
+	if t.predatesGroups() {
+		p.warnf("%s gives the network to all its nodes, also to later ones without the labels %s. To limit it, delete "+
+			"the network and create it again.", t, p.selector)
 	}
 	own := t.addition.groupIn(t.config)
 	for _, g := range t.groups {
@@ -58,8 +65,15 @@ func (p *plan) checkCapture(s *state, t *target, spec *configSpec) error {
 		return added == partManager || added == partVFCount || added == partNIC && p.port().isParent()
 	})
 	for _, pool := range spec.Pools {
-		users := s.otherUsersOf(pool)
-		if !addsDevices || users == "" || p.port().coverageBy(pool) < includes {
+		users := s.otherUsersOf(pool, p.Name)
+		coverage := p.port().coverageBy(pool)
+		if !addsDevices || users == "" || coverage == excludes ||
+			coverage == equals && pool.Claims == v2alpha1.ClaimsNetworkOnly {
+			continue
+		}
+		if coverage == mayInclude {
+			p.warnf("If the pool %s of %s matches the hardware of %s, it offers the new devices to %s. New VFs stay "+
+				"even if the command undoes its changes.", pool.PoolName, t, p.NIC, users)
 			continue
 		}
 		risk := fmt.Sprintf("pool %s of %s offers %s to %s", pool.PoolName, t, p.port().label(), users)
@@ -68,22 +82,66 @@ func (p *plan) checkCapture(s *state, t *target, spec *configSpec) error {
 			return fmt.Errorf("with this network, the %s; first narrow that pool's filter with deviceManagers and %s, "+
 				"or accept that with --pool %s", risk, cmp.Or(list, "parentIfNames"), pool.PoolName)
 		}
-		p.warnings = append(p.warnings, "The "+risk+".")
+		p.warnf("The %s.", risk)
 	}
 	return nil
 }
 
-// otherUsersOf describes who can get any device of a pool, or returns "". The classes of this command name their NIC.
-func (s *state) otherUsersOf(pool poolConfig) string {
+func (p *plan) warnf(format string, args ...any) {
+	p.warnings = append(p.warnings, fmt.Sprintf(format, args...))
+}
+
+// otherUsersOf describes who can get any device of a pool without joining the network, or returns "". A class is no
+// boundary, because any claim can combine it with another network.
+func (s *state) otherUsersOf(pool poolConfig, network string) string {
 	if pool.Claims != v2alpha1.ClaimsNetworkOnly {
 		return "the claims of every namespace"
 	}
 	for _, n := range s.networks {
-		if pools := n.Spec.AllowedPools(); !wasCreatedHere(&n) && (len(pools) == 0 || slices.Contains(pools, pool.PoolName)) {
+		if pools := n.Spec.AllowedPools(); n.Name != network && (len(pools) == 0 || slices.Contains(pools, pool.PoolName)) {
 			return "the pods of the network " + n.Name
 		}
 	}
+	if s.openClass != "" {
+		return "classes that need no network, such as " + s.openClass
+	}
 	return ""
+}
+
+// needsNoNetwork reports whether a class gets devices of a NetworkOnly pool without a network.
+func needsNoNetwork(class *resourceapi.DeviceClass) bool {
+	return slices.ContainsFunc(class.Spec.Config, func(config resourceapi.DeviceClassConfiguration) bool {
+		var p struct {
+			VLAN          *int
+			KeepAddresses bool
+		}
+		return config.Opaque != nil && json.Unmarshal(config.Opaque.Parameters.Raw, &p) == nil &&
+			(p.VLAN != nil || p.KeepAddresses)
+	})
+}
+
+// warnOfNeighbors warns of the networks whose pods can get at the new one.
+func (p *plan) warnOfNeighbors(s *state) {
+	for _, n := range s.networks {
+		pools := n.Spec.AllowedPools()
+		sharesSegment := n.Spec.Vlan == p.VLAN &&
+			slices.ContainsFunc(pools, func(pool string) bool { return slices.Contains(p.pools, pool) })
+		switch {
+		case len(pools) == 0:
+			p.warnf("The network %s lists no pools, so its pods can use %s too. To prevent that, set its spec.pools.",
+				n.Name, p.port().label())
+		case sharesSegment && (n.Spec.AllowChosenMAC || p.spec.AllowChosenMAC) &&
+			!equality.Semantic.DeepEqual(n.Spec.NamespaceSelector, p.spec.NamespaceSelector):
+			p.warnf("The network %s has other namespaces on the same L2 segment, and a pod that chooses its MAC address "+
+				"can take their frames. To prevent that, set --allow-mac=false on both networks.", n.Name)
+		}
+	}
+}
+
+// predatesGroups reports whether release 0.5.0 has added a network with a selector to all nodes of the target.
+func (t *target) predatesGroups() bool {
+	pool := findPool(&t.spec, t.addition.pool)
+	return t.addition.inGroup && pool != nil && pool.Attributes[attributeOf(t.addition.Name)] != ""
 }
 
 // protectHosts makes pods probe their addresses if other hosts are likely to have some of them, and returns warnings.
@@ -107,7 +165,7 @@ func (s *state) protectHosts(spec *networkSpec, flags fixedFlags) (warnings []st
 		}
 		spec.DuplicateAddressDetection = cmp.Or(spec.DuplicateAddressDetection, v2alpha1.DetectionPrevent)
 		if spec.DuplicateAddressDetection == v2alpha1.DetectionPrevent {
-			risk += " The network has duplicateAddressDetection: Prevent, which protects only the hosts that are running."
+			risk += " Pods therefore probe first (duplicateAddressDetection: Prevent), which finds only running hosts."
 		}
 		warnings = append(warnings, risk+" Give it a --range that no other host uses.")
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
@@ -90,6 +91,14 @@ func (c *Cluster) plan(ctx context.Context, r Request) (_ *plan, isNew bool, _ e
 			return nil, false, fmt.Errorf("the network %s exists with other settings (%s); change it with "+
 				"\"kubectl ndev set %[1]s\", or remove it with \"kubectl ndev delete %[1]s\"", r.Name, have)
 		}
+	}
+	err = eachAs(ctx, c, classKind, "", func(class *resourceapi.DeviceClass) {
+		if needsNoNetwork(class) {
+			s.openClass = class.Name
+		}
+	})
+	if err != nil {
+		return nil, false, err
 	}
 	targets, err := parsed.targets(s)
 	if err != nil {
@@ -229,7 +238,7 @@ func (c *Cluster) applyConfig(ctx context.Context, t *target, dryRun bool) (writ
 	}
 	c.report("%s %s, which makes %s available to pods as the device pool %s.",
 		verb, t, t.addition.port().label(), t.addition.pool)
-	if t.addition.inGroup {
+	if t.addition.inGroup && !t.predatesGroups() {
 		c.report("  Its nodeGroups limit that to the nodes with the labels %s.", t.addition.selector)
 	}
 	if verb == "Updated" && written.GetAnnotations()[corev1.LastAppliedConfigAnnotation] != "" {

@@ -5,7 +5,9 @@ package provision
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -42,7 +44,7 @@ func (c *config) decodeGroups() error {
 	}
 	for i, stored := range typed.Spec.NodeGroups {
 		g := &group{NodeGroup: stored, selector: parsed[i].Selector, layer: newLayer(uses[stored.Name])}
-		if err := c.decodePatch(g); err != nil {
+		if err := g.decodePatch(); err != nil {
 			return fmt.Errorf("read the node group %s of %s: %w", g.Name, c, err)
 		}
 		c.groups = append(c.groups, g)
@@ -50,17 +52,16 @@ func (c *config) decodeGroups() error {
 	return nil
 }
 
-// decodePatch spells out whether each device manager is enabled, because the Go type cannot leave that unset.
-func (c *config) decodePatch(g *group) error {
+// decodePatch spells out that each device manager is enabled, because the Go type cannot leave that unset.
+func (g *group) decodePatch() error {
 	var patch map[string]any
 	if err := json.Unmarshal(g.Patch.Raw, &patch); err != nil {
 		return err
 	}
 	managers, _ := patch["deviceManagerConfigs"].(map[string]any)
-	for name, value := range managers {
+	for _, value := range managers {
 		if manager, ok := value.(map[string]any); ok && manager["enabled"] == nil {
-			manager["enabled"], _, _ = unstructured.NestedBool(c.object.Object,
-				"spec", "spec", "deviceManagerConfigs", name, "enabled")
+			manager["enabled"] = true
 		}
 	}
 	return runtime.DefaultUnstructuredConverter.FromUnstructured(patch, &g.spec)
@@ -110,6 +111,24 @@ func (c *config) addGroup(nodes labels.Selector) (*group, error) {
 	g := &group{v2alpha1.NodeGroup{Name: nameOfNodes(nodes), NodeSelector: selector}, newLayer(nil), nodes}
 	c.groups = slices.Insert(c.groups, 0, g)
 	return g, err
+}
+
+// dropCopiesOf reduces the groups' copies of a pool that the spec has gained to their attributes, so that a user can
+// edit the pool in one place.
+func (c *config) dropCopiesOf(name string) (err error) {
+	common := findPool(&c.spec, name)
+	for _, g := range c.groups {
+		own := findPool(&g.spec, name)
+		if common == nil || own == nil || len(g.uses) == 0 {
+			continue
+		}
+		same := *common
+		if same.Attributes = own.Attributes; reflect.DeepEqual(same, *own) {
+			*own = poolConfig{PoolName: name, Attributes: own.Attributes}
+			err = errors.Join(err, g.save())
+		}
+	}
+	return err
 }
 
 // specWith returns the spec, with defaults, of a node in these groups. It skips a group that is nil.

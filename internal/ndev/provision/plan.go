@@ -89,11 +89,12 @@ func (r *request) plan(s *state, targets []*target) (*plan, error) {
 	}
 	for i, text := range r.Subnets {
 		if cidr, _ := netip.ParsePrefix(text); cidr != cidr.Masked() {
-			p.warnings = append(p.warnings, fmt.Sprintf("%s means the whole subnet %s.", text, r.spec.Subnets[i].CIDR))
+			p.warnf("%s means the whole subnet %s.", text, r.spec.Subnets[i].CIDR)
 		}
 	}
 	if s.network(r.Name) == nil {
 		p.warnings = append(p.warnings, s.protectHosts(&r.spec, r.fixedFlags())...)
+		p.warnOfNeighbors(s)
 	}
 	if conflict := s.conflictOf(p.network(), targets); conflict != "" {
 		return nil, fmt.Errorf("%s; choose another --subnet, --range or --vlan", conflict)

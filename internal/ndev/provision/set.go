@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"go4.org/netipx"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -106,7 +107,9 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		if conflict := s.conflictOf(after, nil); conflict != "" {
 			return nil, fmt.Errorf("%s; choose another range", conflict)
 		}
-		if to.Ranges != nil || to.StaticRanges != nil {
+		had := before.Spec.ManagedAddresses()
+		isNew := func(r netipx.IPRange) bool { return !had.ContainsRange(r) }
+		if slices.ContainsFunc(after.Spec.ManagedAddresses().Ranges(), isNew) {
 			u.warnings = s.protectHosts(&after.Spec, flags)
 		}
 		if err := c.checkHeldAddresses(ctx, u, before, after); err != nil {

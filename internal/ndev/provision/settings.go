@@ -173,6 +173,9 @@ func removeGateways(spec *networkSpec) {
 		spec.Subnets[i].Gateway = ""
 		route := defaultRouteOf(subnet.Prefix().Addr())
 		spec.Routes = slices.DeleteFunc(spec.Routes, func(r v2alpha1.NetworkRoute) bool { return r == route })
+		if p := spec.PolicyRouting; p != nil && p.Derive == nil && len(spec.Routes) == 0 {
+			spec.PolicyRouting = nil
+		}
 	}
 }
 

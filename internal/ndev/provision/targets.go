@@ -31,6 +31,8 @@ type state struct {
 	networks []v2alpha1.CiliumNetworkDriverNetwork
 	// addresses maps each address of a Node to its name.
 	addresses map[netip.Addr]string
+	// openClass is a class for which [needsNoNetwork] is true, or "".
+	openClass string
 }
 
 // target is a config that manages some of the selected nodes.

@@ -6,12 +6,16 @@
 package nodegroup
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 
@@ -49,11 +53,11 @@ func check(spec, patch []byte) error {
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(content, &typed, true); err != nil {
 		return err
 	}
-	_, common, err := Apply(spec)
+	before, common, err := Apply(spec)
 	if err != nil {
 		return err
 	}
-	_, result, err := Apply(spec, patch)
+	after, result, err := Apply(spec, patch)
 	if err != nil {
 		return err
 	}
@@ -64,7 +68,44 @@ func check(spec, patch []byte) error {
 				"from the patch", pool.PoolName)
 		}
 	}
+	var was, is map[string]any
+	if err := errors.Join(json.Unmarshal(before, &was), json.Unmarshal(after, &is)); err != nil {
+		return err
+	}
+	if path := overridden("spec.spec", was, is); path != "" {
+		return fmt.Errorf("can only add, but changes %s; move that value into the groups", path)
+	}
+	managers, _ := content["deviceManagerConfigs"].(map[string]any)
+	for _, name := range slices.Sorted(maps.Keys(managers)) {
+		if enabled, _, _ := unstructured.NestedBool(is, "deviceManagerConfigs", name, "enabled"); !enabled {
+			return fmt.Errorf("deviceManagerConfigs.%s is not enabled; set enabled: true, or remove that section", name)
+		}
+	}
 	return result.Validate()
+}
+
+// overridden returns the path of a value that was set and has changed, or "".
+func overridden(path string, was, is any) (found string) {
+	switch was := was.(type) {
+	case map[string]any:
+		is, _ := is.(map[string]any)
+		for _, key := range slices.Sorted(maps.Keys(was)) {
+			found = cmp.Or(found, overridden(path+"."+key, was[key], is[key]))
+		}
+	case []any:
+		is, _ := is.([]any)
+		if len(is) < len(was) {
+			return path
+		}
+		for i := range was {
+			found = cmp.Or(found, overridden(fmt.Sprintf("%s[%d]", path, i), was[i], is[i]))
+		}
+	default:
+		if was != is && was != false && was != 0.0 {
+			return path
+		}
+	}
+	return found
 }
 
 // Apply returns the spec with the patches, as JSON and decoded. The result has the API server's defaults, so that it

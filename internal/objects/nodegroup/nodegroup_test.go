@@ -34,10 +34,13 @@ func TestApplyChangesOnlyWhatAPatchNames(t *testing.T) {
 
 func TestParseRefusesWrongPatches(t *testing.T) {
 	for patch, want := range map[string]string{
-		`{"pools": [{"name": "q", "Claims": "None"}]}`: `unknown field "pools[0].Claims"`,
-		`{"pools": [{"name": "p", "claims": "Any"}]}`:  "only the attributes of pool p",
-		`{"pools": [{"name": "q", "claims": "Some"}]}`: "Unsupported value",
-		`{"pools": {"name": "q"}}`:                     "spec.nodeGroups[0].patch",
+		`{"pools": [{"name": "q", "Claims": "None"}]}`:            `unknown field "pools[0].Claims"`,
+		`{"pools": [{"name": "p", "claims": "Any"}]}`:             "only the attributes of pool p",
+		`{"pools": [{"name": "q", "claims": "Some"}]}`:            "Unsupported value",
+		`{"driverName": "other"}`:                                 "changes spec.spec.driverName",
+		`{"deviceManagerConfigs": {"sriov": {"enabled": false}}}`: "can only add",
+		`{"deviceManagerConfigs": {"netdev": {}}}`:                "is not enabled",
+		`{"pools": {"name": "q"}}`:                                "spec.nodeGroups[0].patch",
 	} {
 		_, err := Parse([]byte(spec), []v2alpha1.NodeGroup{{Patch: runtime.RawExtension{Raw: []byte(patch)}}})
 		assert.ErrorContains(t, err, want)

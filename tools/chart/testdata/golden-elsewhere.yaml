@@ -1551,7 +1551,7 @@ spec:
       object.spec.strategy.type == 'Recreate' || string(object.spec.strategy.rollingUpdate.maxSurge) in ['0', '0%']
     message: >-
       the pods have a fixed address, which the old pod still holds during a rolling update; set spec.strategy.type to
-      Recreate
+      Recreate, and remove spec.strategy.rollingUpdate
   - expression: object.spec.replicas <= 1
     message: the pods have a fixed address, which only one of them can hold; set spec.replicas to 1
 ---
