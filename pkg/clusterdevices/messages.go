@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 )
@@ -68,6 +69,10 @@ func (t *diagnoser) explain(state *ClaimState, message string) advice.Advice {
 	case state.PodClaim == limitsClaim && has("two devices of this one request", "is also the interface name of"):
 		a.Cause = "its limits ask for several devices that would have the same interface name or route"
 		a.Fix = "recreate the pod with a limit of 1 in one container, because all its containers share the interface"
+	case has("which pods with devices of pool") && t.configs[t.pod.Spec.NodeName] != nil:
+		a.Fix += ` (with "` + supply.EditConfig(t.configs[t.pod.Spec.NodeName]) + `")`
+	case a.Fix != "" && has("route to "): // A prepared device keeps its routes.
+		a.Fix += "; then recreate the pod"
 	case a.Fix != "" && isPermanent && !strings.Contains(a.Fix, "the pod"):
 		a.Fix += "; after a change of the pod or its claim, recreate the pod"
 	case a.Fix != "":
@@ -79,7 +84,7 @@ func (t *diagnoser) explain(state *ClaimState, message string) advice.Advice {
 		a.Fix = "create the network, or correct its name in " + sources + ` and recreate the pod; ` +
 			`"kubectl ndev list" shows the networks`
 	case has(mayNotJoin):
-		a.Fix = "make the network's namespaceSelector select the namespace " + t.pod.Namespace + edit
+		a.Fix = t.admitNamespace(network)
 	case has("no address is"):
 		a.Fix = `delete a pod that has an address ("kubectl ndev describe ` + network + `"), or add a range or subnet` + edit
 	case has("allows only"):
@@ -98,6 +103,17 @@ func (t *diagnoser) explain(state *ClaimState, message string) advice.Advice {
 		a.Fix = readAgentLog
 	}
 	return a
+}
+
+// admitNamespace returns the fix for a network that the pod's namespace may not join.
+func (t *diagnoser) admitNamespace(network string) string {
+	if n := t.networks[network]; n != nil && n.Labels[multus.LiveLabel] == "" {
+		if names := supply.NamedNamespaces(n.Spec.NamespaceSelector); names != nil {
+			return "to let it join, run: kubectl ndev set " + network + " --namespaces " +
+				strings.Join(append(names, t.pod.Namespace), ",")
+		}
+	}
+	return "make the network's namespaceSelector select the namespace " + t.pod.Namespace + ": kubectl edit ndnet " + network
 }
 
 // parameterSources names the objects from which a claim has its parameters.

@@ -72,7 +72,7 @@ func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused b
 // explainHook explains an exit code of the gate hook. message is for a code that has no meaning of its own.
 func explainHook(exitCode, message string) advice.Advice {
 	code, _ := strconv.Atoi(exitCode)
-	a := advice.Advice{Fix: "a running agent repairs this before kubelet retries, so " + supply.CheckAgent}
+	a := advice.Advice{Fix: "only the agent can repair this, so " + supply.CheckAgent}
 	switch gaterefusal.Code(code) {
 	case gaterefusal.NotAttached:
 		a.Cause = "its devices were not in the pod yet"

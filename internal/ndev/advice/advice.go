@@ -21,13 +21,22 @@ type Advice struct {
 // String returns the advice in the form of the driver's messages.
 func (a Advice) String() string { return a.Cause + "; " + a.Fix }
 
-// A fix is an instruction, a condition or a command after a semicolon or a colon. A colon also separates the steps of a
-// wrapped error, such as "add route: set up device", so fewer verbs count there.
-var fixStart = regexp.MustCompile(`(?:; (add|configure|create|delete|end|exclude|free|install|list|lower|make|migrate|move|` +
-	`remove|request|run|set|stop|turn|wait|write|if|to)|[;:] (ask|boot|change (?:the pool's|it)|check (?:the|that|it|` +
-	`its|their|spec\S*)|choose|correct|delete (?:that|those|the pods?|the ipvlan)|drop|enable|give|leave|name (?:a|it)|` +
-	`raise|recreate|remove (?:it|the pod's|the loop|securityContext\S*)|restart|set (?:vlan|Cilium's)|make the|` +
-	`request an?|request another|run one|start the|wait until|if this|take it|use|ip link|bridge vlan|kubectl))(?:[ ,]|$)`)
+// A fix is an instruction, a condition or a command after a semicolon or a colon.
+const (
+	// openers start a fix wherever they stand.
+	openers = `also set|ask|boot|choose|correct|do without|end|exclude|give|if|in the subnet manager|install|leave|` +
+		`lower|merge|migrate|narrow|put|recreate|restart|see|turn|use|widen|ip link|bridge vlan|kubectl`
+	// steps can also be the steps of a wrapped error, as in "add route: set the MTU". They count after a semicolon.
+	steps = `add|bring|change|check|configure|create|delete|enable|free|list|load|make|move|name|raise|remove|request|run|` +
+		`select|set|start|stop|to|wait|write`
+	// phrases are the instructions with those verbs that follow a colon.
+	phrases = `add \S+ to the Helm|bind \S+ again|change the pool's|check (?:the|that|dmesg)|(?:clear|connect|load|take) it|` +
+		`configure the representor|delete (?:that|those|the pods?|the ipvlan)|enable [A-Z]+|let fewer|make the pool's|` +
+		`name (?:a|it)|remove (?:it|one|the pod's|the loop|securityContext\S*)|request another|run one|` +
+		`set (?:vlan|Cilium's|keepAddresses|resize:|sriov\S+)|start the node|wait (?:until|for the next)`
+)
+
+var fixStart = regexp.MustCompile(`(?:; (?:` + steps + `)|[;:] (?:` + openers + `|` + phrases + `))(?:[ ,]|$)`)
 
 // Split divides a message of the driver into its cause and its fix. fallback is the fix of a message that has none.
 func Split(message, fallback string) Advice {

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -171,18 +170,15 @@ func appendRanges(texts []string, ranges []v2alpha1.AddressRange) []string {
 }
 
 func namespacesOf(selector *v2alpha1.LabelSelector) string {
-	if selector == nil {
+	switch names := supply.NamedNamespaces(selector); {
+	case names != nil:
+		return strings.Join(names, ", ")
+	case selector == nil:
 		return "none"
-	}
-	s := selector.AsLabelSelector()
-	switch terms := s.MatchExpressions; {
-	case len(s.MatchLabels)+len(terms) == 0:
+	case len(selector.MatchLabels)+len(selector.MatchExpressions) == 0:
 		return "all"
-	case len(s.MatchLabels) == 0 && len(terms) == 1 && terms[0].Key == corev1.LabelMetadataName &&
-		terms[0].Operator == metav1.LabelSelectorOpIn:
-		return strings.Join(terms[0].Values, ", ")
 	}
-	return "those with " + metav1.FormatLabelSelector(s)
+	return "those with " + metav1.FormatLabelSelector(selector.AsLabelSelector())
 }
 
 func (s *survey) readPods(ctx context.Context) {

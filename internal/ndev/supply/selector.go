@@ -11,7 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/dynamic-resource-allocation/cel"
 	"k8s.io/utils/ptr"
 
@@ -136,4 +138,16 @@ func NetworkOfClass(class *resourceapi.DeviceClass, drivers []string) string {
 		}
 	}
 	return ""
+}
+
+// NamedNamespaces returns the names in a selector that is only a list of namespaces, and otherwise nil.
+func NamedNamespaces(selector *v2alpha1.LabelSelector) []string {
+	if selector == nil || len(selector.MatchLabels) > 0 || len(selector.MatchExpressions) != 1 {
+		return nil
+	}
+	term := selector.AsLabelSelector().MatchExpressions[0]
+	if term.Key != corev1.LabelMetadataName || term.Operator != metav1.LabelSelectorOpIn {
+		return nil
+	}
+	return term.Values
 }

@@ -50,7 +50,7 @@
 - name: the node has no prefix
   ways: [limit]
   patch: {subnet: {ranges: null, perNode: {source: Listed}}}
-  reasons: [NotListed]
+  reasons: [NotListed, FailedPrepareDynamicResources]
   cause: this node has no prefix
   fix: list one in
 - name: the network is full
@@ -135,3 +135,35 @@
   boot: [on-node ip link add br0 up type bridge, start agent, await Serving]
   cause: the bridge br0 does not separate VLANs
   fix: "on the node, run: ip link set br0 type bridge vlan_filtering 1"
+- name: a strict policy and NET_RAW
+  <<: *limit
+  patch: {network: {spec: {policy: {mode: Strict}}}}
+  cause: container app has NET_RAW
+  fix: securityContext.capabilities.drop
+- name: the MAC address is taken
+  <<: *template
+  patch: {parameters: {mac: "02:00:00:00:00:07"}}
+  before: [start holder]
+  cause: 02:00:00:00:00:07 is in use
+  fix: choose another address
+- name: a bond of one device
+  <<: *template
+  patch: {parameters: {bond: {}}}
+  cause: bond
+  fix: count|remove|ResourceClaimTemplate
+- name: the device has left its pool
+  <<: *limit
+  scheduled:
+  - "patch ndnc $ID {spec: {pools: [{name: other, filter: {}}]}}"
+  - kubectl wait ndnc/$ID --for=jsonpath={.status.pools[0].name}=other --timeout=2m
+  cause: any more
+  fix: make the pool's filter match it again
+- name: the network lists other namespaces
+  <<: *limit
+  patch:
+    network:
+      spec: {namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: [default]}]}}
+  before: [create ciliumNode]
+  cause: namespace $ID may not join
+  fix: "run: (kubectl ndev set $ID --namespaces default,$ID)"
+  repair: [$FIX]

@@ -29,7 +29,7 @@
 - name: the NIC disappears
   ways: [limit]
   running: [on-node ip link delete lan0]
-  reasons: [LinkMissing, DeviceFailed]
+  reasons: [Failing]
   cause: lan0
   fix: NIC|dmesg|recreate the pod
 - name: the gate hook is missing

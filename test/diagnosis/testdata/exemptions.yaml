@@ -25,7 +25,8 @@
 - because: >-
     These need VFs, or kernel modules that only the lab's nodes have. The diagnosis quotes the claim's condition, as in
     the row "the NIC goes down". The end-to-end tests of health conditions and bonds cause them.
-  reasons: [DriverGone, DuplicateMAC, SlowLink, Failing, VLANFiltered, WrongMode, BondDegraded, DeviceExpelled, DeviceAstray]
+  reasons: [DriverGone, DuplicateMAC, SlowLink, LinkMissing, DeviceFailed,
+    VLANFiltered, WrongMode, BondDegraded, DeviceExpelled, DeviceAstray]
 - because: A lease of dnsmasq lasts at least two minutes. The diagnosis quotes the claim's condition.
   reasons: [LeaseLost]
 - because: The diagnosis quotes the condition PolicyEnforced, which the end-to-end tests of policy check.
