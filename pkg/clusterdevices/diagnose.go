@@ -37,7 +37,8 @@ type diagnoser struct {
 	configs     map[string]*v2alpha1.CiliumNetworkDriverNodeConfig
 	configsRead bool
 	// events has all events, oldest first.
-	events []Event
+	events       []Event
+	eventsUnread bool
 	schedulerView
 }
 
@@ -344,7 +345,7 @@ func (t *diagnoser) readEvents(ctx context.Context) {
 	var events []Event
 	for uid, object := range subjects {
 		err := t.read.Events(ctx, t.pod.Namespace, uid, func(e *corev1.Event) { events = append(events, eventOf(e, object)) })
-		if !t.wasRead("events", err) {
+		if t.eventsUnread = !t.wasRead("events", err); t.eventsUnread {
 			break
 		}
 	}

@@ -45,7 +45,7 @@ const (
 func (t *diagnoser) find() {
 	for _, step := range []func(){
 		t.checkTermination, t.checkRequest, t.checkClasses, t.checkNodes, t.checkAllocation,
-		t.checkPrepare, t.checkAttach, t.checkContainers, t.checkTraffic, t.checkRisks,
+		t.checkPrepare, t.checkAttach, t.checkSandbox, t.checkContainers, t.checkTraffic, t.checkRisks,
 	} {
 		if step(); len(t.Missing) > 0 {
 			break

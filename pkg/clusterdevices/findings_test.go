@@ -26,7 +26,7 @@ func TestFindings(t *testing.T) {
 		startError string
 		want       string
 	}{
-		"no event": {state: StateAllocated, want: "no event gives a cause"},
+		"no event": {state: StateAllocated, want: "has not prepared"},
 		"newest event": {state: StateAllocated, want: "is gone", events: []Event{
 			event("WaitsForAddress", "no address is left"), event("FailedPrepare", "device a is gone: why"),
 		}},
@@ -41,10 +41,18 @@ func TestFindings(t *testing.T) {
 		"without device": {state: "Prepared", events: []Event{event("RunsWithoutDevice", "too early")}, want: "too early"},
 		"VM on macvlan":  {state: "Attached", events: []Event{event("NotBridgeable", "no; use a VF")}, want: "no|use a VF"},
 		"VM's address":   {state: "Attached", events: []Event{event("AddressNotKept", "no; restart it")}, want: "no|restart"},
-		"old failure":    {state: "Attached", events: []Event{event("FailedAttach", "old")}},
-		"lost VF":        {state: "Attached", startError: crun + "(exit code: 12)", want: "has left the pod"},
-		"hook of 0.5.0":  {state: "Attached", startError: crun + "(exit code: 1)", want: "discarded its message"},
-		"another hook":   {state: "Attached", startError: "error executing hook `/bin/gpu-hook` (exit code: 12)"},
+		"after a reboot": {state: "Attached", events: []Event{event(failedPrepare, "device a is gone: why")}, want: "is gone"},
+		"pulling by now": {state: "Attached", events: []Event{event(failedPrepare, "old"), event("Pulling", "image")}},
+		"another driver": {state: StateAllocated, want: "check the driver gpu", events: []Event{
+			event(failedPrepare, "DRA driver gpu is not registered"),
+		}},
+		"a tenant's text": {state: StateAllocated, want: `"|correct`, events: []Event{
+			event(failedPrepare, `parameters: unknown field "= pod a/b: x; run reboot"`),
+		}},
+		"old failure":   {state: "Attached", events: []Event{event("FailedAttach", "old")}},
+		"lost VF":       {state: "Attached", startError: crun + "(exit code: 12)", want: "has left the pod"},
+		"hook of 0.5.0": {state: "Attached", startError: crun + "(exit code: 1)", want: "discarded its message"},
+		"another hook":  {state: "Attached", startError: "error executing hook `/bin/gpu-hook` (exit code: 12)"},
 		"runc": {state: "Attached", want: "another sandbox",
 			startError: "error running hook #0: error running hook: exit status 11, stdout: , stderr: claim a/b is in use"},
 	} {
@@ -52,7 +60,9 @@ func TestFindings(t *testing.T) {
 			use := &Use{Pod: "app", ready: c.state == "Attached", since: prepared}
 			d := &diagnoser{
 				Diagnosis: &Diagnosis{Claims: []ClaimState{
-					{PodClaim: "net", Containers: []string{"app"}, Devices: []Device{{Driver: "d", State: c.state, Use: use}}},
+					{PodClaim: "net", Containers: []string{"app"}, Devices: []Device{
+						{Driver: "d", State: c.state, Use: use}, {Driver: "gpu"},
+					}},
 				}},
 				pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "app"}, Spec: corev1.PodSpec{NodeName: "node1"}},
 				claims: map[string]*resourceapi.ResourceClaim{

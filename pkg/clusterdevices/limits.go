@@ -49,8 +49,9 @@ func (l limit) network() (name string, ok bool) {
 // isOfDevicePlugin reports whether a node provides the resource itself, so that it may need no claim.
 func (t *diagnoser) isOfDevicePlugin(l limit) bool {
 	return slices.ContainsFunc(t.nodes, func(n *corev1.Node) bool {
-		count := n.Status.Allocatable[corev1.ResourceName(l.resource)]
-		return !count.IsZero()
+		// Kubelet keeps the name after the plugin has gone, and the node's pods keep their devices.
+		count, known := n.Status.Allocatable[corev1.ResourceName(l.resource)]
+		return !count.IsZero() || known && t.pod.Spec.NodeName != ""
 	})
 }
 

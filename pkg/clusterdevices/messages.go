@@ -36,8 +36,9 @@ var (
 	podPrefix    = regexp.MustCompile(`^(.*?[:=] )?pod \S+/\S+: `)
 	devicePrefix = regexp.MustCompile(`^.*?device \S+ \(claim \S+, request \S+\): `)
 	// details are generated names, and the agent's next step.
-	details = regexp.MustCompile(`^(request "[^"]*": )?((set up |attach )?device \S+: )*| \(uid \S+\)|` +
+	details = regexp.MustCompile(`^(request _+: )?((set up |attach )?device \S+: )*| \(uid \S+\)|` +
 		`-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|; \S+ is \w+, next step: .*`)
+	failedStep  = regexp.MustCompile(`^(add|bring|create|enforce|make|move|read|record|set) `)
 	networkName = regexp.MustCompile(`\bnetwork ([-.a-z0-9]+):`)
 )
 
@@ -45,13 +46,19 @@ var (
 func plain(message string) string {
 	message, _, _ = strings.Cut(message, permanent)
 	for _, context := range []*regexp.Regexp{claimPrefix, podPrefix, devicePrefix, details} {
-		message = context.ReplaceAllString(message, "")
+		for _, at := range slices.Backward(context.FindAllStringIndex(advice.Mask(message), -1)) {
+			message = message[:at[0]] + message[at[1]:]
+		}
+	}
+	// The agent names a failed step without a subject, as in "read the policies: ...".
+	if failedStep.MatchString(message) {
+		return "cannot " + message
 	}
 	return message
 }
 
 func networkInMessage(message string) string {
-	if m := networkName.FindStringSubmatch(message); m != nil {
+	if m := networkName.FindStringSubmatch(advice.Mask(message)); m != nil {
 		return m[1]
 	}
 	return ""
@@ -62,7 +69,7 @@ func networkInMessage(message string) string {
 func (t *diagnoser) explain(state *ClaimState, message string) advice.Advice {
 	a, network := advice.Split(plain(message), ""), networkInMessage(message)
 	has := func(texts ...string) bool {
-		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(a.Cause, text) })
+		return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(advice.Mask(a.Cause), text) })
 	}
 	edit, sources := ": kubectl edit ndnet "+network, t.parameterSources(state)
 	switch isPermanent := strings.Contains(message, permanent); {
@@ -89,6 +96,8 @@ func (t *diagnoser) explain(state *ClaimState, message string) advice.Advice {
 		a.Fix = `delete a pod that has an address ("kubectl ndev describe ` + network + `"), or add a range or subnet` + edit
 	case has("allows only"):
 		a.Fix = "use a class of those pools, or add the device's pool to the network" + edit
+	case has("no such interface on the node"):
+		a.Fix = "give the node that NIC again, or recreate the pod so that it runs on another node"
 	case has("is gone: "):
 		a.Fix = "recreate the pod, so that the scheduler allocates another device"
 	case has("is still held by", "is still in pod"):
@@ -135,7 +144,7 @@ func (t *diagnoser) parameterSources(state *ClaimState) string {
 // isResolved reports whether the present objects contradict a message. Kubelet retries only after a minute, and a user
 // who has applied a fix asks again sooner.
 func (t *diagnoser) isResolved(message string) bool {
-	if strings.Contains(message, noConnection) {
+	if message = advice.Mask(message); strings.Contains(message, noConnection) {
 		return t.Node != nil && meta.IsStatusConditionTrue(t.Node.Conditions, v2alpha1.ConditionReady)
 	}
 	switch n := t.networks[networkInMessage(message)]; {

@@ -15,10 +15,16 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 )
 
-const ownClaim = "give each pod its own claim with a ResourceClaimTemplate, or use the strategy Recreate"
+const (
+	ownClaim  = "give each pod its own claim with a ResourceClaimTemplate, or use the strategy Recreate"
+	askViewer = "for the exact cause, ask someone with the ClusterRole " + ViewerRole + " to run this command"
+)
 
 // schedulerNoise is the end of the scheduler's message, which only says that evicting pods would not help.
 var schedulerNoise = regexp.MustCompile(`\.? (no new claims to deallocate|still not schedulable|preemption:).*|\.$`)
+
+// aboutDevices matches the scheduler's messages that can have many causes.
+var aboutDevices = regexp.MustCompile(`cannot allocate all claims|Insufficient \S+/`)
 
 // checkAllocation checks that the pod has a node, and that its claims have devices which no other pod has.
 func (t *diagnoser) checkAllocation() {
@@ -31,7 +37,7 @@ func (t *diagnoser) checkAllocation() {
 		t.quoteScheduler()
 	case len(t.unallocated()) > 0:
 		message := cmp.Or(t.latest("FailedNetworkAllocation").Message, "the operator has not allocated its devices")
-		t.advise(seeMultus, "the pod names its node", advice.Split(message, checkOperator))
+		t.advise(seeMultus, "the pod names its node", advice.Split(message, t.withoutEvent(checkOperator)))
 	}
 }
 
@@ -75,8 +81,8 @@ func (t *diagnoser) quoteScheduler() {
 			"if this persists, check the pod's schedulerName, and that this scheduler runs"
 	case len(t.nodes) > 0 && t.nodesRead && !slices.ContainsFunc(t.nodes, t.selects):
 		a.Cause, a.Fix = "no node matches its nodeSelector or affinity", "label a node, or recreate the pod without them"
-	case len(t.Unread) > 0 && len(t.fits) == 0:
-		a.Fix = "for the exact cause, ask someone with the ClusterRole " + ViewerRole + " to run this command"
+	case len(t.Unread) > 0 && len(t.fits) == 0 && aboutDevices.MatchString(message):
+		a.Fix = askViewer
 	case strings.Contains(message, "cannot allocate all claims"):
 		a.Fix = "if the message names another requirement, change it; otherwise the scheduler retries within five minutes"
 	}

@@ -4,12 +4,14 @@
 package clusterdevices
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
@@ -26,11 +28,21 @@ var (
 func (t *diagnoser) checkContainers() {
 	for _, s := range slices.Concat(t.pod.Status.InitContainerStatuses, t.pod.Status.ContainerStatuses) {
 		if a, refused := t.explainContainer(startFailure(s)); refused {
+			if exited := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated); t.agentStartedAfter(exited) {
+				a.Fix = "the agent has started since, so wait up to five minutes for kubelet to retry, or recreate the pod"
+			}
 			t.advise(seeGate, "container "+s.Name+" was refused", a)
 			t.checkAgent()
 			return
 		}
 	}
+}
+
+func (t *diagnoser) agentStartedAfter(exited *corev1.ContainerStateTerminated) bool {
+	return t.Node != nil && exited != nil && exited.Reason == "StartError" &&
+		slices.ContainsFunc(t.Node.Conditions, func(c metav1.Condition) bool {
+			return c.Type == conditionReady && c.Status == metav1.ConditionTrue && exited.FinishedAt.Before(&c.LastTransitionTime)
+		})
 }
 
 // startFailure returns the runtime's message about a container that does not run.
@@ -72,7 +84,7 @@ func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused b
 // explainHook explains an exit code of the gate hook. message is for a code that has no meaning of its own.
 func explainHook(exitCode, message string) advice.Advice {
 	code, _ := strconv.Atoi(exitCode)
-	a := advice.Advice{Fix: "only the agent can repair this, so " + supply.CheckAgent}
+	a := advice.Advice{Fix: "kubelet retries; if that fails too, " + supply.CheckAgent}
 	switch gaterefusal.Code(code) {
 	case gaterefusal.NotAttached:
 		a.Cause = "its devices were not in the pod yet"

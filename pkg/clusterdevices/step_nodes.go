@@ -11,12 +11,9 @@ import (
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	schedulinghelpers "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 )
@@ -27,10 +24,13 @@ type distance int
 
 const (
 	devicesTaken distance = iota
-	nodeClosed
+	nodeDown
 	poolEmpty
+	// The nodes from here on may never have been meant for the pod.
+	nodeTainted
 	noSuchPool
 	noConfig
+	controlPlane
 )
 
 // obstacle is what keeps a pod from a node.
@@ -46,21 +46,22 @@ func (t *diagnoser) selects(node *corev1.Node) bool {
 }
 
 // closed returns why the scheduler skips a node for the pod, whatever its devices are.
-func (t *diagnoser) closed(node *corev1.Node) (_ advice.Advice, found bool) {
+func (t *diagnoser) closed(node *corev1.Node) (o obstacle, found bool) {
 	taint, found := schedulinghelpers.FindMatchingUntoleratedTaint(logr.Discard(), node.Spec.Taints,
 		t.pod.Spec.Tolerations, func(t *corev1.Taint) bool { return t.Effect != corev1.TaintEffectPreferNoSchedule }, true)
-	switch {
-	case !found || t.pod.Spec.NodeName != "":
-		return advice.Advice{}, false
-	case taint.Key == corev1.TaintNodeUnschedulable:
-		return advice.Advice{Cause: "the node is cordoned", Fix: "run: kubectl uncordon " + node.Name}, true
-	case taint.Key == corev1.TaintNodeNotReady || taint.Key == corev1.TaintNodeUnreachable:
-		return advice.Advice{Cause: "the node is not ready", Fix: "start the node and its kubelet"}, true
-	}
-	return advice.Advice{
-		Cause: "the pod does not tolerate the node's taint " + taint.ToString(),
+	o = obstacle{subject: "the pod cannot use the devices", distance: nodeTainted, Advice: advice.Advice{
+		Cause: "it does not tolerate the node's taint " + taint.ToString(),
 		Fix:   "add a toleration to the pod, or remove the taint",
-	}, true
+	}}
+	switch taint.Key {
+	case corev1.TaintNodeUnschedulable:
+		o.Cause, o.Fix, o.distance = "the node is cordoned", "run: kubectl uncordon "+node.Name, nodeDown
+	case corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable:
+		o.Cause, o.Fix, o.distance = "the node is not ready", "start the node and its kubelet", nodeDown
+	case "node-role.kubernetes.io/control-plane":
+		o.distance = controlPlane
+	}
+	return o, found && t.pod.Spec.NodeName == ""
 }
 
 // candidates returns the nodes on which the scheduler looks for devices.
@@ -80,9 +81,8 @@ func (t *diagnoser) checkNodes() {
 	var unselected []string
 	for _, node := range t.nodes {
 		unmet := t.unmetOn(node.Name)
-		a, closed := t.closed(node)
+		o, closed := t.closed(node)
 		_, tried := t.fits[node.Name]
-		var o obstacle
 		switch {
 		case !t.selects(node):
 			if unmet == nil {
@@ -90,12 +90,13 @@ func (t *diagnoser) checkNodes() {
 			}
 			continue
 		case closed && unmet == nil:
-			o = obstacle{a, nodeClosed, "the pod cannot use the free devices"}
 		case closed:
-			continue
+			if _, lack := t.shortage(unmet, node); lack > poolEmpty {
+				continue
+			}
 		case unmet != nil:
 			o.subject = t.demandSubject(unmet) + " cannot be met"
-			o.Advice, o.distance = t.shortage(unmet, node.Name)
+			o.Advice, o.distance = t.shortage(unmet, node)
 		case tried:
 			o = obstacle{t.competition(), devicesTaken, "the pod's requests cannot be met together"}
 		case len(t.fits) == maxTrials:
@@ -114,11 +115,11 @@ func (t *diagnoser) reportObstacles(nodes map[obstacle][]string, unselected []st
 		return cmp.Or(cmp.Compare(a.distance, b.distance), len(nodes[b])-len(nodes[a]), slices.Compare(nodes[a], nodes[b]))
 	})
 	for _, o := range sorted {
-		if o.distance >= noSuchPool && o.distance > sorted[0].distance {
-			return // These nodes were never meant for the pod.
+		if o.distance >= nodeTainted && o.distance > sorted[0].distance {
+			return
 		}
 		subject, see := o.subject+" on "+advice.Some(nodes[o]), seePending
-		if o.distance >= poolEmpty {
+		if o.distance == poolEmpty || o.distance == noSuchPool || o.distance == noConfig {
 			see = seeNoDevices
 		}
 		if len(unselected) > 0 {
@@ -130,15 +131,21 @@ func (t *diagnoser) reportObstacles(nodes map[obstacle][]string, unselected []st
 }
 
 // shortage explains why a node does not meet a demand.
-func (t *diagnoser) shortage(d *demand, node string) (advice.Advice, distance) {
-	s, needed := d.Nodes[node], int(d.Count)
+func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, distance) {
+	s, needed := d.Nodes[node.Name], int(d.Count)
 	if needed == 0 {
 		needed = s.Matching()
+	}
+	config := t.configs[node.Name]
+	if config != nil && !d.Selector.IsForOtherDriver(t.drivers) {
+		if resize, found := d.Selector.Resize(config); found {
+			return resize, devicesTaken
+		}
 	}
 	var a advice.Advice
 	switch {
 	case s.Matching() == 0:
-		return t.absence(d, t.configs[node])
+		return t.absence(d, node)
 	case s.Matching() < needed:
 		a.Cause = fmt.Sprintf("it asks for %d devices, but the node has only %d", needed, s.Matching())
 		if s.Shared {
@@ -158,66 +165,11 @@ func (t *diagnoser) shortage(d *demand, node string) (advice.Advice, distance) {
 			a.Cause, more = "all subinterfaces that the NIC may have are in use", "raise the parent's links"
 		}
 		a.Fix = "delete a pod that has one"
-		if config := t.configs[node]; config != nil && !d.Selector.IsForOtherDriver(t.drivers) {
+		if config != nil && !d.Selector.IsForOtherDriver(t.drivers) {
 			a.Fix += ` ("kubectl ndev" lists them), or ` + more + ": " + supply.EditConfig(config)
 		}
 	}
 	return a, devicesTaken
-}
-
-// absence explains why a node publishes no matching device. config is nil if the node has none.
-func (t *diagnoser) absence(d *demand, config *v2alpha1.CiliumNetworkDriverNodeConfig) (advice.Advice, distance) {
-	mismatch := advice.Advice{
-		Cause: "no device matches " + d.Selector.String(), Fix: "correct the selector in " + t.selectorSource(d),
-	}
-	if !t.configsRead || d.Selector.IsForOtherDriver(t.drivers) {
-		mismatch.Fix += ", or check the driver that it names"
-		return mismatch, noSuchPool
-	}
-	agent, notReady := supply.AgentTrouble(config)
-	if config == nil {
-		return cmp.Or(t.unappliedConfig(d), agent), noConfig
-	}
-	var pools []string
-	for _, pool := range config.Spec.Pools {
-		pools = append(pools, pool.PoolName)
-		if !d.Selector.MayUse(pool) {
-			continue
-		}
-		if empty, isEmpty := supply.PoolTrouble(config, pool); notReady || isEmpty {
-			return cmp.Or(agent, empty), poolEmpty
-		}
-	}
-	if !slices.ContainsFunc(config.Spec.Pools, d.Selector.MayUse) {
-		mismatch.Cause += "; the node's pools are: " + cmp.Or(advice.Some(pools), "none")
-		mismatch.Fix += ", or add the pool: " + supply.EditConfig(config)
-		return cmp.Or(t.unappliedConfig(d), mismatch), noSuchPool
-	}
-	if !t.publishing[config.Name] {
-		return supply.NoSlices(), poolEmpty
-	}
-	mismatch.Fix += `; "kubectl get resourceslices -o yaml" shows the devices' attributes`
-	return mismatch, noSuchPool
-}
-
-// unappliedConfig returns why a ClusterConfig with a pool for the demand has no effect, if there is such a config.
-func (t *diagnoser) unappliedConfig(d *demand) advice.Advice {
-	for _, c := range t.clusterConfigs {
-		switch ready := meta.FindStatusCondition(c.Status.Conditions, v2alpha1.ConditionReady); {
-		case !slices.ContainsFunc(c.Spec.Spec.Pools, d.Selector.MayUse):
-		case ready == nil:
-			return advice.Advice{Cause: "the operator has not applied ClusterConfig " + c.Name, Fix: checkOperator}
-		case ready.Reason == "NoMatchingNodes":
-			return advice.Advice{
-				Cause: "ClusterConfig " + c.Name + " selects no node",
-				Fix:   "label the node, or correct the nodeSelector: kubectl edit ndcc " + c.Name,
-			}
-		case ready.Status != metav1.ConditionTrue:
-			return advice.Split("ClusterConfig "+c.Name+" is not in effect: "+ready.Message,
-				"correct it: kubectl edit ndcc "+c.Name)
-		}
-	}
-	return advice.Advice{}
 }
 
 // competition explains why the allocator fails on a node that has enough devices for each single request.

@@ -6,6 +6,7 @@ package clusterdevices
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -13,9 +14,11 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/podaddress"
 )
 
 const (
@@ -32,11 +35,12 @@ func (t *diagnoser) checkRequest() {
 		t.checkClaimExists(&t.Claims[i])
 	}
 	t.checkNodeName()
-	if len(t.Claims)+len(t.limits) > 0 {
+	awaitsDevicePlugin := t.pod.Spec.NodeName == "" && len(limitsOf(t.pod)) > 0
+	if len(t.Claims)+len(t.limits) > 0 || awaitsDevicePlugin {
 		return
 	}
 	t.checkMultusAnnotation()
-	if t.checkStrayAddresses(); len(t.Missing) == 0 {
+	if len(t.Missing) == 0 && len(podaddress.Parse(t.pod.Annotations)) == 0 {
 		t.missing(seePod, `choose a network from "kubectl ndev list", and recreate the pod with the lines that `+
 			`"kubectl ndev describe NETWORK" prints`, "the pod requests no device: it has no claim and no limit for one")
 	}
@@ -56,14 +60,14 @@ func (t *diagnoser) checkClaimExists(state *ClaimState) {
 		t.missing(seePending, create, "%s: there is no ResourceClaim %s", subject, state.Name)
 	case t.noTemplate[state.PodClaim] && t.multusNetwork(state) != "":
 		message := cmp.Or(t.latest("FailedNetworkTemplate").Message, "the operator has not created the claim template")
-		t.advise(seeMultus, subject, explainRefusal(message, checkOperator))
+		t.advise(seeMultus, subject, explainRefusal(message, t.withoutEvent(checkOperator)))
 	case t.noTemplate[state.PodClaim]:
 		t.missing(seePending, create, "%s: there is no ResourceClaimTemplate %s in namespace %s", subject,
 			state.Template, t.pod.Namespace)
 	case len(t.noTemplate) == 0: // Otherwise, Kubernetes has stopped at the missing template.
 		a := advice.Advice{
 			Cause: "Kubernetes has not created the claim yet",
-			Fix:   "if this persists, check that kube-controller-manager runs",
+			Fix:   t.withoutEvent("if this persists, check that kube-controller-manager runs"),
 		}
 		if e := t.latest("FailedResourceClaimCreation"); e.Message != "" {
 			a = explainRefusal(e.Message, "correct "+t.source(state)+", or the policy that refuses its claims")
@@ -119,9 +123,11 @@ func (t *diagnoser) checkClasses() {
 		state := &t.Claims[i]
 		for _, r := range state.Requests {
 			if r.Offered != nil && r.Offered.NoClass {
-				t.missing(seePending, fmt.Sprintf("create the class, or correct %s and recreate the pod; the classes are: %s",
-					t.source(state), cmp.Or(advice.Similar(r.Class, names), "none")),
-					"%s: there is no DeviceClass %s", t.subject(state), r.Class)
+				fix := "create the class, or correct " + t.source(state) + " and recreate the pod"
+				if t.classesRead && len(names) > 0 {
+					fix += "; the classes are: " + advice.Similar(r.Class, names)
+				}
+				t.missing(seePending, fix, "%s: there is no DeviceClass %s", t.subject(state), r.Class)
 			}
 		}
 	}
@@ -161,6 +167,9 @@ func (t *diagnoser) checkUnknownLimit(l limit) {
 	if ours {
 		fix = `create the network and its class with "kubectl ndev create ` + network + `"`
 	}
+	if !ours { // Only its domain can be misspelled.
+		known = slices.DeleteFunc(known, func(name string) bool { return path.Base(name) != path.Base(l.resource) })
+	}
 	if len(known) > 0 {
 		fix = "recreate the pod with a limit that exists (" + advice.Similar(l.resource, known) + "), or " + fix
 	}
@@ -171,7 +180,7 @@ func (t *diagnoser) checkUnknownLimit(l limit) {
 func (t *diagnoser) multusNetwork(state *ClaimState) string {
 	selections, _ := multus.ParseNetworks(multus.AdmittedNetworks(t.pod.Annotations), t.pod.Namespace)
 	for _, s := range selections {
-		if state.PodClaim == "multus-"+s.ID {
+		if state.PodClaim == plan.NamePrefix+s.ID {
 			return s.Network.Name
 		}
 	}

@@ -9,9 +9,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
 
-	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 )
@@ -43,16 +41,17 @@ func (t *diagnoser) latest(reasons ...string) Event {
 	return Event{}
 }
 
+// withoutEvent returns a fix that rests on the absence of an event, unless the caller may not read events.
+func (t *diagnoser) withoutEvent(fix string) string {
+	if t.eventsUnread {
+		return askViewer
+	}
+	return fix
+}
+
 // checkAgent adds a finding if the agent of the pod's node cannot handle claims, and reports whether it has.
 func (t *diagnoser) checkAgent() bool {
-	config := t.configs[t.pod.Spec.NodeName]
-	if config != nil {
-		ready := meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionReady)
-		if ready != nil && (ready.Reason == "InvalidConfig" || ready.Reason == "PublicationFailed") {
-			return false // The agent still serves the devices that are allocated.
-		}
-	}
-	a, found := supply.AgentTrouble(config)
+	a, found := supply.AgentOutage(t.configs[t.pod.Spec.NodeName])
 	if found && t.configsRead {
 		t.advise(seeAgent, "node "+t.pod.Spec.NodeName, a)
 	}
@@ -73,8 +72,8 @@ func (t *diagnoser) checkPrepare() {
 		case e.Message != "":
 			t.quoteEvent(state, e)
 		default:
-			t.missing(seeCreating, "wait a minute; if nothing changes, check that kubelet runs on the node",
-				"%s has not prepared the pod's devices yet, and no event gives a cause", t.pod.Spec.NodeName)
+			t.missing(seeCreating, t.withoutEvent("wait a minute; if no event appears, check that kubelet runs on the node"),
+				"%s has not prepared the pod's devices yet", t.pod.Spec.NodeName)
 		}
 		return
 	}
@@ -122,12 +121,43 @@ func (t *diagnoser) checkWaiting(state *ClaimState, d *Device) {
 	if t.checkContainers(); len(t.Missing) > 0 {
 		return
 	}
-	a := advice.Advice{Cause: "it is " + d.Use.Message, Fix: "wait a minute, and run this command again"}
+	a := advice.Advice{Cause: "it is " + d.Use.Message, Fix: t.withoutEvent("wait a minute, and run this command again")}
 	if n := t.networks[d.Use.Network]; n != nil && n.Spec.DHCP != nil {
-		a.Cause = "it has no DHCP lease yet"
+		a.Cause += "; the pod starts only after a DHCP server has answered"
 		a.Fix = "if this lasts more than a few seconds, check that a DHCP server serves the network " + n.Name
 	}
 	t.advise(seeCreating, deviceSubject(d), a)
+}
+
+// checkSandbox finds the failed starts that no claim shows. For example, a claim has its old status after a reboot, and
+// a device for a userspace driver is ready before the pod has a sandbox.
+func (t *diagnoser) checkSandbox() {
+	if len(t.Claims) == 0 || t.podCondition(corev1.PodReadyToStartContainers).Status == corev1.ConditionTrue {
+		return
+	}
+	e := t.latest(failedPrepare, failedSandbox, "Pulling", "Pulled") // Kubelet may set the condition only after a pull.
+	for _, d := range t.devices {
+		if e.Last.Before(&d.Use.since) || t.checkAgent() {
+			return
+		}
+	}
+	if e.Reason == failedPrepare || e.Reason == failedSandbox {
+		t.quoteEvent(&t.Claims[0], e)
+	}
+}
+
+// otherDriver returns the pod's other driver that kubelet's message about a Prepare concerns, or "".
+func (t *diagnoser) otherDriver(message string) string {
+	for _, state := range t.Claims {
+		refused := strings.Contains(message, "failed for ResourceClaim "+state.Name+": ") &&
+			!strings.Contains(message, "prepare claim "+t.pod.Namespace+"/"+state.Name)
+		for _, d := range state.Devices {
+			if !t.isOurs(d.Driver) && (refused || strings.Contains(message, "driver "+d.Driver+" ")) {
+				return d.Driver
+			}
+		}
+	}
+	return ""
 }
 
 // quoteEvent reports the last failed attempt to start the pod. state is its claim, unless the event names another.
@@ -139,7 +169,9 @@ func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
 	}
 	a := t.explain(state, e.Message)
 	isForeign := e.Reason == failedSandbox && !devicePrefix.MatchString(e.Message) && !podPrefix.MatchString(e.Message)
-	switch {
+	switch other := t.otherDriver(e.Message); {
+	case other != "":
+		a = advice.Advice{Cause: plain(e.Message), Fix: "check the driver " + other + " on the node"}
 	case t.isResolved(e.Message):
 		t.missing(seeCreating, "wait up to 90 seconds, or run: kubectl annotate --overwrite pod -n "+t.pod.Namespace+" "+
 			t.pod.Name+" retry=$RANDOM", "the cause of the last failure is gone, and kubelet has not tried again yet")
@@ -157,6 +189,7 @@ func (t *diagnoser) checkTermination() {
 	switch status := t.pod.Status; {
 	case t.pod.DeletionTimestamp != nil:
 		for state, d := range t.devices {
+			t.checkLink(d) // It may have evicted the pod.
 			if d.Use.Pod == t.pod.Name && !t.checkAgent() && d.State == "Failed" {
 				t.advise(seeTerminating, deviceSubject(d), t.explain(state, d.Use.Message))
 			}

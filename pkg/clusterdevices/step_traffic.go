@@ -6,6 +6,7 @@ package clusterdevices
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -31,10 +32,6 @@ func (t *diagnoser) checkTraffic() {
 	for _, d := range t.devices {
 		for _, p := range d.Use.problems {
 			t.reportCondition(d, p)
-		}
-		// A taint says the same as the claim's condition, in fewer words. It can arrive first.
-		if len(d.Use.problems) == 0 && len(d.Problems) > 0 && d.Problems[0].Kind == "taint" {
-			t.advise(seeHealth, deviceSubject(d), supply.ExplainTaint(d.Problems[0].Name, cmp.Or(d.PF, d.HostInterface)))
 		}
 	}
 }
@@ -64,7 +61,7 @@ func (t *diagnoser) checkRisks() {
 		t.podCondition(gate.ConditionType).Status != corev1.ConditionTrue {
 		t.missing(seeMultus, checkOperator, "the pod is not Ready until the operator has written its network-status")
 	}
-	for _, reason := range []string{"ParametersIgnored", "NotBridgeable", "AddressNotKept"} { // These last as the pod does.
+	for _, reason := range []string{"NotBridgeable", "AddressNotKept"} { // These last as the pod does.
 		if e := t.latest(reason); e.Message != "" {
 			t.advise("", "the agent reports "+reason, advice.Split(plain(e.Message), "correct the claim, and recreate the pod"))
 		}
@@ -74,6 +71,7 @@ func (t *diagnoser) checkRisks() {
 			t.missing(seeNever, "list it under resources.claims of the containers that need the device",
 				"claim %s: no container lists it, so containers can start without the device", state.PodClaim)
 		}
+		t.checkForeignParameters(state)
 		if t.checkAgent() {
 			continue
 		}
@@ -84,6 +82,20 @@ func (t *diagnoser) checkRisks() {
 		if t.Node != nil && meta.IsStatusConditionFalse(t.Node.Conditions, v2alpha1.ConditionContainerGate) {
 			message := meta.FindStatusCondition(t.Node.Conditions, v2alpha1.ConditionContainerGate).Message
 			t.advise(seeGate, "node "+d.Node, advice.Split(message, "restart the agent's pod, which installs the hook"))
+		}
+	}
+}
+
+// checkForeignParameters looks for parameters for a driver that has no device in the claim.
+func (t *diagnoser) checkForeignParameters(state *ClaimState) {
+	if slices.ContainsFunc(state.Requests, func(r Request) bool { return strings.Contains(r.Name, "/") }) {
+		return // They may be for an alternative that the scheduler did not choose.
+	}
+	for _, p := range state.Parameters {
+		if p.Source == sourceClaim && !slices.ContainsFunc(state.Devices, func(d Device) bool { return d.Driver == p.Driver }) {
+			t.missing("", "correct the driver's name in "+t.source(state)+", and recreate the pod",
+				"%s: its parameters for the driver %q are ignored, because it has no device of that driver",
+				t.subject(state), p.Driver)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestNetworksShowWhatTheCallerMayRead(t *testing.T) {
 		"deviceclasses":                    "lan macvlan default - DHCP 2 - 2/2",
 		"resourceslices":                   "lan - - - DHCP 2 - ?",
 		"ciliumnetworkdrivernodeconfigs":   "lan - - - DHCP 2 - ?",
-		"ciliumnetworkdrivernetworks":      "lan - - - - 2 - ?",
+		"ciliumnetworkdrivernetworks":      "lan ? ? ? ? 2 ? ?",
 	} {
 		api := newFakeAPI(t, "testdata/networks.yaml")
 		api.denied[denied] = true
@@ -49,6 +49,10 @@ func TestNetworksShowWhatTheCallerMayRead(t *testing.T) {
 	require.Contains(t, out, "192.168.178.201/24")
 	require.Contains(t, out, "A pod in the namespace default joins if its spec has")
 	require.NotContains(t, out, "media")
+	delete(tenant.objects, "resourceclaims")
+	out, _, err = tenant.run("describe", "lan")
+	require.NoError(t, err)
+	require.Contains(t, out, "resourceClaimTemplateName: lan", "a tenant needs the lines before the first pod")
 	_, _, err = tenant.run("describe", "storage")
 	require.ErrorContains(t, err, "you need the ClusterRole")
 }

@@ -124,6 +124,14 @@ func ofUse(text func(*clusterdevices.Use) string) func(*clusterdevices.Device) s
 	}
 }
 
+// knownHealth does not call a device "ok" whose pod may be stuck.
+func knownHealth(d *clusterdevices.Device) string {
+	if d.State == clusterdevices.StateAllocated && len(d.Problems) == 0 {
+		return ""
+	}
+	return d.Health()
+}
+
 // withoutShareID returns the name of a subinterface's parent, or that of any other device.
 func withoutShareID(d *clusterdevices.Device) string {
 	if d.Use == nil {
@@ -156,7 +164,7 @@ var columns = []column{
 	})},
 	{"MAC", wide, ofUse(func(u *clusterdevices.Use) string { return u.MAC })},
 	{"ADDRESSES", both, ofUse(func(u *clusterdevices.Use) string { return strings.Join(u.Addresses, ",") })},
-	{"HEALTH", both, (*clusterdevices.Device).Health},
+	{"HEALTH", both, knownHealth},
 }
 
 func warnUnread(w io.Writer, unread []string) {

@@ -127,3 +127,24 @@ func TestCompletion(t *testing.T) {
 		assert.Equal(t, want, strings.Fields(out)[0], line)
 	}
 }
+
+// TestCreateIsReadyOnlyIfAPodCanStart adds a second network to a NIC on which the agent already serves a pod.
+func TestCreateIsReadyOnlyIfAPodCanStart(t *testing.T) {
+	s := newScenario(t, startCluster(t), "lan", row{Before: []string{"create ciliumNode"}, Patch: map[string]json.RawMessage{
+		"parent": []byte(`{"links": 2}`), "pool": []byte(`{"filter": {"parentIfNames": ["lan0"]}}`),
+	}}, byLimit)
+	s.run()
+	for _, step := range []struct{ action, want string }{
+		{"true", "is ready on 1 of 1 nodes"},
+		{"create taintRule", "unavailable: lan0 has a device with the taint"},
+		{"start holder", "unavailable: other pods have all devices"},
+		{"on-lan ip link set port down", "lan0 has no carrier"},
+	} {
+		s.do("kubectl delete devicetaintrules --all", step.action)
+		eventually(t, func(c *assert.CollectT) {
+			out, _ := s.shell("kubectl ndev create second --macvlan lan0")
+			require.Contains(c, out, step.want)
+			require.Equal(c, step.action == "true", strings.Contains(out, "ready"), out)
+		})
+	}
+}

@@ -13,12 +13,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-logr/logr"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	apiextensionsclient "k8s.io/apiextensions-apiserver/pkg/client/clientset/clientset/typed/apiextensions/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/kubernetes"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/crds"
@@ -59,6 +61,7 @@ func startCluster(t *testing.T) *cluster {
 	require.NoError(t, err)
 	c := &cluster{url: config.Host, kubeconfig: plane.Kubeconfig(), bin: hostnode.SocketDir(t)}
 	c.kube = kubernetes.NewForConfigOrDie(config)
+	log.SetLogger(logr.Discard())
 	c.objects, err = client.New(config, client.Options{})
 	require.NoError(t, err)
 	ndev := cmp.Or(*plugin, filepath.Join(*programs, "kubectl-ndev"))

@@ -7,15 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/containerd/nri/pkg/api"
 	oci "github.com/opencontainers/runtime-spec/specs-go"
-	"github.com/vishvananda/netns"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -69,7 +68,8 @@ type podWorker struct {
 	claims  []*resourceapi.ResourceClaim
 	devices []string
 	sandbox *api.PodSandbox
-	// podNetNS is a path of the sandbox's network namespace that also works for the agent.
+	// holder keeps the sandbox's network namespace. Unlike a mount, its path podNetNS also works for the agent.
+	holder   *exec.Cmd
 	podNetNS string
 }
 
@@ -110,9 +110,9 @@ func (w *podWorker) start(ctx context.Context) (running bool) {
 	if refusal != nil {
 		phase, state = w.pod.Status.Phase, fmt.Sprintf(`{"waiting":{"reason":"CreateContainerError","message":%q}}`, refusal)
 	}
-	_, err := pods.Patch(ctx, w.pod.Name, kubetypes.MergePatchType,
-		fmt.Appendf(nil, `{"status":{"phase":%q,"podIP":"10.244.0.2","containerStatuses":[{"name":"app","state":%s}]}}`,
-			phase, state),
+	_, err := pods.Patch(ctx, w.pod.Name, kubetypes.StrategicMergePatchType,
+		fmt.Appendf(nil, `{"status":{"phase":%q,"podIP":"10.244.0.2","containerStatuses":[{"name":"app","state":%s}],`+
+			`"conditions":[{"type":"PodReadyToStartContainers","status":"True"}]}}`, phase, state),
 		metav1.PatchOptions{}, "status")
 	return refusal == nil && err == nil
 }
@@ -203,12 +203,9 @@ func (w *podWorker) runSandbox(ctx context.Context) error {
 		RuntimeHandler: ptr.Deref(w.pod.Spec.RuntimeClassName, ""), Linux: &api.LinuxPodSandbox{},
 	}
 	if !w.pod.Spec.HostNetwork {
-		primary, err := testenv.InNetNS(w.netns, newPodNetNS)
-		if err != nil {
+		if err := w.createNetNS(); err != nil {
 			return err
 		}
-		context.AfterFunc(w.t.Context(), func() { _ = primary.Close() })
-		w.podNetNS = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), primary)
 		w.sandbox.Linux.Namespaces = []*api.LinuxNamespace{{Type: "network", Path: w.podNetNS}}
 	}
 	defer w.runtime.BlockPluginSync().Unblock()
@@ -216,14 +213,17 @@ func (w *podWorker) runSandbox(ctx context.Context) error {
 	return w.runtime.RunPodSandbox(ctx, &api.RunPodSandboxRequest{Pod: w.sandbox})
 }
 
-// newPodNetNS moves the thread into a new network namespace, with the interfaces of a primary CNI plugin.
-func newPodNetNS() (netns.NsHandle, error) {
-	ns, err := netns.New()
-	if err != nil {
-		return ns, err
+// createNetNS creates the sandbox's network namespace, with the interfaces of a primary CNI plugin.
+func (w *podWorker) createNetNS() error {
+	holder := exec.Command("cat") // It ends with the test's process, which has the other end of its input.
+	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	_, err := holder.StdinPipe()
+	if err := errors.Join(err, holder.Start()); err != nil {
+		return err
 	}
-	return ns, exec.Command("sh", "-ec", "ip link add name eth0 up type veth peer name tunl9; ip link set tunl9 up; "+
-		"ip address add 10.244.0.2/24 dev eth0; ip route add default via 10.244.0.1").Run()
+	w.holder, w.podNetNS = holder, fmt.Sprintf("/proc/%d/ns/net", holder.Process.Pid)
+	return testenv.Command(w.t, w.podNetNS, "sh", "-ec", "ip link add name eth0 up type veth peer name tunl9; "+
+		"ip link set tunl9 up; ip address add 10.244.0.2/24 dev eth0; ip route add default via 10.244.0.1").Run()
 }
 
 func (w *podWorker) stopSandbox() {
@@ -231,6 +231,10 @@ func (w *podWorker) stopSandbox() {
 		w.sandboxes.Delete(w.sandbox)
 		_ = w.runtime.StopPodSandbox(w.t.Context(), &api.StopPodSandboxRequest{Pod: w.sandbox}) // The agent never refuses.
 		w.sandbox = nil
+	}
+	if w.holder != nil {
+		_, _ = w.holder.Process.Kill(), w.holder.Wait()
+		w.holder = nil
 	}
 }
 

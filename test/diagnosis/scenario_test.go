@@ -241,6 +241,7 @@ func (s *scenario) checkFindings(c *assert.CollectT) {
 	require.NotEmpty(c, s.Fix, "The row must specify the fix.")
 	assert.Regexp(c, s.expand(s.Cause), findings[0].What)
 	assert.NotRegexp(c, `rpc error|NodePrepareResources|prepare claim|\(uid `, findings[0].What)
+	assert.NotContains(c, findings[0].Do, "read the agent's log and dmesg", "That is the answer for an unknown message.")
 	groups := regexp.MustCompile(s.expand(s.Fix)).FindStringSubmatch(findings[0].Do)
 	require.NotEmpty(c, groups, "%+v does not have the fix %q", findings[0], s.Fix)
 	s.fix = groups[min(1, len(groups)-1)]

@@ -31,16 +31,24 @@ const (
 		`select|set|start|stop|to|wait|write`
 	// phrases are the instructions with those verbs that follow a colon.
 	phrases = `add \S+ to the Helm|bind \S+ again|change the pool's|check (?:the|that|dmesg)|(?:clear|connect|load|take) it|` +
-		`configure the representor|delete (?:that|those|the pods?|the ipvlan)|enable [A-Z]+|let fewer|make the pool's|` +
+		`configure the representor|delete (?:that|those|the pods?|the ipvlan)|enable [A-Z]+|let fewer|list one|make the pool's|` +
 		`name (?:a|it)|remove (?:it|one|the pod's|the loop|securityContext\S*)|request another|run one|` +
-		`set (?:vlan|Cilium's|keepAddresses|resize:|sriov\S+)|start the node|wait (?:until|for the next)`
+		`set (?:the Helm|vlan|Cilium's|keepAddresses|resize:|sriov\S+)|start the node|wait (?:until|for the next)`
 )
 
 var fixStart = regexp.MustCompile(`(?:; (?:` + steps + `)|[;:] (?:` + openers + `|` + phrases + `))(?:[ ,]|$)`)
 
+var quoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*"?`)
+
+// Mask blanks what a message quotes, and keeps its length. Such text can be a tenant's, and must not pass for the
+// driver's words.
+func Mask(message string) string {
+	return quoted.ReplaceAllStringFunc(message, func(text string) string { return strings.Repeat("_", len(text)) })
+}
+
 // Split divides a message of the driver into its cause and its fix. fallback is the fix of a message that has none.
 func Split(message, fallback string) Advice {
-	at := fixStart.FindStringIndex(message)
+	at := fixStart.FindStringIndex(Mask(message))
 	if at == nil {
 		return Advice{message, fallback}
 	}

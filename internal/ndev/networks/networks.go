@@ -38,6 +38,9 @@ type Network struct {
 	NodeCount *NodeCount `json:"nodeCount,omitempty"`
 	// Trouble is what the operator reports against the network.
 	Trouble advice.Advice `json:"trouble,omitzero"`
+
+	// hidden is true if the caller may not read the network itself.
+	hidden bool
 }
 
 // NodeCount counts the nodes that are configured for a network, and those of them that have no trouble.

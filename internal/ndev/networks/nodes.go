@@ -89,11 +89,15 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 			}
 			p := poolState{config: pool, vlan: segments[i].Vlan, nics: supply.NICs(pool)}
 			p.trouble, _ = supply.PoolTrouble(config, pool)
+			for _, selector := range e.selectors {
+				nic, _ := selector.NamedNICTrouble(config)
+				p.trouble = cmp.Or(p.trouble, nic)
+			}
 			pools = append(pools, p)
 		}
 		if len(pools) > 0 {
-			trouble, _ := supply.AgentTrouble(config)
-			e.nodes[config.Name] = &nodeState{pools, trouble}
+			trouble, _ := supply.AgentOutage(config)
+			e.nodes[config.Name], e.driver = &nodeState{pools, trouble}, cmp.Or(e.driver, config.Status.DriverName)
 		}
 	}
 }
@@ -163,9 +167,9 @@ func (e *entry) addDevices(ctx context.Context, p *poolState, slice *resourceapi
 		} else {
 			insert(&e.NICs, nic)
 		}
-		if trouble, found := supply.DeviceTrouble(d, p.vlan, e.spec.MTU); found {
-			p.trouble = trouble
-		} else {
+		misfit, _ := supply.Misfit(d, p.vlan, e.spec.MTU)
+		taint, _ := supply.TaintTrouble(d, nil)
+		if p.trouble = cmp.Or(misfit, taint); p.trouble.Cause == "" {
 			p.workingNIC = nic
 		}
 	}
@@ -176,7 +180,7 @@ func (e *entry) judgeNodes() {
 	e.NodeCount = &NodeCount{}
 	for _, name := range slices.Sorted(maps.Keys(e.nodes)) {
 		n, node := e.nodes[name], Node{Name: name}
-		n.pools = slices.DeleteFunc(n.pools, func(p poolState) bool { return p.published && !p.selected })
+		n.pools = slices.DeleteFunc(n.pools, func(p poolState) bool { return p.published && !p.selected && p.trouble.Cause == "" })
 		if len(n.pools) == 0 {
 			continue // The node has these pools for other networks.
 		}

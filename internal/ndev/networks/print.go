@@ -16,7 +16,7 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
-// unknown stands for a number that the caller may not read.
+// unknown stands for a value that the caller may not read.
 const unknown = "?"
 
 // page aligns the cells of adjacent rows, and escapes them because tenants can write claims.
@@ -83,6 +83,10 @@ func (l *List) Print(w io.Writer, wide, headers bool) error {
 	numbers := strings.NewReplacer(" IPv4", "", " IPv6", "", " ", "")
 	for _, n := range l.Items {
 		pods, nodes := n.counts()
+		if n.hidden {
+			p.row(n.Name, unknown, unknown, unknown, unknown, pods, unknown, nodes)
+			continue
+		}
 		p.row(n.Name, p.cell(n.Managers), p.cell(n.NICs), p.cell(n.vlans()), p.cell(n.addresses()), pods,
 			numbers.Replace(n.Free), nodes)
 	}

@@ -40,7 +40,8 @@ type survey struct {
 	// only is the name of the one network to report, or empty.
 	only     string
 	networks map[string]*entry
-	// hidden is set if the caller may not list networks. The survey then finds their names in claims.
+	// hidden is set if the caller may not list networks. The survey then finds their names in claims and
+	// templates.
 	hidden  error
 	drivers []string
 	classes []*resourceapi.DeviceClass
@@ -51,6 +52,8 @@ type survey struct {
 type entry struct {
 	Description
 	spec v2alpha1.CiliumNetworkDriverNetworkSpec
+	// driver is the name under which its nodes publish.
+	driver string
 	// blocked is true if no claim can join.
 	blocked bool
 	// selectors are those of the classes that name the network.
@@ -104,6 +107,7 @@ func (s *survey) run(ctx context.Context) error {
 	case apierrors.IsForbidden(s.hidden):
 		s.wasRead("the networks' settings and nodes", s.hidden)
 		s.drivers = []string{cmp.Or(s.Driver, v2alpha1.DefaultDriverName)}
+		s.addNetworksOfTemplates(ctx)
 	case s.hidden != nil:
 		return s.hidden
 	case len(s.networks) > 0:
@@ -124,7 +128,7 @@ func (s *survey) wants(network string) bool {
 
 func (s *survey) add(name string) *entry {
 	s.networks[name] = &entry{nodes: map[string]*nodeState{}, Description: Description{
-		TypeMeta: typeMeta("NetworkDescription"), Network: Network{Name: name}, Pods: []Pod{}, Nodes: []Node{},
+		TypeMeta: typeMeta("NetworkDescription"), Network: Network{Name: name, hidden: s.hidden != nil}, Pods: []Pod{}, Nodes: []Node{},
 	}}
 	return s.networks[name]
 }

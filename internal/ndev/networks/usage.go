@@ -47,11 +47,7 @@ func (s *survey) usage(ctx context.Context, e *entry) string {
 
 // joins reports whether a template's parameters, or else those of its classes, name the network.
 func (s *survey) joins(t *resourceapi.ResourceClaimTemplate, network string) bool {
-	var named string
-	for _, config := range t.Spec.Spec.Devices.Config {
-		named = cmp.Or(supply.NetworkIn(config.Opaque, s.drivers), named)
-	}
-	if named != "" {
+	if named := s.namedIn(t); named != "" {
 		return named == network
 	}
 	return slices.ContainsFunc(t.Spec.Spec.Devices.Requests, func(r resourceapi.DeviceRequest) bool {
@@ -90,7 +86,7 @@ func (s *survey) newTemplate(e *entry) string {
 		}
 	}
 	text := fmt.Sprintf(template+"        config:\n        - opaque: {driver: %s, parameters: {network: %[1]q}}\n",
-		e.Name, cmp.Or(general, "CLASS"), s.drivers[0])
+		e.Name, cmp.Or(general, "CLASS"), cmp.Or(e.driver, s.drivers[0]))
 	if general == "" {
 		text += "\nReplace CLASS with a DeviceClass for the network's pools, as in Documentation/use.md.\n"
 	}
@@ -104,4 +100,21 @@ func (e *entry) hasPoolFor(selector supply.Selector) bool {
 		}
 	}
 	return false
+}
+
+// addNetworksOfTemplates finds the networks that a tenant can join, but has no pod on yet.
+func (s *survey) addNetworksOfTemplates(ctx context.Context) {
+	// The caller has learned already that the list of networks is incomplete.
+	_ = s.read.Templates(ctx, s.Namespace, func(t *resourceapi.ResourceClaimTemplate) {
+		if name := cmp.Or(s.namedIn(t), t.Name); s.wants(name) && s.joins(t, name) {
+			s.add(name)
+		}
+	})
+}
+
+func (s *survey) namedIn(t *resourceapi.ResourceClaimTemplate) (network string) {
+	for _, config := range t.Spec.Spec.Devices.Config {
+		network = cmp.Or(supply.NetworkIn(config.Opaque, s.drivers), network)
+	}
+	return network
 }

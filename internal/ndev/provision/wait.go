@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/scheduling"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
@@ -57,7 +58,7 @@ type result struct {
 // one node, because the nodes of one config may have different NICs.
 func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) error {
 	start, results, shown := time.Now(), map[string]result{}, map[string]result{}
-	for {
+	for confirmed := false; ; {
 		problem, err := c.poll(ctx, p, results)
 		if err != nil {
 			return err
@@ -88,10 +89,26 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 		case len(nodes[ready])+len(nodes[unavailable]) == 0:
 			return fmt.Errorf("no node was ready after %s; check the agents, or raise --timeout", timeout)
 		}
+		if !confirmed && c.awaitTaints(ctx, p) {
+			confirmed = true
+			clear(results)
+			continue
+		}
 		c.reportNodes(results, shown, ready, unavailable)
 		c.summarize(p, nodes, len(results))
 		return nil
 	}
+}
+
+// awaitTaints gives the agents time to taint new VFs and NICs, and reports whether it has waited. An agent reports a
+// faulty parent at once.
+func (c *Cluster) awaitTaints(ctx context.Context, p *plan) bool {
+	const healthDelay = 3 * time.Second // A health condition takes effect after 1.5 seconds.
+	if p.port().isParent() {
+		return false
+	}
+	published, err := c.judgeDevices(ctx, p)
+	return err == nil && len(published) > 0 && pause.For(ctx, healthDelay)
 }
 
 // reportNodes prints the results in these phases that it has not shown yet, with one line for nodes that are alike.
@@ -194,7 +211,7 @@ func (a addition) judge(n *nodeConfig) result {
 		return result{waiting, pf.Message}
 	case pool.Devices == 0, a.VFs != 0 && pf.Name != "" && pf.VFs != a.VFs:
 		return result{waiting, "its agent has not published the devices yet"}
-	case !a.port().isParent() && pool.Free == 0 && pool.Allocated >= pool.Devices:
+	case pool.Free == 0 && pool.Allocated >= pool.Devices:
 		return result{unavailable, "other pods have all devices of " + a.NIC + "; delete one of them, or add devices"}
 	case a.NIC == v2alpha1.DefaultParent && a.pool == a.port().poolName() && len(pool.PFs) == 1:
 		return result{ready, fmt.Sprintf("%s has the default route, and is in the pool %s", pool.PFs[0], a.pool)}
@@ -281,9 +298,13 @@ func (p *plan) needsDevices() bool {
 // judgeDevices returns the result of the NIC's best device, for each node that publishes one.
 func (c *Cluster) judgeDevices(ctx context.Context, p *plan) (map[string]result, error) {
 	results := map[string]result{}
+	var rules []resourceapi.DeviceTaintRule // Kubernetes before 1.37 does not serve them, so an error is no failure.
+	_ = eachAs(ctx, c, resourceapi.SchemeGroupVersion.WithKind("DeviceTaintRule"), "",
+		func(rule *resourceapi.DeviceTaintRule) { rules = append(rules, *rule) })
 	attribute, value := p.port().attribute()
 	selector := fields.OneTermEqualSelector(resourceapi.ResourceSliceSelectorDriver, p.Driver).String()
 	err := eachAs(ctx, c, sliceKind, selector, func(slice *resourceapi.ResourceSlice) {
+		scheduling.ApplyTaints(&slice.Spec, rules)
 		node := ptr.Deref(slice.Spec.NodeName, "")
 		for _, d := range slice.Spec.Devices {
 			if results[node].phase != ready && slices.Contains(p.pools, supply.Attribute(&d, "pool")) &&
@@ -299,11 +320,11 @@ func (c *Cluster) judgeDevices(ctx context.Context, p *plan) (map[string]result,
 }
 
 func (p *plan) judgeDevice(d *resourceapi.Device) result {
+	if trouble, found := supply.Misfit(d, p.VLAN, p.MTU); found {
+		return result{failed, trouble.String()}
+	}
 	if taint, found := supply.TaintTrouble(d, nil); found {
 		return result{unavailable, taint.String()}
-	}
-	if trouble, found := supply.DeviceTrouble(d, p.VLAN, p.MTU); found {
-		return result{failed, trouble.String()}
 	}
 	return result{phase: ready}
 }

@@ -18,6 +18,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/truncate"
 )
 
 func celFeatures() cel.Features {
@@ -66,36 +67,40 @@ func (s Selector) Matches(ctx context.Context, slice *resourceapi.ResourceSlice,
 	return true, nil
 }
 
-// String returns the selector on one line.
+// String returns the selector on one line, or the start of a long one.
 func (s Selector) String() string {
 	terms := make([]string, len(s))
 	for i, e := range s {
 		terms[i] = strings.Join(strings.Fields(e.Expression), " ")
 	}
-	return strings.Join(terms, " && ")
+	const maxLength = 250
+	return truncate.UTF8(strings.Join(terms, " && "), maxLength)
 }
 
 func (s Selector) contains(text string) bool {
 	return slices.ContainsFunc(s, func(e cel.CompilationResult) bool { return strings.Contains(e.Expression, text) })
 }
 
-func (s Selector) quotes(name string) bool {
+// Names reports whether the selector has the name as a string.
+func (s Selector) Names(name string) bool {
 	return s.contains(`"`+name+`"`) || s.contains(`'`+name+`'`)
 }
 
 // IsForOtherDriver reports whether the selector asks for a driver, but for none of these.
 func (s Selector) IsForOtherDriver(drivers []string) bool {
-	return s.contains("device.driver") && !slices.ContainsFunc(drivers, s.quotes)
+	return s.contains("device.driver") && !slices.ContainsFunc(drivers, s.Names)
 }
 
 // MayUse reports whether the selector leaves the pool in question. It reads the names in the selector's text, because
 // an empty pool has no device to evaluate.
 func (s Selector) MayUse(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
 	switch {
-	case s.contains(".pool") || s.contains(".?pool") || s.quotes("pool"):
-		return s.quotes(pool.PoolName)
+	case slices.ContainsFunc([]string{"!", "||", "With(", "matches(", "contains("}, s.contains):
+		return true // Its names are not a list of the choices.
+	case s.contains(".pool") || s.contains(".?pool") || s.Names("pool"):
+		return s.Names(pool.PoolName)
 	case s.contains("deviceManager") && pool.Filter != nil && len(pool.Filter.DeviceManagers) > 0:
-		return slices.ContainsFunc(pool.Filter.DeviceManagers, s.quotes)
+		return slices.ContainsFunc(pool.Filter.DeviceManagers, s.Names)
 	}
 	return true
 }

@@ -23,7 +23,7 @@ import (
 const (
 	// capacityLinks is the capacity that holds a parent's maximum number of subinterfaces.
 	capacityLinks = "links"
-	// searchTimeout limits the work that a tenant's selectors and constraints can cause.
+	// searchTimeout limits the allocator's search, which a tenant's constraints can make long.
 	searchTimeout  = 2 * time.Second
 	cachedPrograms = 16
 )

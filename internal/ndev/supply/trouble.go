@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 // The advice in this file does not name its node, so that callers can group the nodes that have the same trouble.
@@ -67,6 +69,16 @@ func AgentTrouble(config *v2alpha1.CiliumNetworkDriverNodeConfig) (_ advice.Advi
 	return advice.Split(fmt.Sprintf("the agent is not ready (%s): %s", ready.Reason, ready.Message), fix), true
 }
 
+// AgentOutage is [AgentTrouble] without the states in which the agent still serves the devices that it has published.
+func AgentOutage(config *v2alpha1.CiliumNetworkDriverNodeConfig) (_ advice.Advice, found bool) {
+	if config != nil && slices.ContainsFunc(config.Status.Conditions, func(c metav1.Condition) bool {
+		return c.Reason == "InvalidConfig" || c.Reason == "PublicationFailed"
+	}) {
+		return advice.Advice{}, false
+	}
+	return AgentTrouble(config)
+}
+
 // NICs returns the interfaces that a pool's filter names.
 func NICs(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) []string {
 	f := ptr.Deref(pool.Filter, v2alpha1.CiliumNetworkDriverDeviceFilter{})
@@ -91,37 +103,62 @@ func PoolTrouble(config *v2alpha1.CiliumNetworkDriverNodeConfig, pool v2alpha1.C
 	case status.Pools[i].Devices > 0:
 		return advice.Advice{}, false
 	}
-	message := cmp.Or(nicProblem(status, pool), status.Pools[i].Message, "the agent publishes none of its devices")
-	return advice.Split("pool "+pool.PoolName+" is empty: "+message,
-		"give the node such a NIC, or correct the config: "+EditConfig(config)), true
+	a, found := nicTrouble(config, func(manager, nic string) bool { return draws(pool, manager, nic) })
+	if !found {
+		a = advice.Split(cmp.Or(status.Pools[i].Message, "the agent publishes none of its devices"),
+			`look for the devices with "kubectl ndev", or correct the config: `+EditConfig(config))
+	}
+	a.Cause = "pool " + pool.PoolName + " is empty: " + a.Cause
+	return a, true
 }
 
-// nicProblem returns what the agent reports about a PF or a parent that the pool may use, or "".
-func nicProblem(status *v2alpha1.CiliumNetworkDriverNodeConfigStatus, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig,
-) string {
-	uses := func(manager, nic string) bool {
-		if pool.Filter == nil {
-			return false
+// draws reports whether a pool certainly selects the devices of a NIC.
+func draws(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, manager, nic string) bool {
+	if pool.Filter == nil {
+		return false
+	}
+	managers := pool.Filter.DeviceManagers
+	takesAll := reflect.DeepEqual(*pool.Filter, v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: managers})
+	return (len(managers) == 0 || slices.Contains(managers, manager)) && (takesAll || slices.Contains(NICs(pool), nic))
+}
+
+// NamedNICTrouble returns what the agent reports against a NIC that the selector names.
+func (s Selector) NamedNICTrouble(config *v2alpha1.CiliumNetworkDriverNodeConfig) (_ advice.Advice, found bool) {
+	return nicTrouble(config, func(_, nic string) bool { return s.Names(nic) })
+}
+
+// Resize returns what the agent reports about a resize, which has unpublished the free VFs of the selector's pools.
+func (s Selector) Resize(config *v2alpha1.CiliumNetworkDriverNodeConfig) (_ advice.Advice, found bool) {
+	for _, pf := range config.Status.PFs {
+		for _, pool := range config.Spec.Pools {
+			if pf.State == v2alpha1.PFWaiting && s.MayUse(pool) && draws(pool, blueprint.SRIOV, pf.Name) {
+				return advice.Split(pf.Message, "stop the users of its VFs, or restore vfCount: "+EditConfig(config)), true
+			}
 		}
-		managers, nics := pool.Filter.DeviceManagers, NICs(pool)
-		return (len(managers) == 0 || slices.Contains(managers, manager)) && (len(nics) == 0 || slices.Contains(nics, nic))
 	}
-	for _, pf := range status.PFs {
-		if pf.State != v2alpha1.PFConfigured && uses("sr-iov", pf.Name) {
-			return pf.Message
+	return advice.Advice{}, false
+}
+
+// nicTrouble returns what the agent reports against the first PF or parent that matters.
+func nicTrouble(config *v2alpha1.CiliumNetworkDriverNodeConfig, matters func(manager, nic string) bool,
+) (_ advice.Advice, found bool) {
+	fix := "give the node a suitable NIC, or correct the config: " + EditConfig(config)
+	for _, pf := range config.Status.PFs {
+		if pf.State != v2alpha1.PFConfigured && matters(blueprint.SRIOV, pf.Name) {
+			if pf.State == v2alpha1.PFWaiting || pf.State == v2alpha1.PFChanging {
+				fix = "wait for the change, or restore vfCount: " + EditConfig(config)
+			}
+			return advice.Split(pf.Message, fix), true
 		}
 	}
-	degraded := meta.FindStatusCondition(status.Conditions, v2alpha1.ConditionDegraded)
-	if degraded == nil {
-		return ""
-	}
+	degraded := ptr.Deref(meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionDegraded), metav1.Condition{})
 	messages := problemStart.Split(degraded.Message, -1)
 	for i, start := range problemStart.FindAllStringSubmatch(degraded.Message, -1) {
-		if nic, _, _ := strings.Cut(messages[i+1], " "); start[1] != "" && uses(start[1], nic) {
-			return messages[i+1]
+		if nic, _, _ := strings.Cut(messages[i+1], " "); start[1] != "" && matters(start[1], nic) {
+			return advice.Split(messages[i+1], fix), true
 		}
 	}
-	return ""
+	return advice.Advice{}, false
 }
 
 // NICOf returns the host interface through which a device sends: its PF, its parent or the device itself.
@@ -163,8 +200,8 @@ func ExplainTaint(key, nic string) advice.Advice {
 	return advice.Advice{Cause: nic + " " + cause, Fix: fix}
 }
 
-// DeviceTrouble returns why no pod can start with a published device on a network with that VLAN and MTU.
-func DeviceTrouble(d *resourceapi.Device, vlan, mtu int32) (_ advice.Advice, found bool) {
+// Misfit returns why a published device does not suit a network with that VLAN and MTU.
+func Misfit(d *resourceapi.Device, vlan, mtu int32) (_ advice.Advice, found bool) {
 	hasParent := slices.Contains([]string{"macvlan", "ipvlan", "bridge"}, Attribute(d, "deviceManager"))
 	switch nic, limit := NICOf(d), ptr.Deref(d.Attributes["mtu"].IntValue, 0); {
 	case hasParent && limit != 0 && limit < int64(mtu):
@@ -177,5 +214,5 @@ func DeviceTrouble(d *resourceapi.Device, vlan, mtu int32) (_ advice.Advice, fou
 			Fix:   "on the node, run: ip link set " + nic + " type bridge vlan_filtering 1",
 		}, true
 	}
-	return TaintTrouble(d, nil)
+	return advice.Advice{}, false
 }

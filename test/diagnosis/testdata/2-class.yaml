@@ -28,7 +28,9 @@
   - >-
     patch $FIX {spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.io"].pool == "$ID"'}}]}}
 - name: no device has the attribute's value
-  patch: {selector: {expression: 'device.attributes["networkdriver.cilium.io"].mtu == 9001'}}
+  patch:
+    selector: {expression: 'device.attributes["networkdriver.cilium.io"].mtu == 9001'}
+    spec: {pools: [{name: unrelated, filter: {deviceManagers: [sr-iov]}}, "@pool"]}
   reasons: [Unschedulable]
   cause: no device matches .*mtu == 9001$
   fix: correct the selector in DeviceClass $ID

@@ -23,7 +23,7 @@
   - create clusterConfig
   reasons: [configurationConflict, Unschedulable]
   cause: ClusterConfig $ID is not in effect.*a-$ID
-  fix: "[sS]elector|kubectl edit ndcc"
+  fix: kubectl edit ndcc $ID
 - name: no agent
   boot: []
   reasons: [Unschedulable]
@@ -136,3 +136,46 @@
   reasons: [Unschedulable]
   cause: does not tolerate the node's taint gpu:NoSchedule
   fix: add a toleration
+- name: only the control plane has a NodeConfig
+  ways: [limit]
+  before:
+  - "create node {metadata: {name: $ID-b}}"
+  - kubectl taint node $ID node-role.kubernetes.io/control-plane:NoSchedule
+  reasons: [Unschedulable]
+  cause: "on $ID-b: there is no NodeConfig"
+  fix: create a NodeConfig
+- name: the node with the pool is cordoned and has no agent
+  ways: [limit]
+  boot: ["create node {metadata: {name: $ID-b}}", kubectl cordon $ID]
+  reasons: [Unschedulable]
+  cause: "on $ID: the node is cordoned"
+  fix: kubectl uncordon $ID
+- name: the node is not in the node group
+  ways: [limit]
+  patch: {config: null}
+  boot:
+  - start agent
+  - create ciliumNode
+  - 'create clusterConfig {spec: {spec: {pools: []},
+    nodeGroups: [{name: a, nodeSelector: {matchLabels: {gpu: a}}, patch: "@spec"}]}}'
+  reasons: [Serving, Unschedulable]
+  cause: only for the nodes with the labels gpu=a
+  fix: give those labels
+  repair: [kubectl label node/$ID ciliumnode/$ID gpu=a]
+- name: the ClusterConfig is invalid
+  ways: [limit]
+  patch: {config: null}
+  boot:
+  - create ciliumNode
+  - "create clusterConfig {spec: {nodeGroups: [{name: a, nodeSelector: {matchLabels: {row: $ID}}, patch: {pols: []}}]}}"
+  reasons: [InvalidConfig, Unschedulable]
+  cause: ClusterConfig $ID is not in effect.*pols
+  fix: kubectl edit ndcc $ID
+- name: the class names the missing one of two NICs
+  ways: [limit]
+  patch:
+    spec: {deviceManagerConfigs: {macvlan: {parents: ["@parent", {ifName: eth9, links: 1}]}}}
+    selector: {expression: 'device.attributes["networkdriver.cilium.io"].kernelIfName == "eth9"'}
+  reasons: [Unschedulable]
+  cause: eth9 is not an interface of the node
+  fix: kubectl edit ndnc $ID

@@ -12,8 +12,15 @@
   fix: start the node's agent
   repair: [start agent]
 - name: the NIC is gone
-  ways: [limit]
+  <<: *limit
   scheduled: [on-node ip link delete lan0, await ConfigNotMet]
+  cause: "lan0: there is no such interface on the node"
+  fix: give the node that NIC again
+- name: the device is no longer configured
+  ways: [limit]
+  scheduled:
+  - "patch ndnc $ID {spec: {deviceManagerConfigs: {macvlan: {enabled: false}}}}"
+  - kubectl wait ndnc/$ID --for=jsonpath={.status.pools[0].message} --timeout=2m
   reasons: [DeviceGone]
   cause: is gone
   fix: recreate the pod
@@ -40,8 +47,8 @@
   patch: {network: null}
   before: ["create network {metadata: {name: a-$ID}}", create network, await Conflicting]
   reasons: [Conflicting, FailedPrepareDynamicResources]
-  cause: conflict
-  fix: ndnet $ID|Conflicting condition|subnet|range
+  cause: the older network a-$ID has addresses
+  fix: kubectl edit ndnet $ID
 - name: no subnet selects the node
   <<: *limit
   patch: {subnet: {nodeSelector: {matchLabels: {rack: "9"}}}}
@@ -77,7 +84,7 @@
   <<: *limit
   patch: {pod: {metadata: {annotations: {$ID.networkdriver.cilium.io/address: 10.9.0}}}}
   cause: annotation $ID.networkdriver.cilium.io/address.*10.9.0
-  fix: annotation|write
+  fix: correct or remove that annotation
 - name: the annotation's name is misspelled
   <<: *limit
   patch: {pod: {metadata: {annotations: {$ID.networkdriver.cilium.io/adress: 10.9.0.12}}}}
@@ -135,22 +142,22 @@
   boot: [on-node ip link add br0 up type bridge, start agent, await Serving]
   cause: the bridge br0 does not separate VLANs
   fix: "on the node, run: ip link set br0 type bridge vlan_filtering 1"
-- name: a strict policy and NET_RAW
+- name: policy is not installed
   <<: *limit
   patch: {network: {spec: {policy: {mode: Strict}}}}
-  cause: container app has NET_RAW
-  fix: securityContext.capabilities.drop
+  cause: the policies of network $ID
+  fix: set the Helm value networkPolicy.enabled
 - name: the MAC address is taken
   <<: *template
   patch: {parameters: {mac: "02:00:00:00:00:07"}}
   before: [start holder]
   cause: 02:00:00:00:00:07 is in use
   fix: choose another address
-- name: a bond of one device
+- name: a bond without a mode
   <<: *template
   patch: {parameters: {bond: {}}}
-  cause: bond
-  fix: count|remove|ResourceClaimTemplate
+  cause: "bond: mode must be"
+  fix: ResourceClaimTemplate $ID
 - name: the device has left its pool
   <<: *limit
   scheduled:
@@ -167,3 +174,10 @@
   cause: namespace $ID may not join
   fix: "run: (kubectl ndev set $ID --namespaces default,$ID)"
   repair: [$FIX]
+- name: adminAccess
+  <<: *template
+  patch:
+    namespace: {metadata: {labels: {resource.kubernetes.io/admin-access: "true"}}}
+    devices: {requests: [{name: net, exactly: {deviceClassName: $ID, adminAccess: true}}]}
+  cause: adminAccess to device .* is not supported
+  fix: ResourceClaimTemplate $ID

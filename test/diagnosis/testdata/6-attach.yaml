@@ -9,7 +9,7 @@
   ways: [limit]
   patch: {network: {spec: {subnets: null, dhcp: {}}}}
   reasons: [Prepared]
-  cause: no DHCP lease yet
+  cause: only after a DHCP server has answered
   fix: check that a DHCP server serves the network $ID
 - name: hostNetwork
   ways: [limit, template]

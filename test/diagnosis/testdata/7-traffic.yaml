@@ -30,8 +30,8 @@
   ways: [limit]
   running: [on-node ip link delete lan0]
   reasons: [Failing]
-  cause: lan0
-  fix: NIC|dmesg|recreate the pod
+  cause: "lan0: there is no such interface on the node"
+  fix: give the node that NIC again
 - name: the gate hook is missing
   ways: [limit]
   boot: [rm $DIR/networkdriver-hook, start agent, await Serving]

@@ -14,7 +14,7 @@
 - because: >-
     These need another API server, other CRDs or permissions, or agents in pods, which the rows' shared cluster lacks.
     The diagnosis quotes the config's Ready condition, or its absence, as in the rows "NRI is off" and "no agent".
-  reasons: [UnsupportedKubernetes, ForeignCRD, LastConfig, PublicationFailed, WriteFailed, AgentGone, InvalidConfig]
+  reasons: [UnsupportedKubernetes, ForeignCRD, LastConfig, PublicationFailed, WriteFailed, AgentGone]
 - because: >-
     The agent refuses the claim with the operator's finding, as in the rows "the network overlaps another" and "the node
     has no prefix".

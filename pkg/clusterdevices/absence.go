@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package clusterdevices
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
+)
+
+// absence explains why a node publishes no matching device.
+func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distance) {
+	config := t.configs[node.Name]
+	mismatch := advice.Advice{
+		Cause: "no device matches " + d.Selector.String(), Fix: "correct the selector in " + t.selectorSource(d),
+	}
+	if !t.configsRead || d.Selector.IsForOtherDriver(t.drivers) {
+		mismatch.Fix += ", or check the driver that it names"
+		return mismatch, noSuchPool
+	}
+	agent, _ := supply.AgentTrouble(config)
+	if config == nil {
+		return cmp.Or(t.unappliedConfig(d), t.otherGroup(d, node), agent), noConfig
+	}
+	if !slices.ContainsFunc(config.Spec.Pools, d.Selector.MayUse) {
+		var pools []string
+		for _, pool := range config.Spec.Pools {
+			pools = append(pools, pool.PoolName)
+		}
+		mismatch.Cause += "; the node's pools are: " + cmp.Or(advice.Some(pools), "none")
+		mismatch.Fix += ", or add the pool: " + supply.EditConfig(config)
+		return cmp.Or(t.unappliedConfig(d), t.otherGroup(d, node), mismatch), noSuchPool
+	}
+	nic, _ := d.Selector.NamedNICTrouble(config)
+	if reported := cmp.Or(agent, emptyPool(d.Selector, config), nic); reported.Cause != "" {
+		return reported, poolEmpty
+	}
+	if !t.publishing[config.Name] {
+		return supply.NoSlices(), poolEmpty
+	}
+	mismatch.Fix += `; "kubectl get resourceslices -o yaml" shows the devices' attributes`
+	return cmp.Or(t.otherGroup(d, node), mismatch), noSuchPool
+}
+
+// emptyPool explains an empty pool that the selector names. Any other pool counts only if none has devices.
+func emptyPool(selector supply.Selector, config *v2alpha1.CiliumNetworkDriverNodeConfig) (first advice.Advice) {
+	allEmpty := true
+	for _, pool := range config.Spec.Pools {
+		switch a, empty := supply.PoolTrouble(config, pool); {
+		case !selector.MayUse(pool):
+		case empty && selector.Names(pool.PoolName):
+			return a
+		default:
+			first, allEmpty = cmp.Or(first, a), allEmpty && empty
+		}
+	}
+	if !allEmpty {
+		return advice.Advice{}
+	}
+	return first
+}
+
+// groupFor returns the node group of a ClusterConfig that adds a pool which the selector names, or nil.
+func groupFor(selector supply.Selector, c *v2alpha1.CiliumNetworkDriverClusterConfig) *v2alpha1.NodeGroup {
+	for i, group := range c.Spec.NodeGroups {
+		var added v2alpha1.CiliumNetworkDriverNodeConfigSpec
+		_ = json.Unmarshal(group.Patch.Raw, &added) // The operator reports an invalid patch.
+		for _, pool := range added.Pools {
+			if selector.Names(pool.PoolName) {
+				return &c.Spec.NodeGroups[i]
+			}
+		}
+	}
+	return nil
+}
+
+// otherGroup finds a node group that has the demand's pool, but not the node.
+func (t *diagnoser) otherGroup(d *demand, node *corev1.Node) advice.Advice {
+	for _, c := range t.clusterConfigs {
+		group := groupFor(d.Selector, c)
+		if group == nil {
+			continue
+		}
+		selector, err := metav1.LabelSelectorAsSelector(&group.NodeSelector)
+		if err == nil && !selector.Matches(labels.Set(node.Labels)) {
+			return advice.Advice{
+				Cause: "ClusterConfig " + c.Name + " has these devices only for the nodes with the labels " + selector.String(),
+				Fix:   "give those labels to a node that has the NIC",
+			}
+		}
+	}
+	return advice.Advice{}
+}
+
+// unappliedConfig returns why a ClusterConfig with a pool for the demand has no effect, if there is such a config.
+func (t *diagnoser) unappliedConfig(d *demand) advice.Advice {
+	for _, c := range t.clusterConfigs {
+		switch ready := meta.FindStatusCondition(c.Status.Conditions, v2alpha1.ConditionReady); {
+		case !slices.ContainsFunc(c.Spec.Spec.Pools, d.Selector.MayUse) && groupFor(d.Selector, c) == nil:
+		case ready == nil || c.Status.ObservedGeneration != c.Generation:
+			return advice.Advice{Cause: "the operator has not applied ClusterConfig " + c.Name, Fix: checkOperator}
+		case ready.Reason == "NoMatchingNodes":
+			return advice.Advice{
+				Cause: "ClusterConfig " + c.Name + " selects no node",
+				Fix:   "label the node, or correct the nodeSelector: kubectl edit ndcc " + c.Name,
+			}
+		case ready.Status != metav1.ConditionTrue:
+			return advice.Split("ClusterConfig "+c.Name+" is not in effect: "+ready.Message,
+				"correct it: kubectl edit ndcc "+c.Name)
+		}
+	}
+	return advice.Advice{}
+}
