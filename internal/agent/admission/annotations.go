@@ -110,8 +110,12 @@ func CheckChosen(pools Pools, pool string, byClaim, config types.DeviceConfig, n
 	}
 	rule, _ := pools.ClaimParameters(pool)
 	if rule == v2alpha1.ClaimsNetworkOnly && byClaim.MAC != "" && !network.AllowsChosenMAC {
-		return fmt.Errorf("mac: network %s does not let pods choose a MAC address; ask an administrator to set its "+
+		err := fmt.Errorf("mac: network %s does not let pods choose a MAC address; ask an administrator to set its "+
 			"allowChosenMAC with \"kubectl ndev set %[1]s --allow-mac\"", config.Network)
+		if config.CNI != nil { // The webhook may have added the parameter.
+			err = fmt.Errorf("%w; for the target of a migration, restart the virtual machine instead", err)
+		}
+		return err
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ const GuestAnnotation = "networkdriver.cilium.io/guest"
 
 // Guest has the facts about a VM that its VirtualMachineInstance shows, but its pod does not.
 type Guest struct {
+	// LacksPodNetwork is true if the guest is known to have no interface on the pod's primary network.
 	LacksPodNetwork bool `json:"lacksPodNetwork,omitempty"`
 	// MACs has the addresses of a running guest, by the names of the pod's links.
 	MACs map[string]string `json:"macs,omitempty"`

@@ -30,8 +30,7 @@ type VM struct {
 	UID  types.UID
 	// Target is true while the pod waits for a guest that still runs in another pod.
 	Target bool
-	// LacksPodNetwork is true if the guest is known to have no interface on the pod's primary network.
-	LacksPodNetwork bool
+	Guest
 }
 
 // Exists reports whether the pod runs a VM.
@@ -44,7 +43,7 @@ func Of(pod metav1.Object) VM {
 		return VM{}
 	}
 	target := pod.GetLabels()[MigrationLabel] != "" && pod.GetAnnotations()[SwitchedAnnotation] == ""
-	return VM{Name: owner.Name, UID: owner.UID, Target: target, LacksPodNetwork: GuestOf(pod).LacksPodNetwork}
+	return VM{Name: owner.Name, UID: owner.UID, Target: target, Guest: GuestOf(pod)}
 }
 
 // InterfaceName returns the name of the pod's link for the network that a VM lists under this name.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -25,8 +26,8 @@ const instanceTimeout = 3 * time.Second
 
 var instanceResource = schema.GroupVersionResource{Group: kubevirt.Group, Version: "v1", Resource: "virtualmachineinstances"}
 
-// describeGuest sets [kubevirt.GuestAnnotation] on the pod of a virtual machine. Only the target of a migration cannot do
-// without it. KubeVirt creates a refused pod again.
+// describeGuest sets [kubevirt.GuestAnnotation] on the pod of a virtual machine. KubeVirt creates a refused pod again.
+// A missing permission does not end by itself, so it refuses only the target of a migration.
 func (m mutator) describeGuest(ctx context.Context, pod *corev1.Pod, namespace string) error {
 	delete(pod.Annotations, kubevirt.GuestAnnotation)
 	vm := kubevirt.Of(pod)
@@ -34,8 +35,8 @@ func (m mutator) describeGuest(ctx context.Context, pod *corev1.Pod, namespace s
 		return nil
 	}
 	guest, err := m.readGuest(ctx, namespace, vm)
-	if vm.Target && client.IgnoreNotFound(err) != nil {
-		return fmt.Errorf("read the MAC addresses of virtual machine %s: %w; check that the operator may get %s",
+	if client.IgnoreNotFound(err) != nil && (vm.Target || !apierrors.IsForbidden(err)) {
+		return fmt.Errorf("read the interfaces of virtual machine %s: %w; check that the operator may get %s",
 			vm.Name, err, instanceResource.GroupResource())
 	}
 	if !vm.Target {

@@ -4,10 +4,10 @@
 package podnetworks
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/dynamic/fake"
@@ -69,7 +69,7 @@ func TestTargetGetsTheMACOfItsGuest(t *testing.T) {
 			instance.SetUID("1")
 			api := fake.NewSimpleDynamicClient(runtime.NewScheme(), instance)
 			api.PrependReactor("get", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
-				return c.unreadable, nil, errors.New("forbidden")
+				return c.unreadable, nil, apierrors.NewForbidden(instanceResource.GroupResource(), "db", nil)
 			})
 			pod := kubevirttest.Launcher(newPod("launcher", "lan@"+link, 0), kubevirt.VM{Name: "db", UID: "1", Target: !c.source})
 			p, err := mutator{objects: objects, api: api}.mutate(t.Context(), pod, "red")

@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -62,4 +64,29 @@ func TestMACOfVirtualMachine(t *testing.T) {
 	require.NotEqual(t, mac, macOf("source", "other", vm{Name: "db", UID: "1", Interface: "pod0"}))
 	require.NotEqual(t, mac, macOf("source", "default", vm{Name: "web", UID: "1", Interface: "pod0"}))
 	require.NotEqual(t, mac, macOf("source", "default", vm{Name: "db", UID: "1", Interface: "pod1"}))
+}
+
+// lastWarning keeps the message of the last event.
+type lastWarning struct {
+	Events
+	message string
+}
+
+func (w *lastWarning) Warn(_ Sandbox, _, message string) { w.message = message }
+
+func TestTargetWithAnotherMACIsWarned(t *testing.T) {
+	vm := &types.VirtualMachine{Target: true}
+	vm.Name, vm.Interface = "db", "pod0"
+	row := &tables.DRAAllocation{
+		PreparedDevice: device.Row(describedDevice{parameters: []string{"mac", "network"}}),
+		Config:         types.DeviceConfig{Network: "lan", Joined: &types.Network{VirtualMachine: vm}},
+	}
+	for guest, want := range map[string]string{configWithMAC(row).MAC: "^$", "02:00:00:00:00:07": "07.*restart", "": "unknown"} {
+		f, events := newFixture(t), &lastWarning{}
+		f.deps.Events, f.deps.VM = events, func(kubetypes.UID) kubevirt.VM {
+			return kubevirt.VM{Guest: kubevirt.Guest{MACs: map[string]string{"pod0": guest}}}
+		}
+		f.warnIfNotInherited(row)
+		require.Regexp(t, want, events.message)
+	}
 }

@@ -4,6 +4,7 @@
 package executor
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
@@ -46,10 +47,21 @@ func (e *Executor) forGuest(m *move) *move {
 
 // warnIfNotInherited warns the target of a migration that has got new addresses although its network would share them.
 func (e *Executor) warnIfNotInherited(row *tables.DRAAllocation) {
-	if vm := row.Config.VirtualMachine(); vm != nil && vm.Target && !vm.Inherited && len(row.Config.Joined.Addresses) > 0 {
+	vm := row.Config.VirtualMachine()
+	if vm == nil || !vm.Target {
+		return
+	}
+	switch guest := e.vmOf(row).MACs[vm.Interface]; {
+	case !vm.Inherited && len(row.Config.Joined.Addresses) > 0:
 		e.deps.Events.Warn(podOf(row), ReasonAddressNotKept, fmt.Sprintf("network %s: virtual machine %s had no address "+
 			"to share. Unless this migration adds the interface, the guest started before the network had addressOwner, "+
 			"and its address is released with the source pod; restart the virtual machine", row.Config.Network, vm.Name))
+	case row.Config.MAC != "", guest == "" && (vm.Inherited || row.Config.Driver != ""): // A VF is plugged in again.
+	case guest != configWithMAC(row).MAC:
+		e.deps.Events.Warn(podOf(row), ReasonAddressNotKept, fmt.Sprintf("network %s: the MAC address of this pod may "+
+			"differ from that of its guest (%.17s), which then gets no answer from KubeVirt's DHCP server and fails a "+
+			"spoof check; restart the virtual machine, unless this migration adds the interface",
+			row.Config.Network, cmp.Or(guest, "unknown")))
 	}
 }
 
@@ -57,7 +69,8 @@ func (e *Executor) warnIfNotInherited(row *tables.DRAAllocation) {
 func (e *Executor) warnIfRouteWithheld(row *tables.DRAAllocation) {
 	if e.guestOf(row) == types.GuestWithPodNetwork && podnet.HasOnlyReplyRoute(row.Config) {
 		e.deps.Events.Warn(podOf(row), ReasonRouteNotOffered, fmt.Sprintf("network %s: the guest does not get the default "+
-			"route of policyRouting, which would compete with that of its pod network; remove the virtual machine's pod "+
-			"network, make the route preferred, or add the route in the guest", row.Config.Network))
+			"route of policyRouting, which could compete with a pod network; remove the virtual machine's pod network, "+
+			"make the route preferred, or add the route in the guest; if it has no pod network, let the operator get "+
+			"VirtualMachineInstances", row.Config.Network))
 	}
 }
