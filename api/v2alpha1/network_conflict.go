@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"go4.org/netipx"
+
+	"github.com/cilium/networkdriver/internal/multus"
 )
 
 // SharedSegment describes why two disjoint lists of pools are on the same L2 segment, for example because both have VFs
@@ -51,7 +53,8 @@ func (n *CiliumNetworkDriverNetwork) overlapping(all []CiliumNetworkDriverNetwor
 				continue
 			}
 			for pair := range n.Spec.neighbors(&other.Spec, segment) {
-				if cidr := pair.own.overlap(pair.other); cidr != "" && !yield(other, cidr+" too, "+pair.how) {
+				cidr := pair.own.overlap(pair.other, n.routerPods(), other.routerPods())
+				if cidr != "" && !yield(other, cidr+" too, "+pair.how) {
 					return
 				}
 			}
@@ -93,12 +96,14 @@ func (n *CiliumNetworkDriverNetwork) IsDisjoint(all []CiliumNetworkDriverNetwork
 }
 
 // overlap returns the first subnet in which one network could allocate an address that the other allocates too or uses
-// as a router. It returns "" if there is none. A subnet that has only the router's address is meant for the router's pod.
-func (s *CiliumNetworkDriverNetworkSpec) overlap(other *CiliumNetworkDriverNetworkSpec) string {
+// as a router. It returns "" if there is none. ownPods and theirPods may be routers of the other network.
+func (s *CiliumNetworkDriverNetworkSpec) overlap(
+	other *CiliumNetworkDriverNetworkSpec, ownPods, theirPods *netipx.IPSet,
+) string {
 	own, theirs := s.ManagedAddresses(), other.ManagedAddresses()
 	var common netipx.IPSetBuilder
-	common.AddSet(without(own, without(own, theirs, without(other.routers(), s.soleAddresses()))))
-	common.AddSet(without(theirs, without(theirs, s.routers()), other.soleAddresses()))
+	common.AddSet(without(own, without(own, theirs, without(other.routers(), ownPods))))
+	common.AddSet(without(theirs, without(theirs, s.routers()), theirPods))
 	prefixes := s.prefixes()
 	if i := slices.IndexFunc(prefixes, build(&common).OverlapsPrefix); i >= 0 {
 		return prefixes[i].String()
@@ -106,25 +111,18 @@ func (s *CiliumNetworkDriverNetworkSpec) overlap(other *CiliumNetworkDriverNetwo
 	return ""
 }
 
-// soleAddresses returns the address of each subnet that allocates exactly one.
-func (s *CiliumNetworkDriverNetworkSpec) soleAddresses() *netipx.IPSet {
-	return s.collect(func(sets subnetSets) *netipx.IPSet {
+// routerPods returns the address of each subnet that allocates exactly one, as it would for a router's pod. A network
+// whose settings come from a tenant's live NAD has none, because it could take the traffic of other tenants.
+func (n *CiliumNetworkDriverNetwork) routerPods() *netipx.IPSet {
+	if n.Labels[multus.LiveLabel] == "true" {
+		return nil
+	}
+	return n.Spec.collect(func(sets subnetSets) *netipx.IPSet {
 		if CountAddresses(sets.managed) != 1 {
 			return nil
 		}
 		return sets.managed
 	})
-}
-
-// AllocatesRouterOf reports whether this network can give a pod the address of a gateway or next hop of the other
-// network, on the same L2 segment.
-func (n *CiliumNetworkDriverNetwork) AllocatesRouterOf(other *CiliumNetworkDriverNetwork, segment SharedSegment) bool {
-	for pair := range n.Spec.neighbors(&other.Spec, segment) {
-		if pair.own.ManagedAddresses().Overlaps(pair.other.routers()) {
-			return true
-		}
-	}
-	return false
 }
 
 func (s *CiliumNetworkDriverNetworkSpec) sharesSubnet(other *CiliumNetworkDriverNetworkSpec) bool {

@@ -190,7 +190,7 @@ kind: NetworkAttachmentDefinition
 metadata: {name: own}
 spec: {config: '{"type": "bridge", "bridge": "br-pods", "ipam": {"type": "whereabouts", "range": "10.77.53.0/24"}}'}
 END`)
-	e.waitOutput("", "kubectl get ndpeers -o yaml", "default/own")
+	e.waitOutput("", "kubectl get events --field-selector reason=NotConverted", "use another name")
 	// The next version of the rules shows that the agent has caught up.
 	e.applyPolicy("later", "own", "policyTypes: [Egress]")
 	e.waitPolicyOf("own", "Enforced: ingress is isolated, egress is isolated")

@@ -230,7 +230,7 @@ func (a *acquisition) checkOverlap(lease *types.Lease) error {
 	for _, cidr := range a.cluster.Prefixes() {
 		if lease.Address.Overlaps(cidr) {
 			return fmt.Errorf("server %s offered %s, whose subnet overlaps the cluster's range %s of the Helm value "+
-				"clusterCIDRs", lease.Server, lease.Address, cidr)
+				"clusterCIDRs; narrow that value if it is too wide", lease.Server, lease.Address, cidr)
 		}
 	}
 	return nil

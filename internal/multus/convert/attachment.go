@@ -35,9 +35,9 @@ type attachment struct {
 	policyMode string
 	// forMachines is true if the attachment needs a network whose addresses follow virtual machines.
 	forMachines bool
-
 	// forPods is true if its annotation asks for the opposite.
 	forPods bool
+
 	// resourceName is the extended resource that the attachment's pods request.
 	resourceName string
 	// otherResource is an extended resource that the pods request although it does not provide their interface.

@@ -47,8 +47,6 @@ type Options struct {
 	DefaultMaster string
 	// KeepMasters are the VLAN interfaces, such as eth1.10, that become parents themselves.
 	KeepMasters []string
-	// CurrentClass is the DeviceClass that a live NAD uses already. It stays if several fit.
-	CurrentClass string
 	// NamespaceIsolation restricts networks to their own namespace, like the Multus option of that name.
 	NamespaceIsolation bool
 	// NewChecker gets the converted objects. If it is nil or returns nil, workloads get only the converter's own checks.

@@ -116,7 +116,7 @@ func (d *Definition) chooseClass(classes []resourceapi.DeviceClass) (pools []str
 		return nil
 	}
 	if a.plugin != pluginBond { // The members of a bond can be of any class.
-		classes = a.classFor(classes, d.converter.CurrentClass)
+		classes = a.classFor(classes, d.converter.KeepMasters)
 	}
 	for i := range classes {
 		pools = append(pools, multus.SplitList(classes[i].Annotations[multus.ClassPoolsAnnotation])...)
@@ -137,8 +137,8 @@ func (d *Definition) chooseClass(classes []resourceapi.DeviceClass) (pools []str
 }
 
 // classFor returns at most one class. For a subinterface in a VLAN, it falls back to a published VLAN interface,
-// and stays there if that is the current class.
-func (a *attachment) classFor(classes []resourceapi.DeviceClass, current string) []resourceapi.DeviceClass {
+// and prefers one that is among kept.
+func (a *attachment) classFor(classes []resourceapi.DeviceClass, kept []string) []resourceapi.DeviceClass {
 	find := func(device string) int {
 		return slices.IndexFunc(classes, func(c resourceapi.DeviceClass) bool {
 			return c.Annotations[multus.ClassDeviceAnnotation] == device
@@ -147,7 +147,7 @@ func (a *attachment) classFor(classes []resourceapi.DeviceClass, current string)
 	i := find(a.device())
 	if p := a.ownPool; p != nil && p.mode != "" && a.spec.Vlan != 0 {
 		tagged := &pool{resourceKey: fmt.Sprintf("%s.%d", p.resourceKey, a.spec.Vlan), mode: p.mode}
-		if j := find(tagged.device()); j >= 0 && (i < 0 || classes[j].Name == current) {
+		if j := find(tagged.device()); j >= 0 && (i < 0 || slices.Contains(kept, a.vlanInterface())) {
 			i, a.spec.Vlan = j, 0
 		}
 	}

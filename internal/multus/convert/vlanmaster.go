@@ -4,10 +4,13 @@
 package convert
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
+	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
@@ -22,13 +25,13 @@ import (
 func (c *converter) chooseVLANForms() {
 	unused := sets.New(c.KeepMasters...)
 	for _, a := range c.attachments {
-		switch unused.Delete(a.vlanMaster, a.parent()); {
+		switch unused.Delete(cmp.Or(a.vlanMaster, a.parent())); {
 		case a.vlanMaster == "":
 		case slices.Contains(c.KeepMasters, a.vlanMaster):
 			a.keepVLANInterface("of --keep-master")
-		case a.plugin == pluginIPvlan:
+		case a.plugin == pluginIPvlan && !c.links.servesIPvlan(a.parent()):
 			a.keepVLANInterface(a.parent() + " may have the node's address")
-		case slices.Contains(c.links.withoutLower, a.vlanMaster):
+		case slices.Contains(c.links.missing, a.parent()):
 			a.keepVLANInterface("a node has no link called " + a.parent())
 		case slices.Contains(c.links.parents, a.vlanMaster):
 			a.keepVLANInterface("it is a parent already")
@@ -73,10 +76,10 @@ func noteSplitMasters(attachments []*attachment) {
 
 // nodeLinks lists interfaces of nodes.
 type nodeLinks struct {
-	// withoutLower are the VLAN interfaces whose node lacks the link that their name suggests.
-	withoutLower []string
-	// parents are the driver's macvlan parents.
-	parents []string
+	// missing are the lower links that the name of a VLAN interface suggests, but that its node lacks.
+	missing []string
+	// parents are the driver's macvlan and ipvlan parents. ipvlan has the latter, and refused those with a problem.
+	parents, ipvlan, refused []string
 }
 
 // showsLinks reports whether objects of the kind describe a node's interfaces. The second kind is NMState's.
@@ -91,6 +94,13 @@ func (l *nodeLinks) read(o manifest.Object) {
 	for _, parent := range listAt(o.Content, "spec", "deviceManagerConfigs", "macvlan", "parents") {
 		l.parents = append(l.parents, textsAt(parent)["ifName"])
 	}
+	for i, parent := range listAt(o.Content, "spec", "deviceManagerConfigs", "ipvlan", "parents") {
+		name := textsAt(parent)["ifName"]
+		l.parents, l.ipvlan = append(l.parents, name), append(l.ipvlan, name)
+		if strings.Contains(fmt.Sprint(valueAt(o.Content, "status", "conditions")), fmt.Sprintf("ipvlan.parents[%d]", i)) {
+			l.refused = append(l.refused, name)
+		}
+	}
 	for _, condition := range listAt(o.Content, "status", "conditions") {
 		for _, match := range missingParent.FindAllStringSubmatch(textsAt(condition)["message"], -1) {
 			l.add(multus.SplitList(match[2]), func(lower string) bool { return lower == match[1] })
@@ -103,10 +113,37 @@ func (l *nodeLinks) read(o manifest.Object) {
 	l.add(all, func(lower string) bool { return !slices.Contains(all, lower) })
 }
 
+func (l *nodeLinks) servesIPvlan(name string) bool {
+	return slices.Contains(l.ipvlan, name) && !slices.Contains(l.refused, name)
+}
+
 func (l *nodeLinks) add(names []string, isMissing func(lower string) bool) {
 	for _, name := range names {
 		if lower, _, isVLAN := splitVLAN(name); isVLAN && isMissing(lower) {
-			l.withoutLower = append(l.withoutLower, name)
+			l.missing = append(l.missing, lower)
 		}
 	}
+}
+
+// MastersInUse returns the published VLAN interfaces that have a network, while the same VLAN of the link below them has
+// none. As [Options.KeepMasters], they give all live NADs of one VLAN the same form.
+func MastersInUse(classes []resourceapi.DeviceClass, networks []*v2alpha1.CiliumNetworkDriverNetwork) []string {
+	poolsOf, masters := map[string][]string{}, sets.New[string]()
+	for _, class := range classes {
+		if words := strings.Fields(class.Annotations[multus.ClassDeviceAnnotation]); len(words) > 1 {
+			poolsOf[words[1]] = append(poolsOf[words[1]], multus.SplitList(class.Annotations[multus.ClassPoolsAnnotation])...)
+		}
+	}
+	isUsed := func(parent string, vlan int32) bool {
+		pools := sets.New(poolsOf[parent]...)
+		return slices.ContainsFunc(networks, func(n *v2alpha1.CiliumNetworkDriverNetwork) bool {
+			return n.Spec.Vlan == vlan && len(n.Spec.Pools) > 0 && pools.HasAll(n.Spec.Pools...)
+		})
+	}
+	for parent := range poolsOf {
+		if lower, vlan, isVLAN := splitVLAN(parent); isVLAN && poolsOf[lower] != nil && isUsed(parent, 0) && !isUsed(lower, vlan) {
+			masters.Insert(parent)
+		}
+	}
+	return sets.List(masters)
 }

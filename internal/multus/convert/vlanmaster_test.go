@@ -28,7 +28,10 @@ func TestVLANMasters(t *testing.T) {
 		return config(fmt.Sprintf("status: {conditions: [{message: 'ifName: lan is not an interface of the node %s'}]}",
 			device.Candidates(candidates)))
 	}
+	const onLAN = "spec: {deviceManagerConfigs: {ipvlan: {parents: [{ifName: lan}]}}}"
 	requireOutcomes(t, map[string]outcome{
+		"a working ipvlan":     has(ipvlan+config(onLAN), split),
+		"a refused ipvlan":     has(ipvlan+config(onLAN+", status: {conditions: [{message: 'ipvlan.parents[0].ifName'}]}"), kept),
 		"by default":           has(macvlan, split, `"vlan":50`, "stay Pending, so pass --keep-master lan.50"),
 		"ipvlan":               has(ipvlan+deployment("b"), kept, `!"vlan":50`, "!--keep-master", "0 will not start"),
 		"a lower link":         has(macvlan+state("lan"), split),

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -62,11 +63,12 @@ type nad struct {
 	digest string
 	// forms are the ways to divide the NAD's settings between a network and a template. The operator's own networks
 	// have the first. There are none if err is set.
-	forms []*convert.Definition
-	err   error
+	forms   []*convert.Definition
+	subnets []netip.Prefix
+	err     error
 }
 
-type nadVersion struct{ object, namespace, currentClass string }
+type nadVersion struct{ object, namespace, keptMasters string }
 
 // read reads the objects from the cache, with the reconciler's own writes.
 func (r *reconciler) read(ctx context.Context) (*cluster, error) {
@@ -102,7 +104,8 @@ func (r *reconciler) read(ctx context.Context) (*cluster, error) {
 	c.networks = slices.SortedFunc(maps.Values(c.stored), func(a, b *network) int {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), strings.Compare(a.Name, b.Name))
 	})
-	c.nads = r.convertAll(nads.Items, tenantsOf(namespaces.Items, classes.Items), c.templates)
+	c.nads = r.convertAll(nads.Items, tenantsOf(namespaces.Items, classes.Items),
+		convert.MastersInUse(classes.Items, c.networks))
 	return c, nil
 }
 
@@ -159,9 +162,9 @@ func tenantsOf(namespaces []metav1.PartialObjectMetadata, classes []resourceapi.
 
 // convertAll returns the NADs of the tenants. It converts only those that have changed since the last call.
 func (r *reconciler) convertAll(
-	objects []unstructured.Unstructured, tenants map[string]*tenant, templates map[client.ObjectKey]*template,
+	objects []unstructured.Unstructured, tenants map[string]*tenant, keptMasters []string,
 ) (nads []*nad) {
-	converted := make(map[client.ObjectKey]*nad, len(objects))
+	converted, kept := make(map[client.ObjectKey]*nad, len(objects)), strings.Join(keptMasters, " ")
 	for i := range objects {
 		o := &objects[i]
 		key := client.ObjectKeyFromObject(o)
@@ -169,12 +172,12 @@ func (r *reconciler) convertAll(
 		if t == nil {
 			continue
 		}
-		if v := (nadVersion{o.GetResourceVersion(), t.version, classOf(templates[key])}); n == nil || n.version != v {
+		if v := (nadVersion{o.GetResourceVersion(), t.version, kept}); n == nil || n.version != v {
 			n = &nad{
 				key: key, object: new(*o), namespaceLabels: t.labels, classes: t.classes, version: v,
 				name: key.String(), uid: o.GetUID(), generation: o.GetGeneration(), created: o.GetCreationTimestamp().Time,
 			}
-			n.convert(r.Isolation)
+			n.convert(convert.Options{NamespaceIsolation: r.Isolation, KeepMasters: keptMasters})
 		}
 		if err := n.omitNewerFields(r.crds); err != nil {
 			n.forms, n.err = nil, err
@@ -188,20 +191,14 @@ func (r *reconciler) convertAll(
 	return nads
 }
 
-// classOf returns the class of a template's first request, or "".
-func classOf(t *template) string {
-	if t == nil || len(t.Spec.Spec.Devices.Requests) == 0 || t.Spec.Spec.Devices.Requests[0].Exactly == nil {
-		return ""
-	}
-	return t.Spec.Spec.Devices.Requests[0].Exactly.DeviceClassName
-}
-
-func (n *nad) convert(isolation bool) {
+func (n *nad) convert(options convert.Options) {
 	object := manifest.Object{Content: n.object.Object}
-	d, err := convert.NewDefinition(object, n.classes,
-		convert.Options{NamespaceIsolation: isolation, CurrentClass: n.version.currentClass})
+	d, err := convert.NewDefinition(object, n.classes, options)
 	if n.digest, n.err = convert.Digest(object), err; err != nil {
 		return
+	}
+	if d.Network != nil {
+		n.subnets = subnetsOf(d.Network)
 	}
 	if n.forms = []*convert.Definition{d}; d.Sharing != nil {
 		n.forms = append(n.forms, d.Sharing)

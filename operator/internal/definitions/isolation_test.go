@@ -87,16 +87,56 @@ func TestFinalizers(t *testing.T) {
 	f.requireConverted("red/a", "10.2.0.0/24")
 }
 
-func TestOnlyItsNamespaceProvidesGateway(t *testing.T) {
+func TestOnlyTheAdministratorProvidesGateway(t *testing.T) {
 	const ipam = `"ipam": {"type": "whereabouts", "range": "10.5.0.0/24", `
-	for name, want := range map[string]string{"red/vpn": "Converted: New pods", "blue/vpn": "is the gateway of a network"} {
+	const clients, vpn = ipam + `"range_end": "10.5.0.100", "gateway": "10.5.0.254"}`, ipam + `"range_start": "10.5.0.254"}`
+	for _, order := range [][]string{{clients, vpn}, {vpn, clients}} {
 		f := newFixture(t, false)
-		f.put("red/clients", ipam+`"range_end": "10.5.0.100", "gateway": "10.5.0.254"}`, "")
+		f.put("red/a", order[0], "")
 		f.converge()
-		f.put(name, ipam+`"range_start": "10.5.0.254"}`, "")
+		f.put("blue/a", order[1], "")
 		f.converge()
-		require.Contains(t, f.events[name], want)
+		require.Contains(t, f.events["blue/a"], errOverlap.Error())
 	}
+	f := newFixture(t, false)
+	f.migrate(true, f.put("red/a", vpn, ""))
+	f.put("blue/a", clients, "")
+	f.converge()
+	f.requireConverted("blue/a", "10.5.0.0/24")
+}
+
+func TestNADWithTheNameOfNetwork(t *testing.T) {
+	f := newFixture(t, true)
+	f.put("default/a", inRange("10.1.0.0/24"), "")
+	f.put("red/guarded", inRange("10.2.0.0/24"), "")
+	f.converge()
+	f.create(&network{ObjectMeta: metav1.ObjectMeta{Name: "guarded"}, Spec: networkSpec{
+		NamespaceSelector: &v2alpha1.LabelSelector{}, Policy: &v2alpha1.PolicyEnforcement{},
+	}})
+	f.put("red/guarded", inRange("10.2.0.0/23"), "")
+	f.put("blue/guarded", inRange("10.3.0.0/24"), "")
+	f.converge()
+	f.requireConverted("red/guarded", "10.2.0.0/23")
+	require.Contains(t, f.events["blue/guarded"], errNameOfNetwork.Error())
+
+	f.put("red/guarded", inRange("10.1.0.0/24"), "")
+	f.converge()
+	require.Contains(t, f.events["red/guarded"], errNameOfNetwork.Error())
+	require.Equal(t, []string{"default/a"}, attachmentsOf(f.networkOf("default/a")))
+}
+
+func TestKeptRangeDisablesNoNetwork(t *testing.T) {
+	const ipam = `"ipam": {"type": "whereabouts", "range": "10.5.0.0/24", `
+	f := newFixture(t, false)
+	f.migrate(true, f.put("red/a", `"master": "eth1.5", `+ipam+`"range_end": "10.5.0.50"}`, ""))
+	n := f.networkOf("red/a")
+	n.Spec.Subnets[0].StaticRanges = []v2alpha1.AddressRange{{From: "10.5.0.200", To: "10.5.0.220"}}
+	require.NoError(t, f.Update(t.Context(), n))
+	f.put("blue/a", ipam+`"range_start": "10.5.0.200"}`, "")
+	f.converge()
+	f.put("red/a", ipam+`"range_end": "10.5.0.50"}`, "")
+	f.converge()
+	require.False(t, f.networkOf("red/a").HasOverlap([]network{*f.networkOf("blue/a")}, nil))
 }
 
 func TestNADKeepsTheFormOfItsVLAN(t *testing.T) {
@@ -111,6 +151,9 @@ func TestNADKeepsTheFormOfItsVLAN(t *testing.T) {
 			f.converge()
 			require.Equal(t, []string{"pool0"}, f.networkOf("red/a").Spec.Pools)
 		}
+		f.put("blue/copy", `"type": "ipvlan", "master": "eth2.3", `+inRange("10.1.0.0/24"), "")
+		require.Len(t, f.converge(), 1)
+		f.requireConverted("blue/copy", "10.1.0.0/24")
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/multus/convert"
 )
 
 type (
@@ -49,6 +50,14 @@ func subnetsOf(spec *networkSpec) (subnets []netip.Prefix) {
 	}
 	return subnets
 }
+
+// liveNetwork returns a network with the settings of a form.
+func liveNetwork(name string, d *convert.Definition) *network {
+	n := &network{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: *d.Network}
+	metav1.SetMetaDataLabel(&n.ObjectMeta, multus.LiveLabel, "true")
+	return n
+}
+
 func countsAddresses(n *network) bool { return n.Status.UsedAddresses+n.Status.ReservedAddresses > 0 }
 
 func isConflicting(n *network) bool {

@@ -26,8 +26,8 @@ var errOverlap = errors.New("its addresses overlap with those of another network
 	"use a separate range, or give all NetworkAttachmentDefinitions with this range the same settings and ask an " +
 	"administrator whether that network selects this namespace")
 
-var errForeignRouter = errors.New("its address is the gateway of a network that is not only this namespace's; " +
-	"use another address, or ask an administrator to convert it")
+var errNameOfNetwork = errors.New("a network that enforces policies has its name, so it would change what those " +
+	"policies mean; use another name")
 
 // placer puts NADs on networks.
 type placer struct {
@@ -37,7 +37,10 @@ type placer struct {
 	byName, ownOf map[string]*network
 	requests      []*request
 
-	paused sets.Set[string]
+	turns
+	// hasWaited is true if an edit has had to wait for its turn.
+	hasWaited bool
+
 	// slots are sorted by age, and slotOf finds that of a present network.
 	slots  []*slot
 	slotOf map[*network]*slot
@@ -55,34 +58,43 @@ type slot struct {
 	holders []*request
 }
 
-// place gives each request a form and a slot, or a refusal. A NAD that is in effect and that a present network fits
-// comes first, so no NAD loses its network to another.
+// place gives each request a form and a slot, or a refusal. A NAD that a present network fits comes first, so no NAD
+// loses its network to another.
 func (p *placer) place() {
 	p.reset()
-	var changed, added []*request
+	var changed, added, outdated []*request
 	for _, r := range p.requests {
-		r.form, r.slot, r.refusal = nil, nil, r.invalid
+		r.form, r.slot, r.refusal, r.keepsTemplate = nil, nil, r.invalid, false
 		switch {
 		case r.refusal != nil:
-		case r.current == nil && p.templates[r.key] == nil:
-			added = append(added, r)
-		case p.joinAny(r):
+		case r.current != nil && p.join(r, p.slotOf[r.current]), !r.hasChanged && r.forms[0].Network == nil && p.provide(r) == nil:
+			if r.hasChanged {
+				outdated = append(outdated, r)
+			}
 		case r.current != nil:
 			changed = append(changed, r)
 		default:
 			added = append(added, r)
 		}
 	}
-	served := p.paused.Clone()
-	for _, r := range slices.Concat(changed, added) {
-		isNew := r.current == nil && p.templates[r.key] == nil
-		if isNew && served.Has(r.key.Namespace) {
+	pending := slices.Concat(changed, added, outdated)
+	share := newShare(p.turns, pending, func(r *request) string { return r.key.Namespace })
+	for _, r := range pending {
+		if r.form == nil && !share.isLimited(r.key.Namespace) {
+			p.joinAny(r)
+		}
+	}
+	for _, r := range pending {
+		switch waits := share.isUsedUp(r.key.Namespace); {
+		case waits && r.form != nil:
+			r.keepsTemplate = true
+		case waits:
 			r.refusal = errWaiting
-		} else if !p.joinAny(r) {
+		case r.form == nil && !p.joinAny(r):
 			r.refusal = p.provide(r)
 		}
-		if isNew && r.refusal == nil {
-			served.Insert(r.key.Namespace)
+		if r.refusal == nil {
+			share.use(r.key.Namespace)
 		}
 	}
 }
@@ -114,25 +126,28 @@ func (p *placer) reset() {
 
 // joinAny puts a NAD on a network that fits it, preferably its current one.
 func (p *placer) joinAny(r *request) bool {
-	if r.forms[0].Network == nil {
+	return r.current != nil && p.join(r, p.slotOf[r.current]) ||
+		slices.ContainsFunc(p.slots, func(s *slot) bool { return p.join(r, s) })
+}
+
+func (p *placer) join(r *request, s *slot) bool {
+	if !slices.Equal(s.subnets, r.subnets) || r.forms[0].Network == nil || !r.mayEnter(s) {
 		return false
 	}
-	subnets := subnetsOf(r.forms[0].Network)
-	join := func(s *slot) bool {
-		if !slices.Equal(s.subnets, subnets) || len(subnets) == 0 && !slices.Contains(s.listed, r.name) {
-			return false
-		}
-		// Without subnets, sharing a network would have no benefit, and would extend one NAD's policies to the other.
-		if isOwn(s.wanted) && len(s.wanted.Spec.Subnets) == 0 && s.isFixed {
-			return false
-		}
-		fit := func() *convert.Definition { return p.formFor(r, s.wanted) }
-		if s.wanted != s.present {
-			return r.take(s, fit())
-		}
-		return r.take(s, p.memos.fits.get(fitting{pairing{r.forms[0], versionOf(s.present)}, r.promises}, fit))
+	// Without subnets, sharing a network would have no benefit, and would extend one NAD's policies to the other.
+	if len(s.subnets) == 0 && (!slices.Contains(s.listed, r.name) || isOwn(s.wanted) && s.isFixed) {
+		return false
 	}
-	return r.current != nil && join(p.slotOf[r.current]) || slices.ContainsFunc(p.slots, join)
+	fit := func() *convert.Definition { return p.formFor(r, s.wanted) }
+	if s.wanted != s.present {
+		return r.take(s, fit())
+	}
+	return r.take(s, p.memos.fits.get(fitting{pairing{r.forms[0], versionOf(s.present)}, r.promises}, fit))
+}
+
+// mayEnter keeps a NAD from bringing the policies of its namesake to the running pods of another network.
+func (r *request) mayEnter(s *slot) bool {
+	return r.namesake == nil || !isOwn(s.wanted) || s.present != nil && (s.present == r.current || s.present == r.namesake)
 }
 
 func (r *request) take(s *slot, form *convert.Definition) bool {
@@ -183,9 +198,6 @@ func (p *placer) provide(r *request) error {
 	}
 	for _, d := range r.forms {
 		switch obstacles := p.obstacles(d); {
-		case len(obstacles) > 1 || len(obstacles) == 1 && obstacles[0].isFixed:
-		case p.takesForeignRouter(r, d):
-			return errForeignRouter
 		case len(obstacles) == 0 && r.current != nil && p.change(p.slotOf[r.current], r, d),
 			len(obstacles) == 1 && p.change(obstacles[0], r, d):
 			return nil
@@ -195,12 +207,14 @@ func (p *placer) provide(r *request) error {
 	if err := r.checkPromises(p.ownEnforcement(d.Network), d.Network.AddressOwner); err != nil {
 		return err
 	}
+	if r.namesake != nil && (r.current == nil || len(p.obstacles(d)) > 0) && !lists(r.namesake, r.key) {
+		return errNameOfNetwork
+	}
 	// In a conflict the older network wins, so a tenant could otherwise disable a newer network by editing a NAD.
 	if len(p.obstacles(d)) > 0 {
 		return errOverlap
 	}
-	s := &slot{wanted: &network{ObjectMeta: metav1.ObjectMeta{Name: p.freeName(r)}, Spec: *d.Network}}
-	metav1.SetMetaDataLabel(&s.wanted.ObjectMeta, multus.LiveLabel, "true")
+	s := &slot{wanted: liveNetwork(p.freeName(r), d)}
 	p.slots, s.facts = append(p.slots, s), &facts{subnets: subnetsOf(d.Network)}
 	r.take(s, d)
 	return nil
@@ -237,7 +251,7 @@ func (p *placer) neighbors(d *convert.Definition) iter.Seq[*slot] {
 // single network could help.
 func (p *placer) obstacles(d *convert.Definition) (obstacles []*slot) {
 	for s := range p.neighbors(d) {
-		if p.overlaps(d, s) && (s.isFixed || len(s.holders) > 0 || !isOwn(s.wanted) || p.hasAddresses(s.present)) {
+		if p.overlaps(d, s) && p.stays(s) {
 			if obstacles = append(obstacles, s); s.isFixed || len(obstacles) > 1 {
 				break
 			}
@@ -246,30 +260,21 @@ func (p *placer) obstacles(d *convert.Definition) (obstacles []*slot) {
 	return obstacles
 }
 
+func (p *placer) stays(s *slot) bool {
+	return s.isFixed || len(s.holders) > 0 || !isOwn(s.wanted) || p.hasAddresses(s.present)
+}
+
 func (p *placer) overlaps(d *convert.Definition, s *slot) bool {
-	compare := func() bool { return p.overlap(&network{Spec: *d.Network}, s.wanted) }
+	compare := func() bool { return p.overlap(liveNetwork("", d), s.wanted) }
 	if s.wanted != s.present || !slices.Equal(d.Network.Pools, s.wanted.Spec.Pools) { // The nodes' segments can change.
 		return compare()
 	}
 	return p.memos.overlaps.get(pairing{d, versionOf(s.present)}, compare)
 }
 
-// takesForeignRouter reports whether a form would make a pod the router of anything but its own namespace's NADs.
-func (p *placer) takesForeignRouter(r *request, d *convert.Definition) bool {
-	wanted := &network{Spec: *d.Network}
-	isForeign := func(name string) bool { return !strings.HasPrefix(name, r.key.Namespace+"/") }
-	for s := range p.neighbors(d) {
-		if (len(s.listed) == 0 || slices.ContainsFunc(s.listed, isForeign)) && !p.overlaps(d, s) &&
-			wanted.AllocatesRouterOf(s.wanted, p.segments) && (r.current == nil || !r.current.AllocatesRouterOf(s.wanted, p.segments)) {
-			return true
-		}
-	}
-	return false
-}
-
 // change gives a network the settings of a form, if all its users ask for them.
 func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
-	if s.isFixed || !isOwn(s.present) && !r.mayChange(s.present) {
+	if s.isFixed || !r.mayEnter(s) || !isOwn(s.present) && !r.mayChange(s.present) {
 		return false
 	}
 	n := s.present.DeepCopy()
@@ -285,6 +290,11 @@ func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
 			return name != n.Name && p.byName[name] != nil
 		})
 		n.Spec.Policy = newPolicy(e, slices.Concat(attachmentsOf(s.present), added))
+	}
+	for other := range p.neighbors(d) { // The settings that the network keeps can overlap too.
+		if !isOwn(n) && p.overlap(n, other.wanted) && p.stays(other) {
+			return false
+		}
 	}
 	if slices.ContainsFunc(s.holders, func(holder *request) bool { return p.formFor(holder, n) == nil }) ||
 		!r.take(s, p.formFor(r, n)) {

@@ -5,13 +5,16 @@ package definitions
 
 import (
 	"errors"
+	"maps"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/convert"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
@@ -32,6 +35,8 @@ type plan struct {
 	outcomes []*outcome
 	// obsolete are the operator's templates that no NAD needs any more.
 	obsolete []*template
+	// waiting has the namespaces with changes that are left to a later pass.
+	waiting sets.Set[string]
 }
 
 // outcome is what new pods of a NAD get.
@@ -46,13 +51,12 @@ type outcome struct {
 }
 
 // newPlan computes the wanted networks and templates from the present objects. It treats the NADs in blocked as refused.
-// It adds at most one new NAD for each namespace, and none for those in paused.
 //
 // At first it assumes that every changed NAD gives up its previous version, so that NADs can exchange or divide their
 // ranges. A NAD that turns out to be refused keeps that version, and the others are placed again around it.
-func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, paused sets.Set[string]) *plan {
+func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, t turns) *plan {
 	p := &placer{
-		Settings: s, cluster: c, paused: paused,
+		Settings: s, cluster: c, turns: t,
 		byName: make(map[string]*network, len(c.networks)), ownOf: make(map[string]*network, len(c.networks)),
 	}
 	yielding := c.yielding()
@@ -67,7 +71,7 @@ func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, paused 
 			}
 		}
 	}
-	result := &plan{}
+	result := &plan{waiting: sets.New[string]()}
 	for _, nad := range c.nads {
 		// The output of kubectl ndev convert stays until its NAD changes, because that command had more input.
 		if t := c.templates[nad.key]; t != nil && !isLive(t) && digestOf(t) == nad.digest {
@@ -76,14 +80,61 @@ func newPlan(s Settings, c *cluster, blocked map[client.ObjectKey]error, paused 
 			p.requests = append(p.requests, p.newRequest(nad, blocked[nad.key]))
 		}
 	}
+	if p.placeAll(); p.isStuck() {
+		p.turns = turns{}
+		for _, r := range p.requests {
+			r.holds = r.invalid != nil && r.needsCurrent()
+		}
+		p.placeAll()
+	}
+	p.complete(result)
+	result.obsolete = ration(t, result.waiting, result.obsolete, (*template).GetNamespace)
+	result.unused = p.retire(slices.AppendSeq(result.unused, maps.Keys(yielding)), result.waiting)
+	return result
+}
+
+func (p *placer) placeAll() {
 	for p.place(); p.holdPreviousVersions(); {
 		p.place()
 	}
-	p.complete(result)
-	for n := range yielding {
-		result.unused = append(result.unused, s.forNADs(n, nil))
+}
+
+// isStuck reports whether a backlog has only edits left that fail one by one. They may succeed together.
+func (p *placer) isStuck() bool {
+	refused := 0
+	for _, r := range p.requests {
+		if r.keepsTemplate || errors.Is(r.refusal, errWaiting) {
+			return false
+		} else if r.holds && errors.Is(r.refusal, errOverlap) {
+			refused++
+		}
 	}
-	return result
+	return p.hasWaited && refused > 0
+}
+
+// retire returns those of the networks without NADs whose turn it is, as they are to stay. One that blocks another network
+// does not wait behind the backlog of its former namespace.
+func (p *placer) retire(present []*network, waiting sets.Set[string]) (unused []*network) {
+	conflicting := slices.DeleteFunc(slices.Clone(p.networks), func(n *network) bool { return !isConflicting(n) })
+	present = slices.DeleteFunc(present, func(n *network) bool {
+		return len(p.memos.factsOf(n).listed) == 0 && !isDeletable(n) && equality.Semantic.DeepEqual(p.forNADs(n, nil), n)
+	})
+	for _, n := range ration(p.turns, waiting, present, func(n *network) (namespace string) {
+		if !slices.ContainsFunc(conflicting, func(other *network) bool { return p.overlap(n, other) }) {
+			namespace, _, _ = strings.Cut(n.Annotations[multus.DefinitionsAnnotation], "/")
+		}
+		return namespace
+	}) {
+		if closed := p.forNADs(n, nil); !equality.Semantic.DeepEqual(closed, n) {
+			n = closed
+		}
+		unused = append(unused, n)
+	}
+	return unused
+}
+
+func isDeletable(unused *network) bool {
+	return !countsAddresses(unused) && unused.DeletionTimestamp == nil
 }
 
 // yielding returns the operator's networks that give way to an overlapping one of the administrator, or to an older one
@@ -124,6 +175,8 @@ type request struct {
 	previous *template
 	// current is the network that the NAD is on, or nil.
 	current *network
+	// namesake is the enforcing network that policies in the NAD's namespace mean by its name, or nil.
+	namesake *network
 	// hasChanged is false if the present template was converted from this version.
 	hasChanged bool
 	promises
@@ -134,6 +187,8 @@ type request struct {
 	form    *convert.Definition
 	slot    *slot
 	refusal error
+	// keepsTemplate is true if the NAD has its network, but its template has to wait.
+	keepsTemplate bool
 }
 
 func (p *placer) newRequest(nad *nad, blocked error) *request {
@@ -152,6 +207,9 @@ func (p *placer) newRequest(nad *nad, blocked error) *request {
 	r.hasChanged = !slices.ContainsFunc(nad.forms, func(d *convert.Definition) bool {
 		return t != nil && digestOf(p.memos.liveTemplate(d, name)) == digestOf(t)
 	})
+	if n := p.byName[nad.key.Name]; n != nil && n.Spec.Policy != nil && netpolicy.Selects(n, nad.namespaceLabels) {
+		r.namesake = n
+	}
 	// Tenants can write templates, so the network has to confirm what the template says.
 	n := p.byName[name]
 	if n != nil && (isOwn(n) && slices.Contains(p.memos.factsOf(n).listed, nad.name) && isLive(t) ||
@@ -179,6 +237,7 @@ func (p *placer) holdPreviousVersions() (again bool) {
 	for _, r := range p.requests {
 		if r.refusal != nil && !r.holds && r.needsCurrent() {
 			r.holds, again = true, true
+			p.hasWaited = p.hasWaited || errors.Is(r.refusal, errWaiting)
 		}
 	}
 	return again
@@ -194,10 +253,10 @@ func (p *placer) complete(result *plan) {
 		users[r.slot] = append(users[r.slot], r.key)
 	}
 	for _, s := range p.slots {
-		p.finish(s, users[s])
 		if isOwn(s.wanted) && len(users[s]) == 0 {
-			result.unused = append(result.unused, s.wanted)
+			result.unused = append(result.unused, s.present)
 		} else {
+			p.finish(s, users[s])
 			result.networks = append(result.networks, s.wanted)
 		}
 	}
@@ -207,7 +266,10 @@ func (p *placer) complete(result *plan) {
 		if r.slot != nil {
 			o.network, name = r.slot.wanted, r.slot.wanted.Name
 		}
-		if r.form != nil {
+		if r.keepsTemplate || errors.Is(r.refusal, errWaiting) {
+			o.refusal = errWaiting
+			result.waiting.Insert(r.key.Namespace)
+		} else if r.form != nil {
 			if o.template = p.memos.liveTemplate(r.form, name); digestOf(o.template) == digestOf(p.templates[r.key]) {
 				o.template = p.templates[r.key]
 			}
@@ -223,7 +285,7 @@ func (p *placer) complete(result *plan) {
 
 // finish gives a slot its final network, which is the present one if nothing differs.
 func (p *placer) finish(s *slot, users []client.ObjectKey) {
-	if s.wanted == s.present && (!isOwn(s.present) || len(users) > 0 && slices.Equal(s.rightFor, users)) {
+	if s.wanted == s.present && (!isOwn(s.present) || slices.Equal(s.rightFor, users)) {
 		return
 	}
 	if isOwn(s.wanted) {

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -19,21 +18,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 )
 
-const (
-	// One pass replaces at most changesPerNamespace templates for a namespace, and deletes at most deletionsPerPass
-	// objects of a kind, so that one tenant's backlog does not delay the others.
-	changesPerNamespace, deletionsPerPass = 16, 32
-	// backlogPause separates the new NADs of a namespace in which more than changesPerNamespace are waiting. That leaves
-	// time, and a part of the operator's rate limit, to the others.
-	backlogPause = 100 * time.Millisecond
-	// firstRetry and lastRetry limit the time after which a NAD that the API server has rejected is tried again.
-	firstRetry, lastRetry = 500 * time.Millisecond, time.Minute
-)
-
-var errPostponed = errors.New("its namespace has had its share of this pass")
-
-// errWaiting is like errPostponed, but no other NAD depends on the outcome.
-var errWaiting = errors.New("a later pass will convert it")
+// firstRetry and lastRetry limit the time after which a NAD that the API server has rejected is tried again.
+const firstRetry, lastRetry = 500 * time.Millisecond, time.Minute
 
 // reconciler applies the difference between the plan and the cluster. One pass covers all NADs, as they share networks.
 type reconciler struct {
@@ -69,23 +55,20 @@ func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 		return reconcile.Result{}, err
 	}
 	// No watch reports that the nodes' L2 segments have changed, or that an event is about to expire.
-	result, p := reconcile.Result{RequeueAfter: lastRetry}, r.admit(ctx, c, changesPerNamespace)
-	replaces := func(o *outcome) bool { return c.needsTemplate(o) && c.templates[o.key] != nil }
-	if p.postpones() && !slices.ContainsFunc(p.outcomes, replaces) {
-		p = r.admit(ctx, c, math.MaxInt) // These NADs can only change together.
-	}
+	result, p := reconcile.Result{RequeueAfter: lastRetry}, r.admit(ctx, c)
 	if c.differsFrom(p) {
 		err = r.apply(ctx, c, p)
 		// Each write causes another pass. Without one, a network may be waiting for its status to count an address.
 		result.RequeueAfter = firstRetry
 	}
-	if r.pauseBacklogs(p) {
+	for namespace := range p.waiting {
+		r.pausedUntil[namespace] = cmp.Or(r.pausedUntil[namespace], time.Now().Add(backlogPause))
 		result.RequeueAfter = backlogPause
 	}
 	if ctx.Err() == nil {
 		r.reporter.report(r.Settings, p, time.Now())
 	}
-	if err != nil {
+	if err != nil && len(p.waiting) == 0 { // One tenant's failure must not slow another's backlog down.
 		return reconcile.Result{}, err
 	}
 	for _, rejected := range r.rejected {
@@ -94,39 +77,15 @@ func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 	return result, nil
 }
 
-// pauseBacklogs reports whether any NAD is waiting.
-func (r *reconciler) pauseBacklogs(p *plan) bool {
-	waiting := map[string]int{}
-	for _, o := range p.outcomes {
-		if errors.Is(o.refusal, errWaiting) {
-			waiting[o.key.Namespace]++
-		}
-	}
-	for namespace, count := range waiting {
-		if count > changesPerNamespace && r.pausedUntil[namespace].IsZero() {
-			r.pausedUntil[namespace] = time.Now().Add(backlogPause)
-		}
-	}
-	return len(waiting) > 0
-}
-
 func (c *cluster) differsFrom(p *plan) bool {
 	return len(p.obsolete) > 0 || slices.ContainsFunc(p.outcomes, c.needsTemplate) ||
-		slices.ContainsFunc(p.networks, c.lacks) || slices.ContainsFunc(p.unused, c.needsCleanup)
+		slices.ContainsFunc(p.networks, c.lacks) || len(p.unused) > 0
 }
 
 func (c *cluster) lacks(n *network) bool { return c.stored[client.ObjectKeyFromObject(n)] != n }
 
 func (c *cluster) needsTemplate(o *outcome) bool {
 	return o.refusal == nil && o.template != c.templates[o.key]
-}
-
-func (c *cluster) needsCleanup(unused *network) bool {
-	return c.lacks(unused) || !countsAddresses(unused) && unused.DeletionTimestamp == nil
-}
-
-func (p *plan) postpones() bool {
-	return slices.ContainsFunc(p.outcomes, func(o *outcome) bool { return errors.Is(o.refusal, errPostponed) })
 }
 
 // blocked returns the rejections that are not to be tried again yet, and forgets the outdated ones.
@@ -143,22 +102,16 @@ func (r *reconciler) blocked(c *cluster) map[client.ObjectKey]error {
 
 // admit returns a plan that has passed a dry run. A template's spec is immutable, so the working one has to be deleted
 // before its successor is created, and must not be if admission would reject the successor.
-func (r *reconciler) admit(ctx context.Context, c *cluster, limit int) *plan {
-	blocked, passed, changes := r.blocked(c), map[client.ObjectKey]string{}, map[string]int{}
+func (r *reconciler) admit(ctx context.Context, c *cluster) *plan {
+	blocked, passed := r.blocked(c), map[client.ObjectKey]string{}
 	maps.DeleteFunc(r.pausedUntil, func(_ string, end time.Time) bool { return time.Now().After(end) })
 	for paused := sets.KeySet(r.pausedUntil); ; {
-		p, before := newPlan(r.Settings, c, blocked, paused), len(blocked)
+		p, before := newPlan(r.Settings, c, blocked, turns{paused}), len(blocked)
 		for _, o := range p.outcomes {
 			if !c.needsTemplate(o) || passed[o.key] == digestOf(o.template) {
 				continue
 			}
-			if passed[o.key] == "" {
-				changes[o.key.Namespace]++
-			}
-			if passed[o.key] == "" && changes[o.key.Namespace] > limit {
-				blocked[o.key] = errPostponed
-				paused.Insert(o.key.Namespace)
-			} else if err := r.dryRun(ctx, c, o); errors.Is(err, errWaiting) {
+			if err := r.dryRun(ctx, c, o); errors.Is(err, errWaiting) {
 				blocked[o.key] = err
 			} else if err != nil {
 				paused.Insert(o.key.Namespace)
@@ -182,8 +135,9 @@ func (r *reconciler) dryRun(ctx context.Context, c *cluster, o *outcome) error {
 	// Admission precedes the check of the name.
 	switch err := r.dryRunner.Create(ctx, o.template.DeepCopy()); {
 	case apierrors.IsAlreadyExists(err) && c.templates[o.key] == nil:
-		if t := (&template{}); r.api.Get(ctx, o.key, t) != nil || isAttachment(t) {
-			return errWaiting // The cache lacks it.
+		t := &template{}
+		if err := r.api.Get(ctx, o.key, t); err != nil || isAttachment(t) {
+			return cmp.Or(client.IgnoreNotFound(err), errWaiting) // The cache lacks it.
 		}
 		return errForeignTemplate
 	case client.IgnoreAlreadyExists(err) != nil:
@@ -218,12 +172,12 @@ func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 			o.refusal, stillUsed[networkOf(c.templates[o.key])] = cmp.Or(o.refusal, err), true
 		}
 	}
-	for _, t := range p.obsolete[:min(len(p.obsolete), deletionsPerPass)] {
+	for _, t := range p.obsolete {
 		errs = append(errs, r.deleteTemplate(ctx, t))
 	}
-	unused := slices.DeleteFunc(p.unused, func(n *network) bool { return stillUsed[n.Name] || !c.needsCleanup(n) })
-	for _, n := range unused[:min(len(unused), deletionsPerPass)] {
+	for _, n := range p.unused {
 		switch {
+		case stillUsed[n.Name]:
 		case n.DeletionTimestamp == nil && !c.hasAddresses(n):
 			r.recentNetworks[client.ObjectKeyFromObject(n)] = ""
 			err := r.writer.Delete(ctx, n, client.Preconditions{ResourceVersion: &n.ResourceVersion})

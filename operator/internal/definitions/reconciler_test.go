@@ -133,7 +133,7 @@ func (f *fixture) converge() []*network {
 		f.pass()
 		c, err := f.reconciler.read(f.Context())
 		require.NoError(f, err)
-		if !c.differsFrom(newPlan(f.reconciler.Settings, c, nil, nil)) {
+		if !c.differsFrom(newPlan(f.reconciler.Settings, c, nil, turns{})) {
 			f.pass()
 			return c.networks
 		}
@@ -321,7 +321,7 @@ func TestTemplateGivesNoAccess(t *testing.T) {
 func TestBacklogOfOneNamespace(t *testing.T) {
 	f := newFixture(t, false)
 	putAll := func(cidr string) {
-		for i := range changesPerNamespace + 4 {
+		for i := range backlogSize + 4 {
 			f.put(fmt.Sprint("blue/a", i), inRange(cidr), "")
 		}
 	}
@@ -338,6 +338,25 @@ func TestBacklogOfOneNamespace(t *testing.T) {
 	putAll("10.1.0.0/23")
 	f.pass()
 	f.requireConverted("blue/a0", "10.1.0.0/23")
+	f.converge()
+	for i := range backlogSize + 4 {
+		f.put(fmt.Sprint("blue/a", i), inRange(fmt.Sprintf("10.1.%d.0/24", i%2)), "")
+	}
+	networks := f.converge()
+	f.requireConverted("blue/a1", "10.1.1.0/24")
+
+	t.Log("Deleted templates and deleted NADs are a backlog too.")
+	afterPass := func() int {
+		f.pass()
+		templates := &resourceapi.ResourceClaimTemplateList{}
+		require.NoError(t, f.List(t.Context(), templates, client.InNamespace("blue")))
+		return len(templates.Items)
+	}
+	require.NoError(t, f.DeleteAllOf(t.Context(), &template{}, client.InNamespace("blue")))
+	require.Equal(t, 1, afterPass())
+	require.Equal(t, networks, f.converge())
+	require.NoError(t, f.DeleteAllOf(t.Context(), newNAD(), client.InNamespace("blue")))
+	require.Equal(t, backlogSize+3, afterPass())
 }
 
 func TestRefusalIsRepeated(t *testing.T) {
@@ -349,7 +368,7 @@ func TestRefusalIsRepeated(t *testing.T) {
 	require.NoError(t, err)
 	for after, want := range []int{0, 1} {
 		clear(f.events)
-		f.reconciler.reporter.report(f.reconciler.Settings, newPlan(f.reconciler.Settings, c, nil, nil),
+		f.reconciler.reporter.report(f.reconciler.Settings, newPlan(f.reconciler.Settings, c, nil, turns{}),
 			time.Now().Add(time.Duration(after)*repeatProblems))
 		require.Len(t, f.events, want)
 	}

@@ -48,7 +48,8 @@ type report struct {
 type note struct{ reason, message string }
 
 func (r *reporter) report(s Settings, p *plan, now time.Time) {
-	reported, isIncomplete := make(map[types.UID]report, len(p.outcomes)), p.postpones()
+	reported := make(map[types.UID]report, len(p.outcomes))
+	isIncomplete := slices.ContainsFunc(p.outcomes, func(o *outcome) bool { return o.network != nil && errors.Is(o.refusal, errWaiting) })
 	for _, o := range p.outcomes {
 		uid := o.uid
 		last, next := r.reported[uid], report{o.generation, digestOf(o.template), s.notesOf(o), now}
@@ -56,7 +57,7 @@ func (r *reporter) report(s Settings, p *plan, now time.Time) {
 			return n.reason == reasonFailed || n.reason == reasonNotReady
 		})
 		// The next pass can resolve these refusals by itself.
-		isTransient := errors.Is(o.refusal, errWaiting) || errors.Is(o.refusal, errPostponed) || isOutdated(o.refusal) ||
+		isTransient := errors.Is(o.refusal, errWaiting) || isOutdated(o.refusal) ||
 			isIncomplete && errors.Is(o.refusal, errOverlap)
 		isKnown := last.generation == next.generation && last.digest == next.digest && slices.Equal(last.notes, next.notes)
 		if isTransient || isKnown && !isDue {

@@ -13,15 +13,17 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
 )
 
 // BenchmarkAPINADBesideMany times a new NAD from its creation until it has a template and its network is Ready. It does so
-// alone, while the operator works through 1,000 NADs of another tenant, after that, and beside 1,000 more that are
-// refused. The operator has its default rate limit.
+// alone, while the operator works through 1,000 NADs of another tenant, after that, beside 1,000 more that are
+// refused, and while that tenant's NADs are edited and deleted. The operator has its default rate limit.
 func BenchmarkAPINADBesideMany(b *testing.B) {
 	const many, samples = 1000, 31
 	c, ctx := startLiveCluster(b, corev1.LabelMetadataName), b.Context()
@@ -67,6 +69,19 @@ func BenchmarkAPINADBesideMany(b *testing.B) {
 	require.False(b, isReady(last), "the backlog has ended during the measurement")
 	await(last)
 	b.ReportMetric(median()/usual, "converted-ratio")
+	nads := &unstructured.UnstructuredList{}
+	nads.SetGroupVersionKind(newNAD("", "", "").GroupVersionKind())
+	require.NoError(b, c.List(ctx, nads, client.InNamespace("blue")))
 	flood(25)
 	b.ReportMetric(median()/usual, "refused-ratio")
+	for i := range many {
+		require.NoError(b, c.Delete(ctx, newNAD("blue", fmt.Sprintf("n%04d", created-samples-i), "")))
+	}
+	for _, nad := range nads.Items {
+		nad.SetAnnotations(map[string]string{multus.PolicyAnnotation: v2alpha1.PolicyStrict})
+		require.NoError(b, c.Update(ctx, &nad))
+	}
+	b.ReportMetric(median()/usual, "edited-ratio")
+	require.NoError(b, c.DeleteAllOf(ctx, newNAD("", "", ""), client.InNamespace("blue")))
+	b.ReportMetric(median()/usual, "deleted-ratio")
 }

@@ -222,7 +222,8 @@ func (m *model) checkVerdicts(s *snapshot) (problems []error) {
 		case reason == "":
 			problem = "has no event"
 		case reason == "NotConverted":
-			if s.templates[key] == nil && m.mayUse(key.Namespace, spec.parent) && m.hasConvertedCopy(s, spec) {
+			if s.templates[key] == nil && m.mayUse(key.Namespace, spec.parent) && m.hasConvertedCopy(s, spec) &&
+				!m.hasNamesake(s, key) {
 				problem = "is refused, although an equal NAD is converted"
 			}
 		case !isLive(s.templates[key]) || !m.mayUse(key.Namespace, spec.parent) ||

@@ -209,6 +209,14 @@ func (m *model) nameNADAfterNetwork() {
 	require.False(m.t, m.observe().filters[p].Isolated, "the control")
 	m.createPolicy(key, policySpec{networks: guarded})
 	now := m.step(m.observe(), func() author { m.putNAD(key, lan); return author{} })
+	require.Equal(m.t, "NotConverted", now.verdicts[key].reason)
+	require.True(m.t, now.filters[p].Isolated)
+
+	m.t.Log("A NAD that was in effect first stays, and takes nothing either.")
+	m.deleteNetwork(guarded)
+	m.awaitVerdict(key, "Converted")
+	m.writeGuarded()
+	now = m.observe()
 	require.Equal(m.t, "Converted", now.verdicts[key].reason)
 	require.True(m.t, now.filters[p].Isolated)
 }

@@ -7,8 +7,10 @@ import (
 	"cmp"
 
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
@@ -47,9 +49,6 @@ func (m *model) step(before access, change func() author) access {
 	by := change()
 	after := m.observe()
 	require.Subset(m.t, before.freeNICs, after.freeNICs, "reach: every namespace has gained a NIC")
-	hasChanged := func(p *member) bool {
-		return describe(before.networks[p.network()]) != describe(after.networks[p.network()])
-	}
 	for to, was := range before.filters {
 		now := after.filters[to]
 		if by.allNetworks || by.policiesOf == to.Namespace || by.pod == to || by.network == to.network() {
@@ -57,13 +56,41 @@ func (m *model) step(before access, change func() author) access {
 		}
 		require.False(m.t, was.Isolated && !now.Isolated, "reach: %s is no longer isolated", to)
 		for from := range before.filters {
-			// A NAD that joins a network brings the rules along that name it. The network is then its author's too.
-			if !from.passes(was) && from.passes(now) && by.pod != from && !hasChanged(to) && !hasChanged(from) {
+			if !from.passes(was) && from.passes(now) && by.pod != from && !m.wasInvited(to, from, before, after) {
 				m.t.Fatalf("reach: %s now reaches %s", from, to)
 			}
 		}
 	}
 	return after
+}
+
+// wasInvited reports whether a rule for a pod's peer names a NAD that has just joined the network of either, or whether
+// the peer's network has just admitted the pod's namespace. The name must not have meant a network before.
+func (m *model) wasInvited(to, from *member, before, after access) bool {
+	gained := func(p *member, has func(*network) bool) bool {
+		was, is := before.networks[p.network()], after.networks[p.network()]
+		return is != nil && has(is) && (was == nil || !has(was))
+	}
+	for key, spec := range m.rules {
+		if key.Namespace != to.Namespace || spec.peer != from.Labels["role"] {
+			continue
+		}
+		for _, entry := range multus.SplitList(spec.networks) {
+			lists := func(n *network) bool {
+				return n.Spec.Policy != nil && sets.New(n.Spec.Policy.Attachments...).HasAny(entry, key.Namespace+"/"+entry)
+			}
+			if key.Name = entry; !m.hasNamesake(before.snapshot, key) && (gained(to, lists) || gained(from, lists)) {
+				return true
+			}
+		}
+	}
+	return from.network() != to.network() && gained(from, func(n *network) bool { return m.selects(n, to.Namespace) })
+}
+
+// hasNamesake reports whether the name of a NAD is that of an enforcing network of its namespace.
+func (m *model) hasNamesake(s *snapshot, nad client.ObjectKey) bool {
+	n := s.networks[nad.Name]
+	return n != nil && n.Spec.Policy != nil && m.selects(n, nad.Namespace)
 }
 
 // runSteps starts pods with policies, and then makes random changes one by one.
@@ -103,10 +130,11 @@ func (m *model) touchNAD() author {
 	return author{}
 }
 
-// createNamedNAD creates a NAD with a name that policies use.
+// createNamedNAD creates or copies a NAD under a name that policies use.
 func (m *model) createNamedNAD() author {
 	spec := m.anySpec()
 	spec.cidr = pick(m, spec.cidr, "10.3.0.0/24")
+	spec = cmp.Or(m.nads[m.anyKey()], spec)
 	m.putNAD(client.ObjectKey{Namespace: pick(m, m.members...).Namespace, Name: pick(m, guarded, guarded, "a", "b")}, spec)
 	return author{}
 }

@@ -284,7 +284,8 @@ func (m *model) compareWithEmptyCluster() {
 }
 
 // forgetHistory removes what is meant to depend on the past: the addresses of running pods, the newer of two networks
-// that the administrator has made overlap, and the previous version of a refused NAD.
+// that the administrator has made overlap, a NAD that was in effect before a network got its name, and the
+// previous version of a refused NAD.
 func (m *model) forgetHistory() *snapshot {
 	m.stopPods(func(*runningPod) bool { return true })
 	s := m.read(m.Client)
@@ -298,6 +299,12 @@ func (m *model) forgetHistory() *snapshot {
 	}
 	s = m.rest()
 	hasChanged := false
+	for _, key := range sortedKeys(m.nads) {
+		if m.hasNamesake(s, key) {
+			m.deleteNAD(key)
+			s = m.rest()
+		}
+	}
 	for _, key := range sortedKeys(s.templates) {
 		if isLive(s.templates[key]) && s.verdicts[key].reason != "Converted" {
 			m.t.Log("delete the previous version of", key)

@@ -111,10 +111,15 @@ func TestWhateverVanishesUnderPod(t *testing.T) {
 					switch err := read(t.Context()); name {
 					case "lease", "DHCP", "probe":
 						require.Equal(t, hasLink, err == nil, "%s: %v", name, err)
-					case "policy":
+					case "policy", "failover":
 						require.Equal(t, gone == "namespace", err != nil, "%v", err)
+					default: // The executor finds a missing link by its location. Only a port can drift from its bridge.
+						require.True(t, err == nil || name == "drift" && kind == "bridge" && gone != "master", "%s: %v", name, err)
 					}
 				}
+				seen, err := p.h.mover().Locate(t.Context(), netns, p.Device)
+				require.NoError(t, err)
+				require.Equal(t, hasLink, seen.Place == podnet.InPod)
 				p.stop()
 				if gone == "namespace" {
 					require.NoError(t, os.WriteFile(netns, nil, 0o600)) // for the clean-up of the namespace

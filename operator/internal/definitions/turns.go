@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package definitions
+
+import (
+	"errors"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// A namespace with more than backlogSize pending changes gets one in a pass, and then pauses for backlogPause. That leaves
+// time, and a part of the operator's rate limit, to the others.
+const backlogSize, backlogPause = 16, 100 * time.Millisecond
+
+var errWaiting = errors.New("a later pass will convert it")
+
+// turns limits the changes of one pass. The zero value sets no limit.
+type turns struct {
+	// paused has the namespaces whose backlog gets no change.
+	paused sets.Set[string]
+}
+
+// share divides a list of changes among their namespaces.
+type share struct {
+	pending map[string]int
+	served  sets.Set[string]
+}
+
+func newShare[T any](t turns, changes []T, namespaceOf func(T) string) share {
+	s := share{map[string]int{}, t.paused.Clone()}
+	if t.paused != nil {
+		for _, change := range changes {
+			s.pending[namespaceOf(change)]++
+		}
+	}
+	return s
+}
+
+func (s share) isLimited(namespace string) bool { return s.pending[namespace] > backlogSize }
+func (s share) isUsedUp(namespace string) bool {
+	return s.isLimited(namespace) && s.served.Has(namespace)
+}
+func (s share) use(namespace string) { s.served.Insert(namespace) }
+
+// ration returns the changes whose turn it is, and adds the namespaces of the others to waiting.
+func ration[T any](t turns, waiting sets.Set[string], changes []T, namespaceOf func(T) string) (due []T) {
+	s := newShare(t, changes, namespaceOf)
+	for _, change := range changes {
+		if namespace := namespaceOf(change); s.isUsedUp(namespace) {
+			waiting.Insert(namespace)
+		} else {
+			s.use(namespace)
+			due = append(due, change)
+		}
+	}
+	return due
+}
