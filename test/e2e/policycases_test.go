@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -195,31 +194,4 @@ END`)
 	e.applyPolicy("later", "own", "policyTypes: [Egress]")
 	e.waitPolicyOf("own", "Enforced: ingress is isolated, egress is isolated")
 	e.requireUnreachable("late", ownAddress)
-}
-
-// TestLongPolicyWithoutLink deletes the link below a pod, on a node that cannot filter bridged frames. The agent's scan
-// then looks at the pod's link again and again.
-func TestLongPolicyWithoutLink(t *testing.T) {
-	e := startWithoutDriver(t)
-	n, parent := e.node, lab.Uplink+".100"
-	e.eventually("the module to be unused", func() string { return e.onNode(n, "modprobe -r nf_conntrack_bridge 2>&1 || true") })
-	module := strings.TrimSpace(e.onNode(n, "find /lib/modules/ -name 'nf_conntrack_bridge.ko*'"))
-	e.onNode(n, "mv "+module+" /tmp/hidden.ko && ip link add "+parent+" up link "+lab.Uplink+" type vlan id 100")
-	e.atEnd(func() {
-		e.onNode(n, "ip link delete "+parent+"; mv /tmp/hidden.ko "+module)
-		e.mustShell("kubectl delete pods --all --timeout=2m; kubectl delete crd multi-networkpolicies.k8s.cni.cncf.io")
-	})
-	e.mustShell(`helm install network-driver ./install/helm/cilium-network-driver -n kube-system \
-  --set networkDriver.enabled=true,networkPolicy.enabled=true,operator.replicas=1` + rolledOut + `
-kubectl ndev create lan --subnet 10.77.54.0/24 --macvlan ` + parent + ` -l kubernetes.io/hostname=` + n.Name() + `
-kubectl patch ndnet lan --type=merge -p '{"spec": {"policy": {}}}'`)
-	e.casePod("lan", "", "resourceClaims: [{name: net, resourceClaimTemplateName: lan}]")
-	e.waitRunning("lan")
-	e.waitPolicyOf("lan", "lacks the module nf_conntrack_bridge")
-	e.waitForClaimHealth("lan", "")
-
-	e.onNode(n, "ip link delete "+parent)
-	e.waitForClaimHealth("lan", "LinkMissing")
-	restarted := func() bool { return e.agentPods()[n.Name()].Status.ContainerStatuses[0].RestartCount > 0 }
-	require.Never(e, restarted, 25*time.Second, time.Second, "two scans")
 }

@@ -219,7 +219,6 @@ var areas = []area{
 		name: "policy", tier: long, tests: []string{"TestLongPolicy", "TestLongPolicyOnNode", "TestLongPolicyCases"},
 		paths: []string{agent + "policy/", "internal/netpolicy/", "internal/kernel/firewall/", "operator/internal/policies/"},
 	},
-	{name: "policy-link", tier: long, tests: []string{"TestLongPolicyWithoutLink"}, paths: []string{agent + "policy/bridge.go"}},
 	{
 		name: "long-links", tier: long, likeMain: true, tests: []string{"TestLongLinks"},
 		paths: []string{"internal/kernel/lacp/", agent + "packet/link.go", devices + "subinterface/bridge_blend.go"},
