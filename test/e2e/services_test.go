@@ -90,7 +90,7 @@ kubectl ndev delete lan || true; kubectl ndev delete fixed || true`)
 helm install network-driver "$CHART" -n kube-system \
   --set networkDriver.enabled=true,networkPolicy.enabled=true,operator.replicas=1` + rolledOut)
 	// Like MetalLB, the node answers ARP requests for an address that its NIC does not have.
-	e.onNode(own, "ip route add local "+balancer+" dev lo")
+	e.onNode(own, "ip route replace local "+balancer+" dev lo")
 	advice := regexp.MustCompile(`kubectl ndev set lan .*`).FindString(e.mustShell("kubectl ndev create lan --dhcp --multicast"))
 	require.Contains(e, advice, balancer)
 	e.mustShell(advice + `

@@ -8,6 +8,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"slices"
@@ -104,16 +105,12 @@ func runAreas(names string, flags []string) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range []tier{always, regular, long, longLikeMain, onRDMAKernel, withTwoRoots, upgrade} {
-		var tests []string
-		for _, a := range chosen {
-			if a.cluster() == t {
-				tests = append(tests, a.tests...)
-			}
-		}
-		if len(tests) == 0 {
-			continue
-		}
+	byCluster := map[tier][]string{}
+	for _, a := range chosen {
+		byCluster[a.cluster()] = append(byCluster[a.cluster()], a.tests...)
+	}
+	for _, t := range slices.Sorted(maps.Keys(byCluster)) {
+		tests := byCluster[t]
 		cmd := exec.Command("go", slices.Concat([]string{
 			"test", "-vet=off", "-count=1", "-v", "-timeout=90m", "-parallel=2", "-run=^(" + strings.Join(tests, "|") + ")$",
 		}, flags, []string{"./" + e2eDir})...)
