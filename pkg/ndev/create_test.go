@@ -58,6 +58,8 @@ func TestCreateRefusesBadInput(t *testing.T) {
 		"lan --macvlan eth0 --macvlan eth1":                "give it only once",
 		"lan -l a=1 -l b=1":                                "give it only once",
 		"lan --macvlan --dhcp":                             "is not the name of an interface",
+		"lan --multicast":                                  "add --dhcp or --subnet",
+		"lan --dhcp --keep-on-eth0 10.0.0.9-10.0.0.1":      "write 10.0.0.1-10.0.0.9",
 		"lan --ipvlan default":                             "only macvlan",
 		"lan --dhcp --static-range 10.0.0.1-10.0.0.9":      "--static-range",
 		"lan --macvlan eth0 --sriov eth0":                  "name the nodes' interface with one of",
@@ -126,6 +128,7 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "SharedPool", s.testSharedPool)
 	s.scenario(t, "UsersPool", s.testUsersPool)
 	s.scenario(t, "UsersAdditions", s.testUsersAdditions)
+	s.scenario(t, "LANRoutes", s.testLANRoutes)
 	s.scenario(t, "Selectors", s.testSelectors)
 	s.scenario(t, "NodeGroups", s.testNodeGroups)
 	s.scenario(t, "GroupsOfOthers", s.testGroupsOfOthers)
