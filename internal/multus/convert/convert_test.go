@@ -312,7 +312,7 @@ func TestConversions(t *testing.T) {
 // failures maps an input to why one of its objects is not converted.
 var failures = map[string]string{
 	definition("red/a", "", "{type: ovs}"):                                   `no equivalent of "ovs"`,
-	definition("red/a", "", "{type: ipvlan}"):                               "--default-master",
+	definition("red/a", "", "{type: ipvlan}"):                                "--default-master",
 	definition("red/a", "", "{type: macvlan, master: eth1, mode: passthru}"): `"passthru"`,
 	definition("red/a", "", "{type: sriov}"):                                 "names no single device",
 	definition("red/a", "x/r", "{type: sriov, vlan: 4095}"):                  "spec.vlan",
