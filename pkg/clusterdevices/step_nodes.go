@@ -152,8 +152,8 @@ func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, dista
 			a.Cause += ", because a shared NIC gives each request one interface"
 		}
 		possible := s.Matching()
-		if class, err := t.classes.Get(d.Class); err == nil && supply.NamesInterface(class, t.drivers) {
-			possible = 1 // The agent would refuse two devices with one name.
+		if class, err := t.classes.Get(d.Class); err == nil && supply.NamesInterface(class, t.drivers) && possible > 1 {
+			possible, a.Cause = 1, a.Cause+", and the class has an interface name for only one"
 		}
 		a.Fix = fmt.Sprintf("lower the number to %d in %s, and recreate the pod", possible, t.source(d.claim))
 	case s.Tainted > 0 && s.Free+s.Tainted >= needed:

@@ -4,7 +4,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"flag"
 	"os"
 	"os/exec"
@@ -32,7 +31,7 @@ import (
 
 var (
 	programs = flag.String("programs", "", "The directory with the agent, the operator, the gate hook and the plugin")
-	plugin   = flag.String("plugin", "", "Another kubectl-ndev to judge, such as that of a release")
+	compare  = flag.String("compare", "", "Another kubectl-ndev, such as that of a release, to judge in a subtest of each row")
 	settling = flag.Duration("settling", time.Minute, "How long a diagnosis may be wrong after the row's reasons exist")
 )
 
@@ -64,7 +63,7 @@ func startCluster(t *testing.T) *cluster {
 	log.SetLogger(logr.Discard())
 	c.objects, err = client.New(config, client.Options{})
 	require.NoError(t, err)
-	ndev := cmp.Or(*plugin, filepath.Join(*programs, "kubectl-ndev"))
+	ndev := filepath.Join(*programs, "kubectl-ndev")
 	for name, program := range map[string]string{
 		"kubectl": filepath.Join(testenv.KubeBin(t), "kubectl"), "kubectl-ndev": ndev, "kubectl_complete-ndev": ndev,
 	} {

@@ -29,6 +29,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
+// ndev is the plugin under test.
+const ndev = "kubectl-ndev"
+
 // scenario is one row in one way of asking, on a node of its own. The pod to diagnose is called app.
 type scenario struct {
 	*node
@@ -58,8 +61,11 @@ func (s *scenario) run() {
 	if s.Cause == "" {
 		s.awaitRunning("app")
 	}
-	require.EventuallyWithT(s.t, s.checkFindings, *settling, 2*time.Second)
-	text, lines := s.diagnose(s.t), 0
+	require.EventuallyWithT(s.t, func(c *assert.CollectT) { s.fix = s.check(c, s.findings(c, ndev)) }, *settling, 2*time.Second)
+	if *compare != "" {
+		s.t.Run("compare", func(t *testing.T) { s.check(t, s.findings(t, *compare)) })
+	}
+	text, lines := s.diagnose(s.t, ndev), 0
 	s.t.Log("\n" + text)
 	for line := range strings.Lines(text) {
 		lines += 1 + len(line)/80
@@ -68,7 +74,7 @@ func (s *scenario) run() {
 	if s.Repair != nil {
 		s.do(s.Repair...)
 		s.awaitRunning("app")
-		repaired := func(c *assert.CollectT) { require.Empty(c, s.findings(c), "after the repair") }
+		repaired := func(c *assert.CollectT) { require.Empty(c, s.findings(c, ndev), "after the repair") }
 		require.EventuallyWithT(s.t, repaired, patience, 2*time.Second)
 	}
 }
@@ -202,7 +208,7 @@ func (s *scenario) await(reasons ...string) {
 			})
 		}
 		if !assert.Eventually(s.t, exists, patience, 2*tick, "nothing reports %s", reason) {
-			s.t.Fatal(s.diagnose(s.t, "-o=wide"))
+			s.t.Fatal(s.diagnose(s.t, ndev, "-o=wide"))
 		}
 	}
 }
@@ -213,29 +219,29 @@ func (s *scenario) awaitRunning(name string) {
 		return err == nil && len(pod.Status.ContainerStatuses) > 0 && pod.Status.ContainerStatuses[0].State.Running != nil
 	}
 	if !assert.Eventually(s.t, runs, patience, tick, "pod %s does not run", name) {
-		s.t.Fatal(s.diagnose(s.t, "-o=wide"))
+		s.t.Fatal(s.diagnose(s.t, ndev, "-o=wide"))
 	}
 }
 
 // diagnose runs the plugin with the permissions of the chart's role for viewers.
-func (s *scenario) diagnose(t require.TestingT, flags ...string) string {
-	out, err := s.shell("kubectl-ndev pod --as=viewer " + s.name + "/app " + strings.Join(flags, " "))
+func (s *scenario) diagnose(t require.TestingT, plugin string, flags ...string) string {
+	out, err := s.shell(plugin + " pod --as=viewer " + s.name + "/app " + strings.Join(flags, " "))
 	require.NoError(t, err, out)
 	return out
 }
 
-func (s *scenario) findings(t require.TestingT) []clusterdevices.Finding {
+func (s *scenario) findings(t require.TestingT, plugin string) []clusterdevices.Finding {
 	var d clusterdevices.Diagnosis
-	require.NoError(t, json.Unmarshal([]byte(s.diagnose(t, "-o=json")), &d))
+	require.NoError(t, json.Unmarshal([]byte(s.diagnose(t, plugin, "-o=json")), &d))
 	require.Empty(t, d.Unread)
 	return d.Missing
 }
 
-func (s *scenario) checkFindings(c *assert.CollectT) {
-	findings := s.findings(c)
+// check compares the findings with the row, and returns the value of $FIX.
+func (s *scenario) check(c require.TestingT, findings []clusterdevices.Finding) string {
 	if s.Cause == "" {
 		require.Empty(c, findings)
-		return
+		return ""
 	}
 	require.NotEmpty(c, findings)
 	require.NotEmpty(c, s.Fix, "The row must specify the fix.")
@@ -244,8 +250,8 @@ func (s *scenario) checkFindings(c *assert.CollectT) {
 	assert.NotContains(c, findings[0].Do, "read the agent's log and dmesg", "That is the answer for an unknown message.")
 	groups := regexp.MustCompile(s.expand(s.Fix)).FindStringSubmatch(findings[0].Do)
 	require.NotEmpty(c, groups, "%+v does not have the fix %q", findings[0], s.Fix)
-	s.fix = groups[min(1, len(groups)-1)]
 	for _, f := range findings[1:] {
 		assert.Regexp(c, s.expand(cmp.Or(s.Also, "^$")), f.What, "A finding names a cause that is absent.")
 	}
+	return groups[min(1, len(groups)-1)]
 }

@@ -107,7 +107,8 @@ func (e *T) createOnPlainBridge() {
 	e.mustShell("kubectl ndev delete tagged")
 }
 
-// diagnoseGate recreates sandboxes while the agent is down, so that only the gate hook knows why it refuses containers.
+// diagnoseGate takes VFs from their pods while the agent is down, so that only the gate hook knows why it refuses the
+// restarted containers.
 func (e *T) diagnoseGate() {
 	e.mustShell(fmt.Sprintf(`echo '{"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "runc"},
 "handler": %q}' | kubectl apply -f -`, lab.CurrentRunc))
@@ -116,12 +117,13 @@ func (e *T) diagnoseGate() {
 	e.waitRunning("on-crun", "on-runc")
 	e.removeAgents()
 	defer e.mustShell(installScript)
-	e.onNode(e.node, `cd /run/containerd/io.containerd.runtime.v2.task/k8s.io
-for config in $(grep -l 'container-type":"sandbox"' $(grep -l 'sandbox-name":"on-' */config.json)); do
-  kill -KILL $(cat ${config%/*}/init.pid)
-done`)
 	for _, pod := range []string{"on-crun", "on-runc"} {
-		e.waitForCause(pod, "container app was refused: its devices were in another sandbox", "start the node's agent")
+		vf := pciAddr(strings.TrimSpace(e.mustShell("kubectl ndev pod " + pod + " -o 'jsonpath={.claims[0].devices[0].device}'")))
+		e.bindVF(e.node, vf, "")
+		e.bindVF(e.node, vf, "igbvf")
+		container := e.mustShell("kubectl get pod " + pod + " -o 'jsonpath={.status.containerStatuses[0].containerID}'")
+		_, id, _ := strings.Cut(strings.TrimSpace(container), "://")
+		e.onNode(e.node, "kill -KILL $(cat /run/containerd/io.containerd.runtime.v2.task/k8s.io/"+id+"/init.pid)")
+		e.waitForCause(pod, "container app was refused: one of its devices has left the pod", "start the node's agent")
 	}
-	assert.NotContains(e, strings.Join(e.events("on-crun"), "\n"), "is in use by pod", "crun discards the message")
 }
