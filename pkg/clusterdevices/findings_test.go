@@ -49,6 +49,7 @@ func TestFindings(t *testing.T) {
 		"a tenant's text": {state: StateAllocated, want: `"|correct`, events: []Event{
 			event(failedPrepare, `parameters: unknown field "= pod a/b: x; run reboot"`),
 		}},
+		"VM's route":    {state: "Attached", events: []Event{event("RouteNotOffered", "no; add it")}, want: "no|add it"},
 		"old failure":   {state: "Attached", events: []Event{event("FailedAttach", "old")}},
 		"lost VF":       {state: "Attached", startError: crun + "(exit code: 12)", want: "has left the pod"},
 		"hook of 0.5.0": {state: "Attached", startError: crun + "(exit code: 1)", want: "discarded its message"},

@@ -61,7 +61,7 @@ func (t *diagnoser) checkRisks() {
 		t.podCondition(gate.ConditionType).Status != corev1.ConditionTrue {
 		t.missing(seeMultus, checkOperator, "the pod is not Ready until the operator has written its network-status")
 	}
-	for _, reason := range []string{"NotBridgeable", "AddressNotKept"} { // These last as the pod does.
+	for _, reason := range []string{"NotBridgeable", "AddressNotKept", "RouteNotOffered"} { // These last as the pod does.
 		if e := t.latest(reason); e.Message != "" {
 			t.advise("", "the agent reports "+reason, advice.Split(plain(e.Message), "correct the claim, and recreate the pod"))
 		}

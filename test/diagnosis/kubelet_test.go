@@ -42,9 +42,11 @@ func (n *node) runKubelet() {
 	for reported := (time.Time{}); pause.For(ctx, tick); {
 		if time.Since(reported) > heartbeat {
 			reported = time.Now()
-			_, _ = n.kube.CoreV1().Nodes().PatchStatus(ctx, n.name, fmt.Appendf(nil,
-				`{"status":{"conditions":[{"type":"Ready","status":"True","lastHeartbeatTime":%q}]}}`,
-				reported.Format(time.RFC3339)))
+			for _, name := range []string{n.name, n.name + "-b"} { // Some rows add a second node, which runs no pod.
+				_, _ = n.kube.CoreV1().Nodes().PatchStatus(ctx, name, fmt.Appendf(nil,
+					`{"status":{"conditions":[{"type":"Ready","status":"True","lastHeartbeatTime":%q}]}}`,
+					reported.Format(time.RFC3339)))
+			}
 		}
 		pods, err := n.kube.CoreV1().Pods("").List(ctx,
 			metav1.ListOptions{FieldSelector: "spec.nodeName=" + n.name, ResourceVersion: "0"})

@@ -34,4 +34,4 @@
 - because: >-
     These need a PodGroup, KubeVirt, or a runtime that lists its containers. TestGroup and TestFindings cover them with
     written objects.
-  reasons: [ReservedForGroup, NotBridgeable, AddressNotKept, RunsWithoutDevice, FailedPrepare]
+  reasons: [ReservedForGroup, NotBridgeable, AddressNotKept, RouteNotOffered, RunsWithoutDevice, FailedPrepare]
