@@ -194,3 +194,33 @@ func TestLaggingCache(t *testing.T) {
 	require.False(t, isLive(f.templateOf("red/a")))
 	require.Equal(t, "10.1.0.0/23", f.networkOf("red/a").Spec.Subnets[0].CIDR)
 }
+
+// countedGets counts the reads of single objects.
+type countedGets struct {
+	client.Reader
+	count int
+}
+
+func (c *countedGets) Get(ctx context.Context, key client.ObjectKey, into client.Object, _ ...client.GetOption) error {
+	c.count++
+	return c.Reader.Get(ctx, key, into)
+}
+
+// A pass must not try each edit of a backlog whose NADs have been deleted meanwhile.
+func TestOutdatedBacklog(t *testing.T) {
+	f, cached := newFixture(t, false), &unstructured.UnstructuredList{}
+	for i := range 2 * backlogSize {
+		f.put(fmt.Sprint("blue/a", i), `"mtu": 1400`, "")
+	}
+	f.converge()
+	for i := range 2 * backlogSize {
+		edited := f.put(fmt.Sprint("blue/a", i), `"mtu": 1300`, "")
+		cached.Items = append(cached.Items, unstructured.Unstructured{Object: edited.Content})
+	}
+	require.NoError(t, f.DeleteAllOf(t.Context(), newNAD(), client.InNamespace("blue")))
+	api := &countedGets{Reader: f}
+	f.reconciler.cache, f.reconciler.api = frozen{f, []client.ObjectList{cached}}, api
+	f.pass()
+	require.Positive(t, api.count)
+	require.Less(t, api.count, backlogSize)
+}

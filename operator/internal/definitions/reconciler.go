@@ -112,6 +112,7 @@ func (r *reconciler) admit(ctx context.Context, c *cluster) *plan {
 				continue
 			}
 			if err := r.dryRun(ctx, c, o); errors.Is(err, errWaiting) {
+				paused.Insert(o.key.Namespace) // The rest of its backlog may be outdated too.
 				blocked[o.key] = err
 			} else if err != nil {
 				paused.Insert(o.key.Namespace)
