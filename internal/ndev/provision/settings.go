@@ -139,7 +139,7 @@ func isEmptyList(texts []string) bool { return texts != nil && len(texts) == 0 }
 // clients in other subnets through the gateway, and keeps the default route of eth0 for everything else.
 func setGateways(spec *networkSpec, texts []string) error {
 	if isEmptyList(texts) {
-		removeGateways(spec)
+		return removeGateways(spec)
 	}
 	given := map[string]bool{}
 	for _, text := range texts {
@@ -157,6 +157,10 @@ func setGateways(spec *networkSpec, texts []string) error {
 		route := defaultRouteOf(gateway)
 		hasRoute := slices.ContainsFunc(spec.Routes, func(r v2alpha1.NetworkRoute) bool { return r.To == route.To })
 		if subnet.Gateway == "" && !hasRoute {
+			if i := slices.IndexFunc(spec.Routes, isUnicastRoute); i >= 0 && spec.PolicyRouting == nil {
+				return fmt.Errorf("the flag turns on policyRouting, so pods would lose the route to %s unless they "+
+					"bind to their address; %s", spec.Routes[i].To, editRoutes)
+			}
 			spec.Routes = append(spec.Routes, route)
 			spec.PolicyRouting = cmp.Or(spec.PolicyRouting, &v2alpha1.NetworkPolicyRouting{})
 		}
@@ -165,7 +169,7 @@ func setGateways(spec *networkSpec, texts []string) error {
 	return nil
 }
 
-func removeGateways(spec *networkSpec) {
+func removeGateways(spec *networkSpec) error {
 	for i, subnet := range spec.Subnets {
 		if subnet.Gateway == "" {
 			continue
@@ -173,10 +177,24 @@ func removeGateways(spec *networkSpec) {
 		spec.Subnets[i].Gateway = ""
 		route := defaultRouteOf(subnet.Prefix().Addr())
 		spec.Routes = slices.DeleteFunc(spec.Routes, func(r v2alpha1.NetworkRoute) bool { return r == route })
-		if p := spec.PolicyRouting; p != nil && p.Derive == nil && len(spec.Routes) == 0 {
+		for _, r := range spec.Routes {
+			// Without a gateway, pods would look for the destination on their own L2 segment.
+			if isUnicastRoute(r) && r.Via == "" && strings.Contains(r.To, ":") == subnet.Prefix().Addr().Is6() {
+				return fmt.Errorf("the route to %s uses the gateway %s; %s", r.To, subnet.Gateway, editRoutes)
+			}
+		}
+		if p := spec.PolicyRouting; p != nil && p.Derive == nil && !slices.ContainsFunc(spec.Routes, isUnicastRoute) {
 			spec.PolicyRouting = nil
 		}
 	}
+	return nil
+}
+
+const editRoutes = `change the gateway and the routes together with "kubectl edit ndnet"`
+
+func isUnicastRoute(r v2alpha1.NetworkRoute) bool {
+	to, _ := ipspec.ParseDestination(r.To)
+	return !ipspec.IsMulticastOrBroadcast(to)
 }
 
 func defaultRouteOf(family netip.Addr) v2alpha1.NetworkRoute {
@@ -191,7 +209,11 @@ func subnetOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, address netip.Addr)
 			return &spec.Subnets[i], nil
 		}
 	}
-	return nil, fmt.Errorf("%s is in no --subnet", address)
+	if spec.DHCP != nil && address.Is4() {
+		return nil, fmt.Errorf("%s is in no --subnet, because the DHCP server assigns the IPv4 addresses and the "+
+			"router; omit the flag, and reserve any fixed address on that server for the pod's MAC address", address)
+	}
+	return nil, fmt.Errorf("%s is in no --subnet of the network", address)
 }
 
 // fixedFlags has the values of the flags that only create has, by name.
