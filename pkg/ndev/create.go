@@ -82,6 +82,8 @@ the change instead of making it.`,
 	flags.StringSliceVar(&c.Subnets, "subnet", nil, "Allocate addresses from this subnet; repeat it for IPv4 and IPv6")
 	addSettingsFlags(flags, &c.Settings)
 	flags.Lookup("namespaces").Usage += " (default: the current one)"
+	// This hides the flag of all commands, which takes the last of several values.
+	flags.StringVarP(config.Namespace, "namespace", "n", "", "The current namespace; for several, use --namespaces")
 	flags.Lookup("allow-mac").Usage += " (default: true for macvlan with one namespace)"
 	flags.StringVar(&c.Interface, "interface", "", "The name of the interface in pods (default: NAME)")
 	flags.StringVarP(&c.Selector, "selector", "l", "", "Use only the nodes with these labels")
@@ -178,6 +180,7 @@ Refuses while pods use the network. VFs stay on the nodes.`,
 	flags.StringVar(&dryRun, "dry-run", "none", `With "client" or "server", only print what the command would remove`)
 	flags.Lookup("dry-run").NoOptDefVal = "server"
 	flags.BoolVar(&options.IgnoreNotFound, "ignore-not-found", false, "Succeed if the network does not exist")
+	refuseRepeats(flags)
 	return cmd
 }
 

@@ -57,11 +57,12 @@ func TestCreateRefusesBadInput(t *testing.T) {
 		"--macvlan eth0":                                   "needs one name",
 		"lan --macvlan eth0 --macvlan eth1":                "give it only once",
 		"lan -l a=1 -l b=1":                                "give it only once",
+		"lan -n home -n media":                             "give it only once",
 		"lan --macvlan --dhcp":                             "is not the name of an interface",
 		"lan --multicast":                                  "add --dhcp or --subnet",
 		"lan --dhcp --keep-on-eth0 10.0.0.9-10.0.0.1":      "write 10.0.0.1-10.0.0.9",
 		"lan --ipvlan default":                             "only macvlan",
-		"lan --dhcp --static-range 10.0.0.1-10.0.0.9":      "--static-range",
+		"lan --dhcp --static-range 10.0.0.1-10.0.0.9":      "reserve any fixed address on that server",
 		"lan --macvlan eth0 --sriov eth0":                  "name the nodes' interface with one of",
 		"LAN --macvlan eth0":                               "is not the name of a network",
 		"default --macvlan eth0":                           "choose one with --interface",
@@ -87,6 +88,19 @@ func TestCreateRefusesBadInput(t *testing.T) {
 		out, err := runNdev(t.Context(), os.DevNull, "create --dry-run "+line)
 		assert.ErrorContains(t, err, want, line)
 		assert.Empty(t, out, line)
+	}
+}
+
+func TestDeleteRefusesContradictingFlags(t *testing.T) {
+	_, err := runNdev(t.Context(), os.DevNull, "delete lan --dry-run --dry-run=none")
+	require.ErrorContains(t, err, "give it only once")
+}
+
+func TestCreateAdmitsTheCurrentNamespace(t *testing.T) {
+	for _, line := range []string{"-n home create lan", "create lan --namespace home -n home"} {
+		out, err := runNdev(t.Context(), os.DevNull, line+" --dry-run -o yaml")
+		require.NoError(t, err)
+		require.Contains(t, out, "namespace: home")
 	}
 }
 
