@@ -295,6 +295,24 @@ func TestPreferredRouteOfLease(t *testing.T) {
 	})
 }
 
+// The pod answers other subnets through this router, also in a network that does not use the server's routes.
+func TestLeaseNamesItsRouter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, all, _ := net.ParseCIDR("0.0.0.0/0")
+		for want, option := range map[netip.Addr]dhcpv4.Option{
+			netip.MustParseAddr("192.0.2.7"): dhcpv4.OptRouter(net.IP{192, 0, 2, 7}),
+			netip.MustParseAddr("192.0.2.9"): dhcpv4.OptClasslessStaticRoute(
+				&dhcpv4.Route{Dest: all, Router: net.IP{192, 0, 2, 9}}),
+			{}: dhcpv4.OptRouter(net.IP{224, 0, 0, 1}),
+		} {
+			lease, err := acquire(t.Context(), answerWith(dhcpv4.WithOption(option)).client(), newRow(false))
+			require.NoError(t, err)
+			require.Equal(t, want, lease.Router)
+			require.Empty(t, lease.Routes)
+		}
+	})
+}
+
 // FuzzReply checks that any reply either is rejected or gives a lease that the journal and the kernel accept.
 func FuzzReply(f *testing.F) {
 	valid := validReply(dhcpv4.MessageTypeAck)
