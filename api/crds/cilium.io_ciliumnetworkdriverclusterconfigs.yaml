@@ -141,8 +141,8 @@ spec:
                       x-kubernetes-map-type: atomic
                     patch:
                       description: |-
-                        patch has the fields of spec that these nodes add or override. The entries of pools, parents and ifaces are
-                        merged by their names. Any other list replaces that of spec. A pool of spec can only gain attributes.
+                        patch has the fields that these nodes add to spec. The entries of pools, parents and ifaces are merged by their
+                        names. A patch cannot change a value that spec sets, and a pool of spec can only gain attributes.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                   required:
