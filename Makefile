@@ -388,8 +388,9 @@ bench-fleet: $(LAB) ## On a real API server: 100, 300 and 1,000 simulated agents
 
 .PHONY: bench-peers
 bench-peers: build $(LAB) ## On this kernel and a real API server: 1, 50 and 500 pods at once, through the agent and through macvlan with whereabouts. Needs root.
+	@./test/setup.sh strace
 	$(LAB) build --control-plane
-	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkPeers$$' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
+	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkPeers' -benchtime 1x -timeout 30m ./test/fleet -agent $(CURDIR)/bin/cilium-agent $(BENCH_FLAGS)
 
 .PHONY: bench-idle
 bench-idle: build $(LAB) ## On this kernel: the CPU time of an idle agent with 30 pods. BENCH_FLAGS="-compare PROGRAM" adds another agent. Needs root.

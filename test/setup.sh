@@ -4,7 +4,7 @@
 #
 # Install the few Debian packages that building and testing need and that are missing here. The race detector needs a
 # C compiler; the lab fetches what it needs itself. With the argument "browser" also the one that looks at the map,
-# with "arm64" the emulator for arm64 programs.
+# with "arm64" the emulator for arm64 programs, and with "strace" the tracer for the timeline of a pod's start.
 set -euo pipefail
 
 missing=()
@@ -20,6 +20,7 @@ need vtysh frr
 [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
 # Chromium without windows, 64 MB. A whole one serves as well.
 if [ "${1:-}" = browser ] && ! command -v chromium >/dev/null; then need chromium-headless-shell chromium-headless-shell; fi
+if [ "${1:-}" = strace ]; then need strace strace; fi
 if [ "${1:-}" = arm64 ]; then need qemu-aarch64 qemu-user; fi
 [ ${#missing[@]} -eq 0 ] && exit 0
 

@@ -5,7 +5,6 @@ package fleet
 
 import (
 	"errors"
-	"flag"
 	"net/netip"
 	"testing"
 	"time"
@@ -15,8 +14,6 @@ import (
 
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 )
-
-var otherAgent = flag.String("compare", "", "Another agent's program, which BenchmarkIdle runs on a second node")
 
 // BenchmarkIdle measures what an agent costs its node while 30 pods with macvlan interfaces run and nothing changes.
 func BenchmarkIdle(b *testing.B) {

@@ -76,6 +76,14 @@ func BenchmarkPeers(b *testing.B) {
 	}
 	plain, sliced := c.installWhereabouts(subnet, sliceBits)
 	contenders := []contender{driver, sliced, plain}
+	if *otherAgent != "" {
+		other := c.newRealDriver("-compared")
+		for _, node := range nodes {
+			require.NoError(b, c.addNode(node.name+other.suffix))
+			other.startAgent(node, *otherAgent)
+		}
+		contenders = append(contenders, other)
+	}
 
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	defer table.Flush()
@@ -109,6 +117,9 @@ func BenchmarkPeers(b *testing.B) {
 		require.Zero(b, results[0].failures, "the driver has failed")
 		faster := min(percentile(results[1].all, 50), percentile(results[2].all, 50))
 		b.ReportMetric(percentile(results[0].all, 50).Seconds()/faster.Seconds(), fmt.Sprintf("ratio-of-%d", count))
+		if *otherAgent != "" {
+			b.ReportMetric(percentile(results[3].all, 50).Seconds()/faster.Seconds(), fmt.Sprintf("compared-ratio-of-%d", count))
+		}
 	}
 	b.ReportMetric(0, "ns/op")
 }

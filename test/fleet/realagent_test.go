@@ -29,7 +29,10 @@ import (
 	"github.com/cilium/networkdriver/test/hostnode"
 )
 
-var agentProgram = flag.String("agent", "", "The agent's program, from make build; the gate hook must be beside it")
+var (
+	agentProgram = flag.String("agent", "", "The agent's program, from make build; the gate hook must be beside it")
+	otherAgent   = flag.String("compare", "", "Another agent's program, which is measured in the same run")
+)
 
 // realAgent is the agent's program on a node, with the parts of kubelet and of the runtime that call it.
 type realAgent struct {
@@ -45,6 +48,8 @@ type realAgent struct {
 // realDriver gives pods their interfaces through real agents.
 type realDriver struct {
 	*cluster
+	// suffix follows the name of each Node, so that another driver's agents can use the same network namespaces.
+	suffix string
 	agents map[*realNode]*realAgent
 	pods   map[*sandbox]*realPod
 }
@@ -60,7 +65,11 @@ func (c *cluster) installRealDriver(subnet netip.Prefix) *realDriver {
 	require.NotEmpty(c.tb, *agentProgram, "Run this benchmark with make, which sets -agent.")
 	c.installWith(`{macvlan: {enabled: true, parents: [{ifName: `+parentName+`, links: 64}]}}`,
 		fmt.Sprintf(`subnets: [{cidr: %s}]`, subnet))
-	return &realDriver{cluster: c, agents: map[*realNode]*realAgent{}, pods: map[*sandbox]*realPod{}}
+	return c.newRealDriver("")
+}
+
+func (c *cluster) newRealDriver(suffix string) *realDriver {
+	return &realDriver{cluster: c, suffix: suffix, agents: map[*realNode]*realAgent{}, pods: map[*sandbox]*realPod{}}
 }
 
 // startAgent starts the program on the node, and waits until it has published the node's NIC.
@@ -68,12 +77,13 @@ func (d *realDriver) startAgent(node *realNode, program string) *realAgent {
 	tb, ctx, dir := d.tb, d.tb.Context(), hostnode.SocketDir(d.tb)
 	a := &realAgent{kubelet: &kubelet{root: dir}}
 	a.runtime = hostnode.StartRuntime(tb, dir, &a.running)
-	a.pid = hostnode.StartDaemon(tb, hostnode.Agent(tb, node.netns, dir, program, "--node-name="+node.name,
+	a.pid = hostnode.StartDaemon(tb, hostnode.Agent(tb, node.netns, dir, program, "--node-name="+node.name+d.suffix,
 		"--k8s-kubeconfig-path="+d.kubeconfig(agentUser, ""),
 		"--gate-hook-path="+filepath.Join(filepath.Dir(*agentProgram), "networkdriver-hook")))
 	require.NoError(tb, a.kubelet.register(ctx))
 	require.EventuallyWithT(tb, func(t *assert.CollectT) {
-		list, err := d.admin.ResourceV1().ResourceSlices().List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + node.name})
+		list, err := d.admin.ResourceV1().ResourceSlices().List(ctx,
+			metav1.ListOptions{FieldSelector: "spec.nodeName=" + node.name + d.suffix})
 		require.NoError(t, err)
 		require.Len(t, list.Items, 1)
 		require.Len(t, list.Items[0].Spec.Devices, 1)
@@ -83,7 +93,7 @@ func (d *realDriver) startAgent(node *realNode, program string) *realAgent {
 	return a
 }
 
-func (d *realDriver) name() string { return "this driver" }
+func (d *realDriver) name() string { return "this driver" + d.suffix }
 func (d *realDriver) user() string { return agentUser }
 
 func (d *realDriver) cpuSeconds() float64 {
@@ -116,7 +126,7 @@ func (d *realDriver) schedule(sandboxes []*sandbox) {
 	}
 	each(d.tb, sandboxes, 8, func(s *sandbox) (err error) {
 		p, name := d.pods[s], string(uuid.NewUUID())
-		if p.object, err = pods.Create(ctx, newPod(name, s.node.name), metav1.CreateOptions{}); err != nil {
+		if p.object, err = pods.Create(ctx, newPod(name, s.node.name+d.suffix), metav1.CreateOptions{}); err != nil {
 			return err
 		}
 		p.claim = d.agents[s.node].newClaim(p.object)
