@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -149,7 +150,10 @@ func (r *Resolver) find(ctx context.Context, q Query, all []v2alpha1.CiliumNetwo
 		return network, nil
 	}
 	set, ok := namespaces[q.Namespace]
-	if !ok {
+	if selectsByName(selector) {
+		// The API server keeps this label equal to the namespace's name, so a request could not tell more.
+		set = labels.Set{corev1.LabelMetadataName: q.Namespace}
+	} else if !ok {
 		if set, err = r.reader.NamespaceLabels(ctx, q.Namespace); err != nil {
 			return nil, fmt.Errorf("read the labels of namespace %s to check spec.namespaceSelector: %w", q.Namespace, client.Unanswered(err))
 		}
@@ -159,4 +163,10 @@ func (r *Resolver) find(ctx context.Context, q Query, all []v2alpha1.CiliumNetwo
 		return nil, fmt.Errorf("claims of namespace %s may not join it: spec.namespaceSelector requires %s", q.Namespace, selector)
 	}
 	return network, nil
+}
+
+// selectsByName reports whether a selector depends only on the name of a namespace.
+func selectsByName(selector labels.Selector) bool {
+	requirements, _ := selector.Requirements()
+	return !slices.ContainsFunc(requirements, func(r labels.Requirement) bool { return r.Key() != corev1.LabelMetadataName })
 }

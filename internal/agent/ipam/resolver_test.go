@@ -92,6 +92,23 @@ func TestResolve(t *testing.T) {
 	require.Equal(t, []string{"networks"}, reader.reads, "a network for all namespaces asks for no labels")
 }
 
+func TestResolveByNamespaceName(t *testing.T) {
+	reader := newReader()
+	byName := map[string]v2alpha1.LabelValue{"kubernetes.io/metadata.name": "team-b"}
+	reader.networks["open"].NamespaceSelector.MatchLabels = byName
+	join := func(namespace string) error {
+		_, err := newResolver(reader).Resolve(t.Context(), []Query{{"open", namespace, "fast", ""}})
+		return err
+	}
+	require.NoError(t, join("team-b"))
+	require.ErrorContains(t, join("team-a"), "may not join it")
+	require.Equal(t, []string{"networks", "networks"}, reader.reads)
+
+	byName["team"] = "a"
+	require.ErrorContains(t, join("team-b"), "may not join it")
+	require.Contains(t, reader.reads, "namespace team-b", "any other label can change")
+}
+
 // A device gets one address of each IP family that has a subnet for its node. The result names a family that only other
 // nodes have.
 func TestResolveForTheNode(t *testing.T) {
