@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/test/deploy"
 	"github.com/cilium/networkdriver/test/lab"
@@ -34,19 +37,93 @@ until ping -c 1 -W 1 192.0.2.1 >/dev/null; do :; done; exec ping -i 0.2 192.0.2.
 const repliesThroughEth0 = `set -- $(ip -4 -brief address show eth0) && ip route get ` + lab.DHCPServerAddress +
 	` from ${3%/*} | grep -q "dev eth0"`
 
-// TestUpgrade uses Helm to upgrade from the last release to this source tree and to roll back, while pods use VFs in
-// VLANs and bonds with leases. No ping or lease may be lost, and each agent version must recover and release the
-// devices that the other prepared.
-func TestUpgrade(t *testing.T) {
+const (
+	helmUpgrade = "helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system " +
+		"--reset-then-reuse-values --set image.tag="
+	helmRollback = "helm rollback network-driver 1 -n kube-system"
+)
+
+func startWithLastRelease(t *testing.T) *T {
 	released := os.Getenv(releasedEnv)
 	if released == "" {
 		t.Skip(releasedEnv + " is not set; run this test with make test-upgrade")
 	}
 	e := startWithoutDriver(t)
 	require.NoError(e, e.ImportImages(e.ctx, filepath.Join(released, "_out", "images")))
-
 	e.mustShell("helm install network-driver " + filepath.Join(released, "install/helm/cilium-network-driver") +
 		" -n kube-system --set networkDriver.enabled=true --set image.tag=released" + rolledOut)
+	return e
+}
+
+// TestUpgradeOfMacvlan gives a new sandbox to a pod whose macvlan the other version has prepared, in both directions.
+// The last release creates each macvlan on the host, whereas this version creates most of them in their pod.
+func TestUpgradeOfMacvlan(t *testing.T) {
+	e := startWithLastRelease(t)
+	n := e.nodes[0]
+	e.mustShell("kubectl ndev create tagged --macvlan " + lab.Uplink + " --vlan 1001 --subnet 192.0.2.0/24")
+	requireTraffic := func() {
+		e.waitReachable("new", regexp.MustCompile(`192\.0\.2\.\d+`).FindString(e.mustInPod("old", "ip -4 address show tagged")))
+	}
+	e.customPod("old", n.Name(), "tagged", withRestarts)
+	e.waitRunning("old")
+
+	e.mustShell(helmUpgrade + rolledOut)
+	e.replaceSandbox("old")
+	e.customPod("new", n.Name(), "tagged", withRestarts)
+	e.waitRunning("new")
+	require.Contains(e, e.onNode(n, "cat /run/cilium/networkdriver/*.json"), fmt.Sprint(`"ifIndex":`, math.MaxInt32),
+		"no macvlan was created in its pod")
+	requireTraffic()
+
+	e.mustShell(helmRollback + rolledOut)
+	requireTraffic()
+	e.replaceSandbox("new")
+	requireTraffic()
+	e.deletePodsAndWaitForRelease("old", "new")
+	require.Empty(e, e.onNode(n, "ip -o link show type macvlan; ip -o link show type vlan"))
+	e.mustShell("kubectl ndev delete tagged")
+}
+
+// replaceSandbox kills a pod's sandbox, and waits until the pod runs in another one with its device.
+func (e *T) replaceSandbox(pod string) {
+	e.Helper()
+	n := e.podNode(pod)
+	current := func() *corev1.Pod {
+		now, err := e.Client.CoreV1().Pods(e.ns).Get(e.ctx, pod, metav1.GetOptions{})
+		require.NoError(e, err)
+		return now
+	}
+	uid := string(current().UID)
+	sandbox := func() string {
+		for _, row := range e.podAgentAllocations(n) {
+			if row.PodUID == uid && row.Attachment != nil {
+				return row.Attachment.SandboxID
+			}
+		}
+		return ""
+	}
+	var old string
+	e.eventually("the sandbox of "+pod, func() string {
+		if old = sandbox(); old == "" {
+			return "the agent knows none"
+		}
+		return ""
+	})
+	e.onNode(n, "ctr -n k8s.io tasks kill -s SIGKILL "+old)
+	e.eventually("another sandbox of "+pod, func() string {
+		if id := sandbox(); id == "" || id == old || current().Status.ContainerStatuses[0].RestartCount == 0 {
+			return "its device is in sandbox " + id
+		}
+		return ""
+	})
+	e.waitRunning(pod)
+}
+
+// TestUpgrade uses Helm to upgrade from the last release to this source tree and to roll back, while pods use VFs in
+// VLANs and bonds with leases. No ping or lease may be lost, and each agent version must recover and release the
+// devices that the other prepared.
+func TestUpgrade(t *testing.T) {
+	e := startWithLastRelease(t)
 	e.publishOnBothNodes()
 	e.mustShell("kubectl apply -f examples/deviceclasses.yaml -f examples/claimtemplates.yaml")
 	idle := e.networks()
@@ -62,9 +139,7 @@ func TestUpgrade(t *testing.T) {
 	e.waitRunning("pinged", "pinger", "old")
 	e.waitForPingReply()
 
-	const upgrade = "helm upgrade network-driver ./install/helm/cilium-network-driver -n kube-system " +
-		"--reset-then-reuse-values --set image.tag="
-	e.replaceAgents(upgrade)
+	e.replaceAgents(helmUpgrade)
 	e.waitForJournalBackups()
 	e.deletePods("old") // The new agent releases a device that the old agent prepared.
 	e.vlanPod("new", second, 1002, "exec sleep 1000000")
@@ -74,7 +149,7 @@ func TestUpgrade(t *testing.T) {
 	e.waitInPod("old-bond", repliesThroughEth0)
 	discoveries := strings.Count(server.Log(), "DHCPDISCOVER")
 
-	e.replaceAgents("helm rollback network-driver 1 -n kube-system")
+	e.replaceAgents(helmRollback)
 	e.deletePods("new")
 	e.vlanPod("again", first, 1002, "exec sleep 1000000")
 	e.waitRunning("again")
@@ -82,7 +157,7 @@ func TestUpgrade(t *testing.T) {
 	e.mustInPod("new-bond", repliesThroughEth0)
 
 	// The old agents changed only the journal, so the new agents must replace their outdated backups.
-	e.replaceAgents(upgrade)
+	e.replaceAgents(helmUpgrade)
 	e.waitForJournalBackups()
 
 	e.requireNoPingLost()

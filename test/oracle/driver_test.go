@@ -119,7 +119,12 @@ func prepare(t *testing.T, node v2alpha1.CiliumNetworkDriverNodeConfigSpec, clai
 	if dev, err = dev.Snapshot(t.Context(), claim.Config); err != nil {
 		return nil, err
 	}
-	return dev.Prepare(t.Context(), claim.Config)
+	// A parent's first macvlan is created on the host. Most are created in their pod, so the cases have both.
+	prepared, err := dev.(device.Deferrable).PrepareDeferred(t.Context(), claim.Config)
+	if err != nil || i == 1 {
+		return prepared, err
+	}
+	return dev.(device.Deferrable).PrepareDeferred(t.Context(), claim.Config)
 }
 
 // discover runs the filter's device manager until it publishes a device that the filter selects.

@@ -260,7 +260,7 @@ var areas = []area{
 		name: "long-userspace", tier: long,
 		tests: []string{"TestLongDriverRounds", "TestLongVFIOReboot", "TestLongDriverUnloaded", "TestLongWithoutACS"},
 	},
-	{name: "upgrade", tier: upgrade, tests: []string{"TestUpgrade"}},
+	{name: "upgrade", tier: upgrade, tests: []string{"TestUpgrade", "TestUpgradeOfMacvlan"}},
 }
 
 // env returns the environment variables that give the cluster of a tier its shape.

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -43,7 +44,7 @@ func (m *Mover) HostIndex(ctx context.Context, dev types.Device) (int, error) {
 // Attach moves the device's link from the host into the network namespace at netnsPath, sets the configured name and
 // MTU, and brings the link up. Without a configured name, the link keeps its name. Attach is idempotent: a link that is
 // already in the pod gets its name and state again, but keeps the MTU that the pod may have set. The caller fills in
-// the attachment's SandboxID.
+// the attachment's SandboxID. The link of a [device.Deferred] device is created in the pod, and deleted after a failure.
 //
 // If the configuration requests RDMA, the RDMA device moves too. If the device has no link, only the RDMA device moves.
 //
@@ -102,6 +103,12 @@ func (m *Mover) attach(
 			return nil, err
 		}
 		return &types.Attachment{}, nil
+	}
+	if device.Deferred(dev) != nil {
+		// If that is not possible, an earlier release may have left the link on the host.
+		if att, err := m.createAndConfigure(host, pod, dev, config); !errors.Is(err, ErrLinkGone) {
+			return att, err
+		}
 	}
 	link, err := host.Find(id, nil)
 	if err != nil {

@@ -18,7 +18,8 @@ import (
 )
 
 // Detach returns the device's link to the host and restores [device.Info.IdleState], as [nic.Place.Restore] does.
-// Detach is idempotent: it does not change a link that is already on the host in the right state.
+// Detach is idempotent: it does not change a link that is already on the host in the right state. It deletes the link of
+// a [device.Deferred] device instead.
 //
 // Detach looks for the link in the namespace at netnsPath first, and then everywhere else ([nic.Place.Fetch]). The path
 // may be empty or no longer exist. Detach succeeds if the link no longer exists, and returns [ErrUnreachable] if the
@@ -52,6 +53,9 @@ func (m *Mover) detach(ctx context.Context, netnsPath string, dev types.Device) 
 		want.Name = dev.KernelIfName()
 	}
 	to := m.targetFor(dev.IfName(), dev.Link(), want)
+	if device.Deferred(dev) != nil {
+		return m.deleteDeferred(ctx, host, netnsPath, to)
+	}
 	if !to.id.IsZero() {
 		if err := m.removeSoftRDMA(host, netnsPath, dev); err != nil {
 			return err

@@ -97,7 +97,11 @@ func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceC
 	if config.AllocateOnly {
 		return dev, h.setUpForPlugin(ctx, dev)
 	}
-	prepared, err := device.RowResult(device.From(dev).Prepare(ctx, config))
+	prepare := device.From(dev).Prepare
+	if d, ok := device.From(dev).(device.Deferrable); ok {
+		prepare = d.PrepareDeferred
+	}
+	prepared, err := device.RowResult(prepare(ctx, config))
 	if err == nil && goesDownAtSetup(prepared) {
 		h.SetDown(prepared)
 	}

@@ -85,7 +85,10 @@ func (m *Manager) decode(data []byte) (*link, error) {
 	if len(validation.IsDNS1123Label(r.Name)) > 0 || !strings.HasPrefix(r.Of, m.kind.String()+"-") || !strings.HasPrefix(r.Name, r.Of+"-") {
 		return nil, fmt.Errorf("%s link: name %.64q is not that of a subinterface of %.64q", m.kind, r.Name, r.Of)
 	}
-	return &link{kernel: m.kernel, manager: m.kind, name: r.Name, of: r.Of, owner: r.Owner, index: r.IfIndex, mtu: r.MTU, mac: r.MAC}, nil
+	return &link{
+		kernel: m.kernel, manager: m.kind, name: r.Name, of: r.Of, owner: r.Owner, location: location{index: r.IfIndex},
+		mtu: r.MTU, mac: r.MAC,
+	}, nil
 }
 
 // checkCreated refuses values that no created subinterface can have.

@@ -70,6 +70,8 @@ type state struct {
 	forcedMTUs sync.Map
 	// remembered maps the name of a subinterface to its [rememberedLink].
 	remembered sync.Map
+	// accepting has each [segment] as a key on which the last creation of a macvlan interface has succeeded.
+	accepting sync.Map
 	// watched holds the indexes of the interfaces that the last Examine has read.
 	watched atomic.Pointer[map[int]bool]
 	// defaultNIC is the last result of [kernel.defaultNIC].
@@ -120,46 +122,50 @@ func (k kernel) find(h *rtlink.Conn, device string) (netlink.Link, error) {
 	return nil, nil
 }
 
-// add creates the subinterface, in the configuration's VLAN if it has one, and returns its index. It repairs or refuses
-// a path that cannot carry the claim's frames. It keeps the subinterface if it already exists with the recorded index.
-func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig) (index int, err error) {
+// add has the subinterface created, in the configuration's VLAN if it has one. It repairs or refuses a path that cannot
+// carry the claim's frames. It keeps the subinterface if it already exists with the recorded index.
+func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig, create creator) (at location, err error) {
 	if err := ctx.Err(); err != nil {
-		return 0, err
+		return at, err
 	}
 	if l.isPort() {
-		return port{l, cfg}.add(ctx)
+		at.index, err = port{l, cfg}.add(ctx)
+		return at, err
 	}
 	unlock, err := k.state.locks.Lock(ctx, cfg.VLAN())
 	if err != nil {
-		return 0, err
+		return at, err
 	}
 	defer unlock()
 	h, err := k.openHost()
 	if err != nil {
-		return 0, err
+		return at, err
 	}
 	defer h.Close()
 	present, err := k.find(h.Conn, l.name)
 	if err != nil {
-		return 0, err
+		return at, err
 	}
 	if present != nil && (present.Attrs().Index != l.index || modeOf(present) != l.mode()) {
 		if err := h.Delete(present.Attrs().Index); err != nil {
-			return 0, fmt.Errorf("remove a leftover link: %w", err)
+			return at, fmt.Errorf("remove a leftover link: %w", err)
 		}
 		present = nil
 	}
 	p, err := k.preparePath(ctx, h, l, cfg)
 	if present != nil {
-		return l.index, err
+		return l.location, err
 	}
 	if err == nil {
-		index, err = k.create(ctx, h, l, p.lower(), cfg)
+		err = k.checkNode(h.Conn, p.lower(), cfg)
+	}
+	if err == nil {
+		at, err = create(ctx, h, p)
 	}
 	if err != nil && cfg.VLAN() != 0 {
 		err = errors.Join(err, k.leaveVLAN(context.WithoutCancel(ctx), h, l, cfg.VLAN()))
 	}
-	return index, err
+	return at, err
 }
 
 // preparePath returns the interfaces below the subinterface once they can carry the claim's frames.
@@ -182,19 +188,12 @@ func (k kernel) preparePath(ctx context.Context, h *nic.Place, l *link, cfg type
 	return p, p.check(cfg)
 }
 
-func (k kernel) create(
-	ctx context.Context, h *nic.Place, l *link, lower netlink.Link, cfg types.DeviceConfig,
-) (index int, err error) {
-	if err := k.checkNode(h.Conn, lower, cfg); err != nil {
-		return 0, err
-	}
-	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.ParentIndex, attrs.Group = hostName(l.name), lower.Attrs().Index, unfinishedGroup
+// createOnHost is the [creator] of a subinterface that is moved into its pod later.
+func (l *link) createOnHost(ctx context.Context, h *nic.Place, p path, cfg types.DeviceConfig) (at location, err error) {
+	k, lower := l.kernel, p.lower()
+	attrs := l.newAttrs(lower)
 	if l.manager == types.DeviceManagerTypeMacvlan {
-		if attrs.HardwareAddr, err = net.ParseMAC(l.mac); err != nil {
-			return 0, err
-		}
-		err = h.AddLink(&netlink.Macvlan{LinkAttrs: attrs, Mode: macvlanModes[l.placement.Mode]})
+		err = l.addMacvlan(h.Conn, attrs)
 	} else if k.isForIPoIB() {
 		var child netlink.Link
 		if child, err = l.ipoibChild(attrs, lower, cfg); err == nil {
@@ -202,29 +201,52 @@ func (k kernel) create(
 		}
 	} else {
 		if err := k.checkMode(ctx, h, lower, l.mode()); err != nil {
-			return 0, err
+			return at, err
 		}
 		err = h.AddLink(&netlink.IPVlan{LinkAttrs: attrs, Mode: ipvlanModes[l.placement.Mode]})
 	}
 	switch {
 	case errors.Is(err, unix.EBUSY) && lower.Attrs().MasterIndex != 0:
-		return 0, fmt.Errorf("%s is a port of a bridge or bond: ip link set %[1]s nomaster: %w", lower.Attrs().Name, err)
+		return at, fmt.Errorf("%s is a port of a bridge or bond: ip link set %[1]s nomaster: %w", lower.Attrs().Name, err)
 	case errors.Is(err, unix.EBUSY), errors.Is(err, unix.EINVAL):
-		return 0, cmp.Or(k.checkMode(ctx, h, lower, l.mode()), fmt.Errorf("%s refuses it: %w", lower.Attrs().Name, err))
+		return at, cmp.Or(k.checkMode(ctx, h, lower, l.mode()), fmt.Errorf("%s refuses it: %w", lower.Attrs().Name, err))
 	case errors.Is(err, unix.EOPNOTSUPP):
-		return 0, fmt.Errorf("the kernel has no %s links: %w", k.kind, err)
+		return at, fmt.Errorf("the kernel has no %s links: %w", k.kind, err)
 	case err != nil:
-		return 0, err
+		return at, err
 	}
-	created, err := h.ByName(attrs.Name)
+	created, err := l.mark(h.Conn)
+	if err != nil {
+		return at, err
+	}
+	return location{index: created.Attrs().Index}, nil
+}
+
+// newAttrs returns the attributes with which the subinterface is created.
+func (l *link) newAttrs(lower netlink.Link) netlink.LinkAttrs {
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.ParentIndex, attrs.Group = hostName(l.name), lower.Attrs().Index, unfinishedGroup
+	return attrs
+}
+
+func (l *link) addMacvlan(h *rtlink.Conn, attrs netlink.LinkAttrs) (err error) {
+	if attrs.HardwareAddr, err = net.ParseMAC(l.mac); err != nil {
+		return err
+	}
+	return h.AddLink(&netlink.Macvlan{LinkAttrs: attrs, Mode: macvlanModes[l.placement.Mode]})
+}
+
+// mark gives a new subinterface its alias, or else deletes it.
+func (l *link) mark(in *rtlink.Conn) (netlink.Link, error) {
+	created, err := in.ByName(hostName(l.name))
 	if err != nil || created == nil {
-		return 0, errors.Join(err, errors.New("the link is gone right after its creation"))
+		return nil, errors.Join(err, errors.New("the link is gone right after its creation"))
 	}
-	index = created.Attrs().Index
-	if err := h.Change(index, rtlink.Change{Alias: new(l.identity().Alias), Group: new(uint32(0))}); err != nil {
-		return 0, errors.Join(fmt.Errorf("mark the link: %w", err), h.Delete(index))
+	index := created.Attrs().Index
+	if err := in.Change(index, rtlink.Change{Alias: new(l.identity().Alias), Group: new(uint32(0))}); err != nil {
+		return nil, errors.Join(fmt.Errorf("mark the link: %w", err), in.Delete(index))
 	}
-	return index, nil
+	return created, nil
 }
 
 // remove deletes the subinterface under whatever name it has, and also its VLAN interface if that has no other users.

@@ -3,9 +3,9 @@
 
 // Package subinterface manages macvlan and ipvlan subinterfaces, through which several pods share one NIC of the node.
 //
-// The NIC, called the parent, stays on the host unchanged. Prepare creates a subinterface on it for each claim. The
-// subinterface moves into the pod and is destroyed with the pod's network namespace. For a claim in a VLAN, the parent
-// also gets a VLAN interface on the host, which is deleted with its last subinterface.
+// The NIC, called the parent, stays on the host unchanged. Each claim gets a subinterface on it, which moves into the
+// pod or is created there (deferred.go), and is destroyed with the pod's network namespace. For a claim in a VLAN, the
+// parent also gets a VLAN interface on the host, which is deleted with its last subinterface.
 //
 // The package recognizes its interfaces by their alias, networkdriver:<device>, so it never attaches or deletes others.
 // It checks the interfaces below a subinterface at Prepare, before the move into the pod, and while the pod runs. It

@@ -25,11 +25,18 @@ type link struct {
 	owner string
 	// placement is nil if the device was decoded from an untrusted source.
 	placement *placement
-	// index is 0 until the subinterface is created. mtu is the parent's MTU.
+	location
+	mtu  int    // of the parent
+	mac  string // empty for ipvlan, which uses the parent's MAC address
+	rdma sharedRDMA
+}
+
+// location is where Prepare has left a subinterface. It is zero before that.
+type location struct {
+	// index is the subinterface's index on the host, or [deferredIndex].
 	index int
-	mtu   int
-	mac   string // empty for ipvlan, which uses the parent's MAC address
-	rdma  sharedRDMA
+	// lower is the index of the interface on which a deferred subinterface is to be created. It is not stored.
+	lower int
 }
 
 // placement is the parent and the mode with which a subinterface is created.
@@ -116,18 +123,27 @@ func (l *link) WithPrepared(device.Device) device.Device { return l }
 // Prepare implements [device.Device]. It creates the subinterface, even if an earlier one was destroyed with a pod's
 // network namespace. It replaces a subinterface that an interrupted Prepare left behind.
 func (l *link) Prepare(ctx context.Context, cfg types.DeviceConfig) (device.Device, error) {
+	return l.prepare(ctx, cfg, func(ctx context.Context, h *nic.Place, p path) (location, error) {
+		return l.createOnHost(ctx, h, p, cfg)
+	})
+}
+
+// creator creates a subinterface on a path that has passed all checks, or decides to do so later.
+type creator func(ctx context.Context, h *nic.Place, p path) (location, error)
+
+func (l *link) prepare(ctx context.Context, cfg types.DeviceConfig, create creator) (device.Device, error) {
 	if err := l.Info().Validate(cfg); err != nil {
 		return nil, err
 	}
 	if l.placement == nil {
 		return nil, errors.New("the parent NIC of the subinterface is no longer known: delete the pod, so that its claim is prepared again")
 	}
-	index, err := l.kernel.add(ctx, l, cfg)
+	at, err := l.kernel.add(ctx, l, cfg, create)
 	if err != nil {
 		return nil, fmt.Errorf("make %s link on %s: %w", l.manager, l.placement.Parent, err)
 	}
 	created := *l
-	created.index = index
+	created.location = at
 	return &created, nil
 }
 

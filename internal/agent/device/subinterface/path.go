@@ -21,6 +21,19 @@ type path struct {
 	vlan netlink.Link
 }
 
+// pathFrom returns the path whose top is the interface with the index. Its parent is nil if an interface is missing.
+func pathFrom(h *rtlink.Conn, below sharedLinks, lower int, cfg types.DeviceConfig) (p path, err error) {
+	if lower == 0 {
+		return p, nil
+	}
+	p.parent, err = below.byIndex(h, lower)
+	if p.parent != nil && cfg.VLAN() != 0 {
+		p.vlan = p.parent
+		p.parent, err = below.byIndex(h, p.vlan.Attrs().ParentIndex)
+	}
+	return p, err
+}
+
 // lower returns the interface directly below the subinterface.
 func (p path) lower() netlink.Link {
 	if p.vlan != nil {
@@ -102,7 +115,7 @@ type share struct {
 type observed struct {
 	share
 	path
-	// own is the subinterface. It is nil if its pod has moved it into another namespace.
+	// own is the subinterface. It is nil if it is not created yet, or if its pod has moved it into another namespace.
 	own netlink.Link
 }
 
@@ -111,6 +124,8 @@ type observed struct {
 func (s share) observe(h *rtlink.Conn, below sharedLinks) (_ *observed, err error) {
 	o := &observed{share: s}
 	switch a := s.attachment; {
+	case a == nil && s.IsDeferred():
+		return s.observeDeferred(h, below)
 	case a == nil:
 		o.own, err = h.ByName(hostName(s.name))
 	case a.Moved:
@@ -123,12 +138,7 @@ func (s share) observe(h *rtlink.Conn, below sharedLinks) (_ *observed, err erro
 	if err != nil || o.own == nil || !s.identity().Matches(o.own) {
 		return nil, err
 	}
-	o.parent, err = below.byIndex(h, o.own.Attrs().ParentIndex)
-	if o.parent != nil && s.config.VLAN() != 0 {
-		o.vlan = o.parent
-		o.parent, err = below.byIndex(h, o.vlan.Attrs().ParentIndex)
-	}
-	if o.parent == nil {
+	if o.path, err = pathFrom(h, below, o.own.Attrs().ParentIndex, s.config); o.parent == nil {
 		return nil, err
 	}
 	o.noteForcedMTU()

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package device
+
+import (
+	"context"
+
+	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// Deferrable is a virtual [Device] whose interface can be created inside its pod. A move between network namespaces
+// takes many times longer than the creation, and holds the kernel's lock for all interfaces of the node.
+type Deferrable interface {
+	// PrepareDeferred is [Device.Prepare], but may leave the creation of the interface to CreateIn.
+	PrepareDeferred(ctx context.Context, cfg types.DeviceConfig) (Device, error)
+	// IsDeferred reports whether PrepareDeferred did so. The interface is then deleted when it leaves a pod.
+	IsDeferred() bool
+	// CreateIn creates the interface in a pod that does not have it, and leaves it down. It scans and repairs nothing.
+	// After an error, call PrepareDeferred again, which repairs or explains the cause.
+	CreateIn(pod *nic.Place, cfg types.DeviceConfig) (netlink.Link, error)
+}
+
+// Deferred returns the device that a table row holds if its interface exists only inside a pod, and otherwise nil.
+func Deferred(d types.Device) Deferrable {
+	if d, ok := From(d).(Deferrable); ok && d.IsDeferred() {
+		return d
+	}
+	return nil
+}
