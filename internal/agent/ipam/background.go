@@ -141,6 +141,10 @@ type createdObjects struct {
 	byName map[string]*v2alpha1.CiliumNetworkDriverAddress
 }
 
+func (c *createdObjects) getCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
+	return cachedGet(c.Objects)(ctx, name)
+}
+
 func (c *createdObjects) Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriverAddress) error {
 	err := c.Objects.Create(ctx, address)
 	if err == nil && address.UID != "" {

@@ -37,9 +37,10 @@ type Client struct {
 }
 
 var (
-	_ Reader      = (*Client)(nil)
-	_ namedReader = (*Client)(nil)
-	_ Objects     = (*Client)(nil)
+	_ Reader       = (*Client)(nil)
+	_ namedReader  = (*Client)(nil)
+	_ Objects      = (*Client)(nil)
+	_ cachedGetter = (*Client)(nil)
 )
 
 // NewClient returns a client for the API server in config. Except for Get, it shares the rate limiter of core.
@@ -108,6 +109,13 @@ func (c *Client) Create(ctx context.Context, address *v2alpha1.CiliumNetworkDriv
 func (c *Client) Get(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
 	address := &v2alpha1.CiliumNetworkDriverAddress{}
 	return address, c.custom.Get().Throttle(c.gets).Resource(v2alpha1.AddressResource).Name(name).Do(ctx).Into(address)
+}
+
+// getCached implements [cachedGetter].
+func (c *Client) getCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
+	address := &v2alpha1.CiliumNetworkDriverAddress{}
+	return address, c.custom.Get().Throttle(c.gets).Resource(v2alpha1.AddressResource).Name(name).
+		VersionedParams(&metav1.GetOptions{ResourceVersion: "0"}, c.params).Do(ctx).Into(address)
 }
 
 // InBlock implements [Objects]. With resource version "0" the API server answers from its cache immediately. Otherwise

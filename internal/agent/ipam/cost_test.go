@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/util/pause"
@@ -58,6 +59,31 @@ func TestAllocationCostDependsOnlyOnFill(t *testing.T) {
 			require.LessOrEqual(t, verbs["list"], claims/200)
 		})
 	}
+}
+
+// emptyCache is an API server whose cache has not seen any address yet.
+type emptyCache struct {
+	*fakeObjects
+	reads int
+}
+
+func (c *emptyCache) getCached(_ context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error) {
+	c.reads++
+	return nil, apierrors.NewNotFound(v2alpha1.Resource(v2alpha1.AddressResource), name)
+}
+
+func TestStaleProbesGiveNoAddressTwice(t *testing.T) {
+	objects, s := newObjects(), subnet(t, "192.0.2.0/27", "")
+	n, cache := newNode(objects, "node1"), &emptyCache{fakeObjects: objects}
+	n.Keeper.objects = cache
+	given := map[netip.Prefix]bool{}
+	for i := range 30 {
+		row, err := n.Allocate(t.Context(), rowFor(fmt.Sprint(i), s), n.save)
+		require.NoError(t, err)
+		given[row.Config.Joined.Addresses[0]] = true
+	}
+	require.Len(t, given, 30)
+	require.NotZero(t, cache.reads)
 }
 
 func TestFullSubnetIsNotProbedAgain(t *testing.T) {

@@ -59,7 +59,13 @@ func (a *allocation) tryCandidate(ctx context.Context, subnet types.Subnet, addr
 	var present *v2alpha1.CiliumNetworkDriverAddress
 	var err error
 	if readFirst {
-		if present, err = a.read(ctx, addr); err != nil {
+		// Create decides who gets the address, so a stale answer costs at most another attempt. Only two nodes that
+		// allocate for the same owner must agree on the first free candidate.
+		get := a.objects.Get
+		if ownerLabel(a.row) == "" {
+			get = cachedGet(a.objects)
+		}
+		if present, err = a.readWith(ctx, get, addr); err != nil {
 			return false, err
 		}
 	}
@@ -76,7 +82,27 @@ func (a *allocation) tryCandidate(ctx context.Context, subnet types.Subnet, addr
 
 // read returns the object of an address of the network, or nil if there is none.
 func (a *allocation) read(ctx context.Context, addr netip.Addr) (*v2alpha1.CiliumNetworkDriverAddress, error) {
-	present, err := a.objects.Get(ctx, v2alpha1.AddressName(a.row.Config.Network, addr))
+	return a.readWith(ctx, a.objects.Get, addr)
+}
+
+type getFunc func(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error)
+
+// cachedGetter is an optional extension of [Objects], which is released and so cannot get another method.
+type cachedGetter interface {
+	// getCached is Get from the API server's cache, which saves the request to etcd and may be stale.
+	getCached(ctx context.Context, name string) (*v2alpha1.CiliumNetworkDriverAddress, error)
+}
+
+func cachedGet(objects Objects) getFunc {
+	if cached, ok := objects.(cachedGetter); ok {
+		return cached.getCached
+	}
+	return objects.Get
+}
+
+func (a *allocation) readWith(ctx context.Context, get getFunc, addr netip.Addr,
+) (*v2alpha1.CiliumNetworkDriverAddress, error) {
+	present, err := get(ctx, v2alpha1.AddressName(a.row.Config.Network, addr))
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	}
