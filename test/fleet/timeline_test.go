@@ -168,14 +168,14 @@ func netlinkRequest(number string) string {
 }
 
 func fileRole(path string) string {
-	switch dir := filepath.Base(filepath.Dir(path)); {
-	case strings.Contains(path, "/dra-device-metadata/"):
+	if strings.Contains(path, "/dra-device-metadata/") {
 		return "metadata"
-	case dir == "networkdriver":
-		return "journal"
-	default:
-		return dir
 	}
+	dir := filepath.Base(filepath.Dir(path))
+	return cmp.Or(map[string]string{
+		"networkdriver": "journal", "cilium-network-driver": "journal's backup", "cdi": "CDI spec", "gates": "gate file",
+		"dra-device-metadata-specs": "metadata's CDI spec",
+	}[dir], dir)
 }
 
 // printTimeline prints the waits that overlap the step. Equal waits in a row share a line.
