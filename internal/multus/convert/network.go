@@ -6,6 +6,7 @@ package convert
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -115,25 +116,32 @@ func noteOverlaps(networks []*network) {
 // noteRouters reports a network that can give any of its pods the address of another network's gateway. A subnet with
 // only that address is meant for the gateway's pod.
 func noteRouters(networks []*network) {
-	gateways := map[int32]map[netip.Addr]*network{}
-	for _, n := range networks {
-		a := n.attachments[0]
-		if gateways[a.spec.Vlan] == nil {
-			gateways[a.spec.Vlan] = map[netip.Addr]*network{}
+	type segment struct {
+		resource *resource
+		vlan     int32
+	}
+	gateways := map[segment]map[netip.Addr]*network{}
+	gatewaysOf := func(a *attachment) map[netip.Addr]*network {
+		on := segment{a.resource, a.spec.Vlan}
+		if gateways[on] == nil {
+			gateways[on] = map[netip.Addr]*network{}
 		}
-		for _, s := range a.subnets {
-			gateways[a.spec.Vlan][s.gateway] = n
+		return gateways[on]
+	}
+	for _, n := range networks {
+		for _, s := range n.attachments[0].subnets {
+			gatewaysOf(n.attachments[0])[s.gateway] = n
 		}
 	}
 	for _, n := range networks {
 		a := n.attachments[0]
+		sorted := slices.SortedFunc(maps.Keys(gatewaysOf(a)), netip.Addr.Compare)
 		for i := range a.spec.Subnets {
 			addresses, _ := a.spec.Addresses(i) // The spec is valid.
-			for gateway, other := range gateways[a.spec.Vlan] {
-				if addresses.Contains(gateway) && other.attachments[0].resource == a.resource &&
-					v2alpha1.CountAddresses(addresses) > 1 {
+			for _, gateway := range sorted {
+				if addresses.Contains(gateway) && v2alpha1.CountAddresses(addresses) > 1 {
 					a.source.notef("changed: it conflicts with network %s, whose gateway %s is in its range; exclude "+
-						"that address, or make it the whole range if a pod is the gateway", other.name, gateway)
+						"that address, or make it the whole range if a pod is the gateway", gatewaysOf(a)[gateway].name, gateway)
 				}
 			}
 		}
