@@ -30,7 +30,7 @@ func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distan
 	}
 	agent, _ := supply.AgentTrouble(config)
 	if config == nil {
-		return cmp.Or(t.unappliedConfig(d), t.otherGroup(d, node), agent), noConfig
+		return cmp.Or(t.unappliedConfig(d, node), t.otherGroup(d, node), agent), noConfig
 	}
 	if !slices.ContainsFunc(config.Spec.Pools, d.Selector.MayUse) {
 		var pools []string
@@ -39,7 +39,7 @@ func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distan
 		}
 		mismatch.Cause += "; the node's pools are: " + cmp.Or(advice.Some(pools), "none")
 		mismatch.Fix += ", or add the pool: " + supply.EditConfig(config)
-		return cmp.Or(t.unappliedConfig(d), t.otherGroup(d, node), mismatch), noSuchPool
+		return cmp.Or(t.unappliedConfig(d, node), t.otherGroup(d, node), mismatch), noSuchPool
 	}
 	nic, _ := d.Selector.NamedNICTrouble(config)
 	if reported := cmp.Or(agent, emptyPool(d.Selector, config), nic); reported.Cause != "" {
@@ -87,36 +87,47 @@ func groupFor(selector supply.Selector, c *v2alpha1.CiliumNetworkDriverClusterCo
 // otherGroup finds a node group that has the demand's pool, but not the node.
 func (t *diagnoser) otherGroup(d *demand, node *corev1.Node) advice.Advice {
 	for _, c := range t.clusterConfigs {
-		group := groupFor(d.Selector, c)
-		if group == nil {
-			continue
-		}
-		selector, err := metav1.LabelSelectorAsSelector(&group.NodeSelector)
-		if err == nil && !selector.Matches(labels.Set(node.Labels)) {
+		if group := groupFor(d.Selector, c); group != nil && excludes(&group.NodeSelector, node) {
 			return advice.Advice{
-				Cause: "ClusterConfig " + c.Name + " has these devices only for the nodes with the labels " + selector.String(),
-				Fix:   "give those labels to a node that has the NIC",
+				Cause: "ClusterConfig " + c.Name + " has these devices only for the nodes with the labels " +
+					metav1.FormatLabelSelector(&group.NodeSelector),
+				Fix: "give those labels to a node that has the NIC",
 			}
 		}
 	}
 	return advice.Advice{}
 }
 
-// unappliedConfig returns why a ClusterConfig with a pool for the demand has no effect, if there is such a config.
-func (t *diagnoser) unappliedConfig(d *demand) advice.Advice {
+// excludes reports whether a node lacks the labels of a selector. The operator reports an invalid selector.
+func excludes(selector *metav1.LabelSelector, node *corev1.Node) bool {
+	parsed, err := metav1.LabelSelectorAsSelector(selector)
+	return selector != nil && err == nil && !parsed.Matches(labels.Set(node.Labels))
+}
+
+// unappliedConfig returns why a ClusterConfig with a pool for the demand has no effect on a node that lacks the pool, if
+// there is such a config.
+func (t *diagnoser) unappliedConfig(d *demand, node *corev1.Node) advice.Advice {
 	for _, c := range t.clusterConfigs {
+		forAll, group := slices.ContainsFunc(c.Spec.Spec.Pools, d.Selector.MayUse), groupFor(d.Selector, c)
 		switch ready := meta.FindStatusCondition(c.Status.Conditions, v2alpha1.ConditionReady); {
-		case !slices.ContainsFunc(c.Spec.Spec.Pools, d.Selector.MayUse) && groupFor(d.Selector, c) == nil:
+		case !forAll && group == nil:
 		case ready == nil || c.Status.ObservedGeneration != c.Generation:
 			return advice.Advice{Cause: "the operator has not applied ClusterConfig " + c.Name, Fix: checkOperator}
+		case ready.Status != metav1.ConditionTrue:
+			return advice.Split("ClusterConfig "+c.Name+" is not in effect: "+ready.Message,
+				"correct it: kubectl edit ndcc "+c.Name)
+		case !excludes(c.Spec.NodeSelector.AsLabelSelector(), node) && (forAll || !excludes(&group.NodeSelector, node)):
+			// The operator sees a node only through its CiliumNode, and leaves its last status behind when it stops.
+			return advice.Advice{
+				Cause: "ClusterConfig " + c.Name + " selects the node, but the operator has not applied it there",
+				Fix: `if "kubectl get ciliumnodes --show-labels" lacks the node or its labels, start its agent, which ` +
+					"without Cilium needs the Helm value ciliumNodes.create=true; otherwise " + checkOperator,
+			}
 		case ready.Reason == "NoMatchingNodes":
 			return advice.Advice{
 				Cause: "ClusterConfig " + c.Name + " selects no node",
 				Fix:   "label the node, or correct the nodeSelector: kubectl edit ndcc " + c.Name,
 			}
-		case ready.Status != metav1.ConditionTrue:
-			return advice.Split("ClusterConfig "+c.Name+" is not in effect: "+ready.Message,
-				"correct it: kubectl edit ndcc "+c.Name)
 		}
 	}
 	return advice.Advice{}

@@ -11,20 +11,24 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
 
 // TestFindings has the cases that the catalogue in test/diagnosis cannot cause with its model of kubelet.
 func TestFindings(t *testing.T) {
 	const crun = "OCI runtime create failed: error executing hook `/opt/networkdriver-hook` "
+	const closedGate = "CDI device injection failed: unresolvable CDI devices d/claim=a"
 	prepared := metav1.Now()
 	event := func(reason, message string) Event { return Event{Reason: reason, Message: message, Last: prepared} }
 	for name, c := range map[string]struct {
-		state      string
-		events     []Event
-		startError string
-		want       string
+		state, message          string
+		events                  []Event
+		startError, createError string
+		want                    string
 	}{
 		"no event": {state: StateAllocated, want: "has not prepared"},
 		"newest event": {state: StateAllocated, want: "is gone", events: []Event{
@@ -54,11 +58,21 @@ func TestFindings(t *testing.T) {
 		"lost VF":       {state: "Attached", startError: crun + "(exit code: 12)", want: "has left the pod"},
 		"hook of 0.5.0": {state: "Attached", startError: crun + "(exit code: 1)", want: "discarded its message"},
 		"another hook":  {state: "Attached", startError: "error executing hook `/bin/gpu-hook` (exit code: 12)"},
+		"closed gate during an attach": {state: "Prepared", createError: closedGate,
+			message: "set up, and being attached; lan is Attaching, next step: let the containers start",
+			events:  []Event{event(failedPrepare, "old")}, want: "being attached|wait"},
+		"closed gate without an attach": {state: "Prepared", createError: closedGate, want: "no CDI spec"},
+		"closed gate before the attach": {state: "Attached", createError: closedGate,
+			events: []Event{event(failedContainer, closedGate)}, want: "they are now"},
+		"closed gate after the attach": {state: "Attached", createError: closedGate, want: "no CDI spec", events: []Event{
+			{Reason: failedContainer, Message: closedGate, Last: metav1.NewTime(prepared.Add(time.Second))},
+		}},
+		"AllocateOnly": {state: "Failed", message: "no CNI plugin has brought the device into the pod", want: "Multus runs"},
 		"runc": {state: "Attached", want: "another sandbox",
 			startError: "error running hook #0: error running hook: exit status 11, stdout: , stderr: claim a/b is in use"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			use := &Use{Pod: "app", ready: c.state == "Attached", since: prepared}
+			use := &Use{Pod: "app", ready: c.state == "Attached", since: prepared, Message: c.message}
 			d := &diagnoser{
 				Diagnosis: &Diagnosis{Claims: []ClaimState{
 					{PodClaim: "net", Containers: []string{"app"}, Devices: []Device{
@@ -74,6 +88,9 @@ func TestFindings(t *testing.T) {
 			status := corev1.ContainerStatus{}
 			status.State.Waiting = &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}
 			status.LastTerminationState.Terminated = &corev1.ContainerStateTerminated{Reason: "StartError", Message: c.startError}
+			if c.createError != "" {
+				status.State.Waiting = &corev1.ContainerStateWaiting{Reason: "CreateContainerError", Message: c.createError}
+			}
 			d.pod.Status.ContainerStatuses = []corev1.ContainerStatus{status}
 			if d.find(); c.want == "" {
 				require.Empty(t, d.Missing)
@@ -82,5 +99,29 @@ func TestFindings(t *testing.T) {
 			require.Len(t, d.Missing, 1)
 			require.Contains(t, d.Missing[0].What+"|"+d.Missing[0].Do, c.want)
 		})
+	}
+}
+
+// TestStoppedOperator has what the catalogue cannot cause, because its rows share one operator.
+func TestStoppedOperator(t *testing.T) {
+	const forAll, unapplied = "spec: {pools: [{name: lan}]}", "selects the node, but the operator has not applied it"
+	const inGroup = "nodeGroups: [{name: a, nodeSelector: {matchLabels: {rack: a}}, patch: {pools: [{name: lan}]}}]"
+	for _, c := range []struct{ spec, rack, want string }{
+		{forAll, "a", unapplied},
+		{forAll + ", nodeSelector: {matchLabels: {rack: a}}", "a", unapplied},
+		{forAll + ", nodeSelector: {matchLabels: {rack: a}}", "b", "there is no NodeConfig"},
+		{inGroup, "a", unapplied},
+		{inGroup, "b", "only for the nodes with the labels rack=a"},
+		{"spec: {pools: [{name: other}]}", "a", "there is no NodeConfig"},
+	} {
+		config := &v2alpha1.CiliumNetworkDriverClusterConfig{}
+		text := "{spec: {" + c.spec + `}, status: {conditions: [{type: Ready, status: "True"}]}}`
+		require.NoError(t, yaml.UnmarshalStrict([]byte(text), config))
+		d := &diagnoser{drivers: []string{"d"}, configsRead: true}
+		d.clusterConfigs = append(d.clusterConfigs, config)
+		lan := supply.Counter{Selector: supply.NewSelector(blueprint.DeviceClass("lan", "d", []string{"lan"}))}
+		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"rack": c.rack}}}
+		a, _ := d.absence(&demand{Request: &Request{}, Counter: lan}, node)
+		require.Contains(t, a.Cause, c.want, "%+v", c)
 	}
 }

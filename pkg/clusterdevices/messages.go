@@ -28,6 +28,9 @@ const (
 	mayNotJoin   = "may not join it"
 	hasConflict  = "because of a conflict"
 	noConnection = "the pod would start without its devices"
+
+	// beingAttached is in the Ready condition of a device whose attach waits, for example for a lease.
+	beingAttached = "being attached"
 )
 
 // Kubelet, the runtime and the agent each put their context before the cause.
@@ -98,6 +101,8 @@ func (t *diagnoser) explain(state *ClaimState, message string) advice.Advice {
 		a.Fix = "use a class of those pools, or add the device's pool to the network" + edit
 	case has("no such interface on the node"):
 		a.Fix = "give the node that NIC again, or recreate the pod so that it runs on another node"
+	case has("no CNI plugin has brought"):
+		a.Fix = "check those two annotations and that Multus runs, and recreate the pod"
 	case has("is gone: "):
 		a.Fix = "recreate the pod, so that the scheduler allocates another device"
 	case has("is still held by", "is still in pod"):

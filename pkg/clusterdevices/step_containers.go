@@ -18,6 +18,8 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/gaterefusal"
 )
 
+const awaitRetry = "kubelet retries; if that fails too, " + supply.CheckAgent
+
 var (
 	// crunRefusal has the hook's exit code. runcRefusal has the hook's message too, but not its name.
 	crunRefusal = regexp.MustCompile(`networkdriver-hook\S* \(exit code: (\d+)\)`)
@@ -31,6 +33,9 @@ func (t *diagnoser) checkContainers() {
 			if exited := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated); t.agentStartedAfter(exited) {
 				a.Fix = "the agent has started since, so wait up to five minutes for kubelet to retry, or recreate the pod"
 			}
+			if w := s.State.Waiting; w != nil && w.Reason == "CreateContainerError" && t.attachedAfterRefusal() {
+				a.Cause, a.Fix = "its devices were not in the pod yet", "they are now, so wait until kubelet retries"
+			}
 			t.advise(seeGate, "container "+s.Name+" was refused", a)
 			t.checkAgent()
 			return
@@ -43,6 +48,18 @@ func (t *diagnoser) agentStartedAfter(exited *corev1.ContainerStateTerminated) b
 		slices.ContainsFunc(t.Node.Conditions, func(c metav1.Condition) bool {
 			return c.Type == conditionReady && c.Status == metav1.ConditionTrue && exited.FinishedAt.Before(&c.LastTransitionTime)
 		})
+}
+
+// attachedAfterRefusal reports whether the pod's last device has become ready since kubelet last tried a container.
+func (t *diagnoser) attachedAfterRefusal() (after bool) {
+	e := t.latest(failedContainer)
+	for _, d := range t.devices {
+		if !d.Use.ready {
+			return false
+		}
+		after = after || e.Message != "" && !d.Use.since.Before(&e.Last)
+	}
+	return after
 }
 
 // startFailure returns the runtime's message about a container that does not run.
@@ -68,7 +85,7 @@ func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused b
 		return explainHook(m[1], m[2]), true
 	}
 	if _, cause, found := strings.Cut(message, "cannot start until its pod has its devices: "); found {
-		return advice.Split(plain(cause), readAgentLog), true
+		return advice.Split(plain(cause), awaitRetry), true
 	}
 	_, devices, _ := strings.Cut(message, "unresolvable CDI devices")
 	if slices.ContainsFunc(t.drivers, func(driver string) bool { return strings.Contains(devices, driver) }) {
@@ -84,7 +101,7 @@ func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused b
 // explainHook explains an exit code of the gate hook. message is for a code that has no meaning of its own.
 func explainHook(exitCode, message string) advice.Advice {
 	code, _ := strconv.Atoi(exitCode)
-	a := advice.Advice{Fix: "kubelet retries; if that fails too, " + supply.CheckAgent}
+	a := advice.Advice{Fix: awaitRetry}
 	switch gaterefusal.Code(code) {
 	case gaterefusal.NotAttached:
 		a.Cause = "its devices were not in the pod yet"

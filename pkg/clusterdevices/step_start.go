@@ -18,6 +18,8 @@ import (
 const (
 	failedPrepare = "FailedPrepareDynamicResources"
 	failedSandbox = "FailedCreatePodSandBox"
+	// failedContainer is about the creation or the start of a container, or about its image.
+	failedContainer = "Failed"
 )
 
 // devices yields the pod's allocated devices of this driver.
@@ -113,20 +115,31 @@ func (t *diagnoser) checkWaiting(state *ClaimState, d *Device) {
 	if t.checkLink(d); len(t.Missing) > 0 {
 		return
 	}
+	// During an attach, earlier failures are over, and the closed gate is a mere consequence.
+	if !strings.Contains(d.Use.Message, beingAttached) {
+		if t.checkFailedStart(state, d); len(t.Missing) > 0 {
+			return
+		}
+	}
+	a := advice.Advice{
+		Cause: "it is " + details.ReplaceAllString(d.Use.Message, ""),
+		Fix:   t.withoutEvent("wait a minute, and run this command again"),
+	}
+	if n := t.networks[d.Use.Network]; n != nil && n.Spec.DHCP != nil {
+		a.Cause += "; the pod starts only after a DHCP server has answered"
+		a.Fix = "if this persists, check that a DHCP server serves the network " + n.Name
+	}
+	t.advise(seeCreating, deviceSubject(d), a)
+}
+
+// checkFailedStart reports why the sandbox or a container of a prepared device has not started.
+func (t *diagnoser) checkFailedStart(state *ClaimState, d *Device) {
 	e := t.latest(failedPrepare, failedSandbox, "FailedAttach", "FailedPrepare", "SandboxedRuntime", "RunsWithoutDevice")
 	if e.Message != "" && !e.Last.Before(&d.Use.since) { // An older event is about an attempt before the Prepare.
 		t.quoteEvent(state, e)
 		return
 	}
-	if t.checkContainers(); len(t.Missing) > 0 {
-		return
-	}
-	a := advice.Advice{Cause: "it is " + d.Use.Message, Fix: t.withoutEvent("wait a minute, and run this command again")}
-	if n := t.networks[d.Use.Network]; n != nil && n.Spec.DHCP != nil {
-		a.Cause += "; the pod starts only after a DHCP server has answered"
-		a.Fix = "if this lasts more than a few seconds, check that a DHCP server serves the network " + n.Name
-	}
-	t.advise(seeCreating, deviceSubject(d), a)
+	t.checkContainers()
 }
 
 // checkSandbox finds the failed starts that no claim shows. For example, a claim has its old status after a reboot, and

@@ -8,10 +8,19 @@
 - name: the ClusterConfig selects no node
   ways: [limit]
   patch: {config: null}
-  boot: [start agent, create clusterConfig]
+  boot: [start agent, create ciliumNode, "create clusterConfig {spec: {nodeSelector: {matchLabels: {rack: $ID}}}}"]
   reasons: [NoMatchingNodes, Unschedulable]
   cause: ClusterConfig $ID selects no node
   fix: label the node
+  repair: [kubectl label node/$ID ciliumnode/$ID rack=$ID]
+- name: the node has no CiliumNode
+  ways: [limit]
+  patch: {config: null}
+  boot: [start agent, create clusterConfig]
+  reasons: [NoMatchingNodes, Unschedulable]
+  cause: ClusterConfig $ID selects the node, but the operator has not applied it
+  fix: ciliumNodes.create=true
+  repair: [create ciliumNode]
 - name: the ClusterConfig is in conflict
   ways: [limit]
   patch: {config: null}

@@ -11,6 +11,17 @@
   reasons: [Prepared]
   cause: only after a DHCP server has answered
   fix: check that a DHCP server serves the network $ID
+- name: a pod that never restarts waits for its lease behind spanning tree
+  ways: [limit]
+  patch:
+    spec: {deviceManagerConfigs: {bridge: {enabled: true, parents: [{ifName: br0, links: 8}]}}}
+    pool: {filter: {deviceManagers: [bridge]}}
+    network: {spec: {subnets: null, dhcp: {}}}
+    pod: {spec: {restartPolicy: Never}}
+  boot: [on-node ip link add br0 up type bridge stp_state 1 forward_delay 3000, start agent, await Serving]
+  reasons: [CreateContainerError]
+  cause: being attached.*only after a DHCP server has answered
+  fix: check that a DHCP server serves the network $ID
 - name: hostNetwork
   ways: [limit, template]
   patch: {pod: {spec: {hostNetwork: true}}}
