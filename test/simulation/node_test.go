@@ -158,7 +158,7 @@ func (w *simNode) Snapshot(ctx context.Context, dev types.Device, config types.D
 	return found, err
 }
 
-func (w *simNode) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (prepared types.Device, err error) {
+func (w *simNode) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (prepared types.Device, err error) {
 	err = w.ask(ctx, fmt.Sprintf("set up %s in VLAN %d", dev.IfName(), config.VLAN()), nil, func() (err error) {
 		prepared, err = w.sim.kernel.setup(actorOf(ctx), dev, config)
 		return err
@@ -177,7 +177,7 @@ func (w *simNode) Rebind(_ context.Context, row *tables.DRAAllocation, _ func(*t
 	return row, nil
 }
 
-func (w *simNode) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+func (w *simNode) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	if config.AllocateOnly {
 		return w.takeOver(ctx, dev)
 	}

@@ -123,7 +123,7 @@ func TestMutants(t *testing.T) {
 		"claims are not reassigned":                 {noReassign: true},
 		"drift is not detected":                     {blind: true},
 		"the journal keeps nothing":                 {forgetful: true},
-		"the lock is dropped before Free":           {letGo: true},
+		"the lock is dropped before the release":    {letGo: true},
 		"a claim that is never prepared again":      {noReprepareMarker: true},
 		"a device taken out of a sandbox that runs": {freeInUse: true},
 		"a journal that never commits":              {neverCommits: true},

@@ -167,10 +167,10 @@ func (h *Host) Check(_ context.Context, rows []*tables.DRAAllocation) []error {
 func (h *Host) Validate(dev types.Device, config types.DeviceConfig) error {
 	return dev.Validate(config)
 }
-func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+func (h *Host) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	return dev.Setup(ctx, config)
 }
-func (h *Host) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+func (h *Host) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	return dev.Free(ctx, config)
 }
 func (h *Host) Rebind(_ context.Context, row *tables.DRAAllocation, _ func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {

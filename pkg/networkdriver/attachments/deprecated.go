@@ -167,6 +167,14 @@ func (w renamed) Snapshot(ctx context.Context, dev types.Device, config types.De
 	return w.Remember(ctx, dev, config)
 }
 
+func (w renamed) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+	return w.Setup(ctx, dev, config)
+}
+
+func (w renamed) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+	return w.Free(ctx, dev, config)
+}
+
 func (w renamed) Rebind(ctx context.Context, row *tables.DRAAllocation, begin func(*tables.DRAAllocation, string) error,
 ) (*tables.DRAAllocation, error) {
 	return w.Renew(ctx, row, begin)
@@ -296,7 +304,7 @@ func (o *Outside) Remember(ctx context.Context, dev types.Device, config types.D
 }
 
 func (o *Outside) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
-	return o.host().Setup(ctx, dev, config)
+	return o.host().PrepareDevice(ctx, dev, config)
 }
 
 func (o *Outside) Renew(ctx context.Context, row *tables.DRAAllocation, spend func(*tables.DRAAllocation, string) error) (*tables.DRAAllocation, error) {
@@ -304,7 +312,7 @@ func (o *Outside) Renew(ctx context.Context, row *tables.DRAAllocation, spend fu
 }
 
 func (o *Outside) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
-	return o.host().Free(ctx, dev, config)
+	return o.host().ReleaseDevice(ctx, dev, config)
 }
 
 func (o *Outside) Check(ctx context.Context, rows []*tables.DRAAllocation) []error {

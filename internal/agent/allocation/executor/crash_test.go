@@ -137,7 +137,7 @@ func (l agentRun) Snapshot(_ context.Context, dev types.Device, _ types.DeviceCo
 	return d, nil
 }
 
-func (l agentRun) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+func (l agentRun) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	dev, _ = l.Snapshot(ctx, dev, config)
 	return dev, l.step(func() error { l.vlan[dev.IfName()] = config.VLAN(); return nil })
 }
@@ -146,7 +146,7 @@ func (l agentRun) Rebind(_ context.Context, row *tables.DRAAllocation, _ func(*t
 	return row, nil
 }
 
-func (l agentRun) Free(_ context.Context, dev types.Device, _ types.DeviceConfig) error {
+func (l agentRun) ReleaseDevice(_ context.Context, dev types.Device, _ types.DeviceConfig) error {
 	return l.step(func() error {
 		if at := l.place[dev.IfName()]; at != "" {
 			return fmt.Errorf("freed while it is in %s", at)

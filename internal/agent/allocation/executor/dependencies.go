@@ -82,18 +82,18 @@ type Devices interface {
 	// changes nothing on the host. A device that already has a snapshot, or has no state to record, is returned
 	// unchanged.
 	Snapshot(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)
-	// Setup applies the configuration on the host and returns the prepared device. It may take the link down.
-	Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)
-	// Check returns for each row how its device differs from the result of Setup, or why that is unknown. The entry is
-	// nil for a device without drift. Check changes nothing.
+	// PrepareDevice applies the configuration on the host and returns the prepared device. It may take the link down.
+	PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error)
+	// Check returns for each row how its device differs from the result of PrepareDevice, or why that is unknown. The
+	// entry is nil for a device without drift. Check changes nothing.
 	Check(ctx context.Context, rows []*tables.DRAAllocation) []error
-	// Rebind runs before Free, when the link is back on the host. If the pod may have stacked interfaces on the link,
-	// Rebind destroys those interfaces by rebinding the driver. It calls beginRebind before it changes anything, and
-	// returns the row to release.
+	// Rebind runs before ReleaseDevice, when the link is back on the host. If the pod may have stacked interfaces on
+	// the link, Rebind destroys those interfaces by rebinding the driver. It calls beginRebind before it changes
+	// anything, and returns the row to release.
 	Rebind(ctx context.Context, row *tables.DRAAllocation, beginRebind func(row *tables.DRAAllocation, why string) error,
 	) (*tables.DRAAllocation, error)
-	// Free undoes Setup.
-	Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error
+	// ReleaseDevice undoes PrepareDevice.
+	ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error
 }
 
 // Journal records on the node what the agent changes, so that a later run of the agent can undo it.

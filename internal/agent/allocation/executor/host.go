@@ -92,8 +92,8 @@ func (h *Host) Snapshot(ctx context.Context, dev types.Device, config types.Devi
 	return device.RowResult(device.From(dev).Snapshot(ctx, config))
 }
 
-// Setup implements [Devices].
-func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
+// PrepareDevice implements [Devices].
+func (h *Host) PrepareDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) (types.Device, error) {
 	if config.AllocateOnly {
 		return dev, h.setUpForPlugin(ctx, dev)
 	}
@@ -108,8 +108,8 @@ func (h *Host) Setup(ctx context.Context, dev types.Device, config types.DeviceC
 	return prepared, err
 }
 
-// goesDownAtSetup reports whether Setup takes the device's link down. The move into a pod would do so anyway, but some
-// drivers need most of a second to close a link, and the container runtime waits for the move.
+// goesDownAtSetup reports whether PrepareDevice takes the device's link down. The move into a pod would do so anyway,
+// but some drivers need most of a second to close a link, and the container runtime waits for the move.
 func goesDownAtSetup(dev types.Device) bool {
 	return dev.Link().Physical() && dev.HostState().Up
 }
@@ -154,8 +154,8 @@ func (h *Host) Rebind(ctx context.Context, row *tables.DRAAllocation,
 	return row, h.Detach(ctx, "", row.PreparedDevice)
 }
 
-// Free implements [Devices]. If the device had another driver, its interface is restored first.
-func (h *Host) Free(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
+// ReleaseDevice implements [Devices]. If the device had another driver, its interface is restored first.
+func (h *Host) ReleaseDevice(ctx context.Context, dev types.Device, config types.DeviceConfig) error {
 	if config.AllocateOnly {
 		if err := h.takeOver(ctx, dev); err != nil {
 			return err

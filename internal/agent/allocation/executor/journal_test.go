@@ -121,8 +121,8 @@ func TestEntryThatStays(t *testing.T) {
 	require.Empty(t, f.rows())
 }
 
-// If Setup fails and the journal entry cannot be removed, the release is retried. Otherwise the entry and its addresses
-// would stay until the agent restarts.
+// If PrepareDevice fails and the journal entry cannot be removed, the release is retried. Otherwise the entry and its
+// addresses would stay until the agent restarts.
 func TestEntryOfWhatWasNotSetUpStays(t *testing.T) {
 	f := newFixture(t)
 	row, _ := f.newRow("pod", "a", 1)

@@ -194,7 +194,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		e.warnIfNotInherited(row)
 		e.warnIfRouteWithheld(row)
 		crashpoint.Here(crashpoint.SetupBefore)
-		prepared, err = e.deps.Devices.Setup(ctx, row.PreparedDevice, row.Config)
+		prepared, err = e.deps.Devices.PrepareDevice(ctx, row.PreparedDevice, row.Config)
 		err = stage.In("setup", err)
 		crashpoint.Here(crashpoint.SetupAfter)
 	}
@@ -204,7 +204,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 			return nil, errors.Join(err, checkpoint(existing))
 		case existing != nil:
 		case row.Config.Driver != "", row.Config.RDMA, row.Config.MAC != "":
-			return row, err // Setup may have unbound the driver, and only Free binds it again
+			return row, err // PrepareDevice may have unbound the driver, and only ReleaseDevice binds it again
 		default:
 			e.deps.Addresses.Release(context.WithoutCancel(ctx), row)
 			if failure := e.deps.Journal.Remove(row); failure != nil {
@@ -225,7 +225,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 // find the link.
 func (e *Executor) setUpAgain(ctx context.Context, m *move) error {
 	m.now.Returned = false
-	dev, err := e.deps.Devices.Setup(ctx, m.now.PreparedDevice, m.now.Config)
+	dev, err := e.deps.Devices.PrepareDevice(ctx, m.now.PreparedDevice, m.now.Config)
 	if err != nil {
 		return err
 	}

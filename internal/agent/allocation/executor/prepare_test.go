@@ -46,8 +46,8 @@ func TestPrepareAndRelease(t *testing.T) {
 	require.Empty(t, f.node.takeCalls(), "a claim without rows costs nothing")
 }
 
-// A failed Setup may already have changed the device's driver. The device is therefore released like a prepared one,
-// and the release is retried until it succeeds.
+// A failed PrepareDevice may already have changed the device's driver. The device is therefore released like a prepared
+// one, and the release is retried until it succeeds.
 func TestSetupWithDriverFails(t *testing.T) {
 	errTest := errors.New("test")
 	for _, freed := range []bool{true, false} {

@@ -172,7 +172,7 @@ func (e *Executor) freeAndForget(ctx context.Context, row *tables.DRAAllocation)
 			return stage.In("free", err)
 		}
 	}
-	if err := e.deps.Devices.Free(ctx, row.PreparedDevice, row.Config); err != nil {
+	if err := e.deps.Devices.ReleaseDevice(ctx, row.PreparedDevice, row.Config); err != nil {
 		return stage.In("free", err)
 	}
 	crashpoint.Here(crashpoint.FreeAfter)
