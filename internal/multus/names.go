@@ -16,6 +16,12 @@ const (
 	// NetworkStatusGate is the readiness gate of a pod for which the operator writes that annotation.
 	NetworkStatusGate = "networkdriver.cilium.io/network-status"
 
+	// NamePrefix starts the names of the generated templates, and of their entries in a pod's spec.resourceClaims.
+	NamePrefix = "multus-"
+	// GeneratedLabel marks the generated templates, their claims and their pods. The operator watches no other
+	// templates, claims or pods.
+	GeneratedLabel = "networkdriver.cilium.io/multus-annotation"
+
 	// AttachmentLabel, with the value "true", lets [NetworksAnnotation] name a template.
 	AttachmentLabel = "networkdriver.cilium.io/network-attachment"
 	// ResourceNameAnnotation names the device plugin's extended resource that a template replaces.

@@ -14,7 +14,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/internal/multus"
-	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
@@ -180,7 +179,7 @@ func (t *diagnoser) checkUnknownLimit(l limit) {
 func (t *diagnoser) multusNetwork(state *ClaimState) string {
 	selections, _ := multus.ParseNetworks(multus.AdmittedNetworks(t.pod.Annotations), t.pod.Namespace)
 	for _, s := range selections {
-		if state.PodClaim == plan.NamePrefix+s.ID {
+		if state.PodClaim == multus.NamePrefix+s.ID {
 			return s.Network.Name
 		}
 	}

@@ -26,14 +26,6 @@ import (
 	"github.com/cilium/networkdriver/internal/multus"
 )
 
-const (
-	// NamePrefix starts the names of the generated templates, and of their entries in a pod's spec.resourceClaims.
-	NamePrefix = "multus-"
-	// GeneratedLabel marks the generated templates, their claims and their pods. The operator watches no other
-	// templates, claims or pods.
-	GeneratedLabel = "networkdriver.cilium.io/multus-annotation"
-)
-
 // Objects reads templates, DeviceClasses, networks and the metadata of namespaces.
 type Objects interface {
 	Get(ctx context.Context, key client.ObjectKey, into client.Object, options ...client.GetOption) error
@@ -91,7 +83,7 @@ func Claims(ctx context.Context, objects Objects, selections []multus.Selection,
 		if err != nil {
 			return Plan{}, fmt.Errorf("network %s: %w", a.Network, err)
 		}
-		p.Claims = append(p.Claims, Claim{Entry: NamePrefix + a.ID, Template: template})
+		p.Claims = append(p.Claims, Claim{Entry: multus.NamePrefix + a.ID, Template: template})
 	}
 	return p, nil
 }
@@ -168,9 +160,9 @@ func generateTemplate(a *attachment, devices []*attachment, namespace string) (*
 		return nil, err
 	}
 	hash := sha256.Sum256(encoded)
-	marked := map[string]string{GeneratedLabel: "true"}
+	marked := map[string]string{multus.GeneratedLabel: "true"}
 	return &resourceapi.ResourceClaimTemplate{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("%s%x", NamePrefix, hash[:8]), Labels: marked},
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("%s%x", multus.NamePrefix, hash[:8]), Labels: marked},
 		Spec: resourceapi.ResourceClaimTemplateSpec{
 			ObjectMeta: metav1.ObjectMeta{Labels: marked}, Spec: resourceapi.ResourceClaimSpec{Devices: claim},
 		},
@@ -180,8 +172,8 @@ func generateTemplate(a *attachment, devices []*attachment, namespace string) (*
 // These patterns are exact, because the webhook removes a generated entry from a pod that requests no networks. The
 // webhook's matchConditions have the same patterns.
 var (
-	generatedEntry    = regexp.MustCompile("^" + NamePrefix + "net[0-9]+$")
-	generatedTemplate = regexp.MustCompile("^" + NamePrefix + "[0-9a-f]{16}$")
+	generatedEntry    = regexp.MustCompile("^" + multus.NamePrefix + "net[0-9]+$")
+	generatedTemplate = regexp.MustCompile("^" + multus.NamePrefix + "[0-9a-f]{16}$")
 )
 
 // IsGenerated reports whether the webhook added the entry to its pod.

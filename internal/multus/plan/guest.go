@@ -7,6 +7,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 	"github.com/cilium/networkdriver/internal/objects/macseed"
 )
@@ -20,7 +21,7 @@ func (a *attachment) keepGuestMAC(namespace string) {
 	if follows && own == "" {
 		vm := v2alpha1.AddressVirtualMachine{Name: a.VM, Interface: a.Interface}
 		if a.config.Driver != "" {
-			vm.Interface = kubevirt.Position(NamePrefix+a.ID, a.ID, 0)
+			vm.Interface = kubevirt.Position(multus.NamePrefix+a.ID, a.ID, 0)
 		}
 		own = macseed.Address(macseed.OfGuest(network.Name, namespace, vm))
 	}

@@ -12,7 +12,6 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/internal/multus"
-	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
@@ -28,7 +27,7 @@ func (s *survey) usage(ctx context.Context, e *entry) string {
 	}
 	var found *resourceapi.ResourceClaimTemplate
 	err := s.read.Templates(ctx, s.Namespace, func(t *resourceapi.ResourceClaimTemplate) {
-		if t.Labels[plan.GeneratedLabel] == "" && s.joins(t, e.Name) && (found == nil || t.Name == e.Name) {
+		if t.Labels[multus.GeneratedLabel] == "" && s.joins(t, e.Name) && (found == nil || t.Name == e.Name) {
 			found = t
 		}
 	})

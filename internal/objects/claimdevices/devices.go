@@ -2,10 +2,14 @@
 // Copyright Authors of Cilium
 
 // Package claimdevices reads what the agents report about devices in the status of ResourceClaims.
+//
+// It must not import the agent's packages, which build only on Linux.
 package claimdevices
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -17,7 +21,6 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/netpolicy"
-	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Device is a prepared device.
@@ -48,12 +51,28 @@ type Device struct {
 	PolicyProblem metav1.Condition
 }
 
+// record is the part of the agent's types.Record that this package reads.
+type record struct {
+	PodUID kubetypes.UID `json:"podUID"`
+	Config struct {
+		Network    string    `json:"network"`
+		PodIfName  string    `json:"podIfName"`
+		Bond       *struct{} `json:"bond"`
+		BondMember int       `json:"bondMember"`
+		Joined     struct {
+			Addresses []netip.Prefix              `json:"addresses"`
+			Policy    *v2alpha1.PolicyEnforcement `json:"policy"`
+		} `json:"joined"`
+	} `json:"config"`
+	Device json.RawMessage `json:"device"`
+}
+
 // Of returns the claim's devices that have an agent's record and are still allocated.
 func Of(claim *resourceapi.ResourceClaim) []Device {
 	var devices []Device
 	for _, status := range claim.Status.Devices {
 		// The record's version is not checked, so that the devices of newer agents stay visible during an upgrade.
-		var record types.Record
+		var record record
 		request := requestOf(claim, status)
 		if request == "" || status.Data == nil || json.Unmarshal(status.Data.Raw, &record) != nil || record.PodUID == "" {
 			continue
@@ -68,7 +87,7 @@ func Of(claim *resourceapi.ResourceClaim) []Device {
 	return devices
 }
 
-func newDevice(request string, record types.Record, status resourceapi.AllocatedDeviceStatus) Device {
+func newDevice(request string, record record, status resourceapi.AllocatedDeviceStatus) Device {
 	var hardware struct {
 		PCIAddr string `json:"pciAddr"`
 	}
@@ -76,19 +95,18 @@ func newDevice(request string, record types.Record, status resourceapi.Allocated
 	config, link := record.Config, ptr.Deref(status.NetworkData, resourceapi.NetworkDeviceData{})
 	d := Device{
 		Pod: record.PodUID, Request: request, Network: config.Network, PCIAddress: hardware.PCIAddr,
-		Interface: link.InterfaceName, MAC: link.HardwareAddress, Bond: config.BondName(), BondMember: config.BondMember,
-		Addresses: addresses(ptr.Deref(config.Joined, types.Network{}).Addresses, link.IPs),
+		Interface: link.InterfaceName, MAC: link.HardwareAddress, BondMember: config.BondMember,
+		Addresses: addresses(config.Joined.Addresses, link.IPs),
+		Policy:    config.Joined.Policy,
 		Attached:  meta.IsStatusConditionTrue(status.Conditions, "Ready"),
 		Healthy:   passesTraffic(meta.FindStatusCondition(status.Conditions, "Healthy")),
-	}
-	if config.Joined != nil {
-		d.Policy = config.Joined.Policy
 	}
 	if meta.IsStatusConditionFalse(status.Conditions, netpolicy.ConditionPolicyEnforced) {
 		d.PolicyProblem = *meta.FindStatusCondition(status.Conditions, netpolicy.ConditionPolicyEnforced)
 	}
-	if d.Bond != "" {
-		d.Interface = config.LinkName()
+	if config.Bond != nil {
+		d.Bond = cmp.Or(config.PodIfName, "bond0")
+		d.Interface = fmt.Sprintf("%s_%d", d.Bond, d.BondMember)
 	}
 	return d
 }
@@ -125,5 +143,5 @@ func addresses(allocated []netip.Prefix, onInterface []string) []netip.Addr {
 
 // passesTraffic interprets the condition Healthy, whose reason is the most severe health condition.
 func passesTraffic(healthy *metav1.Condition) bool {
-	return healthy == nil || healthy.Status != metav1.ConditionFalse || healthy.Reason == string(types.CauseSlowLink)
+	return healthy == nil || healthy.Status != metav1.ConditionFalse || healthy.Reason == "SlowLink"
 }

@@ -4,6 +4,7 @@
 package claimdevices
 
 import (
+	"encoding/json"
 	"net/netip"
 	"os"
 	"testing"
@@ -67,4 +68,17 @@ func TestBondIsHealthyWithOneMember(t *testing.T) {
 	require.True(t, first(claimtest.Device{Request: "net", Bond: "bond0"}).Healthy)
 	require.False(t, first(claimtest.Device{Request: "net"}).Healthy, "the healthy device is no member")
 	require.False(t, first(failed).Healthy)
+}
+
+// This package cannot import the agent's types, so it repeats how they name a bond and its members.
+func TestBondHasTheAgentsNames(t *testing.T) {
+	for _, name := range []string{"", "net1"} {
+		config := types.DeviceConfig{PodIfName: name, Bond: &types.Bond{Mode: types.BondActiveBackup}, BondMember: 1}
+		claim := claimWith(t, claimtest.Device{})
+		var err error
+		claim.Status.Devices[0].Data.Raw, err = json.Marshal(types.Record{PodUID: "pod", Config: config})
+		require.NoError(t, err)
+		require.Equal(t, config.BondName(), Of(claim)[0].Bond)
+		require.Equal(t, config.LinkName(), Of(claim)[0].Interface)
+	}
 }

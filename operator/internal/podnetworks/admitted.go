@@ -39,7 +39,7 @@ func removeCopied(pod *corev1.Pod) (warnings []string) {
 	setClaims(pod, nil)
 	pod.Spec.ReadinessGates = slices.DeleteFunc(pod.Spec.ReadinessGates,
 		func(gate corev1.PodReadinessGate) bool { return gate == readinessGate })
-	delete(pod.Labels, plan.GeneratedLabel)
+	delete(pod.Labels, multus.GeneratedLabel)
 	for _, key := range []string{
 		multus.AdmittedAnnotation, plan.SysctlsAnnotation, allocatedAnnotation, multus.ResourceDevicesAnnotation,
 		multus.NetworkStatusAnnotation, kubevirt.GuestAnnotation,

@@ -24,7 +24,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/manager"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
-	"github.com/cilium/networkdriver/internal/multus/plan"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/operator/internal/parents"
 )
@@ -72,7 +72,7 @@ func stripForeignClaim(object any) (any, error) {
 	if !ok {
 		return object, nil
 	}
-	if claim.Labels[plan.GeneratedLabel] != "true" {
+	if claim.Labels[multus.GeneratedLabel] != "true" {
 		return parents.StripClaim(claim), nil
 	}
 	claim.ManagedFields = nil

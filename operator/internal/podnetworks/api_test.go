@@ -22,7 +22,6 @@ import (
 
 	manifests "github.com/cilium/networkdriver/install/kubernetes"
 	"github.com/cilium/networkdriver/internal/multus"
-	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/objects/claimdevices/claimtest"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
 )
@@ -98,7 +97,7 @@ func (c cluster) awaitTemplates(t *testing.T, pods ...*corev1.Pod) []resourceapi
 	}
 	list := &resourceapi.ResourceClaimTemplateList{}
 	apitest.Eventually(t, func(collect *assert.CollectT) {
-		require.NoError(collect, c.List(t.Context(), list, client.HasLabels{plan.GeneratedLabel}))
+		require.NoError(collect, c.List(t.Context(), list, client.HasLabels{multus.GeneratedLabel}))
 		var got []string
 		for _, template := range list.Items {
 			got = append(got, template.Name)

@@ -260,7 +260,7 @@ func (o *operator) serve(ctx context.Context, objects client.Reader) error {
 // setup adds the controllers of one term.
 func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	mgr, err := runner.Selecting(mgr, cache.Options{
-		DefaultLabelSelector: labels.Set{plan.GeneratedLabel: "true"}.AsSelector(),
+		DefaultLabelSelector: labels.Set{multus.GeneratedLabel: "true"}.AsSelector(),
 		DefaultTransform:     cache.TransformStripManagedFields(),
 		ByObject: map[client.Object]cache.ByObject{ // Every claim can hold a link of a parent.
 			&resourceapi.ResourceClaim{}: {Label: labels.Everything(), Transform: stripForeignClaim},

@@ -23,7 +23,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/webhook/admission"
 
 	"github.com/cilium/networkdriver/internal/multus"
-	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/operator/internal/apitest"
 )
 
@@ -47,7 +46,7 @@ func TestTemplateExistsBeforeItsPod(t *testing.T) {
 			Operation: admissionv1.Create, Namespace: "red", DryRun: &dryRun, Object: runtime.RawExtension{Raw: raw},
 		}}).Allowed)
 		list := &resourceapi.ResourceClaimTemplateList{}
-		require.NoError(t, objects.List(t.Context(), list, client.HasLabels{plan.GeneratedLabel}))
+		require.NoError(t, objects.List(t.Context(), list, client.HasLabels{multus.GeneratedLabel}))
 		return len(list.Items)
 	}
 	require.Equal(t, 0, admit("storage, plain", true))

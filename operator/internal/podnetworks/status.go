@@ -17,7 +17,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/internal/multus"
-	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 )
@@ -140,7 +139,7 @@ func statusOf(pod *corev1.Pod, devices map[string][]claimdevices.Device) (status
 // explainsClaims reports whether each of the pod's claims belongs to a selection.
 func explainsClaims(selections []multus.Selection, devices map[string][]claimdevices.Device) bool {
 	for entry := range devices {
-		if !slices.ContainsFunc(selections, func(s multus.Selection) bool { return entry == plan.NamePrefix+s.ID }) {
+		if !slices.ContainsFunc(selections, func(s multus.Selection) bool { return entry == multus.NamePrefix+s.ID }) {
 			return false
 		}
 	}
@@ -149,7 +148,7 @@ func explainsClaims(selections []multus.Selection, devices map[string][]claimdev
 
 func selectionStatus(s multus.Selection, devices map[string][]claimdevices.Device) (networkStatus, bool) {
 	status := networkStatus{Name: s.Network.String()}
-	own, hasClaim := devices[plan.NamePrefix+s.ID]
+	own, hasClaim := devices[multus.NamePrefix+s.ID]
 	if !hasClaim {
 		return memberStatus(s, devices)
 	}

@@ -115,7 +115,7 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	default:
 		scheduleToNamedNode(pod)
 	}
-	metav1.SetMetaDataLabel(&pod.ObjectMeta, plan.GeneratedLabel, "true")
+	metav1.SetMetaDataLabel(&pod.ObjectMeta, multus.GeneratedLabel, "true")
 	pod.Annotations[multus.AdmittedAnnotation] = pod.Annotations[multus.NetworksAnnotation]
 	delete(pod.Annotations, multus.NetworkStatusAnnotation)
 	return p, nil
