@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/containernetworking/cni/pkg/types"
@@ -140,6 +139,9 @@ func (c *call) add(ctx context.Context) (types.Result, error) {
 	if err == nil {
 		err = c.verify(pod, rec)
 	}
+	if err == nil {
+		err = setSources(pod, c.args.IfName, viaDistantPeers(state.Addresses, routes))
+	}
 	if err != nil {
 		rec.Rebind = nil // no container has used the NIC
 		if releaseErr := c.release(ctx, host, rec); releaseErr != nil {
@@ -237,13 +239,6 @@ func (c *call) addressing(state hostState) (*ipamConfig, []policyroute.Route) {
 		}
 		for _, r := range routes {
 			c.log.Debug("Policy route", "from", r.From, "route", r.String())
-		}
-	}
-	for _, a := range kept {
-		prefix, onLink := inPod(a)
-		if slices.ContainsFunc(routes, func(r policyroute.Route) bool { return r.From == a.Local && !prefix.Contains(r.NextHop) }) {
-			c.log.Warn("The next hop is not in the address's own network: sbr does not copy such a route",
-				"address", a.Local, "network", onLink)
 		}
 	}
 	if c.conf.useInterfaceNetwork {

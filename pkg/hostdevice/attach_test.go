@@ -141,8 +141,8 @@ func TestContainerHasTheHostsName(t *testing.T) {
 	require.NotNil(t, b.pod.link(nicName), "the container's own link stays")
 }
 
-// The peer of a /31 is the next hop even if it is in another subnet, which gets a route of its own. The test runs
-// without sbr, which cannot copy such a route.
+// The peer of a /31 is the next hop even if it is in another subnet, which gets a route of its own. TestChain has the
+// same case with sbr.
 func TestPeerInAnotherNetwork(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t)
@@ -151,8 +151,7 @@ func TestPeerInAnotherNetwork(t *testing.T) {
 	b.leaf.address("lo", "10.1.20.1/32")
 	b.leaf.serve("10.1.20.1")
 	before := b.host.snapshot()
-	log := b.must("ADD", b.single(routeFields(1, 16)))
-	require.Contains(t, log, "sbr does not copy such a route")
+	b.must("ADD", b.single(routeFields(1, 16)))
 	require.Equal(t, []string{"10.1.0.0/16 via 10.9.0.1 dev net1", "10.9.0.0/31 dev net1"}, b.pod.routes(254))
 	require.NoError(t, b.pod.ping("10.1.2.5", "10.1.20.1"))
 	b.must("DEL", b.single())

@@ -69,6 +69,33 @@ func TestChain(t *testing.T) {
 			far:    "10.1.200.1",
 		},
 		{
+			name: "kernel's peer in another /31", nic: []string{"10.1.2.5 peer 10.1.2.9/31"}, port: []string{"10.1.2.9 peer 10.1.2.5/32"},
+			offset: 0, prefixLen: 16,
+			rules:  []string{"from 10.1.2.5 lookup 100"},
+			tables: map[int][]string{100: {"10.1.0.0/16 via 10.1.2.9 dev net1", "10.1.2.8/31 dev net1"}},
+			far:    "10.1.200.1",
+		},
+		{
+			name: "default route through a peer in another /31", nic: []string{"10.1.2.5 peer 10.9.0.1/31"},
+			port: []string{"10.9.0.1 peer 10.1.2.5/32"}, offset: 0, prefixLen: 0,
+			rules:  []string{"from 10.1.2.5 lookup 100"},
+			tables: map[int][]string{100: {"0.0.0.0/0 via 10.9.0.1 dev net1", "10.9.0.0/31 dev net1"}},
+			far:    "198.51.100.1",
+		},
+		{
+			name: "two addresses with one peer, and a third with its own",
+			nic:  []string{"10.1.2.5 peer 10.1.2.9/31", "10.1.2.7 peer 10.1.2.9/31", "10.1.3.5 peer 10.1.3.9/31"},
+			port: []string{"10.1.2.9/16"}, offset: 0, prefixLen: 16,
+			// The kernel lists the second address of a peer's network last.
+			rules: []string{"from 10.1.2.5 lookup 100", "from 10.1.2.7 lookup 102", "from 10.1.3.5 lookup 101"},
+			tables: map[int][]string{
+				100: {"10.1.0.0/16 via 10.1.2.9 dev net1", "10.1.2.8/31 dev net1", "10.1.3.8/31 dev net1"},
+				101: {"10.1.0.0/16 via 10.1.3.9 dev net1", "10.1.2.8/31 dev net1", "10.1.3.8/31 dev net1"},
+				102: {"10.1.0.0/16 via 10.1.2.9 dev net1", "10.1.2.8/31 dev net1", "10.1.3.8/31 dev net1"},
+			},
+			far: "10.1.200.1",
+		},
+		{
 			// The network of a /32 has no other host.
 			name: "kernel's peer alone", nic: []string{"10.1.2.5 peer 10.1.2.4/32"}, port: []string{"10.1.2.4/31"}, offset: 1, prefixLen: 16,
 			rules:  []string{"from 10.1.2.5 lookup 100"},

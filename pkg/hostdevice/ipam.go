@@ -4,11 +4,14 @@
 package hostdevice
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/containernetworking/cni/pkg/types"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -75,6 +78,47 @@ func inPod(a nic.Address) (prefix, onLink netip.Prefix) {
 		own = netip.PrefixFrom(a.Local, host) // the other end of the link is the peer, not the other address of the /31
 	}
 	return own, onLink
+}
+
+// viaDistantPeers returns the routes whose next hop is outside the prefix that their address has in the pod, as with
+// "10.1.2.5 peer 10.1.2.9/31".
+func viaDistantPeers(addrs []nic.Address, routes []policyroute.Route) (distant []policyroute.Route) {
+	for _, r := range routes {
+		if slices.ContainsFunc(addrs, func(a nic.Address) bool {
+			prefix, _ := inPod(a)
+			return a.Local == r.From && !prefix.Contains(r.NextHop)
+		}) {
+			distant = append(distant, r)
+		}
+	}
+	return distant
+}
+
+// setSources gives routes in the pod their address as the preferred source, which static IPAM cannot express. sbr moves
+// a route into an address's table only if the address's prefix contains its next hop or its source, and deletes the rest.
+func setSources(pod *nic.Place, ifName string, routes []policyroute.Route) error {
+	if len(routes) == 0 {
+		return nil
+	}
+	link, err := pod.RequireName(ifName)
+	if err != nil {
+		return err
+	}
+	kernelRoute := func(r policyroute.Route, source net.IP) *netlink.Route {
+		return &netlink.Route{LinkIndex: link.Attrs().Index, Dst: new(ipNet(r.Dst)), Gw: r.NextHop.AsSlice(), Src: source}
+	}
+	// All deletions come first, because two addresses can share a route, and a deletion matches any source.
+	for _, r := range routes {
+		if err := pod.DeleteRoute(kernelRoute(r, nil)); err != nil {
+			return fmt.Errorf("delete the route %s without a source: %w", r, err)
+		}
+	}
+	for _, r := range routes {
+		if err := pod.PrependRoute(kernelRoute(r, r.From.AsSlice())); err != nil && !errors.Is(err, unix.EEXIST) {
+			return fmt.Errorf("add the route %s with the source %s: %w", r, r.From, err)
+		}
+	}
+	return nil
 }
 
 func ipNet(p netip.Prefix) net.IPNet {
