@@ -17,8 +17,9 @@ GOBUILD := $(GO) build -ldflags "-s -w -funcalign 16 -X github.com/cilium/networ
 # heap for each read from a netlink socket.
 INLINED := runtime/... internal/... crypto/... sync/... math/... encoding/binary os github.com/vishvananda/netlink/... github.com/cilium/networkdriver/...
 SMALL := -gcflags=all=-l $(patsubst %,-gcflags=%=,$(INLINED))
-# $(call programs,FLAGS) builds all programs.
-programs = $(GOBUILD) $(1) $(SMALL) ./cmd/cilium-agent && $(GOBUILD) $(1) $(filter-out %/cilium-agent,$(wildcard ./cmd/*))
+# $(call programs,FLAGS) builds all programs but those that match OMIT.
+OMIT :=
+programs = $(GOBUILD) $(1) $(SMALL) ./cmd/cilium-agent && $(GOBUILD) $(1) $(filter-out %/cilium-agent $(OMIT),$(wildcard ./cmd/*))
 # make lint runs go vet once for all packages.
 GOTEST := $(GO) test -vet=off
 # LAZY_GC saves CPU time in tests that run API servers or Helm. The compiler keeps its default, to limit its memory.
@@ -45,8 +46,9 @@ IMAGE_ARCHS ?= amd64 arm64
 IMAGES := _out/images
 PUSH := _out/push
 # make push gives each commit, and each set of uncommitted changes, its own version. Nodes then never run a stale image.
-CHANGES = git diff HEAD; git ls-files -z --others --exclude-standard | xargs -0r sha256sum
-PUSH_VERSION ?= $(IMAGE_TAG)-g$(shell git rev-parse --short=12 HEAD)$(if $(shell git status --porcelain),-dirty$(shell ($(CHANGES)) | sha256sum | cut -c1-8))
+UNTRACKED := git ls-files --others --exclude-standard
+CHANGES = git diff HEAD; $(UNTRACKED); $(UNTRACKED) | git hash-object --stdin-paths
+PUSH_VERSION ?= $(IMAGE_TAG)-g$(shell git rev-parse --short=12 HEAD)$(if $(shell git status --porcelain),-dirty$(shell ($(CHANGES)) | git hash-object --stdin | cut -c1-8))
 NDEV_PLATFORMS ?= linux/amd64 linux/arm64
 NDEV := _out/kubectl-ndev
 RELEASE := _out/release
@@ -87,15 +89,33 @@ images: programs bin/images ## Pack agent and operator into container images for
 	@bin/images --dir $(IMAGES) --tag $(IMAGE_TAG) --revision "$$(git rev-parse HEAD 2>/dev/null)" \
 		--arch "$(IMAGE_ARCHS)"
 
+# make install and make push also run on macOS. Their recipes must work with make 3.81, bash 3.2 and BSD's programs.
+# The images are for all of IMAGE_ARCHS, whatever the nodes have now: a later node without an image would block rollouts.
+# make -n runs each line that names $(MAKE) itself, so the line that changes the cluster uses INSTALL_BUILD.
+INSTALL_BUILD = $(MAKE) --no-print-directory install-files
+.PHONY: install
+install: bin/release ## Install or upgrade the driver in the current cluster through REGISTRY, and install the kubectl plugin.
+	@bin/release install --registry "$(REGISTRY)" --dir $(PUSH) --from "$(FROM)" --arch "$(IMAGE_ARCHS)" \
+		--values "$(VALUES)" --plugin bin/kubectl-ndev --plugin-dir "$(PLUGIN_DIR)" $(INSTALL_BUILD)
+
+.PHONY: install-files
+install-files: VERSION = v$(PUSH_VERSION)
+install-files: $(if $(FROM),,push-files)
+	@$(GOBUILD) -buildvcs=false -o bin/ ./cmd/kubectl-ndev
+
 .PHONY: push
-push: bin/images bin/release ## Push the images and the chart to REGISTRY, and print the Helm command. FROM=_out/release pushes a release.
+push: bin/release ## Push the images and the chart to REGISTRY, and print the Helm command. FROM=_out/release pushes a release.
 	@bin/release push --registry "$(REGISTRY)"
 ifeq ($(FROM),)
-	@set -e; version=$(PUSH_VERSION); rm -rf $(PUSH); mkdir -p $(PUSH); \
-		bin/release chart --version $$version --dir $(PUSH); \
-		$(MAKE) --no-print-directory images IMAGES=$(PUSH) IMAGE_TAG=$$version VERSION=v$$version >/dev/null
+	@$(MAKE) --no-print-directory push-files
 endif
 	@bin/release push --registry "$(REGISTRY)" --dir "$(or $(FROM),$(PUSH))"
+
+.PHONY: push-files
+push-files: bin/release
+	@rm -rf $(PUSH) && mkdir -p $(PUSH)
+	@bin/release chart --version $(PUSH_VERSION) --dir $(PUSH)
+	@$(MAKE) --no-print-directory images IMAGES=$(PUSH) IMAGE_TAG=$(PUSH_VERSION) VERSION=v$(PUSH_VERSION) OMIT=%/kubectl-ndev >/dev/null
 
 .PHONY: kubectl-ndev
 kubectl-ndev: bin/release ## Pack the kubectl plugin ndev for each of NDEV_PLATFORMS, with Krew's manifest, in _out/kubectl-ndev.
@@ -272,7 +292,7 @@ api-main api-tools: export NETWORKDRIVER_REQUIRE = api
 api-main:
 	$(GOTEST) $(LAZY_GC) -count=1 -p 3 -run '^TestAPI' $(API)
 api-tools:
-	cd tools && $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./chart
+	cd tools && $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./chart ./installer
 
 # The rows mostly wait, so eight run at a time. The new network namespace keeps the webhook's port off the machine.
 .PHONY: test-diagnosis

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -22,7 +23,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// releaseFilesEnv names a directory with the files of "make release". TestOwnCluster then pushes those files.
+// releaseFilesEnv names a directory with the files of "make release". TestOwnCluster then installs those files.
 const releaseFilesEnv = "NETWORKDRIVER_RELEASE_FILES"
 
 // TestOwnCluster installs the driver from a registry, and then changes the node as Cilium and some distributions do.
@@ -49,21 +50,43 @@ func TestOwnCluster(t *testing.T) {
 	})
 }
 
-// installFromRegistry runs "make push", and the command that it prints in another directory.
+// makeInstall runs "make install" and returns its output.
+func (e *T) makeInstall(registry *lab.Registry, plugins string) string {
+	out := e.mustShell(fmt.Sprintf("SSL_CERT_FILE=%s make --no-print-directory install REGISTRY=%s/team IMAGE_ARCHS=%s "+
+		"SMALL= PLUGIN_DIR=%s FROM=%q", registry.CAFile, registry.Host, e.Arch(), plugins, os.Getenv(releaseFilesEnv)))
+	e.Log(out)
+	return out
+}
+
+// installFromRegistry runs "make install", changes a value with the Helm command of the manual, and runs it again.
 func (e *T) installFromRegistry() {
 	registry, err := e.StartRegistry(e.ctx)
 	require.NoError(e, err)
 	// The node keeps the images, so later steps need no registry.
 	defer func() { require.NoError(e, registry.Stop()) }()
-	trust := "export SSL_CERT_FILE=" + registry.CAFile + "\n"
-	out := e.mustShell(fmt.Sprintf("%smake --no-print-directory push REGISTRY=%s/team IMAGE_ARCHS=%s SMALL= FROM=%q",
-		trust, registry.Host, e.Arch(), os.Getenv(releaseFilesEnv)))
-	out = strings.TrimSpace(out)
-	command := out[strings.LastIndex(out, "\n")+1:]
-	e.Log(command)
-	e.mustShell(trust + "cd " + e.TempDir() + "\n" + command + rolledOut)
-	image := e.agentPods()[e.node.Name()].Status.ContainerStatuses[0].ImageID
-	require.Contains(e, image, registry.Host+"/team/cilium/network-driver-agent@sha256:")
+	plugins := e.TempDir()
+	out := e.makeInstall(registry, plugins)
+	require.Contains(e, out, "Release: installing network-driver in kube-system.")
+	require.Contains(e, out, e.node.Name()+": NRI: socket found")
+	require.Contains(e, out, lab.Uplink+" (igb, up to 7 VFs)")
+	agent := e.agentPods()[e.node.Name()].Status.ContainerStatuses[0]
+	require.True(e, agent.Ready, "make install waits")
+	require.Contains(e, agent.ImageID, registry.Host+"/team/cilium/network-driver-agent@sha256:")
+	_, tag, _ := strings.Cut(agent.Image, "network-driver-agent:")
+	require.Contains(e, e.mustShell("PATH="+plugins+":$PATH; kubectl ndev version"), "v"+tag)
+	require.Contains(e, e.mustShell(plugins+"/kubectl_complete-ndev cre"), "create")
+
+	// A tag that the registry lacks shows that the second run returns to the pushed images.
+	e.mustShell(regexp.MustCompile(`(?m)^export CHART.*`).FindString(out) + `
+helm upgrade network-driver "$CHART" -n kube-system --reset-then-reuse-values --set operator.replicas=1,image.tag=none`)
+	out = e.makeInstall(registry, plugins)
+	require.Contains(e, out, "Release: upgrading network-driver in kube-system")
+	require.Contains(e, out, "1 of 1 operators")
+	require.JSONEq(e, fmt.Sprintf(`{"networkDriver": {"enabled": true}, "image": {"registry": "%s/team"}, "operator": {"replicas": 1}}`,
+		registry.Host), e.mustShell("helm get values network-driver -n kube-system -o json"))
+	upgraded := e.agentPods()[e.node.Name()].Status.ContainerStatuses[0]
+	require.True(e, upgraded.Ready)
+	require.Equal(e, agent.ImageID, upgraded.ImageID)
 }
 
 // deleteJournalDirectory deletes a directory of the node under running pods. The agent must restart by itself, keep all

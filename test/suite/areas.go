@@ -178,7 +178,10 @@ var areas = []area{
 	},
 	{
 		name: "platforms", tier: regular, likeMain: true, tests: []string{"TestOwnCluster"},
-		paths: []string{"install/helm/", "tools/release/", agent + "journal/", "internal/kernel/ciliumbpf/", "cmd/install-cni/"},
+		paths: []string{
+			"install/helm/", "tools/release/", "tools/installer/", agent + "journal/", "internal/kernel/ciliumbpf/",
+			"cmd/install-cni/",
+		},
 	},
 	{
 		name: "connectivity", tier: regular, tests: []string{"TestConnectivity"},

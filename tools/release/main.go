@@ -10,17 +10,22 @@
 //	release ndev --version v1.2.3 --dir DIR ...    # pack only the kubectl plugin
 //	release chart --version 1.2.3 --dir DIR        # pack only the chart
 //	release push --registry HOST/PATH --dir DIR    # push the images and the chart; without --dir, check the name
+//	release install --registry HOST/PATH --dir DIR ... COMMAND   # check the cluster, run COMMAND, push and install
 //	release last --dir DIR                         # check out the last release and print its version
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"time"
+
+	"github.com/cilium/networkdriver/tools/installer"
 )
 
 func main() {
@@ -42,7 +47,7 @@ type source struct {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("specify a command: check, pack, ndev, chart, push or last")
+		return errors.New("specify a command: check, pack, ndev, chart, push, install or last")
 	}
 	var s source
 	var programs, dir, registry string
@@ -52,6 +57,12 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&programs, "programs", "", "directory with the programs, in one subdirectory per platform, such as linux-amd64")
 	flags.StringVar(&dir, "dir", "", "output directory")
 	flags.StringVar(&registry, "registry", "", "registry and path to push to")
+	var options installer.Options
+	flags.StringVar(&options.ValuesFile, "values", "", "file with Helm values to install with")
+	flags.StringVar(&options.Plugin, "plugin", "", "path of the built kubectl plugin")
+	flags.StringVar(&options.PluginDir, "plugin-dir", "", "directory to install the kubectl plugin in")
+	architectures := flags.String("arch", "", "space-separated architectures of the images to install")
+	from := flags.String("from", "", "directory with the files of a release to install, in place of those in --dir")
 	if err := flags.Parse(args[1:]); err != nil {
 		return err
 	}
@@ -63,6 +74,9 @@ func run(ctx context.Context, args []string) error {
 			return err
 		}
 		return push(ctx, os.Stdout, dir, registry)
+	case "install":
+		options.Architectures = strings.Fields(*architectures)
+		return install(ctx, options, registry, cmp.Or(*from, dir), *from != "", flags.Args())
 	case "last":
 		version, err := checkOutLast(ctx, s.repository, dir)
 		if err == nil {
@@ -81,6 +95,6 @@ func run(ctx context.Context, args []string) error {
 	case "ndev":
 		return s.packPlugin(dir, dir)
 	default:
-		return fmt.Errorf("unknown command %q; use check, pack, ndev, chart, push or last", args[0])
+		return fmt.Errorf("unknown command %q; use check, pack, ndev, chart, push, install or last", args[0])
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"helm.sh/helm/v4/pkg/cli"
 	helmregistry "helm.sh/helm/v4/pkg/registry"
@@ -92,53 +93,97 @@ func isLocalWithoutTLS(ctx context.Context, host string) bool {
 	return errors.Is(err, http.ErrSchemeMismatch)
 }
 
-// push pushes the images and the chart in dir, and prints the command that installs them. The chart is pushed last, so
-// that it never refers to a missing image.
-func push(ctx context.Context, out io.Writer, dir, to string) error {
+// ping fails if the registry does not answer or refuses the credentials.
+func (r *registry) ping(ctx context.Context) error {
+	host, _, _ := strings.Cut(r.prefix, "/")
+	server, err := remote.NewRegistry(host)
+	if err != nil {
+		return err
+	}
+	server.Client, server.PlainHTTP = r.client, r.plainHTTP
+	if err := server.Ping(ctx); err != nil {
+		return fmt.Errorf("cannot use the registry %s: %w%s", host, err, advice(err))
+	}
+	return nil
+}
+
+// pushed describes a chart that is in a registry with its images.
+type pushed struct {
+	*registry
+	chart *chartv2.Chart
+	file  string // the absolute path of the chart's archive
+}
+
+// chartName is the chart's repository.
+func (r *registry) chartName() string { return r.prefix + "/charts/" + helm.Name }
+
+// readChart returns the only chart in dir, and its absolute path.
+func readChart(dir string) (string, *chartv2.Chart, error) {
 	charts, err := filepath.Glob(filepath.Join(dir, helm.Name+"-*.tgz"))
 	if err != nil || len(charts) != 1 {
-		return fmt.Errorf("%s has %d charts, expected 1: name a directory with the files of one release",
+		return "", nil, fmt.Errorf("%s has %d charts, expected 1: name a directory with the files of one release",
 			dir, len(charts))
 	}
 	chart, err := loader.Load(charts[0])
 	if err != nil {
-		return fmt.Errorf("read %s: %w", charts[0], err)
+		return "", nil, fmt.Errorf("read %s: %w", charts[0], err)
 	}
-	version := chart.Metadata.Version
-	images, err := readImages(ctx, dir, chart.Metadata.AppVersion)
+	file, err := filepath.Abs(charts[0])
+	return file, chart, err
+}
+
+// push pushes the images and the chart in dir, and prints the command that installs them.
+func push(ctx context.Context, out io.Writer, dir, to string) error {
+	p, err := pushFiles(ctx, out, dir, to)
 	if err != nil {
 		return err
+	}
+	command := fmt.Sprintf("helm upgrade --install network-driver oci://%s --version %s -n kube-system "+
+		"--reset-then-reuse-values --set networkDriver.enabled=true --set image.registry=%s",
+		p.chartName(), p.chart.Metadata.Version, p.prefix)
+	if p.plainHTTP {
+		command += " --plain-http"
+	}
+	p.printVariables(out)
+	fmt.Fprintf(out, "\nInstall or upgrade the driver with:\n\n%s\n", command)
+	return nil
+}
+
+// pushFiles pushes the images and the chart in dir. The chart is pushed last, so that it never refers to a missing image.
+func pushFiles(ctx context.Context, out io.Writer, dir, to string) (*pushed, error) {
+	file, chart, err := readChart(dir)
+	if err != nil {
+		return nil, err
+	}
+	images, err := readImages(ctx, dir, chart.Metadata.AppVersion)
+	if err != nil {
+		return nil, err
 	}
 	r, err := openRegistry(ctx, to)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, image := range images {
 		name := r.prefix + "/" + image.repository + ":" + chart.Metadata.AppVersion
 		index, err := r.pushImage(ctx, name, image.platforms)
 		if err != nil {
-			return fmt.Errorf("push %s: %w%s", name, err, advice(err))
+			return nil, fmt.Errorf("push %s: %w%s", name, err, advice(err))
 		}
 		fmt.Fprintf(out, "Pushed %s  %s\n", name, index.Digest)
 	}
-	name := r.prefix + "/charts/" + helm.Name
-	if err := r.pushChart(charts[0], name+":"+version); err != nil {
-		return fmt.Errorf("push %s:%s: %w%s", name, version, err, advice(err))
+	name := r.chartName() + ":" + chart.Metadata.Version
+	if err := r.pushChart(file, name); err != nil {
+		return nil, fmt.Errorf("push %s: %w%s", name, err, advice(err))
 	}
-	command := fmt.Sprintf("helm upgrade --install network-driver oci://%s --version %s -n kube-system "+
-		"--reset-then-reuse-values --set networkDriver.enabled=true --set image.registry=%s", name, version, r.prefix)
-	if r.plainHTTP {
-		command += " --plain-http"
-	}
-	// Unlike the reference, the file needs no flags for its version or for a registry without TLS.
-	file, err := filepath.Abs(charts[0])
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "Pushed %s:%s\n\nFor the Helm commands of the manual, set:\n\nexport CHART='%s' IMAGE_REGISTRY=%s\n",
-		name, version, strings.ReplaceAll(file, "'", `'\''`), r.prefix)
-	fmt.Fprintf(out, "\nInstall or upgrade the driver with:\n\n%s\n", command)
-	return nil
+	fmt.Fprintf(out, "Pushed %s\n", name)
+	return &pushed{r, chart, file}, nil
+}
+
+// printVariables prints the variables of the manual's Helm commands. They name the chart's file, which unlike the
+// reference needs no flags for its version or for a registry without TLS.
+func (p *pushed) printVariables(out io.Writer) {
+	fmt.Fprintf(out, "\nFor the Helm commands of the manual, set:\n\nexport CHART='%s' IMAGE_REGISTRY=%s\n",
+		strings.ReplaceAll(p.file, "'", `'\''`), p.prefix)
 }
 
 // advice returns the fix for a failed push, if there is a known one.

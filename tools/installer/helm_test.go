@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package installer
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
+	releasev1 "helm.sh/helm/v4/pkg/release/v1"
+	appsv1 "k8s.io/api/apps/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+func TestCheckUpgrade(t *testing.T) {
+	for versions, refusal := range map[[2]string]string{
+		{"0.6.0-dev-gffff", "0.6.0-dev-g0000"}: "",
+		{"0.6.1", "0.6.0"}:                     "",
+		{"0.5.0", "0.6.0-dev"}:                 "",
+		{"0.9.3", "1.0.0"}:                     "",
+		{"0.4.0", "0.6.0-dev"}:                 "would skip a release",
+		{"0.9.3", "1.1.0"}:                     "would skip a release",
+		{"0.7.0-dev", "0.6.0"}:                 "is newer than 0.6.0",
+	} {
+		if err := checkUpgrade(versions[0], versions[1]); refusal == "" {
+			require.NoError(t, err, versions)
+		} else {
+			require.ErrorContains(t, err, refusal, versions)
+		}
+	}
+}
+
+func TestDriverRelease(t *testing.T) {
+	release := func(name, namespace, chart string) *releasev1.Release {
+		return &releasev1.Release{Name: name, Namespace: namespace, Chart: &chartv2.Chart{Metadata: &chartv2.Metadata{Name: chart}}}
+	}
+	agents := func(release, flux string) []appsv1.DaemonSet {
+		return []appsv1.DaemonSet{{ObjectMeta: metav1.ObjectMeta{
+			Name: "agents", Namespace: "net", Annotations: map[string]string{"meta.helm.sh/release-name": release},
+			Labels: map[string]string{"helm.toolkit.fluxcd.io/name": flux},
+		}}}
+	}
+	type releases = []*releasev1.Release
+	ours, disabled, parent := release("a", "net", "driver"), release("a", "other", "driver"), release("all", "net", "parent")
+	for name, tt := range map[string]struct {
+		releases releases
+		agents   []appsv1.DaemonSet
+		want     *releasev1.Release
+		refusal  string
+	}{
+		"none":                {releases: releases{parent}},
+		"disabled":            {releases: releases{parent, disabled}, want: disabled},
+		"the one with agents": {releases: releases{disabled, ours}, agents: agents("a", ""), want: ours},
+		"two without agents":  {releases: releases{disabled, ours}, refusal: "2 releases"},
+		"Argo CD":             {agents: agents("", ""), refusal: "something else manages DaemonSet net/agents"},
+		"Flux":                {releases: releases{ours}, agents: agents("a", "a"), refusal: "something else manages"},
+		"parent chart":        {releases: releases{parent}, agents: agents("all", ""), refusal: "something else manages"},
+		"name taken":          {releases: releases{release(defaultName, defaultNamespace, "x")}, refusal: "of another chart"},
+	} {
+		got, err := driverRelease(tt.releases, tt.agents, "driver")
+		if tt.refusal != "" {
+			require.ErrorContains(t, err, tt.refusal, name)
+		} else {
+			require.NoError(t, err, name)
+			require.Same(t, tt.want, got, name)
+		}
+	}
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"time"
+
+	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
+
+	"github.com/cilium/networkdriver/tools/chart"
+	"github.com/cilium/networkdriver/tools/installer"
+)
+
+// patience is how long a rollout may make no progress. It allows for a slow download of the images.
+const patience = 5 * time.Minute
+
+// install installs the driver from the files in dir. Once the cluster has passed the checks, it runs the command build,
+// which builds the plugin, and those files unless they are prebuilt.
+func install(ctx context.Context, o installer.Options, to, dir string, prebuilt bool, build []string) error {
+	if len(build) == 0 {
+		return errors.New("name the command that builds the files after the flags")
+	}
+	r, err := openRegistry(ctx, to)
+	if err != nil {
+		return err
+	}
+	if prebuilt {
+		_, o.Chart, err = readChart(dir)
+	} else {
+		o.Chart, err = chart.Load()
+	}
+	if err != nil {
+		return err
+	}
+	var files *pushed
+	o.Out, o.Registry, o.Patience = os.Stdout, r.prefix, patience
+	o.Publish = func(ctx context.Context) (*chartv2.Chart, error) {
+		if err := r.ping(ctx); err != nil {
+			return nil, err
+		}
+		fmt.Println("Building. The first time, this takes several minutes.")
+		cmd := exec.CommandContext(ctx, build[0], build[1:]...)
+		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+		if err := cmd.Run(); err != nil {
+			return nil, fmt.Errorf("build the images and the plugin: %w", err)
+		}
+		if files, err = pushFiles(ctx, os.Stdout, dir, to); err != nil {
+			return nil, err
+		}
+		return files.chart, nil
+	}
+	if err := installer.Run(ctx, o); err != nil {
+		return err
+	}
+	files.printVariables(os.Stdout)
+	return nil
+}
