@@ -75,127 +75,182 @@ type session struct {
 	compared chan struct{}
 }
 
-// newSession builds a session without starting it. The session publishes no devices before [session.configure].
+// newSession builds a session without starting it. The session publishes no devices before [session.configure]. Each
+// step uses the components of the steps before it.
 func (a *Agent) newSession(spec *v2alpha1.CiliumNetworkDriverNodeConfigSpec) *session {
-	log, driver, node := a.Logger.With("driver", spec.DriverName), spec.DriverName, a.Config.NodeName
-	records := a.newJournal(driver)
-	state := nodeState{
-		node: node, db: a.DB, devices: a.Devices, allocations: a.Allocations, journal: records, pools: &configuredPools{},
+	s := &session{
+		agent: a, log: a.Logger.With("driver", spec.DriverName), spec: *spec,
+		nodeState: nodeState{
+			node: a.Config.NodeName, db: a.DB, devices: a.Devices, allocations: a.Allocations,
+			journal: a.newJournal(spec.DriverName), pools: &configuredPools{},
+		},
+		inventory: inventory.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations),
+		configs:   &managerConfigs{}, fromLast: a.last != nil, compared: make(chan struct{}),
 	}
-	devices := inventory.New(a.Logger, a.DB, a.Devices, a.Reports, a.Allocations)
-	configs := &managerConfigs{}
-	runners, managers := a.newManagers(log, state, devices, configs)
-
-	cache := claimstatus.NewCache()
-	claims := cache.Client(a.PriorityClient.ResourceV1())
-	writer := claimstatus.NewWriter(claimstatus.WriterParams{
-		Logger: log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
-		Client: claims, Background: cache.Client(a.Clientset.ResourceV1()), Cache: cache,
-		DriverName: driver, NodeName: node, BootID: a.bootID, JournalID: records.ID,
-	})
-	gate := cdi.NewFiles(cdi.Params{
-		Logger: log, Folder: a.Config.CDISpecDir, Driver: driver,
-		Hook: a.Config.GateHookPath, Places: filepath.Join(a.Config.JournalDir, gatesDir),
-	})
-	guard := &consumers.Guard{
-		Driver: driver, Node: node, Client: a.Clientset.CoreV1(), Prompt: a.PriorityClient.CoreV1(),
-		DB: a.DB, Allocations: a.Allocations, Owed: records.ClaimsToReprepare, Events: a.events, Pool: state.pools.named,
+	var managers []device.Manager
+	s.managers, managers = a.newManagers(s.log, s.nodeState, s.inventory, s.configs)
+	s.guard = &consumers.Guard{
+		Driver: spec.DriverName, Node: s.node, Client: a.Clientset.CoreV1(), Prompt: a.PriorityClient.CoreV1(),
+		DB: a.DB, Allocations: a.Allocations, Owed: s.journal.ClaimsToReprepare, Events: a.events, Pool: s.pools.named,
 		HostNetNS: a.hostNetNS,
 	}
-	files := metadata.New(metadata.Params{
-		Logger: log, Driver: driver, Node: node,
+	s.buildContainerFiles()
+	s.buildLifecycle(managers, s.buildAddresses())
+	s.buildPlugins(managers)
+	s.connect()
+	return s
+}
+
+// buildContainerFiles builds the writers of the CDI specs and of the device metadata.
+func (s *session) buildContainerFiles() {
+	a, driver := s.agent, s.spec.DriverName
+	s.gate = cdi.NewFiles(cdi.Params{
+		Logger: s.log, Folder: a.Config.CDISpecDir, Driver: driver,
+		Hook: a.Config.GateHookPath, Places: filepath.Join(a.Config.JournalDir, gatesDir),
+	})
+	s.metadata = metadata.New(metadata.Params{
+		Logger: s.log, Driver: driver, Node: s.node,
 		PluginDir: dra.PluginDir(a.Config.KubeletRootDir, driver), CDIFolder: a.Config.CDISpecDir,
 		Client: a.Clientset, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations,
-		Owed: records.ClaimsToReprepare, Attributes: state.pools.attributes, GateOpened: gate.WasOpened, RDMADevices: rdmaport.In,
+		Owed: s.journal.ClaimsToReprepare, Attributes: s.pools.attributes, GateOpened: s.gate.WasOpened,
+		RDMADevices: rdmaport.In,
 	})
-	annotations := consumers.WatchAnnotations(guard)
-	vms := consumers.VMs{Guard: guard}
-	metadata.ServeKubeVirt(files, vms.Of)
-	keeper := ipam.NewBackgroundKeeper(ipam.Params{
-		Logger: log, Objects: a.networks, Node: node, Held: state.held, Metrics: a.metrics.ipam,
-		NodeAddresses: hostnet.OwnAddresses(log),
+}
+
+// addressing holds the components for IP addresses that only the claim's life cycle uses.
+type addressing struct {
+	resolver  *ipam.Resolver
+	dhcp      dhcp.Servers
+	preventer *dad.Preventer
+	reporter  dad.Reporter
+}
+
+// buildAddresses builds IPAM, the DHCP client and the detection of duplicate addresses.
+func (s *session) buildAddresses() addressing {
+	a := s.agent
+	s.keeper = ipam.NewBackgroundKeeper(ipam.Params{
+		Logger: s.log, Objects: a.networks, Node: s.node, Held: s.held, Metrics: a.metrics.ipam,
+		NodeAddresses: hostnet.OwnAddresses(s.log),
 	})
-	ipam.ExplainHolders(keeper.Keeper, a.Clientset.CoreV1())
+	resolver := ipam.NewResolver(a.networks, a.node.labels, s.sharedSegment)
+	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: s.node, AddressesOf: hostnet.InterfaceAddresses(s.log)}
+	clusterCIDRs, _ := a.Config.clusterCIDRs() // Config.Complete has checked the flag
+	servers, prober := dhcp.NewClient(s.log, clusterCIDRs), dad.Prober{Logger: s.log}
+	servers.Hostnames = consumers.Hostnames(s.guard)
+	return addressing{
+		resolver: resolver, dhcp: servers, reporter: dad.Reporter{Logger: s.log, Probes: prober, Events: a.events},
+		preventer: &dad.Preventer{
+			Probes: prober, Allocated: ipam.Replacer{Keeper: s.keeper.Keeper, Resolver: resolver},
+			Leased: dhcp.Step{Servers: servers}, Events: a.events,
+		},
+	}
+}
+
+// buildHost builds the executor's access to the kernel.
+func (s *session) buildHost(managers []device.Manager) *executor.Host {
+	a := s.agent
 	checkers := map[types.DeviceManagerType]executor.DriftChecker{}
 	for _, m := range managers {
 		checkers[m.Type()] = m
 	}
-	owners := ownership.NICs{Dir: nicowner.Default}
 	clusterCIDRs, _ := a.Config.clusterCIDRs() // Config.Complete has checked the flag
-	host := executor.NewHost(executor.HostParams{
-		Mover: podnet.New(a.Logger, podnet.Config{
-			Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: records, ClusterCIDRs: clusterCIDRs,
-		}),
-		Announcer: podnet.NewAnnouncer(a.Logger), Checkers: checkers, Owners: owners, HostNetNS: a.hostNetNS,
-		RebindReason: a.Config.rebindReason(guard.Administered),
+	s.mover = podnet.New(a.Logger, podnet.Config{
+		Sysfs: a.Config.SysfsPath, NetSysctls: a.Config.NetSysctlPath, Renames: s.journal, ClusterCIDRs: clusterCIDRs,
 	})
-	resolver := ipam.NewResolver(a.networks, a.node.labels, state.sharedSegment)
-	resolver.Prefixes = &ipam.Prefixes{Sets: a.networks, Node: node, AddressesOf: hostnet.InterfaceAddresses(log)}
-	servers, prober := dhcp.NewClient(log, clusterCIDRs), dad.Prober{Logger: log}
-	servers.Hostnames = consumers.Hostnames(guard)
-	preventer := &dad.Preventer{
-		Probes: prober, Allocated: ipam.Replacer{Keeper: keeper.Keeper, Resolver: resolver},
-		Leased: dhcp.Step{Servers: servers}, Events: a.events,
+	s.announcer = podnet.NewAnnouncer(a.Logger)
+	return executor.NewHost(executor.HostParams{
+		Mover: s.mover, Announcer: s.announcer, Checkers: checkers, Owners: ownership.NICs{Dir: nicowner.Default},
+		HostNetNS: a.hostNetNS, RebindReason: a.Config.rebindReason(s.guard.Administered),
+	})
+}
+
+// buildLifecycle builds the components that take a claim from Prepare to release.
+func (s *session) buildLifecycle(managers []device.Manager, addresses addressing) {
+	a, host, cache := s.agent, s.buildHost(managers), claimstatus.NewCache()
+	claims := cache.Client(a.PriorityClient.ResourceV1())
+	s.writer = claimstatus.NewWriter(claimstatus.WriterParams{
+		Logger: s.log, DB: a.DB, Allocations: a.Allocations, Faults: a.Faults,
+		Client: claims, Background: cache.Client(a.Clientset.ResourceV1()), Cache: cache,
+		DriverName: s.spec.DriverName, NodeName: s.node, BootID: a.bootID, JournalID: s.journal.ID,
+	})
+	s.enforcer = &policy.Enforcer{
+		Logger: s.log, API: a.policyAPI, Firewall: firewall.Kernel{}, Pod: s.guard.PolicyPod,
+		Audits: a.Config.ReportUnenforcedPolicies,
 	}
-	enforcer := &policy.Enforcer{Logger: log, API: a.policyAPI, Firewall: firewall.Kernel{}, Pod: guard.PolicyPod}
 	var audit func(*tables.DRAAllocation) tables.PolicyState
-	if a.Config.ReportUnenforcedPolicies {
-		enforcer.Audits, audit = true, enforcer.Audit
+	if s.enforcer.Audits {
+		audit = s.enforcer.Audit
 	}
-	permit := func(ctx context.Context, row *tables.DRAAllocation) error {
-		if err := guard.Permit(ctx, row); err != nil {
-			return err
-		}
-		return enforcer.Permit(ctx, row)
-	}
-	var plugin *nri.Plugin
-	hookBlocks := func() bool { return nri.HookBlocks(plugin) }
-	lifecycle := NewLifecycle(LifecycleParams{
-		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Config: a.Config,
-		DriverName: driver, BootID: a.bootID,
+	vms := consumers.VMs{Guard: s.guard}
+	s.Lifecycle = NewLifecycle(LifecycleParams{
+		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Config: a.Config,
+		DriverName: s.spec.DriverName, BootID: a.bootID,
 		Node: executor.Dependencies{
-			AuditPolicy: audit,
-			Links:       host, Devices: host, Journal: records, Addresses: keeper, Status: writer, Claims: writer,
-			Gate: gate, Metadata: files, Events: a.events, Clock: executor.SystemClock{}, Interfaces: host,
-			AddressSteps: []executor.AddressStep{preventer}, Policies: enforcer, EarlyGate: gate, Restarts: guard.Restarts,
-			Prober: dad.Reporter{Logger: log, Probes: prober, Events: a.events}, VM: vms.Of, HookGivesUp: hookBlocks,
+			Links: host, Devices: host, Interfaces: host, Journal: s.journal, Status: s.writer, Claims: s.writer,
+			Addresses: s.keeper, AddressSteps: []executor.AddressStep{addresses.preventer}, Prober: addresses.reporter,
+			Gate: s.gate, EarlyGate: s.gate, Metadata: s.metadata, HookGivesUp: s.hookBlocks,
+			Policies: s.enforcer, AuditPolicy: audit, Restarts: s.guard.Restarts, VM: vms.Of,
+			Events: a.events, Clock: executor.SystemClock{},
 		},
-		DHCP: servers, Claims: claims, Networks: resolver, Pools: state.pools,
-		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(permit), Events: a.events,
-		Managers: managers, Observer: writer, Journal: records, Addresses: keeper, AdmitBySpec: guard.Admit,
-		Status: writer, MayUse: guard.MayUse, VirtualMachineOf: vms.Read, ChoicesOf: annotations.Read,
-		Restored:     func(rows []*tables.DRAAllocation) { state.reclaimNICs(log, owners, rows) },
+		DHCP: addresses.dhcp, Networks: addresses.resolver, Addresses: s.keeper, Pools: s.pools, Managers: managers,
+		Claims: claims, Observer: s.writer, Status: s.writer, Journal: s.journal, Events: a.events,
+		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(s.permit),
+		AdmitBySpec: s.guard.Admit, MayUse: s.guard.MayUse, VirtualMachineOf: vms.Read,
+		ChoicesOf:    consumers.WatchAnnotations(s.guard).Read,
+		Restored:     func(rows []*tables.DRAAllocation) { s.reclaimNICs(s.log, host.Owners, rows) },
 		ClaimMetrics: a.metrics.claims, MoveMetrics: a.metrics.moves,
 	})
-	lifecycle.Hooks.Environment, lifecycle.Hooks.PCIAddresses = files.Environment, state.pciAddresses
-	enforcer.Changed = lifecycle.Manager.PolicyChanged
-	guard.OnPodChange(enforcer.Changed)
-	monitor := health.New(health.Params{
-		Logger: log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
-		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: log}, Quarantine: state.quarantine,
+}
+
+// buildPlugins builds the plugins for the container runtime and for kubelet, and the health monitor that reports to
+// kubelet.
+func (s *session) buildPlugins(managers []device.Manager) {
+	a := s.agent
+	s.health = health.New(health.Params{
+		Logger: s.log, DB: a.DB, Table: a.Faults, Devices: a.Devices, Allocations: a.Allocations, Reports: a.Reports,
+		Examiners: device.Examiners(managers), Pods: health.Kernel{Logger: s.log}, Quarantine: s.quarantine,
 		Events: a.events, Metrics: a.metrics.health, ExamineShare: a.Config.examineShare(),
-		FailedMembers: lifecycle.Manager.SetFailedMembers,
+		FailedMembers: s.Manager.SetFailedMembers,
 	})
-	plugin = nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, lifecycle.Hooks, a.metrics.nri, a.Logger)
-	cdi.LimitWaiting(gate, hookBlocks)
-	compared := make(chan struct{})
-	kubelet := dra.New(dra.Params{
-		Logger: log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Pools: a.Pools,
-		Client: a.Clientset, Prompt: a.PriorityClient, Claims: lifecycle.Manager, Metadata: files,
-		Runtime: comparedRuntime{plugin, compared}, Metrics: a.metrics.dra, Faults: a.Faults, Health: monitor,
+	s.nri = nri.NewPlugin(a.Config.NRISocketPath, a.Config.NRIPluginIndex, s.Hooks, a.metrics.nri, a.Logger)
+	s.kubelet = dra.New(dra.Params{
+		Logger: s.log, DB: a.DB, Devices: a.Devices, Allocations: a.Allocations, Pools: a.Pools,
+		Client: a.Clientset, Prompt: a.PriorityClient, Claims: s.Manager, Metadata: s.metadata,
+		Runtime: comparedRuntime{s.nri, s.compared}, Metrics: a.metrics.dra, Faults: a.Faults, Health: s.health,
 		Config: dra.Config{
-			DriverName: spec.DriverName, NodeName: a.Config.NodeName, KubeletRootDir: a.Config.KubeletRootDir,
-			RetryInterval: time.Duration(spec.DraRegistrationRetryInterval) * time.Second,
-			Timeout:       time.Duration(spec.DraRegistrationTimeout) * time.Second,
-			MaxAttempts:   int(spec.DraRegistrationMaxAttempts),
+			DriverName: s.spec.DriverName, NodeName: s.node, KubeletRootDir: a.Config.KubeletRootDir,
+			RetryInterval: time.Duration(s.spec.DraRegistrationRetryInterval) * time.Second,
+			Timeout:       time.Duration(s.spec.DraRegistrationTimeout) * time.Second,
+			MaxAttempts:   int(s.spec.DraRegistrationMaxAttempts),
 		},
 	})
-	return &session{
-		Lifecycle: lifecycle, nodeState: state, agent: a, log: log, spec: *spec,
-		inventory: devices, mover: host.Mover, announcer: host.Announcer, writer: writer, gate: gate, metadata: files,
-		keeper: keeper, guard: guard, enforcer: enforcer, health: monitor, nri: plugin, kubelet: kubelet,
-		configs: configs, managers: runners, fromLast: a.last != nil, compared: compared,
+}
+
+// connect makes the connections that no constructor takes, because two components need each other or because a released
+// type may gain no field. The agent compiles and starts without any of them, so each says what it is for.
+func (s *session) connect() {
+	// Containers get environment variables that describe their devices.
+	s.Hooks.Environment, s.Hooks.PCIAddresses = s.metadata.Environment, s.pciAddresses
+	// A change of a policy or of a pod's labels updates the rules of running pods.
+	s.enforcer.Changed = s.Manager.PolicyChanged
+	s.guard.OnPodChange(s.Manager.PolicyChanged)
+	// A container waits only briefly in the gate hook if that wait would hold up other pods.
+	cdi.LimitWaiting(s.gate, s.hookBlocks)
+	// A virtual machine's pod gets the version of the metadata that KubeVirt reads.
+	metadata.ServeKubeVirt(s.metadata, consumers.VMs{Guard: s.guard}.Of)
+	// The error about a taken static IP says why its holder still has it.
+	ipam.ExplainHolders(s.keeper.Keeper, s.agent.Clientset.CoreV1())
+}
+
+// hookBlocks asks the runtime's plugin, which does not exist yet when the executor gets this method.
+func (s *session) hookBlocks() bool { return nri.HookBlocks(s.nri) }
+
+// permit returns the reason why a device's pod may not have it.
+func (s *session) permit(ctx context.Context, row *tables.DRAAllocation) error {
+	if err := s.guard.Permit(ctx, row); err != nil {
+		return err
 	}
+	return s.enforcer.Permit(ctx, row)
 }
 
 // comparedRuntime reports the container runtime as connected only once the restored devices have been compared with the
