@@ -44,7 +44,7 @@ type linkExaminer interface {
 // failedLink is an interface that is up in its pod but does not work.
 type failedLink struct {
 	row *tables.DRAAllocation
-	// problem completes a sentence about the interface.
+	// problem follows the interface's name in a message, as in "its interface net1 has no carrier in the pod".
 	problem error
 }
 

@@ -139,7 +139,8 @@ func (c *Client) Reserved(ctx context.Context, network, reservation string) ([]v
 	return c.list(ctx, metav1.ListOptions{LabelSelector: selector})
 }
 
-// OfNode implements [Objects]. A second user can become the first at any time, so the second users are listed first.
+// OfNode implements [Objects]. When a migration ends, its target moves from spec.secondUser to spec.node. The lists are
+// read in that order, so that an address that changes between them is not missed.
 func (c *Client) OfNode(ctx context.Context, node string) ([]v2alpha1.CiliumNetworkDriverAddress, error) {
 	byName := map[string]v2alpha1.CiliumNetworkDriverAddress{}
 	for _, field := range []string{secondNodeField, "spec.node"} {

@@ -45,7 +45,8 @@ type Objects interface {
 	InBlock(ctx context.Context, network, block string, fresh bool) ([]v2alpha1.CiliumNetworkDriverAddress, error)
 	// Reserved lists the addresses of a network that have the given reservation label.
 	Reserved(ctx context.Context, network, reservation string) ([]v2alpha1.CiliumNetworkDriverAddress, error)
-	// OfNode lists the node's addresses, including released ones and those of which it has the second user.
+	// OfNode lists the node's addresses, including released ones. While a virtual machine migrates, its address is
+	// listed for both nodes: spec.node names the source, and spec.secondUser the target.
 	OfNode(ctx context.Context, node string) ([]v2alpha1.CiliumNetworkDriverAddress, error)
 	// Update updates the object if its UID and resource version still match. Otherwise the error satisfies
 	// [apierrors.IsConflict] or [apierrors.IsNotFound].

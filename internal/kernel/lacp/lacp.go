@@ -19,7 +19,7 @@ const (
 	defaulted = 0x40
 )
 
-// The results of [Check]. Each text completes a sentence about the member.
+// The results of [Check]. Each text follows the member's name, as in "bond0_1 gets no LACP messages".
 var (
 	ErrNoPartner = errors.New("gets no LACP messages: enable LACP on its switch port, or use the mode ActiveBackup")
 	ErrLeftOut   = errors.New("is not in its bond's active aggregator, or its switch port accepts no frames: " +

@@ -55,8 +55,8 @@ type attachment struct {
 	parameters parameters
 	cni        cniParameter
 	addressing
-	// sharesSubnets is true if another attachment has one of its subnets. The claim then holds all that it can, so that
-	// both can have one network.
+	// sharesSubnets is true if another attachment has one of its subnets. Settings such as the MTU and the routes then
+	// go into the claim's parameters and not into the network, so that both attachments can share one network.
 	sharesSubnets bool
 	// replacesIPs is true if a pod's ips replace the static addresses, and ignoresMAC if no plugin reads a pod's mac.
 	replacesIPs, ignoresMAC bool

@@ -30,7 +30,8 @@ func (c *converter) learnPrefixes() {
 			guesses = append(guesses, a.resourceName)
 		}
 	}
-	// All resources of the operator have one prefix, so a pod that requests one of them shows it for the others too.
+	// All resources of the SR-IOV Network Operator have the same prefix. If a pod requests example.com/a, then the
+	// resource b is example.com/b, although no pod requests it.
 	operatorPrefix := ""
 	for _, guess := range slices.Sorted(slices.Values(guesses)) {
 		if name, found := find(guess); found && operatorPrefix == "" && path.Dir(guess) == c.ResourcePrefix {

@@ -78,7 +78,8 @@ func noteSplitMasters(attachments []*attachment) {
 type nodeLinks struct {
 	// missing are the lower links that the name of a VLAN interface suggests, but that its node lacks.
 	missing []string
-	// parents are the driver's macvlan and ipvlan parents. ipvlan has the latter, and refused those with a problem.
+	// parents are the driver's macvlan and ipvlan parents. ipvlan lists only the ipvlan parents, and refused lists the
+	// parents that have a problem.
 	parents, ipvlan, refused []string
 }
 

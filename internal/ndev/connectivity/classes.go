@@ -21,7 +21,8 @@ import (
 type deviceClass struct {
 	name      string
 	selectors []cel.CompilationResult
-	// namesNetwork is true if the claim needs no parameters, which its pool may forbid.
+	// namesNetwork is true if the class's own parameters name the network. The probe's claim then needs no parameters,
+	// which a pool may forbid.
 	namesNetwork bool
 }
 

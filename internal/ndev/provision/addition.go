@@ -222,7 +222,8 @@ func (a addition) add(c *config, parts []part) (err error) {
 	return g.save()
 }
 
-// shareVFs makes a network without its own VFs an heir in each group that may create them on its nodes.
+// shareVFs records a network that was created without --vfs as a user of each node group that may create VFs of its PF
+// on its nodes. The group then keeps those VFs when the network that asked for them is deleted.
 func (a addition) shareVFs(c *config) {
 	for _, g := range c.groups {
 		if a.Manager == blueprint.SRIOV && a.VFs == 0 && len(g.uses) > 0 && findPF(&g.spec, a.NIC) != nil &&

@@ -54,7 +54,8 @@ func (p port) newPool(name string) poolConfig {
 	*p.names(filter) = []string{p.NIC}
 	pool := poolConfig{PoolName: name, Filter: filter, Claims: v2alpha1.ClaimsNetworkOnly}
 	if p.isParent() {
-		// The default for such a pool refuses NET_RAW, which a container has unless it drops it.
+		// By default, a pool that restricts claims refuses a parent to a pod with NET_RAW. Containers have that
+		// capability unless they drop it, so ordinary pods would not start.
 		pool.PodCapabilities = v2alpha1.CapabilitiesNetRaw
 	}
 	return pool

@@ -175,7 +175,8 @@ func (c Cluster) readNames(ctx context.Context, ends []*end) (names, error) {
 				continue
 			}
 			n.attachments.Add(d.Network, d.Policy.Attachments...)
-			// A claim does not show another tenant's definition, but it reports if its network lacks the pod's own.
+			// A claim's status hides the NADs of other namespaces. If the pod's own NAD did not belong to the network,
+			// the claim would report ReasonNotEnforced, so without that reason the NAD belongs to it.
 			if own := netpolicy.AttachmentOf(e.pod, e.namespace, d.Request, d.Bond); n.hidden && own != "" &&
 				d.PolicyProblem.Reason != netpolicy.ReasonNotEnforced {
 				n.attachments.Add(d.Network, own)

@@ -66,7 +66,8 @@ type fitting struct {
 	promises
 }
 
-// memos make a pass cheap for the NADs that have not changed, so that one tenant's many do not delay another's one.
+// memos make a pass cheap for the NADs that have not changed, so that a tenant with many NADs does not delay the
+// others.
 type memos struct {
 	fits      memo[fitting, *convert.Definition]
 	overlaps  memo[pairing, bool]

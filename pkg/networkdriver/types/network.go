@@ -171,8 +171,8 @@ type VFRights struct {
 // IsZero reports whether no field is set.
 func (r VFRights) IsZero() bool { return r == VFRights{} }
 
-// Of returns only those fields of r that would change if the parameter wanted were applied. The two rates are always
-// set together.
+// Of returns r with only the fields that are set in wanted. For example, if r holds a VF's current settings and a claim
+// sets only Trust, the result is the Trust to restore later. The two rates count as one, because they are set together.
 func (r VFRights) Of(wanted VFRights) VFRights {
 	if wanted.Trust == nil {
 		r.Trust = nil

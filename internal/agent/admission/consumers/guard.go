@@ -4,6 +4,10 @@
 // Package consumers reads the specs of the node's pods to learn their claims and capabilities. Kubelet does not call
 // Prepare for a claim's second pod. If that pod's containers do not list the claim, or if the runtime has CDI disabled,
 // only the spec shows that the pod uses the claim.
+//
+// [Guard] is therefore also the agent's cache of the node's pods. It provides the host names for DHCP, the labels for
+// network policy, the address annotations, the virtual machines, and the capabilities that decide about a driver
+// rebind.
 package consumers
 
 import (
