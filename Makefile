@@ -73,6 +73,8 @@ COMMA := ,
 .PHONY: all
 all: build
 
+##@ Build and install
+
 .PHONY: build
 build: ## Build the programs into bin/.
 	$(call programs,-o bin/)
@@ -117,6 +119,8 @@ push-files: bin/release
 	@bin/release chart --version $(PUSH_VERSION) --dir $(PUSH)
 	@$(MAKE) --no-print-directory images IMAGES=$(PUSH) IMAGE_TAG=$(PUSH_VERSION) VERSION=v$(PUSH_VERSION) OMIT=%/kubectl-ndev >/dev/null
 
+##@ Release
+
 .PHONY: kubectl-ndev
 kubectl-ndev: bin/release ## Pack the kubectl plugin ndev for each of NDEV_PLATFORMS, with Krew's manifest, in _out/kubectl-ndev.
 	@rm -rf $(NDEV)
@@ -146,6 +150,10 @@ check-release: release ## Build release VERSION a second time and compare the ch
 		diff $(RELEASE)/SHA256SUMS $$again/clone/$(RELEASE)/SHA256SUMS; \
 		cd $$again/clone/$(RELEASE); sha256sum -c --quiet SHA256SUMS; echo "both are the same"
 
+.PHONY: release-baseline
+release-baseline: ## Record the checked-out commit in api/released as release VERSION, which no later one may break.
+	cd tools && $(GO) run ./compat $(VERSION)
+
 $(LAB): FORCE
 	@$(GOBUILD) -o $@ ./test/lab/cmd/lab
 $(SUITE): FORCE
@@ -165,6 +173,8 @@ bin/words: TOOL := ./lint/words
 $(TOOLS): FORCE
 	@cd tools && $(GO) build -buildvcs=false -ldflags "-s -w" -o ../$@ $(TOOL)
 
+##@ Check a change
+
 .PHONY: setup
 setup: ## Check for the few Debian packages that building and testing need, and install what is missing.
 	@./test/setup.sh
@@ -173,8 +183,13 @@ setup: ## Check for the few Debian packages that building and testing need, and 
 setup-browser: ## Like setup, and install the browser for the tests of the device map (64 MB).
 	@./test/setup.sh browser
 
+# IF_ROOT is empty, so that root too needs no package beyond Go and make.
+.PHONY: check
+check: ## Run the quick checks: lint, generated files, compatibility, unit tests and a short simulation. Needs no root.
+	@test/steps.sh lint check-generate test-compat "test-unit IF_ROOT=" test-simulation-short
+
 .PHONY: test
-test: ## Run the standard checks, cheapest first, up to the main job on one emulated node. Needs root.
+test: ## Run the quick checks, the tests against an API server, and the main job on one emulated node. Needs root.
 	@test/steps.sh setup-browser lint check-generate test-compat test-unit test-simulation-short test-integration test-main-job
 
 .PHONY: test-changed
@@ -214,13 +229,11 @@ check-generate: ## Fail if make generate changes a file.
 			diff -ru $$before/$$path $$path || { echo "$$path was out of date: commit what make generate wrote"; exit 1; }; \
 		done
 
-.PHONY: release-baseline
-release-baseline: ## Record the checked-out commit in api/released as release VERSION, which no later one may break.
-	cd tools && $(GO) run ./compat $(VERSION)
-
 .PHONY: golden
 golden: ## Update the chart's golden files and the page of Helm values after an intended change.
 	cd tools && $(GOTEST) ./chart -update
+
+##@ Tests without an emulated node
 
 # The tests of the tools read files of the main module, which Go's test cache does not track. They run with -count=1.
 .PHONY: test-compat
@@ -255,10 +268,6 @@ test-race: ## Run the unit tests, or those of PACKAGES, with the race detector.
 test-arm64: ## Run the product's unit and cell tests for arm64 under QEMU's user emulation.
 	@./test/setup.sh arm64
 	GOARCH=arm64 $(GOTEST) -exec 'env -u GOARCH unshare --user qemu-aarch64' $(filter-out ./test/%,$(UNIT))
-
-.PHONY: map-screenshot
-map-screenshot: ## Take the manual's picture of the device map in the lab.
-	NETWORKDRIVER_MAP_SCREENSHOT=$(CURDIR)/Documentation/images/map.png $(MAKE) test-e2e AREA=chart E2E_FLAGS='-run TestChart/Map'
 
 .PHONY: test-fuzz
 test-fuzz: ## Run each fuzz target for FUZZTIME (1m).
@@ -317,6 +326,8 @@ lint-cilium: bin/lint ## Run go vet and staticcheck on the module integration/ci
 test-cilium: $(HELM) $(LAB) ## Test the cells in Cilium's Hive, and the chart beside Cilium's registration of CRDs.
 	$(LAB) build --control-plane
 	cd integration/cilium && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../../$(LAB) bin-dir) $(GOTEST) -count=1 ./...
+
+##@ Tests on emulated nodes
 
 # The agent is built without SMALL here, because those flags compile every library a second time.
 .PHONY: lab-programs
@@ -385,10 +396,16 @@ test-matrix: images $(HELM) $(LAB) ## Run the main end-to-end tests on each Kube
 test-matrix-turn: ## Test attach and detach on the row of the version matrix that the number of commits selects.
 	$(MAKE) test-matrix IMAGE_ARCHS=amd64 SMALL= MATRIX_FLAGS="--turn $$(git rev-list --count HEAD) --features attach,detach"
 
+.PHONY: map-screenshot
+map-screenshot: ## Take the manual's picture of the device map in the lab.
+	NETWORKDRIVER_MAP_SCREENSHOT=$(CURDIR)/Documentation/images/map.png $(MAKE) test-e2e AREA=chart E2E_FLAGS='-run TestChart/Map'
+
 .PHONY: test-lab
 test-lab: $(LAB) ## Test the lab itself: reboots, power cuts and packet capture.
 	$(LAB) build
 	NETWORKDRIVER_REQUIRE=lab $(GOTEST) -count=1 -v -timeout 40m -run '^TestLab$$' ./test/lab
+
+##@ Benchmarks
 
 .PHONY: bench
 bench: ## Run the benchmarks. Compare figures only within one run.
@@ -426,6 +443,8 @@ bench-lab: build $(LAB) ## What the driver costs a pod, on an emulated node, as 
 	$(LAB) build
 	$(GO) run ./test/benchlab $(BENCH_FLAGS)
 
+##@ Demo and clean-up
+
 .PHONY: demo
 demo: setup lab-programs ## Boot a cluster with emulated SR-IOV, use the driver in it, and leave it up. NODES=2 for two nodes.
 	$(GO) run ./test/demo --nodes $(NODES)
@@ -440,4 +459,4 @@ clean: ## Remove build output; the lab's cache stays.
 
 .PHONY: help
 help:
-	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-26s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
