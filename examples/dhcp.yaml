@@ -1,23 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the VLAN, which needs a DHCP server or relay.
+# Adapt: add a vlan unless the DHCP server or relay answers untagged frames.
 #
 # VFs that lease their IPv4 addresses.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
 metadata:
-  name: office
+  name: leased
 spec:
   namespaceSelector: {}
-  vlan: 1009
-  dhcp:
-    useRoutes: true
+  pools: [sriov-pool]
+  dhcp: {useRoutes: true, sendHostname: true}
 ---
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
-  name: office
+  name: leased
 spec:
   spec:
     devices:
@@ -29,5 +28,5 @@ spec:
       - opaque:
           driver: networkdriver.cilium.io
           parameters:
-            network: office
+            network: leased
             podIfName: net1

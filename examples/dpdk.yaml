@@ -1,9 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the VLAN. For a real workload, also replace the image and command, and add a hugepages-2Mi limit.
+# Adapt: the network (userplane). For a real workload, also replace the image and command, and add hugepages.
 #
-# An unprivileged pod with a VF that is bound to vfio-pci. The VF's PCI address is in $PCIDEVICE_NIC_VF.
+# An unprivileged pod with a VF that is bound to vfio-pci. The VF's PCI address is in $PCIDEVICE_NIC_VF. Its addresses,
+# routes, MTU and MAC address are in /var/run/kubernetes.io/dra-device-attributes.
+apiVersion: resource.k8s.io/v1
+kind: DeviceClass
+metadata:
+  name: dpdk.networkdriver.cilium.io
+spec:
+  selectors:
+  - cel:
+      expression: >-
+        device.driver == "networkdriver.cilium.io" &&
+        device.attributes["networkdriver.cilium.io"].pool == "sriov-pool"
+  config:
+  - opaque:
+      driver: networkdriver.cilium.io
+      parameters: {network: userplane, driver: vfio-pci}
+---
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
@@ -14,13 +30,7 @@ spec:
       requests:
       - name: vf
         exactly:
-          deviceClassName: sriov-pool.networkdriver.cilium.io
-      config:
-      - opaque:
-          driver: networkdriver.cilium.io
-          parameters:
-            driver: vfio-pci
-            vlan: 1001
+          deviceClassName: dpdk.networkdriver.cilium.io
 ---
 apiVersion: v1
 kind: Pod

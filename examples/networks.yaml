@@ -3,12 +3,12 @@
 
 # Adapt: the VLANs and subnets.
 #
-# Two networks on the pool sriov-pool. All namespaces may join storage, which allocates an IPv4 and an IPv6 address.
+# Two networks on the pool sriov-pool. All namespaces may join san, which allocates an IPv4 and an IPv6 address.
 # Only labeled namespaces may join tenant-a, which allocates no addresses.
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork
 metadata:
-  name: storage
+  name: san
 spec:
   namespaceSelector: {}
   pools: [sriov-pool]
@@ -35,7 +35,7 @@ spec:
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
-  name: storage
+  name: san
 spec:
   spec:
     devices:
@@ -48,5 +48,5 @@ spec:
         opaque:
           driver: networkdriver.cilium.io
           parameters:
-            network: storage
+            network: san
             podIfName: sriov0

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the address, to the subnet of nad-macvlan.yaml.
+# Adapt: the network's name (lan).
 #
 # A pod that is written for Multus. The webhook gives it a claim.
 apiVersion: v1
@@ -9,7 +9,7 @@ kind: Pod
 metadata:
   name: annotated
   annotations:
-    k8s.v1.cni.cncf.io/networks: '[{"name": "lan", "ips": ["10.77.12.5/24"]}]'
+    k8s.v1.cni.cncf.io/networks: lan
 spec:
   terminationGracePeriodSeconds: 1
   containers:

@@ -3,12 +3,12 @@
 
 # Adapt: the addresses and the VLAN, if you changed them in networks.yaml.
 #
-# server and client join the network storage with static IPv4 addresses and reach each other. outsider has an inline
+# server and client join the network san with static IPv4 addresses and reach each other. outsider has an inline
 # address in the same subnet but another VLAN, so it reaches neither.
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
-  name: storage-server
+  name: san-server
 spec:
   spec:
     devices:
@@ -21,14 +21,14 @@ spec:
         opaque:
           driver: networkdriver.cilium.io
           parameters:
-            network: storage
+            network: san
             addresses: [10.77.1.10]
             podIfName: sriov0
 ---
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaimTemplate
 metadata:
-  name: storage-client
+  name: san-client
 spec:
   spec:
     devices:
@@ -41,7 +41,7 @@ spec:
         opaque:
           driver: networkdriver.cilium.io
           parameters:
-            network: storage
+            network: san
             addresses: [10.77.1.11]
             podIfName: sriov0
 ---
@@ -74,7 +74,7 @@ spec:
   terminationGracePeriodSeconds: 1
   resourceClaims:
   - name: net
-    resourceClaimTemplateName: storage-server
+    resourceClaimTemplateName: san-server
   containers:
   - name: app
     image: docker.io/library/busybox:1.37
@@ -92,7 +92,7 @@ spec:
   terminationGracePeriodSeconds: 1
   resourceClaims:
   - name: net
-    resourceClaimTemplateName: storage-client
+    resourceClaimTemplateName: san-client
   containers:
   - name: app
     image: docker.io/library/busybox:1.37

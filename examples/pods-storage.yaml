@@ -3,11 +3,12 @@
 
 # Adapt: the template's name (storage), which is that of your network.
 #
-# Two pods on the network that "kubectl ndev create storage" has created.
+# A web server and a client on the network that "kubectl ndev create storage" has created.
 apiVersion: v1
 kind: Pod
 metadata:
   name: server
+  labels: {role: server}
 spec:
   terminationGracePeriodSeconds: 1
   resourceClaims:
@@ -15,7 +16,7 @@ spec:
   containers:
   - name: app
     image: docker.io/library/busybox:1.37
-    command: [sleep, "1000000"]
+    command: [sh, -c, "echo Hello from server > /tmp/index.html && exec busybox httpd -f -p 8080 -h /tmp"]
     resources:
       claims: [{name: storage}]
 ---
@@ -23,6 +24,7 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: client
+  labels: {role: client}
 spec:
   terminationGracePeriodSeconds: 1
   resourceClaims:

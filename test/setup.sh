@@ -14,6 +14,7 @@ need git git
 need mke2fs e2fsprogs
 need cpio cpio
 need dnsmasq dnsmasq-base
+need jq jq
 need kea-dhcp4 kea-dhcp4-server
 need nft nftables
 need vtysh frr

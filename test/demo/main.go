@@ -65,7 +65,7 @@ func (d *demo) setUp(ctx context.Context) error {
 		"helm upgrade --install network-driver ./install/helm/cilium-network-driver -n kube-system --set networkDriver.enabled=true",
 		"kubectl -n kube-system rollout status daemonset/cilium-network-driver --timeout=5m",
 		"kubectl -n kube-system rollout status deployment/cilium-network-driver-operator --timeout=5m",
-		"kubectl ndev create storage --sriov " + lab.Uplink + " --vfs 4 --vlan 100 --subnet 10.1.0.0/24",
+		"kubectl ndev create storage --sriov " + lab.Uplink + " --vfs 4 --pool sriov-pool --vlan 100 --subnet 10.1.0.0/24",
 		"kubectl apply -f examples/pods-storage.yaml",
 		"kubectl wait --for=condition=Ready --timeout=5m pod/server pod/client",
 	} {

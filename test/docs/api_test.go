@@ -75,7 +75,7 @@ func TestAPIDocs(t *testing.T) {
 	const misspelled = "apiVersion: resource.k8s.io/v1\nkind: DeviceClass\nmetadata: {name: x}\nspec: {selektors: []}\n"
 	require.ErrorContains(t, check(misspelled), "selektors", "the server must reject an unknown field")
 
-	for _, b := range yamlBlocks(t, "") {
+	for _, b := range append(yamlBlocks(t, ""), yamlBlocks(t, Apply)...) {
 		require.NoError(t, check(b.Text), b)
 	}
 	files, err := filepath.Glob(filepath.Join(root, "examples", "*.yaml"))

@@ -21,7 +21,7 @@ const (
 // The mark of a Shell block selects where its commands run. An unmarked block runs in the repository's root directory,
 // with kubectl and helm pointing at the test cluster. The blocks of a page run from top to bottom.
 const (
-	// OnNode marks commands that run as root on node1.
+	// OnNode marks commands that run as root on each node.
 	OnNode = "node"
 	// OnRepository marks commands that build or test the repository. The end-to-end tests skip them.
 	OnRepository = "repo"
@@ -32,6 +32,8 @@ const (
 
 // Marks of YAML blocks. An unmarked block holds complete Kubernetes objects.
 const (
+	// Apply marks complete objects that the text asks the reader to apply. The end-to-end tests do that.
+	Apply = "apply"
 	// Values marks values of the Helm chart.
 	Values = "values"
 	// Part marks a fragment of an object, or an object whose CRD belongs to another project.
@@ -41,13 +43,13 @@ const (
 // marks lists the allowed marks for each allowed language.
 var marks = map[string][]string{
 	Shell:  {"", OnNode, OnRepository, OwnCluster},
-	YAML:   {"", Values, Part},
+	YAML:   {"", Apply, Values, Part},
 	"json": {""},
 	"toml": {""},
 	"text": {""},
 }
 
-// pages holds the glob patterns of all pages, in the order in which their blocks run.
+// pages holds the glob patterns of all pages.
 var pages = []string{"*.md", "Documentation/*.md", "Documentation/*/*.md", "examples/README.md", "test/lab/README.md"}
 
 // Block is a fenced block of a page.

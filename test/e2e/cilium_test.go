@@ -41,7 +41,7 @@ kubectl create -f - <<<'{"apiVersion": "cilium.io/v2", "kind": "CiliumNode",
   "metadata": {"name": "%s", "labels": {"node-role": "sriov-worker"}}}'`, e.node.Name()))
 	e.waitDevices(e.node.Name(), "sriov-pool", vfCount)
 	e.waitVFNames(e.node)
-	const onNetwork = `{"network": "storage"}`
+	const onNetwork = `{"network": "san"}`
 	e.inlineAddressPod("running", onNetwork)
 	e.waitRunning("running")
 	host := e.hostState(e.node)

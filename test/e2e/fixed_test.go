@@ -90,9 +90,9 @@ func (e fixedSite) deployment(name, strategy string) string {
 	if name == "reserved" {
 		network, annotation = "lan", "mac: "+strconv.Quote(reservedMAC)
 	}
-	return strings.NewReplacer("dns", name, "Recreate", strategy, "io/lan", "io/"+network, "lan.", network+".",
+	return strings.NewReplacer("media", name, "Recreate", strategy, "io/fixed", "io/"+network, "fixed.", network+".",
 		"address: 192.168.1.53", annotation).Replace(e.pageBlock("Documentation/lan.md", "kind: Deployment")) +
-		"      terminationGracePeriodSeconds: 1\n      hostname: " + name + "\n"
+		"      hostname: " + name + "\n"
 }
 
 // onlyPod waits until the Deployment has one pod on the node.

@@ -19,13 +19,12 @@ import (
 )
 
 // TestLAN follows a new user with "kubectl ndev create": the README's example on the NIC that has the node's own
-// address, the quick start, and some wrong names. Nothing remains afterwards.
+// address, and some wrong names. Nothing remains afterwards.
 func TestLAN(t *testing.T) {
 	e := startWithoutDriver(t)
 	e.mustShell(installScript)
 	for _, independent := range []step{
 		{"README", (*T).joinLAN},
-		{"QuickStart", func(e *T) { e.runPages("Documentation/quickstart.md") }},
 		{"WrongNames", (*T).createWithWrongNames},
 	} {
 		e.runSteps([]step{independent})

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cilium/networkdriver/test/docs"
 	"github.com/cilium/networkdriver/test/lab"
 	"github.com/cilium/networkdriver/test/oracle"
 )
@@ -31,7 +30,7 @@ func TestLongOracle(t *testing.T) {
 	require.Contains(t, output, "Compared 200 cases")
 }
 
-// TestLongMigratedPods checks details that pods of Multus depend on, and then runs the example of the manual.
+// TestLongMigratedPods checks details that pods of Multus depend on.
 func TestLongMigratedPods(t *testing.T) {
 	const (
 		pods    = " -f " + multusFiles + "migrated-pods.yaml"
@@ -80,12 +79,4 @@ ip link set `+lab.Uplink+` up`)
 	}
 	require.NotContains(e, strings.Join(append(e.events("upf"), e.events("routed")...), "\n"), "not found")
 	e.mustShell("kubectl delete" + pods + "\n" + convert + " | kubectl delete --cascade=foreground -f -")
-
-	blocks, err := docs.Blocks(repository)
-	require.NoError(e, err)
-	for _, b := range blocks {
-		if b.File == "Documentation/multus-annotations.md" && b.Lang == docs.Shell && b.Mark == "" {
-			e.Logf("%s:\n%s", b, e.mustShell(b.Text))
-		}
-	}
 }

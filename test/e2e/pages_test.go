@@ -4,40 +4,107 @@
 package e2e
 
 import (
+	"path"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cilium/networkdriver/test/docs"
+	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestPages runs the commands of the manual that apply to a cluster like this one.
-func TestPages(t *testing.T) { startChart(t).runPages("") }
+// The manual's LAN, and the nodes' own network that stands for it.
+const manualLAN, labLAN = "192.168.1.", "10.88.0."
 
-// runPages runs the commands of the pages whose path starts with the prefix.
-func (e *T) runPages(prefix string) {
-	blocks, err := docs.Blocks(repository)
-	require.NoError(e, err)
-	ran := 0
-	for _, b := range blocks {
-		if b.Lang != docs.Shell || !strings.HasPrefix(b.File, prefix) {
-			continue
-		}
-		began := time.Now()
-		var out string
-		switch b.Mark {
-		case "":
-			out, err = e.Shell(e.ctx, repository, b.Text, nil)
-		case docs.OnNode:
-			out, err = e.node.Run(e.ctx, "set -e\n"+b.Text)
-		default:
-			continue
-		}
-		require.NoError(e, err, "%s\n%s%s", b, b.Text, out)
-		e.Logf("%s: %.1f s", b, time.Since(began).Seconds())
-		ran++
+// settingPages install or remove the driver or the quick start's networks. Every other page must leave them as they are.
+var settingPages = []string{
+	"Documentation/install.md", "Documentation/quickstart.md", "Documentation/operate.md", "README.md",
+}
+
+// wantedOutput has what a block must print, by a part of its text, where the exit status does not show the result.
+var wantedOutput = map[string]string{
+	"ip address show lan":           `inet 10\.88\.0\.1\d\d/24`,
+	"ip address show net1":          `inet 10\.88\.0\.1\d\d/24`,
+	"ip address show bond0":         `inet 10\.77\.9\.\d+/24`,
+	"wget -qO-":                     "Hello from server",
+	"kubectl ndev connectivity":     "2 passed, 0 failed",
+	"kubectl ndev pod client":       "Cause: .*no ResourceClaimTemplate storge",
+	"cilium-dbg statedb\n":          `"networkdriver-dra-devices"`,
+	"networkdriver-dra-allocations": `(?s)"inventory".*"Manager": "sr-iov".*"Pool": "sriov-pool".*"podIfName": "storage"`,
+}
+
+// listObjects prints what a page could leave behind for the next one.
+const listObjects = `kubectl get -A -o name namespaces,deployments,deviceclasses,resourceclaimtemplates
+kubectl get pods -o name
+kubectl get ndcc,ndnet -o json | jq '.items[] | {name: .metadata.name, spec}'`
+
+// TestPages reads the manual as a user would: it runs the blocks of all pages in one order on one cluster, and cleans up
+// nothing between them. A page that fails does not stop the later ones.
+func TestPages(t *testing.T) {
+	walk, err := docs.Walk(repository)
+	require.NoError(t, err)
+	for text := range wantedOutput {
+		require.True(t, slices.ContainsFunc(slices.Concat(walk...), func(b docs.Block) bool {
+			return strings.Contains(b.Text, text)
+		}), "no block has %q; update wantedOutput", text)
 	}
-	require.NotZero(e, ran)
+
+	e := startWithoutDriver(t)
+	e.needsKubernetes("1.36", "has no extended resources for DRA")
+	e.atEnd(func() { e.mustShell("kubectl delete --ignore-not-found crd multi-networkpolicies.k8s.cni.cncf.io") })
+	for _, start := range []func(string, ...string) (*lab.Server, error){cluster.StartLANServer, cluster.StartDHCPServer} {
+		server, err := start(e.TempDir())
+		require.NoError(e, err)
+		e.stopAtEnd(server)
+	}
+	for _, blocks := range walk {
+		e.runSteps([]step{{path.Base(blocks[0].File), func(e *T) { e.runPage(blocks) }}})
+	}
+}
+
+// runPage also runs the blocks after a failed one, because the last ones clean up for the next page.
+func (e *T) runPage(blocks []docs.Block) {
+	if !slices.Contains(settingPages, blocks[0].File) {
+		before := e.mustShell(listObjects)
+		defer func() {
+			assert.Empty(e, cmp.Diff(before, e.mustShell(listObjects)), "the page must remove its examples")
+		}()
+	}
+	for _, b := range blocks {
+		began := time.Now()
+		out, err := e.runBlock(b)
+		e.Logf("%s: %.1f s\n%s", b, time.Since(began).Seconds(), out)
+		if !assert.NoError(e, err, "%s\n%s", b, b.Text) {
+			out, _ := e.Shell(e.ctx, repository, `kubectl get pods -A -o wide
+for pod in $(kubectl get pods -o jsonpath='{.items[*].metadata.name}'); do kubectl ndev pod $pod -o wide; done`, nil)
+			e.Log(out)
+			continue
+		}
+		for text, want := range wantedOutput {
+			if strings.Contains(b.Text, text) {
+				assert.Regexp(e, want, out, b)
+			}
+		}
+	}
+}
+
+func (e *T) runBlock(b docs.Block) (out string, err error) {
+	script := strings.ReplaceAll(b.Text, manualLAN, labLAN)
+	switch b.Mark {
+	case docs.Apply:
+		script = applying(script)
+	case docs.OnNode:
+		for _, n := range e.nodes {
+			if out, err = n.Run(e.ctx, "set -e\n"+script); err != nil {
+				break
+			}
+		}
+		return out, err
+	}
+	return e.Shell(e.ctx, repository, script, nil)
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/cilium/networkdriver/test/lab"
 )
 
-// TestLongPodInterface runs the manual's examples for DHCP, the default route and bonds, and then disturbs their pods.
+// TestLongPodInterface runs the examples for DHCP and bonds and a preferred route, and then disturbs their pods.
 func TestLongPodInterface(t *testing.T) {
 	e := startWithoutDriver(t)
 	e.atEnd(func() {
@@ -99,7 +99,7 @@ func withRestarts(pod *corev1.Pod) { pod.Spec.RestartPolicy = corev1.RestartPoli
 
 // testSlowAttach starts a Deployment whose DHCP server takes 5 seconds.
 func (e *T) testSlowAttach() {
-	e.applyOpeningExample("dhcp.md")
+	e.mustShell("kubectl apply -f examples/dhcp.yaml")
 	pod, labels := e.podObject("", e.node.Name()), map[string]string{"app": "slow"}
 	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "net", ResourceClaimTemplateName: new("leased")}}
 	copiesMetadata(attributesDir + "resourceclaimtemplates/net/net/" + driverName + "-metadata.json")(pod)
@@ -130,8 +130,11 @@ func (e *T) testSlowAttach() {
 
 // testLeasedDefaultRoute also checks that a container that lists no claim waits for the attach.
 func (e *T) testLeasedDefaultRoute() {
-	e.applyOpeningExample("dhcp.md", "leased", "no-routes", "useRoutes: true, ", "")
-	e.applyOpeningExample("interfaces.md", "leased", "no-routes")
+	e.mustShell("sed 's/leased/no-routes/; s/useRoutes: true, //' examples/dhcp.yaml | kubectl apply -f -")
+	request := e.request("net", "")
+	request.Exactly.DeviceClassName = "sriov-pool.networkdriver.cilium.io"
+	e.template("outside", []resourceapi.DeviceRequest{request},
+		config(`{"network": "no-routes", "podIfName": "net1", "routes": [{"to": "0.0.0.0/0", "preferred": true}]}`))
 	e.customPod("router", e.node.Name(), "outside", func(pod *corev1.Pod) {
 		withRestarts(pod)
 		c := &pod.Spec.Containers[0]

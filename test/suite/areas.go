@@ -193,7 +193,11 @@ var areas = []area{
 	},
 	{name: "runtimes", tier: regular, likeMain: true, tests: []string{"TestRuntimes"}, paths: []string{agent + "nri/"}},
 	{name: "privileges", tier: regular, tests: []string{"TestChartPrivileges"}, paths: []string{"install/helm/"}},
-	{name: "pages", tier: regular, tests: []string{"TestPages"}, paths: []string{"README.md", "Documentation/", "examples/"}},
+	{
+		// The manual's examples need a spare NIC.
+		name: "pages", tier: regular, needsTwoRoots: true, tests: []string{"TestPages"},
+		paths: []string{"README.md", "Documentation/", "examples/"},
+	},
 	{
 		name: "requests", tier: regular, likeMain: true, tests: []string{"TestRequestsOfPod"},
 		paths: []string{agent + "claimstatus/", agent + "nodeconfig/", agent + "allocation/"},

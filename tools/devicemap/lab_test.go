@@ -44,10 +44,10 @@ func TestLab(t *testing.T) {
 	const examples = " -f examples/networks.yaml -f examples/pods-network.yaml -f examples/pod-dummy.yaml"
 	user("kubectl apply" + examples)
 	const tile = `document.querySelector('.tile[aria-label*="pod default/server"]')`
-	p.until(tile + `?.textContent === 'serverstorage'`)
+	p.until(tile + `?.textContent === 'serversan'`)
 	user("kubectl wait --for=condition=Ready --timeout=3m pods --all")
 	shows("legend", "Attached4")
-	shows("legend", "storage · VLAN 1001")
+	shows("legend", "san · VLAN 1001")
 
 	// Typing the first letters of an option selects it.
 	p.search("")
@@ -62,7 +62,7 @@ func TestLab(t *testing.T) {
 		shows("totals", "11 devices")
 	}
 	p.press(kb.Tab)
-	for _, groups := range []string{"fast-net,sriov-pool", "no network,not in use,storage,VLAN 1002", "All nodes"} {
+	for _, groups := range []string{"fast-net,sriov-pool", "no network,not in use,san,VLAN 1002", "All nodes"} {
 		p.until(`[...document.querySelectorAll('.group h2 .name')].map((n) => n.textContent).join() === '` + groups + `'`)
 		p.press(kb.ArrowDown)
 	}
@@ -79,7 +79,7 @@ func TestLab(t *testing.T) {
 	p.press(kb.Enter)
 	shows("detail", "Nothing is missing.")
 	// The rest of the output changes over time.
-	diagnosis, _, _ := strings.Cut(user("kubectl ndev pod default/server -o wide"), "Network storage")
+	diagnosis, _, _ := strings.Cut(user("kubectl ndev pod default/server -o wide"), "Network san")
 	shows("detail", diagnosis)
 	p.tabTo("0000-")
 	p.press(kb.Enter)

@@ -7,7 +7,9 @@ shows the same descriptions. See [configure.md](configure.md) for examples, and
 [reference.md](reference.md#claim-parameters) for claim parameters.
 
 The API server refuses an invalid value, with a message that names the field and the full rule.
-{{ range . }}{{ $gv := . }}{{ range reverse .SortedKinds }}{{ template "kind" dict "version" $gv.GroupVersionString "type" ($gv.TypeForKind .) }}{{ end }}{{ end }}
+{{- /* The kinds that users write come first. The others follow in alphabetical order. */ -}}
+{{- $first := list "CiliumNetworkDriverNetwork" "CiliumNetworkDriverNodeConfig" "CiliumNetworkDriverClusterConfig" }}
+{{ range . }}{{ $gv := . }}{{ range uniq (concat $first .SortedKinds) }}{{ template "kind" dict "version" $gv.GroupVersionString "type" ($gv.TypeForKind .) }}{{ end }}{{ end }}
 {{- end -}}
 
 {{- define "kind" }}{{ $kind := .type.Name }}{{ $resource := first (index .type.Markers "kubebuilder:resource") }}
@@ -75,7 +77,7 @@ Validation: {{ .Message }}.
 {{- with index . "kubebuilder:validation:items:Enum" }}{{ $all = append $all (print "each `" (join "`, `" (first .)) "`") }}{{ end -}}
 {{- with index . "kubebuilder:validation:items:MaxLength" }}{{ $all = append $all (print "each at most " (first .) " chars") }}{{ end -}}
 {{- range index . "kubebuilder:validation:items:XValidation" }}{{ $all = append $all (print "each " (regexReplaceAll $details .Message "${1}")) }}{{ end -}}
-{{- template "text" join "; " $all -}}
+{{- template "text" join "; " (uniq $all) -}}
 {{- end -}}
 
 {{- /* Escapes text for a table cell. */ -}}

@@ -821,9 +821,9 @@ spec:
                     podCapabilities:
                       description: |-
                         podCapabilities limits the capabilities of pods that use the pool. NetAdmin allows NET_ADMIN and NET_RAW, NetRaw
-                        allows NET_RAW (which containers have unless they drop it), and None allows neither. The default is NetAdmin,
-                        except where the driver cannot confine such a pod: NetRaw for AllocateOnly and subinterfaces, and None for
-                        subinterfaces unless claims is Any.
+                        allows NET_RAW (which the driver assumes unless a container drops it), and None allows neither. The default is
+                        NetAdmin, except where the driver cannot confine such a pod: NetRaw for AllocateOnly and subinterfaces, and None
+                        for subinterfaces unless claims is Any.
                       enum:
                       - None
                       - NetRaw
