@@ -71,7 +71,7 @@ func TestCount(t *testing.T) {
 		}
 		names := map[string]bool{}
 		for _, d := range s.Devices {
-			names[d.IfName()] = true
+			names[device.InfoOf(d).Name] = true
 		}
 		require.Len(t, names, c.devices)
 	}
@@ -106,7 +106,7 @@ func TestPublishedOnChangeOnly(t *testing.T) {
 
 func TestMatch(t *testing.T) {
 	type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
-	dev := device.Row(&dummyDevice{name: "dummy1"})
+	dev := &dummyDevice{name: "dummy1"}
 	for _, c := range []struct {
 		filter *filter
 		want   bool
@@ -125,51 +125,51 @@ func TestMatch(t *testing.T) {
 		{&filter{DeviceIDs: []string{"0x10ca"}}, false},
 		{&filter{Drivers: []string{"dummy"}}, false},
 	} {
-		require.Equal(t, c.want, dev.Match(c.filter), "%+v", c.filter)
+		require.Equal(t, c.want, dev.Info().Match(c.filter), "%+v", c.filter)
 	}
 }
 
 func TestValidate(t *testing.T) {
-	dev := device.Row(&dummyDevice{name: "dummy1"})
-	require.NoError(t, dev.Validate(types.DeviceConfig{PodIfName: "net1"}))
+	dev := &dummyDevice{name: "dummy1"}
+	require.NoError(t, dev.Info().Validate(types.DeviceConfig{PodIfName: "net1"}))
 	for _, vlan := range []int{0, 7} {
 		cfg := types.DeviceConfig{Vlan: &vlan}
-		require.ErrorContains(t, dev.Validate(cfg), "vlan")
-		_, err := dev.Setup(t.Context(), cfg)
+		require.ErrorContains(t, dev.Info().Validate(cfg), "vlan")
+		_, err := dev.Prepare(t.Context(), cfg)
 		require.ErrorContains(t, err, "vlan", "nothing is touched")
 	}
 }
 
 func TestAttributes(t *testing.T) {
-	fresh := device.Row(&dummyDevice{name: "dummy1", mtu: defaultMTU})
-	attrs := fresh.Attrs()
+	fresh := &dummyDevice{name: "dummy1", mtu: defaultMTU}
+	attrs := fresh.Info().Attributes()
 	require.Len(t, attrs, 3)
 	require.Equal(t, "dummy1", *attrs["ifName"].StringValue)
 	require.Equal(t, "dummy1", *attrs["kernelIfName"].StringValue)
 	require.EqualValues(t, 1500, *attrs["mtu"].IntValue)
 
-	prepared := device.Row(&dummyDevice{name: "dummy1", index: 7, mtu: 1500, mac: "02:00:00:00:00:01"})
-	require.Equal(t, "02:00:00:00:00:01", *prepared.Attrs()["mac"].StringValue)
+	prepared := &dummyDevice{name: "dummy1", index: 7, mtu: 1500, mac: "02:00:00:00:00:01"}
+	require.Equal(t, "02:00:00:00:00:01", *prepared.Info().Attributes()["mac"].StringValue)
 
-	merged := fresh.Merge(prepared)
-	require.Equal(t, prepared.Attrs(), merged.Attrs(), "a prepared device is published with what its link was made with")
-	require.Zero(t, merged.HostState(), "the row of the inventory is not prepared")
-	require.Equal(t, fresh.Link(), merged.Link())
-	other := device.Row(&dummyDevice{name: "dummy2", mtu: defaultMTU})
-	require.Same(t, device.From(other), device.From(other.Merge(prepared)), "another device's state is not taken")
+	merged := fresh.WithPrepared(prepared)
+	require.Equal(t, prepared.Info().Attributes(), merged.Info().Attributes(), "a prepared device is published with what its link was made with")
+	require.Zero(t, merged.Info().HostState(), "the row of the inventory is not prepared")
+	require.Equal(t, fresh.Info().Link(), merged.Info().Link())
+	other := &dummyDevice{name: "dummy2", mtu: defaultMTU}
+	require.Same(t, other, other.WithPrepared(prepared), "another device's state is not taken")
 }
 
 func TestRestore(t *testing.T) {
 	m := newManager(nil, &scripted{})
-	dev := device.Row(&dummyDevice{links: m.links, name: "dummy1", index: 7, mtu: 1500, mac: "02:00:00:00:00:01"})
-	raw, err := json.Marshal(dev)
+	dev := &dummyDevice{links: m.links, name: "dummy1", index: 7, mtu: 1500, mac: "02:00:00:00:00:01"}
+	raw, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"name":"dummy1","ifIndex":7,"mtu":1500,"mac":"02:00:00:00:00:01"}`, string(raw))
-	restored, err := m.RestoreDevice(raw)
+	restored, err := m.Decode(raw, device.ClaimStatus)
 	require.NoError(t, err)
 	require.Equal(t, dev, restored)
 
-	fresh, err := json.Marshal(device.Row(&dummyDevice{name: "dummy1"}))
+	fresh, err := json.Marshal(&dummyDevice{name: "dummy1"})
 	require.NoError(t, err)
 	for _, bad := range []string{
 		"", "null", "[]", "{}", `"dummy1"`, string(fresh), string(raw) + "{}",
@@ -192,26 +192,26 @@ func TestRestore(t *testing.T) {
 		strings.Replace(string(raw), "02:00:00:00:00:01", "02-00-00-00-00-01", 1),
 		strings.Replace(string(raw), "02:00:00:00:00:01", "nonsense", 1),
 	} {
-		_, err := m.RestoreDevice([]byte(bad))
+		_, err := m.Decode([]byte(bad), device.ClaimStatus)
 		require.Error(t, err, bad)
 	}
 }
 
-func FuzzRestoreDevice(f *testing.F) {
+func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"name":"dummy1","ifIndex":7,"mtu":1500,"mac":"02:00:00:00:00:01"}`))
 	f.Add([]byte(`{"name":"eth0"}`))
 	m := newManager(nil, &scripted{})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dev, err := m.RestoreDevice(data)
+		dev, err := m.Decode(data, device.ClaimStatus)
 		if err != nil {
 			return
 		}
-		if !validName(dev.IfName()) || dev.Link().Index <= 0 || dev.HostState().MTU <= 0 {
+		if !validName(dev.Info().Name) || dev.Info().Link().Index <= 0 || dev.Info().HostState().MTU <= 0 {
 			t.Errorf("%q restores %+v", data, dev)
 		}
-		raw, err := json.Marshal(dev)
+		raw, err := dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		again, err := m.RestoreDevice(raw)
+		again, err := m.Decode(raw, device.ClaimStatus)
 		require.NoError(t, err)
 		require.Equal(t, dev, again)
 	})

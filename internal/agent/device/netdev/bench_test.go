@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
@@ -31,10 +32,10 @@ func BenchmarkLabAttach(b *testing.B) {
 	}}, nil, &nic.Speeds{}, nil, ownership.NICs{Dir: nicowner.Dir(b.TempDir())})
 	found, err := m.scan()
 	require.NoError(b, err)
-	i := slices.IndexFunc(found.Devices, func(d types.Device) bool { return d.KernelIfName() == name })
+	i := slices.IndexFunc(found.Devices, func(d types.Device) bool { return device.InfoOf(d).KernelIfName == name })
 	require.NotEqual(b, -1, i, "%+v", found.Skipped)
 	cfg := types.DeviceConfig{PodIfName: "net1"}
-	dev, err := found.Devices[i].Setup(ctx, cfg)
+	dev, err := device.From(found.Devices[i]).Prepare(ctx, cfg)
 	require.NoError(b, err)
 	host, err := m.open()
 	require.NoError(b, err)
@@ -43,13 +44,13 @@ func BenchmarkLabAttach(b *testing.B) {
 	require.NoError(b, err)
 	defer pod.Close()
 	mover := podnet.New(log, podnet.Config{})
-	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, dev)) }
+	home := func() { require.NoError(b, mover.Detach(ctx, pod.Path, device.Row(dev))) }
 
 	testenv.Ratio(b, func() func() {
-		index, err := mover.HostIndex(ctx, dev)
+		index, err := mover.HostIndex(ctx, device.Row(dev))
 		require.NoError(b, err)
-		require.NoError(b, m.Check(ctx, []types.Prepared{{Device: dev, Config: cfg}})[0])
-		_, err = mover.Attach(ctx, pod.Path, dev, index, cfg)
+		require.NoError(b, m.Check(ctx, []types.Prepared{{Device: device.Row(dev), Config: cfg}})[0])
+		_, err = mover.Attach(ctx, pod.Path, device.Row(dev), index, cfg)
 		require.NoError(b, err)
 		return home
 	}, func() func() {

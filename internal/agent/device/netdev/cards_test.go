@@ -25,8 +25,8 @@ func TestInfiniBandNIC(t *testing.T) {
 	h.link("ib0.8001", &netlink.IPoIB{})
 	devices, skipped := h.scan(h.manager(nil))
 	require.Empty(t, skipped)
-	require.Equal(t, "ib0", devices[cardName].KernelIfName())
-	require.Equal(t, "infiniband", *devices[cardName].Attrs()["linkType"].StringValue)
+	require.Equal(t, "ib0", devices[cardName].Info().KernelIfName)
+	require.Equal(t, "infiniband", *devices[cardName].Info().Attributes()["linkType"].StringValue)
 }
 
 func TestRDMAOnlyNIC(t *testing.T) {
@@ -42,9 +42,9 @@ func TestRDMAOnlyNIC(t *testing.T) {
 	devices, _ := h.scan(m)
 	free := devices[cardName]
 	require.NotNil(t, free)
-	require.Equal(t, "other", *free.Attrs()["linkType"].StringValue)
-	require.ErrorContains(t, free.Validate(types.DeviceConfig{}), "set rdma: true")
-	require.ErrorContains(t, free.Validate(types.DeviceConfig{RDMA: true, PodIfName: "net1"}), "has no interface")
+	require.Equal(t, "other", *free.Info().Attributes()["linkType"].StringValue)
+	require.ErrorContains(t, free.Info().Validate(types.DeviceConfig{}), "set rdma: true")
+	require.ErrorContains(t, free.Info().Validate(types.DeviceConfig{RDMA: true, PodIfName: "net1"}), "has no interface")
 
 	cfg := types.DeviceConfig{RDMA: true}
 	d, err := free.Prepare(t.Context(), cfg)

@@ -16,6 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
@@ -113,7 +114,7 @@ func (h *host) scan(m *Manager) (devices map[string]*Device, skipped map[string]
 	require.NoError(h.tb, err)
 	devices, skipped = map[string]*Device{}, map[string]string{}
 	for _, d := range s.Devices {
-		devices[d.IfName()] = d.(*Device)
+		devices[device.InfoOf(d).Name] = d.(*Device)
 	}
 	for _, d := range s.Skipped {
 		skipped[d.Device] = d.Reason
@@ -165,15 +166,15 @@ func TestScan(t *testing.T) {
 	}, skipped)
 
 	d := devices["0000-03-00-0"]
-	require.Equal(t, "ens1f0", d.KernelIfName())
-	require.Equal(t, nic.PCI("0000:03:00.0"), d.Link())
-	attrs := d.Attrs()
+	require.Equal(t, "ens1f0", d.Info().KernelIfName)
+	require.Equal(t, nic.PCI("0000:03:00.0"), d.Info().Link())
+	attrs := d.Info().Attributes()
 	require.Equal(t, int64(25000), *attrs["linkSpeed"].IntValue)
 	require.Equal(t, int64(9000), *attrs["mtu"].IntValue)
 	require.False(t, *attrs["virtual"].BoolValue)
 	require.Equal(t, "igb", *attrs["driver"].StringValue)
-	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio1"}, devices["0000-00-04-0"].Link())
-	require.Empty(t, devices["0000-08-00-0"].KernelIfName(), "it is in a pod; Merge completes it")
+	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio1"}, devices["0000-00-04-0"].Info().Link())
+	require.Empty(t, devices["0000-08-00-0"].Info().KernelIfName, "it is in a pod; Merge completes it")
 
 	h.nodeIPs = nil
 	devices, skipped = h.scan(h.manager(nil))
@@ -201,13 +202,13 @@ func TestPolicyRouted(t *testing.T) {
 	filter.PolicyRouted = true
 	devices, skipped = h.scan(m)
 	require.Empty(t, skipped)
-	require.True(t, devices["0000-03-00-0"].Match(filter))
-	require.False(t, devices["0000-03-00-0"].Match(&v2alpha1.CiliumNetworkDriverDeviceFilter{}))
+	require.True(t, devices["0000-03-00-0"].Info().Match(filter))
+	require.False(t, devices["0000-03-00-0"].Info().Match(&v2alpha1.CiliumNetworkDriverDeviceFilter{}))
 
 	// A NIC that is back from a pod but not released yet still counts as having that route.
 	h.routes, h.prepared["0000-03-00-0"] = nil, true
 	devices, _ = h.scan(m)
-	require.Empty(t, devices["0000-03-00-0"].KernelIfName(), "by which the inventory keeps what it has until the next scan")
+	require.Empty(t, devices["0000-03-00-0"].Info().KernelIfName, "by which the inventory keeps what it has until the next scan")
 }
 
 // A configuration can name a NIC by an alternative name, as ip(8) can.
@@ -228,16 +229,16 @@ func TestAlternativeNames(t *testing.T) {
 	h.pools = []v2alpha1.CiliumNetworkDriverDevicePoolConfig{{PoolName: "p", Filter: filter}}
 	m := h.manager(&config{needed: map[string]string{"alt-parent0": "is a subinterface parent"}})
 	devices, skipped := h.scan(m)
-	require.True(t, devices["0000-03-00-0"].Match(filter))
+	require.True(t, devices["0000-03-00-0"].Info().Match(filter))
 	require.Equal(t, "its interface alt-parent0 is a subinterface parent", skipped["0000-04-00-0"])
 	require.Equal(t, "pods have links on its interface alt-shared0", skipped["0000-05-00-0"])
 	require.Contains(t, skipped["bond0"], "it is a link of kind bond")
 
 	// A NIC stays in its pool while it is in a pod, also after a restart of the agent.
-	prepared, err := m.RestoreDevice([]byte(`{"pciAddr": "0000:06:00.0", "kernelIfName": "rail1",
-		"original": {"link": {"name": "rail1", "altNames": ["alt-rail1"]}}}`))
+	prepared, err := m.Decode([]byte(`{"pciAddr": "0000:06:00.0", "kernelIfName": "rail1",
+		"original": {"link": {"name": "rail1", "altNames": ["alt-rail1"]}}}`), device.ClaimStatus)
 	require.NoError(t, err)
-	require.True(t, devices["0000-06-00-0"].Merge(prepared).Match(filter))
+	require.True(t, devices["0000-06-00-0"].WithPrepared(prepared).Info().Match(filter))
 }
 
 func TestMatch(t *testing.T) {
@@ -247,15 +248,15 @@ func TestMatch(t *testing.T) {
 		{}, {DeviceManagers: []string{"netdev"}}, {IfNames: []string{"x", "ens1f0"}}, {PciAddrs: []string{"0000:03:00.0"}},
 		{VendorIDs: []string{"0x8086"}, DeviceIDs: []string{"0x10c9"}, Drivers: []string{"igb"}}, {PolicyRouted: true},
 	} {
-		require.True(t, d.Match(&f), "%+v", f)
+		require.True(t, d.Info().Match(&f), "%+v", f)
 	}
 	for _, f := range []filter{
 		{DeviceManagers: []string{"sr-iov"}}, {IfNames: []string{"ens1f1"}}, {PfNames: []string{"ens1f0"}}, {ParentIfNames: []string{"ens1f0"}},
 		{PciAddrs: []string{"0000:03:00.1"}}, {Drivers: []string{"igbvf"}},
 	} {
-		require.False(t, d.Match(&f), "%+v", f)
+		require.False(t, d.Info().Match(&f), "%+v", f)
 	}
-	require.False(t, d.Match(nil))
+	require.False(t, d.Info().Match(nil))
 }
 
 // A physical NIC cannot be confined to a VLAN.
@@ -269,9 +270,9 @@ func TestValidate(t *testing.T) {
 		"rdma: 0000-03-00-0 has no RDMA device":                                       {RDMA: true},
 		"podIfName: ":                                                                 {PodIfName: "lo"},
 	} {
-		require.ErrorContains(t, d.Validate(cfg), want)
+		require.ErrorContains(t, d.Info().Validate(cfg), want)
 	}
-	require.NoError(t, d.Validate(types.DeviceConfig{PodIfName: "net1", KeepAddresses: true, Network: "flat", Joined: &types.Network{MTU: 9000}}))
+	require.NoError(t, d.Info().Validate(types.DeviceConfig{PodIfName: "net1", KeepAddresses: true, Network: "flat", Joined: &types.Network{MTU: 9000}}))
 }
 
 // NICs that other device managers use are not published, unless those managers are disabled.

@@ -13,15 +13,16 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // A NIC that the node has started to use is not rebound.
-func TestRenewSparesTheNodesNetwork(t *testing.T) {
+func TestRebindSparesTheNodesNetwork(t *testing.T) {
 	n := newNode(t)
 	n.nic.PolicyRouted = true
-	prepared, err := n.nic.Setup(t.Context(), types.DeviceConfig{})
+	prepared, err := n.nic.Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	n.bus.Write = func(path, _ string) error { t.Errorf("%s is written to", path); return nil }
 	route := &netlink.Route{LinkIndex: n.link(t, "rail0").Attrs().Index, Gw: net.IPv4(10, 1, 2, 4)}
@@ -32,7 +33,7 @@ func TestRenewSparesTheNodesNetwork(t *testing.T) {
 	}
 	route.Protocol = unix.RTPROT_STATIC
 	require.NoError(t, n.RouteReplace(route))
-	require.ErrorContains(t, prepared.(*Device).Renew(t.Context(), false), "its interface rail0 is part of the node's own network")
+	require.ErrorContains(t, prepared.Rebind(t.Context(), device.RebindOptions{}), "its interface rail0 is part of the node's own network")
 }
 
 // A driver rebind can change the number of a virtio device, and another NIC can take the former number.
@@ -46,15 +47,13 @@ func TestVirtioIsFollowed(t *testing.T) {
 	require.NoError(t, err)
 	d := m.device(c)
 	d.Original = &Original{PermMAC: "02:00:00:00:00:01"}
-	checkpoint, err := d.Spend(t.Context())
-	require.NoError(t, err)
-	d = checkpoint.(*Device)
-	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio3"}, d.Link())
+	d = d.beforeRebind()
+	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio3"}, d.Info().Link())
 
 	away := filepath.Join(h.root, "away")
 	require.NoError(t, os.Rename(filepath.Join(h.root, "bus/pci/devices", addr, "virtio3"), away))
-	require.Equal(t, nic.PCI(addr), d.Link())
+	require.Equal(t, nic.PCI(addr), d.Info().Link())
 	require.NoError(t, os.Rename(away, filepath.Join(h.root, "bus/pci/devices", addr, "virtio1")))
-	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio1"}, d.Link())
-	require.Equal(t, "virtio-virtio3", d.NIC(), "which is what was taken, and has to be given up")
+	require.Equal(t, nic.Identity{Bus: "virtio", Device: "virtio1"}, d.Info().Link())
+	require.Equal(t, "virtio-virtio3", d.Info().OwnerKey, "which is what was taken, and has to be given up")
 }

@@ -97,7 +97,7 @@ func TestSwitchdev(t *testing.T) {
 		var none types.DeviceConfig
 		free := m.vf(t, 1)
 		require.Empty(t, m.faults(t, free, none))
-		attrs := plainAttrs(free.Attrs())
+		attrs := plainAttrs(free.Info().Attributes())
 		require.Equal(t, []any{"switchdev", "rep1"}, []any{attrs["eswitchMode"], attrs["representor"]})
 
 		for _, cfg := range []types.DeviceConfig{
@@ -125,9 +125,9 @@ func TestInfiniBand(t *testing.T) {
 	for _, card := range []cardmodel.Card{cardmodel.MLX5InfiniBand(), bare} {
 		onCard(t, card, func(t *testing.T, m *model) {
 			free, before := m.vf(t, 0), m.Node.State(0)
-			require.Equal(t, "infiniband", plainAttrs(free.Attrs())["linkType"])
-			require.ErrorContains(t, free.Validate(withVLAN(5)), "is an InfiniBand VF, which has no VLANs")
-			require.Equal(t, card.NoIPoIB, free.Validate(types.DeviceConfig{}) != nil)
+			require.Equal(t, "infiniband", plainAttrs(free.Info().Attributes())["linkType"])
+			require.ErrorContains(t, free.Info().Validate(withVLAN(5)), "is an InfiniBand VF, which has no VLANs")
+			require.Equal(t, card.NoIPoIB, free.Info().Validate(types.DeviceConfig{}) != nil)
 
 			d := m.restart(t, m.claim(t, 0, cfg), device.Journal)
 			require.Equal(t, card.NoIPoIB, d.Info().Link().IsZero())

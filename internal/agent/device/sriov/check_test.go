@@ -12,17 +12,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
-func prepared(t *testing.T, d types.Device, cfg types.DeviceConfig) types.Prepared {
+func prepared(t *testing.T, d device.Device, cfg types.DeviceConfig) types.Prepared {
 	t.Helper()
-	dev, err := d.Setup(t.Context(), cfg)
+	dev, err := d.Prepare(t.Context(), cfg)
 	require.NoError(t, err)
-	return types.Prepared{Device: dev, Config: cfg}
+	return types.Prepared{Device: device.Row(dev), Config: cfg}
 }
 
-// Outside changes on the PF are detected with one read of each PF. Setup repairs them without reading the node's own
+// Outside changes on the PF are detected with one read of each PF. Prepare repairs them without reading the node's own
 // network.
 func TestCheck(t *testing.T) {
 	node := newNode(t)
@@ -49,7 +50,7 @@ func TestCheck(t *testing.T) {
 	require.ErrorAs(t, errs[0], &types.WrongVLANError{})
 	require.NoError(t, errs[1])
 	node.kernel.scans = 0
-	again, err := all[0].Device.Setup(t.Context(), withVLAN(5))
+	again, err := device.From(all[0].Device).Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	require.Equal(t, all[0].Device, again)
 	require.Zero(t, node.kernel.scans)
@@ -86,20 +87,20 @@ func TestVFRecreated(t *testing.T) {
 	require.EqualError(t, m.Check(t.Context(), []types.Prepared{p})[0], "the VF was recreated")
 
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
-	recreated, err := p.Device.Setup(t.Context(), p.Config)
+	recreated, err := device.From(p.Device).Prepare(t.Context(), p.Config)
 	require.NoError(t, err)
 	require.Equal(t, VFSettings{VLAN: 5, MAC: l.MAC}, node.kernel.vfs[pf][0])
 	require.Contains(t, log.String(), "A VF was recreated while it was prepared")
 	require.Empty(t, p.Device.HostState().MAC, "the former address is not for the new VF")
 	want := p.Device.HostState()
 	want.MAC = l.MAC
-	require.Equal(t, want, recreated.HostState(), "name and the rest are the old ones")
-	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: recreated, Config: p.Config}}))
+	require.Equal(t, want, recreated.Info().HostState(), "name and the rest are the old ones")
+	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: device.Row(recreated), Config: p.Config}}))
 
 	// The recreated VF entered the pod before the agent noticed.
 	node.hideNetdev(d.Addr, "eth0")
 	node.kernel.vfs[pf][0] = VFSettings{MAC: l.MAC}
-	inPod, err := p.Device.Setup(t.Context(), p.Config)
+	inPod, err := device.From(p.Device).Prepare(t.Context(), p.Config)
 	require.NoError(t, err)
 	unknown, original := *recreated.(*Device), *recreated.(*Device).Original
 	original.Settings, unknown.Original = nil, &original // the host's settings are unknown for an interface that is in a pod
@@ -107,9 +108,9 @@ func TestVFRecreated(t *testing.T) {
 	require.Equal(t, VFSettings{VLAN: 5, MAC: l.MAC}, node.kernel.vfs[pf][0])
 	node.showNetdev(l)
 
-	for _, device := range []types.Device{recreated, p.Device} {
+	for _, dev := range []device.Device{recreated, device.From(p.Device)} {
 		node.kernel.vfs[pf][0] = VFSettings{VLAN: 5, MAC: l.MAC}
-		require.NoError(t, release(t.Context(), device, p.Config))
+		require.NoError(t, release(t.Context(), dev, p.Config))
 		require.Equal(t, VFSettings{VLAN: 7, MAC: l.MAC}, node.kernel.vfs[pf][0], "the VLAN is the PF's, the address the VF's")
 	}
 
@@ -120,12 +121,12 @@ func TestVFRecreated(t *testing.T) {
 	node.hideNetdev(l.parent, l.Name)
 	node.showNetdev(l)
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 5, MAC: l.MAC}
-	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: recreated, Config: p.Config}}))
+	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: device.Row(recreated), Config: p.Config}}))
 	// Nor does a restart of the VF's driver, which generates a new address.
 	node.remove(filepath.Join(bus, d.Addr, "net"))
 	node.netdev(d.Addr, "eth1")
-	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: recreated, Config: p.Config}}))
-	again, err := recreated.Setup(t.Context(), p.Config)
+	require.Equal(t, []error{nil}, m.Check(t.Context(), []types.Prepared{{Device: device.Row(recreated), Config: p.Config}}))
+	again, err := recreated.Prepare(t.Context(), p.Config)
 	require.NoError(t, err)
 	require.Equal(t, recreated, again, "it gets its address back")
 }
@@ -148,11 +149,11 @@ func BenchmarkCheck(b *testing.B) {
 	}
 	m := node.manager(Params{})
 	devices, _ := node.scan(m)
-	dev, err := devices[vf0].Setup(b.Context(), withVLAN(0))
+	dev, err := devices[vf0].Prepare(b.Context(), withVLAN(0))
 	require.NoError(b, err)
 	node.write(filepath.Join(bus, pfAddr, "net/ens1f0/ifindex"), "1")
 	m.kernel = loopbackAsPF{rtnetlink{log: slog.New(slog.DiscardHandler), socketCache: &socketCache{}}}
-	one := []types.Prepared{{Device: dev}}
+	one := []types.Prepared{{Device: device.Row(dev)}}
 	for b.Loop() {
 		if err := m.Check(b.Context(), one)[0]; err != nil {
 			b.Fatal(err)

@@ -5,7 +5,6 @@ package sriov
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -112,8 +111,8 @@ func rebindable(t *testing.T, node *tree) (*Manager, *Device, int) {
 }
 
 // release releases the VF as the executor does, which restores the name and address of a recreated interface.
-func (t *tree) release(ctx context.Context, dev types.Device, cfg types.DeviceConfig) error {
-	return device.From(dev).Release(ctx, cfg, device.ReleaseOptions{RestoreLink: func(restored device.Device) error {
+func (t *tree) release(ctx context.Context, dev device.Device, cfg types.DeviceConfig) error {
+	return dev.Release(ctx, cfg, device.ReleaseOptions{RestoreLink: func(restored device.Device) error {
 		want := restored.Info().HostState()
 		index := t.indexOf(vfAddr)
 		t.rename(index, want.Name)
@@ -127,47 +126,45 @@ func (t *tree) release(ctx context.Context, dev types.Device, cfg types.DeviceCo
 }
 
 // release releases a VF whose interface needs no repair.
-func release(ctx context.Context, dev types.Device, cfg types.DeviceConfig) error {
-	return device.From(dev).Release(ctx, cfg, device.ReleaseOptions{})
+func release(ctx context.Context, dev device.Device, cfg types.DeviceConfig) error {
+	return dev.Release(ctx, cfg, device.ReleaseOptions{})
 }
 
 func TestDriver(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, pf := rebindable(t, node)
-	require.Equal(t, int64(11), *d.Attrs()["iommuGroup"].IntValue)
+	require.Equal(t, int64(11), *d.Info().Attributes()["iommuGroup"].IntValue)
 	before := node.kernel.links[3].State
 
-	found, err := d.Remember(t.Context(), vfio(1001))
+	found, err := d.Snapshot(t.Context(), vfio(1001))
 	require.NoError(t, err)
 	require.Equal(t, "igbvf", node.driverOf(vfAddr), "nothing is changed")
-	dev, err := found.Setup(t.Context(), vfio(1001))
+	dev, err := found.Prepare(t.Context(), vfio(1001))
 	require.NoError(t, err)
 	require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 	require.Equal(t, "vfio-pci", node.read(filepath.Join(bus, vfAddr, "driver_override")))
 	require.Equal(t, VFSettings{VLAN: 1001, MAC: before.MAC}, node.kernel.vfs[pf][0], "the program gets the VF's address")
-	require.True(t, dev.Link().IsZero(), "nothing is moved")
+	require.True(t, dev.Info().Link().IsZero(), "nothing is moved")
 	require.Equal(t, types.Exposure{Address: vfAddr, Nodes: []string{"/dev/vfio/vfio", "/dev/vfio/11"}, IOMMUGroup: new(int64(11))}, exposure(t, dev, vfio(1001)))
 	require.Zero(t, exposure(t, dev, withVLAN(1001)))
-	again, err := dev.Setup(t.Context(), vfio(1001))
+	again, err := dev.Prepare(t.Context(), vfio(1001))
 	require.NoError(t, err)
 	require.Equal(t, dev, again)
 
 	// Scans never publish the VF with its temporary driver, even after a restart of the agent.
 	devices, skipped := node.scan(m)
 	require.Empty(t, skipped)
-	require.Equal(t, d.Attrs(), devices[vf0].Attrs())
+	require.Equal(t, d.Info().Attributes(), devices[vf0].Info().Attributes())
 	m, _, _ = rebindable(t, node)
-	note, err := dev.(*Device).MarshalNote()
+	note, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
-	restored, err := m.RestoreDevice(note)
+	restored, err := m.Decode(note, device.Journal)
 	require.NoError(t, err)
-	restored, err = restored.(*Device).RestoreNote(note)
-	require.NoError(t, err)
-	require.True(t, restored.Link().IsZero())
+	require.True(t, restored.Info().Link().IsZero())
 	devices, _ = node.scan(m)
-	require.Equal(t, d.Attrs(), devices[vf0].Merge(restored).Attrs())
-	require.ErrorContains(t, restored.Validate(withVLAN(1001)), "driver: the VF was prepared for a different driver")
-	require.NoError(t, m.Check(t.Context(), []types.Prepared{{Device: restored, Config: vfio(1001)}})[0])
+	require.Equal(t, d.Info().Attributes(), devices[vf0].WithPrepared(restored).Info().Attributes())
+	require.ErrorContains(t, restored.Info().Validate(withVLAN(1001)), "driver: the VF was prepared for a different driver")
+	require.NoError(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(restored), Config: vfio(1001)}})[0])
 
 	for range 2 { // it can be repeated
 		require.NoError(t, node.release(t.Context(), restored, vfio(1001)))
@@ -178,10 +175,10 @@ func TestDriver(t *testing.T) {
 	}
 	devices, skipped = node.scan(m)
 	require.Empty(t, skipped)
-	require.Equal(t, d.Attrs(), devices[vf0].Attrs())
+	require.Equal(t, d.Info().Attributes(), devices[vf0].Info().Attributes())
 }
 
-// If the VF table mirrored the interface, the address that Setup set is cleared, so that later pods can choose their
+// If the VF table mirrored the interface, the address that Prepare set is cleared, so that later pods can choose their
 // own.
 func TestDriverOfFollowedVF(t *testing.T) {
 	node := newVFIONode(t)
@@ -189,9 +186,9 @@ func TestDriverOfFollowedVF(t *testing.T) {
 	vf := node.kernel.vfs[pf][0]
 	vf.MAC = node.kernel.links[3].MAC
 	node.kernel.vfs[pf][0] = vf
-	found, err := d.Remember(t.Context(), vfio(1001))
+	found, err := d.Snapshot(t.Context(), vfio(1001))
 	require.NoError(t, err)
-	dev, err := found.Setup(t.Context(), vfio(1001))
+	dev, err := found.Prepare(t.Context(), vfio(1001))
 	require.NoError(t, err)
 	require.NoError(t, node.release(t.Context(), dev, vfio(1001)))
 	require.Contains(t, node.kernel.changes, "vf 0 mac ")
@@ -206,12 +203,12 @@ func TestDriverOfTrustedVF(t *testing.T) {
 		no := false
 		node.kernel.vfs[pf][0] = VFSettings{Rights: types.VFRights{Trust: &no}}
 		cfg := types.DeviceConfig{Driver: types.DriverVFIO, Network: "lan", Joined: &types.Network{VF: types.VFRights{Trust: &trust}}}
-		dev, err := d.Setup(t.Context(), cfg)
+		dev, err := d.Prepare(t.Context(), cfg)
 		require.NoError(t, err)
 		s := node.kernel.vfs[pf][0]
 		s.MAC = "02:00:00:00:00:77"
 		node.kernel.vfs[pf][0] = s
-		err = m.Check(t.Context(), []types.Prepared{{Device: dev, Config: cfg}})[0]
+		err = m.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: cfg}})[0]
 		if want == "" {
 			require.NoError(t, err)
 		} else {
@@ -230,18 +227,18 @@ func TestDriverOfItsOwn(t *testing.T) {
 	node.bind(vfAddr, "vfio-pci")
 	node.write(filepath.Join(bus, vfAddr, "driver_override"), "vfio-pci")
 	m, d, pf := rebindable(t, node)
-	dev, err := d.Setup(t.Context(), vfio(5))
+	dev, err := d.Prepare(t.Context(), vfio(5))
 	require.NoError(t, err)
 	require.Equal(t, []string{"/dev/vfio/vfio", "/dev/vfio/11", "/dev/vhost-net", "/dev/net/tun"},
 		exposure(t, dev, types.DeviceConfig{Driver: types.DriverVFIO, Vhost: true}).Nodes)
 	// Something else binds another driver while the claim has the VF.
 	node.bind(vfAddr, "pci-stub")
-	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: dev, Config: vfio(5)}})[0], "the driver pci-stub is bound to it instead of vfio-pci")
-	_, err = dev.Setup(t.Context(), vfio(5))
+	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: vfio(5)}})[0], "the driver pci-stub is bound to it instead of vfio-pci")
+	_, err = dev.Prepare(t.Context(), vfio(5))
 	require.ErrorContains(t, err, "driver: the VF had vfio-pci bound to it and now has pci-stub: bind vfio-pci again")
 	node.bind(vfAddr, "vfio-pci")
 
-	restored, err := dev.(*Device).BindBack(t.Context())
+	restored, err := dev.(*Device).restoreDriver(t.Context())
 	require.NoError(t, err)
 	require.Same(t, dev, restored)
 	require.NoError(t, release(t.Context(), restored, vfio(5)))
@@ -282,12 +279,12 @@ func TestDriverRefused(t *testing.T) {
 			node := newVFIONode(t)
 			tc.change(node)
 			_, d, pf := rebindable(t, node)
-			err := d.Validate(tc.cfg)
+			err := d.Info().Validate(tc.cfg)
 			if err == nil {
-				_, err = d.Remember(t.Context(), tc.cfg)
+				_, err = d.Snapshot(t.Context(), tc.cfg)
 			}
 			require.ErrorContains(t, err, tc.want)
-			_, err = d.Setup(t.Context(), tc.cfg)
+			_, err = d.Prepare(t.Context(), tc.cfg)
 			require.ErrorContains(t, err, tc.want)
 			require.Equal(t, "igbvf", node.driverOf(vfAddr))
 			require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
@@ -301,7 +298,7 @@ func TestDriverRefused(t *testing.T) {
 	node.group(other, 11)
 	node.bind(other, "pci-stub")
 	_, d, _ := rebindable(t, node)
-	_, err := d.Setup(t.Context(), vfio(5))
+	_, err := d.Prepare(t.Context(), vfio(5))
 	require.NoError(t, err)
 }
 
@@ -314,7 +311,7 @@ func TestDriverRace(t *testing.T) {
 	errs := make(chan error)
 	for _, dev := range []*Device{d, devices["0000-03-10-2"]} {
 		go func() {
-			_, err := dev.Setup(t.Context(), vfio(5))
+			_, err := dev.Prepare(t.Context(), vfio(5))
 			errs <- err
 		}()
 	}
@@ -332,14 +329,14 @@ func TestDriverInterrupted(t *testing.T) {
 			node := newVFIONode(t)
 			m, d, pf := rebindable(t, node)
 			before := node.kernel.links[3].State
-			found, err := d.Remember(t.Context(), cfg)
+			found, err := d.Snapshot(t.Context(), cfg)
 			require.NoError(t, err)
 			dev := found
 			if ending == "free" {
-				dev, err = found.Setup(t.Context(), cfg)
+				dev, err = found.Prepare(t.Context(), cfg)
 				require.NoError(t, err)
 			}
-			note, err := dev.(*Device).MarshalNote()
+			note, err := dev.Encode(device.Journal)
 			require.NoError(t, err)
 
 			left := step
@@ -358,7 +355,7 @@ func TestDriverInterrupted(t *testing.T) {
 			node.kernel.setVLAN = func(int, int, VFSettings) error { return die() }
 			node.kernel.setMAC = func(string) error { return die() }
 			if ending == "setup" {
-				_, err = found.Setup(t.Context(), cfg)
+				_, err = found.Prepare(t.Context(), cfg)
 			} else {
 				err = node.release(t.Context(), dev, cfg)
 			}
@@ -371,12 +368,10 @@ func TestDriverInterrupted(t *testing.T) {
 
 			next := node.manager(Params{})
 			next.sysfs.write = node.writeSysfs
-			restored, err := next.RestoreDevice(note)
-			require.NoError(t, err)
-			restored, err = restored.(*Device).RestoreNote(note)
+			restored, err := next.Decode(note, device.Journal)
 			require.NoError(t, err)
 			if step%2 == 1 { // kubelet first calls Prepare again
-				restored, err = restored.Setup(t.Context(), cfg)
+				restored, err = restored.Prepare(t.Context(), cfg)
 				require.NoError(t, err)
 				require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
 			}
@@ -393,7 +388,7 @@ func TestDriverInterrupted(t *testing.T) {
 func TestDriverOfVFRecreated(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, pf := rebindable(t, node)
-	dev, err := d.Setup(t.Context(), vfio(7))
+	dev, err := d.Prepare(t.Context(), vfio(7))
 	require.NoError(t, err)
 	node.kernel.with(func() { node.kernel.vfs[pf][0] = VFSettings{} })
 	node.remove(filepath.Join(bus, vfAddr, "driver"))
@@ -405,8 +400,8 @@ func TestDriverOfVFRecreated(t *testing.T) {
 
 	devices, _ := node.scan(m)
 	require.Equal(t, recreated.MAC, devices[vf0].MAC, "it is seen as what it is")
-	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: dev, Config: vfio(7)}})[0], "instead of VLAN 7")
-	dev, err = dev.Setup(t.Context(), vfio(7))
+	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: vfio(7)}})[0], "instead of VLAN 7")
+	dev, err = dev.Prepare(t.Context(), vfio(7))
 	require.NoError(t, err)
 	require.Equal(t, VFSettings{VLAN: 7, MAC: recreated.MAC}, node.kernel.vfs[pf][0])
 	require.Equal(t, "vfio-pci", node.driverOf(vfAddr))
@@ -415,10 +410,10 @@ func TestDriverOfVFRecreated(t *testing.T) {
 	require.Equal(t, recreated.MAC, node.kernel.links[node.indexOf(vfAddr)].MAC)
 
 	// A VF that no longer exists needs no driver restored.
-	dev, err = d.Setup(t.Context(), vfio(7))
+	dev, err = d.Prepare(t.Context(), vfio(7))
 	require.NoError(t, err)
 	node.remove("bus/pci/devices/" + vfAddr)
-	restored, err := dev.(*Device).BindBack(t.Context())
+	restored, err := dev.(*Device).restoreDriver(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), restored, vfio(7)))
 }
@@ -427,9 +422,9 @@ func TestDriverOfVFRecreated(t *testing.T) {
 func TestDriverCannotComeBack(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, _ := rebindable(t, node)
-	dev, err := d.Setup(t.Context(), vfio(7))
+	dev, err := d.Prepare(t.Context(), vfio(7))
 	require.NoError(t, err)
-	record, err := json.Marshal(dev)
+	record, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 
 	node.remove("bus/pci/drivers/igbvf")
@@ -438,7 +433,7 @@ func TestDriverCannotComeBack(t *testing.T) {
 
 	// A forged record is harmless, because the kernel does not bind a driver that does not match the VF.
 	node.mkdir("bus/pci/drivers/nvme")
-	forged, err := m.RestoreDevice([]byte(strings.Replace(string(record), "igbvf", "nvme", 1)))
+	forged, err := m.Decode([]byte(strings.Replace(string(record), "igbvf", "nvme", 1)), device.ClaimStatus)
 	require.NoError(t, err)
 	require.ErrorContains(t, node.release(t.Context(), forged, vfio(7)), "bind the driver nvme: no such device")
 	require.NoError(t, node.release(t.Context(), dev, vfio(7)))
@@ -450,7 +445,7 @@ func TestDriverInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := newVFIONode(t)
 		m, d, _ := rebindable(t, node)
-		dev, err := d.Setup(t.Context(), vfio(7))
+		dev, err := d.Prepare(t.Context(), vfio(7))
 		require.NoError(t, err)
 		closed, unbound := make(chan struct{}), 0
 		m.sysfs.write = func(path, value string) error {
@@ -462,7 +457,7 @@ func TestDriverInUse(t *testing.T) {
 		}
 		for range 2 {
 			ctx, cancel := context.WithTimeout(t.Context(), driverbind.InterfaceTimeout)
-			_, err = dev.(*Device).BindBack(ctx)
+			_, err = dev.(*Device).restoreDriver(ctx)
 			cancel()
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		}
@@ -474,9 +469,9 @@ func TestDriverInUse(t *testing.T) {
 }
 
 // exposure returns the device files that containers get.
-func exposure(t *testing.T, dev types.Device, cfg types.DeviceConfig) types.Exposure {
+func exposure(t *testing.T, dev device.Device, cfg types.DeviceConfig) types.Exposure {
 	t.Helper()
-	e, err := device.ExposureOf(device.From(dev), cfg)
+	e, err := device.ExposureOf(dev, cfg)
 	require.NoError(t, err)
 	return e
 }

@@ -20,38 +20,36 @@ func TestRestore(t *testing.T) {
 	node := newNode(t)
 	m, d, pf := discovered(t, node, Params{})
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 9, QoS: 2, MAC: d.MAC}
-	dev, err := d.Setup(t.Context(), withVLAN(1001))
+	dev, err := d.Prepare(t.Context(), withVLAN(1001))
 	require.NoError(t, err)
-	data, err := dev.(*Device).MarshalNote()
+	data, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
 
-	restored, err := m.RestoreDevice(data)
-	require.NoError(t, err)
-	restored, err = restored.(*Device).RestoreNote(data)
+	restored, err := m.Decode(data, device.Journal)
 	require.NoError(t, err)
 	require.Equal(t, dev, restored)
 
 	// Another agent, whose node no longer has the device.
 	node.remove("bus/pci/devices/0000:03:10.0")
-	_, err = node.manager(Params{}).RestoreDevice(data)
+	_, err = node.manager(Params{}).Decode(data, device.ClaimStatus)
 	require.NoError(t, err)
 }
 
-// A forged record cannot make Free touch another VF, a PF, or a device that is not a VF.
+// A forged record cannot make Release touch another VF, a PF, or a device that is not a VF.
 func TestRestoreForgedPF(t *testing.T) {
 	node := newNode(t)
 	m, d, pf := discovered(t, node, Params{})
 	other := node.pf("0000:04:00.0", "ens2f0", 7)
 	node.kernelVF("0000:04:00.0", 0, "0000:04:10.0", "ens2f0v0")
-	dev, err := d.Setup(t.Context(), withVLAN(5))
+	dev, err := d.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	forged := *dev.(*Device)
 	forged.PFName, forged.VFID = "ens2f0", 1
 	data, err := json.Marshal(&forged)
 	require.NoError(t, err)
-	restored, err := m.RestoreDevice(data)
+	restored, err := m.Decode(data, device.ClaimStatus)
 	require.NoError(t, err)
-	require.Equal(t, dev.Attrs(), restored.Attrs())
+	require.Equal(t, dev.Info().Attributes(), restored.Info().Attributes())
 	node.kernel.vfs[pf][1], node.kernel.vfs[other][0], node.kernel.vfs[other][1] = VFSettings{VLAN: 5}, VFSettings{VLAN: 5}, VFSettings{VLAN: 5}
 	require.NoError(t, release(t.Context(), restored, withVLAN(5)))
 	require.Equal(t, map[int]VFSettings{0: {}, 1: {VLAN: 5}}, node.kernel.vfs[pf])
@@ -60,7 +58,7 @@ func TestRestoreForgedPF(t *testing.T) {
 	forged.Addr = pfAddr
 	data, err = json.Marshal(&forged)
 	require.NoError(t, err)
-	_, err = m.RestoreDevice(data)
+	_, err = m.Decode(data, device.ClaimStatus)
 	require.ErrorIs(t, err, errNotVF)
 }
 
@@ -71,7 +69,7 @@ const goodRecord = `{"pciAddr":"0000:03:10.0","kernelIfName":"ens1f0v0","mtu":15
 func TestRestoreRefuses(t *testing.T) {
 	node := newNode(t)
 	m := node.manager(Params{})
-	_, err := m.RestoreDevice([]byte(goodRecord))
+	_, err := m.Decode([]byte(goodRecord), device.ClaimStatus)
 	require.NoError(t, err)
 
 	for _, tc := range []struct{ old, new, want string }{
@@ -115,28 +113,28 @@ func TestRestoreRefuses(t *testing.T) {
 	} {
 		data := strings.Replace(goodRecord, tc.old, tc.new, 1)
 		require.NotEqual(t, goodRecord, data, "%s is not in the record", tc.old)
-		dev, err := m.RestoreDevice([]byte(data))
+		dev, err := m.Decode([]byte(data), device.ClaimStatus)
 		require.Nil(t, dev, data)
 		require.ErrorContains(t, err, tc.want, data)
 	}
 
 	// A VF without an interface needs none in its record.
 	dpdk := strings.NewReplacer(`"kernelIfName":"ens1f0v0",`, "", `"name":"ens1f0v0",`, "", "igbvf", "vfio-pci").Replace(goodRecord)
-	dev, err := m.RestoreDevice([]byte(dpdk))
+	dev, err := m.Decode([]byte(dpdk), device.ClaimStatus)
 	require.NoError(t, err)
-	require.True(t, dev.Link().IsZero())
+	require.True(t, dev.Info().Link().IsZero())
 }
 
 // An older agent stored only these fields of the link.
 func TestRestoreOldRecord(t *testing.T) {
-	dev, err := newNode(t).manager(Params{}).RestoreDevice([]byte(goodRecord))
+	dev, err := newNode(t).manager(Params{}).Decode([]byte(goodRecord), device.ClaimStatus)
 	require.NoError(t, err)
-	require.Equal(t, nic.State{Name: "ens1f0v0", AltNames: []string{"a"}, MTU: 1500, MAC: "02:00:00:00:00:03", Up: true}, dev.HostState(),
+	require.Equal(t, nic.State{Name: "ens1f0v0", AltNames: []string{"a"}, MTU: 1500, MAC: "02:00:00:00:00:03", Up: true}, dev.Info().HostState(),
 		"what is not there is not known")
-	require.Equal(t, nic.PCI("0000:03:10.0"), dev.Link())
+	require.Equal(t, nic.PCI("0000:03:10.0"), dev.Info().Link())
 	require.Equal(t, VFSettings{VLAN: 9, QoS: 1, MAC: "02:00:00:00:00:03"}, dev.(*Device).Original.VF)
 
-	_, err = newNode(t).manager(Params{}).RestoreDevice([]byte(strings.Replace(goodRecord, `["a"]`, `["a%b"]`, 1)))
+	_, err = newNode(t).manager(Params{}).Decode([]byte(strings.Replace(goodRecord, `["a"]`, `["a%b"]`, 1)), device.ClaimStatus)
 	require.NoError(t, err, "the kernel takes it for an alternative name")
 }
 
@@ -147,17 +145,17 @@ func TestRestoreBelievesSysfs(t *testing.T) {
 	m, d, _ := discovered(t, node, Params{})
 	forged := strings.NewReplacer(`"pfName":"ens1f0"`, `"pfName":"eth0"`, `"vfID":0`, `"vfID":3`, `0x8086`, `0x15b3`, `0x10ca`, `0x1018`, `igbvf`, `vfio-pci`,
 		`pci0000:00`, `pci0000:80`, `"numaNode":0`, `"numaNode":7`).Replace(goodRecord)
-	dev, err := m.RestoreDevice([]byte(forged))
+	dev, err := m.Decode([]byte(forged), device.ClaimStatus)
 	require.NoError(t, err)
-	require.Equal(t, d.Attrs(), dev.Attrs())
-	require.Equal(t, nic.PCI("0000:03:10.0"), dev.Link())
+	require.Equal(t, d.Info().Attributes(), dev.Info().Attributes())
+	require.Equal(t, nic.PCI("0000:03:10.0"), dev.Info().Link())
 
 	// If the VF has lost its driver or the PF its interface, the values from Prepare are used.
 	node.remove(filepath.Join(bus, "0000:03:10.0", "driver"))
 	node.hideNetdev(pfAddr, pfName)
-	dev, err = m.RestoreDevice([]byte(goodRecord))
+	dev, err = m.Decode([]byte(goodRecord), device.ClaimStatus)
 	require.NoError(t, err)
-	require.Equal(t, d.Attrs(), dev.Attrs())
+	require.Equal(t, d.Info().Attributes(), dev.Info().Attributes())
 }
 
 // If another program rebinds a prepared VF, the agent still returns the interface to the host network namespace and
@@ -166,26 +164,26 @@ func TestRestoreReboundVF(t *testing.T) {
 	const addr = "0000:03:10.0"
 	prepare := func(t *testing.T, node *tree) (record []byte, pf int) {
 		_, d, pf := discovered(t, node, Params{})
-		dev, err := d.Setup(t.Context(), withVLAN(5))
+		dev, err := d.Prepare(t.Context(), withVLAN(5))
 		require.NoError(t, err)
 		require.Equal(t, VFSettings{VLAN: 5}, node.kernel.vfs[pf][0])
-		record, err = json.Marshal(dev)
+		record, err = dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
 		return record, pf
 	}
-	restore := func(t *testing.T, node *tree, record []byte) types.Device {
-		dev, err := node.manager(Params{}).RestoreDevice(record)
+	restore := func(t *testing.T, node *tree, record []byte) device.Device {
+		dev, err := node.manager(Params{}).Decode(record, device.ClaimStatus)
 		require.NoError(t, err)
 		// The record may be written again.
-		again, err := json.Marshal(dev)
+		again, err := dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		same, err := node.manager(Params{}).RestoreDevice(again)
+		same, err := node.manager(Params{}).Decode(again, device.ClaimStatus)
 		require.NoError(t, err)
-		require.Equal(t, dev.Link(), same.Link())
-		require.Equal(t, dev.HostState(), same.HostState())
+		require.Equal(t, dev.Info().Link(), same.Info().Link())
+		require.Equal(t, dev.Info().HostState(), same.Info().HostState())
 		return dev
 	}
-	restorePFSettings := func(t *testing.T, node *tree, dev types.Device, pf int) {
+	restorePFSettings := func(t *testing.T, node *tree, dev device.Device, pf int) {
 		require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 	}
@@ -199,8 +197,8 @@ func TestRestoreReboundVF(t *testing.T) {
 		record, pf := prepare(t, node)
 		toVFIO(node)
 		dev := restore(t, node, record)
-		require.Equal(t, nic.PCI(addr), dev.Link(), "it is looked for, and sysfs says that there is none")
-		require.Equal(t, "ens1f0v0", dev.HostState().Name)
+		require.Equal(t, nic.PCI(addr), dev.Info().Link(), "it is looked for, and sysfs says that there is none")
+		require.Equal(t, "ens1f0v0", dev.Info().HostState().Name)
 		restorePFSettings(t, node, dev, pf)
 	})
 	t.Run("from vfio-pci", func(t *testing.T) {
@@ -210,7 +208,7 @@ func TestRestoreReboundVF(t *testing.T) {
 		node.bind(addr, "igbvf")
 		node.showNetdev(node.kernel.links[3])
 		dev := restore(t, node, record)
-		require.True(t, dev.Link().IsZero(), "the interface is already in the host network namespace")
+		require.True(t, dev.Info().Link().IsZero(), "the interface is already in the host network namespace")
 		restorePFSettings(t, node, dev, pf)
 	})
 	// Only a forged record can cause this.
@@ -220,8 +218,8 @@ func TestRestoreReboundVF(t *testing.T) {
 		record, pf := prepare(t, node)
 		node.bind(addr, "igbvf")
 		dev := restore(t, node, record)
-		require.Equal(t, nic.PCI(addr), dev.Link())
-		require.Zero(t, dev.HostState())
+		require.Equal(t, nic.PCI(addr), dev.Info().Link())
+		require.Zero(t, dev.Info().HostState())
 		restorePFSettings(t, node, dev, pf)
 	})
 }
@@ -231,48 +229,48 @@ func TestRestoreReboundVF(t *testing.T) {
 func TestSettingsAreNotRecorded(t *testing.T) {
 	node := newNode(t)
 	m, d, _ := discovered(t, node, Params{})
-	dev, err := d.Setup(t.Context(), withVLAN(5))
+	dev, err := d.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	require.NotEmpty(t, dev.(*Device).Original.Settings)
-	record, err := dev.MarshalJSON()
+	record, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 	require.NotContains(t, string(record), "settings")
-	note, err := dev.(*Device).MarshalNote()
+	note, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
-	forged, err := m.RestoreDevice(note)
+	forged, err := m.Decode(note, device.ClaimStatus)
 	require.NoError(t, err, "an older agent takes a note")
 	require.Nil(t, forged.(*Device).Original.Settings)
 
-	_, err = forged.(*Device).RestoreNote([]byte(`{"settings":{"ring sizes":[-1]}}`))
+	_, err = forged.(*Device).withJournalData([]byte(`{"settings":{"ring sizes":[-1]}}`))
 	require.ErrorContains(t, err, "decode VF")
-	_, err = forged.(*Device).RestoreNote([]byte(`{"settings":{"ring sizes":[` + strings.Repeat("1,", 5000) + `1]}}`))
+	_, err = forged.(*Device).withJournalData([]byte(`{"settings":{"ring sizes":[` + strings.Repeat("1,", 5000) + `1]}}`))
 	require.ErrorContains(t, err, `settings: "ring sizes": 5001 numbers are more than`)
-	before, err := forged.(*Device).RestoreNote(record)
+	before, err := forged.(*Device).withJournalData(record)
 	require.NoError(t, err, "an older agent has noted none")
 	require.Nil(t, before.(*Device).Original.Settings)
 }
 
-func FuzzRestoreNote(f *testing.F) {
+func FuzzJournalData(f *testing.F) {
 	f.Add([]byte(goodRecord))
 	f.Add([]byte(`{"settings":{"flow rules":[],"features":[1,2,3,4]}}`))
 	m := newManager(Params{SysfsPath: filepath.Join(f.TempDir(), "none")}, &fakeKernel{})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dev, err := m.RestoreDevice([]byte(goodRecord))
+		dev, err := m.Decode([]byte(goodRecord), device.ClaimStatus)
 		require.NoError(t, err)
-		updated, err := dev.(*Device).RestoreNote(data)
+		updated, err := dev.(*Device).withJournalData(data)
 		if err != nil {
 			return
 		}
-		again, err := updated.(*Device).MarshalNote()
+		again, err := updated.Encode(device.Journal)
 		require.NoError(t, err)
-		same, err := dev.(*Device).RestoreNote(again)
+		same, err := dev.(*Device).withJournalData(again)
 		require.NoError(t, err)
 		require.Equal(t, updated, same)
 		require.Nil(t, dev.(*Device).Original.Settings, "devices are immutable")
 	})
 }
 
-func FuzzRestoreDevice(f *testing.F) {
+func FuzzDecode(f *testing.F) {
 	f.Add([]byte(goodRecord))
 	f.Add([]byte(`{"pciAddr":"0000:03:10.0","original":{}}`))
 	f.Add([]byte(strings.Replace(goodRecord, `["a"]`, `[]`, 1)))
@@ -280,21 +278,21 @@ func FuzzRestoreDevice(f *testing.F) {
 	f.Add([]byte(strings.Replace(goodRecord, `"future":true`, `"settings":{"flow rules":[1]},"strayed":true,"manager":{}`, 1)))
 	m := newManager(Params{SysfsPath: filepath.Join(f.TempDir(), "none")}, &fakeKernel{})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dev, err := m.RestoreDevice(data)
+		dev, err := m.Decode(data, device.ClaimStatus)
 		if err != nil {
 			return
 		}
 		// An accepted record survives a round trip unchanged, and has a name that the driver could have generated.
-		out, err := json.Marshal(dev)
+		out, err := dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		again, err := m.RestoreDevice(out)
+		again, err := m.Decode(out, device.ClaimStatus)
 		require.NoError(t, err)
 		if link := &dev.(*Device).Original.Link; len(link.AltNames) == 0 {
 			link.AltNames = nil // an empty list equals nil
 		}
 		require.Equal(t, dev, again)
-		require.Equal(t, device.PCIName(dev.(*Device).Addr), dev.IfName())
-		require.NotContains(t, dev.HostState().Name, "/")
-		require.NoError(t, dev.Validate(types.DeviceConfig{}))
+		require.Equal(t, device.PCIName(dev.(*Device).Addr), dev.Info().Name)
+		require.NotContains(t, dev.Info().HostState().Name, "/")
+		require.NoError(t, dev.Info().Validate(types.DeviceConfig{}))
 	})
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
@@ -198,7 +199,7 @@ func (t *tree) scan(m *Manager) (devices map[string]*Device, skipped map[string]
 	require.NoError(t.tb, err)
 	devices, skipped = map[string]*Device{}, map[string]string{}
 	for _, d := range s.Devices {
-		devices[d.IfName()] = d.(*Device)
+		devices[device.InfoOf(d).Name] = d.(*Device)
 	}
 	for _, sk := range s.Skipped {
 		skipped[sk.Device] = sk.Reason

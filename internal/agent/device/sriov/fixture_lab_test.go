@@ -21,6 +21,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
@@ -96,7 +97,7 @@ func (l *lab) waitFor(t testing.TB, what string, ok func(devices map[string]*Dev
 		devices, skipped := map[string]*Device{}, map[string]string{}
 		for _, d := range s.Devices {
 			if dev := d.(*Device); dev.PFName == l.pfName {
-				devices[d.IfName()] = dev
+				devices[device.InfoOf(d).Name] = dev
 			}
 		}
 		for _, sk := range s.Skipped {

@@ -58,8 +58,8 @@ func TestExamine(t *testing.T) {
 	node.write(speed, "-1")
 	require.Equal(t, none, examine(false))
 	devices, _ = node.scan(m)
-	require.EqualValues(t, 10000, *devices[d.IfName()].Attrs()["linkSpeed"].IntValue)
-	require.NotContains(t, d.Attrs(), "linkSpeed", "it was not known before")
+	require.EqualValues(t, 10000, *devices[d.Info().Name].Info().Attributes()["linkSpeed"].IntValue)
+	require.NotContains(t, d.Info().Attributes(), "linkSpeed", "it was not known before")
 	node.remove(speed)
 
 	node.kernel.with(func() {
@@ -98,7 +98,7 @@ func TestSkippedForAFault(t *testing.T) {
 	node.remove(filepath.Join(bus, d.Addr, "driver"))
 	s, err := m.scan()
 	require.NoError(t, err)
-	require.Contains(t, s.Skipped, types.Skipped{Device: d.IfName(), Reason: "no driver is bound to it", Cause: types.CauseDriverGone, Of: types.OfVF})
+	require.Contains(t, s.Skipped, types.Skipped{Device: d.Info().Name, Reason: "no driver is bound to it", Cause: types.CauseDriverGone, Of: types.OfVF})
 }
 
 // BenchmarkExamine is one pass over 256 prepared VFs of two PFs.

@@ -12,11 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-func TestRenew(t *testing.T) {
+func TestRebind(t *testing.T) {
 	unbind := func(node *tree) {
 		require.NoError(node.tb, node.writeSysfs(node.path(bus, vfAddr, "driver/unbind"), vfAddr))
 	}
@@ -41,7 +42,7 @@ func TestRenew(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			node := newVFIONode(t)
 			_, d, pf := rebindable(t, node)
-			dev, err := d.Setup(t.Context(), withVLAN(1001))
+			dev, err := d.Prepare(t.Context(), withVLAN(1001))
 			require.NoError(t, err)
 			if c.meanwhile != nil {
 				c.meanwhile(node)
@@ -50,7 +51,7 @@ func TestRenew(t *testing.T) {
 			if node.driverOf(vfAddr) == "igbvf" {
 				index = node.indexOf(vfAddr)
 			}
-			err = dev.(*Device).Renew(t.Context(), c.resume)
+			err = dev.Rebind(t.Context(), device.RebindOptions{Resume: c.resume})
 			if c.refusal != "" {
 				require.ErrorContains(t, err, c.refusal)
 			} else {
@@ -66,10 +67,10 @@ func TestRenew(t *testing.T) {
 }
 
 // A VF stays published if its driver fails to bind again, and the next attempt binds it.
-func TestRenewIsRepeated(t *testing.T) {
+func TestRebindIsRepeated(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, _ := rebindable(t, node)
-	dev, err := d.Setup(t.Context(), withVLAN(1001))
+	dev, err := d.Prepare(t.Context(), withVLAN(1001))
 	require.NoError(t, err)
 	m.sysfs.write = func(path, value string) error {
 		if strings.HasSuffix(path, "/bind") {
@@ -77,33 +78,31 @@ func TestRenewIsRepeated(t *testing.T) {
 		}
 		return node.writeSysfs(path, value)
 	}
-	require.ErrorIs(t, dev.(*Device).Renew(t.Context(), false), unix.ENOMEM)
+	require.ErrorIs(t, dev.Rebind(t.Context(), device.RebindOptions{}), unix.ENOMEM)
 	devices, _ := node.scan(m)
-	require.Contains(t, devices, d.IfName())
+	require.Contains(t, devices, d.Info().Name)
 
 	m.sysfs.write = node.writeSysfs
-	require.NoError(t, dev.(*Device).Renew(t.Context(), true))
+	require.NoError(t, dev.Rebind(t.Context(), device.RebindOptions{Resume: true}))
 	require.NoError(t, node.release(t.Context(), dev, withVLAN(1001)))
 	require.Nil(t, m.drivers.originalOf(vfAddr))
 }
 
 // The journal carries the state that a CNI plugin restored on the VF over to the VF's new interface.
-func TestRenewKeepsAddresses(t *testing.T) {
+func TestRebindKeepsAddresses(t *testing.T) {
 	node := newVFIONode(t)
 	m, d, _ := rebindable(t, node)
-	dev, err := d.Setup(t.Context(), types.DeviceConfig{})
+	dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	own := nic.Addressing{Addresses: []nic.Address{{Local: netip.MustParseAddr("10.1.2.5"), PrefixLen: 31, Valid: nic.Forever, Preferred: nic.Forever}}}
 	node.kernel.addressing = map[int]nic.Addressing{node.indexOf(vfAddr): own}
-	checkpoint, err := dev.(*Device).Spend(t.Context())
-	require.NoError(t, err)
-	note, err := checkpoint.(*Device).MarshalNote()
-	require.NoError(t, err)
-	require.NoError(t, checkpoint.Renew(t.Context(), false))
+	var note []byte
+	require.NoError(t, dev.Rebind(t.Context(), device.RebindOptions{Checkpoint: func(next device.Device) (err error) {
+		note, err = next.Encode(device.Journal)
+		return err
+	}}))
 
-	dev, err = m.RestoreDevice(note)
-	require.NoError(t, err)
-	dev, err = dev.(*Device).RestoreNote(note)
+	dev, err = m.Decode(note, device.Journal)
 	require.NoError(t, err)
 	require.NoError(t, node.release(t.Context(), dev, types.DeviceConfig{}))
 	require.Equal(t, own, node.kernel.addressing[node.indexOf(vfAddr)])

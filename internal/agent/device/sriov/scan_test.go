@@ -15,6 +15,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -59,18 +60,18 @@ func TestScanAttributes(t *testing.T) {
 		"pfName": "ens1f0", "vfID": int64(0), "vendor": "0x8086", "deviceID": "0x10ca", "driver": "igbvf", "rdma": false,
 		"linkType": "ethernet", "eswitchMode": "legacy",
 		"k8s.cni.cncf.io/deviceID": "0000:03:10.0", "resource.kubernetes.io/pciBusID": "0000:03:10.0", "resource.kubernetes.io/pcieRoot": "pci0000:00",
-	}, plainAttrs(devices["0000-03-10-0"].Attrs()), "an unknown NUMA node is left out")
-	attrs := plainAttrs(devices["0000-03-10-2"].Attrs())
+	}, plainAttrs(devices["0000-03-10-0"].Info().Attributes()), "an unknown NUMA node is left out")
+	attrs := plainAttrs(devices["0000-03-10-2"].Info().Attributes())
 	require.Equal(t, int64(1), attrs["resource.kubernetes.io/numaNode"])
 	require.Equal(t, int64(1), attrs["vfID"])
-	require.Equal(t, nic.PCI("0000:03:10.2"), devices["0000-03-10-2"].Link())
+	require.Equal(t, nic.PCI("0000:03:10.2"), devices["0000-03-10-2"].Info().Link())
 }
 
 func TestLongAttributeIsDropped(t *testing.T) {
 	d := &Device{Addr: "0000:03:10.0", Driver: strings.Repeat("d", 64)}
-	require.Contains(t, d.Attrs(), resourceapi.QualifiedName("driver"))
+	require.Contains(t, d.Info().Attributes(), resourceapi.QualifiedName("driver"))
 	d.Driver += "d"
-	require.NotContains(t, d.Attrs(), resourceapi.QualifiedName("driver"))
+	require.NotContains(t, d.Info().Attributes(), resourceapi.QualifiedName("driver"))
 }
 
 func TestScanLeavesOut(t *testing.T) {
@@ -99,8 +100,8 @@ func TestScanLeavesOut(t *testing.T) {
 	require.Contains(t, devices, "0000-03-10-0")
 	require.Contains(t, devices, "0000-03-10-2")
 	require.Equal(t, "vfio-pci", devices["0000-03-10-6"].Driver)
-	require.Empty(t, devices["0000-03-10-6"].KernelIfName())
-	require.True(t, devices["0000-03-10-6"].Link().IsZero())
+	require.Empty(t, devices["0000-03-10-6"].Info().KernelIfName)
+	require.True(t, devices["0000-03-10-6"].Info().Link().IsZero())
 
 	require.Len(t, skipped, 6)
 	require.Equal(t, "its VFs are neither Ethernet nor InfiniBand controllers (PCI class 0x108000)", skipped["0000-03-00-0"])
@@ -128,17 +129,17 @@ func TestPolicyRoutedVF(t *testing.T) {
 	vf := node.kernelVF(pfAddr, 6, "0000:03:11.4", pfName+"v6")
 	node.kernel.routes, node.kernel.policyRoutes = []int{vf}, true
 	filter := &v2alpha1.CiliumNetworkDriverDeviceFilter{}
-	m := node.manager(Params{Selected: func(d types.Device) bool { return d.Match(filter) }})
+	m := node.manager(Params{Selected: func(d types.Device) bool { return device.InfoOf(d).Match(filter) }})
 	_, skipped := node.scan(m)
 	require.Equal(t, "its interface ens1f0v6 is part of the node's own network: it carries a default route", skipped["0000-03-11-4"])
 	filter.PolicyRouted = true
 	devices, skipped := node.scan(m)
 	require.Empty(t, skipped)
-	prepared, err := devices["0000-03-11-4"].Setup(t.Context(), types.DeviceConfig{})
+	prepared, err := devices["0000-03-11-4"].Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	require.True(t, prepared.(*Device).PolicyRouted)
 	node.kernel.policyRoutes = false
-	_, err = devices["0000-03-11-4"].Setup(t.Context(), types.DeviceConfig{})
+	_, err = devices["0000-03-11-4"].Prepare(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, "it carries a default route")
 }
 
@@ -146,7 +147,7 @@ func TestScanPreparedVFInPod(t *testing.T) {
 	node := newNode(t)
 	m := node.manager(Params{Prepared: func(name string) bool { return name == "0000-03-10-0" }})
 	before, _ := node.scan(m)
-	prepared, err := before["0000-03-10-0"].Setup(t.Context(), types.DeviceConfig{})
+	prepared, err := before["0000-03-10-0"].Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 
 	node.hideNetdev("0000:03:10.0", "ens1f0v0")
@@ -154,12 +155,12 @@ func TestScanPreparedVFInPod(t *testing.T) {
 	devices, skipped := node.scan(m)
 	require.Contains(t, devices, "0000-03-10-0", "its link is in the pod")
 	require.Contains(t, skipped, "0000-03-10-2", "no one knows where its link is")
-	require.Empty(t, devices["0000-03-10-0"].KernelIfName())
+	require.Empty(t, devices["0000-03-10-0"].Info().KernelIfName)
 
-	merged := devices["0000-03-10-0"].Merge(prepared)
-	require.Equal(t, plainAttrs(before["0000-03-10-0"].Attrs()), plainAttrs(merged.Attrs()))
-	require.Zero(t, merged.HostState(), "the row of the inventory is not prepared")
-	require.Same(t, before["0000-03-10-2"], before["0000-03-10-2"].Merge(prepared), "another device's state is not taken")
+	merged := devices["0000-03-10-0"].WithPrepared(prepared)
+	require.Equal(t, plainAttrs(before["0000-03-10-0"].Info().Attributes()), plainAttrs(merged.Info().Attributes()))
+	require.Zero(t, merged.Info().HostState(), "the row of the inventory is not prepared")
+	require.Same(t, before["0000-03-10-2"], before["0000-03-10-2"].WithPrepared(prepared), "another device's state is not taken")
 
 	// A VF that loses its driver inside a pod is unpublished too.
 	node.remove(filepath.Join(bus, "0000:03:10.0", "driver"))
@@ -227,8 +228,8 @@ func TestMatch(t *testing.T) {
 		{&v2alpha1.CiliumNetworkDriverDeviceFilter{Drivers: []string{"igbvf"}, PfNames: []string{"ens1f0"}}, true, false},
 		{&v2alpha1.CiliumNetworkDriverDeviceFilter{Drivers: []string{"igbvf"}, PfNames: []string{"ens1f1"}}, false, false},
 	} {
-		require.Equal(t, tc.want, d.Match(tc.filter), "case %d", i)
-		require.Equal(t, tc.dpdk, dpdk.Match(tc.filter), "case %d, vfio-pci", i)
+		require.Equal(t, tc.want, d.Info().Match(tc.filter), "case %d", i)
+		require.Equal(t, tc.dpdk, dpdk.Info().Match(tc.filter), "case %d, vfio-pci", i)
 	}
 }
 
@@ -236,16 +237,16 @@ func TestValidate(t *testing.T) {
 	vlan := func(id int) *int { return &id }
 	kernelVF := &Device{Addr: "0000:03:10.0", Driver: "igbvf"}
 	dpdk := &Device{Addr: "0000:03:10.0", Driver: "vfio-pci"}
-	require.NoError(t, kernelVF.Validate(types.DeviceConfig{}))
-	require.NoError(t, kernelVF.Validate(types.DeviceConfig{PodIfName: "net1", Vlan: vlan(4094)}))
-	require.NoError(t, dpdk.Validate(types.DeviceConfig{Vlan: vlan(0)}))
-	require.ErrorContains(t, kernelVF.Validate(types.DeviceConfig{Vlan: vlan(4095)}), "vlan: 4095 is not in 0..4094")
-	require.ErrorContains(t, kernelVF.Validate(types.DeviceConfig{Vlan: vlan(-1)}), "vlan: -1")
-	require.ErrorContains(t, kernelVF.Validate(types.DeviceConfig{PodIfName: "a/b"}), "podIfName")
-	require.ErrorContains(t, dpdk.Validate(types.DeviceConfig{PodIfName: "net1"}), "vfio-pci")
+	require.NoError(t, kernelVF.Info().Validate(types.DeviceConfig{}))
+	require.NoError(t, kernelVF.Info().Validate(types.DeviceConfig{PodIfName: "net1", Vlan: vlan(4094)}))
+	require.NoError(t, dpdk.Info().Validate(types.DeviceConfig{Vlan: vlan(0)}))
+	require.ErrorContains(t, kernelVF.Info().Validate(types.DeviceConfig{Vlan: vlan(4095)}), "vlan: 4095 is not in 0..4094")
+	require.ErrorContains(t, kernelVF.Info().Validate(types.DeviceConfig{Vlan: vlan(-1)}), "vlan: -1")
+	require.ErrorContains(t, kernelVF.Info().Validate(types.DeviceConfig{PodIfName: "a/b"}), "podIfName")
+	require.ErrorContains(t, dpdk.Info().Validate(types.DeviceConfig{PodIfName: "net1"}), "vfio-pci")
 	byHand := types.DeviceConfig{Routes: []types.Route{{To: netip.MustParsePrefix("2001:db8::/32"), Via: netip.MustParseAddr("fe80::1")}}}
-	require.NoError(t, kernelVF.Validate(byHand))
-	require.NoError(t, dpdk.Validate(byHand), "the program applies the addresses")
+	require.NoError(t, kernelVF.Info().Validate(byHand))
+	require.NoError(t, dpdk.Info().Validate(byHand), "the program applies the addresses")
 }
 
 func BenchmarkScan256(b *testing.B) {

@@ -4,7 +4,6 @@
 package sriov
 
 import (
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"os"
@@ -21,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
 	"github.com/cilium/networkdriver/internal/testsupport/testenv"
 	"github.com/cilium/networkdriver/internal/util/pause"
@@ -44,14 +44,12 @@ func BenchmarkLabBinding(b *testing.B) {
 		d = l.device(b, 0)
 	}
 	prepare := func(cfg types.DeviceConfig) (restorePFSettings func()) {
-		found, err := d.Remember(b.Context(), cfg)
+		found, err := d.Snapshot(b.Context(), cfg)
 		require.NoError(b, err)
-		prepared, err := found.Setup(b.Context(), cfg)
+		prepared, err := found.Prepare(b.Context(), cfg)
 		require.NoError(b, err)
 		return func() {
-			restored, err := prepared.(*Device).BindBack(b.Context())
-			require.NoError(b, err)
-			require.NoError(b, restored.Free(b.Context(), cfg))
+			require.NoError(b, prepared.Release(b.Context(), cfg, device.ReleaseOptions{}))
 			rest()
 		}
 	}
@@ -125,13 +123,13 @@ func (l *lab) testProvisioned(t *testing.T) {
 func (l *lab) testVLAN(t *testing.T) {
 	d := l.device(t, 0)
 	before, other := l.settings(t, 0), l.settings(t, 1)
-	dev, err := d.Setup(t.Context(), withVLAN(1001))
+	dev, err := d.Prepare(t.Context(), withVLAN(1001))
 	require.NoError(t, err)
 	require.Equal(t, 1001, l.settings(t, 0).Vlan)
 	require.Equal(t, other, l.settings(t, 1))
-	require.Equal(t, d.KernelIfaceName, dev.HostState().Name)
+	require.Equal(t, d.KernelIfaceName, dev.Info().HostState().Name)
 
-	again, err := dev.Setup(t.Context(), withVLAN(1001))
+	again, err := dev.Prepare(t.Context(), withVLAN(1001))
 	require.NoError(t, err)
 	require.Equal(t, dev, again)
 	require.NoError(t, release(t.Context(), dev, withVLAN(1001)))
@@ -139,7 +137,7 @@ func (l *lab) testVLAN(t *testing.T) {
 
 	// The VF has a leftover VLAN, and the claim requests none.
 	require.NoError(t, l.kernel.SetVFVLAN(l.pfIndex, 0, VFSettings{VLAN: 7, QoS: 3}))
-	dev, err = l.device(t, 0).Setup(t.Context(), types.DeviceConfig{})
+	dev, err = l.device(t, 0).Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	require.Zero(t, l.settings(t, 0).Vlan)
 	require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}))
@@ -162,7 +160,7 @@ func requireSameSettings(t *testing.T, want, have netlink.VfInfo) {
 func (l *lab) testAddress(t *testing.T) {
 	d := l.device(t, 1)
 	before := l.settings(t, 1)
-	dev, err := d.Setup(t.Context(), types.DeviceConfig{})
+	dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	link, err := netlink.LinkByName(d.KernelIfaceName)
 	require.NoError(t, err)
@@ -180,11 +178,11 @@ func (l *lab) testConcurrentVLANs(t *testing.T) {
 	for round := range 10 {
 		var all sync.WaitGroup
 		errs := make(chan error, labVFs)
-		prepared := make([]types.Device, labVFs)
+		prepared := make([]device.Device, labVFs)
 		for vf := range labVFs {
 			d := l.device(t, vf)
 			all.Go(func() {
-				dev, err := d.Setup(t.Context(), withVLAN(100*(round+1)+vf))
+				dev, err := d.Prepare(t.Context(), withVLAN(100*(round+1)+vf))
 				prepared[vf] = dev
 				errs <- err
 			})
@@ -195,7 +193,7 @@ func (l *lab) testConcurrentVLANs(t *testing.T) {
 			require.Equal(t, 100*(round+1)+vf, l.settings(t, vf).Vlan)
 		}
 		for vf := range labVFs {
-			require.NoError(t, prepared[vf].Free(t.Context(), withVLAN(100*(round+1)+vf)))
+			require.NoError(t, prepared[vf].Release(t.Context(), withVLAN(100*(round+1)+vf), device.ReleaseOptions{}))
 			require.Zero(t, l.settings(t, vf).Vlan)
 		}
 	}
@@ -218,10 +216,10 @@ func (l *lab) testNodesOwnNetwork(t *testing.T) {
 	link, err := netlink.LinkByName(d.KernelIfaceName)
 	require.NoError(t, err)
 	require.NoError(t, netlink.LinkSetMaster(link, bridge))
-	_, err = d.Setup(t.Context(), withVLAN(5))
+	_, err = d.Prepare(t.Context(), withVLAN(5))
 	require.ErrorContains(t, err, "has the upper device brlab")
 	require.Zero(t, l.settings(t, 2).Vlan)
-	l.waitFor(t, "the VF to be withdrawn", func(_ map[string]*Device, skipped map[string]string) bool { return skipped[d.IfName()] != "" })
+	l.waitFor(t, "the VF to be withdrawn", func(_ map[string]*Device, skipped map[string]string) bool { return skipped[d.Info().Name] != "" })
 	remove()
 	l.device(t, 2)
 }
@@ -264,7 +262,7 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	doubted := func(shared, known bool) bool { return !unshared(shared, known) }
 	refused := func(kind, why string) {
 		t.Helper()
-		_, err = d.Setup(t.Context(), withVLAN(5))
+		_, err = d.Prepare(t.Context(), withVLAN(5))
 		require.ErrorContains(t, err, "carries the "+kind+` link "net1"`, why)
 		require.Zero(t, l.settings(t, 2).Vlan)
 		made, err := inPod.LinkByName(attrs.Name)
@@ -285,7 +283,7 @@ func (l *lab) testLinkOfAnotherPod(t *testing.T) {
 	nameless.Namespace = netlink.NsFd(held)
 	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{LinkAttrs: nameless}))
 	await("a namespace without a name is searched", byEvent, func(shared, _ bool) bool { return shared })
-	_, err = d.Setup(t.Context(), withVLAN(5))
+	_, err = d.Prepare(t.Context(), withVLAN(5))
 	require.ErrorContains(t, err, `carries the macvlan link "net1" of the network namespace /proc/`)
 	made, err := inHeld.LinkByName(attrs.Name)
 	require.NoError(t, err)
@@ -321,9 +319,9 @@ func (l *lab) testUnbound(t *testing.T) {
 	d := l.device(t, 3)
 	l.bindVF(t, d.Addr, "")
 	l.waitFor(t, "the VF to be withdrawn", func(devices map[string]*Device, skipped map[string]string) bool {
-		return devices[d.IfName()] == nil && skipped[d.IfName()] == "no driver is bound to it"
+		return devices[d.Info().Name] == nil && skipped[d.Info().Name] == "no driver is bound to it"
 	})
-	_, err := d.Setup(t.Context(), withVLAN(5))
+	_, err := d.Prepare(t.Context(), withVLAN(5))
 	require.ErrorContains(t, err, "no driver is bound")
 	l.bindVF(t, d.Addr, d.Driver)
 	l.device(t, 3)
@@ -342,19 +340,19 @@ func (l *lab) testVFIO(t *testing.T) {
 		l.device(t, 3)
 	}()
 	devices := l.waitFor(t, "the VF with vfio-pci", func(devices map[string]*Device, _ map[string]string) bool {
-		return devices[d.IfName()] != nil && devices[d.IfName()].Driver == "vfio-pci"
+		return devices[d.Info().Name] != nil && devices[d.Info().Name].Driver == "vfio-pci"
 	})
-	vf := devices[d.IfName()]
-	require.Empty(t, vf.KernelIfName())
-	require.True(t, vf.Link().IsZero())
-	dev, err := vf.Setup(t.Context(), withVLAN(5))
+	vf := devices[d.Info().Name]
+	require.Empty(t, vf.Info().KernelIfName)
+	require.True(t, vf.Info().Link().IsZero())
+	dev, err := vf.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	require.Equal(t, 5, l.settings(t, 3).Vlan)
 	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 	require.Zero(t, l.settings(t, 3).Vlan)
 
 	// A process that keeps the IOMMU group open loses access when the claim is released.
-	dev, err = vf.Setup(t.Context(), vfio(6))
+	dev, err = vf.Prepare(t.Context(), vfio(6))
 	require.NoError(t, err)
 	node := fmt.Sprint("/dev/vfio/", *vf.IOMMUGroup)
 	kept, err := os.Open(node)
@@ -376,11 +374,11 @@ func (l *lab) testVFIO(t *testing.T) {
 
 // A restored device works like the one that the record was written from.
 func (l *lab) testRestore(t *testing.T) {
-	dev, err := l.device(t, 0).Setup(t.Context(), withVLAN(1001))
+	dev, err := l.device(t, 0).Prepare(t.Context(), withVLAN(1001))
 	require.NoError(t, err)
-	data, err := json.Marshal(dev)
+	data, err := dev.Encode(device.ClaimStatus)
 	require.NoError(t, err)
-	restored, err := New(Params{Logger: l.log, SysfsPath: "/sys", Owners: l.owners}).RestoreDevice(data)
+	restored, err := New(Params{Logger: l.log, SysfsPath: "/sys", Owners: l.owners}).Decode(data, device.ClaimStatus)
 	require.NoError(t, err)
 	require.NoError(t, release(t.Context(), restored, withVLAN(1001)))
 	require.Zero(t, l.settings(t, 0).Vlan)
@@ -390,9 +388,11 @@ func (l *lab) testRestore(t *testing.T) {
 // when the PF recreates its VFs.
 func (l *lab) testIncarnation(t *testing.T) {
 	d := l.device(t, 3)
-	dev, err := d.Setup(t.Context(), withVLAN(5))
+	dev, err := d.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
-	check := func() error { return l.Check(t.Context(), []types.Prepared{{Device: dev, Config: withVLAN(5)}})[0] }
+	check := func() error {
+		return l.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: withVLAN(5)}})[0]
+	}
 	require.NoError(t, check())
 
 	host, err := netns.Get()
@@ -429,9 +429,9 @@ func (l *lab) testIncarnation(t *testing.T) {
 	require.NoError(t, nicsysfs.SetAttribute(numVFs, strconv.Itoa(labVFs)))
 	d = l.device(t, 3)
 	require.ErrorContains(t, check(), "the PF has it with VLAN 0 instead of VLAN 5")
-	dev, err = dev.Setup(t.Context(), withVLAN(5))
+	dev, err = dev.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	require.NoError(t, check())
-	require.Equal(t, d.MAC, dev.HostState().MAC, "not %s", former)
+	require.Equal(t, d.MAC, dev.Info().HostState().MAC, "not %s", former)
 	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
 }

@@ -24,10 +24,10 @@ func TestRevoke(t *testing.T) {
 		node.hideNetdev(vfAddr, "ens1f0v0")
 		node.bind(vfAddr, "vfio-pci")
 		m, d, pf := rebindable(t, node)
-		dev, err := d.Setup(t.Context(), vfio(7))
+		dev, err := d.Prepare(t.Context(), vfio(7))
 		require.NoError(t, err)
 		require.NotEmpty(t, node.kernel.vfs[pf][0].MAC, "the program does not choose its address")
-		require.Equal(t, node.kernel.vfs[pf][0].MAC, *d.Merge(dev).Attrs()["mac"].StringValue, "and can read it in its metadata")
+		require.Equal(t, node.kernel.vfs[pf][0].MAC, *d.WithPrepared(dev).Info().Attributes()["mac"].StringValue, "and can read it in its metadata")
 		closed := make(chan struct{})
 		m.sysfs.write = func(path, value string) error {
 			if strings.HasSuffix(path, "/unbind") {
@@ -53,7 +53,7 @@ func TestLostMinor(t *testing.T) {
 	m, d, pf := rebindable(t, node)
 	devices, _ := node.scan(m)
 	other := devices[device.PCIName("0000:03:10.2")]
-	dev, err := d.Setup(t.Context(), vfio(7))
+	dev, err := d.Prepare(t.Context(), vfio(7))
 	require.NoError(t, err)
 	node.mkdir("devices/virtual/vfio/11")
 	node.write("devices/virtual/vfio/11/dev", "243:0")
@@ -61,17 +61,15 @@ func TestLostMinor(t *testing.T) {
 
 	node.remove("devices/virtual/vfio/11")
 	require.NoError(t, m.checkMinor(d.Addr), "it may have its own again")
-	_, err = other.Setup(t.Context(), vfio(8))
+	_, err = other.Prepare(t.Context(), vfio(8))
 	require.ErrorContains(t, err, "containers of the lost VF "+vfAddr)
 	require.Equal(t, "igbvf", node.driverOf(other.Addr))
 	require.Zero(t, node.kernel.vfs[pf][1].VLAN)
 
-	record, err := dev.(*Device).MarshalNote()
+	record, err := dev.Encode(device.Journal)
 	require.NoError(t, err)
 	m.drivers = &Drivers{}
-	dev, err = m.RestoreDevice(record)
-	require.NoError(t, err)
-	dev, err = dev.(*Device).RestoreNote(record)
+	dev, err = m.Decode(record, device.Journal)
 	require.NoError(t, err)
 	require.Error(t, m.checkMinor(other.Addr))
 	require.NoError(t, node.release(t.Context(), dev, vfio(7)))
@@ -85,9 +83,9 @@ func TestRevokeCutOff(t *testing.T) {
 		node.hideNetdev(vfAddr, "ens1f0v0")
 		node.bind(vfAddr, "vfio-pci")
 		m, d, pf := rebindable(t, node)
-		dev, err := d.Setup(t.Context(), vfio(7))
+		dev, err := d.Prepare(t.Context(), vfio(7))
 		require.NoError(t, err)
-		note, err := dev.(*Device).MarshalNote()
+		note, err := dev.Encode(device.Journal)
 		require.NoError(t, err)
 		m.sysfs.write = func(path, value string) error {
 			if writes--; writes < 0 {
@@ -98,9 +96,7 @@ func TestRevokeCutOff(t *testing.T) {
 		require.ErrorContains(t, release(t.Context(), dev, vfio(7)), "ended")
 
 		m.sysfs.write, m.drivers = node.writeSysfs, &Drivers{}
-		dev, err = m.RestoreDevice(note)
-		require.NoError(t, err)
-		dev, err = dev.(*Device).RestoreNote(note)
+		dev, err = m.Decode(note, device.Journal)
 		require.NoError(t, err)
 		require.NoError(t, release(t.Context(), dev, vfio(7)))
 		require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])

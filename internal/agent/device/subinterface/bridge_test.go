@@ -136,7 +136,7 @@ func TestBridgeIsCreatedAndRemoved(t *testing.T) {
 
 	one.stop()
 	require.Contains(t, h.names(), "br0")
-	require.NoError(t, two.Device.Free(t.Context(), two.Config), "the pod still has its end")
+	require.NoError(t, device.From(two.Device).Release(t.Context(), two.Config, device.ReleaseOptions{}), "the pod still has its end")
 	require.Equal(t, names, h.names())
 }
 

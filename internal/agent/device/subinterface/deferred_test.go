@@ -37,12 +37,12 @@ func deferredPod(t *testing.T, cfg types.DeviceConfig) *pod {
 	if cfg.VLAN() != 0 {
 		h.needs("vlan")
 	}
-	first := &pod{types.Prepared{Device: h.share("bridge", "first", "1"), Config: cfg}, h}
+	first := &pod{types.Prepared{Device: device.Row(h.share("bridge", "first", "1")), Config: cfg}, h}
 	require.NoError(t, first.prepareAgain())
 	require.Contains(t, h.names(), first.Device.KernelIfName(), "only an attempt shows that the parent accepts it")
 	require.NoError(t, device.From(first.Device).Release(t.Context(), cfg, device.ReleaseOptions{}))
 
-	p := &pod{types.Prepared{Device: h.share("bridge", "second", "2"), Config: cfg}, h}
+	p := &pod{types.Prepared{Device: device.Row(h.share("bridge", "second", "2")), Config: cfg}, h}
 	require.NoError(t, p.prepareAgain())
 	require.NotContains(t, h.names(), p.Device.KernelIfName())
 	return p

@@ -65,10 +65,10 @@ func (h *host) names() []string {
 	return names
 }
 
-func (h *host) share(mode, name, owner string) types.Device {
+func (h *host) share(mode, name, owner string) device.Device {
 	kind := types.DeviceManagerType(h.k.kind)
 	p := &parent{kernel: h.k, manager: kind, Parent: Parent{IfName: "nic0", Mode: mode, Links: 9}, mtu: 1500}
-	return device.Row(p.newShare(p.Info().Name+"-"+name, owner))
+	return p.newShare(p.Info().Name+"-"+name, owner)
 }
 
 // needs skips the test if the kernel does not support the link kind. The lab's kernels do.
@@ -100,41 +100,41 @@ func TestLinks(t *testing.T) {
 			h := newHost(t, c.kind)
 			h.needs(c.kind.String())
 			before := h.names()
-			one, err := h.share(c.mode, "one", "1").Setup(t.Context(), types.DeviceConfig{})
+			one, err := h.share(c.mode, "one", "1").Prepare(t.Context(), types.DeviceConfig{})
 			require.NoError(t, err)
-			two, err := h.share(c.mode, "two", "2").Setup(t.Context(), types.DeviceConfig{})
+			two, err := h.share(c.mode, "two", "2").Prepare(t.Context(), types.DeviceConfig{})
 			require.NoError(t, err)
-			again, err := one.Setup(t.Context(), types.DeviceConfig{})
+			again, err := one.Prepare(t.Context(), types.DeviceConfig{})
 			require.NoError(t, err)
 			require.Equal(t, one, again)
 
-			l, err := h.LinkByName(one.KernelIfName())
+			l, err := h.LinkByName(one.Info().KernelIfName)
 			require.NoError(t, err)
-			require.True(t, one.Link().Matches(l))
-			require.False(t, two.Link().Matches(l))
+			require.True(t, one.Info().Link().Matches(l))
+			require.False(t, two.Info().Link().Matches(l))
 			require.Zero(t, l.Attrs().RawFlags&unix.IFF_UP, "it is for the pod to be up")
 			switch l := l.(type) {
 			case *netlink.Macvlan:
 				require.Equal(t, macvlanModes[c.mode], l.Mode)
-				require.Equal(t, one.HostState().MAC, l.HardwareAddr.String())
+				require.Equal(t, one.Info().HostState().MAC, l.HardwareAddr.String())
 			case *netlink.IPVlan:
 				require.Equal(t, ipvlanModes[c.mode], l.Mode)
 			}
 
 			// The pod's namespace is deleted, and the link with it.
 			require.NoError(t, h.LinkDel(l))
-			again, err = one.Setup(t.Context(), types.DeviceConfig{})
+			again, err = one.Prepare(t.Context(), types.DeviceConfig{})
 			require.NoError(t, err)
-			require.NotEqual(t, one.Link().Index, again.Link().Index)
-			require.Equal(t, one.HostState().MAC, again.HostState().MAC)
+			require.NotEqual(t, one.Info().Link().Index, again.Info().Link().Index)
+			require.Equal(t, one.Info().HostState().MAC, again.Info().HostState().MAC)
 
 			// The subinterface returns to the host network namespace under another name.
-			l, err = h.LinkByName(again.KernelIfName())
+			l, err = h.LinkByName(again.Info().KernelIfName)
 			require.NoError(t, err)
 			require.NoError(t, h.LinkSetName(l, "net1"))
 			for range 2 {
-				require.NoError(t, again.Free(t.Context(), types.DeviceConfig{}))
-				require.NoError(t, two.Free(t.Context(), types.DeviceConfig{}))
+				require.NoError(t, again.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+				require.NoError(t, two.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
 			}
 			require.Equal(t, before, h.names())
 		})
@@ -150,23 +150,23 @@ func TestUnfinishedLink(t *testing.T) {
 	require.NoError(t, err)
 	add := func(group uint32) {
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name, attrs.ParentIndex, attrs.Group = dev.KernelIfName(), nic.Attrs().Index, group
+		attrs.Name, attrs.ParentIndex, attrs.Group = dev.Info().KernelIfName, nic.Attrs().Index, group
 		require.NoError(t, h.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs, Mode: netlink.MACVLAN_MODE_BRIDGE}))
 	}
 	add(unfinishedGroup)
-	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
+	require.NoError(t, dev.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
 	require.Equal(t, before, h.names())
 
 	add(unfinishedGroup)
-	prepared, err := dev.Setup(t.Context(), types.DeviceConfig{})
+	prepared, err := dev.Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
-	require.NoError(t, prepared.Free(t.Context(), types.DeviceConfig{}))
+	require.NoError(t, prepared.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
 	require.Equal(t, before, h.names())
 
 	add(0) // a link that the driver did not create
-	require.NoError(t, dev.Free(t.Context(), types.DeviceConfig{}))
-	require.Contains(t, h.names(), dev.KernelIfName())
-	_, err = dev.Setup(t.Context(), types.DeviceConfig{})
+	require.NoError(t, dev.Release(t.Context(), types.DeviceConfig{}, device.ReleaseOptions{}))
+	require.Contains(t, h.names(), dev.Info().KernelIfName)
+	_, err = dev.Prepare(t.Context(), types.DeviceConfig{})
 	require.ErrorIs(t, err, unix.EEXIST)
 }
 
@@ -228,7 +228,7 @@ func TestNodesAddresses(t *testing.T) {
 	require.NoError(t, h.AddrAdd(nic, own))
 	before := h.names()
 	dev := h.share("L2", "one", "1")
-	_, err = dev.Setup(t.Context(), types.DeviceConfig{Network: "n", Joined: &types.Network{Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}}})
+	_, err = dev.Prepare(t.Context(), types.DeviceConfig{Network: "n", Joined: &types.Network{Addresses: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}}})
 	require.ErrorContains(t, err, "address 192.0.2.1 is the node's own")
 	m := newManager(types.DeviceManagerTypeIPvlan, Parent{"nic0", "L2", 2, false})
 	m.kernel = h.k
@@ -244,7 +244,7 @@ func TestNodesAddresses(t *testing.T) {
 	require.Contains(t, s.Problems[0].Message, "nic0 has the address of the node")
 
 	require.NoError(t, h.RouteAdd(&netlink.Route{LinkIndex: nic.Attrs().Index, Gw: net.IPv4(192, 0, 2, 2)}))
-	_, err = dev.Setup(t.Context(), types.DeviceConfig{})
+	_, err = dev.Prepare(t.Context(), types.DeviceConfig{})
 	require.ErrorContains(t, err, "nic0 carries a default route")
 	require.Equal(t, before, h.names())
 	s, err = m.scan()
@@ -267,22 +267,22 @@ func TestVLAN(t *testing.T) {
 	before := h.names()
 	vlan := 7
 	cfg := types.DeviceConfig{Vlan: &vlan}
-	one, err := h.share("bridge", "one", "1").Setup(t.Context(), cfg)
+	one, err := h.share("bridge", "one", "1").Prepare(t.Context(), cfg)
 	require.NoError(t, err)
-	two, err := h.share("bridge", "two", "2").Setup(t.Context(), cfg)
+	two, err := h.share("bridge", "two", "2").Prepare(t.Context(), cfg)
 	require.NoError(t, err)
 	v, err := h.LinkByName("nic0.7")
 	require.NoError(t, err)
 	require.Equal(t, uint32(unix.IFF_UP|unix.IFF_NOARP), v.Attrs().RawFlags&(unix.IFF_UP|unix.IFF_NOARP), "the host does not speak there")
-	l, err := h.LinkByName(one.KernelIfName())
+	l, err := h.LinkByName(one.Info().KernelIfName)
 	require.NoError(t, err)
 	require.Equal(t, v.Attrs().Index, l.Attrs().ParentIndex)
 	for range 2 {
-		require.NoError(t, one.Free(t.Context(), cfg))
+		require.NoError(t, one.Release(t.Context(), cfg, device.ReleaseOptions{}))
 		require.Contains(t, h.names(), "nic0.7")
 	}
 	for range 2 {
-		require.NoError(t, two.Free(t.Context(), cfg))
+		require.NoError(t, two.Release(t.Context(), cfg, device.ReleaseOptions{}))
 		require.Equal(t, before, h.names())
 	}
 
@@ -295,33 +295,33 @@ func TestVLAN(t *testing.T) {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.ParentIndex, attrs.Group = "nic0.7", nic.Attrs().Index, unfinishedGroup
 	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
-	require.NoError(t, one.Free(t.Context(), cfg))
+	require.NoError(t, one.Release(t.Context(), cfg, device.ReleaseOptions{}))
 	require.Equal(t, before, h.names())
-	_, err = h.k.joinVLAN(t.Context(), conn, nic, vlan, one.IfName())
+	_, err = h.k.joinVLAN(t.Context(), conn, nic, vlan, one.Info().Name)
 	require.NoError(t, err)
-	require.NoError(t, one.Free(t.Context(), cfg))
+	require.NoError(t, one.Release(t.Context(), cfg, device.ReleaseOptions{}))
 	require.Equal(t, before, h.names())
 
 	attrs.Name, attrs.Group, attrs.Flags = "storage", 0, net.FlagUp
 	require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan}))
-	one, err = one.Setup(t.Context(), cfg)
+	one, err = one.Prepare(t.Context(), cfg)
 	require.NoError(t, err)
-	require.NoError(t, one.Free(t.Context(), cfg))
+	require.NoError(t, one.Release(t.Context(), cfg, device.ReleaseOptions{}))
 	require.Contains(t, h.names(), "storage")
 }
 
 // A subinterface returns to the host network namespace even if it can no longer have its parent's published MTU.
 func TestSmallerMTU(t *testing.T) {
 	h := newHost(t, types.DeviceManagerTypeMacvlan)
-	dev, err := h.share("bridge", "one", "1").Setup(t.Context(), types.DeviceConfig{})
+	dev, err := h.share("bridge", "one", "1").Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	pod, mover := testenv.NetNS(t), podnet.New(h.k.log, podnet.Config{HostNetNS: h.k.netns, Sysfs: h.k.sysfs})
-	_, err = mover.Attach(t.Context(), pod, dev, 0, types.DeviceConfig{PodIfName: "net1"})
+	_, err = mover.Attach(t.Context(), pod, device.Row(dev), 0, types.DeviceConfig{PodIfName: "net1"})
 	require.NoError(t, err)
 	nic, err := h.LinkByName("nic0")
 	require.NoError(t, err)
 	require.NoError(t, h.LinkSetMTU(nic, 1400))
-	require.NoError(t, mover.Detach(t.Context(), pod, dev))
+	require.NoError(t, mover.Detach(t.Context(), pod, device.Row(dev)))
 }
 
 // An interface that is already in a VLAN can be a parent, but not for that same VLAN.
@@ -360,6 +360,6 @@ func TestNodesAddressOnMacvlan(t *testing.T) {
 	require.NoError(t, h.AddrAdd(nic, own))
 	cfg, err := types.ParseDeviceConfig([]byte(`{"addresses": ["192.0.2.1/24"]}`))
 	require.NoError(t, err)
-	_, err = h.share("bridge", "one", "1").Setup(t.Context(), cfg)
+	_, err = h.share("bridge", "one", "1").Prepare(t.Context(), cfg)
 	require.ErrorContains(t, err, "address 192.0.2.1 is the node's own")
 }

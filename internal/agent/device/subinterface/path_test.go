@@ -87,7 +87,7 @@ func TestParentMTU(t *testing.T) {
 	require.Equal(t, []string{"MTUTooSmall: " + message}, p.health())
 	require.NoError(t, p.drift())
 	require.EqualError(t, waiting.drift(), message)
-	_, err = waiting.Device.Setup(t.Context(), waiting.Config)
+	_, err = device.From(waiting.Device).Prepare(t.Context(), waiting.Config)
 	require.ErrorContains(t, err, message)
 	_, err = h.prepare("three", "bridge", network(0, 9000))
 	require.ErrorContains(t, err, "parent nic0, which is 1500")

@@ -4,7 +4,6 @@
 package subinterface
 
 import (
-	"encoding/json"
 	"log/slog"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -21,10 +21,10 @@ func newManager(kind types.DeviceManagerType, parents ...Parent) *Manager {
 	return &Manager{log: slog.New(slog.DiscardHandler), kind: kind, parents: parents}
 }
 
-func macvlanParent() parentRow {
+func macvlanParent() *parent {
 	p := &parent{manager: types.DeviceManagerTypeMacvlan, Parent: Parent{IfName: "bond0.7", Mode: "bridge", Links: 2}, mtu: 1500}
 	p.kernelName = p.IfName
-	return p.Row().(parentRow)
+	return p
 }
 
 func TestNames(t *testing.T) {
@@ -40,11 +40,11 @@ func TestNames(t *testing.T) {
 // A subinterface gets the same MAC address for the same allocation, and never the address of a physical NIC.
 func TestAddress(t *testing.T) {
 	p := macvlanParent()
-	one, again, other := p.Share("macvlan-bond0-v7-0", "uid/net/0").(linkRow), p.Share("macvlan-bond0-v7-1", "uid/net/0").(linkRow), p.Share("macvlan-bond0-v7-1", "uid/net/1").(linkRow)
-	require.Equal(t, one.link.mac, again.link.mac)
-	require.NotEqual(t, one.link.mac, other.link.mac)
-	one.link.index = 7
-	require.NoError(t, one.link.checkCreated())
+	one, again, other := p.newShare("macvlan-bond0-v7-0", "uid/net/0").(*link), p.newShare("macvlan-bond0-v7-1", "uid/net/0").(*link), p.newShare("macvlan-bond0-v7-1", "uid/net/1").(*link)
+	require.Equal(t, one.mac, again.mac)
+	require.NotEqual(t, one.mac, other.mac)
+	one.index = 7
+	require.NoError(t, one.checkCreated())
 }
 
 func TestMatch(t *testing.T) {
@@ -63,12 +63,12 @@ func TestMatch(t *testing.T) {
 		{&filter{PciAddrs: []string{"0000:03:00.1"}}, false},
 		{&filter{Drivers: []string{"igb"}}, false},
 	} {
-		require.Equal(t, c.want, macvlanParent().Match(c.filter), "%+v", c.filter)
+		require.Equal(t, c.want, macvlanParent().Info().Match(c.filter), "%+v", c.filter)
 	}
 }
 
 func TestValidate(t *testing.T) {
-	l := macvlanParent().Share("macvlan-bond0-v7-0", "")
+	l := macvlanParent().newShare("macvlan-bond0-v7-0", "")
 	vlan, trust := 7, true
 	for want, cfg := range map[string]types.DeviceConfig{
 		"driver":        {Driver: types.DriverVFIO},
@@ -79,39 +79,39 @@ func TestValidate(t *testing.T) {
 		"protocol":      {Network: "n", Joined: &types.Network{VLAN: 7, VLANProtocol: v2alpha1.VlanProtocol8021ad}},
 		"mtu":           {Network: "n", Joined: &types.Network{MTU: 1501}},
 	} {
-		require.ErrorContains(t, l.Validate(cfg), want)
-		_, err := l.Setup(t.Context(), cfg)
+		require.ErrorContains(t, l.Info().Validate(cfg), want)
+		_, err := l.Prepare(t.Context(), cfg)
 		require.ErrorContains(t, err, want, "nothing is touched")
 	}
-	require.NoError(t, l.Validate(types.DeviceConfig{Vlan: &vlan, PodIfName: "net1"}))
+	require.NoError(t, l.Info().Validate(types.DeviceConfig{Vlan: &vlan, PodIfName: "net1"}))
 	routed := &parent{manager: types.DeviceManagerTypeIPvlan, Parent: Parent{IfName: "eth1", Mode: "L3", Links: 2}, mtu: 1500}
-	require.ErrorContains(t, routed.Row().(parentRow).Share("ipvlan-eth1-0", "").Validate(types.DeviceConfig{Vlan: &vlan}), "vlan")
-	require.NoError(t, l.Validate(types.DeviceConfig{Network: "n", Joined: &types.Network{VLAN: 7, VLANProtocol: v2alpha1.VlanProtocol8021Q, MTU: 1500}}))
+	require.ErrorContains(t, routed.newShare("ipvlan-eth1-0", "").Info().Validate(types.DeviceConfig{Vlan: &vlan}), "vlan")
+	require.NoError(t, l.Info().Validate(types.DeviceConfig{Network: "n", Joined: &types.Network{VLAN: 7, VLANProtocol: v2alpha1.VlanProtocol8021Q, MTU: 1500}}))
 }
 
 // The claim status is untrusted, so only the journal stores a subinterface's parent.
 func TestRestore(t *testing.T) {
 	m := newManager(types.DeviceManagerTypeMacvlan)
-	l := macvlanParent().Share("macvlan-bond0-v7-0", "uid/net/0").(linkRow)
-	l.link.index = 7
-	note, err := l.MarshalNote()
+	l := macvlanParent().newShare("macvlan-bond0-v7-0", "uid/net/0").(*link)
+	l.index = 7
+	note, err := l.Encode(device.Journal)
 	require.NoError(t, err)
-	record, err := json.Marshal(l)
+	record, err := l.Encode(device.ClaimStatus)
 	require.NoError(t, err)
 	require.NotContains(t, string(record), `"on"`)
 
 	for _, data := range [][]byte{record, note} {
-		restored, err := m.RestoreDevice(data)
+		restored, err := m.Decode(data, device.ClaimStatus)
 		require.NoError(t, err)
-		require.Equal(t, "macvlan-bond0-v7", restored.(linkRow).SharedName())
-		require.Nil(t, restored.(linkRow).link.placement)
-		_, err = restored.Setup(t.Context(), types.DeviceConfig{})
+		require.Equal(t, "macvlan-bond0-v7", restored.Info().ShareOf)
+		require.Nil(t, restored.(*link).placement)
+		_, err = restored.Prepare(t.Context(), types.DeviceConfig{})
 		require.ErrorContains(t, err, "the parent NIC of the subinterface is no longer known")
-		restored, err = restored.(linkRow).RestoreNote(note)
+		restored, err = restored.(*link).withJournalData(note)
 		require.NoError(t, err)
 		require.Equal(t, l, restored)
 	}
-	_, err = l.RestoreNote([]byte(strings.Replace(string(note), `"bond0.7"`, `"eth0"`, 1)))
+	_, err = l.withJournalData([]byte(strings.Replace(string(note), `"bond0.7"`, `"eth0"`, 1)))
 	require.Error(t, err)
 
 	for _, bad := range []string{
@@ -123,32 +123,32 @@ func TestRestore(t *testing.T) {
 		strings.Replace(string(record), ":7,", ":0,", 1),
 		strings.Replace(string(record), ":7,", ":4294967297,", 1),
 		strings.Replace(string(record), ":1500", ":0", 1),
-		strings.Replace(string(record), l.link.mac, "00:00:00:00:00:01", 1),
-		strings.Replace(string(record), l.link.mac, "", 1),
+		strings.Replace(string(record), l.mac, "00:00:00:00:00:01", 1),
+		strings.Replace(string(record), l.mac, "", 1),
 	} {
-		_, err := m.RestoreDevice([]byte(bad))
+		_, err := m.Decode([]byte(bad), device.ClaimStatus)
 		require.Error(t, err, bad)
 	}
-	unfinished, err := m.RestoreUnfinished([]byte(`{"name":"macvlan-bond0-v7-0","of":"macvlan-bond0-v7","owner":"` + l.link.owner + `","ifIndex":0,"mtu":1500,"mac":""}`))
+	unfinished, err := m.Decode([]byte(strings.Replace(string(note), ":7,", ":0,", 1)), device.UncommittedJournal)
 	require.NoError(t, err)
-	require.Equal(t, l.Link().Alias, unfinished.Link().Alias)
+	require.Equal(t, l.Info().Link().Alias, unfinished.Info().Link().Alias)
 }
 
-func FuzzRestoreDevice(f *testing.F) {
+func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"name":"macvlan-eth0-1","of":"macvlan-eth0","ifIndex":7,"mtu":1500,"mac":"02:00:00:00:00:01"}`))
 	f.Add([]byte(`{"name":"eth0","on":{"parent":"eth0","mode":"bridge"}}`))
 	m := newManager(types.DeviceManagerTypeMacvlan)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		dev, err := m.RestoreDevice(data)
+		dev, err := m.Decode(data, device.ClaimStatus)
 		if err != nil {
 			return
 		}
-		if !strings.HasPrefix(dev.IfName(), "macvlan-") || dev.Link().Index <= 0 || dev.(linkRow).link.mtu <= 0 || dev.(linkRow).link.placement != nil {
+		if !strings.HasPrefix(dev.Info().Name, "macvlan-") || dev.Info().Link().Index <= 0 || dev.(*link).mtu <= 0 || dev.(*link).placement != nil {
 			t.Errorf("%q restores %+v", data, dev)
 		}
-		raw, err := json.Marshal(dev)
+		raw, err := dev.Encode(device.ClaimStatus)
 		require.NoError(t, err)
-		again, err := m.RestoreDevice(raw)
+		again, err := m.Decode(raw, device.ClaimStatus)
 		require.NoError(t, err)
 		require.Equal(t, dev, again)
 	})
@@ -179,7 +179,7 @@ func TestWire(t *testing.T) {
 // All tenants know the names of numbered shares, and a pod can set the alias of its own link.
 func TestAliasIsTheClaims(t *testing.T) {
 	p := macvlanParent()
-	earlier, present := p.Share("macvlan-bond0-v7-0", "one/net/0").Link(), p.Share("macvlan-bond0-v7-0", "other/net/0").Link()
+	earlier, present := p.newShare("macvlan-bond0-v7-0", "one/net/0").Info().Link(), p.newShare("macvlan-bond0-v7-0", "other/net/0").Info().Link()
 	left := &netlink.Macvlan{LinkAttrs: netlink.LinkAttrs{Alias: earlier.Alias}}
 	require.True(t, earlier.Matches(left))
 	require.False(t, present.Matches(left))

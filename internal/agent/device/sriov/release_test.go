@@ -15,11 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
-func TestFreeOfWhatIsGone(t *testing.T) {
+func TestReleaseOfWhatIsGone(t *testing.T) {
 	for name, vanish := range map[string]func(node *tree){
 		"VF":           func(n *tree) { n.remove("bus/pci/devices/0000:03:10.0") },
 		"PF":           func(n *tree) { n.hideNetdev(pfAddr, pfName); n.remove(filepath.Join(bus, pfAddr, "driver")) },
@@ -30,25 +31,28 @@ func TestFreeOfWhatIsGone(t *testing.T) {
 			node := newNode(t)
 			var log bytes.Buffer
 			_, d, _ := discovered(t, node, Params{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-			dev, err := d.Setup(t.Context(), withVLAN(5))
+			dev, err := d.Prepare(t.Context(), withVLAN(5))
 			require.NoError(t, err)
 			vanish(node)
 			require.NoError(t, release(t.Context(), dev, withVLAN(5)))
-			require.Len(t, node.kernel.changes, 1, "only Setup's")
+			require.Len(t, node.kernel.changes, 1, "only Prepare's")
 			require.Contains(t, log.String(), vf0)
 		})
 	}
-	require.NoError(t, (&Device{Addr: "0000:03:10.0"}).Free(t.Context(), types.DeviceConfig{}), "what is not prepared has nothing to restore")
+	node := newNode(t)
+	_, unprepared, _ := discovered(t, node, Params{})
+	require.NoError(t, release(t.Context(), unprepared, types.DeviceConfig{}))
+	require.Empty(t, node.kernel.changes, "what is not prepared has nothing to restore")
 }
 
 // An agent that sees no PCI devices because a mount is missing must not consider a VF gone, which would leave it in its
 // VLAN.
-func TestFreeWithoutSysfs(t *testing.T) {
+func TestReleaseWithoutSysfs(t *testing.T) {
 	for name, missing := range map[string]string{"no sysfs": "", "no bus": "bus/pci", "no list of devices": "bus/pci/devices", "no devices": bus} {
 		t.Run(name, func(t *testing.T) {
 			node := newNode(t)
 			_, d, pf := discovered(t, node, Params{})
-			dev, err := d.Setup(t.Context(), withVLAN(5))
+			dev, err := d.Prepare(t.Context(), withVLAN(5))
 			require.NoError(t, err)
 			away := filepath.Join(t.TempDir(), "away")
 			require.NoError(t, os.Rename(node.path(missing), away))
@@ -61,10 +65,10 @@ func TestFreeWithoutSysfs(t *testing.T) {
 }
 
 // The VF's index and PF are looked up again, not taken from the record.
-func TestFreeResolvesAgain(t *testing.T) {
+func TestReleaseResolvesAgain(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Setup(t.Context(), withVLAN(5))
+	dev, err := d.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	node.remove(filepath.Join(bus, pfAddr, "virtfn0"))
 	node.symlink("../0000:03:10.0", filepath.Join(bus, pfAddr, "virtfn6"))
@@ -74,11 +78,11 @@ func TestFreeResolvesAgain(t *testing.T) {
 	require.Equal(t, map[int]VFSettings{6: {}, 0: {VLAN: 5}}, node.kernel.vfs[pf])
 }
 
-func TestFreeWarnsOfForeignVLAN(t *testing.T) {
+func TestReleaseWarnsOfForeignVLAN(t *testing.T) {
 	node := newNode(t)
 	var log bytes.Buffer
 	_, d, pf := discovered(t, node, Params{Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	dev, err := d.Setup(t.Context(), withVLAN(5))
+	dev, err := d.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	node.kernel.vfs[pf][0] = VFSettings{VLAN: 66}
 	require.NoError(t, release(t.Context(), dev, withVLAN(5)))
@@ -87,10 +91,10 @@ func TestFreeWarnsOfForeignVLAN(t *testing.T) {
 }
 
 // A PF's interface may be moved while its VFs are in use. The release then fails until the VLAN can be removed.
-func TestFreeWithPFOutOfReach(t *testing.T) {
+func TestReleaseWithPFOutOfReach(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	tagged, err := d.Setup(t.Context(), withVLAN(5))
+	tagged, err := d.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	link, err := node.kernel.Link(pf)
 	require.NoError(t, err)
@@ -102,16 +106,16 @@ func TestFreeWithPFOutOfReach(t *testing.T) {
 	require.NoError(t, release(t.Context(), tagged, withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 
-	untagged, err := d.Setup(t.Context(), types.DeviceConfig{})
+	untagged, err := d.Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	node.hideNetdev(pfAddr, pfName)
 	require.NoError(t, release(t.Context(), untagged, types.DeviceConfig{}), "there is nothing to take off")
 }
 
-func TestFreeFailureIsReported(t *testing.T) {
+func TestReleaseFailureIsReported(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Setup(t.Context(), withVLAN(5))
+	dev, err := d.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	node.kernel.setVLAN = func(int, int, VFSettings) error { return unix.EIO }
 	require.ErrorIs(t, release(t.Context(), dev, withVLAN(5)), unix.EIO)
@@ -120,8 +124,8 @@ func TestFreeFailureIsReported(t *testing.T) {
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])
 }
 
-// The ethtool settings of the VF's interface are restored to their state before Setup.
-func TestFreePutsSettingsBack(t *testing.T) {
+// The ethtool settings of the VF's interface are restored to their state before Prepare.
+func TestReleasePutsSettingsBack(t *testing.T) {
 	const addr = "0000:03:10.0"
 	ofPod := nic.Settings{"ring sizes": {64, 0, 0, 64}, "flow rules": {1}}
 	for name, tc := range map[string]struct {
@@ -150,10 +154,10 @@ func TestFreePutsSettingsBack(t *testing.T) {
 			index := node.indexOf(addr)
 			before, err := node.kernel.Settings(index)
 			require.NoError(t, err)
-			dev, err := d.Setup(t.Context(), withVLAN(5))
+			dev, err := d.Prepare(t.Context(), withVLAN(5))
 			require.NoError(t, err)
 			node.kernel.settings[index] = ofPod
-			require.NoError(t, tc.change(node, dev.(*Device)).Free(t.Context(), withVLAN(5)))
+			require.NoError(t, tc.change(node, dev.(*Device)).Release(t.Context(), withVLAN(5), device.ReleaseOptions{}))
 			if tc.back {
 				require.Equal(t, before, node.kernel.settings[index])
 			} else {
@@ -167,10 +171,10 @@ func TestFreePutsSettingsBack(t *testing.T) {
 }
 
 // A VF whose settings cannot be restored is not released, but it still leaves the claim's VLAN.
-func TestFreeWithSettingsThatStay(t *testing.T) {
+func TestReleaseWithSettingsThatStay(t *testing.T) {
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Setup(t.Context(), withVLAN(5))
+	dev, err := d.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	node.kernel.restoreErr = errors.New("rule 9 stays")
 	require.ErrorContains(t, release(t.Context(), dev, withVLAN(5)), "free VF 0000:03:10.0: rule 9 stays")
@@ -184,7 +188,7 @@ func TestSettingsOfVFRecreated(t *testing.T) {
 	const addr = "0000:03:10.0"
 	node := newNode(t)
 	_, d, _ := discovered(t, node, Params{})
-	dev, err := d.Setup(t.Context(), withVLAN(5))
+	dev, err := d.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	index := node.indexOf(addr)
 	l, err := node.kernel.Link(index)
@@ -193,12 +197,12 @@ func TestSettingsOfVFRecreated(t *testing.T) {
 	node.showNetdev(l)
 	recreated := nic.Settings{"ring sizes": {1024, 0, 0, 1024}}
 	node.kernel.settings[index] = recreated
-	again, err := dev.Setup(t.Context(), withVLAN(5))
+	again, err := dev.Prepare(t.Context(), withVLAN(5))
 	require.NoError(t, err)
 	require.Equal(t, recreated, again.(*Device).Original.Settings)
 }
 
-func TestFreeRestoresPFsAddress(t *testing.T) {
+func TestReleaseRestoresPFsAddress(t *testing.T) {
 	const own, admin, foreign = "02:00:00:00:00:03", "02:aa:00:00:00:01", "02:ff:00:00:00:09"
 	for name, tc := range map[string]struct {
 		was, now, want string
@@ -216,7 +220,7 @@ func TestFreeRestoresPFsAddress(t *testing.T) {
 			node := newNode(t)
 			_, d, pf := discovered(t, node, Params{})
 			node.kernel.vfs[pf][0] = VFSettings{MAC: tc.was}
-			dev, err := d.Setup(t.Context(), types.DeviceConfig{})
+			dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
 			require.NoError(t, err)
 			node.kernel.vfs[pf][0] = VFSettings{MAC: tc.now}
 			require.NoError(t, release(t.Context(), dev, types.DeviceConfig{}))
@@ -226,7 +230,7 @@ func TestFreeRestoresPFsAddress(t *testing.T) {
 
 	node := newNode(t)
 	_, d, pf := discovered(t, node, Params{})
-	dev, err := d.Setup(t.Context(), types.DeviceConfig{})
+	dev, err := d.Prepare(t.Context(), types.DeviceConfig{})
 	require.NoError(t, err)
 	node.kernel.vfs[pf][0] = VFSettings{MAC: foreign}
 	node.kernel.setMAC = func(string) error { return unix.EINVAL }
