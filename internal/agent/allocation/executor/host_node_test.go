@@ -32,7 +32,8 @@ func (healthyMacvlan) Check(_ context.Context, devices []types.Prepared) []error
 
 func TestNewAddressOfParentIsDrift(t *testing.T) {
 	node, pod := testenv.NetNS(t), testenv.NetNS(t)
-	testenv.IP(t, node, "link add name nic up type veth", "link add link nic name net1 netns "+pod+" type macvlan",
+	testenv.IP(t, node, "link add name nic up type veth",
+		"link add link nic name net1 netns "+pod+" type macvlan mode bridge",
 		"link add name lxc up type veth peer name eth0 netns "+pod)
 	testenv.IP(t, pod, "link set eth0 up", "address add 10.244.1.5/24 dev eth0", "route add default via 10.244.1.1",
 		"link set net1 up", "address add 192.0.2.10/24 dev net1")
