@@ -69,8 +69,10 @@ func TestUpgradeOfMacvlan(t *testing.T) {
 
 	e.mustShell(helmUpgrade + rolledOut)
 	e.replaceSandbox("old")
-	e.customPod("new", n.Name(), "tagged", withRestarts)
-	e.waitRunning("new")
+	for _, pod := range []string{"first", "new"} { // An agent creates its first macvlan on the host.
+		e.customPod(pod, n.Name(), "tagged", withRestarts)
+		e.waitRunning(pod)
+	}
 	require.Contains(e, e.onNode(n, "cat /run/cilium/networkdriver/*.json"), fmt.Sprint(`"ifIndex":`, math.MaxInt32),
 		"no macvlan was created in its pod")
 	requireTraffic()
@@ -79,7 +81,7 @@ func TestUpgradeOfMacvlan(t *testing.T) {
 	requireTraffic()
 	e.replaceSandbox("new")
 	requireTraffic()
-	e.deletePodsAndWaitForRelease("old", "new")
+	e.deletePodsAndWaitForRelease("old", "first", "new")
 	require.Empty(e, e.onNode(n, "ip -o link show type macvlan; ip -o link show type vlan"))
 	e.mustShell("kubectl ndev delete tagged")
 }

@@ -19,8 +19,11 @@ type Deferrable interface {
 	PrepareDeferred(ctx context.Context, cfg types.DeviceConfig) (Device, error)
 	// IsDeferred reports whether PrepareDeferred did so. The interface is then deleted when it leaves a pod.
 	IsDeferred() bool
-	// CreateIn creates the interface in a pod that does not have it, and leaves it down. It scans and repairs nothing.
-	// After an error, call PrepareDeferred again, which repairs or explains the cause.
+	// CanCreate reports whether that was in this run of the agent. Otherwise CreateIn fails.
+	CanCreate() bool
+	// CreateIn creates the interface in a pod that does not have it. The caller gives it its alias and group 0, in one
+	// request with its other settings; until then, the interface counts as a leftover. CreateIn scans and repairs
+	// nothing. After an error, call PrepareDeferred again, which repairs or explains the cause.
 	CreateIn(pod *nic.Place, cfg types.DeviceConfig) (netlink.Link, error)
 }
 

@@ -159,7 +159,7 @@ func (m *Mover) attach(
 func (m *Mover) moveAndConfigure(
 	host, pod *nic.Place, link netlink.Link, name string, dev types.Device, config types.DeviceConfig,
 ) (*types.Attachment, error) {
-	if err := m.moveIn(host, pod, link, name, config); err != nil {
+	if err := m.moveIn(host, pod, link, name, dev, config); err != nil {
 		return nil, err
 	}
 	// The name was free and the kernel accepted it, so the name identifies the link even if its index has changed.
@@ -243,7 +243,9 @@ func (m *Mover) describeAttachment(pod *nic.Place, link netlink.Link) (*types.At
 // moveIn moves the link with one request, which also brings the link up unless it must be configured first. The kernel
 // checks names late: it refuses the move if an alternative name exists in the target namespace, but it refuses a rename
 // only after it has moved the link.
-func (m *Mover) moveIn(host, pod *nic.Place, link netlink.Link, name string, config types.DeviceConfig) error {
+func (m *Mover) moveIn(
+	host, pod *nic.Place, link netlink.Link, name string, dev types.Device, config types.DeviceConfig,
+) error {
 	attrs := link.Attrs()
 	if slices.Contains(attrs.AltNames, name) {
 		if err := host.RemoveAltName(attrs.Index, name); err != nil {
@@ -260,6 +262,10 @@ func (m *Mover) moveIn(host, pod *nic.Place, link netlink.Link, name string, con
 	}
 	if mac, err := net.ParseMAC(config.MAC); err == nil && !slices.Equal(mac, attrs.HardwareAddr) {
 		into.MAC = mac
+	}
+	if device.Deferred(dev) != nil {
+		// With an earlier alias, the next run of the agent would accept a link that lacks the other settings.
+		into.Alias, into.Group = new(dev.Link().Alias), new(uint32(0))
 	}
 	crashpoint.Here(crashpoint.AttachBefore)
 	err := host.Change(attrs.Index, into)

@@ -244,7 +244,7 @@ func TestFailedAttachRestoresEverything(t *testing.T) {
 	defer pod.Close()
 	link, err = host.Find(dev.id, nil)
 	require.NoError(t, err)
-	require.NoError(t, f.moveIn(host, pod, link, "net1", types.DeviceConfig{}))
+	require.NoError(t, f.moveIn(host, pod, link, "net1", dev, types.DeviceConfig{}))
 	require.NoError(t, f.moveBack(host, pod, restoreTarget{device: "v0", id: dev.id, want: nic.Read(link)}))
 	f.host.requireRestored(dev)
 

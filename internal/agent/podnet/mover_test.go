@@ -198,7 +198,7 @@ func TestNameTakenInPod(t *testing.T) {
 	defer pod.Close()
 	link, err := host.Find(dev.id, nil)
 	require.NoError(t, err)
-	require.ErrorAs(t, f.moveIn(host, pod, link, "net1", types.DeviceConfig{}), &taken)
+	require.ErrorAs(t, f.moveIn(host, pod, link, "net1", dev, types.DeviceConfig{}), &taken)
 	require.ElementsMatch(t, []string{"net1", "v0"}, f.pod.names(), "the kernel does not behave as expected")
 	require.NoError(t, f.moveBack(host, pod, restoreTarget{device: "v0", id: dev.id, want: nic.Read(link)}))
 	f.host.requireRestored(dev)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/util/stage"
@@ -66,11 +67,18 @@ func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
 // isIn reports whether the row's device is in the sandbox. It asks the kernel if the row may not know, as after a
 // restart of the agent.
 func (e *Executor) isIn(ctx context.Context, row *tables.DRAAllocation, s Sandbox) bool {
-	if row.Attachment != nil || row.Returned || s.NetNS == "" || row.PreparedDevice.Link().IsZero() {
+	if row.Attachment != nil || row.Returned || hasNoLinkYet(row) || s.NetNS == "" || row.PreparedDevice.Link().IsZero() {
 		return attachedTo(row, s.ID)
 	}
 	seen, err := e.deps.Links.Locate(ctx, s.NetNS, row.PreparedDevice)
 	return err == nil && seen.Place == podnet.InPod
+}
+
+// hasNoLinkYet reports whether the device's link waits to be created in its pod. A search for that link would enter
+// every network namespace of the node.
+func hasNoLinkYet(row *tables.DRAAllocation) bool {
+	d := device.Deferred(row.PreparedDevice)
+	return d != nil && d.CanCreate() && row.Attachment == nil
 }
 
 // moveOut returns the device's link to the host and records the result in m. Call [Executor.closeGates] first.

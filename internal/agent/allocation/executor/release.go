@@ -69,7 +69,7 @@ func (c *Claim) free(ctx context.Context, row *tables.DRAAllocation) error {
 	if err := c.clearInterface(ctx, row); err != nil {
 		return c.fail(row, stage.In("detach", fmt.Errorf("remove the addresses of device %s's bond: %w", row.DeviceName, err)))
 	}
-	if !row.Returned {
+	if !row.Returned && !hasNoLinkYet(row) {
 		netns := ""
 		if row.Attachment != nil {
 			netns = row.Attachment.NetNS

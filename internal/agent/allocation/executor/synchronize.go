@@ -211,6 +211,9 @@ func (e *Executor) locate(ctx context.Context, m *move, sandboxes []Sandbox) (in
 		switch {
 		case s.NetNS == "":
 			continue
+		case hasNoLinkYet(m.row):
+			looked = true
+			continue
 		case dev.Link().IsZero():
 			if attachedTo(m.row, s.ID) {
 				return true, nil

@@ -55,12 +55,16 @@ func (l *link) PrepareDeferred(ctx context.Context, cfg types.DeviceConfig) (dev
 	})
 }
 
-// IsDeferred implements [device.Deferrable].
-func (l *link) IsDeferred() bool { return l.index == deferredIndex }
+// IsDeferred implements [device.Deferrable]. A subinterface whose parent is unknown could not be created again, so it
+// returns to the host like any other.
+func (l *link) IsDeferred() bool { return l.index == deferredIndex && l.placement != nil }
+
+// CanCreate implements [device.Deferrable].
+func (l *link) CanCreate() bool { return l.lower != 0 }
 
 // CreateIn implements [device.Deferrable].
 func (l *link) CreateIn(pod *nic.Place, cfg types.DeviceConfig) (netlink.Link, error) {
-	// An agent may have been killed before it could set the alias.
+	// An agent may have been killed before it could configure the interface.
 	leftover, err := pod.ByName(hostName(l.name))
 	if leftover != nil && isOurs(leftover, hostName(l.name), aliasOf(l.name)) {
 		err = pod.Delete(leftover.Attrs().Index)
@@ -86,7 +90,7 @@ func (l *link) CreateIn(pod *nic.Place, cfg types.DeviceConfig) (netlink.Link, e
 		l.kernel.state.accepting.Delete(p.segment(cfg))
 		return nil, err
 	}
-	return l.mark(pod.Conn)
+	return pod.RequireName(attrs.Name)
 }
 
 // observeDeferred reads the path of a subinterface that waits to be created in its pod.

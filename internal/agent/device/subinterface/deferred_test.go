@@ -129,24 +129,44 @@ func TestDeferredAttachIsUndone(t *testing.T) {
 	require.NoError(t, p.attachTo(netns))
 }
 
-// The agent is killed after the creation in the pod, before it can set the alias.
+// The agent is killed after the creation in the pod, before it can configure the link.
 func TestDeferredAfterCrash(t *testing.T) {
 	p := deferredPod(t, network(0, 0))
 	netns := p.h.newNamespace()
 	inPod, err := nic.Open(p.h.k.log, netns, "")
 	require.NoError(t, err)
 	defer inPod.Close()
-	attrs := device.From(p.Device).(*link).newAttrs(p.h.link("nic0"))
-	attrs.Namespace = netlink.NsFd(inPod.NS.FD)
-	require.NoError(t, p.h.LinkAdd(&netlink.Macvlan{LinkAttrs: attrs}))
+	created, err := device.Deferred(p.Device).CreateIn(inPod, p.Config)
+	require.NoError(t, err)
+	require.Equal(t, podnet.Gone, p.place(netns), "the link lacks its settings, and must not pass for attached")
 
 	p.restart()
 	require.ErrorIs(t, p.attachTo(netns), podnet.ErrLinkGone)
 	require.NoError(t, p.prepareAgain())
 	require.NoError(t, p.attachTo(netns))
-	leftover, err := inPod.ByName(attrs.Name)
+	leftover, err := inPod.ByName(created.Attrs().Name)
 	require.NoError(t, err)
 	require.Nil(t, leftover)
+}
+
+// A claim's status does not name the parent, so the link could not be created again.
+func TestDeferredWithoutJournal(t *testing.T) {
+	p := deferredPod(t, network(0, 0))
+	require.NoError(t, p.attachTo(p.h.newNamespace()))
+	data, err := device.From(p.Device).Encode(device.ClaimStatus)
+	require.NoError(t, err)
+	p.Device, err = device.RowResult(p.h.manager().Decode(data, device.ClaimStatus))
+	require.NoError(t, err)
+	require.NoError(t, p.h.mover().Detach(t.Context(), p.Attachment.NetNS, p.Device))
+	require.NoError(t, p.attachTo(p.h.newNamespace()))
+}
+
+func TestDeferredStaysInItsVLAN(t *testing.T) {
+	p := deferredPod(t, network(7, 1400))
+	p.h.setMTU("nic0", 1300)
+	require.ErrorContains(t, p.prepareAgain(), "has MTU 1300")
+	require.Contains(t, p.h.names(), "nic0.7")
+	require.NotEmpty(t, p.health())
 }
 
 // Release 0.5.0 returns every link to the host, and keeps its stored index.

@@ -162,7 +162,7 @@ func (k kernel) add(ctx context.Context, l *link, cfg types.DeviceConfig, create
 	if err == nil {
 		at, err = create(ctx, h, p)
 	}
-	if err != nil && cfg.VLAN() != 0 {
+	if err != nil && cfg.VLAN() != 0 && !l.IsDeferred() { // a prepared claim stays in its VLAN until its release
 		err = errors.Join(err, k.leaveVLAN(context.WithoutCancel(ctx), h, l, cfg.VLAN()))
 	}
 	return at, err
@@ -215,11 +215,15 @@ func (l *link) createOnHost(ctx context.Context, h *nic.Place, p path, cfg types
 	case err != nil:
 		return at, err
 	}
-	created, err := l.mark(h.Conn)
-	if err != nil {
-		return at, err
+	created, err := h.ByName(attrs.Name)
+	if err != nil || created == nil {
+		return at, errors.Join(err, errors.New("the link is gone right after its creation"))
 	}
-	return location{index: created.Attrs().Index}, nil
+	index := created.Attrs().Index
+	if err := h.Change(index, rtlink.Change{Alias: new(l.identity().Alias), Group: new(uint32(0))}); err != nil {
+		return at, errors.Join(fmt.Errorf("mark the link: %w", err), h.Delete(index))
+	}
+	return location{index: index}, nil
 }
 
 // newAttrs returns the attributes with which the subinterface is created.
@@ -234,19 +238,6 @@ func (l *link) addMacvlan(h *rtlink.Conn, attrs netlink.LinkAttrs) (err error) {
 		return err
 	}
 	return h.AddLink(&netlink.Macvlan{LinkAttrs: attrs, Mode: macvlanModes[l.placement.Mode]})
-}
-
-// mark gives a new subinterface its alias, or else deletes it.
-func (l *link) mark(in *rtlink.Conn) (netlink.Link, error) {
-	created, err := in.ByName(hostName(l.name))
-	if err != nil || created == nil {
-		return nil, errors.Join(err, errors.New("the link is gone right after its creation"))
-	}
-	index := created.Attrs().Index
-	if err := in.Change(index, rtlink.Change{Alias: new(l.identity().Alias), Group: new(uint32(0))}); err != nil {
-		return nil, errors.Join(fmt.Errorf("mark the link: %w", err), in.Delete(index))
-	}
-	return created, nil
 }
 
 // remove deletes the subinterface under whatever name it has, and also its VLAN interface if that has no other users.
