@@ -315,7 +315,7 @@ test-diagnosis: setup build $(LAB) ## Cause each reason for which a pod can wait
 test-model: $(LAB) ## Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.
 	$(LAB) build --control-plane
 	NETWORKDRIVER_MODEL_SEEDS=$(SEEDS) NETWORKDRIVER_MODEL_SEED=$(SEED) NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) \
-		$(GOTEST) -count=1 -timeout 60m -run '^TestAPIModel$$' ./operator/internal/podnetworks
+		$(GOTEST) -count=1 -timeout 60m -run '^TestAPIModel$$' ./operator/internal/multus/podnetworks
 
 # Cilium needs other versions of some libraries, so these two targets compile the Kubernetes packages a second time.
 .PHONY: lint-cilium
@@ -416,7 +416,7 @@ bench-api: $(LAB) ## On a real API server: the operator over 5,000 nodes and 50 
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPI$$' -benchtime 1x -timeout 30m ./operator/pkg/networkdriver/config
 	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^Benchmark(Addresses|Rails)$$' -benchtime 1x -timeout 30m ./test/fleet
-	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPINADBesideMany$$' -benchtime 1x -timeout 30m ./operator/internal/podnetworks
+	NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -run '^$$' -bench '^BenchmarkAPINADBesideMany$$' -benchtime 1x -timeout 30m ./operator/internal/multus/podnetworks
 
 .PHONY: bench-fleet
 bench-fleet: $(LAB) ## On a real API server: 100, 300 and 1,000 simulated agents that start at once and then run pods. Takes minutes.

@@ -234,14 +234,15 @@ var areas = []area{
 	{
 		name: "multus", tier: long, tests: []string{"TestLongMultus"},
 		paths: []string{
-			"internal/multus/", "operator/internal/podnetworks/", "operator/internal/services/", "Documentation/multus.md",
+			"internal/multus/", "operator/internal/multus/podnetworks/", "operator/internal/services/",
+			"Documentation/multus.md",
 		},
 	},
 	{
 		name: "bridge", tier: long, tests: []string{"TestLongBridge"},
 		paths: []string{
-			devices + "subinterface/bridge*.go", "internal/kernel/bridgeport/", "operator/internal/definitions/",
-			"operator/internal/parents/", "Documentation/live-nads.md",
+			devices + "subinterface/bridge*.go", "internal/kernel/bridgeport/", "operator/internal/multus/nads/",
+			"operator/internal/multus/parents/", "Documentation/live-nads.md",
 		},
 	},
 	{

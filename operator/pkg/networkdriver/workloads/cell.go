@@ -7,7 +7,7 @@ package workloads
 import (
 	"github.com/cilium/hive/cell"
 
-	"github.com/cilium/networkdriver/operator/internal/podnetworks"
+	"github.com/cilium/networkdriver/operator/internal/multus/podnetworks"
 	"github.com/cilium/networkdriver/operator/internal/policies"
 	"github.com/cilium/networkdriver/operator/internal/services"
 )

@@ -24,7 +24,7 @@ import (
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
 	"github.com/cilium/networkdriver/internal/util/pause"
-	"github.com/cilium/networkdriver/operator/internal/parents"
+	"github.com/cilium/networkdriver/operator/internal/multus/parents"
 )
 
 const (

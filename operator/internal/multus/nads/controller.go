@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package definitions converts NetworkAttachmentDefinitions (NADs) continuously, as kubectl ndev convert does once.
+// Package nads converts NetworkAttachmentDefinitions (NADs) continuously, as kubectl ndev convert does once.
 //
 // A NAD gets a ResourceClaimTemplate of the same name, and usually a network, which NADs with equal settings share. It
 // never gets pools or DeviceClasses: it must use a class that the administrator has published for its namespace.
@@ -11,7 +11,7 @@
 // in effect when an overlapping one appears, and a refused NAD keeps its previous version.
 //
 // The operator never deletes a network of the administrator, and never changes which namespaces it selects.
-package definitions
+package nads
 
 import (
 	"context"

@@ -25,7 +25,7 @@ const commandNode, sharedNIC = "node3", "eth3"
 var commandNetworks = []string{"lan", "iot"}
 
 func (m *model) installCommandNode() {
-	crd, err := os.ReadFile("../../../install/kubernetes/ciliumnode-crd.yaml")
+	crd, err := os.ReadFile("../../../../install/kubernetes/ciliumnode-crd.yaml")
 	require.NoError(m.t, err)
 	m.Apply(m.t, crd)
 	node := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{}}}

@@ -33,7 +33,7 @@ import (
 // startLiveCluster returns a cluster whose operator will convert the NADs of the selected namespaces.
 func startLiveCluster(t testing.TB, namespaces string) cluster {
 	c := startCluster(t)
-	permissions, err := os.ReadFile("../../../install/kubernetes/live-nads.yaml")
+	permissions, err := os.ReadFile("../../../../install/kubernetes/live-nads.yaml")
 	require.NoError(t, err)
 	c.Apply(t, permissions)
 	c.config.NetworkDriverNADNamespaces, c.config.NetworkDriverNADIsolation = namespaces, true

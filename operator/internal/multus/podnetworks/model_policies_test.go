@@ -61,7 +61,7 @@ func (p *member) passes(f netpolicy.Filter) bool {
 type policySpec struct{ networks, role, peer string }
 
 func (m *model) installPolicies() {
-	crd, err := os.ReadFile("../../../install/helm/cilium-network-driver/files/multinetworkpolicy-crd.yaml")
+	crd, err := os.ReadFile("../../../../install/helm/cilium-network-driver/files/multinetworkpolicy-crd.yaml")
 	require.NoError(m.t, err)
 	m.Apply(m.t, crd)
 	m.Apply(m.t, []byte(`

@@ -26,7 +26,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/util/truncate"
-	"github.com/cilium/networkdriver/operator/internal/parents"
+	"github.com/cilium/networkdriver/operator/internal/multus/parents"
 )
 
 const (

@@ -47,10 +47,10 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
-	"github.com/cilium/networkdriver/operator/internal/definitions"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/fairqueue"
-	"github.com/cilium/networkdriver/operator/internal/parents"
+	"github.com/cilium/networkdriver/operator/internal/multus/nads"
+	"github.com/cilium/networkdriver/operator/internal/multus/parents"
 	"github.com/cilium/networkdriver/operator/internal/policies"
 	"github.com/cilium/networkdriver/operator/internal/runner"
 	"github.com/cilium/networkdriver/operator/internal/webhookcert"
@@ -156,13 +156,13 @@ func newOperator(p params) (*operator, error) {
 	o.Controllers = election.Manager(p.Controllers, p.Operator, p.Logger, p.Jobs, p.RESTConfig)
 	o.Controllers.Add(runner.Component{Name: "multus", Lease: objectName, Setup: o.setup})
 	if text := p.Config.NetworkDriverNADNamespaces; text != "" {
-		settings := definitions.Settings{
+		settings := nads.Settings{
 			Isolation: p.Config.NetworkDriverNADIsolation, Policies: p.Policies.NetworkDriverPolicies,
 		}
 		if settings.Namespaces, err = labels.Parse(text); err != nil {
 			return nil, fmt.Errorf("--network-driver-nad-namespaces: %w", err)
 		}
-		o.Controllers.Add(definitions.Component(settings, &o.Controllers.CRDs, p.RESTConfig))
+		o.Controllers.Add(nads.Component(settings, &o.Controllers.CRDs, p.RESTConfig))
 	}
 	p.Jobs.Add(job.OneShot("multus-annotations", o.run))
 	return o, errors.Join(clientscheme.AddToScheme(o.scheme), v2alpha1.AddToScheme(o.scheme))

@@ -16,7 +16,7 @@ import (
 
 // TestConvertedObjects checks that the webhook accepts the converter's output.
 func TestConvertedObjects(t *testing.T) {
-	input, err := manifest.Read([]string{"../../../internal/multus/convert/testdata/cluster.yaml"}, nil)
+	input, err := manifest.Read([]string{"../../../../internal/multus/convert/testdata/cluster.yaml"}, nil)
 	require.NoError(t, err)
 	result, err := convert.Convert(input,
 		convert.Options{DriverName: v2alpha1.DefaultDriverName, ResourcePrefix: "openshift.io"})

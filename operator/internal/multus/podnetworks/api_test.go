@@ -34,7 +34,7 @@ type cluster struct {
 
 func startCluster(t testing.TB) cluster {
 	c := cluster{Cluster: apitest.Start(t)}
-	webhookManifest, err := os.ReadFile("../../../install/kubernetes/multus-annotations.yaml")
+	webhookManifest, err := os.ReadFile("../../../../install/kubernetes/multus-annotations.yaml")
 	require.NoError(t, err)
 	for _, manifest := range [][]byte{manifests.OperatorRBAC, webhookManifest, networksManifest(t)} {
 		c.Apply(t, manifest)
