@@ -104,8 +104,12 @@ func (n *Node) kubeProxyDaemons() []guest.Daemon {
 	if n.lab.nodeOptions.KubeProxy == "" {
 		return nil
 	}
+	// kube-proxy loads no module, and exits when its Node gets an address.
+	const supervise = `modprobe -a nf_conntrack nf_conntrack_netlink; while :; do "$0" "$@"; sleep 1; done`
 	return []guest.Daemon{{Name: "kube-proxy", Env: lazyGC, Args: []string{
+		"/bin/sh", "-c", supervise,
 		filepath.Join(ShareDir, "kube-proxy"), "--kubeconfig=" + AdminKubeconfig, "--hostname-override=" + n.Name(),
 		"--proxy-mode=" + n.lab.nodeOptions.KubeProxy, "--cluster-cidr=" + clusterCIDR, "--conntrack-max-per-core=0",
+		"--bind-address=" + n.Address(),
 	}}}
 }
