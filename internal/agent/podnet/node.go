@@ -206,7 +206,7 @@ func (m *Mover) hasDirectPath(host *nic.Place, link netlink.Link, own []netip.Ad
 		return false
 	}
 	sibling, _ := host.ByIndex(route.LinkIndex)
-	if !isSibling(sibling) {
+	if sibling == nil || !isSibling(sibling) {
 		return false
 	}
 	var ofAll, ofSibling int
