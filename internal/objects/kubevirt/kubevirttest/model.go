@@ -40,7 +40,8 @@ func Launcher(pod *corev1.Pod, vm kubevirt.VM) *corev1.Pod {
 		}
 	}
 	pod.GenerateName, pod.Name = pod.Name+"-", ""
-	pod.Spec.ReadinessGates = []corev1.PodReadinessGate{{ConditionType: "kubevirt.io/virtual-machine-unpaused"}}
+	pod.Spec.ReadinessGates = append(pod.Spec.ReadinessGates,
+		corev1.PodReadinessGate{ConditionType: "kubevirt.io/virtual-machine-unpaused"})
 	pod.Spec.RestartPolicy = corev1.RestartPolicyNever
 	for i := range pod.Spec.Containers {
 		pod.Spec.Containers[i].SecurityContext = &corev1.SecurityContext{
