@@ -34,8 +34,8 @@ func TestOfferThatCoversTheCluster(t *testing.T) {
 		covered string
 		change  func(*types.DeviceConfig)
 	}{
-		"a larger subnet":            {offer: "10.20.30.40/8", covered: "10.96.0.0/12"},
-		"no subnet mask":             {offer: "10.20.30.40/0", covered: "10.96.0.0/12"},
+		"a larger subnet":            {offer: "10.20.30.40/8", covered: "10.42.0.0/15"},
+		"no subnet mask":             {offer: "10.20.30.40/0", covered: "10.42.0.0/15"},
 		"the pod range":              {offer: "10.244.9.9/16", covered: "10.244.0.0/16"},
 		"another subnet":             {offer: "10.20.30.40/24"},
 		"the node's subnet":          {offer: "192.0.2.50/24"},
@@ -44,7 +44,7 @@ func TestOfferThatCoversTheCluster(t *testing.T) {
 		"a VRF":                      {offer: "10.20.30.40/8", change: vrf},
 		"sbr":                        {offer: "10.20.30.40/8", change: sbr},
 		"policy routing": {
-			offer: "10.20.30.40/8", covered: "10.96.0.0/12",
+			offer: "10.20.30.40/8", covered: "10.42.0.0/15",
 			change: func(c *types.DeviceConfig) { c.Joined.PolicyRouting = true },
 		},
 	} {
