@@ -46,6 +46,9 @@ func policyCluster(t *testing.T) *fakeAPI {
 	red := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "red"}}
 	red.Spec.Policy = &v2alpha1.PolicyEnforcement{Attachments: []string{"far/green"}}
 	add(v2alpha1.NetworkResource, v2alpha1.NetworkKind, red)
+	green := &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "green"}}
+	green.Spec.NamespaceSelector = &v2alpha1.LabelSelector{}
+	add(v2alpha1.NetworkResource, v2alpha1.NetworkKind, green)
 	api.objects["multi-networkpolicies"] = []*unstructured.Unstructured{
 		policytest.Object(t, "db", "wide", "blue,green", "ingress: [{ports: [{port: 81}], from: [{namespaceSelector: {}}]}]"),
 		policytest.Object(t, "far", "shadowed", "green", ""),
@@ -91,6 +94,15 @@ func TestPolicyCommand(t *testing.T) {
 	stdout, _, err := api.run("policy", "app", "db/db", "sql", "-n", "app", "-o", "jsonpath={.paths[0].ingress.policies}")
 	require.NoError(t, err)
 	require.JSONEq(t, `["db/sql"]`, stdout)
+}
+
+// TestPolicyCommand has the control, in which the network admits every namespace.
+func TestPolicyCommandOnClosedNetwork(t *testing.T) {
+	api := policyCluster(t)
+	require.NoError(t, unstructured.SetNestedField(api.objects[v2alpha1.NetworkResource][1].Object, "far",
+		"spec", "namespaceSelector", "matchLabels", "team"))
+	stdout, _, _ := api.run("policy", "far/far", "db/db", "81")
+	require.Contains(t, stdout, "from network green to network blue: denied")
 }
 
 func TestPolicyCommandWithinOneNamespace(t *testing.T) {
