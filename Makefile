@@ -94,14 +94,13 @@ images: programs bin/images ## Pack agent and operator into container images for
 # make install and make push also run on macOS. Their recipes must work with make 3.81, bash 3.2 and BSD's programs.
 # The images are for all of IMAGE_ARCHS, whatever the nodes have now: a later node without an image would block rollouts.
 # make -n runs each line that names $(MAKE) itself, so the line that changes the cluster uses INSTALL_BUILD.
-INSTALL_BUILD = $(MAKE) --no-print-directory install-files
+INSTALL_BUILD = $(MAKE) --no-print-directory install-files VERSION=v$(PUSH_VERSION)
 .PHONY: install
 install: bin/release ## Install or upgrade the driver in the current cluster through REGISTRY, and install the kubectl plugin.
 	@bin/release install --registry "$(REGISTRY)" --dir $(PUSH) --from "$(FROM)" --arch "$(IMAGE_ARCHS)" \
 		--values "$(VALUES)" --plugin bin/kubectl-ndev --plugin-dir "$(PLUGIN_DIR)" $(INSTALL_BUILD)
 
 .PHONY: install-files
-install-files: VERSION = v$(PUSH_VERSION)
 install-files: $(if $(FROM),,push-files)
 	@$(GOBUILD) -buildvcs=false -o bin/ ./cmd/kubectl-ndev
 

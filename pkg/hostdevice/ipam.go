@@ -95,7 +95,8 @@ func viaDistantPeers(addrs []nic.Address, routes []policyroute.Route) (distant [
 }
 
 // setSources gives routes in the pod their address as the preferred source, which static IPAM cannot express. sbr moves
-// a route into an address's table only if the address's prefix contains its next hop or its source, and deletes the rest.
+// a route into an address's table only if the address's prefix contains its next hop or its source, and deletes the
+// rest.
 func setSources(pod *nic.Place, ifName string, routes []policyroute.Route) error {
 	if len(routes) == 0 {
 		return nil

@@ -72,8 +72,10 @@ func (e *T) installFromRegistry() {
 	agent := e.agentPods()[e.node.Name()].Status.ContainerStatuses[0]
 	require.True(e, agent.Ready, "make install waits")
 	require.Contains(e, agent.ImageID, registry.Host+"/team/cilium/network-driver-agent@sha256:")
-	_, tag, _ := strings.Cut(agent.Image, "network-driver-agent:")
-	require.Contains(e, e.mustShell("PATH="+plugins+":$PATH; kubectl ndev version"), "v"+tag)
+	version := e.mustShell("PATH=" + plugins + ":$PATH; kubectl ndev version")
+	if _, tag, _ := strings.Cut(agent.Image, "network-driver-agent:"); os.Getenv(releaseFilesEnv) == "" {
+		require.Contains(e, version, "v"+tag)
+	}
 	require.Contains(e, e.mustShell(plugins+"/kubectl_complete-ndev cre"), "create")
 
 	// A tag that the registry lacks shows that the second run returns to the pushed images.

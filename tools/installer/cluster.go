@@ -43,7 +43,8 @@ type cluster struct {
 // helmSettings reads Helm's environment variables.
 func helmSettings() *cli.EnvSettings {
 	settings := cli.New()
-	// The library takes KUBECONFIG for the name of one file. Without a name, it loads the list of files as kubectl does.
+	// The library takes KUBECONFIG for the name of one file. Without a name, it loads the list of files as kubectl
+	// does.
 	settings.KubeConfig = ""
 	return settings
 }

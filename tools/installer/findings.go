@@ -83,7 +83,7 @@ func (c *cluster) reportFindings(ctx context.Context, out io.Writer, namespace s
 		return errors.New("the driver is installed, but does not work on the nodes that report an error")
 	}
 	if unconfigured > 0 && unconfigured == len(reports) {
-		fmt.Fprintln(out, "No node publishes devices yet. Create a first network, such as: kubectl ndev create lan --dhcp")
+		fmt.Fprintln(out, "No node publishes devices yet. Create a network, such as: kubectl ndev create lan --dhcp")
 	}
 	return nil
 }
@@ -95,7 +95,8 @@ func (r nodeReport) nics() string {
 		if pf.MaxVFs > 0 {
 			vfs = fmt.Sprintf("up to %d VFs", pf.MaxVFs)
 		}
-		nics = append(nics, fmt.Sprintf("%s (%s, %s)", cmp.Or(pf.Interface, pf.Address), cmp.Or(pf.Driver, "no driver"), vfs))
+		name, driver := cmp.Or(pf.Interface, pf.Address), cmp.Or(pf.Driver, "no driver")
+		nics = append(nics, fmt.Sprintf("%s (%s, %s)", name, driver, vfs))
 	}
 	return cmp.Or(strings.Join(nics, ", "), "none on the PCI bus, so no SR-IOV")
 }

@@ -58,7 +58,7 @@ The agents report:
   a, b: NICs: eth0 (igb, up to 7 VFs)
   a, b: NRI: socket found
   Warning: a, b: IOMMU: enable  it
-No node publishes devices yet. Create a first network, such as: kubectl ndev create lan --dhcp
+No node publishes devices yet. Create a network, such as: kubectl ndev create lan --dhcp
 `, out.String())
 
 	e.addAgent("findings", "silent")

@@ -48,7 +48,8 @@ func (c *cluster) helm(namespace string) (*action.Configuration, error) {
 }
 
 // runHelm installs or upgrades the release, and returns its manifest.
-func (c *cluster) runHelm(ctx context.Context, chart *chartv2.Chart, p *plan, mode action.DryRunStrategy) (string, error) {
+func (c *cluster) runHelm(ctx context.Context, chart *chartv2.Chart, p *plan, mode action.DryRunStrategy,
+) (string, error) {
 	config, err := c.helm(p.namespace)
 	if err != nil {
 		return "", err
@@ -81,7 +82,8 @@ func (c *cluster) chooseRelease(ctx context.Context, p *plan, chart *chartv2.Cha
 	if err != nil {
 		return err
 	}
-	agents, err := c.client.AppsV1().DaemonSets(metav1.NamespaceAll).List(ctx, metav1.ListOptions{LabelSelector: agentSelector})
+	agents, err := c.client.AppsV1().DaemonSets(metav1.NamespaceAll).List(ctx,
+		metav1.ListOptions{LabelSelector: agentSelector})
 	if err != nil {
 		return fmt.Errorf("list the DaemonSets: %w", err)
 	}

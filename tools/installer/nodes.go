@@ -113,7 +113,8 @@ func (c nodeChecks) checkRuntime(node *corev1.Node) {
 	case name == "docker":
 		c.refusals.add(node.Name, "Docker does not tell NRI plugins of pods; use containerd or CRI-O")
 	case !known:
-		c.warnings.add(node.Name, "the container runtime %q is unknown; it needs NRI and CDI", info.ContainerRuntimeVersion)
+		c.warnings.add(node.Name, "the container runtime %q is unknown; it needs NRI and CDI",
+			info.ContainerRuntimeVersion)
 	case before(release, runtime.has):
 		c.refusals.add(node.Name, "%s %s lacks NRI or CDI; upgrade it to %s or later", name, release, runtime.enables)
 	case before(release, runtime.enables):

@@ -13,8 +13,8 @@ import (
 // talosImage starts the name of the operating system of a Talos node, as in "Talos (v1.13.2)".
 const talosImage = "Talos ("
 
-// platformOf returns the name of the chart's values file for a node's platform, or "". No node shows whether EKS uses an
-// overlay network, so eks-overlay is never returned.
+// platformOf returns the name of the chart's values file for a node's platform, or "". No node shows whether EKS uses
+// an overlay network, so eks-overlay is never returned.
 func platformOf(node *corev1.Node) string {
 	info := node.Status.NodeInfo
 	_, build, _ := strings.Cut(info.KubeletVersion, "+") // as in v1.35.1+rke2r1

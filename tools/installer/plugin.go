@@ -41,7 +41,9 @@ func choosePluginDir(wanted string) (string, error) {
 
 func defaultPluginDir(home string) string {
 	local := filepath.Join(home, ".local", "bin")
-	dirs := []string{local, filepath.Join(home, "bin"), filepath.Join(home, "go", "bin"), "/usr/local/bin", "/opt/homebrew/bin"}
+	dirs := []string{
+		local, filepath.Join(home, "bin"), filepath.Join(home, "go", "bin"), "/usr/local/bin", "/opt/homebrew/bin",
+	}
 	// An earlier copy is replaced where it is. A symbolic link belongs to a package manager, such as Krew.
 	if old, err := exec.LookPath(pluginName); err == nil {
 		if info, err := os.Lstat(old); err == nil && info.Mode().IsRegular() {
@@ -55,7 +57,8 @@ func defaultPluginDir(home string) string {
 }
 
 func onPath(dir string) bool {
-	return slices.ContainsFunc(filepath.SplitList(os.Getenv("PATH")), func(p string) bool { return filepath.Clean(p) == dir })
+	path := filepath.SplitList(os.Getenv("PATH"))
+	return slices.ContainsFunc(path, func(p string) bool { return filepath.Clean(p) == dir })
 }
 
 // writable reports whether the user can write to a directory, or create it.

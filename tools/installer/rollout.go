@@ -126,7 +126,8 @@ func (c *cluster) obstacles(ctx context.Context, namespace string, workloads map
 		waiting[pod.UID] = cmp.Or(pod.Spec.NodeName, pod.Name)
 		for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 			if t := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated); t != nil && t.ExitCode != 0 {
-				found.add(waiting[pod.UID], "%s exited with code %d: %s", s.Name, t.ExitCode, strings.TrimSpace(t.Message))
+				found.add(waiting[pod.UID], "%s exited with code %d: %s", s.Name, t.ExitCode,
+					strings.TrimSpace(t.Message))
 			}
 		}
 	}

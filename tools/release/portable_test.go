@@ -14,12 +14,14 @@ import (
 )
 
 // gnuOnly matches programs and flags that macOS lacks or reads differently, and syntax that bash 3.2 lacks.
-var gnuOnly = regexp.MustCompile(`\b(xargs -\w*[rd]|sha\d+sum|md5sum|sed -\w*[irz]|cp [^;|&]*--|grep -\w*P|readlink|realpath|` +
-	`nproc|tac|timeout|stat -c|date -d|install -D|mapfile|readarray|declare -A)\b|\|&|&>>|\$\{\w+(,|\^)`)
+var gnuOnly = regexp.MustCompile(`\b(xargs -\w*[rd]|sha\d+sum|md5sum|sed -\w*[irz]|cp [^;|&]*--|grep -\w*P|` +
+	`readlink|realpath|nproc|tac|timeout|stat -c|date -d|install -D|` +
+	`mapfile|readarray|declare -A)\b|\|&|&>>|\$\{\w+(,|\^)`)
 
 // TestInstallRecipesArePortable reads the commands that make would run, and those that it runs for its variables.
 func TestInstallRecipesArePortable(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), "make", "-n", "SHELL=/bin/bash -x", "install", "install-files", "push", "images")
+	cmd := exec.CommandContext(t.Context(), "make", "-n", "SHELL=/bin/bash -x",
+		"install", "install-files", "push", "images")
 	cmd.Dir, cmd.Env = repository, append(os.Environ(), "MAKEFLAGS=", "FROM=")
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(out))
@@ -34,12 +36,13 @@ func TestInstallRecipesArePortable(t *testing.T) {
 	// These variables run their commands only in a checkout with changes.
 	require.Empty(t, gnuOnly.FindAllString(strings.Join(
 		regexp.MustCompile(`(?m)^(UNTRACKED|CHANGES|PUSH_VERSION) .*`).FindAllString(string(makefile), -1), "\n"), -1))
-	newerThan381 := regexp.MustCompile(`(?m)^\.(ONESHELL|SHELLFLAGS|RECIPEPREFIX)|^\w+ *(!=|::=)|^undefine |: private |&:|\$\((file|let|intcmp) `)
+	newerThan381 := regexp.MustCompile(`(?m)^\.(ONESHELL|SHELLFLAGS|RECIPEPREFIX)|^\w+ *(!=|::=)|` +
+		`^undefine |: private |&:|\$\((file|let|intcmp) `)
 	require.Empty(t, newerThan381.FindAllString(string(makefile), -1))
 }
 
-// TestHostProgramsArePortable compiles nothing, because a build for macOS takes minutes. It finds a package without files
-// for macOS, and a package of this project that calls the kernel as only Linux allows.
+// TestHostProgramsArePortable compiles nothing, because a build for macOS takes minutes. It finds a package without
+// files for macOS, and a package of this project that calls the kernel as only Linux allows.
 func TestHostProgramsArePortable(t *testing.T) {
 	linuxOnly := func(dir string, programs ...string) []string {
 		cmd := exec.CommandContext(t.Context(), "go", append([]string{

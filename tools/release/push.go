@@ -149,7 +149,8 @@ func push(ctx context.Context, out io.Writer, dir, to string) error {
 	return nil
 }
 
-// pushFiles pushes the images and the chart in dir. The chart is pushed last, so that it never refers to a missing image.
+// pushFiles pushes the images and the chart in dir. The chart is pushed last, so that it never refers to a missing
+// image.
 func pushFiles(ctx context.Context, out io.Writer, dir, to string) (*pushed, error) {
 	file, chart, err := readChart(dir)
 	if err != nil {
