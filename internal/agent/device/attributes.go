@@ -48,9 +48,6 @@ func (i Info) Attributes() map[resourceapi.QualifiedName]resourceapi.DeviceAttri
 	if i.MTU != 0 {
 		setInt("mtu", int64(i.MTU))
 	}
-	if i.VLANFiltering != nil {
-		attrs["vlanFiltering"] = resourceapi.DeviceAttribute{BoolValue: new(*i.VLANFiltering)}
-	}
 	if i.LinkSpeed != 0 {
 		setInt("linkSpeed", int64(i.LinkSpeed))
 	}

@@ -22,7 +22,7 @@ func (i Info) Match(f *v2alpha1.CiliumNetworkDriverDeviceFilter) bool {
 	isPFName := func(name string) bool { return isNameOf(name, i.VF.PFName, i.VF.PFAltNames) }
 	isPFAddr := func(addr string) bool { return devicematch.HasPCIAddress([]string{addr}, i.VF.PF.Address) }
 	isName := func(name string) bool { return isNameOf(name, i.KernelIfName, i.AltNames) }
-	if i.IsDefaultParent {
+	if i.isDefaultParent {
 		isName = func(name string) bool { return name == v2alpha1.DefaultParent }
 	}
 	// Only parentIfNames selects a shared NIC by name. A pool that lists ifNames or pfNames expects exclusive devices,

@@ -26,8 +26,6 @@ type Info struct {
 	KernelIfName string
 	// AltNames are the alternative names of that interface.
 	AltNames []string
-	// IsDefaultParent is true for the parent that follows the default route. Filters know it only as "default".
-	IsDefaultParent bool
 	// MTU is in bytes, and MAC is in colon notation.
 	MTU int
 	MAC string
@@ -50,8 +48,6 @@ type Info struct {
 	PCI PCI
 	// VF is set for an SR-IOV virtual function.
 	VF VF
-	// VLANFiltering is set for a bridge that the driver does not manage, and is true if it separates VLANs.
-	VLANFiltering *bool
 	// RDMAName is the name of the device's RDMA device at the time of the scan.
 	RDMAName string
 	// ReadRDMAPort returns the number of the port that the interface uses. If it is nil, that is the first port.
@@ -82,6 +78,14 @@ type Info struct {
 
 	// adapted is set if the device has its own attributes, filter and validation. See adapter.go.
 	adapted types.Device
+	// isDefaultParent is set by [AsDefaultParent].
+	isDefaultParent bool
+}
+
+// AsDefaultParent describes the parent that follows the default route. Filters know it only as "default".
+func AsDefaultParent(i Info) Info {
+	i.isDefaultParent = true
+	return i
 }
 
 // Traits describe a kind of device.

@@ -9,6 +9,8 @@ import (
 	"encoding/json"
 	"net"
 
+	resourceapi "k8s.io/api/resource/v1"
+
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -26,6 +28,7 @@ type parent struct {
 	ports      []string
 	hardware   hardware
 
+	// vlanFiltering is set for a bridge that the driver does not manage, and is true if it separates VLANs.
 	vlanFiltering *bool
 	// isDefault is true if the configuration names the interface only as that of the default route.
 	isDefault bool
@@ -33,13 +36,22 @@ type parent struct {
 
 // Info implements [device.Device]. It has no link, because the parent itself never moves.
 func (p *parent) Info() device.Info {
-	return device.Info{
+	info := device.Info{
 		Traits: traitsOf(p.manager), Name: p.name(), KernelIfName: p.kernelName, AltNames: p.altNames, MTU: p.mtu,
 		PCI: p.hardware.topology, RDMAName: p.hardware.rdma.Name, LinkType: p.kernel.linkType(),
 		// The ports of a bond or bridge may have VFs, which are on the same L2 segment as the subinterfaces.
 		Ports:  append([]string{p.kernelName}, p.ports...),
-		Shares: p.Links, NewShare: p.newShare, VLANFiltering: p.vlanFiltering, IsDefaultParent: p.isDefault,
+		Shares: p.Links, NewShare: p.newShare,
 	}
+	if p.vlanFiltering != nil {
+		info.ExtraAttributes = map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{
+			"vlanFiltering": {BoolValue: new(*p.vlanFiltering)},
+		}
+	}
+	if p.isDefault {
+		return device.AsDefaultParent(info)
+	}
+	return info
 }
 
 func (p *parent) name() string { return nameOf(p.manager, p.Parent.IfName) }
