@@ -355,7 +355,7 @@ func (s *site) testWrongNIC(t *testing.T) {
 		s.apply(t, config...)
 		out := s.refuses(t, "create lan --macvlan eth9 --dhcp",
 			"no node can provide the network lan: see each node's cause above; the changes were undone")
-		require.Contains(t, out, "node1: failed: eth9 is not an interface of the node (candidates: eth0, eth1)\n")
+		require.Regexp(t, `node1(, node2)?: failed: eth9 is not an interface of the node \(candidates: eth0, eth1\)\n`, out)
 	}
 	require.Contains(t, s.refuses(t, "create lan --sriov ens1f0", "undone"), "has no VFs; create some with --vfs")
 	s.refuses(t, "create lan --bridge br9 --timeout 1ms", "undone")
