@@ -194,8 +194,8 @@ var areas = []area{
 	{name: "runtimes", tier: regular, likeMain: true, tests: []string{"TestRuntimes"}, paths: []string{agent + "nri/"}},
 	{name: "privileges", tier: regular, tests: []string{"TestChartPrivileges"}, paths: []string{"install/helm/"}},
 	{
-		// The manual's examples need a spare NIC. All pages share one cluster, so this area is longer than the others.
-		name: "pages", tier: regular, needsTwoRoots: true, tests: []string{"TestPages"},
+		// The manual's examples need a spare NIC. All pages share one cluster, which takes too long for CI.
+		name: "pages", tier: long, needsTwoRoots: true, tests: []string{"TestPages"},
 		paths: []string{"README.md", "Documentation/", "examples/"},
 	},
 	{
