@@ -5,7 +5,6 @@ package dummy
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"strings"
@@ -169,7 +168,7 @@ func TestRestore(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, dev, restored)
 
-	fresh, err := json.Marshal(&dummyDevice{name: "dummy1"})
+	fresh, err := (&dummyDevice{name: "dummy1"}).Encode(device.ClaimStatus)
 	require.NoError(t, err)
 	for _, bad := range []string{
 		"", "null", "[]", "{}", `"dummy1"`, string(fresh), string(raw) + "{}",
