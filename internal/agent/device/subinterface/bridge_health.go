@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
@@ -150,6 +151,11 @@ func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bo
 		faults[i], err = o.faults()
 		return err
 	})
+	for i, err := range errs {
+		if errors.Is(err, unix.ENODEV) {
+			errs[i] = nil // the kernel deletes a port some time after its pod's namespace, also between two reads
+		}
+	}
 	m.kernel.state.watched.Store(&watched)
 	return faults, errs
 }
