@@ -13,7 +13,7 @@ const DHCPServerAddress = "10.77.9.1"
 // The options are added to its command line.
 func (l *Lab) StartDHCPServer(dir string, options ...string) (*Server, error) {
 	return l.startServer(dir, uplinkBridge, DHCPServerAddress, 24, append([]string{
-		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--interface=" + uplinkBridge,
+		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--interface=" + uplinkBridge, "--bind-interfaces",
 		"--dhcp-range=10.77.9.50,10.77.9.99,2m", "--dhcp-leasefile=" + filepath.Join(dir, "leases"),
 	}, options...)...)
 }
