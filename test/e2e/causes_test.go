@@ -94,7 +94,11 @@ func TestLongCauses(t *testing.T) {
 				e.eventually("slice", func() string { return c.sliceProblem(e, device) })
 				require.NotEqual(e, "0", e.unhealthyMetric(c.name))
 				require.Contains(e, e.mustShell("kubectl ndev --node "+e.node.Name()), "Healthy=False("+c.name+")")
-				require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/user"), advice.Split(message, "").Cause)
+				cause := advice.Split(message, "").Cause
+				if c.name == "Failing" { // The diagnosis has the error of the attach itself.
+					cause = "cannot attach the device"
+				}
+				require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/user"), cause)
 			}()
 
 			e.waitForHealth("user", "")

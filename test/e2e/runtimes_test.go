@@ -55,7 +55,7 @@ spec:
   runtimeClassName: %[1]s
   hostUsers: %[2]t
   terminationGracePeriodSeconds: 1
-  resourceClaims: [{name: net, resourceClaimTemplateName: storage}]
+  resourceClaims: [{name: net, resourceClaimTemplateName: san}]
   containers:
   - {name: app, image: %[3]q, command: [sleep, "1000000"], resources: {claims: [{name: net}]}}
 END`, handler, hostUsers, lab.TestImage))
