@@ -192,7 +192,7 @@ func (e *T) requireDiscovery(pod *corev1.Pod, source string) {
 	}
 }
 
-// deleteLinkWithPolicy requires the agent to report a missing link on a node without nf_conntrack_bridge.
+// deleteLinkWithPolicy requires the agent to report and replace a missing link on a node without nf_conntrack_bridge.
 func (e *T) deleteLinkWithPolicy(pod *corev1.Pod) {
 	require.NotContains(e, e.onNode(e.podNode(pod.Name), "lsmod"), "nf_conntrack_bridge")
 	waitForHealth := func(want metav1.ConditionStatus) {
@@ -207,8 +207,12 @@ func (e *T) deleteLinkWithPolicy(pod *corev1.Pod) {
 		})
 	}
 	waitForHealth(metav1.ConditionTrue)
-	e.mustInPod(pod.Name, "ip link delete lan")
+	// The agent replaces a deleted link at once, unless another link has its name.
+	e.mustInPod(pod.Name, "ip link set lan down && ip link set lan name old && ip link add lan type dummy && ip link delete old")
 	waitForHealth(metav1.ConditionFalse)
 	require.Never(e, func() bool { return e.agentPods()[pod.Spec.NodeName].Status.ContainerStatuses[0].RestartCount > 0 },
 		25*time.Second, 4*time.Second, "the agent must survive two scans")
+	e.mustInPod(pod.Name, "ip link delete lan")
+	waitForHealth(metav1.ConditionTrue)
+	e.requireServes("fixed", e.netNSClient(cluster.RemoteAddress(), e.leaseOf(pod.Name), 80))
 }
