@@ -305,8 +305,8 @@ type tableRoute struct {
 // sharedRoutes returns the device's routes in the tables that it shares with other devices.
 func sharedRoutes(config types.DeviceConfig) (routes []tableRoute) {
 	for _, key := range append(config.MainRoutes(), config.VRFRoutes()...) {
-		if ipspec.IsMulticastOrBroadcast(key.To) {
-			continue // a pod may join several networks with discovery, and the first one gets the route
+		if ipspec.IsDiscovery(key.To) {
+			continue // the first device gets the route
 		}
 		routes = append(routes, tableRoute{config.LinkSettings().VRF.Name, key})
 	}

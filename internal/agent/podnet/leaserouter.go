@@ -41,13 +41,10 @@ func (m *Mover) routeThroughRouter(pod *nic.Place, link netlink.LinkAttrs, confi
 			return fmt.Errorf("set the link group of %s: %w", link.Name, err)
 		}
 	}
-	strict, err := m.dialStrict(pod.NS)
-	if err != nil {
-		return err
-	}
-	defer strict.Close()
+	lister := m.routesOf(pod.NS)
+	defer lister.close()
 	p, table := &plan{link: link}, firstLeaseTable+link.Index
-	present, err := listRoutes(strict, routeFilter{family: netlink.FAMILY_V4, table: table, limit: maxListedRoutes})
+	present, err := lister.list(routeFilter{family: netlink.FAMILY_V4, table: table, limit: maxListedRoutes})
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // A subinterface cannot exchange frames with its parent. If the parent has an address in the pod's subnet, the route to
@@ -49,7 +48,7 @@ func isVEPA(link netlink.Link) bool {
 
 // planNode returns the update by which the pod reaches the parents of all its subinterfaces. The rules show whether
 // the work is done.
-func (m *Mover) planNode(host, pod *nic.Place, strict *rtlink.Conn, eth0 primary) (update, error) {
+func (m *Mover) planNode(host, pod *nic.Place, lister *routeLister, eth0 primary) (update, error) {
 	hidden, stale, missing, err := m.compareNodeRules(host, pod)
 	if err != nil || len(stale)+len(missing) == 0 {
 		return update{}, err
@@ -62,7 +61,7 @@ func (m *Mover) planNode(host, pod *nic.Place, strict *rtlink.Conn, eth0 primary
 	}
 	var present []netlink.Route
 	for _, family := range eth0.families {
-		routes, err := listRoutes(strict, routeFilter{family: family, table: nodeTable, limit: maxListedRoutes})
+		routes, err := lister.list(routeFilter{family: family, table: nodeTable, limit: maxListedRoutes})
 		if err != nil {
 			return update{}, err
 		}

@@ -18,7 +18,6 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // A second network must take nothing from a pod that the pod had on eth0. This file reads that interface, and keeps
@@ -37,7 +36,7 @@ type primary struct {
 	routes []netlink.Route
 }
 
-func readPrimary(pod *nic.Place, strict *rtlink.Conn) (eth0 primary, _ error) {
+func readPrimary(pod *nic.Place, lister *routeLister) (eth0 primary, _ error) {
 	link, err := pod.ByName(primaryInterface)
 	if err != nil || link == nil {
 		return eth0, err
@@ -55,7 +54,7 @@ func readPrimary(pod *nic.Place, strict *rtlink.Conn) (eth0 primary, _ error) {
 		eth0.families = append(eth0.families, family)
 		eth0.addresses = append(eth0.addresses, own[:min(len(own), types.MaxAddresses)]...) // a pod can add any number
 		for _, table := range []int{unix.RT_TABLE_MAIN, primaryTable} {
-			routes, err := listRoutes(strict,
+			routes, err := lister.list(
 				routeFilter{family: family, table: table, link: eth0.index, limit: maxListedRoutes})
 			if err != nil {
 				return eth0, err
@@ -131,12 +130,9 @@ type update struct {
 
 // planPrimary calls handle for each update that the pod needs. A later update depends on the earlier ones.
 func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int, handle func(update) error) error {
-	strict, err := m.dialStrict(pod.NS)
-	if err != nil {
-		return err
-	}
-	defer strict.Close()
-	eth0, err := readPrimary(pod, strict)
+	lister := m.routesOf(pod.NS)
+	defer lister.close()
+	eth0, err := readPrimary(pod, lister)
 	if err != nil {
 		return err
 	}
@@ -147,11 +143,11 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int, handle
 		return handle(u)
 	}
 	if isSubinterface(kind) || kind == "bond" {
-		if err := step(m.planNode(host, pod, strict, eth0)); err != nil {
+		if err := step(m.planNode(host, pod, lister, eth0)); err != nil {
 			return err
 		}
 	}
-	return step(planReplies(pod, strict, eth0, index))
+	return step(planReplies(pod, lister, eth0, index))
 }
 
 // applyUpdate changes the routes before the rules, so that no rule selects an incomplete table.

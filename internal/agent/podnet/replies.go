@@ -14,7 +14,6 @@ import (
 
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // A reply to a request that came in on eth0 must leave through eth0, or the node cannot reverse its NAT. Packets from
@@ -44,7 +43,7 @@ const (
 
 // planReplies returns the update for one link of the pod. The metric of a reply route is the index of the link
 // that needs the route. The pod's other devices thus keep their routes, and the workload's own links get none.
-func planReplies(pod *nic.Place, strict *rtlink.Conn, eth0 primary, index int) (u update, _ error) {
+func planReplies(pod *nic.Place, lister *routeLister, eth0 primary, index int) (u update, _ error) {
 	addrs, addrsErr := pod.Addrs(0)
 	rules, err := pod.Rules(netlink.FAMILY_ALL)
 	if err := errors.Join(addrsErr, err); err != nil {
@@ -55,10 +54,10 @@ func planReplies(pod *nic.Place, strict *rtlink.Conn, eth0 primary, index int) (
 		hasAddress := func(link int) bool { return len(unicast(addrs, link, family)) > 0 }
 		var present, wanted []netlink.Route
 		if hasAddress(eth0.index) {
-			present, err = listRoutes(strict,
+			present, err = lister.list(
 				routeFilter{family: family, protocol: replyProtocol, limit: 64 * maxListedRoutes})
 			if err == nil && index != eth0.index && hasAddress(index) {
-				wanted, err = eth0.repliesBeside(strict, family, index)
+				wanted, err = eth0.repliesBeside(lister, family, index)
 			}
 			if err != nil {
 				return u, err
@@ -79,12 +78,12 @@ func planReplies(pod *nic.Place, strict *rtlink.Conn, eth0 primary, index int) (
 
 // repliesBeside returns a route through eth0 for each prefix that the link takes from it. The routes of routing
 // daemons belong to the workload, and do not count.
-func (eth0 primary) repliesBeside(strict *rtlink.Conn, family, link int) (replies []netlink.Route, _ error) {
+func (eth0 primary) repliesBeside(lister *routeLister, family, link int) (replies []netlink.Route, _ error) {
 	f := routeFilter{family: family, table: unix.RT_TABLE_MAIN, link: link, limit: maxListedRoutes}
 	for _, f.protocol = range []uint8{
 		unix.RTPROT_KERNEL, unix.RTPROT_BOOT, unix.RTPROT_STATIC, unix.RTPROT_RA, unix.RTPROT_DHCP,
 	} {
-		routes, err := listRoutes(strict, f)
+		routes, err := lister.list(f)
 		if err != nil {
 			return nil, err
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // test/paths sends traffic through these rules. The tests here cover their life cycle.
@@ -123,17 +124,41 @@ func TestLeasedAddressAnswersThroughItsRouter(t *testing.T) {
 }
 
 func TestListRoutesOfMissingObjects(t *testing.T) {
-	strict := newNS(t).dial()
-	defer strict.Close()
-	require.NoError(t, strict.CheckStrictly())
+	lister := newNS(t).routeLister()
 	for _, filter := range []routeFilter{{table: 77}, {link: 77}} {
-		filter.family = netlink.FAMILY_V4
-		routes, err := listRoutes(strict, filter)
+		filter.family, filter.limit = netlink.FAMILY_V4, 1
+		routes, err := lister.list(filter)
 		require.NoError(t, err)
 		require.Empty(t, routes)
 	}
-	_, err := digestOfAddresses(strict, 77)
+	_, err := digestOfAddresses(lister.conn, 77)
 	require.Error(t, err, "a namespace can vanish during the scan")
+}
+
+func (ns *testNS) routeLister() *routeLister {
+	lister := &routeLister{dial: func() (*rtlink.Conn, error) {
+		conn := ns.dial()
+		return conn, conn.CheckStrictly()
+	}}
+	ns.tb.Cleanup(lister.close)
+	return lister
+}
+
+func TestListRoutesStopsAtTheLimit(t *testing.T) {
+	const count = 5000 // more than one read from the socket returns
+	ns := newNS(t)
+	ns.ip("link set up lo")
+	for i := range count {
+		to := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), 32)
+		require.NoError(t, ns.RouteAdd(&netlink.Route{LinkIndex: 1, Dst: netipx.PrefixIPNet(to), Table: 77}))
+	}
+	lister := ns.routeLister()
+	for _, limit := range []int{10, count} {
+		routes, err := lister.list(routeFilter{family: netlink.FAMILY_V4, table: 77, limit: limit})
+		require.NoError(t, err)
+		require.Len(t, routes, limit)
+		require.Equal(t, limit < count, lister.conn == nil, "the rest of a dump is not read")
+	}
 }
 
 func TestLeaseBesideAnotherDevice(t *testing.T) {

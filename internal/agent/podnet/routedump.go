@@ -42,26 +42,52 @@ func (m *Mover) dialStrict(ns *netnamespace.Namespace) (*rtlink.Conn, error) {
 	return conn, nil
 }
 
-// listRoutes lets the kernel filter the routes. The netlink library would decode all of them, and a router's pod can
-// have a million. A multipath route has no LinkIndex.
-func listRoutes(strict *rtlink.Conn, f routeFilter) ([]netlink.Route, error) {
+// routeLister lists the routes of one network namespace. The caller must close it.
+type routeLister struct {
+	dial func() (*rtlink.Conn, error)
+	conn *rtlink.Conn
+}
+
+func (m *Mover) routesOf(ns *netnamespace.Namespace) *routeLister {
+	return &routeLister{dial: func() (*rtlink.Conn, error) { return m.dialStrict(ns) }}
+}
+
+func (l *routeLister) close() {
+	if l.conn != nil {
+		l.conn.Close()
+		l.conn = nil
+	}
+}
+
+// list lets the kernel filter the routes. The netlink library would decode all of them, and a router's pod can have a
+// million. A multipath route has no LinkIndex.
+func (l *routeLister) list(f routeFilter) (routes []netlink.Route, err error) {
+	if l.conn == nil {
+		if l.conn, err = l.dial(); err != nil {
+			return nil, err
+		}
+	}
 	header := &nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(f.family), Protocol: f.protocol, Type: unix.RTN_UNICAST}}
 	request := []nl.NetlinkRequestData{header, nl.NewRtAttr(unix.RTA_TABLE, nl.Uint32Attr(uint32(f.table)))}
 	if f.link != 0 {
 		request = append(request, nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(f.link))))
 	}
-	routes, err := rtlink.Dump(strict, unix.RTM_GETROUTE, unix.RTM_NEWROUTE, func(msg []byte) ([]netlink.Route, error) {
-		if f.limit--; f.limit < 0 {
-			return nil, nil
+	_, err = rtlink.Dump(l.conn, unix.RTM_GETROUTE, unix.RTM_NEWROUTE, func(msg []byte) ([]struct{}, error) {
+		if len(routes) == f.limit {
+			l.close() // Nothing else ends a dump early.
+			return nil, errEnough
 		}
 		route, err := decodeRoute(msg)
-		return []netlink.Route{route}, err
+		routes = append(routes, route)
+		return nil, err
 	}, request...)
-	if err != nil && !isAny(err, unix.ENOENT, unix.ENODEV) { // a missing table or link has no routes
+	if err != nil && !isAny(err, errEnough, unix.ENOENT, unix.ENODEV) { // a missing table or link has no routes
 		return nil, fmt.Errorf("list the routes of table %d: %w", f.table, err)
 	}
 	return routes, nil
 }
+
+var errEnough = errors.New("the limit of routes is reached")
 
 // decodeRoute keeps what a copy of the route needs, such as the MTU of an overlay.
 func decodeRoute(msg []byte) (netlink.Route, error) {

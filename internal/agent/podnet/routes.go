@@ -37,12 +37,9 @@ func (m *Mover) configure(pod *nic.Place, link netlink.LinkAttrs, config types.D
 	}
 	n := config.InPod()
 	if len(n.KeepOnEth0) > 0 || slices.ContainsFunc(n.Routes, func(r types.Route) bool { return r.To.Bits() == 0 }) {
-		strict, err := m.dialStrict(pod.NS)
-		if err != nil {
-			return err
-		}
-		defer strict.Close()
-		if eth0, err = readPrimary(pod, strict); err != nil {
+		lister := m.routesOf(pod.NS)
+		defer lister.close()
+		if eth0, err = readPrimary(pod, lister); err != nil {
 			return err
 		}
 	}
@@ -99,8 +96,8 @@ func (p *plan) routeNetwork(n *types.Network, table int) {
 	}
 	for _, r := range n.Routes {
 		action := addOrFail
-		if ipspec.IsMulticastOrBroadcast(r.To) {
-			action = addIfMissing // a pod may join several networks with discovery
+		if ipspec.IsDiscovery(r.To) {
+			action = addIfMissing
 		}
 		p.route(action, p.kernelRoute(r, table))
 	}

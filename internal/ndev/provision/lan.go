@@ -20,11 +20,9 @@ import (
 
 // This file chooses between eth0 and the network for multicast and for LoadBalancer addresses.
 
-const multicastIPv4, broadcastIPv4, multicastIPv6 = "224.0.0.0/4", "255.255.255.255/32", "ff00::/8"
-
 func isDiscoveryRoute(r v2alpha1.NetworkRoute) bool {
 	to, _ := ipspec.ParseDestination(r.To)
-	return slices.Contains([]string{multicastIPv4, broadcastIPv4, multicastIPv6}, to.String())
+	return ipspec.IsDiscovery(to)
 }
 
 // setMulticast makes the VLAN the metric in IPv4, so that the same network wins in each pod that joins several.
@@ -42,11 +40,11 @@ func setMulticast(spec *networkSpec, wanted *bool) error {
 		return slices.ContainsFunc(spec.Subnets, func(s v2alpha1.NetworkSubnet) bool { return inFamily(s.Prefix().Addr()) })
 	}
 	if spec.DHCP != nil || hasSubnet(netip.Addr.Is4) {
-		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: multicastIPv4, Metric: spec.Vlan},
-			v2alpha1.NetworkRoute{To: broadcastIPv4, Metric: spec.Vlan})
+		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: ipspec.MulticastIPv4, Metric: spec.Vlan},
+			v2alpha1.NetworkRoute{To: ipspec.BroadcastIPv4, Metric: spec.Vlan})
 	}
 	if hasSubnet(netip.Addr.Is6) {
-		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: multicastIPv6})
+		spec.Routes = append(spec.Routes, v2alpha1.NetworkRoute{To: ipspec.MulticastIPv6})
 	}
 	return nil
 }

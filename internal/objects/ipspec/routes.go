@@ -42,6 +42,15 @@ func IsMulticastOrBroadcast(to netip.Prefix) bool {
 	return IsMulticast(to) || to.Addr() == netip.AddrFrom4([4]byte{255, 255, 255, 255})
 }
 
+// The destinations of discovery protocols, such as mDNS and Wake-on-LAN.
+const MulticastIPv4, BroadcastIPv4, MulticastIPv6 = "224.0.0.0/4", "255.255.255.255/32", "ff00::/8"
+
+// IsDiscovery reports whether a destination is one of those. A pod may join several networks that route them.
+func IsDiscovery(to netip.Prefix) bool {
+	text := to.String()
+	return text == MulticastIPv4 || text == BroadcastIPv4 || text == MulticastIPv6
+}
+
 // IsHost reports whether a device can have the address in the subnet. That excludes the first address and, in IPv4, the
 // last address, unless the subnet has at most two addresses.
 func IsHost(addr netip.Addr, subnet netip.Prefix) bool {
