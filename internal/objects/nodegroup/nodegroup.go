@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -152,16 +153,19 @@ func merge(name string, value, patch any) any {
 			return object
 		}
 	case []any:
-		if list, ok := value.([]any); ok && (name == "pools" || name == "parents" || name == "ifaces") {
-			return mergeByName(list, patch)
+		switch list, ok := value.([]any); {
+		case ok && (name == "pools" || name == "parents" || name == "ifaces"):
+			return mergeList(list, patch, func(a, b any) bool { return nameOf(a) == nameOf(b) })
+		case ok && name == "pfSelectors":
+			return mergeList(list, patch, reflect.DeepEqual)
 		}
 	}
 	return patch
 }
 
-func mergeByName(list, patch []any) []any {
+func mergeList(list, patch []any, same func(a, b any) bool) []any {
 	for _, entry := range patch {
-		if i := slices.IndexFunc(list, func(other any) bool { return nameOf(other) == nameOf(entry) }); i >= 0 {
+		if i := slices.IndexFunc(list, func(other any) bool { return same(other, entry) }); i >= 0 {
 			list[i] = merge("", list[i], entry)
 		} else {
 			list = append(list, entry)

@@ -32,6 +32,15 @@ func TestApplyChangesOnlyWhatAPatchNames(t *testing.T) {
 	assert.Contains(t, string(raw), `"newer":1`)
 }
 
+func TestGroupsAddTheirPFSelectors(t *testing.T) {
+	vendor := func(id string) []byte {
+		return []byte(`{"deviceManagerConfigs": {"sriov": {"pfSelectors": [{"vendorIDs": ["` + id + `"]}]}}}`)
+	}
+	_, typed, err := Apply([]byte(spec), vendor("15b3"), vendor("8086"), vendor("15b3"))
+	require.NoError(t, err)
+	assert.Len(t, typed.DeviceManagerConfigs.SRIOV.PFSelectors, 2)
+}
+
 func TestParseRefusesWrongPatches(t *testing.T) {
 	for patch, want := range map[string]string{
 		`{"pools": [{"name": "q", "Claims": "None"}]}`:            `unknown field "pools[0].Claims"`,

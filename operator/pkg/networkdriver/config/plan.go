@@ -74,8 +74,8 @@ type nodeSpec struct {
 	digest digest
 }
 
-// specFor returns the spec for a node with these labels. If the node's groups contradict each other, the API server
-// refuses the result, and the cluster config's status names the node.
+// specFor returns the spec for a node with these labels. Of two groups that set one value, the later one wins. If the
+// result is invalid, the API server refuses it, and the cluster config's status names the node.
 func (g *trackedConfig) specFor(node labels.Set) nodeSpec {
 	var key []byte
 	var patches [][]byte
