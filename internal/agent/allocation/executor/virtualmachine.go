@@ -69,8 +69,8 @@ func (e *Executor) warnIfNotInherited(row *tables.DRAAllocation) {
 func (e *Executor) warnIfRouteWithheld(row *tables.DRAAllocation) {
 	if e.guestOf(row) == types.GuestWithPodNetwork && podnet.HasOnlyReplyRoute(row.Config) {
 		e.deps.Events.Warn(podOf(row), ReasonRouteNotOffered, fmt.Sprintf("network %s: the guest does not get the default "+
-			"route of policyRouting, which could compete with a pod network; remove the virtual machine's pod network, "+
-			"make the route preferred, or add the route in the guest; if it has no pod network, let the operator get "+
-			"VirtualMachineInstances", row.Config.Network))
+			"route of policyRouting, which could compete with a pod network; make the route preferred, or add the route "+
+			"in the guest; for a Multus network, you can also remove the virtual machine's pod network, if the operator "+
+			"may get VirtualMachineInstances", row.Config.Network))
 	}
 }
