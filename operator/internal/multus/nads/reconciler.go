@@ -15,6 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/log"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 )
 
@@ -63,13 +64,15 @@ func (r *reconciler) Reconcile(ctx context.Context, _ reconcile.Request) (reconc
 	}
 	for namespace := range p.waiting {
 		r.pausedUntil[namespace] = cmp.Or(r.pausedUntil[namespace], time.Now().Add(backlogPause))
-		result.RequeueAfter = backlogPause
+		result.RequeueAfter = min(result.RequeueAfter, max(time.Until(r.pausedUntil[namespace]), backlogPause))
 	}
 	if ctx.Err() == nil {
 		r.reporter.report(r.Settings, p, time.Now())
 	}
-	if err != nil && len(p.waiting) == 0 { // One tenant's failure must not slow another's backlog down.
+	if err != nil && len(p.waiting) == 0 {
 		return reconcile.Result{}, err
+	} else if err != nil { // The queue's backoff would let one tenant's failure slow another's backlog down.
+		log.FromContext(ctx).Error(err, "Failed to convert NetworkAttachmentDefinitions")
 	}
 	for _, rejected := range r.rejected {
 		result.RequeueAfter = min(result.RequeueAfter, rejected.delay)
@@ -174,7 +177,9 @@ func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 		}
 	}
 	for _, t := range p.obsolete {
-		errs = append(errs, r.deleteTemplate(ctx, t))
+		if err := r.deleteTemplate(ctx, t); err != nil {
+			errs, r.pausedUntil[t.Namespace] = append(errs, err), time.Now().Add(firstRetry)
+		}
 	}
 	for _, n := range p.unused {
 		switch {
