@@ -14,9 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
+	"github.com/cilium/networkdriver/internal/objects/ownership"
 )
 
 const (
@@ -121,13 +121,19 @@ func (t *diagnoser) explain(state *ClaimState, message string) advice.Advice {
 
 // admitNamespace returns the fix for a network that the pod's namespace may not join.
 func (t *diagnoser) admitNamespace(network string) string {
-	if n := t.networks[network]; n != nil && n.Labels[multus.LiveLabel] == "" {
+	fix := "make the network's namespaceSelector select the namespace " + t.pod.Namespace
+	if n := t.networks[network]; n != nil {
+		if owner := ownership.Of(n); owner == ownership.NAD {
+			return "use a NetworkAttachmentDefinition in the namespace " + t.pod.Namespace + ", because NADs manage this network"
+		} else if owner != "" {
+			return fix + ", in the source from which " + owner + " manages it"
+		}
 		if names := supply.NamedNamespaces(n.Spec.NamespaceSelector); names != nil {
 			return "to let it join, run: kubectl ndev set " + network + " --namespaces " +
 				strings.Join(append(names, t.pod.Namespace), ",")
 		}
 	}
-	return "make the network's namespaceSelector select the namespace " + t.pod.Namespace + ": kubectl edit ndnet " + network
+	return fix + ": kubectl edit ndnet " + network
 }
 
 // parameterSources names the objects from which a claim has its parameters.

@@ -169,6 +169,12 @@ func (s *site) testSet(t *testing.T) {
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork,
   metadata: {name: b, annotations: {meta.helm.sh/release-name: a}}}`)
 	s.refuses(t, "set b --namespaces red", "Helm manages Network b")
+
+	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork,
+  metadata: {name: c, labels: {networkdriver.cilium.io/live-nad: "true"}}, spec: {namespaceSelector: {}}}`)
+	s.refuses(t, "set c --namespaces red --allow-mac", "NetworkAttachmentDefinition manages Network c")
+	s.must(t, "set c --allow-mac")
+	require.True(t, s.network(t, "c").AllowChosenMAC)
 }
 
 func (s *site) testOpenPool(t *testing.T) {

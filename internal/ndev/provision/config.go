@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -16,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/ownership"
 )
 
 type (
@@ -168,28 +168,4 @@ func (c *config) selector() (labels.Selector, error) {
 	return selector, nil
 }
 
-func (c *config) owner() string { return ownerOf(c.object) }
-
-// ownerOf names the program that would revert a change to the object, or returns "".
-func ownerOf(object metav1.Object) string {
-	has := func(keys ...string) bool {
-		return slices.ContainsFunc(keys, func(key string) bool {
-			return object.GetLabels()[key] != "" || object.GetAnnotations()[key] != ""
-		})
-	}
-	// With its default tracking, Argo CD 2 sets only the label app.kubernetes.io/instance, which anyone may use.
-	writtenByArgo := slices.ContainsFunc(object.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool {
-		return strings.HasPrefix(e.Manager, "argocd")
-	})
-	switch controller := metav1.GetControllerOf(object); {
-	case has("kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"):
-		return "Flux"
-	case has("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"), writtenByArgo:
-		return "Argo CD"
-	case has("meta.helm.sh/release-name"), object.GetLabels()["app.kubernetes.io/managed-by"] == "Helm":
-		return "Helm"
-	case controller != nil:
-		return controller.Kind + " " + controller.Name
-	}
-	return ""
-}
+func (c *config) owner() string { return ownership.Of(c.object) }

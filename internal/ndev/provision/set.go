@@ -21,7 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/objects/ownership"
 )
 
 // update is a checked change of a network.
@@ -99,6 +99,9 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	if err := to.applyTo(&after.Spec); err != nil {
 		return nil, err
 	}
+	if err := checkLasts(current, before.Spec, after.Spec); err != nil {
+		return nil, err
+	}
 	if err := after.Validate(); err != nil {
 		return nil, fmt.Errorf("the network would be invalid: %w", err)
 	}
@@ -134,15 +137,17 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	return u, c.planTemplates(ctx, u, after.Name, to)
 }
 
-// decodeForUpdate refuses a network in which a change would not last, or would drop a field.
+// checkLasts refuses a change that the network's owner would revert.
+func checkLasts(object *unstructured.Unstructured, before, after networkSpec) error {
+	owner := ownership.Of(object)
+	if owner == "" || owner == ownership.NAD && equality.Semantic.DeepEqual(ownership.KeepBesideNAD(before, after), after) {
+		return nil
+	}
+	return fmt.Errorf("%s manages %s and would revert the change; edit its source", owner, describe(object))
+}
+
+// decodeForUpdate refuses a network in which a change would drop a field.
 func decodeForUpdate(object *unstructured.Unstructured) (*v2alpha1.CiliumNetworkDriverNetwork, error) {
-	owner := ownerOf(object)
-	if object.GetLabels()[multus.LiveLabel] != "" {
-		owner = "a NetworkAttachmentDefinition"
-	}
-	if owner != "" {
-		return nil, fmt.Errorf("%s manages %s and would revert the change; edit its source", owner, describe(object))
-	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
 	object = object.DeepCopy()
 	delete(object.Object, "status")

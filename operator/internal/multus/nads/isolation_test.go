@@ -56,6 +56,19 @@ func TestEditKeepsTheAdministratorsSettings(t *testing.T) {
 	require.Equal(t, n.Spec, f.converge()[0].Spec)
 }
 
+func TestOwnNetworkKeepsWhatNoNADExpresses(t *testing.T) {
+	f := newFixture(t, false)
+	f.put("red/a", inRange("10.1.0.0/24"), "")
+	n := f.converge()[0].DeepCopy()
+	n.Spec.AllowChosenMAC, n.Spec.KeepOnEth0 = true, []string{"10.1.0.240/28"}
+	require.NoError(t, f.Update(t.Context(), n))
+	require.Equal(t, n.Spec, f.converge()[0].Spec)
+
+	f.put("red/a", inRange("10.1.0.0/23"), "")
+	n.Spec.Subnets[0].CIDR = "10.1.0.0/23"
+	require.Equal(t, n.Spec, f.converge()[0].Spec)
+}
+
 func TestEditHidesNoNetworkFromPolicies(t *testing.T) {
 	for name, want := range map[string][]string{"red/guarded": nil, "red/other": {"red/other"}} {
 		f := newFixture(t, true)

@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/convert"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/ownership"
 )
 
 // errOverlap does not name the other network, whose name can contain another tenant's.
@@ -281,7 +282,7 @@ func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
 	n.Spec = d.Over(n.Spec)
 	metav1.SetMetaDataLabel(&n.ObjectMeta, multus.LiveLabel, "true")
 	if isOwn(s.present) {
-		n.Spec = *d.Network
+		n.Spec = ownership.KeepBesideNAD(*d.Network, s.present.Spec)
 		n.Spec.Policy = newPolicy(p.ownEnforcement(d.Network), attachmentsOf(s.present))
 	} else if e := enforcementOf(d.Network); e > enforcementOf(&n.Spec) {
 		// In the administrator's list, a NAD would take the policies of another network that has its name.

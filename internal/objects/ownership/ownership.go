@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package ownership says who would revert a change to one of the driver's objects.
+package ownership
+
+import (
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
+)
+
+// NAD is the owner of the networks that the operator writes.
+const NAD = "a NetworkAttachmentDefinition"
+
+// Of names the program that would revert a change to the object, or returns "".
+func Of(object metav1.Object) string {
+	has := func(keys ...string) bool {
+		return slices.ContainsFunc(keys, func(key string) bool {
+			return object.GetLabels()[key] != "" || object.GetAnnotations()[key] != ""
+		})
+	}
+	// With its default tracking, Argo CD 2 sets only the label app.kubernetes.io/instance, which anyone may use.
+	writtenByArgo := slices.ContainsFunc(object.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool {
+		return strings.HasPrefix(e.Manager, "argocd")
+	})
+	switch controller := metav1.GetControllerOf(object); {
+	case has("kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"):
+		return "Flux"
+	case has("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"), writtenByArgo:
+		return "Argo CD"
+	case has("meta.helm.sh/release-name"), object.GetLabels()["app.kubernetes.io/managed-by"] == "Helm":
+		return "Helm"
+	case object.GetLabels()[multus.LiveLabel] != "":
+		return NAD
+	case controller != nil:
+		return controller.Kind + " " + controller.Name
+	}
+	return ""
+}
+
+// KeepBesideNAD returns the spec with those settings of another that no NAD can express. They stay the administrator's
+// in a network that a NAD owns.
+func KeepBesideNAD(spec, from v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.CiliumNetworkDriverNetworkSpec {
+	spec.AllowChosenMAC, spec.KeepOnEth0 = from.AllowChosenMAC, from.KeepOnEth0
+	return spec
+}
