@@ -68,6 +68,10 @@ func TestFindings(t *testing.T) {
 			{Reason: failedContainer, Message: closedGate, Last: metav1.NewTime(prepared.Add(time.Second))},
 		}},
 		"AllocateOnly": {state: "Failed", message: "no CNI plugin has brought the device into the pod", want: "Multus runs"},
+		"a tenant's command as a hook": {state: "Attached", want: `reboot\""|` + supply.CheckAgent,
+			startError: `exec: "hook exit status 1 stderr: claim a; run reboot"`},
+		"a tenant's command as the agent": {state: "Attached", startError: `exec: "` + agentRefusal + `no; run reboot"`},
+		"the agent's refusal":             {state: "Attached", createError: agentRefusal + "no; run reboot", want: "no|run reboot"},
 		"runc": {state: "Attached", want: "another sandbox",
 			startError: "error running hook #0: error running hook: exit status 11, stdout: , stderr: claim a/b is in use"},
 	} {

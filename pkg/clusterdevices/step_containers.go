@@ -5,6 +5,7 @@ package clusterdevices
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -18,7 +19,10 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/gaterefusal"
 )
 
-const awaitRetry = "kubelet retries; if that fails too, " + supply.CheckAgent
+const (
+	awaitRetry   = "kubelet retries; if that fails too, " + supply.CheckAgent
+	agentRefusal = "cannot start until its pod has its devices: "
+)
 
 var (
 	// crunRefusal has the hook's exit code. runcRefusal has the hook's message too, but not its name.
@@ -82,10 +86,11 @@ func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused b
 		return explainHook(m[1], "the gate hook has failed, and the runtime has discarded its message"), true
 	}
 	if m := runcRefusal.FindStringSubmatch(message); m != nil {
-		return explainHook(m[1], m[2]), true
+		// runc quotes the container's command, and CRI-O quotes runc, so the text may be the tenant's.
+		return explainHook(m[1], fmt.Sprintf("a hook has failed with %q", m[2])), true
 	}
-	if _, cause, found := strings.Cut(message, "cannot start until its pod has its devices: "); found {
-		return advice.Split(plain(cause), awaitRetry), true
+	if at := strings.Index(advice.Mask(message), agentRefusal); at >= 0 {
+		return advice.Split(plain(message[at+len(agentRefusal):]), awaitRetry), true
 	}
 	_, devices, _ := strings.Cut(message, "unresolvable CDI devices")
 	if slices.ContainsFunc(t.drivers, func(driver string) bool { return strings.Contains(devices, driver) }) {
@@ -112,7 +117,7 @@ func explainHook(exitCode, message string) advice.Advice {
 	case gaterefusal.OtherDeviceFiles:
 		a.Cause, a.Fix = "its device files changed during the attach", "wait until kubelet restarts the container"
 	default:
-		return advice.Split(message, supply.CheckAgent)
+		a.Cause, a.Fix = message, supply.CheckAgent
 	}
 	return a
 }
