@@ -205,8 +205,15 @@ func (e *env) testRefusals() {
 	e.requireRefused(e.options(c, "debug: perhaps"), "/debug")
 	e.requireRefused(e.options(c, "[not, values]"), "VALUES=")
 
-	configs := e.client.CoreV1().ConfigMaps(defaultNamespace)
-	_, err := configs.Create(e.Context(), &corev1.ConfigMap{
+	e.createNamespace("cni")
+	labels := map[string]string{"k8s-app": "cilium"}
+	cilium := &appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Name: "cilium"}}
+	cilium.Spec.Selector, cilium.Spec.Template.Labels = &metav1.LabelSelector{MatchLabels: labels}, labels
+	cilium.Spec.Template.Spec.Containers = []corev1.Container{{Name: "agent", Image: "cilium"}}
+	_, err := e.client.AppsV1().DaemonSets("cni").Create(e.Context(), cilium, metav1.CreateOptions{})
+	require.NoError(e, err)
+	configs := e.client.CoreV1().ConfigMaps("cni")
+	_, err = configs.Create(e.Context(), &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Name: "cilium-config"}, Data: map[string]string{"enable-network-driver": "true"},
 	}, metav1.CreateOptions{})
 	require.NoError(e, err)
@@ -307,6 +314,7 @@ func (e *env) testStalledRollout() {
 	require.Contains(e, out.String(), "Waiting: a: cannot pull the image\n")
 	require.Contains(e, out.String(), "Waiting: a: install-gate-hook exited with code 1: mounted noexec\n")
 	require.NotContains(e, out.String(), "of another pod")
+	require.Contains(e, out.String(), "The agents report:")
 	require.FileExists(e, filepath.Join(e.pluginDir, pluginName))
 
 	e.completeRollouts(e.Context())
@@ -318,6 +326,20 @@ func (e *env) testStalledRollout() {
 	require.NoError(e, err)
 	require.False(e, state.done)
 	require.Equal(e, "0 of 1 agents, 2 of 2 operators", state.progress)
+
+	e.Log("Another field manager leaves the old agents to the user.")
+	agents = e.agents(defaultNamespace)
+	agents.Spec.UpdateStrategy = appsv1.DaemonSetUpdateStrategy{Type: appsv1.OnDeleteDaemonSetStrategyType}
+	agents, err = e.client.AppsV1().DaemonSets(defaultNamespace).Update(e.Context(), agents, metav1.UpdateOptions{FieldManager: "kubectl-edit"})
+	require.NoError(e, err)
+	agents.Status.ObservedGeneration = agents.Generation
+	_, err = e.client.AppsV1().DaemonSets(defaultNamespace).UpdateStatus(e.Context(), agents, metav1.UpdateOptions{})
+	require.NoError(e, err)
+	state, err = e.readRollout(e.Context(), defaultNamespace)
+	require.NoError(e, err)
+	require.True(e, state.done)
+	require.Contains(e, state.progress, "1 keep the old version")
+	require.ErrorContains(e, run(e.Context(), e.cluster, o), "--force-conflicts")
 	require.NoError(e, e.client.CoreV1().Pods(pod.Namespace).Delete(e.Context(), pod.Name, *metav1.NewDeleteOptions(0)))
 }
 
@@ -336,4 +358,9 @@ func (e *env) testOtherRelease() {
 	e.helmUninstall("devices", "networking")
 	e.install(e.options(e.chart("0.6.0"), ""))
 	e.requireRelease("kube-system/network-driver", "agent: {kubeletRootDir: /var/lib/k0s/kubelet}")
+
+	e.helmUninstall(defaultName, defaultNamespace)
+	e.helmInstall(defaultName, defaultNamespace, "{debug: true}") // The driver is off.
+	e.install(e.options(e.chart("0.6.0"), ""))
+	e.requireRelease("kube-system/network-driver", "debug: true, agent: {kubeletRootDir: /var/lib/k0s/kubelet}")
 }

@@ -80,7 +80,7 @@ func (c *cluster) reportFindings(ctx context.Context, out io.Writer, namespace s
 		}
 	}
 	if len(failures) > 0 {
-		return errors.New("the driver is installed, but does not work on the nodes that report an error")
+		return errors.New("the driver is installed, but some nodes report an error")
 	}
 	if unconfigured > 0 && unconfigured == len(reports) {
 		fmt.Fprintln(out, "No node publishes devices yet. Create a network, such as: kubectl ndev create lan --dhcp")

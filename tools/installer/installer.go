@@ -10,11 +10,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 	"unicode"
 
 	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
 // Options describe one installation.
@@ -78,18 +81,29 @@ func run(ctx context.Context, c *cluster, o Options) error {
 	}
 	printNew(o.Out, shown, "", p.notes)
 	fmt.Fprintf(o.Out, "Running Helm for version %s.\n", chart.Metadata.Version)
-	if _, err := c.runHelm(ctx, chart, p, apply); err != nil {
+	if _, err := c.runHelm(ctx, chart, p, apply); apierrors.IsConflict(err) { // Helm's dry run sends no object.
+		return fmt.Errorf("%w\nSomeone has edited that field: undo the edit, or run helm upgrade once with --force-conflicts", err)
+	} else if err != nil {
 		return err
 	}
 	err = c.waitForRollout(ctx, o.Out, p.namespace, o.Patience)
-	if err == nil {
-		err = c.reportFindings(ctx, o.Out, p.namespace)
+	if ctx.Err() == nil { // One node that is down stalls the rollout, and must not hide what the others find.
+		err = errors.Join(err, c.reportFindings(ctx, o.Out, p.namespace))
 	}
 	if ctx.Err() != nil {
 		return errors.New("interrupted; the rollout continues, and make install can run again")
 	}
 	// One broken node must not leave the user without the plugin.
 	return errors.Join(err, installPlugin(o.Out, o.Plugin, pluginDir))
+}
+
+// expandHome replaces a leading ~/, which zsh leaves in an argument of make.
+func expandHome(path string) string {
+	rest, found := strings.CutPrefix(path, "~/")
+	if home, err := os.UserHomeDir(); found && err == nil {
+		return filepath.Join(home, rest)
+	}
+	return path
 }
 
 // printNew prints the lines that were not shown before.

@@ -24,14 +24,13 @@ const (
 
 // choosePluginDir returns a directory that the user can write to, and if possible one on the PATH.
 func choosePluginDir(wanted string) (string, error) {
+	wanted = expandHome(wanted)
 	home, err := os.UserHomeDir()
 	if err != nil && (wanted == "" || strings.HasPrefix(wanted, "~/")) {
 		return "", fmt.Errorf("choose a directory for the kubectl plugin with PLUGIN_DIR: %w", err)
 	}
 	if wanted == "" {
 		wanted = defaultPluginDir(home)
-	} else if rest, ok := strings.CutPrefix(wanted, "~/"); ok { // zsh does not expand ~ in an argument of make
-		wanted = filepath.Join(home, rest)
 	}
 	if !writable(wanted) {
 		return "", fmt.Errorf("cannot write the kubectl plugin to %s: choose another directory with PLUGIN_DIR", wanted)

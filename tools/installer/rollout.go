@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -93,8 +94,11 @@ func (c *cluster) readRollout(ctx context.Context, namespace string) (rollout, e
 	}
 	for _, ds := range agents.Items {
 		s := ds.Status
-		add("agents", ds.ObjectMeta, s.ObservedGeneration, s.NumberAvailable,
-			s.CurrentNumberScheduled-s.UpdatedNumberScheduled, s.DesiredNumberScheduled)
+		what, old := "agents", s.CurrentNumberScheduled-s.UpdatedNumberScheduled
+		if old > 0 && ds.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType {
+			what, old = fmt.Sprintf("agents (%d keep the old version until you delete their pods)", old), 0
+		}
+		add(what, ds.ObjectMeta, s.ObservedGeneration, s.NumberAvailable, old, s.DesiredNumberScheduled)
 	}
 	for _, d := range operators.Items {
 		s := d.Status

@@ -24,14 +24,20 @@ var imageValues = []string{
 
 // chooseValues sets the values to pass to Helm. They replace the release's values, so whatever the user has not set
 // gets the default of the new chart.
-func (p *plan) chooseValues(chart *chartv2.Chart, o Options) (err error) {
+func (p *plan) chooseValues(chart *chartv2.Chart, o Options) error {
 	if p.upgrade {
 		p.notef("Values: the release keeps its own.")
-	} else if p.values, err = p.platformValues(chart); err != nil {
-		return err
+	}
+	// A release with the driver turned off has no objects, so this is its first installation too.
+	if enabled, _, _ := unstructured.NestedBool(p.values, "networkDriver", "enabled"); !enabled {
+		platform, err := p.platformValues(chart)
+		if err != nil {
+			return err
+		}
+		p.values = loader.MergeMaps(platform, p.values)
 	}
 	if o.ValuesFile != "" {
-		data, err := os.ReadFile(o.ValuesFile)
+		data, err := os.ReadFile(expandHome(o.ValuesFile))
 		if err != nil {
 			return fmt.Errorf("VALUES: %w", err)
 		}

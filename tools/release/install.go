@@ -55,9 +55,9 @@ func install(ctx context.Context, o installer.Options, to, dir string, prebuilt 
 		}
 		return files.chart, nil
 	}
-	if err := installer.Run(ctx, o); err != nil {
-		return err
+	err = installer.Run(ctx, o)
+	if files != nil { // The build has replaced the previous chart, and a failure may call for a Helm command.
+		files.printVariables(os.Stdout)
 	}
-	files.printVariables(os.Stdout)
-	return nil
+	return err
 }
