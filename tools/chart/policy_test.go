@@ -191,6 +191,11 @@ func (c *cluster) testPolicies(t *testing.T) {
 	waitDenied(t, func() error { return createSlice(t, agent, "probe", "worker2", dryRun...) }, "the agent of node worker1 may not write the ResourceSlice of node worker2")
 	waitDenied(t, func() error { return patchStatus(t, agent, "worker2", dryRun...) },
 		"the agent of node worker1 may not write the CiliumNetworkDriverNodeConfig of node worker2")
+	waitDenied(t, func() error {
+		_, err := agent.Resource(v2alpha1.SchemeGroupVersion.WithResource(v2alpha1.AddressResource)).
+			Create(t.Context(), address(t, "worker2"), metav1.CreateOptions{DryRun: dryRun})
+		return err
+	}, "the agent of node worker1 may not write an address")
 
 	own, foreign, free := c.claim(t, "own", "worker1"), c.claim(t, "foreign", "worker2"), c.claim(t, "free", "")
 	ourEntry := "[{driver: networkdriver.cilium.io, pool: worker1/a-pool, device: vf1, data: {a: b}}]"

@@ -66,7 +66,7 @@ No node publishes devices yet. Create a network, such as: kubectl ndev create la
 	require.Contains(e, out.String(), "Warning: silent: cannot ask the agent: no route to host\n")
 
 	e.addAgent("findings", "broken")
-	require.ErrorContains(e, c.reportFindings(e.Context(), &out, "findings"), "does not work on the nodes")
+	require.ErrorContains(e, c.reportFindings(e.Context(), &out, "findings"), "some nodes report an error")
 	require.Contains(e, out.String(), "broken: NICs: none on the PCI bus, so no SR-IOV\n")
 	require.Contains(e, out.String(), "Error: broken: NRI: enable NRI\n")
 }
