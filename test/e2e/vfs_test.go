@@ -85,7 +85,8 @@ func vfName(vf int) string { return fmt.Sprintf("%sv%d", lab.Uplink, vf) }
 // atEnd runs undo when the test finishes, whether it passed or failed, and before the nodes are checked.
 func (e *T) atEnd(undo func()) {
 	e.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		// A wait must fail first, because it says what is missing.
+		ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 		defer cancel()
 		e.ctx = ctx
 		undo()

@@ -25,12 +25,16 @@ const (
 	NFTables = "nftables"
 )
 
+// PodBridge is the bridge of [Overlay]. The CNI plugin creates it for a node's first pod.
+const PodBridge = "cni0"
+
 const clusterCIDR = "10.244.0.0/16"
 
 const routedPlugin = `{"type": "ptp", "ipam": {
   "type": "host-local", "ranges": [[{"subnet": "%s"}]], "routes": [{"dst": "0.0.0.0/0"}]}}`
 
-const overlayPlugin = `{"type": "bridge", "isDefaultGateway": true, "hairpinMode": true, "mtu": 1450, "ipam": {
+const overlayPlugin = `{"type": "bridge", "bridge": "` + PodBridge + `",
+  "isDefaultGateway": true, "hairpinMode": true, "mtu": 1450, "ipam": {
   "type": "host-local", "ranges": [[{"subnet": "%s"}]], "routes": [{"dst": "` + clusterCIDR + `"}]}}`
 
 const routedScript = `nft -f - <<'END'

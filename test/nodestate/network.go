@@ -16,7 +16,7 @@ import (
 
 // Network is a node's network configuration. It omits interface indexes, which can change.
 type Network struct {
-	// Links holds the host's interfaces by name, without the veths of the pod network.
+	// Links holds the host's interfaces by name, without the veths and the bridge of the pod network.
 	Links map[string]Link
 	// VFs holds the VF settings that the PFs report.
 	VFs []VF
@@ -102,7 +102,7 @@ func parseLinks(data []byte) (Network, error) {
 	}
 	network := Network{Links: map[string]Link{}}
 	for _, l := range links {
-		if l.LinkInfo.Kind == "veth" {
+		if l.LinkInfo.Kind == "veth" || l.Name == lab.PodBridge {
 			continue
 		}
 		link := Link{
