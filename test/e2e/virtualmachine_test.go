@@ -67,7 +67,8 @@ func startVirtualMachines(t *testing.T, network string) *T {
 // guestNetwork creates a network and the template that replaces its NAD.
 func (e *T) guestNetwork(name, spec string) {
 	e.network(name, spec)
-	e.networkTemplate(name, "bridged", name, `{"network": %q, "cni": {"plugin": "bridge"}, "bridgePort": {"spoofCheck": true}}`)
+	// A patch sorts the keys of the parameters, and the API server refuses that as a change of the spec.
+	e.networkTemplate(name, "bridged", name, `{"bridgePort":{"spoofCheck":true},"cni":{"plugin":"bridge"},"network":%q}`)
 	e.mustShell("kubectl label resourceclaimtemplate " + name + " " + multus.AttachmentLabel + "=true")
 }
 
