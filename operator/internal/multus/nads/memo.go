@@ -74,6 +74,8 @@ type memos struct {
 	templates memo[pairing, *template]
 	named     memo[version, string]
 	facts     memo[version, *facts]
+	// obstacle has the name of the last network that was in the way of a form.
+	obstacle memo[*convert.Definition, *string]
 }
 
 func (m *memos) sweep() {
@@ -82,6 +84,7 @@ func (m *memos) sweep() {
 	m.templates.sweep()
 	m.named.sweep()
 	m.facts.sweep()
+	m.obstacle.sweep()
 }
 
 // facts are derived from one version of a network.

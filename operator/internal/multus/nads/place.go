@@ -45,6 +45,8 @@ type placer struct {
 	// slots are sorted by age, and slotOf finds that of a present network.
 	slots  []*slot
 	slotOf map[*network]*slot
+	// bySubnet has the slots by each first subnet that they have had.
+	bySubnet map[netip.Prefix][]*slot
 }
 
 // slot is a network during the placement.
@@ -102,10 +104,12 @@ func (p *placer) place() {
 
 func (p *placer) reset() {
 	p.slots, p.slotOf = nil, make(map[*network]*slot, len(p.networks))
+	p.bySubnet = make(map[netip.Prefix][]*slot, len(p.networks))
 	for _, n := range p.networks {
 		if p.byName[n.Name] != nil {
-			p.slotOf[n] = &slot{present: n, wanted: n, facts: p.memos.factsOf(n)}
-			p.slots = append(p.slots, p.slotOf[n])
+			s := &slot{present: n, wanted: n, facts: p.memos.factsOf(n)}
+			p.slots, p.slotOf[n] = append(p.slots, s), s
+			p.index(s)
 		}
 	}
 	requested := make(sets.Set[*template], len(p.requests))
@@ -125,10 +129,22 @@ func (p *placer) reset() {
 	}
 }
 
+func (p *placer) index(s *slot) {
+	key := firstOf(s.subnets)
+	p.bySubnet[key] = append(p.bySubnet[key], s)
+}
+
+func firstOf(subnets []netip.Prefix) netip.Prefix {
+	if len(subnets) == 0 {
+		return netip.Prefix{}
+	}
+	return subnets[0]
+}
+
 // joinAny puts a NAD on a network that fits it, preferably its current one.
 func (p *placer) joinAny(r *request) bool {
 	return r.current != nil && p.join(r, p.slotOf[r.current]) ||
-		slices.ContainsFunc(p.slots, func(s *slot) bool { return p.join(r, s) })
+		slices.ContainsFunc(p.bySubnet[firstOf(r.subnets)], func(s *slot) bool { return p.join(r, s) })
 }
 
 func (p *placer) join(r *request, s *slot) bool {
@@ -217,6 +233,7 @@ func (p *placer) provide(r *request) error {
 	}
 	s := &slot{wanted: liveNetwork(p.freeName(r), d)}
 	p.slots, s.facts = append(p.slots, s), &facts{subnets: subnetsOf(d.Network)}
+	p.index(s)
 	r.take(s, d)
 	return nil
 }
@@ -251,9 +268,14 @@ func (p *placer) neighbors(d *convert.Definition) iter.Seq[*slot] {
 // obstacles returns the networks that overlap a form's addresses and will not be deleted. It stops once no change of a
 // single network could help.
 func (p *placer) obstacles(d *convert.Definition) (obstacles []*slot) {
+	// Most refusals repeat those of the last pass, and a search of all slots for each of them would be quadratic.
+	last := p.memos.obstacle.get(d, func() *string { return new("") })
+	if s := p.slotOf[p.byName[*last]]; s != nil && s.isFixed && p.overlaps(d, s) {
+		return []*slot{s}
+	}
 	for s := range p.neighbors(d) {
 		if p.overlaps(d, s) && p.stays(s) {
-			if obstacles = append(obstacles, s); s.isFixed || len(obstacles) > 1 {
+			if obstacles, *last = append(obstacles, s), s.wanted.Name; s.isFixed || len(obstacles) > 1 {
 				break
 			}
 		}
@@ -302,6 +324,7 @@ func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
 		return false
 	}
 	s.wanted, s.facts = n, &facts{listed: s.listed, subnets: subnetsOf(&n.Spec)}
+	p.index(s)
 	return true
 }
 
