@@ -173,6 +173,8 @@ type request struct {
 	invalid error
 	// previous is the present template, if pods may go on using it.
 	previous *template
+	// previousNetwork is the name of that template's network.
+	previousNetwork string
 	// current is the network that the NAD is on, or nil.
 	current *network
 	// namesake is the enforcing network that policies in the NAD's namespace mean by its name, or nil.
@@ -221,7 +223,7 @@ func (p *placer) newRequest(nad *nad, blocked error) *request {
 		}
 	}
 	if t != nil && (!isLive(t) || nad.mayUseClasses(t) && (name == "" || n != nil && r.current == n)) {
-		r.previous = t
+		r.previous, r.previousNetwork = t, name
 	}
 	r.holds = r.invalid != nil && r.needsCurrent()
 	return r
@@ -229,7 +231,7 @@ func (p *placer) newRequest(nad *nad, blocked error) *request {
 
 // needsCurrent reports whether the previous version uses the current network.
 func (r *request) needsCurrent() bool {
-	return r.current != nil && networkOf(r.previous) == r.current.Name && (isLive(r.previous) || !isOwn(r.current))
+	return r.current != nil && r.previousNetwork == r.current.Name && (isLive(r.previous) || !isOwn(r.current))
 }
 
 // holdPreviousVersions reports whether the last placement has refused a NAD whose network it had taken for free.
