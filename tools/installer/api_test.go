@@ -205,15 +205,8 @@ func (e *env) testRefusals() {
 	e.requireRefused(e.options(c, "debug: perhaps"), "/debug")
 	e.requireRefused(e.options(c, "[not, values]"), "VALUES=")
 
-	e.createNamespace("cni")
-	labels := map[string]string{"k8s-app": "cilium"}
-	cilium := &appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Name: "cilium"}}
-	cilium.Spec.Selector, cilium.Spec.Template.Labels = &metav1.LabelSelector{MatchLabels: labels}, labels
-	cilium.Spec.Template.Spec.Containers = []corev1.Container{{Name: "agent", Image: "cilium"}}
-	_, err := e.client.AppsV1().DaemonSets("cni").Create(e.Context(), cilium, metav1.CreateOptions{})
-	require.NoError(e, err)
-	configs := e.client.CoreV1().ConfigMaps("cni")
-	_, err = configs.Create(e.Context(), &corev1.ConfigMap{
+	configs := e.client.CoreV1().ConfigMaps(defaultNamespace)
+	_, err := configs.Create(e.Context(), &corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Name: "cilium-config"}, Data: map[string]string{"enable-network-driver": "true"},
 	}, metav1.CreateOptions{})
 	require.NoError(e, err)
@@ -223,6 +216,29 @@ func (e *env) testRefusals() {
 	crds, err := e.crds().List(e.Context(), metav1.ListOptions{})
 	require.NoError(e, err)
 	require.Empty(e, crds.Items)
+}
+
+// requireRefusedBesideCiliumsDriver runs Cilium in another namespace. A DaemonSet without pods, such as a tenant's, does
+// not count.
+func (e *env) requireRefusedBesideCiliumsDriver(o Options) {
+	e.createNamespace("cni")
+	_, err := e.client.CoreV1().ConfigMaps("cni").Create(e.Context(), &corev1.ConfigMap{
+		ObjectMeta: metav1.ObjectMeta{Name: "cilium-config"}, Data: map[string]string{"enable-network-driver": "true"},
+	}, metav1.CreateOptions{})
+	require.NoError(e, err)
+	labels, daemonSets := map[string]string{"k8s-app": "cilium"}, e.client.AppsV1().DaemonSets("cni")
+	cilium := &appsv1.DaemonSet{ObjectMeta: metav1.ObjectMeta{Name: "cilium", Labels: labels}}
+	cilium.Spec.Selector, cilium.Spec.Template.Labels = &metav1.LabelSelector{MatchLabels: labels}, labels
+	cilium.Spec.Template.Spec = corev1.PodSpec{HostNetwork: true, Containers: []corev1.Container{{Name: "a", Image: "a"}}}
+	cilium, err = daemonSets.Create(e.Context(), cilium, metav1.CreateOptions{})
+	require.NoError(e, err)
+	require.NoError(e, e.checkCiliumsDriverIsOff(e.Context()))
+
+	cilium.Status.CurrentNumberScheduled = 1
+	_, err = daemonSets.UpdateStatus(e.Context(), cilium, metav1.UpdateOptions{})
+	require.NoError(e, err)
+	e.requireRefused(o, "cni/cilium-config: Cilium's own network driver is enabled")
+	require.NoError(e, daemonSets.Delete(e.Context(), cilium.Name, metav1.DeleteOptions{}))
 }
 
 // testFirstInstall installs on k0s, beside a CRD of Cilium and without one old node.
@@ -238,6 +254,7 @@ func (e *env) testFirstInstall() {
 
 	e.setNodes(node("a", "kubelet=v1.35.1+k0s", "runtime=containerd://1.7.28", "driver=yes"), node("b", "kubelet=v1.33.0"))
 	o := e.options(e.chart("0.6.0"), `agent: {nodeSelector: {driver: "yes"}, appArmorProfile: null}`)
+	e.requireRefusedBesideCiliumsDriver(o)
 	// The user turns to another cluster during the build.
 	original, err := clientcmd.LoadFromFile(e.kubeconfig)
 	require.NoError(e, err)

@@ -15,6 +15,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/metadata"
 	"sigs.k8s.io/yaml"
@@ -59,6 +60,7 @@ func (c *cluster) plan(ctx context.Context, chart *chartv2.Chart, o Options) (*p
 		return nil, err
 	} else if p.takeOver {
 		p.notef("CRDs: replacing the schemas of Cilium's own network driver; see Documentation/cilium.md#shared-crds.")
+		return p, c.checkCiliumsDriverIsOff(ctx)
 	}
 	return p, nil
 }
@@ -82,8 +84,31 @@ func (c *cluster) check(ctx context.Context, p *plan, o Options) error {
 	return err
 }
 
-// hasCiliumsCRDs reports whether Cilium has created CRDs of the driver's names, as it does from 1.21. The chart refuses
-// a cluster in which Cilium's own driver uses them.
+// checkCiliumsDriverIsOff looks wherever Cilium runs, because the chart knows only its own namespace and kube-system. A
+// tenant can imitate Cilium's objects, but cannot run pods on the host network.
+func (c *cluster) checkCiliumsDriverIsOff(ctx context.Context) error {
+	agents, err := c.client.AppsV1().DaemonSets(metav1.NamespaceAll).List(ctx,
+		metav1.ListOptions{LabelSelector: "k8s-app=cilium"})
+	if err != nil {
+		return fmt.Errorf("list Cilium's DaemonSets: %w", err)
+	}
+	for _, ds := range agents.Items {
+		if !ds.Spec.Template.Spec.HostNetwork || ds.Status.CurrentNumberScheduled == 0 {
+			continue
+		}
+		config, err := c.client.CoreV1().ConfigMaps(ds.Namespace).Get(ctx, "cilium-config", metav1.GetOptions{})
+		if err != nil && !apierrors.IsNotFound(err) {
+			return fmt.Errorf("read Cilium's settings: %w", err)
+		}
+		if err == nil && (config.Data["enable-network-driver"] == "true" || config.Data["enable-cilium-network-driver"] == "true") {
+			return fmt.Errorf("ConfigMap %s/cilium-config: Cilium's own network driver is enabled, and two drivers cannot "+
+				"share a node; disable one of them", ds.Namespace)
+		}
+	}
+	return nil
+}
+
+// hasCiliumsCRDs reports whether Cilium has created CRDs of the driver's names, as it does from 1.21.
 func (c *cluster) hasCiliumsCRDs(ctx context.Context) (bool, error) {
 	client, err := metadata.NewForConfig(c.config)
 	if err != nil {

@@ -26,21 +26,12 @@ therefore remove Cilium. `lookup` finds nothing in `helm template`, so Cilium's 
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- range $namespace := splitList " " (include "network-driver.ciliumNamespaces" .) -}}
+{{- range $namespace := uniq (list .Release.Namespace "kube-system") -}}
 {{- $config := lookup "v1" "ConfigMap" $namespace "cilium-config" -}}
 {{- if and $.Values.networkDriver.enabled (or (eq (dig "data" "enable-network-driver" "" $config) "true") (eq (dig "data" "enable-cilium-network-driver" "" $config) "true")) -}}
 {{- fail (printf "Cilium's own network driver is enabled (ConfigMap %s/cilium-config): two drivers cannot share a node; disable one of them" $namespace) -}}
 {{- end -}}
 {{- end -}}
-{{- end -}}
-
-{{/* Returns the namespaces that may have Cilium's ConfigMap, separated by spaces. */}}
-{{- define "network-driver.ciliumNamespaces" -}}
-{{- $found := list .Release.Namespace "kube-system" -}}
-{{- range (lookup "apps/v1" "DaemonSet" "" "").items -}}
-{{- if eq .metadata.name "cilium" -}}{{- $found = append $found .metadata.namespace -}}{{- end -}}
-{{- end -}}
-{{- join " " (uniq $found) -}}
 {{- end -}}
 
 {{/*
@@ -60,7 +51,7 @@ true
 
 {{/* Returns a non-empty string if Cilium's list of VLANs to pass has 0, which means all. */}}
 {{- define "network-driver.ciliumPassesVLANs" -}}
-{{- range $namespace := splitList " " (include "network-driver.ciliumNamespaces" .) -}}
+{{- range $namespace := uniq (list .Release.Namespace "kube-system") -}}
 {{- $config := lookup "v1" "ConfigMap" $namespace "cilium-config" -}}
 {{- if has "0" (regexFindAll "[0-9]+" (dig "data" "vlan-bpf-bypass" "" $config) -1) -}}true{{- end -}}
 {{- end -}}
