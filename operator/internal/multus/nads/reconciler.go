@@ -158,6 +158,11 @@ func (r *reconciler) dryRun(ctx context.Context, c *cluster, o *outcome) error {
 // apply orders the writes so that no template names a missing network. It records a failure in the NADs' outcomes.
 func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 	var errs []error
+	pauseAfter := func(err error, namespace string) {
+		if err != nil {
+			errs, r.pausedUntil[namespace] = append(errs, err), time.Now().Add(firstRetry)
+		}
+	}
 	failed := map[*network]error{}
 	for _, n := range p.networks {
 		if c.lacks(n) {
@@ -170,16 +175,14 @@ func (r *reconciler) apply(ctx context.Context, c *cluster, p *plan) error {
 		err := failed[o.network]
 		if err == nil && c.needsTemplate(o) {
 			err = r.replaceTemplate(ctx, c.templates[o.key], o.template)
-			errs = append(errs, err)
+			pauseAfter(err, o.key.Namespace)
 		}
 		if err != nil {
 			o.refusal, stillUsed[networkOf(c.templates[o.key])] = cmp.Or(o.refusal, err), true
 		}
 	}
 	for _, t := range p.obsolete {
-		if err := r.deleteTemplate(ctx, t); err != nil {
-			errs, r.pausedUntil[t.Namespace] = append(errs, err), time.Now().Add(firstRetry)
-		}
+		pauseAfter(r.deleteTemplate(ctx, t), t.Namespace)
 	}
 	for _, n := range p.unused {
 		switch {
