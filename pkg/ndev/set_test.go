@@ -175,6 +175,9 @@ func (s *site) testSet(t *testing.T) {
 	s.refuses(t, "set c --namespaces red --allow-mac", "NetworkAttachmentDefinition manages Network c")
 	s.must(t, "set c --allow-mac")
 	require.True(t, s.network(t, "c").AllowChosenMAC)
+	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork,
+  metadata: {name: nad-0123456789abcdef, labels: {networkdriver.cilium.io/live-nad: "true"}}, spec: {namespaceSelector: {}}}`)
+	s.refuses(t, "set nad-0123456789abcdef --allow-mac", "NetworkAttachmentDefinition manages")
 }
 
 func (s *site) testOpenPool(t *testing.T) {

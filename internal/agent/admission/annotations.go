@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/admission/consumers"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/objects/podaddress"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -112,6 +113,11 @@ func CheckChosen(pools Pools, pool string, byClaim, config types.DeviceConfig, n
 	if rule == v2alpha1.ClaimsNetworkOnly && byClaim.MAC != "" && !network.AllowsChosenMAC {
 		err := fmt.Errorf("mac: network %s does not let pods choose a MAC address; ask an administrator to set its "+
 			"allowChosenMAC with \"kubectl ndev set %[1]s --allow-mac\"", config.Network)
+		if multus.IsLiveNetworkName(config.Network) {
+			err = fmt.Errorf("mac: network %s belongs to a live NAD, so pods cannot choose a MAC address; ask an "+
+				"administrator to convert the NAD with \"kubectl ndev convert\", and to set that network's allowChosenMAC",
+				config.Network)
+		}
 		if config.CNI != nil { // The webhook may have added the parameter.
 			err = fmt.Errorf("%w; for the target of a migration, restart the virtual machine instead", err)
 		}

@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/objects/ownership"
 )
 
@@ -140,7 +141,8 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 // checkLasts refuses a change that the network's owner would revert.
 func checkLasts(object *unstructured.Unstructured, before, after networkSpec) error {
 	owner := ownership.Of(object)
-	if owner == "" || owner == ownership.NAD && equality.Semantic.DeepEqual(ownership.KeepBesideNAD(before, after), after) {
+	isConverted := owner == ownership.NAD && !multus.IsLiveNetworkName(object.GetName())
+	if owner == "" || isConverted && equality.Semantic.DeepEqual(ownership.KeepBesideNAD(before, after), after) {
 		return nil
 	}
 	return fmt.Errorf("%s manages %s and would revert the change; edit its source", owner, describe(object))

@@ -56,17 +56,24 @@ func TestEditKeepsTheAdministratorsSettings(t *testing.T) {
 	require.Equal(t, n.Spec, f.converge()[0].Spec)
 }
 
-func TestOwnNetworkKeepsWhatNoNADExpresses(t *testing.T) {
+func TestChosenMACAddressesNeedTheAdministratorsNetwork(t *testing.T) {
 	f := newFixture(t, false)
-	f.put("red/a", inRange("10.1.0.0/24"), "")
-	n := f.converge()[0].DeepCopy()
-	n.Spec.AllowChosenMAC, n.Spec.KeepOnEth0 = true, []string{"10.1.0.240/28"}
-	require.NoError(t, f.Update(t.Context(), n))
-	require.Equal(t, n.Spec, f.converge()[0].Spec)
+	allowMAC := func(nad string) {
+		n := f.networkOf(nad)
+		n.Spec.AllowChosenMAC = true
+		require.NoError(t, f.Update(t.Context(), n))
+		f.converge()
+	}
+	f.put("blue/a", inRange("10.2.0.0/24"), "")
+	f.converge()
+	allowMAC("blue/a")
+	require.False(t, f.networkOf("blue/a").Spec.AllowChosenMAC, "any tenant can join the operator's network")
 
-	f.put("red/a", inRange("10.1.0.0/23"), "")
-	n.Spec.Subnets[0].CIDR = "10.1.0.0/23"
-	require.Equal(t, n.Spec, f.converge()[0].Spec)
+	f.migrate(true, f.put("red/a", inRange("10.1.0.0/24"), ""))
+	allowMAC("red/a")
+	f.put("red/b", inRange("10.1.0.0/24"), "")
+	f.converge()
+	require.True(t, f.networkOf("red/b").Spec.AllowChosenMAC)
 }
 
 func TestEditHidesNoNetworkFromPolicies(t *testing.T) {

@@ -21,7 +21,6 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/convert"
-	"github.com/cilium/networkdriver/internal/objects/ownership"
 )
 
 type (
@@ -69,11 +68,10 @@ func refusesClaims(n *network) bool {
 	return meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady)
 }
 
-// sameSettings compares what a NAD can express, but for the namespaces, the pools and the policy, which have their own
-// rules.
+// sameSettings compares all but the namespaces, the pools and the policy, which have their own rules.
 func sameSettings(a, b networkSpec) bool {
 	a.NamespaceSelector, a.Pools, a.Policy = b.NamespaceSelector, b.Pools, b.Policy
-	return equality.Semantic.DeepEqual(ownership.KeepBesideNAD(a, b), b)
+	return equality.Semantic.DeepEqual(a, b)
 }
 
 // enforcement orders the modes of policy enforcement.

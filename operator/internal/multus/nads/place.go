@@ -175,8 +175,8 @@ func (r *request) take(s *slot, form *convert.Definition) bool {
 }
 
 // formFor returns the form in which a network fits a NAD, or nil. The administrator's network must select the NAD's
-// namespace already, and may have more pools and a stricter policy. If it was converted from the NAD, it may also have
-// settings that the NAD does not express.
+// namespace already, and may have more pools, a stricter policy, and the settings of [ownership.KeepBesideNAD]. If it
+// was converted from the NAD, it may also have other settings that the NAD does not express.
 func (p *placer) formFor(r *request, n *network) *convert.Definition {
 	if r.invalid != nil || r.forms[0].Network == nil || len(n.Spec.Subnets) == 0 && !lists(n, r.key) {
 		return nil
@@ -191,7 +191,7 @@ func (p *placer) formFor(r *request, n *network) *convert.Definition {
 	}
 	for _, d := range r.forms {
 		hasPools := len(n.Spec.Pools) == 0 || sets.New(n.Spec.Pools...).HasAll(d.Network.Pools...)
-		wanted, e := *d.Network, enforcementOf(&n.Spec)
+		wanted, e := ownership.KeepBesideNAD(*d.Network, n.Spec), enforcementOf(&n.Spec)
 		if lists(n, r.key) {
 			wanted = d.Over(n.Spec)
 		}
@@ -304,7 +304,7 @@ func (p *placer) change(s *slot, r *request, d *convert.Definition) bool {
 	n.Spec = d.Over(n.Spec)
 	metav1.SetMetaDataLabel(&n.ObjectMeta, multus.LiveLabel, "true")
 	if isOwn(s.present) {
-		n.Spec = ownership.KeepBesideNAD(*d.Network, s.present.Spec)
+		n.Spec = *d.Network
 		n.Spec.Policy = newPolicy(p.ownEnforcement(d.Network), attachmentsOf(s.present))
 	} else if e := enforcementOf(d.Network); e > enforcementOf(&n.Spec) {
 		// In the administrator's list, a NAD would take the policies of another network that has its name.
