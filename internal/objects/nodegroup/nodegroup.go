@@ -121,7 +121,11 @@ func Apply(spec []byte, patches ...[]byte) ([]byte, *v2alpha1.CiliumNetworkDrive
 		return nil, nil, err
 	}
 	typed.Default()
-	defaulted, err := json.Marshal(typed)
+	defaults := typed.DeepCopy()
+	if managers := defaults.DeviceManagerConfigs; managers != nil && managers.SRIOV != nil {
+		managers.SRIOV.PFSelectors = nil // They have no defaults, and would be appended to themselves.
+	}
+	defaulted, err := json.Marshal(defaults)
 	if err == nil {
 		merged, err = mergeAll(defaulted, merged)
 	}

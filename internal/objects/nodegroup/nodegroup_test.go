@@ -34,7 +34,7 @@ func TestApplyChangesOnlyWhatAPatchNames(t *testing.T) {
 
 func TestGroupsAddTheirPFSelectors(t *testing.T) {
 	vendor := func(id string) []byte {
-		return []byte(`{"deviceManagerConfigs": {"sriov": {"pfSelectors": [{"vendorIDs": ["` + id + `"]}]}}}`)
+		return []byte(`{"deviceManagerConfigs": {"sriov": {"pfSelectors": [{"vendorIDs": ["` + id + `"], "vfCount": 0}]}}}`)
 	}
 	_, typed, err := Apply([]byte(spec), vendor("15b3"), vendor("8086"), vendor("15b3"))
 	require.NoError(t, err)
