@@ -45,7 +45,7 @@ func IsMulticastOrBroadcast(to netip.Prefix) bool {
 // The destinations of discovery protocols, such as mDNS and Wake-on-LAN.
 const MulticastIPv4, BroadcastIPv4, MulticastIPv6 = "224.0.0.0/4", "255.255.255.255/32", "ff00::/8"
 
-// IsDiscovery reports whether a destination is one of those. A pod may join several networks that route them.
+// IsDiscovery reports whether a destination is that of discovery protocols. Several networks of a pod may route it.
 func IsDiscovery(to netip.Prefix) bool {
 	text := to.String()
 	return text == MulticastIPv4 || text == BroadcastIPv4 || text == MulticastIPv6

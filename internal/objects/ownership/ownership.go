@@ -43,8 +43,8 @@ func Of(object metav1.Object) string {
 	return ""
 }
 
-// KeepBesideNAD returns the spec with those settings of another that an administrator can add to a network without
-// taking it from its NADs. The operator's own networks cannot have them, because those pass from tenant to tenant.
+// KeepBesideNAD returns spec with the allowChosenMAC and keepOnEth0 of from. NADs can use an administrator's network
+// whatever these fields say. The operator's own networks cannot have them, because any tenant can join those.
 func KeepBesideNAD(spec, from v2alpha1.CiliumNetworkDriverNetworkSpec) v2alpha1.CiliumNetworkDriverNetworkSpec {
 	spec.AllowChosenMAC, spec.KeepOnEth0 = from.AllowChosenMAC, from.KeepOnEth0
 	return spec
