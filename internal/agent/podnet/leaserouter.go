@@ -33,13 +33,8 @@ const (
 // plugin would give it, and a VRF has only its own table.
 func (m *Mover) routeThroughRouter(pod *nic.Place, link netlink.LinkAttrs, config types.DeviceConfig) error {
 	lease := config.Lease()
-	if !lease.Router.IsValid() || config.CNI != nil || config.LinkSettings().VRF.Name != "" {
+	if config.CNI != nil || config.LinkSettings().VRF.Name != "" {
 		return nil
-	}
-	if link.Group == 0 {
-		if err := pod.Change(link.Index, rtlink.Change{Group: new(uint32(leaseGroup))}); err != nil {
-			return fmt.Errorf("set the link group of %s: %w", link.Name, err)
-		}
 	}
 	lister := m.routesOf(pod.NS)
 	defer lister.close()
@@ -47,6 +42,15 @@ func (m *Mover) routeThroughRouter(pod *nic.Place, link netlink.LinkAttrs, confi
 	present, err := lister.list(routeFilter{family: netlink.FAMILY_V4, table: table, limit: maxListedRoutes})
 	if err != nil {
 		return err
+	}
+	if !lease.Router.IsValid() { // The server may have sent one earlier. The rules then find an empty table.
+		p.routes = changeRoutes(present, nil)
+		return p.apply(pod, false)
+	}
+	if link.Group == 0 {
+		if err := pod.Change(link.Index, rtlink.Change{Group: new(uint32(leaseGroup))}); err != nil {
+			return fmt.Errorf("set the link group of %s: %w", link.Name, err)
+		}
 	}
 	route := types.Route{To: netip.PrefixFrom(netip.IPv4Unspecified(), 0), Via: lease.Router, OnLink: true}
 	p.routes = changeRoutes(present, []netlink.Route{*p.kernelRoute(route, table)})

@@ -115,6 +115,11 @@ func TestLeasedAddressAnswersThroughItsRouter(t *testing.T) {
 		require.Equal(t, "eth0", f.pod.interfaceFor("203.0.113.1", ""))
 		require.Equal(t, 6, strings.Count(f.pod.ip("rule"), "192.0.2.50"), "a renewal adds no rules")
 	}
+	withoutRouter := config.WithLease(&types.Lease{Address: config.Lease().Address, Expires: config.Lease().Expires})
+	require.NoError(t, f.ApplyLease(f.attached, withoutRouter))
+	require.Contains(t, f.pod.ip(lookUp), "dev eth0", "the server no longer sends a router")
+	require.NoError(t, f.ApplyLease(f.attached, config))
+	require.Contains(t, f.pod.ip(lookUp), "via 198.51.100.1 dev net1")
 	require.Contains(t, f.pod.ip("route replace default via 192.0.2.7", lookUp), "via 192.0.2.7 ",
 		"the workload has chosen a VPN gateway")
 
