@@ -6,6 +6,7 @@ package admission
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/admission/consumers"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/objects/podaddress"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -53,6 +55,20 @@ func (c *Checker) readChoices(ctx context.Context, claim tables.ClaimRef,
 // annotationError is never permanent, because a user can correct the annotation of the waiting pod.
 func (w *wanted) annotationError(err error) error {
 	return fmt.Errorf("annotation %s: %w", strings.Join(w.choice.Keys, " and "), err)
+}
+
+// joinError names what the user must correct after an error of [Join]: the pod's annotation or the claim's request.
+func (w *wanted) joinError(err error) error {
+	if annotated := w.config.Annotated; annotated != nil {
+		refused, ok := errors.AsType[ipam.StaticIPError](err)
+		if !ok {
+			return w.annotationError(err)
+		}
+		if slices.Contains(annotated.Addresses, w.config.Addresses[refused.Index]) {
+			return w.annotationError(refused.Cause)
+		}
+	}
+	return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
 }
 
 // addChoice adds the annotations' values to the device's parameters.

@@ -255,10 +255,8 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 		if network.Interface.AcceptRA == nil && claimChoosesPlugin(c.Pools, w) {
 			network.Interface.AcceptRA = new(0)
 		}
-		if w.config, err = Join(w.config, network); err != nil && w.config.Annotated != nil {
-			return w.annotationError(err)
-		} else if err != nil {
-			return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
+		if w.config, err = Join(w.config, network); err != nil {
+			return w.joinError(err)
 		}
 	}
 	numberRailDevices(devices)

@@ -99,6 +99,19 @@ func TestWrongAnnotationsKeepThePodWaiting(t *testing.T) {
 	}
 }
 
+func TestWrongAddressIsReportedWhereItIsWritten(t *testing.T) {
+	f := newFixture(t, "a")
+	f.annotate("192.0.3.12", "")
+	_, err := f.Prepare(t.Context(), lanClaim("c", "a"))
+	assert.ErrorContains(t, err, "annotation lan.networkdriver.cilium.io/address: 192.0.3.12 is in none of")
+
+	f = newFixture(t, "a")
+	f.annotate("", chosenMAC)
+	_, err = f.Prepare(t.Context(), lanClaim("c", "a", fromClaim(`{"addresses":["192.0.3.12"]}`)))
+	require.ErrorContains(t, err, `request "net": network lan: parameters: addresses[0]: 192.0.3.12 is in none of`)
+	assert.NotContains(t, err.Error(), "annotation")
+}
+
 func TestChoicesNeedThePoolsPermission(t *testing.T) {
 	prepare := func(rule string, optIn bool, mac string, options ...claimOption) error {
 		f := newFixture(t, "a")

@@ -15,6 +15,15 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
+// StaticIPError is the reason why a network cannot assign one of the requested addresses.
+type StaticIPError struct {
+	// Index is the position of the address in the request.
+	Index int
+	Cause error
+}
+
+func (e StaticIPError) Error() string { return fmt.Sprintf("addresses[%d]: %v", e.Index, e.Cause) }
+
 // WithStaticIPs returns a copy of the network that provides only the requested address for each IP family in which the
 // claim requests an address. An error begins with the parameter's name and states what is allowed.
 func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, error) {
@@ -41,19 +50,22 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 		}
 		switch {
 		case len(inFamily) == 0:
-			return nil, fmt.Errorf("addresses[%d]: cannot assign %s: the network has no subnet of that IP family for this node", i, a)
+			return nil, StaticIPError{i, fmt.Errorf("cannot assign %s: the network has no subnet of that IP family "+
+				"for this node", a)}
 		case subnet == nil:
-			return nil, fmt.Errorf("addresses[%d]: %s is in none of the network's subnets for this node: choose an address in %s", i, a, strings.Join(inFamily, ", "))
+			return nil, StaticIPError{i, fmt.Errorf("%s is in none of the network's subnets for this node: "+
+				"choose an address in %s", a, strings.Join(inFamily, ", "))}
 		case subnet.Addresses.Contains(a.Addr):
 		case contains(offer.Static, a.Addr):
 			chosen.OutsideRanges = true
 		case !contains(offer.Spare, a.Addr):
-			return nil, fmt.Errorf("addresses[%d]: %s is not assignable in subnet %s: it is excluded, a gateway, "+
-				"the network or broadcast address, or belongs to another network; choose another address", i, a, subnet.Prefix)
+			return nil, StaticIPError{i, fmt.Errorf("%s is not assignable in subnet %s: it is excluded, a gateway, "+
+				"the network or broadcast address, or belongs to another network; choose another address",
+				a, subnet.Prefix)}
 		case !offer.AllowSpare:
-			return nil, fmt.Errorf("addresses[%d]: %s is not assignable in subnet %s: it is outside the ranges; "+
+			return nil, StaticIPError{i, fmt.Errorf("%s is not assignable in subnet %s: it is outside the ranges; "+
 				"ask an administrator to list it in the subnet's staticRanges (kubectl ndev set --static-range)",
-				i, a, subnet.Prefix)
+				a, subnet.Prefix)}
 		default:
 			// When the operator looks for addresses that pods still have from another network, it checks only the
 			// ranges.
@@ -63,7 +75,7 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 		only.Add(a.Addr)
 		set, err := only.IPSet()
 		if err != nil {
-			return nil, fmt.Errorf("addresses[%d]: %w", i, err)
+			return nil, StaticIPError{i, err}
 		}
 		subnet.Addresses, subnet.Certain = set, true
 		offer.Subnets = append(others, *subnet)
