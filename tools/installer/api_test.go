@@ -318,18 +318,28 @@ func (e *env) testStalledRollout() {
 	}}}
 	_, err := e.client.CoreV1().Pods(pod.Namespace).UpdateStatus(e.Context(), pod, metav1.UpdateOptions{})
 	require.NoError(e, err)
-	for message, uid := range map[string]string{"cannot pull the image": string(pod.UID), "of another pod": "other"} {
-		event := &corev1.Event{ObjectMeta: metav1.ObjectMeta{GenerateName: "e"}, Type: corev1.EventTypeWarning, Message: message}
-		event.InvolvedObject = corev1.ObjectReference{Kind: "Pod", Namespace: pod.Namespace, UID: types.UID(uid)}
+	warn := func(uid types.UID, reason, message string) {
+		event := &corev1.Event{Type: corev1.EventTypeWarning, Reason: reason, Message: message}
+		event.GenerateName = "e"
+		event.InvolvedObject = corev1.ObjectReference{Kind: "Pod", Namespace: pod.Namespace, UID: uid}
 		_, err = e.client.CoreV1().Events(pod.Namespace).Create(e.Context(), event, metav1.CreateOptions{})
 		require.NoError(e, err)
 	}
+	warn(pod.UID, "Failed", "cannot pull the image")
+	warn(pod.UID, "Unhealthy", "Startup probe failed")
+	warn("other", "Failed", "of another pod")
+	early, err := e.obstacles(e.Context(), pod.Namespace, nil, false)
+	require.NoError(e, err)
+	require.Contains(e, early, "a: cannot pull the image")
+	require.NotContains(e, early, "a: Startup probe failed")
+
 	var out strings.Builder
 	o := e.options(e.chart("0.7.1"), "")
 	o.Out, o.Patience = &out, time.Millisecond
 	require.ErrorContains(e, run(e.Context(), e.cluster, o), "made no progress", "the status is that of the old pods")
 	require.Contains(e, out.String(), "Waiting: a: cannot pull the image\n")
 	require.Contains(e, out.String(), "Waiting: a: install-gate-hook exited with code 1: mounted noexec\n")
+	require.Contains(e, out.String(), "Waiting: a: Startup probe failed\n")
 	require.NotContains(e, out.String(), "of another pod")
 	require.Contains(e, out.String(), "The agents report:")
 	require.FileExists(e, filepath.Join(e.pluginDir, pluginName))

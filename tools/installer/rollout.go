@@ -24,6 +24,10 @@ const (
 	pollInterval = time.Second
 	// quietPeriod is how long a rollout may stand still before its obstacles are shown. A healthy start has some too.
 	quietPeriod = 20 * time.Second
+	// probeQuietPeriod is the same for failed probes, which every pod has until its program has started.
+	probeQuietPeriod = 90 * time.Second
+	// failedProbe is the reason of kubelet's event for a failed probe.
+	failedProbe = "Unhealthy"
 )
 
 // rollout is the state of the agents and the operator.
@@ -53,18 +57,19 @@ func (c *cluster) waitForRollout(ctx context.Context, out io.Writer, namespace s
 				return true, nil
 			}
 		}
-		if time.Since(since) < min(quietPeriod, patience) {
+		stalled := time.Since(since)
+		if stalled < min(quietPeriod, patience) {
 			return false, nil
 		}
 		var obstacles []string
 		if err == nil {
-			obstacles, err = c.obstacles(ctx, namespace, last.workloads)
+			obstacles, err = c.obstacles(ctx, namespace, last.workloads, stalled >= min(probeQuietPeriod, patience))
 		}
 		if err != nil {
 			obstacles = []string{err.Error()}
 		}
 		printNew(out, shown, "Waiting: ", obstacles)
-		if time.Since(since) < patience {
+		if stalled < patience {
 			return false, nil
 		}
 		return false, fmt.Errorf("the rollout made no progress for %s; it continues by itself once the cause is fixed, "+
@@ -113,7 +118,8 @@ func (c *cluster) readRollout(ctx context.Context, namespace string) (rollout, e
 
 // obstacles returns the Warning events of the workloads and of their pods that are not ready, and the last words of
 // failed containers.
-func (c *cluster) obstacles(ctx context.Context, namespace string, workloads map[types.UID]string) ([]string, error) {
+func (c *cluster) obstacles(ctx context.Context, namespace string, workloads map[types.UID]string, withProbes bool,
+) ([]string, error) {
 	pods, err := c.client.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: driverSelector})
 	if err != nil {
 		return nil, fmt.Errorf("list the driver's pods: %w", err)
@@ -136,6 +142,9 @@ func (c *cluster) obstacles(ctx context.Context, namespace string, workloads map
 		}
 	}
 	for _, event := range events.Items {
+		if event.Reason == failedProbe && !withProbes {
+			continue
+		}
 		if name := cmp.Or(waiting[event.InvolvedObject.UID], workloads[event.InvolvedObject.UID]); name != "" {
 			found.add(name, "%s", strings.TrimSpace(event.Message))
 		}
