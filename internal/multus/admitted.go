@@ -9,6 +9,10 @@ import "cmp"
 // its annotations can.
 const AdmittedAnnotation = "networkdriver.cilium.io/admitted-networks"
 
+// AllocatedAnnotation is on the pods whose claims the operator allocates in place of the scheduler. Its change from
+// "false" to "true" makes kubelet try the pod again at once, and not after a minute.
+const AllocatedAnnotation = "networkdriver.cilium.io/allocated"
+
 // AdmittedNetworks returns the networks annotation from which a stored pod got its claims. A pod of release 0.4.0 or
 // earlier has only the current annotation.
 func AdmittedNetworks(annotations map[string]string) string {

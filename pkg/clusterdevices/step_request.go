@@ -20,13 +20,8 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/podaddress"
 )
 
-const (
-	// allocatedAnnotation is on the pods whose claims the operator allocates in place of the scheduler.
-	allocatedAnnotation = "networkdriver.cilium.io/allocated"
-
-	checkOperator = "start the operator, or read its log; to find it, run: " +
-		"kubectl get pods -A -l app.kubernetes.io/name=cilium-network-driver"
-)
+const checkOperator = "start the operator, or read its log; to find it, run: " +
+	"kubectl get pods -A -l app.kubernetes.io/name=cilium-network-driver"
 
 // checkRequest checks that the pod asks for devices, in a way from which Kubernetes can make claims.
 func (t *diagnoser) checkRequest() {
@@ -88,7 +83,7 @@ func explainRefusal(message, fallback string) advice.Advice {
 
 // checkNodeName finds a pod that has a node, although the scheduler has not handled its claims.
 func (t *diagnoser) checkNodeName() {
-	if t.pod.Spec.NodeName == "" || t.pod.Annotations[allocatedAnnotation] != "" {
+	if t.pod.Spec.NodeName == "" || t.pod.Annotations[multus.AllocatedAnnotation] != "" {
 		return
 	}
 	bypassed := slices.ContainsFunc(t.limits, func(l limit) bool { _, ours := l.network(); return ours })

@@ -30,9 +30,6 @@ import (
 )
 
 const (
-	// allocatedAnnotation is on the pods whose claims the operator allocates. Its change from "false" to "true" makes
-	// kubelet try the pod again at once, and not after a minute.
-	allocatedAnnotation = "networkdriver.cilium.io/allocated"
 	// nodeField indexes allocated claims by node.
 	nodeField = "allocatedNode"
 
@@ -92,7 +89,7 @@ func allocatedNodes(claim client.Object) (nodes []string) {
 func (r *allocationReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
 	pod := &corev1.Pod{}
 	err := r.client.Get(ctx, request.NamespacedName, pod)
-	if err != nil || pod.Annotations[allocatedAnnotation] != "false" || pod.Spec.NodeName == "" || !isPending(pod) {
+	if err != nil || pod.Annotations[multus.AllocatedAnnotation] != "false" || pod.Spec.NodeName == "" || !isPending(pod) {
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
 	claims, complete, err := generatedClaims(ctx, r.client, pod)
@@ -107,7 +104,7 @@ func (r *allocationReconciler) Reconcile(ctx context.Context, request reconcile.
 		return reconcile.Result{}, err
 	}
 	changed := pod.DeepCopy()
-	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, allocatedAnnotation, "true")
+	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, multus.AllocatedAnnotation, "true")
 	return reconcile.Result{}, patchStatus(ctx, r.client, pod, changed)
 }
 

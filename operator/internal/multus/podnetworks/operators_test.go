@@ -159,7 +159,7 @@ spec:
 	claim := c.createClaim(t, first)
 	apitest.Eventually(t, func(collect *assert.CollectT) {
 		require.NoError(collect, c.Get(t.Context(), client.ObjectKeyFromObject(first), first))
-		require.Equal(collect, "true", first.Annotations[allocatedAnnotation])
+		require.Equal(collect, "true", first.Annotations[multus.AllocatedAnnotation])
 	})
 	require.NoError(t, c.Get(t.Context(), client.ObjectKeyFromObject(claim), claim))
 	require.Equal(t, []string{resourceapi.Finalizer}, claim.Finalizers)

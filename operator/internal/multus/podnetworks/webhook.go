@@ -108,10 +108,10 @@ func (m mutator) mutate(ctx context.Context, pod *corev1.Pod, namespace string) 
 	}
 	setClaims(pod, p.Claims)
 	addReadinessGate(pod)
-	switch delete(pod.Annotations, allocatedAnnotation); {
+	switch delete(pod.Annotations, multus.AllocatedAnnotation); {
 	case pod.Spec.NodeName == "":
 	case m.canBypassScheduler(ctx, pod, p.Claims):
-		pod.Annotations[allocatedAnnotation] = "false"
+		pod.Annotations[multus.AllocatedAnnotation] = "false"
 	default:
 		scheduleToNamedNode(pod)
 	}
