@@ -97,9 +97,23 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 		}
 		if len(pools) > 0 {
 			trouble, _ := supply.AgentOutage(config)
+			trouble = cmp.Or(trouble, e.missingRail(config))
 			e.nodes[config.Name], e.driver = &nodeState{pools, trouble}, cmp.Or(e.driver, config.Status.DriverName)
 		}
 	}
+}
+
+// missingRail reports the first rail whose pool the node's config lacks.
+func (e *entry) missingRail(config *v2alpha1.CiliumNetworkDriverNodeConfig) advice.Advice {
+	for _, rail := range e.spec.Rails {
+		isOfRail := func(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool { return pool.PoolName == rail.Pool }
+		if !slices.ContainsFunc(config.Spec.Pools, isOfRail) {
+			return advice.Advice{
+				Cause: "the node lacks the pool " + rail.Pool + " of a rail", Fix: "add that pool to the node's config",
+			}
+		}
+	}
+	return advice.Advice{}
 }
 
 // readLabels finds the nodes that no subnet of a network selects. Most clusters have no such network.
