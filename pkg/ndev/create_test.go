@@ -148,6 +148,9 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "GroupsOfOthers", s.testGroupsOfOthers)
 	s.scenario(t, "SelectorFirst", s.testSelectorFirst)
 	s.scenario(t, "Set", s.testSet)
+	s.scenario(t, "SetBesideConflict", s.testSetBesideConflict)
+	s.scenario(t, "PoolsInGroups", s.testPoolsInGroups)
+	s.scenario(t, "MACWarnings", s.testMACWarnings)
 	s.scenario(t, "OpenPool", s.testOpenPool)
 	s.scenario(t, "PoolOfOthers", s.testPoolOfOthers)
 	s.scenario(t, "OtherHosts", s.testOtherHosts)
@@ -359,6 +362,9 @@ func (s *site) testWrongNIC(t *testing.T) {
 	}
 	require.Contains(t, s.refuses(t, "create lan --sriov ens1f0", "undone"), "has no VFs; create some with --vfs")
 	s.refuses(t, "create lan --bridge br9 --timeout 1ms", "undone")
+	s.apply(t, `{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: early},
+  spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.io"].pool == "planned"'}}]}}`)
+	s.refuses(t, "create lan --macvlan eth9 --pool planned", "undone")
 
 	out := s.must(t, "create lan --macvlan eth2 --dhcp")
 	require.Contains(t, out, "ready on 1 of 2 nodes")

@@ -163,7 +163,7 @@ func statusOf(n *v2alpha1.CiliumNetworkDriverNodeConfig) v2alpha1.CiliumNetworkD
 	for _, pool := range n.Spec.Pools {
 		p := v2alpha1.DevicePoolStatus{Name: pool.PoolName}
 		if slices.ContainsFunc(slices.Concat(pool.Filter.ParentIfNames, pool.Filter.PfNames, pool.Filter.IfNames), has) {
-			p.Devices = 1
+			p.Devices, p.PFs = 1, pool.Filter.ParentIfNames
 		}
 		status.Pools = append(status.Pools, p)
 	}

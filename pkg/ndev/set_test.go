@@ -144,6 +144,7 @@ func (s *site) testSet(t *testing.T) {
 	before, want := s.snapshot(t), s.network(t, "lan")
 	require.True(t, want.AllowChosenMAC)
 	require.Contains(t, s.must(t, "set lan --namespaces red --dry-run"), "cannot start again: pod default/app")
+	require.Contains(t, s.must(t, "set lan --namespaces red --dry-run"), "Would delete ResourceClaimTemplate default/lan")
 	require.Equal(t, before, s.snapshot(t))
 
 	const ranges = " --range 10.1.0.20-10.1.0.29 --static-range 10.1.0.53"
@@ -178,6 +179,45 @@ func (s *site) testSet(t *testing.T) {
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork,
   metadata: {name: nad-0123456789abcdef, labels: {networkdriver.cilium.io/live-nad: "true"}}, spec: {namespaceSelector: {}}}`)
 	s.refuses(t, "set nad-0123456789abcdef --allow-mac", "NetworkAttachmentDefinition manages")
+}
+
+func (s *site) testSetBesideConflict(t *testing.T) {
+	s.must(t, "create lan --subnet 10.1.0.0/24 --range 10.1.0.10-10.1.0.19 --wait=false")
+	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: newer},
+  spec: {namespaceSelector: {}, pools: [macvlan-default], subnets: [{cidr: 10.1.0.0/24}]}}`)
+	s.must(t, "set lan --keep-on-eth0=")
+	s.must(t, "set lan --range 10.1.0.10-10.1.0.15")
+	s.refuses(t, "set lan --range 10.1.0.10-10.1.0.29", "network newer has addresses")
+}
+
+// testPoolsInGroups checks that create and delete leave the pools of node groups their devices.
+func (s *site) testPoolsInGroups(t *testing.T) {
+	s.must(t, createStorage+" --wait=false")
+	s.must(t, "create raw --nic eth1 -l rack=1 --wait=false")
+	s.refuses(t, "create b --macvlan eth1 --wait=false", "gives eth1 to pods as a physical NIC")
+	s.must(t, "create b --macvlan eth1 -l rack=2 --dry-run=server")
+	s.must(t, "delete raw")
+
+	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig, metadata: {name: all-nodes},
+  spec: {nodeGroups: [{name: own, nodeSelector: {},
+  patch: {pools: [{name: own, filter: {deviceManagers: [sr-iov], pfNames: [ens2f0]}}]}}]}}`)
+	s.must(t, "delete storage")
+	left := s.snapshot(t)["ClusterConfig/all-nodes"]
+	require.Contains(t, left, "sriov:")
+	require.NotContains(t, left, "ens1f0")
+}
+
+func (s *site) testMACWarnings(t *testing.T) {
+	const ofNeighbor, ofOpenPool = "on both networks", "--allow-mac=false has no effect in the pool own"
+	s.apply(t, nodeConfigOf("node1", ownSpec))
+	s.must(t, createLAN)
+	for flags, warns := range map[string]bool{"": true, "--sriov eth0": true, "--vlan 7": false, "--macvlan eth1": false} {
+		out := s.must(t, "create red -n red --dry-run=server "+flags)
+		require.Equal(t, warns, strings.Contains(out, ofNeighbor), flags)
+	}
+	require.Contains(t, s.must(t, "create b --macvlan eth1 --allow-mac=false --wait=false"), ofOpenPool)
+	require.Contains(t, s.must(t, "set b --allow-mac=false"), ofOpenPool)
+	require.NotContains(t, s.must(t, "set lan --allow-mac=false"), "no effect")
 }
 
 func (s *site) testOpenPool(t *testing.T) {

@@ -241,11 +241,17 @@ func (a addition) record(l *layer, parts ...part) {
 
 // remove calls [layer.remove] for the node groups and the spec.
 func (c *config) remove(network string, keepsPool func(*use) bool) (isUnused bool, err error) {
+	var usersPools []poolConfig
+	for _, g := range c.groups {
+		if len(g.uses) == 0 {
+			usersPools = append(usersPools, g.spec.Pools...)
+		}
+	}
 	c.groups = slices.DeleteFunc(c.groups, func(g *group) bool {
 		if g.uses[network] == nil {
 			return false
 		}
-		isUnused := g.remove(network, keepsPool(g.uses[network]))
+		isUnused := g.remove(network, keepsPool(g.uses[network]), usersPools)
 		err = errors.Join(err, g.save())
 		return isUnused
 	})
@@ -255,13 +261,13 @@ func (c *config) remove(network string, keepsPool func(*use) bool) (isUnused boo
 	if slices.ContainsFunc(c.groups, relies) {
 		u.forget(partManager)
 	}
-	return c.layer.remove(network, keepsPool(u)) && len(c.groups) == 0, err
+	return c.layer.remove(network, keepsPool(u), usersPools) && len(c.groups) == 0, err
 }
 
 // remove removes the parts that a network has added. It passes a part to another network that needs it, and leaves to
-// the config's author what the author now depends on. keepPool is true if that includes the pool. remove reports
-// whether the config or the group itself is to be deleted.
-func (l *layer) remove(network string, keepPool bool) (isUnused bool) {
+// the config's author what the author now depends on. keepPool is true if that includes the pool. usersPools are
+// the pools in the author's node groups. remove reports whether the config or the group itself is to be deleted.
+func (l *layer) remove(network string, keepPool bool, usersPools []poolConfig) (isUnused bool) {
 	u := l.uses[network]
 	delete(l.uses, network)
 	removes := map[part]bool{}
@@ -292,7 +298,7 @@ func (l *layer) remove(network string, keepPool bool) (isUnused bool) {
 	if removes[partPool] {
 		spec.Pools = slices.DeleteFunc(spec.Pools, isOwn)
 	}
-	u.removeManager(spec, removes, slices.DeleteFunc(slices.Clone(spec.Pools), isOwn))
+	u.removeManager(spec, removes, slices.DeleteFunc(slices.Concat(spec.Pools, usersPools), isOwn))
 	if m := spec.DeviceManagerConfigs; removes[partManagers] && m != nil && *m == (managerConfigs{}) {
 		spec.DeviceManagerConfigs = nil
 	}

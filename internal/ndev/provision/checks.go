@@ -14,6 +14,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
@@ -42,6 +43,9 @@ func (p *plan) checkPools(s *state, t *target) error {
 		}
 		if _, err := t.addition.missing(spec); err != nil {
 			return fmt.Errorf("a selected node can be in the node group %s (%s) of %s: %w", g.Name, g.selector, t, err)
+		}
+		if err := p.checkStaysOnHost(t, spec); err != nil {
+			return err
 		}
 		if err := p.checkCapture(s, t, spec); err != nil {
 			return err
@@ -122,20 +126,41 @@ func needsNoNetwork(class *resourceapi.DeviceClass) bool {
 
 // warnOfNeighbors warns of the networks whose pods can get at the new one.
 func (p *plan) warnOfNeighbors(s *state) {
+	segments := s.segmentsWith(p.targets)
+	// Until the agents report the pool, the NIC of the default route can be that of any other pool.
+	isAnyNIC := p.NIC == v2alpha1.DefaultParent && slices.ContainsFunc(p.targets, func(t *target) bool {
+		return findPool(t.seen, t.addition.pool) == nil
+	})
 	for _, n := range s.networks {
 		pools := n.Spec.AllowedPools()
-		sharesSegment := n.Spec.Vlan == p.VLAN &&
-			slices.ContainsFunc(pools, func(pool string) bool { return slices.Contains(p.pools, pool) })
+		sharesSegment := n.Spec.Vlan == p.VLAN && (isAnyNIC || segments.Between(pools, p.pools) != "" ||
+			slices.ContainsFunc(pools, func(pool string) bool { return slices.Contains(p.pools, pool) }))
 		switch {
 		case len(pools) == 0:
 			p.warnf("The network %s lists no pools, so its pods can use %s too. To prevent that, set its spec.pools.",
 				n.Name, p.port().label())
 		case sharesSegment && (n.Spec.AllowChosenMAC || p.spec.AllowChosenMAC) &&
 			!equality.Semantic.DeepEqual(n.Spec.NamespaceSelector, p.spec.NamespaceSelector):
-			p.warnf("The network %s has other namespaces on the same L2 segment, and a pod that chooses its MAC address "+
-				"can take their frames. To prevent that, set --allow-mac=false on both networks.", n.Name)
+			p.warnf("The network %s has other namespaces and can be on the same L2 segment, where a pod that chooses "+
+				"its MAC address can take their frames. To prevent that, set --allow-mac=false on both networks.", n.Name)
 		}
 	}
+}
+
+// checkMACRestriction warns if the user turns off chosen MAC addresses, but a pool of the network allows them anyway.
+func (s *state) checkMACRestriction(flags Settings, pools []string) (warnings []string) {
+	if ptr.Deref(flags.AllowMAC, true) {
+		return nil
+	}
+	for _, config := range s.reported {
+		for _, pool := range config.Spec.Pools {
+			if pool.Claims == v2alpha1.ClaimsAny && (len(pools) == 0 || slices.Contains(pools, pool.PoolName)) {
+				warnings = append(warnings, fmt.Sprintf("--allow-mac=false has no effect in the pool %s, whose claims "+
+					"may choose anything. Set claims: %s in that pool.", pool.PoolName, v2alpha1.ClaimsNetworkOnly))
+			}
+		}
+	}
+	return sorted(warnings)
 }
 
 // predatesGroups reports whether release 0.5.0 has added a network with a selector to all nodes of the target.
@@ -172,8 +197,8 @@ func (s *state) protectHosts(spec *networkSpec, flags fixedFlags) (warnings []st
 	return warnings
 }
 
-// conflictOf returns why a network would conflict with another once the targets have their pools, or "".
-func (s *state) conflictOf(network *v2alpha1.CiliumNetworkDriverNetwork, targets []*target) string {
+// segmentsWith returns which pools share a NIC once the targets have their pools.
+func (s *state) segmentsWith(targets []*target) *l2segment.Table {
 	added := map[string]addition{}
 	for _, t := range targets {
 		for _, node := range t.nodes {
@@ -191,11 +216,16 @@ func (s *state) conflictOf(network *v2alpha1.CiliumNetworkDriverNetwork, targets
 		}
 		segments.Set(node, pfs)
 	}
+	return segments
+}
+
+// conflictOf returns why a network would conflict with another once the targets have their pools, or "".
+func (s *state) conflictOf(network *v2alpha1.CiliumNetworkDriverNetwork, targets []*target) string {
 	// Conflict considers only older networks, and the client's clock may be behind.
 	newest, others := *network, slices.Clone(s.networks)
 	for i := range others {
 		others[i].CreationTimestamp = metav1.Time{}
 	}
 	newest.CreationTimestamp = metav1.Now()
-	return newest.Conflict(others, segments.Between)
+	return newest.Conflict(others, s.segmentsWith(targets).Between)
 }

@@ -141,7 +141,7 @@ func (c *Cluster) checkOwners(p *plan) error {
 	}
 	if len(owned) > 0 {
 		return fmt.Errorf("nothing was changed; add the lines above to %s, and then run this command again",
-			abbreviate(owned))
+			advice.Some(owned))
 	}
 	return nil
 }
@@ -263,7 +263,9 @@ func (c *Cluster) undo(ctx context.Context, p *plan, cause error) error {
 		return cause
 	}
 	if err == nil {
-		err = c.Delete(ctx, p.Name, DeleteOptions{})
+		// The pools are older than this run if a user has deleted only the network's object.
+		hadPool := func(t *target) bool { return t.uses[p.Name] != nil }
+		err = c.Delete(ctx, p.Name, DeleteOptions{poolsAreNew: !slices.ContainsFunc(p.targets, hadPool)})
 	}
 	if err != nil {
 		return fmt.Errorf("%w; undo the changes with \"kubectl ndev delete %s\", which has failed: %w", cause, p.Name, err)

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
@@ -30,6 +31,8 @@ type DeleteOptions struct {
 	// DryRun makes the API server check the changes without storing them.
 	DryRun         bool
 	IgnoreNotFound bool
+	// poolsAreNew is true if the network's pools have never worked, so that no class or other network depends on them.
+	poolsAreNew bool
 }
 
 // Delete removes what [Cluster.Create] has added for a network, even if a user has deleted some of it. It refuses while
@@ -59,11 +62,14 @@ func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) erro
 	if users, err := c.usersOf(ctx, name); err != nil {
 		return err
 	} else if len(users) > 0 {
-		return fmt.Errorf("the network %s is in use; first delete %s", name, abbreviate(users))
+		return fmt.Errorf("the network %s is in use; first delete %s", name, advice.Some(users))
 	}
 	others, err := c.readPoolUsers(ctx, s, name)
 	if err != nil {
 		return err
+	}
+	if o.poolsAreNew {
+		clear(others.selecting)
 	}
 	var pf string
 	for _, config := range configs {

@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
 )
 
@@ -101,7 +102,7 @@ func (c *Cluster) checkLoadBalancers(ctx context.Context, s *state, name string,
 	}
 	return []string{fmt.Sprintf("These LoadBalancer addresses seem to be on this LAN: %s. A pod may not reach one that "+
 		"its own node announces. Keep them, or better their whole pool, on eth0: kubectl ndev set %s --keep-on-eth0 %s",
-		abbreviate(found), name, strings.Join(ranges, ","))}
+		advice.Some(found), name, strings.Join(ranges, ","))}
 }
 
 // mayBeOn reports whether an address may be in the network's subnets. The subnet of a DHCP server is not known yet, so

@@ -96,6 +96,7 @@ func (r *request) plan(s *state, targets []*target) (*plan, error) {
 		p.warnings = append(p.warnings, s.protectHosts(&r.spec, r.fixedFlags())...)
 		p.warnOfNeighbors(s)
 	}
+	p.warnings = append(p.warnings, s.checkMACRestriction(r.Settings, p.pools)...)
 	if conflict := s.conflictOf(p.network(), targets); conflict != "" {
 		return nil, fmt.Errorf("%s; choose another --subnet, --range or --vlan", conflict)
 	}

@@ -148,14 +148,13 @@ func (r *request) choosePool(t *target) (string, error) {
 	if earlier := t.uses[r.Name]; earlier != nil && earlier.port == r.port() {
 		return earlier.Pool, nil
 	}
+	if err := r.checkStaysOnHost(t, t.seen); err != nil {
+		return "", err
+	}
 	var pools []string
 	for _, pool := range t.seen.Pools {
 		if c := r.port().coverageBy(pool); c >= includes || c == mayInclude && t.reportsPort(pool.PoolName, r.NIC) {
 			pools = append(pools, pool.PoolName)
-		}
-		if r.Manager != blueprint.Netdev && (port{blueprint.Netdev, r.NIC}).coverageBy(pool) == equals {
-			return "", fmt.Errorf("the pool %s of %s gives %s to pods as a physical NIC; choose another NIC",
-				pool.PoolName, t, r.NIC)
 		}
 	}
 	name := r.newPoolName()
@@ -175,6 +174,17 @@ func (r *request) choosePool(t *target) (string, error) {
 			name, t, r.NIC, v2alpha1.ModeAttach)
 	}
 	return name, nil
+}
+
+// checkStaysOnHost refuses a parent or a PF that a pool moves into pods. That pool would lose its device.
+func (r *request) checkStaysOnHost(t *target, spec *configSpec) error {
+	for _, pool := range spec.Pools {
+		if r.Manager != blueprint.Netdev && (port{blueprint.Netdev, r.NIC}).coverageBy(pool) == equals {
+			return fmt.Errorf("the pool %s of %s gives %s to pods as a physical NIC; choose another NIC",
+				pool.PoolName, t, r.NIC)
+		}
+	}
+	return nil
 }
 
 func (r *request) newPoolName() string { return cmp.Or(r.Pool, r.port().poolName()) }

@@ -13,6 +13,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/cel"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
 )
 
 // poolUsers knows who uses pools apart from the networks of this command, whose needs the configs record.
@@ -84,7 +85,7 @@ func (p *poolUsers) readClasses(ctx context.Context, c *Cluster, network string)
 			return
 		}
 		classes = append(classes, class)
-		for _, expression := range expressionsOf(class) {
+		for _, expression := range supply.Expressions(class.Spec.Selectors) {
 			for word := range strings.FieldsFuncSeq(expression, func(r rune) bool { return r == '"' || r == '\'' }) {
 				p.selecting[word] = "the DeviceClass " + class.Name
 			}
@@ -93,41 +94,25 @@ func (p *poolUsers) readClasses(ctx context.Context, c *Cluster, network string)
 	if err != nil || len(classes) == 0 {
 		return err
 	}
-	programs := cel.NewCache(len(classes)*resourceapi.DeviceSelectorsMaxSize, cel.Features{EnableConsumableCapacity: true})
+	// An expression that is too new for this program may match.
+	isTooNew := func(expression cel.CompilationResult) bool { return expression.Error != nil }
+	var selectors []supply.Selector
+	for _, class := range classes {
+		selectors = append(selectors, slices.DeleteFunc(supply.NewSelector(class), isTooNew))
+	}
 	return eachAs(ctx, c, sliceKind, "", func(slice *resourceapi.ResourceSlice) {
 		_, pool, _ := strings.Cut(slice.Spec.Pool.Name, "/")
-		for _, class := range classes {
-			if pools[pool] && p.selecting[pool] == "" && selectsAny(ctx, programs, class, slice) {
+		for i, class := range classes {
+			if pools[pool] && p.selecting[pool] == "" && selectsAny(ctx, selectors[i], slice) {
 				p.selecting[pool] = "the DeviceClass " + class.Name
 			}
 		}
 	})
 }
 
-func expressionsOf(class *resourceapi.DeviceClass) (expressions []string) {
-	for _, selector := range class.Spec.Selectors {
-		if selector.CEL != nil {
-			expressions = append(expressions, selector.CEL.Expression)
-		}
-	}
-	return expressions
-}
-
-func selectsAny(ctx context.Context, programs *cel.Cache, class *resourceapi.DeviceClass,
-	slice *resourceapi.ResourceSlice) bool {
+func selectsAny(ctx context.Context, selector supply.Selector, slice *resourceapi.ResourceSlice) bool {
 	return slices.ContainsFunc(slice.Spec.Devices, func(d resourceapi.Device) bool {
-		input := cel.Device{
-			Driver: slice.Spec.Driver, Attributes: d.Attributes, Capacity: d.Capacity,
-			AllowMultipleAllocations: d.AllowMultipleAllocations,
-		}
-		for _, expression := range expressionsOf(class) {
-			// An expression that is too new for this program may match.
-			if program := programs.GetOrCompile(expression); program.Error == nil {
-				if matches, _, _ := program.DeviceMatches(ctx, input); !matches {
-					return false
-				}
-			}
-		}
-		return true
+		matches, _ := selector.Matches(ctx, slice, &d)
+		return matches
 	})
 }

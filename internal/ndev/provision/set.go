@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -22,6 +23,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/objects/ownership"
 )
 
@@ -60,7 +62,11 @@ func (c *Cluster) Set(ctx context.Context, name string, to Settings, dryRun bool
 		if u, err = c.planUpdate(ctx, s, current, to); err != nil {
 			return err
 		}
-		if err := c.applyUpdate(ctx, u, true); err != nil || dryRun {
+		if dryRun {
+			return c.applyUpdate(ctx, u, true)
+		}
+		silent := Cluster{c.api, io.Discard}
+		if err := silent.applyUpdate(ctx, u, true); err != nil {
 			return err
 		}
 		if err := c.applyUpdate(ctx, u, false); err != nil {
@@ -108,12 +114,14 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	}
 	flags := parseFlags(before.Annotations[settingsAnnotation])
 	if !equality.Semantic.DeepEqual(before.Spec.Subnets, after.Spec.Subnets) || to.KeepOnEth0 != nil {
-		if conflict := s.conflictOf(after, nil); conflict != "" {
-			return nil, fmt.Errorf("%s; choose another range", conflict)
-		}
 		had := before.Spec.ManagedAddresses()
 		isNew := func(r netipx.IPRange) bool { return !had.ContainsRange(r) }
-		if slices.ContainsFunc(after.Spec.ManagedAddresses().Ranges(), isNew) {
+		grows := slices.ContainsFunc(after.Spec.ManagedAddresses().Ranges(), isNew)
+		// An existing conflict must not block a change that adds no address.
+		if conflict := s.conflictOf(after, nil); conflict != "" && (grows || s.conflictOf(before, nil) == "") {
+			return nil, fmt.Errorf("%s; choose another range", conflict)
+		}
+		if grows {
 			u.warnings = s.protectHosts(&after.Spec, flags)
 		}
 		if err := c.checkHeldAddresses(ctx, u, before, after); err != nil {
@@ -123,6 +131,7 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 	if err := c.checkAccess(ctx, u, before, after, to); err != nil {
 		return nil, err
 	}
+	u.warnings = append(u.warnings, s.checkMACRestriction(to, after.Spec.AllowedPools())...)
 	if !equality.Semantic.DeepEqual(before.Spec, after.Spec) {
 		u.network = current.DeepCopy()
 		if u.network.Object["spec"], err = runtime.DefaultUnstructuredConverter.ToUnstructured(&after.Spec); err != nil {
@@ -180,7 +189,7 @@ func (c *Cluster) checkHeldAddresses(ctx context.Context, u *update, before, aft
 	})
 	if len(outside) > 0 {
 		u.warnings = append(u.warnings, "These addresses stay in use, but are outside the new ranges, so no new pod "+
-			"gets them: "+abbreviate(outside)+".")
+			"gets them: "+advice.Some(outside)+".")
 	}
 	return cmp.Or(err, refusal)
 }
@@ -196,7 +205,7 @@ func (c *Cluster) checkAccess(ctx context.Context, u *update, before, after *v2a
 	})
 	if len(excluded) > 0 {
 		u.warnings = append(u.warnings, "These pods stay on the network, but their namespaces may no longer join it, so "+
-			"they cannot start again: "+abbreviate(excluded)+".")
+			"they cannot start again: "+advice.Some(excluded)+".")
 	}
 	had, hadAll := namespacesOf(&before.Spec)
 	isNew := func(name string) bool { return !slices.Contains(had, name) }
@@ -246,11 +255,8 @@ func (c *Cluster) applyUpdate(ctx context.Context, u *update, dryRun bool) error
 			return err
 		}
 	}
-	if dryRun {
-		return nil
-	}
 	for _, template := range u.obsolete {
-		if err := c.delete(ctx, template, false); err != nil {
+		if err := c.delete(ctx, template, dryRun); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
@@ -176,15 +175,6 @@ func (s *state) matching(selector labels.Selector) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.nodes)), func(node string) bool {
 		return !selector.Matches(s.nodes[node])
 	})
-}
-
-// abbreviate lists the first few names.
-func abbreviate(names []string) string {
-	const shown = 5
-	if len(names) > shown {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
-	}
-	return strings.Join(names, ", ")
 }
 
 // network returns nil if no network has the name.

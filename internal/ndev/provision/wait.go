@@ -138,7 +138,7 @@ func (c *Cluster) summarize(p *plan, nodes map[phase][]string, all int) {
 	}
 	c.report("The network %s is ready on %d of %d nodes%s.", p.Name, len(nodes[ready]), all, condition)
 	if others := slices.Concat(nodes[failed], nodes[waiting], nodes[unavailable]); len(others) > 0 {
-		c.report("Its pods do not run on %s. \"kubectl ndev describe %s\" shows each node.", abbreviate(others), p.Name)
+		c.report("Its pods do not run on %s. \"kubectl ndev describe %s\" shows each node.", advice.Some(others), p.Name)
 	}
 }
 
