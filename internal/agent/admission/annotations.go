@@ -61,11 +61,13 @@ func (w *wanted) annotationError(err error) error {
 func (w *wanted) joinError(err error) error {
 	if annotated := w.config.Annotated; annotated != nil {
 		refused, ok := errors.AsType[ipam.StaticIPError](err)
-		if !ok {
-			return w.annotationError(err)
-		}
-		if slices.Contains(annotated.Addresses, w.config.Addresses[refused.Index]) {
+		switch {
+		case ok && slices.Contains(annotated.Addresses, w.config.Addresses[refused.Index]):
 			return w.annotationError(refused.Cause)
+		case !ok && len(annotated.Addresses) > 0:
+			return w.annotationError(err)
+		case !ok: // An address annotation can still fix it.
+			return fmt.Errorf("request %q: %w", w.request, err)
 		}
 	}
 	return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
