@@ -365,6 +365,11 @@ func (s *site) testWrongNIC(t *testing.T) {
 	s.apply(t, `{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: early},
   spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.io"].pool == "planned"'}}]}}`)
 	s.refuses(t, "create lan --macvlan eth9 --pool planned", "undone")
+	s.must(t, "create old --macvlan eth8 --pool planned --wait=false")
+	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "old"}}))
+	kept, err := runNdev(t.Context(), s.kubeconfig, "create old --macvlan eth8 --pool planned")
+	require.ErrorContains(t, err, "undone")
+	require.Contains(t, kept, "because the DeviceClass early uses it", "the pool is older than that run")
 
 	out := s.must(t, "create lan --macvlan eth2 --dhcp")
 	require.Contains(t, out, "ready on 1 of 2 nodes")

@@ -188,6 +188,7 @@ func (s *site) testSetBesideConflict(t *testing.T) {
 	s.must(t, "set lan --keep-on-eth0=")
 	s.must(t, "set lan --range 10.1.0.10-10.1.0.15")
 	s.refuses(t, "set lan --range 10.1.0.10-10.1.0.29", "network newer has addresses")
+	s.refuses(t, "set lan --gateway 10.1.0.150", "network newer has addresses")
 }
 
 // testPoolsInGroups checks that create and delete leave the pools of node groups their devices.
@@ -199,8 +200,13 @@ func (s *site) testPoolsInGroups(t *testing.T) {
 	s.must(t, "delete raw")
 
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig, metadata: {name: all-nodes},
-  spec: {nodeGroups: [{name: own, nodeSelector: {},
+  spec: {nodeGroups: [{name: own, nodeSelector: {matchLabels: {rack: "2"}},
   patch: {pools: [{name: own, filter: {deviceManagers: [sr-iov], pfNames: [ens2f0]}}]}}]}}`)
+	before := s.snapshot(t)
+	s.must(t, "create elsewhere --sriov ens2f0 --vfs 2 -l rack=1 --wait=false")
+	s.must(t, "delete elsewhere")
+	require.Equal(t, before, s.snapshot(t), "the user's group is for other nodes")
+	s.must(t, createLAN+" -l rack=2 --wait=false")
 	s.must(t, "delete storage")
 	left := s.snapshot(t)["ClusterConfig/all-nodes"]
 	require.Contains(t, left, "sriov:")

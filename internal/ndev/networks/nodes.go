@@ -97,17 +97,18 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 		}
 		if len(pools) > 0 {
 			trouble, _ := supply.AgentOutage(config)
-			trouble = cmp.Or(trouble, e.missingRail(config))
+			trouble = cmp.Or(trouble, e.missingRail(pools))
 			e.nodes[config.Name], e.driver = &nodeState{pools, trouble}, cmp.Or(e.driver, config.Status.DriverName)
 		}
 	}
 }
 
-// missingRail reports the first rail whose pool the node's config lacks.
-func (e *entry) missingRail(config *v2alpha1.CiliumNetworkDriverNodeConfig) advice.Advice {
+// missingRail reports the first rail that a class may use and that is not among a node's pools.
+func (e *entry) missingRail(pools []poolState) advice.Advice {
 	for _, rail := range e.spec.Rails {
-		isOfRail := func(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool { return pool.PoolName == rail.Pool }
-		if !slices.ContainsFunc(config.Spec.Pools, isOfRail) {
+		pool := v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: rail.Pool}
+		if !slices.ContainsFunc(pools, func(p poolState) bool { return p.config.PoolName == rail.Pool }) &&
+			e.anyClass(func(s supply.Selector) bool { return s.MayUse(pool) }) {
 			return advice.Advice{
 				Cause: "the node lacks the pool " + rail.Pool + " of a rail", Fix: "add that pool to the node's config",
 			}

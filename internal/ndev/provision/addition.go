@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/labels"
+
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
 )
@@ -241,17 +243,11 @@ func (a addition) record(l *layer, parts ...part) {
 
 // remove calls [layer.remove] for the node groups and the spec.
 func (c *config) remove(network string, keepsPool func(*use) bool) (isUnused bool, err error) {
-	var usersPools []poolConfig
-	for _, g := range c.groups {
-		if len(g.uses) == 0 {
-			usersPools = append(usersPools, g.spec.Pools...)
-		}
-	}
-	c.groups = slices.DeleteFunc(c.groups, func(g *group) bool {
+	c.groups = slices.DeleteFunc(slices.Clone(c.groups), func(g *group) bool {
 		if g.uses[network] == nil {
 			return false
 		}
-		isUnused := g.remove(network, keepsPool(g.uses[network]), usersPools)
+		isUnused := g.remove(network, keepsPool(g.uses[network]), c.usersPools(g.selector))
 		err = errors.Join(err, g.save())
 		return isUnused
 	})
@@ -261,7 +257,21 @@ func (c *config) remove(network string, keepsPool func(*use) bool) (isUnused boo
 	if slices.ContainsFunc(c.groups, relies) {
 		u.forget(partManager)
 	}
-	return c.layer.remove(network, keepsPool(u), usersPools) && len(c.groups) == 0, err
+	return c.layer.remove(network, keepsPool(u), c.usersPools(labels.Everything())) && len(c.groups) == 0, err
+}
+
+// usersPools returns the pools that the config's author has written into the node groups which can have these nodes.
+func (c *config) usersPools(nodes labels.Selector) (pools []poolConfig) {
+	for _, g := range c.groups {
+		uses := slices.Collect(maps.Values(g.uses))
+		for _, pool := range g.spec.Pools {
+			added := func(u *use) bool { return u.Pool == pool.PoolName && slices.Contains(u.Added, partPool) }
+			if !areDisjoint(g.selector, nodes) && !slices.ContainsFunc(uses, added) {
+				pools = append(pools, pool)
+			}
+		}
+	}
+	return pools
 }
 
 // remove removes the parts that a network has added. It passes a part to another network that needs it, and leaves to

@@ -127,7 +127,7 @@ func needsNoNetwork(class *resourceapi.DeviceClass) bool {
 // warnOfNeighbors warns of the networks whose pods can get at the new one.
 func (p *plan) warnOfNeighbors(s *state) {
 	segments := s.segmentsWith(p.targets)
-	// Until the agents report the pool, the NIC of the default route can be that of any other pool.
+	// No agent has reported the NIC of a new pool for the default route, so it can be that of any other pool.
 	isAnyNIC := p.NIC == v2alpha1.DefaultParent && slices.ContainsFunc(p.targets, func(t *target) bool {
 		return findPool(t.seen, t.addition.pool) == nil
 	})

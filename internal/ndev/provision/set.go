@@ -117,8 +117,9 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		had := before.Spec.ManagedAddresses()
 		isNew := func(r netipx.IPRange) bool { return !had.ContainsRange(r) }
 		grows := slices.ContainsFunc(after.Spec.ManagedAddresses().Ranges(), isNew)
-		// An existing conflict must not block a change that adds no address.
-		if conflict := s.conflictOf(after, nil); conflict != "" && (grows || s.conflictOf(before, nil) == "") {
+		// An existing conflict must not block a change that adds neither an address nor a gateway.
+		adds := grows || len(to.Gateways) > 0
+		if conflict := s.conflictOf(after, nil); conflict != "" && (adds || s.conflictOf(before, nil) == "") {
 			return nil, fmt.Errorf("%s; choose another range", conflict)
 		}
 		if grows {
