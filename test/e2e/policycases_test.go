@@ -96,14 +96,14 @@ spec: {podSelector: {}, %s}
 END`, name, netpolicy.ForAnnotation, networks, spec))
 }
 
-// waitPolicyOf waits until the condition PolicyEnforced of a pod's claim, written as "reason: message", has the text.
+// waitPolicyOf waits until the condition PolicyEnforced of a pod's claim, written as "reason: message", starts with text.
 func (e *T) waitPolicyOf(pod, text string) {
 	e.Helper()
 	e.eventually("the policy of pod "+pod, func() string {
 		devices := e.claimOf(pod).Status.Devices
 		for _, d := range devices {
 			for _, c := range d.Conditions {
-				if c.Type == netpolicy.ConditionPolicyEnforced && strings.Contains(c.Reason+": "+c.Message, text) {
+				if c.Type == netpolicy.ConditionPolicyEnforced && strings.HasPrefix(c.Reason+": "+c.Message, text) {
 					return ""
 				}
 			}
