@@ -136,12 +136,27 @@ func killJobs(template, description string, offset int, points []crashpoint.Poin
 		if slices.Contains(points, p.point) {
 			jobs = append(jobs, job{fault: kill, description: description + ", " + p.description, rounds: 4,
 				run: func(ctx context.Context, b *bench, number int) error {
+					if template == netMacvlan && number%2 == 0 {
+						if err := b.useFirstMacvlan(ctx); err != nil {
+							return err
+						}
+					}
 					return b.interrupt(ctx, p, kill, number,
 						[]kind{{template: template, shape: shapes[(i+offset+number)%len(shapes)]}})
 				}})
 		}
 	}
 	return jobs
+}
+
+// useFirstMacvlan starts and deletes a pod. A new agent creates its first macvlan on the host, and later ones in their
+// pods.
+func (b *bench) useFirstMacvlan(ctx context.Context) error {
+	names, err := b.started(ctx, kind{template: netMacvlan, shape: "plain"})
+	if err != nil {
+		return err
+	}
+	return b.delete(ctx, 1, names...)
 }
 
 // podJobs returns the faults that hit all of the pods at once.
