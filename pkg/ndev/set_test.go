@@ -218,8 +218,9 @@ func (s *site) testMACWarnings(t *testing.T) {
 	s.apply(t, nodeConfigOf("node1", ownSpec))
 	s.must(t, createLAN)
 	for flags, warns := range map[string]bool{"": true, "--sriov eth0": true, "--vlan 7": false, "--macvlan eth1": false} {
-		out := s.must(t, "create red -n red --dry-run=server "+flags)
+		out := s.must(t, "create red -n red --wait=false "+flags)
 		require.Equal(t, warns, strings.Contains(out, ofNeighbor), flags)
+		s.must(t, "delete red")
 	}
 	require.Contains(t, s.must(t, "create b --macvlan eth1 --allow-mac=false --wait=false"), ofOpenPool)
 	require.Contains(t, s.must(t, "set b --allow-mac=false"), ofOpenPool)
