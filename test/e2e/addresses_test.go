@@ -185,5 +185,5 @@ func TestStaticAddresses(t *testing.T) {
 	e.waitReachable("peer", "10.78.24.10")
 	e.deletePods("second", "peer")
 	e.waitNoAllocations(n)
-	require.Empty(e, e.addressesOf("static"))
+	e.waitNoAddresses("static")
 }

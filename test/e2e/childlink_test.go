@@ -178,11 +178,6 @@ func TestLongFullNICs(t *testing.T) {
 	for _, n := range e.nodes {
 		e.waitNoAllocations(n)
 	}
-	e.eventually("addresses", func() string {
-		if left := e.addressesOf("lan"); len(left) > 0 {
-			return fmt.Sprint(left)
-		}
-		return ""
-	})
+	e.waitNoAddresses("lan")
 	require.Equal(e, before, filters())
 }

@@ -253,6 +253,17 @@ func (e *T) addressesOf(network string) map[string][]string {
 	return found
 }
 
+// waitNoAddresses waits until a network has no address objects. The agent deletes them after it has released the device.
+func (e *T) waitNoAddresses(network string) {
+	e.Helper()
+	e.eventually("addresses of network "+network, func() string {
+		if left := e.addressesOf(network); len(left) > 0 {
+			return fmt.Sprint("not released: ", left)
+		}
+		return ""
+	})
+}
+
 // scriptPod creates a pod with a claim from the template. The pod's container runs the script first.
 func (e *T) scriptPod(name, node, template, script string) {
 	e.Helper()
@@ -328,7 +339,7 @@ func TestNetworkAddresses(t *testing.T) {
 	for _, n := range e.Nodes() {
 		e.waitNoAllocations(n)
 	}
-	require.Empty(e, e.addressesOf("lan"))
+	e.waitNoAddresses("lan")
 }
 
 // TestNetworkFull checks that a pod waits, with an event, while its network has no free address, and starts when an
@@ -367,7 +378,7 @@ func TestNetworkFull(t *testing.T) {
 	require.Equal(e, all["peer"], e.addressesOf("small")["waits"])
 	e.deletePods("pair", "waits")
 	e.waitNoAllocations(n)
-	require.Empty(e, e.addressesOf("small"))
+	e.waitNoAddresses("small")
 }
 
 // TestJumboFrames runs the manual's storage network on two nodes whose PFs have an MTU of 9000. IPv4 and IPv6 pings of
