@@ -89,7 +89,8 @@ func allocatedNodes(claim client.Object) (nodes []string) {
 func (r *allocationReconciler) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
 	pod := &corev1.Pod{}
 	err := r.client.Get(ctx, request.NamespacedName, pod)
-	if err != nil || pod.Annotations[multus.AllocatedAnnotation] != "false" || pod.Spec.NodeName == "" || !isPending(pod) {
+	if err != nil || pod.Annotations[multus.AllocatedAnnotation] != "false" || pod.Spec.NodeName == "" ||
+		!isPending(pod) {
 		return reconcile.Result{}, client.IgnoreNotFound(err)
 	}
 	claims, complete, err := generatedClaims(ctx, r.client, pod)
