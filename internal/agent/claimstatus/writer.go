@@ -275,8 +275,9 @@ func (w *Writer) reconcile(ctx context.Context, claim tables.ClaimRef) error {
 	}
 	defer unlock()
 
-	rows := statedb.Collect(w.Allocations.List(w.DB.ReadTxn(), tables.AllocationsByClaim(claim.UID)))
+	// A release deletes the rows and then sets the mark. Rows that were read before the mark could be out of date.
 	withdrawn := w.takeWithdrawn(claim)
+	rows := statedb.Collect(w.Allocations.List(w.DB.ReadTxn(), tables.AllocationsByClaim(claim.UID)))
 	if len(rows) == 0 && !withdrawn {
 		return nil // a Prepare may have written the status and be about to insert the rows
 	}

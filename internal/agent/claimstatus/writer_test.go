@@ -7,12 +7,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -110,6 +112,33 @@ func TestWriterFollowsRows(t *testing.T) {
 	require.NoError(t, f.Unprepare(t.Context(), claim.UID))
 	require.Eventually(t, func() bool { return len(f.api.Devices("c")) == 0 }, waitFor, tick)
 	require.Eventually(t, func() bool { return !f.writer.knows(claim.UID) }, waitFor, tick, "state of deleted claims must not accumulate")
+}
+
+// racingTable calls a function between a reader's snapshot and its use of the rows.
+type racingTable struct {
+	statedb.Table[*tables.DRAAllocation]
+	afterSnapshot func()
+}
+
+func (r racingTable) List(txn statedb.ReadTxn, query statedb.Query[*tables.DRAAllocation],
+) iter.Seq2[*tables.DRAAllocation, statedb.Revision] {
+	r.afterSnapshot()
+	return r.Table.List(txn, query)
+}
+
+func TestWriterClearsAClaimThatIsReleasedDuringAWrite(t *testing.T) {
+	claim := newClaim("c", with("net", "a"))
+	f := newWriterFixture(t, claimtest.NewAPI(claim), "a")
+	_, err := f.Prepare(t.Context(), claim)
+	require.NoError(t, err)
+	ref := f.Row("a").ClaimRef()
+	release := sync.OnceFunc(func() { require.NoError(t, f.Unprepare(t.Context(), claim.UID)) })
+	f.writer.Allocations = racingTable{f.Allocations, release}
+
+	require.NoError(t, f.writer.reconcile(t.Context(), ref))
+	require.Len(t, f.api.Devices("c"), 1, "this pass has the old rows")
+	require.NoError(t, f.writer.reconcile(t.Context(), ref))
+	require.Empty(t, f.api.Devices("c"))
 }
 
 // Synchronous writes use only the priority client, and background writes use only the background client.
