@@ -59,18 +59,17 @@ func (w *wanted) annotationError(err error) error {
 
 // joinError names what the user must correct after an error of [Join]: the pod's annotation or the claim's request.
 func (w *wanted) joinError(err error) error {
-	if annotated := w.config.Annotated; annotated != nil {
-		refused, ok := errors.AsType[ipam.StaticIPError](err)
-		switch {
-		case ok && slices.Contains(annotated.Addresses, w.config.Addresses[refused.Index]):
-			return w.annotationError(refused.Cause)
-		case !ok && len(annotated.Addresses) > 0:
-			return w.annotationError(err)
-		case !ok: // An address annotation can still fix it.
-			return fmt.Errorf("request %q: %w", w.request, err)
-		}
+	annotated := cmp.Or(w.config.Annotated, &types.Annotated{}).Addresses
+	refused, isRefused := errors.AsType[ipam.StaticIPError](err)
+	if isRefused && slices.Contains(annotated, w.config.Addresses[refused.Index]) {
+		return w.annotationError(refused.Cause)
 	}
-	return permanentError{fmt.Errorf("request %q: %w", w.request, err)}
+	err = fmt.Errorf("request %q: %w", w.request, err)
+	// A new or another address annotation can still fix these: it selects the subnet for the claim's routes.
+	if errors.Is(err, ipam.ErrOnlyStatic) || !isRefused && len(annotated) > 0 {
+		return err
+	}
+	return permanentError{err}
 }
 
 // addChoice adds the annotations' values to the device's parameters.

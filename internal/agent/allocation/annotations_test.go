@@ -112,6 +112,27 @@ func TestWrongAddressIsReportedWhereItIsWritten(t *testing.T) {
 	assert.NotContains(t, err.Error(), "annotation")
 }
 
+func TestWrongRouteIsNotBlamedOnTheAnnotation(t *testing.T) {
+	f := newFixture(t, "a")
+	f.annotate("192.0.2.12", "")
+	f.Networks.Rules["pool"] = v2alpha1.ClaimsAny
+	routes := fromClaim(`{"routes":[{"to":"::/0","via":"2001:db8::1","preferred":true}]}`)
+	_, err := f.Prepare(t.Context(), lanClaim("c", "a", routes))
+	require.ErrorContains(t, err, `request "net": network lan: parameters: routes[0]`)
+	assert.NotContains(t, err.Error(), "annotation")
+}
+
+func TestPodWaitsForAnAddressOfAStaticNetwork(t *testing.T) {
+	for _, mac := range []string{"", chosenMAC} {
+		f := newFixture(t, "a")
+		f.annotate("", mac)
+		f.Networks.ByName["lan"].Offer.Subnets[0].Addresses = &netipx.IPSet{}
+		_, err := f.Prepare(t.Context(), lanClaim("c", "a"))
+		require.ErrorContains(t, err, `request "net": network lan: parameters: addresses: the network has only staticRanges`)
+		assert.False(t, admission.IsPermanent(err))
+	}
+}
+
 func TestChoicesNeedThePoolsPermission(t *testing.T) {
 	prepare := func(rule string, optIn bool, mac string, options ...claimOption) error {
 		f := newFixture(t, "a")

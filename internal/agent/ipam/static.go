@@ -15,6 +15,9 @@ import (
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
+// ErrOnlyStatic means that a network needs a requested address, because it allocates none in an IP family.
+var ErrOnlyStatic = errors.New("the network has only staticRanges")
+
 // StaticIPError is the reason why a network cannot assign one of the requested addresses.
 type StaticIPError struct {
 	// Index is the position of the address in the request.
@@ -96,7 +99,7 @@ func checkDynamic(offer *types.Offer) error {
 		if !slices.ContainsFunc(offer.Subnets, func(other types.Subnet) bool {
 			return types.FamilyOf(other.Prefix.Addr()) == family && !isEmpty(other.Addresses)
 		}) {
-			return fmt.Errorf("addresses: the network has only staticRanges for %s; request an address of %s", family, s.Prefix)
+			return fmt.Errorf("addresses: %w for %s; request an address of %s", ErrOnlyStatic, family, s.Prefix)
 		}
 	}
 	return nil
