@@ -97,18 +97,20 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 		}
 		if len(pools) > 0 {
 			trouble, _ := supply.AgentOutage(config)
-			trouble = cmp.Or(trouble, e.missingRail(pools))
+			trouble = cmp.Or(trouble, e.missingRail(config.Spec.Pools))
 			e.nodes[config.Name], e.driver = &nodeState{pools, trouble}, cmp.Or(e.driver, config.Status.DriverName)
 		}
 	}
 }
 
 // missingRail reports the first rail that a class may use and that is not among a node's pools.
-func (e *entry) missingRail(pools []poolState) advice.Advice {
+func (e *entry) missingRail(pools []v2alpha1.CiliumNetworkDriverDevicePoolConfig) advice.Advice {
 	for _, rail := range e.spec.Rails {
 		pool := v2alpha1.CiliumNetworkDriverDevicePoolConfig{PoolName: rail.Pool}
-		if !slices.ContainsFunc(pools, func(p poolState) bool { return p.config.PoolName == rail.Pool }) &&
-			e.anyClass(func(s supply.Selector) bool { return s.MayUse(pool) }) {
+		isOfRail := func(p v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+			return p.PoolName == rail.Pool && p.Filter != nil
+		}
+		if !slices.ContainsFunc(pools, isOfRail) && e.anyClass(func(s supply.Selector) bool { return s.MayUse(pool) }) {
 			return advice.Advice{
 				Cause: "the node lacks the pool " + rail.Pool + " of a rail", Fix: "add that pool to the node's config",
 			}

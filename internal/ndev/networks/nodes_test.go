@@ -7,21 +7,27 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	resourceapi "k8s.io/api/resource/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/supply"
 )
 
 func TestNodeNeedsAllRails(t *testing.T) {
 	var configs []*v2alpha1.CiliumNetworkDriverNodeConfig
 	require.NoError(t, yaml.UnmarshalStrict([]byte(`
 - metadata: {name: both}
-  spec: {pools: [{name: r0, filter: {}}, {name: r1, filter: {}}]}
+  spec: {pools: [{name: r0, filter: {}}, {name: r1, filter: {deviceManagers: [netdev]}}]}
   status: &ready {conditions: [{type: Ready, status: "True"}]}
 - metadata: {name: one}
   spec: {pools: [{name: r0, filter: {}}]}
   status: *ready`), &configs))
-	e := &entry{nodes: map[string]*nodeState{}}
+	// The class excludes the pool r1 of the first node, which does not make that pool a missing one.
+	class := &resourceapi.DeviceClass{}
+	require.NoError(t, yaml.UnmarshalStrict([]byte(`
+spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.io"].deviceManager == "sr-iov"'}}]}`), class))
+	e := &entry{nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector(class)}}
 	e.spec.Rails = []v2alpha1.NetworkRail{{Pool: "r0"}, {Pool: "r1"}}
 	e.addNodes(configs)
 	for _, node := range e.nodes {
