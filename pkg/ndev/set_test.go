@@ -182,11 +182,11 @@ func (s *site) testSet(t *testing.T) {
 }
 
 func (s *site) testSetBesideConflict(t *testing.T) {
-	s.must(t, "create lan --subnet 10.1.0.0/24 --range 10.1.0.10-10.1.0.19 --wait=false")
+	s.must(t, "create lan --subnet 10.1.0.0/24 --range 10.1.0.10-10.1.0.19 --gateway 10.1.0.1 --wait=false")
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: newer},
   spec: {namespaceSelector: {}, pools: [macvlan-default], subnets: [{cidr: 10.1.0.0/24}]}}`)
 	s.must(t, "set lan --keep-on-eth0=")
-	s.must(t, "set lan --range 10.1.0.10-10.1.0.15")
+	s.must(t, "set lan --range 10.1.0.10-10.1.0.15 --gateway 10.1.0.1")
 	s.refuses(t, "set lan --range 10.1.0.10-10.1.0.29", "network newer has addresses")
 	s.refuses(t, "set lan --gateway 10.1.0.150", "network newer has addresses")
 }
@@ -201,7 +201,7 @@ func (s *site) testPoolsInGroups(t *testing.T) {
 
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig, metadata: {name: all-nodes},
   spec: {nodeGroups: [{name: own, nodeSelector: {matchLabels: {rack: "2"}},
-  patch: {pools: [{name: own, filter: {deviceManagers: [sr-iov], pfNames: [ens2f0]}}]}}]}}`)
+  patch: {pools: [{name: own, filter: {pfNames: [ens2f0]}}]}}]}}`)
 	before := s.snapshot(t)
 	s.must(t, "create elsewhere --sriov ens2f0 --vfs 2 -l rack=1 --wait=false")
 	s.must(t, "delete elsewhere")

@@ -253,7 +253,10 @@ func (c *config) remove(network string, keepsPool func(*use) bool) (isUnused boo
 	})
 	u := c.uses[network]
 	// A user's group may rely on the spec to enable its device manager.
-	relies := func(g *group) bool { return len(g.uses) == 0 && sectionOf(&g.spec, u.Manager) != nil }
+	added := func(other *use) bool { return other.Manager == u.Manager && slices.Contains(other.Added, partManager) }
+	relies := func(g *group) bool {
+		return sectionOf(&g.spec, u.Manager) != nil && !slices.ContainsFunc(slices.Collect(maps.Values(g.uses)), added)
+	}
 	if slices.ContainsFunc(c.groups, relies) {
 		u.forget(partManager)
 	}
@@ -335,11 +338,9 @@ func (u *use) removeManager(spec *configSpec, removes map[part]bool, others []po
 	if removes[partNIC] {
 		manager.removeNIC(u.NIC)
 	}
-	needsManager := func(pool poolConfig) bool {
-		return pool.Filter != nil && slices.Contains(pool.Filter.DeviceManagers, u.Manager)
-	}
+	isNeeded := slices.ContainsFunc(others, u.sharesManagerWith)
 	manager = sectionOf(spec, u.Manager)
-	if removes[partManager] && len(manager.nics) == 0 && !manager.hasMore && !slices.ContainsFunc(others, needsManager) {
+	if removes[partManager] && len(manager.nics) == 0 && !manager.hasMore && !isNeeded {
 		manager.remove()
 	}
 }

@@ -135,6 +135,23 @@ func (p port) coverageBy(pool poolConfig) coverage {
 	return includes
 }
 
+// sharesManagerWith reports whether the pool may have devices of the port's device manager, on any NIC.
+func (p port) sharesManagerWith(pool poolConfig) bool {
+	f := pool.Filter
+	switch {
+	case f == nil:
+		return false
+	case len(f.DeviceManagers) > 0:
+		return slices.Contains(f.DeviceManagers, p.Manager)
+	case p.isParent(): // Such a manager has devices only for the parents in its section.
+		return false
+	}
+	if names := *p.names(f); len(names) > 0 {
+		p.NIC, _, _ = devicematch.SplitVFs(names[0])
+	}
+	return p.coverageBy(pool) != excludes
+}
+
 // findPool returns the pool with the name, or nil.
 func findPool(spec *configSpec, name string) *poolConfig {
 	if i := slices.IndexFunc(spec.Pools, func(p poolConfig) bool { return p.PoolName == name }); i >= 0 {
