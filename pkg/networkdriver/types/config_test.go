@@ -178,6 +178,7 @@ func FuzzParseDeviceConfig(f *testing.F) {
 	for _, seed := range []string{`{}`, `null`, `{"vlan":1001,"podIfName":"sriov0"}`, `{"vlan":null}`, `{"vlan":1,"VLAN":2}`, `{"podIfName":"\ud800"}`, `{"vlan":1} {`, `[1]`,
 		`{"network":"storage","addresses":["192.0.2.10","2001:db8::1"]}`, `{"addresses":["192.0.2.10/24","::ffff:192.0.2.1/96","fe80::1%1"]}`,
 		`{"addresses":["192.0.2.10/24"],"routes":[{"to":"10.0.0.0/8","via":"192.0.2.1","metric":7},{"to":"::/0","via":"fe80::1"}]}`,
+		`{"addresses":["192.0.2.10/24","2001:db8::1/64"],"routes":[{"to":"10.0.0.0/8"},{"to":"2001:db8:1::/64"}]}`,
 		`{"routes":[{"to":"10.0.0.1/8","TO":"","via":null}]}`} {
 		f.Add([]byte(seed))
 	}
@@ -202,7 +203,8 @@ func FuzzParseDeviceConfig(f *testing.F) {
 		}
 		require.LessOrEqual(t, len(cfg.Routes), MaxRoutes)
 		for _, r := range cfg.Routes {
-			require.True(t, r.To == r.To.Masked() && r.To.Addr().Is4() == r.Via.Is4() && !r.Via.Is4In6() && r.Metric >= 0, "%v", r)
+			require.True(t, r.To == r.To.Masked() && !r.Via.Is4In6() && r.Metric >= 0, "%v", r)
+			require.True(t, !r.Via.IsValid() || r.To.Addr().Is4() == r.Via.Is4(), "%v", r)
 		}
 		again, err := json.Marshal(cfg)
 		require.NoError(t, err)

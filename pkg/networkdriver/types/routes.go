@@ -152,7 +152,8 @@ func parseRoute(raw json.RawMessage, r *Route) error {
 	if r.To, err = parseText(fields["to"], ipspec.ParseDestination); err != nil {
 		return fmt.Errorf(".to: %w", err)
 	}
-	if via, ok := fields["via"]; ok {
+	// A Go program that encodes a Route without a next hop writes an empty string.
+	if via, ok := fields["via"]; ok && string(via) != `""` {
 		if r.Via, err = parseText(via, ipspec.ParseAddress); err != nil {
 			return fmt.Errorf(".via: %w", err)
 		}
