@@ -66,7 +66,7 @@ func (w *wanted) joinError(err error) error {
 	}
 	err = fmt.Errorf("request %q: %w", w.request, err)
 	// A new or another address annotation can still fix these: it selects the subnet for the claim's routes.
-	if errors.Is(err, ipam.ErrOnlyStatic) || !isRefused && len(annotated) > 0 {
+	if errors.Is(err, ipam.ErrOnlyStatic) || !isRefused && len(w.config.Routes) > 0 {
 		return err
 	}
 	return permanentError{err}

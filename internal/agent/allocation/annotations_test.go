@@ -122,6 +122,25 @@ func TestWrongRouteIsNotBlamedOnTheAnnotation(t *testing.T) {
 	assert.NotContains(t, err.Error(), "annotation")
 }
 
+func TestAnnotationSelectsTheSubnetOfARoute(t *testing.T) {
+	f := newFixture(t, "a")
+	f.Admission.KnowsClusterCIDRs = true
+	prepare := func(address string) error {
+		f.annotate(address, "")
+		f.Networks.Rules["pool"] = v2alpha1.ClaimsAny
+		offer := f.Networks.ByName["lan"].Offer
+		offer.Subnets = append(offer.Subnets,
+			types.Subnet{Prefix: netip.MustParsePrefix("198.51.100.0/24"), Addresses: &netipx.IPSet{}})
+		routes := fromClaim(`{"routes":[{"to":"0.0.0.0/0","via":"192.0.2.1","preferred":true}]}`)
+		_, err := f.Prepare(t.Context(), lanClaim("c", "a", routes))
+		return err
+	}
+	err := prepare("")
+	require.ErrorContains(t, err, "router for subnet 198.51.100.0/24")
+	assert.False(t, admission.IsPermanent(err))
+	require.NoError(t, prepare("192.0.2.12"))
+}
+
 func TestPodWaitsForAnAddressOfAStaticNetwork(t *testing.T) {
 	for _, mac := range []string{"", chosenMAC} {
 		f := newFixture(t, "a")
