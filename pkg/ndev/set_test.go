@@ -189,6 +189,7 @@ func (s *site) testSetBesideConflict(t *testing.T) {
 	s.must(t, "set lan --range 10.1.0.10-10.1.0.15 --gateway 10.1.0.1")
 	s.refuses(t, "set lan --range 10.1.0.10-10.1.0.29", "network newer has addresses")
 	s.refuses(t, "set lan --gateway 10.1.0.150", "network newer has addresses")
+	s.must(t, "set lan --gateway=")
 }
 
 // testPoolsInGroups checks that create and delete leave the pools of node groups their devices.
@@ -201,11 +202,14 @@ func (s *site) testPoolsInGroups(t *testing.T) {
 
 	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig, metadata: {name: all-nodes},
   spec: {nodeGroups: [{name: own, nodeSelector: {matchLabels: {rack: "2"}},
-  patch: {pools: [{name: own, filter: {pfNames: [ens2f0]}}]}}]}}`)
+  patch: {pools: [{name: own, filter: {pfNames: [ens2f0]}}, {name: by-driver, filter: {drivers: [iavf]}}]}}]}}`)
 	before := s.snapshot(t)
 	s.must(t, "create elsewhere --sriov ens2f0 --vfs 2 -l rack=1 --wait=false")
 	s.must(t, "delete elsewhere")
 	require.Equal(t, before, s.snapshot(t), "the user's group is for other nodes")
+	s.must(t, "create raw --nic eth1 --wait=false")
+	s.must(t, "delete raw")
+	require.Equal(t, before, s.snapshot(t), "a filter by driver does not ask for physical NICs")
 	s.must(t, createLAN+" -l rack=2 --wait=false")
 	s.must(t, "delete storage")
 	left := s.snapshot(t)["ClusterConfig/all-nodes"]

@@ -135,7 +135,8 @@ func (p port) coverageBy(pool poolConfig) coverage {
 	return includes
 }
 
-// sharesManagerWith reports whether the pool may have devices of the port's device manager, on any NIC.
+// sharesManagerWith reports whether the pool asks for devices of the port's device manager, on any NIC. A filter by
+// hardware or interface name does not count: its author may have meant another manager's devices.
 func (p port) sharesManagerWith(pool poolConfig) bool {
 	f := pool.Filter
 	switch {
@@ -143,13 +144,8 @@ func (p port) sharesManagerWith(pool poolConfig) bool {
 		return false
 	case len(f.DeviceManagers) > 0:
 		return slices.Contains(f.DeviceManagers, p.Manager)
-	case p.isParent(): // Such a manager has devices only for the parents in its section.
-		return false
 	}
-	if names := *p.names(f); len(names) > 0 {
-		p.NIC, _, _ = devicematch.SplitVFs(names[0])
-	}
-	return p.coverageBy(pool) != excludes
+	return p.Manager == blueprint.SRIOV && len(f.PfNames)+len(f.PfPciAddrs)+len(f.PfDeviceIDs) > 0
 }
 
 // findPool returns the pool with the name, or nil.

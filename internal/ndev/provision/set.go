@@ -118,8 +118,8 @@ func (c *Cluster) planUpdate(ctx context.Context, s *state, current *unstructure
 		isNew := func(r netipx.IPRange) bool { return !had.ContainsRange(r) }
 		grows := slices.ContainsFunc(after.Spec.ManagedAddresses().Ranges(), isNew)
 		// An existing conflict must not block a change that adds neither an address nor a gateway.
-		sameGateway := func(a, b v2alpha1.NetworkSubnet) bool { return a.Gateway == b.Gateway }
-		adds := grows || !slices.EqualFunc(before.Spec.Subnets, after.Spec.Subnets, sameGateway)
+		noNewGateway := func(a, b v2alpha1.NetworkSubnet) bool { return b.Gateway == "" || a.Gateway == b.Gateway }
+		adds := grows || !slices.EqualFunc(before.Spec.Subnets, after.Spec.Subnets, noNewGateway)
 		if conflict := s.conflictOf(after, nil); conflict != "" && (adds || s.conflictOf(before, nil) == "") {
 			return nil, fmt.Errorf("%s; keep the ranges and the gateway out of that network's ranges", conflict)
 		}
