@@ -65,7 +65,7 @@ func (w *wanted) joinError(err error) error {
 		return w.annotationError(refused.Cause)
 	}
 	err = fmt.Errorf("request %q: %w", w.request, err)
-	// A new or another address annotation can still fix these: it selects the subnet for the claim's routes.
+	// An address annotation can still supply a missing address, or select the subnet that a route needs.
 	if errors.Is(err, ipam.ErrOnlyStatic) || !isRefused && len(w.config.Routes) > 0 {
 		return err
 	}
