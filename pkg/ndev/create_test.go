@@ -150,6 +150,10 @@ func TestAPICreate(t *testing.T) {
 	s.scenario(t, "Set", s.testSet)
 	s.scenario(t, "SetBesideConflict", s.testSetBesideConflict)
 	s.scenario(t, "PoolsInGroups", s.testPoolsInGroups)
+	s.scenario(t, "ManagerInFilterOfGroup",
+		s.testManagerOfGroup(`{pools: [{name: own, filter: {deviceManagers: [sr-iov], pfNames: [ens2f0]}}]}`))
+	s.scenario(t, "ManagerInSectionOfGroup",
+		s.testManagerOfGroup(`{deviceManagerConfigs: {sriov: {ifaces: [{ifName: ens2f0, vfCount: 2}]}}}`))
 	s.scenario(t, "MACWarnings", s.testMACWarnings)
 	s.scenario(t, "OpenPool", s.testOpenPool)
 	s.scenario(t, "PoolOfOthers", s.testPoolOfOthers)

@@ -217,6 +217,18 @@ func (s *site) testPoolsInGroups(t *testing.T) {
 	require.NotContains(t, left, "ens1f0")
 }
 
+// testManagerOfGroup checks that delete keeps a device manager that a user's node group names.
+func (s *site) testManagerOfGroup(patch string) func(*testing.T) {
+	return func(t *testing.T) {
+		s.must(t, createStorage+" --wait=false")
+		s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverClusterConfig, metadata: {name: all-nodes},
+  spec: {nodeGroups: [{name: own, nodeSelector: {matchLabels: {rack: "2"}}, patch: `+patch+`}]}}`)
+		s.must(t, createLAN+" -l rack=2 --wait=false")
+		s.must(t, "delete storage")
+		require.Regexp(t, `sriov:\s+enabled: true`, s.snapshot(t)["ClusterConfig/all-nodes"])
+	}
+}
+
 func (s *site) testMACWarnings(t *testing.T) {
 	const ofNeighbor, ofOpenPool = "on both networks", "--allow-mac=false has no effect in the pool own"
 	s.apply(t, nodeConfigOf("node1", ownSpec))
