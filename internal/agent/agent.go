@@ -44,6 +44,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/journal"
 	"github.com/cilium/networkdriver/internal/agent/nodeconfig"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -272,7 +273,9 @@ func (a *Agent) run(ctx context.Context, health cell.Health) error {
 		select {
 		case a.tooOld = <-cluster:
 			events = a.configs.Events()
-			a.waiting = &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "reading the node's CiliumNetworkDriverNodeConfig; if this lasts, check that its CRD is installed"}
+			a.waiting = &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: problem.Sprintf(
+				"reading the node's CiliumNetworkDriverNodeConfig").
+				Fix("if this lasts, check that its CRD is installed")}
 			if a.tooOld != nil {
 				patience.Stop()
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
 	"github.com/cilium/networkdriver/internal/conformance"
 	"github.com/cilium/networkdriver/internal/nodecheck"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -116,7 +117,8 @@ func (a *Agent) addRuntime(r *nodecheck.Report, v *nodestatus.View) {
 		r.NRI = "socket found; the agent connects once the node has a NodeConfig"
 	default:
 		r.NRI = "no socket"
-		r.Add(nodecheck.Error, "NRI", fmt.Sprintf("%v: enable NRI in the container runtime, or set --nri-socket-path", err))
+		r.Add(nodecheck.Error, "NRI", problem.Sprintf("%v", err).
+			Fix("enable NRI in the container runtime, or set --nri-socket-path"))
 	}
 	switch {
 	case v.Gate.Problem != nil:

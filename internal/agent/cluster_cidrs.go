@@ -5,7 +5,6 @@ package agent
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/backoff"
 )
 
@@ -39,9 +39,9 @@ func (a *Agent) checkClusterCIDRs(ctx context.Context, _ cell.Health) error {
 			continue
 		}
 		if outside := endpointsOutside(cidrs, slice); len(outside) > 0 {
-			a.events.WarnNode(reasonOutsideClusterCIDRs, fmt.Sprintf("with Cilium's socket load balancer, a pod with a "+
-				"preferred route cannot reach the API server through eth0: add %s to the Helm value clusterCIDRs",
-				strings.Join(outside, ", ")))
+			a.events.WarnNode(reasonOutsideClusterCIDRs, problem.Sprintf("with Cilium's socket load balancer, a pod "+
+				"with a preferred route cannot reach the API server through eth0").
+				Fix("add %s to the Helm value clusterCIDRs", strings.Join(outside, ", ")))
 		}
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -126,7 +127,8 @@ func (c Config) Complete() (Config, error) {
 		c.JournalBackupDir = "/run/cilium-network-driver"
 	}
 	if c.JournalBackupDir != "" && filepath.Clean(c.JournalBackupDir) == filepath.Clean(c.JournalDir) {
-		return c, fmt.Errorf("--journal-backup-dir: %s is also --journal-dir; name another directory", c.JournalBackupDir)
+		return c, problem.Errorf("--journal-backup-dir: %s is also --journal-dir", c.JournalBackupDir).
+			Fix("name another directory")
 	}
 	if c.SysfsPath == "" {
 		c.SysfsPath = "/sys"

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
@@ -130,8 +131,10 @@ func (a *Agent) view(watch *statedb.WatchSet) nodestatus.View {
 	case !restored:
 		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonRestoring, Message: cmp.Or(otherAgent, "reading the claims of the node's pods")})
 	case !discovered:
-		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonDiscovering, Message: fmt.Sprintf("waiting for the first inventory of the device managers %s; see the agent's log for the cause",
-			strings.Join(a.Devices.PendingInitializers(txn), ", "))})
+		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonDiscovering, Message: problem.Sprintf(
+			"waiting for the first inventory of the device managers %s",
+			strings.Join(a.Devices.PendingInitializers(txn), ", ")).
+			Fix("see the agent's log for the cause")})
 	default:
 		for _, manager := range pending {
 			v.AddPendingManager(manager)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // Attachments decides what the entries of [ForAnnotation] mean. For each NetworkAttachmentDefinition, written as
@@ -121,19 +122,19 @@ func (a Attachments) Gap(policies []*Policy, pod Pod, d Device) error {
 		var cause string
 		switch {
 		case applies:
-			cause = fmt.Sprintf("the pod joined network %s while that had no spec.policy: recreate the pod, after an "+
-				"administrator has set that field", d.Network)
+			cause = problem.Sprintf("the pod joined network %s while that had no spec.policy", d.Network).
+				Fix("recreate the pod, after an administrator has set that field")
 		case hidden && !named:
 			cause = fmt.Sprintf("the name %s in it means NetworkAttachmentDefinition %s, which another network lists: "+
 				"write %[2]s if you mean that; otherwise ask an administrator to remove it from that list",
 				d.Network, p.Attachment(d.Network))
 		case d.Network == "":
-			cause = fmt.Sprintf("NetworkAttachmentDefinition %s had no network when the pod started: recreate the pod, "+
-				"after giving the definition the annotation %s=%s", d.Attachment, multus.PolicyAnnotation,
-				v2alpha1.PolicyBestEffort)
+			cause = problem.Sprintf("NetworkAttachmentDefinition %s had no network when the pod started", d.Attachment).
+				Fix("recreate the pod, after giving the definition the annotation %s=%s",
+					multus.PolicyAnnotation, v2alpha1.PolicyBestEffort)
 		default:
-			cause = fmt.Sprintf("network %s does not list NetworkAttachmentDefinition %s: ask an administrator to add "+
-				"it to the network's spec.policy.attachments", d.Network, d.Attachment)
+			cause = problem.Sprintf("network %s does not list NetworkAttachmentDefinition %s", d.Network, d.Attachment).
+				Fix("ask an administrator to add it to the network's spec.policy.attachments")
 			if d.Enforcing {
 				cause += ", or name the network in the policy"
 			} else {

@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // Network holds the pods on one network.
@@ -89,8 +90,9 @@ func (s Scope) Peers(networks map[string]Network) ([]v2alpha1.PolicyPeer, error)
 					peers, matches = append(peers, peer), matches+n
 				}
 				if matches > MaxMatches {
-					return nil, fmt.Errorf("the selectors and port names of the namespace's policies match more than %d "+
-						"addresses in total: narrow them, or use ipBlock", MaxMatches)
+					return nil, problem.Errorf("the selectors and port names of the namespace's policies match more "+
+						"than %d addresses in total", MaxMatches).
+						Fix("narrow them, or use ipBlock")
 				}
 			}
 		}

@@ -98,7 +98,7 @@ func TestGap(t *testing.T) {
 		{"red", "", netpolicy.Device{}, ""},
 		{"blue", "podSelector: {matchLabels: {a: b}}", netpolicy.Device{Network: "blue"}, ""},
 		{"a,blue", "", netpolicy.Device{Network: "blue", Enforcing: true, Attachment: "x/a"}, ""},
-		{"blue", "", netpolicy.Device{Network: "blue"}, "joined network blue while that had no spec.policy: recreate"},
+		{"blue", "", netpolicy.Device{Network: "blue"}, "joined network blue while that had no spec.policy; to fix it: recreate"},
 		{"listed", "", netpolicy.Device{Network: "blue"}, "joined network blue"},
 		{"a", "", netpolicy.Device{Attachment: "x/a"}, "x/a had no network"},
 		{"a", "", netpolicy.Device{Network: "blue", Attachment: "x/a"}, "attachments, and then recreate the pod$"},

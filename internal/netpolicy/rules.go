@@ -4,7 +4,6 @@
 package netpolicy
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -14,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // Overlapping rules multiply. These limits bound the kernel memory and the CPU time of one direction of one pod.
@@ -23,8 +23,8 @@ const (
 	maxSteps      = 5_000_000
 )
 
-var errTooComplex = errors.New("the policies give the pod too many distinct combinations of peers and ports: " +
-	"let fewer rules overlap")
+var errTooComplex = problem.Errorf("the policies give the pod too many distinct combinations of peers and ports").
+	Fix("let fewer rules overlap")
 
 // Rules is what a pod may do on one interface. The zero value allows everything.
 type Rules [Directions]Filter

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // Limits of the policies of one namespace for one network.
@@ -93,8 +94,9 @@ func NewScope(policies []*Policy, network string, attachments Attachments) Scope
 		size += p.size
 	}
 	if size > MaxSize {
-		s.Refused = fmt.Errorf("the namespace's policies have %d entries (peers times ports, summed over all rules), "+
-			"at most %d are allowed: merge or remove rules", size, MaxSize)
+		s.Refused = problem.Errorf("the namespace's policies have %d entries (peers times ports, summed over all "+
+			"rules), at most %d are allowed", size, MaxSize).
+			Fix("merge or remove rules")
 		return s
 	}
 	for _, p := range policies {
@@ -112,8 +114,9 @@ func checkSelectors(selectors map[string]*selector) error {
 	if len(selectors) <= MaxSelectors {
 		return nil
 	}
-	return fmt.Errorf("the namespace's policies have %d distinct peer selectors, at most %d are allowed: "+
-		"give the peers a common label", len(selectors), MaxSelectors)
+	return problem.Errorf("the namespace's policies have %d distinct peer selectors, at most %d are allowed",
+		len(selectors), MaxSelectors).
+		Fix("give the peers a common label")
 }
 
 func (s Scope) collect(d Direction, r rule) {

@@ -42,5 +42,5 @@ func TestDriverChecks(t *testing.T) {
 	})
 	waitFor("Error "+nodestatus.ReasonWaitingForNRI, findings)
 	require.Equal(t, "not connected", a.slot.Agent.CheckNode().NRI)
-	waitFor("dummy0 is a dummy interface; choose a VF or a physical NIC", refusal)
+	waitFor("dummy0 is a dummy interface; to fix it: choose a VF or a physical NIC", refusal)
 }

@@ -93,7 +93,7 @@ func TestLab(t *testing.T) {
 	defer carrier(true)
 	carrier(false)
 	p.until(tile + `.textContent === 'serverno-carrier'`)
-	shows("detail", "has no carrier: check the cable and the switch")
+	shows("detail", "has no carrier; to fix it: check the cable and the switch")
 	shows("legend", "with a problem4")
 	if file := os.Getenv(screenshotEnv); file != "" {
 		require.NoError(t, os.WriteFile(file, p.shoot(), 0o644))

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/objects/podaddress"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -40,12 +41,13 @@ func (c *Checker) readChoices(ctx context.Context, claim tables.ClaimRef,
 			return fmt.Errorf("read the annotations of pod %s: %w", pod.Name, err)
 		}
 		if w.choice = choices[w.config.Network]; w.choice.Err != nil {
-			return w.choice.Err
+			return problem.InvalidAnnotation.Wrap(w.choice.Err)
 		}
 		for _, row := range stale {
 			if row.PodUID != pod.UID && row.Config.Network == w.config.Network && !consumers.Has(row.Config, w.choice) {
-				return w.annotationError(fmt.Errorf("the claim is still prepared with the other values of pod %s; "+
-					"delete all pods of the claim, or use a ResourceClaimTemplate", row.PodName))
+				return w.annotationError(problem.Errorf("the claim is still prepared with the other values of pod %s",
+					row.PodName).
+					Fix("delete all pods of the claim, or use a ResourceClaimTemplate"))
 			}
 		}
 	}
@@ -54,7 +56,7 @@ func (c *Checker) readChoices(ctx context.Context, claim tables.ClaimRef,
 
 // annotationError is never permanent, because a user can correct the annotation of the waiting pod.
 func (w *wanted) annotationError(err error) error {
-	return fmt.Errorf("annotation %s: %w", strings.Join(w.choice.Keys, " and "), err)
+	return problem.InvalidAnnotation.Wrap(fmt.Errorf("annotation %s: %w", strings.Join(w.choice.Keys, " and "), err))
 }
 
 // joinError names what the user must correct after an error of [Join]: the pod's annotation or the claim's request.
@@ -74,12 +76,14 @@ func (w *wanted) joinError(err error) error {
 
 // addChoice adds the annotations' values to the device's parameters.
 func (w *wanted) addChoice(network *types.Network) error {
-	const conflict = "the claim or its class sets %s and not %s; remove one of the two"
+	conflict := func(set, chosen string) error {
+		return problem.Errorf("the claim or its class sets %s and not %s", set, chosen).Fix("remove one of the two")
+	}
 	var added types.Annotated
 	for _, a := range w.choice.Addresses {
 		i := slices.IndexFunc(w.config.Addresses, func(b types.Address) bool { return b.Addr.Is4() == a.Addr.Is4() })
 		if i >= 0 && w.config.Addresses[i].Addr != a.Addr {
-			return fmt.Errorf(conflict, w.config.Addresses[i], a.Addr)
+			return conflict(w.config.Addresses[i].String(), a.Addr.String())
 		} else if i >= 0 {
 			continue
 		}
@@ -91,7 +95,7 @@ func (w *wanted) addChoice(network *types.Network) error {
 	if mac := w.choice.MAC; w.config.MAC == "" {
 		added.MAC, w.config.MAC = mac, mac
 	} else if mac != "" && mac != w.config.MAC {
-		return fmt.Errorf(conflict, w.config.MAC, mac)
+		return conflict(w.config.MAC, mac)
 	}
 	if len(added.Addresses) == 0 && added.MAC == "" {
 		return nil
@@ -104,14 +108,17 @@ func (w *wanted) addChoice(network *types.Network) error {
 func checkChosenAddress(name string, network *types.Network, a podaddress.Address) error {
 	switch {
 	case network.DHCP != nil && a.Addr.Is4():
-		return fmt.Errorf("network %s gets its IPv4 addresses from a DHCP server; use only the annotation %s, and "+
-			"reserve %s for that MAC address on the server", name, podaddress.MACKey(name), a.Addr)
+		return problem.Errorf("network %s gets its IPv4 addresses from a DHCP server", name).
+			Fix("use only the annotation %s, and reserve %s for that MAC address on the server",
+				podaddress.MACKey(name), a.Addr)
 	case network.Offer == nil:
-		return fmt.Errorf("network %s has no subnet for %s; remove the address, or add a subnet", name, a.Addr)
+		return problem.Errorf("network %s has no subnet for %s", name, a.Addr).
+			Fix("remove the address, or add a subnet")
 	}
 	for _, s := range network.Offer.Subnets {
 		if a.Bits >= 0 && s.Prefix.Contains(a.Addr) && s.Prefix.Bits() != a.Bits {
-			return fmt.Errorf("the prefix length differs from that of subnet %s; write only %s", s.Prefix, a.Addr)
+			return problem.Errorf("the prefix length differs from that of subnet %s", s.Prefix).
+				Fix("write only %s", a.Addr)
 		}
 	}
 	return nil
@@ -128,12 +135,14 @@ func CheckChosen(pools Pools, pool string, byClaim, config types.DeviceConfig, n
 	}
 	rule, _ := pools.ClaimParameters(pool)
 	if rule == v2alpha1.ClaimsNetworkOnly && byClaim.MAC != "" && !network.AllowsChosenMAC {
-		err := fmt.Errorf("mac: network %s does not let pods choose a MAC address; ask an administrator to set its "+
-			"allowChosenMAC with \"kubectl ndev set %[1]s --allow-mac\"", config.Network)
-		if multus.IsLiveNetworkName(config.Network) {
-			err = fmt.Errorf("mac: network %s belongs to a live NAD, so pods cannot choose a MAC address; ask an "+
-				"administrator to convert the NAD with \"kubectl ndev convert\", and to set that network's allowChosenMAC",
+		err := problem.Errorf("mac: network %s does not let pods choose a MAC address", config.Network).
+			Fix("ask an administrator to set its allowChosenMAC with \"kubectl ndev set %s --allow-mac\"",
 				config.Network)
+		if multus.IsLiveNetworkName(config.Network) {
+			err = problem.Errorf("mac: network %s belongs to a live NAD, so pods cannot choose a MAC address",
+				config.Network).
+				Fix("ask an administrator to convert the NAD with \"kubectl ndev convert\", and to set that network's " +
+					"allowChosenMAC")
 		}
 		if config.CNI != nil { // The webhook may have added the parameter.
 			err = fmt.Errorf("%w; for the target of a migration, restart the virtual machine instead", err)
@@ -167,6 +176,6 @@ func (c *Checker) checkOneDevice(txn statedb.ReadTxn, claim tables.ClaimRef, pod
 }
 
 func (w *wanted) errSeveralDevices() error {
-	return w.annotationError(fmt.Errorf("the pod has several devices on network %s; request only one, or set "+
-		"addresses and mac in the claim's parameters instead", w.config.Network))
+	return w.annotationError(problem.Errorf("the pod has several devices on network %s", w.config.Network).
+		Fix("request only one, or set addresses and mac in the claim's parameters instead"))
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -38,9 +39,9 @@ func numberBondMembers(devices []*wanted) error {
 	for _, members := range bondsOf(devices) {
 		first := members[0]
 		if len(members) < 2 || len(members) > types.MaxBondMembers {
-			return permanentError{fmt.Errorf("request %q: bond: %s needs 2 to %d devices, but has %d; "+
-				"set count, or give several requests of this claim the same parameters",
-				first.request, first.config.BondName(), types.MaxBondMembers, len(members))}
+			return permanentError{problem.Errorf("request %q: bond: %s needs 2 to %d devices, but has %d",
+				first.request, first.config.BondName(), types.MaxBondMembers, len(members)).
+				Fix("set count, or give several requests of this claim the same parameters")}
 		}
 		for i, w := range members {
 			if !reflect.DeepEqual(ofBond(w), ofBond(first)) {
@@ -63,14 +64,17 @@ func checkBondUplinks(devices []*wanted) error {
 		var used []string
 		for _, w := range members {
 			if w.config.Bond.Mode == types.Bond8023AD && w.entry != nil && w.entry.Manager == types.DeviceManagerTypeSRIOV {
-				return permanentError{fmt.Errorf("request %q: bond: a switch port has one LACP partner, which a VF cannot "+
-					"be; request physical NICs, or use the mode BalanceXOR", w.request)}
+				return permanentError{problem.Errorf(
+					"request %q: bond: a switch port has one LACP partner, which a VF cannot be", w.request).
+					Fix("request physical NICs, or use the mode BalanceXOR")}
 			}
 			for _, uplink := range device.InfoOf(w.current()).Uplinks() {
 				if slices.Contains(used, uplink) {
-					return permanentError{fmt.Errorf("request %q: bond: two members of %s are on PF %s and would fail "+
-						"together; add a distinctAttribute constraint on pfName, make one request for each PF, "+
-						"or set bond.allowSamePF", w.request, w.config.BondName(), uplink)}
+					return permanentError{problem.Errorf(
+						"request %q: bond: two members of %s are on PF %s and would fail together",
+						w.request, w.config.BondName(), uplink).
+						Fix("add a distinctAttribute constraint on pfName, make one request for each PF, or set " +
+							"bond.allowSamePF")}
 				}
 				used = append(used, uplink)
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -110,8 +111,10 @@ func (c *Checker) checkReservation(claim *resourceapi.ResourceClaim, rows []*tab
 // reservedForOther returns the error for a claim that is reserved for something other than a pod.
 func reservedForOther(consumer resourceapi.ResourceClaimConsumerReference) error {
 	if consumer.APIGroup == schedulingapi.GroupName && consumer.Resource == "podgroups" {
-		return fmt.Errorf("the claim is reserved for PodGroup %q, all of whose pods share it, and a network device can only be given to one "+
-			"pod: take it out of spec.resourceClaims of the PodGroup, and use a ResourceClaimTemplate in each pod instead", consumer.Name)
+		return problem.Errorf("the claim is reserved for PodGroup %q, all of whose pods share it, and a network "+
+			"device can only be given to one pod", consumer.Name).
+			Fix("take it out of spec.resourceClaims of the PodGroup, and use a ResourceClaimTemplate in each pod " +
+				"instead")
 	}
 	resource := consumer.Resource
 	if consumer.APIGroup != "" {

@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/confidential"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -110,10 +111,11 @@ const ReasonDeviceGone = "DeviceGone"
 
 // reportGone records an event about a device that is not in the inventory, and returns the error.
 func (c *Checker) reportGone(claim tables.ClaimRef, pod resourceapi.ResourceClaimConsumerReference, w *wanted) error {
-	err := fmt.Errorf("request %q: device %s is gone: the node has no usable device of this name", w.request, w.offered())
+	err := problem.DeviceGone.Wrap(
+		fmt.Errorf("request %q: device %s is gone: the node has no usable device of this name", w.request, w.offered()))
 	if c.Events != nil {
 		c.Events.WarnClaim(claim, pod, ReasonDeviceGone,
-			err.Error()+"; the pod waits for the device to return, so delete the pod to get another device")
+			problem.Sprintf("%v, and the pod waits for it to return", err).Fix("delete the pod to get another device"))
 	}
 	return err
 }
@@ -136,8 +138,9 @@ func shareOf(dev types.Device, claim tables.ClaimRef, w *wanted) (types.Device, 
 
 // errNameTaken returns the error for an interface name that another claim of the same pod uses.
 func errNameTaken(request, name string, by holder) error {
-	return permanentError{fmt.Errorf("request %q: podIfName: %q is already used by request %q of claim %s in the same pod",
-		request, name, by.request, by.claim)}
+	return permanentError{problem.InterfaceNameTaken.Wrap(
+		fmt.Errorf("request %q: podIfName: %q is already used by request %q of claim %s in the same pod",
+			request, name, by.request, by.claim))}
 }
 
 // check refuses devices that other claims hold or that have left the pool they were allocated from, interface names
@@ -159,8 +162,9 @@ func (c *Checker) check(claim tables.ClaimRef, pod resourceapi.ResourceClaimCons
 			if pool != "" {
 				now = "it is in pool " + pool + " now"
 			}
-			return fmt.Errorf("request %q: device %s is not in pool %s any more, which it was allocated from, %s: "+
-				"make the pool's filter match it again, or delete the pod to get another device", w.request, w.name, w.pool, now)
+			return problem.Errorf("request %q: device %s is not in pool %s any more, which it was allocated from, %s",
+				w.request, w.name, w.pool, now).
+				Fix("make the pool's filter match it again, or delete the pod to get another device")
 		}
 		if err := checkUntagged(c.Pools, w); err != nil {
 			return err
@@ -240,11 +244,13 @@ func (c *Checker) checkNames(
 			case clash && other.claim != claim:
 				return errNameTaken(w.request, name, other)
 			case clash && other.request == w.request:
-				return permanentError{fmt.Errorf("request %q: podIfName: %q would name two devices of this one request; "+
-					"use one request and one podIfName for each device", w.request, name)}
+				return permanentError{problem.Errorf(
+					"request %q: podIfName: %q would name two devices of this one request", w.request, name).
+					Fix("use one request and one podIfName for each device")}
 			case clash:
-				return permanentError{fmt.Errorf("request %q: podIfName: %q is also the interface name of request %q",
-					w.request, name, other.request)}
+				return permanentError{problem.InterfaceNameTaken.Wrap(
+					fmt.Errorf("request %q: podIfName: %q is also the interface name of request %q",
+						w.request, name, other.request))}
 			}
 			names[name] = holder{claim, w.request}
 		}
@@ -329,8 +335,10 @@ func (c *Checker) checkRoutes(txn statedb.ReadTxn, claim tables.ClaimRef, pod re
 				return permanentError{fmt.Errorf("request %q: routes: two devices of this one request would have a route to %s; "+
 					"a network with policyRouting gives each its own table", w.request, route.To)}
 			case clash:
-				return permanentError{fmt.Errorf("request %q: routes: request %q of claim %s already has a route to %s with the same metric; "+
-					"use another metric, or a network with policyRouting", w.request, other.request, other.claim, route.To)}
+				return permanentError{problem.Errorf(
+					"request %q: routes: request %q of claim %s already has a route to %s with the same metric",
+					w.request, other.request, other.claim, route.To).
+					Fix("use another metric, or a network with policyRouting")}
 			}
 			taken[route] = holder{claim, w.request}
 		}
@@ -346,8 +354,9 @@ func (c *Checker) checkStale(pod resourceapi.ResourceClaimConsumerReference, sta
 	for _, row := range stale {
 		linkless := row.PreparedDevice.Link().IsZero() && row.PodUID != pod.UID
 		if row.Attachment != nil || linkless && NewestSandbox(c.LiveSandboxes(row.ClaimNamespace), row.PodUID) != nil {
-			return fmt.Errorf("device %s is still in pod %s (uid %s), which had this claim before pod %s (uid %s)",
-				row.DeviceName, row.Pod(), row.PodUID, pod.Name, pod.UID)
+			return problem.DeviceHeld.Wrap(
+				fmt.Errorf("device %s is still in pod %s (uid %s), which had this claim before pod %s (uid %s)",
+					row.DeviceName, row.Pod(), row.PodUID, pod.Name, pod.UID))
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -18,11 +19,11 @@ func checkDHCP(w *wanted, info device.Info) error {
 	case !w.config.UsesDHCP():
 		return nil
 	case w.config.KeepAddresses:
-		why = "the claim sets keepAddresses; remove that parameter"
+		why = problem.Sprintf("the claim sets keepAddresses").Fix("remove that parameter")
 	case info.Manager == types.DeviceManagerTypeDummy:
-		why = "a dummy interface reaches no server; request another kind of device"
+		why = problem.Sprintf("a dummy interface reaches no server").Fix("request another kind of device")
 	case info.LinkType != "" && info.LinkType != device.LinkEthernet:
-		why = "the driver supports DHCP only on Ethernet; use a network with subnets"
+		why = problem.Sprintf("the driver supports DHCP only on Ethernet").Fix("use a network with subnets")
 	default:
 		return nil
 	}

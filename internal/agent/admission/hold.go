@@ -6,6 +6,7 @@ package admission
 import (
 	"fmt"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -22,7 +23,8 @@ func (c *Checker) Hold(claim tables.ClaimRef, name string) (held Held, err error
 	// Reserve before reading the tables, as Admit does.
 	done, _, by := c.reserved.take(claim, map[string]string{deviceKey(name): ""})
 	if done == nil {
-		return Held{}, fmt.Errorf("device %s is being prepared for claim %s; choose a free device", name, by.claim)
+		return Held{}, problem.Errorf("device %s is being prepared for claim %s", name, by.claim).
+			Fix("choose a free device")
 	}
 	defer func() {
 		if err != nil {
@@ -31,7 +33,7 @@ func (c *Checker) Hold(claim tables.ClaimRef, name string) (held Held, err error
 	}()
 	txn := c.DB.ReadTxn()
 	if row, _, used := c.Allocations.Get(txn, tables.AllocationsOf(name)); used {
-		return Held{}, fmt.Errorf("device %s is in use by pod %s; choose a free device", name, row.Pod())
+		return Held{}, problem.Errorf("device %s is in use by pod %s", name, row.Pod()).Fix("choose a free device")
 	}
 	entry, _, found := c.Devices.Get(txn, tables.DeviceByName(name))
 	if !found {
@@ -39,7 +41,8 @@ func (c *Checker) Hold(claim tables.ClaimRef, name string) (held Held, err error
 	}
 	pool := c.poolOf(txn, entry)
 	if pool == "" {
-		return Held{}, fmt.Errorf("device %s is in no pool, so another program may be using it; add it to a pool", name)
+		return Held{}, problem.Errorf("device %s is in no pool, so another program may be using it", name).
+			Fix("add it to a pool")
 	}
 	return Held{DRADevice: entry, Pool: pool, Done: done}, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -34,8 +35,9 @@ func withPreferredRoutes(n *types.Network, routes []types.Route) (*types.Network
 			return s.Prefix.Addr().Is4() != r.To.Addr().Is4()
 		})
 		if len(subnets) == 0 {
-			return nil, fmt.Errorf("routes[%d]: the network has no %s subnet for this node; remove the route",
-				i, types.FamilyOf(r.To.Addr()))
+			return nil, problem.Errorf("routes[%d]: the network has no %s subnet for this node",
+				i, types.FamilyOf(r.To.Addr())).
+				Fix("remove the route")
 		}
 		r.OnLink = !slices.ContainsFunc(subnets, func(s types.Subnet) bool { return s.Prefix.Contains(r.Via) })
 		for _, s := range subnets {

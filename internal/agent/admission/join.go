@@ -7,16 +7,17 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // Join returns the configuration with the settings of its network, adapted to the claim's addresses and routes.
 func Join(config types.DeviceConfig, network *types.Network) (_ types.DeviceConfig, err error) {
 	if config.Joined, err = adaptNetwork(config, network); err != nil {
-		return config, fmt.Errorf("network %s: parameters: %w", config.Network, err)
+		return config, problem.InvalidClaim.Wrap(fmt.Errorf("network %s: parameters: %w", config.Network, err))
 	}
 	if err := config.CheckKept(); err != nil {
-		return config, fmt.Errorf("parameters: %w", err)
+		return config, problem.InvalidClaim.Wrap(fmt.Errorf("parameters: %w", err))
 	}
 	return config, nil
 }
@@ -24,8 +25,9 @@ func Join(config types.DeviceConfig, network *types.Network) (_ types.DeviceConf
 func adaptNetwork(config types.DeviceConfig, network *types.Network) (*types.Network, error) {
 	if config.BringsAddresses() {
 		if network.Offer != nil || network.DHCP != nil {
-			return nil, fmt.Errorf("addresses: %s has its own prefix length, but the network assigns the addresses; "+
-				"choose an address of its subnets", config.Addresses[0])
+			return nil, problem.Errorf(
+				"addresses: %s has its own prefix length, but the network assigns the addresses", config.Addresses[0]).
+				Fix("choose an address of its subnets")
 		}
 		return network, nil
 	}

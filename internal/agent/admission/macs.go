@@ -4,22 +4,22 @@
 package admission
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // errMACInUse does not name the address's user, which may be another tenant.
 func errMACInUse(w *wanted) error {
-	return fmt.Errorf("request %q: mac: %s is in use on the same PF or parent NIC; choose another address, or, if "+
-		"this pod replaces one of its Deployment, give the Deployment the strategy Recreate",
-		w.request, w.config.MAC)
+	return problem.Errorf("request %q: mac: %s is in use on the same PF or parent NIC", w.request, w.config.MAC).
+		Fix("choose another address, or, if this pod replaces one of its Deployment, give the Deployment the strategy " +
+			"Recreate")
 }
 
 // macReservations keeps concurrent Prepare calls from giving out a MAC address twice, before the allocation table shows

@@ -16,6 +16,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -102,8 +103,9 @@ func ResolveConfigs(claim *resourceapi.ResourceClaim, driver string) ([]Asked, e
 		}
 		asked[i].DeviceConfig = asked[i].WithAllAddresses()
 		if name := uniqueParameter(asked[i].DeviceConfig); name != "" && isForSeveral(claim, results, result.Request) {
-			return nil, permanentError{fmt.Errorf("request %q: parameters: %s: the request is for several devices (count, "+
-				"or allocationMode All), which cannot all have them; make a request for each", result.Request, name)}
+			return nil, permanentError{problem.Errorf("request %q: parameters: %s: the request is for several devices "+
+				"(count, or allocationMode All), which cannot all have them", result.Request, name).
+				Fix("make a request for each")}
 		}
 		if err := asked[i].CheckTogether(); err != nil {
 			return nil, permanentError{fmt.Errorf("request %q: all parameters together: %w", result.Request, err)}
@@ -161,9 +163,10 @@ func originOf(claim *resourceapi.ResourceClaim, results []resourceapi.DeviceRequ
 	case resourceapi.AllocationConfigSourceClass:
 		if len(entry.Requests) == 0 {
 			if classes := classesOf(claim, results); len(classes) > 1 {
-				return 0, "", fmt.Errorf("requests %s: parameters from a device class are ambiguous: the scheduler does not say "+
-					"which request they belong to, and the claim uses the classes %s; use one class, or one claim for each",
-					quoteAll(requestNames(results)), quoteAll(classes))
+				return 0, "", problem.Errorf("requests %s: parameters from a device class are ambiguous: the "+
+					"scheduler does not say which request they belong to, and the claim uses the classes %s",
+					quoteAll(requestNames(results)), quoteAll(classes)).
+					Fix("use one class, or one claim for each")
 			}
 		}
 		return 0, "parameters from the device class", nil
@@ -325,8 +328,11 @@ func misdirectedConfigs(claim *resourceapi.ResourceClaim, driver string, asked [
 				continue
 			}
 			m.needed = true
-			m.message = fmt.Sprintf("request %q: %s; they seem to be meant for %s, and the device would be misconfigured without them: correct the name or, "+
-				"if they are for another alternative, name its subrequest in their requests field", result.Request, m.message, driver)
+			m.message = problem.Sprintf(
+				"request %q: %s; they seem to be meant for %s, and the device would be misconfigured without them",
+				result.Request, m.message, driver).
+				Fix("correct the name or, if they are for another alternative, name its subrequest in their requests " +
+					"field")
 			break
 		}
 		if !m.needed {

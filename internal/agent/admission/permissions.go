@@ -6,7 +6,6 @@ package admission
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	apiclient "github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -75,15 +75,19 @@ func mayAsk(pools Pools, pool string, byClaim types.DeviceConfig) error {
 	case rule == v2alpha1.ClaimsAny:
 		return nil
 	case rule == v2alpha1.ClaimsNetworkOnly && (byClaim.Driver != "" || byClaim.Vhost || byClaim.RDMA):
-		return fmt.Errorf("driver: claims may not request userspace access to devices of pool %s (its claims field is %s): leave driver, rdma and vhost to the device class, "+
-			"a claim may set only network, addresses and podIfName", pool, rule)
+		return problem.Errorf(
+			"driver: claims may not request userspace access to devices of pool %s (its claims field is %s)",
+			pool, rule).
+			Fix("leave driver, rdma and vhost to the device class; a claim may set only network, addresses and " +
+				"podIfName")
 	case rule == v2alpha1.ClaimsNetworkOnly && inline == "":
 		return nil
 	case rule == v2alpha1.ClaimsNetworkOnly:
 		what := map[string]string{"vlan": "VLAN", "addresses": "addresses", "routes": "routes", "keepAddresses": "addresses"}[inline]
 		what = cmp.Or(what, "interface settings")
-		return fmt.Errorf("%s: claims may not choose the %s of devices of pool %s (its claims field is %s): name a network, "+
-			"a claim may set only network, addresses and podIfName", inline, what, pool, rule)
+		return problem.Errorf("%s: claims may not choose the %s of devices of pool %s (its claims field is %s)",
+			inline, what, pool, rule).
+			Fix("name a network; a claim may set only network, addresses and podIfName")
 	default:
 		return fmt.Errorf("claims may not have parameters for devices of pool %s (its claims field is %s): only their device class may set them",
 			pool, rule)
@@ -97,11 +101,13 @@ func checkUntagged(pools Pools, w *wanted) error {
 	case rule != v2alpha1.ClaimsNetworkOnly || w.manager == types.DeviceManagerTypeDummy:
 		return nil
 	case w.config.AllocateOnly:
-		return fmt.Errorf("request %q: pool %s cannot restrict claims to networks (its claims field is %s), since in the mode AllocateOnly a CNI plugin "+
-			"chooses the VLAN: change the pool's mode or its claims field", w.request, w.pool, rule)
+		return problem.Errorf("request %q: pool %s cannot restrict claims to networks (its claims field is %s), since "+
+			"in the mode AllocateOnly a CNI plugin chooses the VLAN", w.request, w.pool, rule).
+			Fix("change the pool's mode or its claims field")
 	case w.config.Network == "" && w.config.Vlan == nil && !w.config.KeepAddresses:
-		return fmt.Errorf("request %q: parameters: network: is needed for devices of pool %s (its claims field is %s), which would reach every VLAN without one: "+
-			"name a network, or a device class that has network, vlan or keepAddresses", w.request, w.pool, rule)
+		return problem.Errorf("request %q: parameters: network: is needed for devices of pool %s (its claims field is "+
+			"%s), which would reach every VLAN without one", w.request, w.pool, rule).
+			Fix("name a network, or a device class that has network, vlan or keepAddresses")
 	}
 	return nil
 }
@@ -129,8 +135,9 @@ func (c *Checker) checkRDMA(w *wanted, device rdma.Device) error {
 	case err != nil:
 		return fmt.Errorf("request %q: rdma: read the node's mode: %w", w.request, err)
 	case mode != rdma.ModeExclusive:
-		return fmt.Errorf("request %q: rdma: the node shares RDMA devices among all pods: boot it with the option netns_mode=0 of ib_core; "+
-			"or, if its pods trust each other, give the agent --allow-shared-rdma and pool %s claims: Any", w.request, w.pool)
+		return problem.Errorf("request %q: rdma: the node shares RDMA devices among all pods", w.request).
+			Fix("boot it with the option netns_mode=0 of ib_core; or, if its pods trust each other, give the agent "+
+				"--allow-shared-rdma and pool %s claims: Any", w.pool)
 	}
 	return nil
 }
@@ -145,9 +152,9 @@ func (c *Checker) checkSharedRDMA(w *wanted, parent device.Info) error {
 	case err != nil:
 		return fmt.Errorf("request %q: rdma: read the node's mode: %w", w.request, err)
 	case mode == rdma.ModeExclusive:
-		return fmt.Errorf("request %q: rdma: pods cannot share %s, because the node's RDMA devices are exclusive to one "+
-			"network namespace; request a VF, or boot the node with the option netns_mode=1 of ib_core",
-			w.request, parent.RDMAName)
+		return problem.Errorf("request %q: rdma: pods cannot share %s, because the node's RDMA devices are exclusive "+
+			"to one network namespace", w.request, parent.RDMAName).
+			Fix("request a VF, or boot the node with the option netns_mode=1 of ib_core")
 	}
 	return nil
 }
@@ -172,7 +179,7 @@ func (p *permission) check(ctx context.Context, pool string, asked Asked) error 
 		asked.ByClaim.MAC = "" // The network decides; see CheckChosen.
 	}
 	if err := mayAsk(p.pools, pool, asked.ByClaim); err != nil {
-		return fmt.Errorf("parameters: %w", err)
+		return problem.InvalidClaim.Wrap(fmt.Errorf("parameters: %w", err))
 	}
 	if rule, _ := p.pools.ClaimParameters(pool); rule == v2alpha1.ClaimsAny || len(asked.FromClass) == 0 {
 		return nil
@@ -189,8 +196,10 @@ func (p *permission) check(ctx context.Context, pool string, asked Asked) error 
 		if !slices.ContainsFunc(class.Spec.Config, func(c resourceapi.DeviceClassConfiguration) bool {
 			return c.Opaque != nil && c.Opaque.Driver == p.driver && sameJSON(c.Opaque.Parameters.Raw, raw)
 		}) {
-			return fmt.Errorf("parameters from the device class: %.64q is in the claim's allocation, and device class %s does not have it: the class "+
-				"was changed since, or the scheduler did not write the allocation; delete the pods that use the claim, so that it is allocated again", raw, asked.Class)
+			return problem.Errorf("parameters from the device class: %.64q is in the claim's allocation, and device "+
+				"class %s does not have it: the class was changed since, or the scheduler did not write the "+
+				"allocation", raw, asked.Class).
+				Fix("delete the pods that use the claim, so that it is allocated again")
 		}
 	}
 	return nil
@@ -220,8 +229,10 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 				ipam.Query{Network: w.config.Network, Namespace: claim.Namespace, Pool: w.pool, Parent: c.parentOf(w)})
 			places = append(places, w)
 		} else if claimChoosesPlugin(c.Pools, w) {
-			return fmt.Errorf("request %q: parameters: cni.plugin: needs a network in pool %s, which restricts claims; "+
-				"name a network, or set cni in the device class", w.request, w.pool)
+			return problem.Errorf(
+				"request %q: parameters: cni.plugin: needs a network in pool %s, which restricts claims",
+				w.request, w.pool).
+				Fix("name a network, or set cni in the device class")
 		}
 	}
 	if len(queries) == 0 {
@@ -239,7 +250,7 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 		if err := CheckChosen(c.Pools, w.pool, w.asked.ByClaim, w.config, network); err != nil && w.config.Annotated != nil {
 			return w.annotationError(err)
 		} else if err != nil {
-			return fmt.Errorf("request %q: parameters: %w", w.request, err)
+			return problem.InvalidClaim.Wrap(fmt.Errorf("request %q: parameters: %w", w.request, err))
 		}
 		network.AllowsChosenMAC = false // A restored configuration must equal this one.
 		if w.config.BondMember > 0 {
@@ -269,8 +280,9 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 // the first pod.
 func checkAllocateOnly(claim *resourceapi.ResourceClaim, config types.DeviceConfig) error {
 	if claim.Annotations[resourceapi.PodResourceClaimAnnotation] == "" {
-		return errors.New("the device's pool has the mode AllocateOnly, and Multus finds devices only of claims that are made for a pod " +
-			"from a template: use resourceClaimTemplateName in the pod")
+		return problem.Errorf("the device's pool has the mode AllocateOnly, and Multus finds devices only of claims " +
+			"that are made for a pod from a template").
+			Fix("use resourceClaimTemplateName in the pod")
 	}
 	if err := config.CheckAllocateOnly(); err != nil {
 		return fmt.Errorf("parameters: %w", err)

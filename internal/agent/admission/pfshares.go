@@ -5,7 +5,6 @@ package admission
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -14,6 +13,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -80,8 +80,9 @@ func (c *Checker) chooseVF(claim tables.ClaimRef, pod resourceapi.ResourceClaimC
 			done()
 		}, nil
 	}
-	return nil, fmt.Errorf("request %q: device %s has no free usable VF in pool %s: the PF has lost VFs or the pool has "+
-		"changed since the pod was scheduled; delete the pod to get another device", w.request, w.published, w.pool)
+	return nil, problem.Errorf("request %q: device %s has no free usable VF in pool %s: the PF has lost VFs or the "+
+		"pool has changed since the pod was scheduled", w.request, w.published, w.pool).
+		Fix("delete the pod to get another device")
 }
 
 // isMissing reports whether the inventory lacks the VF. It is false for the empty name.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -48,8 +49,10 @@ func checkBondRails(devices []*wanted) error {
 	for _, members := range bondsOf(devices) {
 		for _, w := range members {
 			if w.isOnRail() && w.pool != members[0].pool {
-				return permanentError{fmt.Errorf("request %q: bond: its members are on rails %s and %s of network %s; "+
-					"request devices of one pool", w.request, members[0].pool, w.pool, w.config.Network)}
+				return permanentError{problem.Errorf(
+					"request %q: bond: its members are on rails %s and %s of network %s",
+					w.request, members[0].pool, w.pool, w.config.Network).
+					Fix("request devices of one pool")}
 			}
 		}
 	}

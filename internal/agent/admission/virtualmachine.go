@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -55,9 +56,9 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, claim *resourceapi.Re
 		return nil
 	}
 	if source := immovableAddresses(network); vm.Target && source != "" {
-		return permanentError{fmt.Errorf("network %s: %s cannot follow virtual machine %s to another node; restart it "+
-			"instead, or use a network without subnets and dhcp, in which the guest runs DHCP itself",
-			w.config.Network, source, vm.Name)}
+		return permanentError{problem.Errorf("network %s: %s cannot follow virtual machine %s to another node",
+			w.config.Network, source, vm.Name).
+			Fix("restart it instead, or use a network without subnets and dhcp, in which the guest runs DHCP itself")}
 	}
 	// KubeVirt names an interface after the VM's network. The position of its claim changes when another is unplugged.
 	position := kubevirt.Position(nameInPod(claim), resourceclaim.BaseRequestRef(w.request), w.ordinal)
@@ -93,11 +94,11 @@ func migrationRisk(config types.DeviceConfig) string {
 	const fix = "use a network with addressOwner: " + v2alpha1.AddressOwnerVirtualMachine + ", and restart the virtual machine"
 	switch n := config.Joined; {
 	case n != nil && (n.Offer != nil || n.DHCP != nil):
-		return "the guest keeps its IP address in this migration, but that address is released with the source pod " +
-			"and may be given to another device; " + fix
+		return problem.Sprintf("the guest keeps its IP address in this migration, but that address is released with " +
+			"the source pod and may be given to another device").Fix(fix)
 	case config.MAC == "":
-		return "the guest keeps its MAC address in this migration, but this pod has another one, so a spoof check " +
-			"would drop the guest's frames; set the interface's macAddress, or " + fix
+		return problem.Sprintf("the guest keeps its MAC address in this migration, but this pod has another one, so " +
+			"a spoof check would drop the guest's frames").Fix("set the interface's macAddress, or " + fix)
 	}
 	return ""
 }

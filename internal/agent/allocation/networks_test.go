@@ -275,7 +275,7 @@ func TestPrepareEqualRoutes(t *testing.T) {
 	policy.PolicyRouting = true
 	f.Networks.ByName["policy"] = &policy
 	const storage = `{"network":"storage"}`
-	const already = `routes: request "one" of claim default/c already has a route to 10.0.0.0/8 with the same metric; use another metric, or a network with policyRouting`
+	const already = `routes: request "one" of claim default/c already has a route to 10.0.0.0/8 with the same metric; to fix it: use another metric, or a network with policyRouting`
 	byHand := func(metric string) string {
 		return `{"addresses":["198.51.100.10/24"],"routes":[{"to":"10.0.0.0/8","via":"198.51.100.1","metric":` + metric + `}]}`
 	}

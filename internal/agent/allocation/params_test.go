@@ -18,7 +18,7 @@ import (
 )
 
 // severalDevices is the error for a request with several devices and static IPs.
-const severalDevices = `request "net": parameters: addresses: the request is for several devices (count, or allocationMode All), which cannot all have them; make a request for each`
+const severalDevices = `request "net": parameters: addresses: the request is for several devices (count, or allocationMode All), which cannot all have them; to fix it: make a request for each`
 
 func addresses(written ...string) []types.Address {
 	parsed := make([]types.Address, len(written))
@@ -107,7 +107,7 @@ func TestResolveConfigs(t *testing.T) {
 		{name: "class without requests, the other class is another driver's", options: []claimOption{foreign, with("a", "a"), fromClass(`{"vlan":10}`)},
 			want: []types.DeviceConfig{{Vlan: ptr.To(10)}}},
 		{name: "class without requests, two classes", options: []claimOption{withClass("a", "a", "red"), withClass("b/s", "b", "blue"), fromClass(`{"vlan":10}`), fromClass(`{"vlan":20}`)},
-			err: `requests "a", "b/s": parameters from a device class are ambiguous: the scheduler does not say which request they belong to, and the claim uses the classes "blue", "red"; use one class, or one claim for each`},
+			err: `requests "a", "b/s": parameters from a device class are ambiguous: the scheduler does not say which request they belong to, and the claim uses the classes "blue", "red"; to fix it: use one class, or one claim for each`},
 		{name: "class with requests, two classes", options: []claimOption{withClass("a", "a", "red"), withClass("b", "b", "blue"), fromClass(`{"vlan":10}`, "a"), fromClass(`{"vlan":20}`, "b")},
 			want: []types.DeviceConfig{{Vlan: ptr.To(10)}, {Vlan: ptr.To(20)}}},
 		{name: "two classes, only claim parameters", options: []claimOption{withClass("a", "a", "red"), withClass("b", "b", "blue"), fromClaim(`{"vlan":10}`)},

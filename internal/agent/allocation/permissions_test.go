@@ -34,15 +34,15 @@ func TestMayAsk(t *testing.T) {
 		{v2alpha1.ClaimsNetworkOnly, `{"network":"storage","podIfName":"net1"}`, ""},
 		{v2alpha1.ClaimsNetworkOnly, `{"network":"storage"}`, ""},
 		{v2alpha1.ClaimsNetworkOnly, `{"vlan":0}`, `request "net": parameters: vlan: claims may not choose the VLAN of devices of pool pool (its claims field is NetworkOnly): ` +
-			`name a network, a claim may set only network, addresses and podIfName`},
+			`name a network; a claim may set only network, addresses and podIfName`},
 		{v2alpha1.ClaimsNetworkOnly, `{"network":"storage","addresses":["192.0.2.10"]}`, ""},
 		{v2alpha1.ClaimsNetworkOnly, `{"addresses":["192.0.2.10/24"]}`, `request "net": parameters: addresses: claims may not choose the addresses of devices of pool pool ` +
-			`(its claims field is NetworkOnly): name a network, a claim may set only network, addresses and podIfName`},
+			`(its claims field is NetworkOnly); to fix it: name a network; a claim may set only network, addresses and podIfName`},
 		{v2alpha1.ClaimsNetworkOnly, `{"routes":[{"to":"2001:db8::/32","via":"fe80::1"}]}`, `request "net": parameters: routes: claims may not choose the routes of devices of pool pool ` +
-			`(its claims field is NetworkOnly): name a network, a claim may set only network, addresses and podIfName`},
+			`(its claims field is NetworkOnly); to fix it: name a network; a claim may set only network, addresses and podIfName`},
 		{v2alpha1.ClaimsAny, `{"driver":"vfio-pci"}`, ""},
 		{v2alpha1.ClaimsNetworkOnly, `{"driver":"vfio-pci"}`, `request "net": parameters: driver: claims may not request userspace access to devices of pool pool ` +
-			`(its claims field is NetworkOnly): leave driver, rdma and vhost to the device class, a claim may set only network, addresses and podIfName`},
+			`(its claims field is NetworkOnly); to fix it: leave driver, rdma and vhost to the device class; a claim may set only network, addresses and podIfName`},
 		{v2alpha1.ClaimsNone, `{}`, ""},
 		{v2alpha1.ClaimsNone, `{"podIfName":"net1"}`, `request "net": parameters: claims may not have parameters for devices of pool pool (its claims field is None): ` +
 			`only their device class may set them`},
@@ -113,7 +113,7 @@ func TestForgedClass(t *testing.T) {
 		forged := newClaim("c", with("net", "a"), withClass("more", "b", "other"), fromClass(`{"podIfName":"net1"}`, "net"), fromClass(`{"vlan":6}`, "net"))
 		_, err := f.Prepare(t.Context(), forged)
 		require.EqualError(t, err, `prepare claim default/c: request "net": parameters from the device class: "{\"vlan\":6}" is in the claim's allocation, and device class `+
-			`class does not have it: the class was changed since, or the scheduler did not write the allocation; delete the pods that use the claim, so that it is allocated again`)
+			`class does not have it: the class was changed since, or the scheduler did not write the allocation; to fix it: delete the pods that use the claim, so that it is allocated again`)
 		require.Empty(t, f.Host.TakeCalls(), "nothing is touched")
 
 		// Parameters that differ from the class's only in whitespace are accepted. Each class is read once.

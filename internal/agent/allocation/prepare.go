@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/backoff"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/internal/util/stage"
@@ -84,11 +85,10 @@ func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.Resource
 		if detail := confidential.Detail(err); detail != "" {
 			m.Logger.Info("Cannot prepare a claim", "claim", claiminfo.Ref(claim), "error", err, "detail", detail)
 		}
-		hint := ""
 		if admission.IsPermanent(err) {
-			hint = " (permanent: trying again does not help)"
+			err = problem.Permanent(err)
 		}
-		return admission.Result{}, fmt.Errorf("prepare claim %s: %w%s", claiminfo.Ref(claim), err, hint)
+		return admission.Result{}, fmt.Errorf("prepare claim %s: %w", claiminfo.Ref(claim), err)
 	}
 	m.clearNeedsReprepare(claim.UID)
 	m.Admission.Promises.End(claim.UID)

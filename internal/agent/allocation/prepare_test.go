@@ -96,7 +96,7 @@ func TestPrepareRefuses(t *testing.T) {
 		{name: "one name for two requests", claim: newClaim("c", with("x", "b"), with("net", "a"), fromClaim(`{"podIfName":"net1"}`)),
 			err: `request "net": podIfName: "net1" is also the interface name of request "x"`, permanent: true},
 		{name: "one name for two devices of a request", claim: newClaim("c", with("net", "a"), with("net", "b"), fromClaim(`{"podIfName":"net1"}`)),
-			err: `request "net": podIfName: "net1" would name two devices of this one request; use one request and one podIfName for each device`, permanent: true},
+			err: `request "net": podIfName: "net1" would name two devices of this one request; to fix it: use one request and one podIfName for each device`, permanent: true},
 		{name: "podIfName that another device keeps", claim: newClaim("c", with("x", "kernel"), with("net", "a"), fromClaim(`{"podIfName":"ens1v0"}`, "net")),
 			err: `request "net": podIfName: "ens1v0" is also the interface name of request "x"`, permanent: true},
 		{name: "own name that every pod has", claim: newClaim("c", with("x", "b"), with("net", "first")),
@@ -191,7 +191,7 @@ func TestPrepareDeviceThatLeftItsPool(t *testing.T) {
 			f.Networks.Pools["a"] = tt.pool
 			_, err := f.Prepare(t.Context(), claim)
 			require.EqualError(t, err, `prepare claim default/c: request "net": device a is not in pool pool any more, which it was allocated from, `+tt.now+
-				`: make the pool's filter match it again, or delete the pod to get another device`)
+				`; to fix it: make the pool's filter match it again, or delete the pod to get another device`)
 			require.Empty(t, f.Host.TakeCalls(), "nothing may be touched")
 			require.Empty(t, f.Rows())
 

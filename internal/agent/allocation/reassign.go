@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/admission"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -75,7 +76,7 @@ func (m *Manager) reassign(ctx context.Context, ref tables.ClaimRef, state claim
 	}
 	err = m.moveToNextPod(ctx, claim)
 	if s := admission.NewestSandbox(sandboxes, pod.UID); err != nil && s != nil {
-		m.Events.Warn(*s, executor.ReasonFailedPrepare, err.Error())
+		m.Events.Warn(*s, executor.ReasonFailedPrepare, problem.Report(err).Error())
 	}
 	return err
 }
@@ -85,7 +86,7 @@ func (m *Manager) warnWaitingPods(claim *resourceapi.ResourceClaim, holder *tabl
 	sandboxes []executor.Sandbox) {
 	for _, c := range claim.Status.ReservedFor {
 		if s := admission.NewestSandbox(sandboxes, c.UID); s != nil && c.UID != holder.PodUID {
-			m.Events.Warn(*s, executor.ReasonClaimInUse, executor.InUse(holder).Error())
+			m.Events.Warn(*s, executor.ReasonClaimInUse, problem.Report(executor.InUse(holder)).Error())
 		}
 	}
 }
@@ -135,7 +136,7 @@ func (m *Manager) attach(ctx context.Context, s executor.Sandbox) error {
 		if err == nil || !exists() {
 			return nil
 		}
-		m.Events.Warn(s, executor.ReasonFailedAttach, err.Error())
+		m.Events.Warn(s, executor.ReasonFailedAttach, problem.Report(err).Error())
 		return err
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -104,8 +105,8 @@ func (r *Restorer) rowOf(e *journal.Entry) (row *tables.DRAAllocation, err error
 		}
 	}()
 	if e.Driver != r.DriverName {
-		return nil, fmt.Errorf("it belongs to driver %s, but this is %s; restart the agent under the former driverName until the pods that have its devices are gone",
-			e.Driver, r.DriverName)
+		return nil, problem.Errorf("it belongs to driver %s, but this is %s", e.Driver, r.DriverName).
+			Fix("restart the agent under the former driverName until the pods that have its devices are gone")
 	}
 	manager := r.managers[e.Manager]
 	if manager == nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -150,7 +151,7 @@ func statusOf(row *tables.DRAAllocation, nodeName, bootID, journal string) (devi
 	case row.Config.AllocateOnly:
 		s.Message = "allocated, and waiting for a CNI plugin to bring it into the pod"
 	case row.Progress.AttachingTo != "":
-		s.Message = "set up, and being attached to the pod's sandbox"
+		s.Message = problem.Attaching.Mark("set up, and being attached to the pod's sandbox")
 	default:
 		s.Message = "set up, and waiting for the pod's sandbox"
 	}

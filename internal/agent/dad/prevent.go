@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/packet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -91,11 +92,12 @@ func (p *Preventer) replace(ctx context.Context, row *tables.DRAAllocation, c Co
 	const fix = "exclude the addresses of other hosts from the network, or find the host that answers every probe"
 	isTaken := func(a types.Address) bool { return a.Addr == c.Address }
 	if a := row.Config.Annotated; a != nil && slices.ContainsFunc(a.Addresses, isTaken) {
-		return errors.New("the pod's annotation requests that address; recreate the pod with another one, or remove it " +
-			"from that host")
+		return problem.Errorf("the pod's annotation requests that address").
+			Fix("recreate the pod with another one, or remove it from that host")
 	}
 	if slices.ContainsFunc(row.Config.Addresses, isTaken) {
-		return errors.New("the claim requests that address; request another one, or remove it from that host")
+		return problem.Errorf("the claim requests that address").
+			Fix("request another one, or remove it from that host")
 	}
 	foreign, ok := p.foreign.add(row.Config.Network, c.Address)
 	switch {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/cilium/networkdriver/internal/agent/packet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -50,7 +51,7 @@ func (r Reporter) probe(ctx context.Context, row *tables.DRAAllocation) (result 
 	for _, c := range conflicts {
 		texts = append(texts, c.String()+" too")
 	}
-	result.Conflicts = fmt.Sprintf("network %s: %s; exclude such addresses from the network, and recreate the pod",
-		row.Config.Network, strings.Join(texts, ", and "))
+	result.Conflicts = problem.Sprintf("network %s: %s", row.Config.Network, strings.Join(texts, ", and ")).
+		Fix("exclude such addresses from the network, and recreate the pod")
 	return result, false
 }

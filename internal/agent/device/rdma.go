@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
@@ -20,10 +21,10 @@ import (
 func CheckRDMAOnly(name string, cfg types.DeviceConfig) error {
 	switch {
 	case !cfg.RDMA:
-		return fmt.Errorf("rdma: %s has no interface, only an RDMA device; set rdma: true", name)
+		return problem.Errorf("rdma: %s has no interface, only an RDMA device", name).Fix("set rdma: true")
 	case cfg.PodIfName != "" || cfg.InPod() != nil || cfg.KeepAddresses:
-		return fmt.Errorf("rdma: %s has no interface that could get a name, addresses or a network; "+
-			"remove those parameters, or for InfiniBand, load the module ib_ipoib on the node", name)
+		return problem.Errorf("rdma: %s has no interface that could get a name, addresses or a network", name).
+			Fix("remove those parameters, or for InfiniBand, load the module ib_ipoib on the node")
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -43,24 +44,27 @@ func (i Info) Validate(cfg types.DeviceConfig) error {
 	}
 	for _, name := range cfg.Parameters() {
 		if !i.Supports(name) {
-			return fmt.Errorf("%s: %s does not support this parameter, only %s; remove it or request another kind of device",
-				name, i.Noun, strings.Join(i.Parameters, ", "))
+			return problem.Errorf("%s: %s does not support this parameter, only %s",
+				name, i.Noun, strings.Join(i.Parameters, ", ")).
+				Fix("remove it or request another kind of device")
 		}
 	}
 	if err := i.validateNetwork(cfg); err != nil {
 		return err
 	}
 	if cfg.RDMA && i.ShareOf != "" && i.RDMAName == "" {
-		return fmt.Errorf("rdma: %s shares no RDMA device; ask an administrator to set parents[].rdma in the NodeConfig, "+
-			"or select devices whose rdma attribute is true", i.ShareOf)
+		return problem.Errorf("rdma: %s shares no RDMA device", i.ShareOf).
+			Fix("ask an administrator to set parents[].rdma in the NodeConfig, or select devices whose rdma attribute " +
+				"is true")
 	}
 	if cfg.RDMA && cfg.Driver == "" && i.RDMAName == "" {
-		return fmt.Errorf("rdma: %s has no RDMA device; load the NIC's RDMA kernel module on the node, "+
-			"or select devices whose rdma attribute is true", i.Name)
+		return problem.Errorf("rdma: %s has no RDMA device", i.Name).
+			Fix("load the NIC's RDMA kernel module on the node, or select devices whose rdma attribute is true")
 	}
 	if _, set := cfg.TrafficClass(); set && i.LinkType == LinkInfiniBand {
-		return fmt.Errorf("network: %s sets rdma.trafficClass, which is for RoCE, but %s is an InfiniBand device; "+
-			"use a network without it", cfg.Network, i.Name)
+		return problem.Errorf("network: %s sets rdma.trafficClass, which is for RoCE, but %s is an InfiniBand device",
+			cfg.Network, i.Name).
+			Fix("use a network without it")
 	}
 	if i.CheckConfig != nil {
 		if err := i.CheckConfig(cfg); err != nil {
@@ -79,23 +83,26 @@ func (i Info) Validate(cfg types.DeviceConfig) error {
 func (i Info) validateNetwork(cfg types.DeviceConfig) error {
 	switch tag := cfg.Tag(); {
 	case tag.VLAN != 0 && !i.Supports("vlan"):
-		return fmt.Errorf("network: %s is VLAN %d, but %s cannot be confined to a VLAN; request a VF or use an untagged network",
-			cfg.Network, tag.VLAN, i.Noun)
+		return problem.Errorf("network: %s is VLAN %d, but %s cannot be confined to a VLAN",
+			cfg.Network, tag.VLAN, i.Noun).
+			Fix("request a VF or use an untagged network")
 	case cfg.Joined != nil && cfg.Joined.PartitionKey != 0 && i.Manager != types.DeviceManagerTypeIPoIB:
-		return fmt.Errorf("network: %s has a partitionKey, which the driver cannot give to %s; request an IPoIB child, "+
-			"or remove the key and let the subnet manager assign the partition", cfg.Network, i.Noun)
+		return problem.Errorf("network: %s has a partitionKey, which the driver cannot give to %s",
+			cfg.Network, i.Noun).
+			Fix("request an IPoIB child, or remove the key and let the subnet manager assign the partition")
 	case tag.VLAN < 0 || tag.VLAN > types.MaxVLAN:
 		return fmt.Errorf("vlan: %d is not in 0..%d", tag.VLAN, types.MaxVLAN)
 	case i.isVF() && cfg.LinkSettings().Promiscuous && !ptr.Deref(cfg.Rights().Trust, false):
-		return fmt.Errorf("network: %s sets interface.promiscuous, which a PF ignores for an untrusted VF; "+
-			"set vf.trust in the network", cfg.Network)
+		return problem.Errorf("network: %s sets interface.promiscuous, which a PF ignores for an untrusted VF",
+			cfg.Network).
+			Fix("set vf.trust in the network")
 	case i.isVF():
 	case !cfg.Rights().IsZero():
-		return fmt.Errorf("network: %s has settings for VFs (spec.vf), but the device is %s; request a VF or use another network",
-			cfg.Network, i.Noun)
+		return problem.Errorf("network: %s has settings for VFs (spec.vf), but the device is %s", cfg.Network, i.Noun).
+			Fix("request a VF or use another network")
 	case tag.Priority != 0 || tag.Protocol != "" && tag.Protocol != v2alpha1.VlanProtocol8021Q:
-		return fmt.Errorf("network: %s sets a VLAN priority or protocol, which only VFs support; request a VF or use another network",
-			cfg.Network)
+		return problem.Errorf("network: %s sets a VLAN priority or protocol, which only VFs support", cfg.Network).
+			Fix("request a VF or use another network")
 	}
 	return nil
 }

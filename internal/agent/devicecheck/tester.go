@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/conformance"
 	"github.com/cilium/networkdriver/internal/nodecheck"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -152,7 +153,7 @@ func (t *Tester) hold(owner tables.ClaimRef, name string) (admission.Held, error
 		return held, err
 	}
 	if info := device.InfoOf(held.Dev); !info.Rebindable {
-		err = fmt.Errorf("device %s is %s; choose a VF or a physical NIC", name, info.Noun)
+		err = problem.Errorf("device %s is %s", name, info.Noun).Fix("choose a VF or a physical NIC")
 	} else if health, _, found := t.Faults.Get(t.DB.ReadTxn(), tables.HealthByDevice(name)); found {
 		err = fmt.Errorf("device %s is unhealthy, so every feature would fail: %s", name, health.Message())
 	}

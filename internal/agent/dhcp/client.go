@@ -23,6 +23,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -45,8 +46,8 @@ var (
 	// ErrRefused means that a server has refused the requested address.
 	ErrRefused = errors.New("refused the address")
 
-	errNoAnswer = errors.New("no DHCP server answered; check that one serves this L2 segment and VLAN, " +
-		"and that it has a free address")
+	errNoAnswer = problem.Errorf("no DHCP server answered").
+			Fix("check that one serves this L2 segment and VLAN, and that it has a free address")
 )
 
 // Client implements [Servers] on the real kernel.
@@ -180,8 +181,8 @@ func (a *acquisition) try(ctx context.Context) (lease *types.Lease, err error) {
 	}
 	// An earlier reply explains more than this attempt, which the deadline may cut short.
 	if errors.Is(a.problem, errNoAnswer) {
-		a.problem = fmt.Errorf("DHCP server %s offered %s but did not confirm it; check the server's log",
-			offer.Server, offer.Address)
+		a.problem = problem.Errorf("DHCP server %s offered %s but did not confirm it", offer.Server, offer.Address).
+			Fix("check the server's log")
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -213,7 +214,7 @@ func (a *acquisition) usable(r *reply, sent time.Time) *types.Lease {
 		lease.Routes, err = r.wantedRoutes(a.config, lease.Address, a.index)
 	}
 	if err != nil {
-		a.problem = fmt.Errorf("%w; correct the DHCP server's configuration", err)
+		a.problem = problem.Errorf("%w", err).Fix("correct the DHCP server's configuration")
 		return nil
 	}
 	return lease
@@ -231,8 +232,10 @@ func (a *acquisition) checkOverlap(lease *types.Lease) error {
 	if i < 0 {
 		return nil
 	}
-	return fmt.Errorf("server %s offered %s, whose subnet overlaps the cluster's range %s of the Helm value "+
-		"clusterCIDRs; narrow that value if it is too wide", lease.Server, lease.Address, ranges[i])
+	return problem.Errorf(
+		"server %s offered %s, whose subnet overlaps the cluster's range %s of the Helm value clusterCIDRs",
+		lease.Server, lease.Address, ranges[i]).
+		Fix("narrow that value if it is too wide")
 }
 
 // rangesTakenBy returns the cluster's ranges from which the lease's subnet would take traffic.
@@ -352,6 +355,7 @@ func naming(lease *types.Lease) []dhcpv4.Option {
 }
 
 func refusal(nak *reply, lease *types.Lease) error {
-	return fmt.Errorf("DHCP server %s %w %s with the message %.64q; check the server's log",
-		ipv4(nak.ServerIdentifier()), ErrRefused, lease.Address.Addr(), nak.Message())
+	return problem.Errorf("DHCP server %s %w %s with the message %.64q",
+		ipv4(nak.ServerIdentifier()), ErrRefused, lease.Address.Addr(), nak.Message()).
+		Fix("check the server's log")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/admission"
 	"github.com/cilium/networkdriver/internal/agent/allocation"
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -97,7 +98,7 @@ func newKubeletPlugin(log *slog.Logger, driver string, claims Claims, reporter *
 func (p *kubeletPlugin) PrepareResourceClaims(ctx context.Context, cs []*resourceapi.ResourceClaim) (map[kubetypes.UID]kubeletplugin.PrepareResult, error) {
 	results := each(cs, func(c *resourceapi.ResourceClaim) (kubetypes.UID, kubeletplugin.PrepareResult) {
 		devices, err := p.prepare(ctx, c)
-		return c.UID, kubeletplugin.PrepareResult{Devices: devices, Err: err}
+		return c.UID, kubeletplugin.PrepareResult{Devices: devices, Err: problem.Report(err)}
 	})
 	for claim, result := range results {
 		p.metadata.Complete(claim, result.Devices)
@@ -156,7 +157,8 @@ func (p *kubeletPlugin) described(ctx context.Context, cs []*drapb.Claim, answer
 			err = p.claims.Redescribe(ctx, claim.UID)
 		}
 		if err != nil {
-			answer.Claims[c.Uid] = &drapb.NodePrepareResourceResponse{Error: fmt.Sprintf("prepare claim %s: %v", claim, err)}
+			err = problem.Report(fmt.Errorf("prepare claim %s: %w", claim, err))
+			answer.Claims[c.Uid] = &drapb.NodePrepareResourceResponse{Error: err.Error()}
 		}
 	}
 }
@@ -181,7 +183,7 @@ func (p *kubeletPlugin) awaitRuntime(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, runtimePatience)
 	defer cancel()
 	if err := p.runtime.WaitConnected(ctx); err != nil {
-		return fmt.Errorf("the pod would start without its devices: %w", err)
+		return problem.NoRuntime.Wrap(fmt.Errorf("the pod would start without its devices: %w", err))
 	}
 	return nil
 }

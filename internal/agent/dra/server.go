@@ -18,6 +18,8 @@ import (
 	"k8s.io/klog/v2"
 	drapb "k8s.io/kubelet/pkg/apis/dra/v1"
 	registerapi "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 const (
@@ -55,8 +57,9 @@ func (c Config) validate() error {
 	registrar, plugin := c.socketPaths()
 	for _, path := range []string{registrar, plugin} {
 		if len(path) > maxSocketPath {
-			return fmt.Errorf("socket path %s is %d bytes long, at most %d are allowed: use a shorter driver name or kubelet directory",
-				path, len(path), maxSocketPath)
+			return problem.Errorf("socket path %s is %d bytes long, at most %d are allowed",
+				path, len(path), maxSocketPath).
+				Fix("use a shorter driver name or kubelet directory")
 		}
 	}
 	return nil

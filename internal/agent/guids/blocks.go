@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
@@ -92,8 +93,8 @@ func (b Blocks) create(
 			return 0, fmt.Errorf("reserve the GUID block %s: %w", name, err)
 		}
 	}
-	return 0, fmt.Errorf("all %d blocks of the range are reserved; widen it, or delete the blocks of machines that "+
-		"have left the fabric (kubectl get ndguid)", count)
+	return 0, problem.Errorf("all %d blocks of the range are reserved", count).
+		Fix("widen it, or delete the blocks of machines that have left the fabric (kubectl get ndguid)")
 }
 
 func (b Blocks) list(ctx context.Context, selector fields.Selector) ([]v2alpha1.CiliumNetworkDriverGUIDBlock, error) {

@@ -4,8 +4,7 @@
 package health
 
 import (
-	"fmt"
-
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -15,9 +14,9 @@ func (s *observation) examineLease(row *tables.DRAAllocation) {
 	if !row.LostLease() {
 		return
 	}
-	s.add(row.DeviceName, types.Fault{Cause: types.CauseLeaseLost, Of: types.OfVF, Message: fmt.Sprintf(
-		"its DHCP lease in network %s has ended, and the pod has lost the address; check the DHCP server",
-		row.Config.Network)})
+	s.add(row.DeviceName, types.Fault{Cause: types.CauseLeaseLost, Of: types.OfVF, Message: problem.Sprintf(
+		"its DHCP lease in network %s has ended, and the pod has lost the address", row.Config.Network).
+		Fix("check the DHCP server")})
 }
 
 // lostLease reports whether the device has the condition for an ended DHCP lease. In a bond, no other member can

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -190,9 +191,12 @@ func (s *observation) omitInherited(prepared map[string]*tables.DRAAllocation) {
 // each attempt and is reported elsewhere.
 func failing(row *tables.DRAAllocation) types.Fault {
 	if row.Releasing {
-		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: "the device cannot be released: see the NodeConfig's Degraded condition for the cause"}
+		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: problem.Sprintf(
+			"the device cannot be released").
+			Fix("see the NodeConfig's Degraded condition for the cause")}
 	}
-	return types.Fault{Cause: types.CauseFailing, Of: types.OfAttach, Message: "it cannot be attached: see its claim's Ready condition for the cause"}
+	return types.Fault{Cause: types.CauseFailing, Of: types.OfAttach, Message: problem.Sprintf("it cannot be attached").
+		Fix("see its claim's Ready condition for the cause")}
 }
 
 // examine adds the conditions that a manager reports for its devices.

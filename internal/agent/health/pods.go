@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/lacp"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -48,7 +49,8 @@ type failedLink struct {
 	problem error
 }
 
-var errNoCarrier = errors.New("has no carrier in the pod: check the cable, the switch, and the kernel's log on the node")
+var errNoCarrier = problem.Errorf("has no carrier in the pod").
+	Fix("check the cable, the switch, and the kernel's log on the node")
 
 // failedLinks returns the rows' interfaces that do not work.
 func failedLinks(pods Pods, rows []*tables.DRAAllocation) (failed []failedLink, _ error) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -35,7 +36,7 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 	}
 	network, err := k.withoutUsedAddresses(network, row.Config.Annotated)
 	if err != nil {
-		return nil, fmt.Errorf("network %s: %w", row.Config.Network, err)
+		return nil, problem.InNetwork(row.Config.Network, err)
 	}
 	a := &allocation{
 		Keeper: k, row: row, save: save, network: network, blocks: map[string][]v2alpha1.CiliumNetworkDriverAddress{},
@@ -52,7 +53,7 @@ func (k *Keeper) Allocate(ctx context.Context, row *tables.DRAAllocation, save f
 	// The API server may have created an object without answering, and the caller may fail to remove the journal entry.
 	k.setPendingRelease(row, true)
 	k.reconcileSoon()
-	return nil, fmt.Errorf("network %s: %w", row.Config.Network, err)
+	return nil, problem.InNetwork(row.Config.Network, err)
 }
 
 // allocation holds the state of one call of [Keeper.Allocate].

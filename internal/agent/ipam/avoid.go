@@ -11,6 +11,7 @@ import (
 	"go4.org/netipx"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -28,7 +29,8 @@ func (k *Keeper) withoutUsedAddresses(n *types.Network, annotated *types.Annotat
 		}
 		for _, a := range ptr.Deref(annotated, types.Annotated{}).Addresses {
 			if slices.Contains(own, a.Addr) {
-				return nil, fmt.Errorf("address %s is the node's own; choose another address in the pod's annotation", a)
+				return nil, problem.Errorf("address %s is the node's own", a).
+					Fix("choose another address in the pod's annotation")
 			}
 		}
 		used = append(used, own...)

@@ -4,12 +4,12 @@
 package ipam
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -22,6 +22,7 @@ type unavailableError string
 
 func (e unavailableError) Error() string        { return string(e) }
 func (e unavailableError) Is(target error) bool { return target == ErrUnavailable }
+func (unavailableError) Reason() problem.Reason { return problem.NoAddress }
 
 const (
 	// errFull means that there is no free address to choose from.
@@ -57,17 +58,20 @@ func describeHolder(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDri
 // no other address to choose from.
 func (k *Keeper) takenError(ctx context.Context, row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress,
 ) error {
-	advice := cmp.Or(k.explainHolder(ctx, row, holder),
-		fmt.Sprintf("request another address, or ask an administrator to check %s %s", v2alpha1.AddressKind, holder.Name))
-	message := fmt.Sprintf("address %s is taken by %s; %s", holder.Spec.Address, describeHolder(row, holder), advice)
+	taken := fmt.Sprintf("address %s is taken by %s", holder.Spec.Address, describeHolder(row, holder))
+	message := problem.Sprintf("%s", taken).
+		Fix("request another address, or ask an administrator to check %s %s", v2alpha1.AddressKind, holder.Name)
+	if why := k.explainHolder(ctx, row, holder); why != "" {
+		message = taken + "; " + why
+	}
 	return &holderError{message, errFull, holder}
 }
 
 // overlapError reports that a device in the same VLAN got the address from another network.
 func overlapError(row *tables.DRAAllocation, holder *v2alpha1.CiliumNetworkDriverAddress) error {
-	message := fmt.Sprintf("address %s is used by %s, which got it from another network in the same VLAN; "+
-		"request another address, or ask an administrator to check the agent's log",
-		holder.Spec.Address, describeHolder(row, holder))
+	message := problem.Sprintf("address %s is used by %s, which got it from another network in the same VLAN",
+		holder.Spec.Address, describeHolder(row, holder)).
+		Fix("request another address, or ask an administrator to check the agent's log")
 	return &holderError{message, errUsed, holder}
 }
 
@@ -78,9 +82,9 @@ func heldError(object *v2alpha1.CiliumNetworkDriverAddress) error {
 	if spec.IsShared() {
 		too = fmt.Sprintf(", and so does claim %s on node %s", spec.SecondUser.Claim.Name, spec.SecondUser.Node)
 	}
-	return fmt.Errorf("address %s is reserved for the pod and %w: claim %s/%s still uses it on node %s%s; if that node "+
-		"is permanently gone, delete the Node or taint it with node.kubernetes.io/out-of-service",
-		spec.Address, errHeld, spec.Namespace, spec.Claim.Name, spec.Node, too)
+	return problem.Errorf("address %s is reserved for the pod and %w: claim %s/%s still uses it on node %s%s",
+		spec.Address, errHeld, spec.Namespace, spec.Claim.Name, spec.Node, too).
+		Fix("if that node is permanently gone, delete the Node or taint it with node.kubernetes.io/out-of-service")
 }
 
 // logHolder logs who has the address if err is a holderError.

@@ -16,6 +16,7 @@ import (
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -40,26 +41,29 @@ func (k *Keeper) explainHolder(ctx context.Context, row *tables.DRAAllocation,
 		return ""
 	}
 	if spec.State == v2alpha1.AddressReleased {
-		return "the network's addressReuse reserves it for the next pod of that name: request another address, or ask " +
-			"an administrator to delete " + v2alpha1.AddressKind + " " + holder.Name
+		return problem.Sprintf("the network's addressReuse reserves it for the next pod of that name").
+			Fix("request another address, or ask an administrator to delete %s %s", v2alpha1.AddressKind, holder.Name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
 	switch node, err := k.cluster.Nodes().Get(ctx, spec.Node, metav1.GetOptions{ResourceVersion: "0"}); {
 	case apierrors.IsNotFound(err) || err == nil && isOutOfService(node):
-		return "that node is deleted or out of service: wait until the operator releases its addresses"
+		return problem.Sprintf("that node is deleted or out of service").
+			Fix("wait until the operator releases its addresses")
 	case err == nil && !isReady(node):
-		return "that node is not ready, and the pod may still run there: start the node, or, if it is powered off, " +
-			"delete the Node or taint it with " + corev1.TaintNodeOutOfService
+		return problem.Sprintf("that node is not ready, and the pod may still run there").
+			Fix("start the node, or, if it is powered off, delete the Node or taint it with %s",
+				corev1.TaintNodeOutOfService)
 	}
 	pod, err := k.readPod(ctx, spec.Namespace, spec.Pod.Name)
 	switch {
 	case err != nil:
 		return ""
 	case string(pod.UID) != spec.Pod.UID, pod.Status.Phase == corev1.PodSucceeded, pod.Status.Phase == corev1.PodFailed:
-		return "that pod has terminated, but its node has not released the address yet: if this lasts, check the agent there"
+		return problem.Sprintf("that pod has terminated, but its node has not released the address yet").
+			Fix("if this lasts, check the agent there")
 	case pod.DeletionTimestamp != nil:
-		return "that pod is terminating: wait until it has stopped"
+		return problem.Sprintf("that pod is terminating").Fix("wait until it has stopped")
 	}
 	own, err := k.readPod(ctx, row.ClaimNamespace, row.PodName)
 	if err != nil {
@@ -86,12 +90,13 @@ func explainRivals(own, holder *corev1.Pod) string {
 	a, b := metav1.GetControllerOf(own), metav1.GetControllerOf(holder)
 	switch name := deploymentOf(own); {
 	case a != nil && b != nil && a.UID == b.UID:
-		return "both pods are replicas of one workload: run one replica, or remove the fixed address"
+		return problem.Sprintf("both pods are replicas of one workload").
+			Fix("run one replica, or remove the fixed address")
 	case name != "" && name == deploymentOf(holder):
-		return "a rolling update keeps that pod until this one is ready: give Deployment " + name +
-			" the strategy Recreate, and remove its rollingUpdate"
+		return problem.Sprintf("a rolling update keeps that pod until this one is ready").
+			Fix("give Deployment %s the strategy Recreate, and remove its rollingUpdate", name)
 	}
-	return "that pod still uses it: request another address, or delete that pod"
+	return problem.Sprintf("that pod still uses it").Fix("request another address, or delete that pod")
 }
 
 // deploymentOf returns the name of the pod's Deployment, or "".

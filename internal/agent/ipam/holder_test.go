@@ -56,7 +56,7 @@ func TestTakenAddressNamesTheWayOut(t *testing.T) {
 		api.ClearActions()
 		row.ClaimNamespace = "another"
 		_, err = n.Allocate(t.Context(), row, n.save)
-		assert.ErrorContains(t, err, "taken by a pod in another namespace; request another address")
+		assert.ErrorContains(t, err, "taken by a pod in another namespace; to fix it: request another address")
 		assert.Empty(t, api.Actions())
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/client"
 )
 
@@ -116,7 +117,8 @@ func (o *ownPrefixes) partsOf(subnet v2alpha1.NetworkSubnet, parent string) (par
 		}
 		part, _, err := subnet.ForPrefix(p)
 		if err != nil {
-			return nil, fmt.Errorf("prefix %s %w; correct %s %s", p.CIDR, err, v2alpha1.PrefixSetKind, o.set.Name)
+			return nil, problem.Errorf("prefix %s %w", p.CIDR, err).
+				Fix("correct %s %s", v2alpha1.PrefixSetKind, o.set.Name)
 		}
 		parts = append(parts, part)
 	}
@@ -133,10 +135,11 @@ func (a *allocation) fullError(subnets []string) error {
 	if !a.network.Offer.PerNode {
 		return err
 	}
-	return fmt.Errorf("%w: node %s has used up its prefix, which a change of perNode.prefixLength does not enlarge; "+
-		"run the pod on another node, or add a free prefix of the subnet to spec.prefixes of %s %s "+
-		"(with the source Parent, give the parent a larger prefix)",
-		err, a.node, v2alpha1.PrefixSetKind, v2alpha1.NewPrefixSet(a.row.Config.Network, a.node).Name)
+	return problem.Errorf(
+		"%w: node %s has used up its prefix, which a change of perNode.prefixLength does not enlarge", err, a.node).
+		Fix("run the pod on another node, or add a free prefix of the subnet to spec.prefixes of %s %s (with the "+
+			"source Parent, give the parent a larger prefix)",
+			v2alpha1.PrefixSetKind, v2alpha1.NewPrefixSet(a.row.Config.Network, a.node).Name)
 }
 
 const smallParentFix = "give the interface a larger prefix, or claim the physical NIC with keepAddresses"
@@ -151,8 +154,8 @@ func (o *ownPrefixes) parentAddress(parent string, subnet netip.Prefix) (netip.P
 	}
 	i := slices.IndexFunc(addresses, func(a netip.Prefix) bool { return ipspec.Covers(subnet, a) })
 	if i < 0 {
-		return netip.Prefix{}, fmt.Errorf("%s %w with a prefix in %s; configure one on the node",
-			parent, errNoParentAddress, subnet)
+		return netip.Prefix{}, problem.Errorf("%s %w with a prefix in %s", parent, errNoParentAddress, subnet).
+			Fix("configure one on the node")
 	}
 	address := addresses[i]
 	if address.Bits() >= address.Addr().BitLen()-1 { // the other address of a /31 is the router's

@@ -5,11 +5,11 @@ package ipam
 
 import (
 	"context"
-	"errors"
 	"net/netip"
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -65,7 +65,7 @@ func (r Replacer) offer(ctx context.Context, row *tables.DRAAllocation, addr net
 		})
 	}
 	if network.Offer == nil || len(network.Offer.Subnets) == 0 || found[0].VLAN != network.VLAN {
-		return nil, errors.New("the network has changed since the claim was prepared; recreate the pod")
+		return nil, problem.Errorf("the network has changed since the claim was prepared").Fix("recreate the pod")
 	}
 	used := append(slices.Clone(foreign), addr)
 	for _, route := range row.Config.Joined.Routes {

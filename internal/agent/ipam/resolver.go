@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/confidential"
 	"github.com/cilium/networkdriver/internal/l2segment"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -85,7 +86,7 @@ func (r *Resolver) Resolve(ctx context.Context, queries []Query) ([]*types.Netwo
 			err = r.answer(ctx, network, all, queries, found)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("network %s: %w", q.Network, err)
+			return nil, problem.InNetwork(q.Network, err)
 		}
 	}
 	return found, nil
@@ -124,17 +125,20 @@ func (r *Resolver) find(ctx context.Context, q Query, all []v2alpha1.CiliumNetwo
 ) (*v2alpha1.CiliumNetworkDriverNetwork, error) {
 	i := slices.IndexFunc(all, func(n v2alpha1.CiliumNetworkDriverNetwork) bool { return n.Name == q.Network })
 	if i < 0 {
-		return nil, errors.New("there is no CiliumNetworkDriverNetwork of this name")
+		return nil, problem.NoNetwork.Wrap(errors.New("there is no CiliumNetworkDriverNetwork of this name"))
 	}
 	network := &all[i]
 	// The installed CRD may be older than this agent, or may have been older when the network was written.
 	if err := network.Validate(); err != nil {
-		return nil, fmt.Errorf("the CiliumNetworkDriverNetwork is not valid: %w", err)
+		return nil, problem.InvalidNetwork.Wrap(fmt.Errorf("the CiliumNetworkDriverNetwork is not valid: %w", err))
 	}
 	if err := r.checkNamespace(ctx, network, q.Namespace, namespaces); err != nil {
 		return nil, err
 	}
-	return network, r.checkConflicts(network, all)
+	if err := r.checkConflicts(network, all); err != nil {
+		return nil, problem.NetworkConflict.Wrap(err)
+	}
+	return network, nil
 }
 
 // checkConflicts keeps the cause out of the error's text, because it can name another tenant's network or pod.
@@ -161,7 +165,7 @@ func (r *Resolver) checkNamespace(ctx context.Context, network *v2alpha1.CiliumN
 	namespaces map[string]labels.Set) error {
 	selector, err := metav1.LabelSelectorAsSelector(network.Spec.NamespaceSelector.AsLabelSelector())
 	if err != nil {
-		return fmt.Errorf("spec.namespaceSelector: %w", err)
+		return problem.InvalidNetwork.Wrap(fmt.Errorf("spec.namespaceSelector: %w", err))
 	}
 	if selector.Empty() {
 		return nil
@@ -179,7 +183,8 @@ func (r *Resolver) checkNamespace(ctx context.Context, network *v2alpha1.CiliumN
 	}
 	if !selector.Matches(set) {
 		return confidential.With(
-			fmt.Errorf("claims of namespace %s may not join it: its spec.namespaceSelector excludes them", namespace),
+			problem.NamespaceRefused.Wrap(
+				fmt.Errorf("claims of namespace %s may not join it: its spec.namespaceSelector excludes them", namespace)),
 			"spec.namespaceSelector requires "+selector.String())
 	}
 	return nil

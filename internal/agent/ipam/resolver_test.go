@@ -123,7 +123,7 @@ func TestResolveForTheNode(t *testing.T) {
 		{here, here, "", ""},
 		{here, elsewhere, types.IPv6, ""},
 		{elsewhere, nil, types.IPv4, ""},
-		{elsewhere, elsewhere, "", "network racks: no subnet selects this node; check spec.subnets[].nodeSelector"},
+		{elsewhere, elsewhere, "", "network racks: no subnet selects this node; to fix it: check spec.subnets[].nodeSelector"},
 	} {
 		reader := newReader()
 		subnet := func(cidr string, nodes map[string]v2alpha1.LabelValue) v2alpha1.NetworkSubnet {

@@ -4,7 +4,6 @@
 package ipam
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"reflect"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/policyroute"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -36,7 +36,7 @@ func (r *Resolver) deviceSettings(network *v2alpha1.CiliumNetworkDriverNetworkSp
 	node := r.node()
 	own := slices.DeleteFunc(slices.Clone(spec.Subnets), func(s v2alpha1.NetworkSubnet) bool { return !s.Selects(node) })
 	if len(own) == 0 {
-		return nil, errors.New("no subnet selects this node; check spec.subnets[].nodeSelector")
+		return nil, problem.Errorf("no subnet selects this node").Fix("check spec.subnets[].nodeSelector")
 	}
 	if prefixes != nil {
 		if own, err = prefixes.resolve(own, q.Parent); err != nil {
@@ -61,8 +61,8 @@ func onPool(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string,
 		}
 	}
 	if allowed := spec.AllowedPools(); len(allowed) > 0 && !slices.Contains(allowed, pool) {
-		return nil, "", fmt.Errorf("the device is from pool %s, but spec.%s allows only %s",
-			pool, field, strings.Join(allowed, ", "))
+		return nil, "", problem.PoolRefused.Wrap(fmt.Errorf("the device is from pool %s, but spec.%s allows only %s",
+			pool, field, strings.Join(allowed, ", ")))
 	}
 	return spec, "", nil
 }
@@ -163,7 +163,7 @@ func offerOf(spec *v2alpha1.CiliumNetworkDriverNetworkSpec, own []v2alpha1.Netwo
 	for i, written := range spec.Routes {
 		route, err := offeredRoute(written, known)
 		if err != nil {
-			return nil, fmt.Errorf("spec.routes[%d].%w", i, err)
+			return nil, problem.InvalidNetwork.Wrap(fmt.Errorf("spec.routes[%d].%w", i, err))
 		}
 		offer.Routes = append(offer.Routes, route)
 	}

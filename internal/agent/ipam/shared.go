@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -46,8 +47,8 @@ func (a *allocation) allocateShared(ctx context.Context, objects []v2alpha1.Cili
 			continue
 		}
 		if found != nil { // The source's agent releases the address of a failed attempt.
-			return false, fmt.Errorf("%w: the virtual machine has both %s and %s; check the agent's log on node %s",
-				ErrUnavailable, addr, next, found.Spec.Node)
+			return false, problem.Errorf("%w: the virtual machine has both %s and %s", ErrUnavailable, addr, next).
+				Fix("check the agent's log on node %s", found.Spec.Node)
 		}
 		found, addr = &objects[i], next
 	}
@@ -59,8 +60,10 @@ func (a *allocation) allocateShared(ctx context.Context, objects []v2alpha1.Cili
 			return true, a.share(ctx, subnet, addr, found)
 		}
 	}
-	return false, fmt.Errorf("the virtual machine has address %s, but no subnet of this node has it, or the claim "+
-		"requests another one; migrate to a node that the subnet selects, or restart the virtual machine", addr)
+	return false, problem.Errorf(
+		"the virtual machine has address %s, but no subnet of this node has it, or the claim requests another one",
+		addr).
+		Fix("migrate to a node that the subnet selects, or restart the virtual machine")
 }
 
 // share makes the device a user of an address of its virtual machine, or confirms that it is one.

@@ -12,6 +12,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -34,7 +35,8 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 		return n, checkDynamic(n.Offer)
 	}
 	if n.Offer == nil {
-		return nil, errors.New("addresses: the network has no subnets, so it cannot assign addresses; remove the parameter")
+		return nil, problem.Errorf("addresses: the network has no subnets, so it cannot assign addresses").
+			Fix("remove the parameter")
 	}
 	chosen, offer := *n, *n.Offer
 	for i, a := range asked {
@@ -56,19 +58,19 @@ func WithStaticIPs(n *types.Network, asked []types.Address) (*types.Network, err
 			return nil, StaticIPError{i, fmt.Errorf("cannot assign %s: the network has no subnet of that IP family "+
 				"for this node", a)}
 		case subnet == nil:
-			return nil, StaticIPError{i, fmt.Errorf("%s is in none of the network's subnets for this node: "+
-				"choose an address in %s", a, strings.Join(inFamily, ", "))}
+			return nil, StaticIPError{i, problem.Errorf("%s is in none of the network's subnets for this node", a).
+				Fix("choose an address in %s", strings.Join(inFamily, ", "))}
 		case subnet.Addresses.Contains(a.Addr):
 		case contains(offer.Static, a.Addr):
 			chosen.OutsideRanges = true
 		case !contains(offer.Spare, a.Addr):
-			return nil, StaticIPError{i, fmt.Errorf("%s is not assignable in subnet %s: it is excluded, a gateway, "+
-				"the network or broadcast address, or belongs to another network; choose another address",
-				a, subnet.Prefix)}
+			return nil, StaticIPError{i, problem.Errorf("%s is not assignable in subnet %s: it is excluded, a "+
+				"gateway, the network or broadcast address, or belongs to another network", a, subnet.Prefix).
+				Fix("choose another address")}
 		case !offer.AllowSpare:
-			return nil, StaticIPError{i, fmt.Errorf("%s is not assignable in subnet %s: it is outside the ranges; "+
-				"ask an administrator to list it in the subnet's staticRanges (kubectl ndev set --static-range)",
-				a, subnet.Prefix)}
+			return nil, StaticIPError{i, problem.Errorf("%s is not assignable in subnet %s: it is outside the ranges",
+				a, subnet.Prefix).
+				Fix("ask an administrator to list it in the subnet's staticRanges (kubectl ndev set --static-range)")}
 		default:
 			// When the operator looks for addresses that pods still have from another network, it checks only the
 			// ranges.
@@ -99,7 +101,8 @@ func checkDynamic(offer *types.Offer) error {
 		if !slices.ContainsFunc(offer.Subnets, func(other types.Subnet) bool {
 			return types.FamilyOf(other.Prefix.Addr()) == family && !isEmpty(other.Addresses)
 		}) {
-			return fmt.Errorf("addresses: %w for %s; request an address of %s", ErrOnlyStatic, family, s.Prefix)
+			return problem.Errorf("addresses: %w for %s", ErrOnlyStatic, family).
+				Fix("request an address of %s", s.Prefix)
 		}
 	}
 	return nil

@@ -58,9 +58,9 @@ func TestWithStaticIPs(t *testing.T) {
 	require.Equal(t, []netip.Prefix{netip.MustParsePrefix("192.0.2.200/24"), netip.MustParsePrefix("2001:db8::7/64")}, taken.Config.Joined.Addresses)
 
 	const notAssignable = "is not assignable in subnet %s: it is excluded, a gateway, the network or broadcast address, " +
-		"or belongs to another network; choose another address"
+		"or belongs to another network; to fix it: choose another address"
 	for addr, want := range map[string]string{
-		"203.0.113.1":   "is in none of the network's subnets for this node: choose an address in 192.0.2.0/24, 198.51.100.0/24",
+		"203.0.113.1":   "is in none of the network's subnets for this node; to fix it: choose an address in 192.0.2.0/24, 198.51.100.0/24",
 		"192.0.2.1":     fmt.Sprintf(notAssignable, "192.0.2.0/24"),
 		"192.0.2.0":     fmt.Sprintf(notAssignable, "192.0.2.0/24"),
 		"192.0.2.255":   fmt.Sprintf(notAssignable, "192.0.2.0/24"),
@@ -71,7 +71,7 @@ func TestWithStaticIPs(t *testing.T) {
 		require.EqualError(t, err, "addresses[0]: "+addr+" "+want)
 	}
 	_, err = WithStaticIPs(&types.Network{}, staticIPs(t, "192.0.2.1"))
-	require.EqualError(t, err, "addresses: the network has no subnets, so it cannot assign addresses; remove the parameter")
+	require.EqualError(t, err, "addresses: the network has no subnets, so it cannot assign addresses; to fix it: remove the parameter")
 	_, err = WithStaticIPs(&types.Network{Offer: &types.Offer{Subnets: network.Offer.Subnets[:1]}}, staticIPs(t, "2001:db8::7"))
 	require.EqualError(t, err, "addresses[0]: cannot assign 2001:db8::7: the network has no subnet of that IP family for this node")
 }

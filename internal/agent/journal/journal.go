@@ -29,6 +29,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -149,8 +150,9 @@ func (j *Journal) read(name string) (*Entry, error) {
 		err = fmt.Errorf("the entry belongs to device %s", e.Name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("journal entry %s cannot be read, so the original state of the device is unknown: %w; "+
-			"make sure that the device is in no pod and in no VLAN, then remove the file", path, err)
+		return nil, problem.Errorf(
+			"journal entry %s cannot be read, so the original state of the device is unknown: %w", path, err).
+			Fix("make sure that the device is in no pod and in no VLAN, then remove the file")
 	}
 	return e, nil
 }
@@ -212,8 +214,8 @@ func (j *Journal) Save(row *tables.DRAAllocation, committed bool) error {
 	defer j.mu.Unlock()
 	crashpoint.Here(crashpoint.JournalBefore)
 	if err := j.write(j.path(e.Name), data); err != nil {
-		return fmt.Errorf("write journal entry %s, which is needed to restore the device after an agent restart; "+
-			"make sure that there is space and that %s can be written: %w", j.path(e.Name), j.Dir, err)
+		return problem.Errorf("write journal entry %s, which is needed to restore the device after an agent restart: %w",
+			j.path(e.Name), err).Fix("make sure that there is space and that %s can be written", j.Dir)
 	}
 	crashpoint.Here(crashpoint.JournalAfter)
 	return j.insert(e)

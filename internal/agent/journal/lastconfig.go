@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 )
 
@@ -57,8 +58,8 @@ func (j *Journal) SaveConfig(config *v2alpha1.CiliumNetworkDriverNodeConfig, add
 		err = j.write(path, data)
 	}
 	if err != nil {
-		return fmt.Errorf("write the last node config %s, which the agent needs to start while the API server is down; "+
-			"make sure that there is space and that %s can be written: %w", path, j.Dir, err)
+		return problem.Errorf("write the last node config %s, which the agent needs to start while the API server is "+
+			"down: %w", path, err).Fix("make sure that there is space and that %s can be written", j.Dir)
 	}
 	return nil
 }

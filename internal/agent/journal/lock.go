@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 )
@@ -102,8 +103,9 @@ func (j *Journal) awaitLock(ctx context.Context, f *os.File, report func(string)
 		case killed.IsZero():
 			killed = time.Now()
 		case time.Since(killed) >= stuckAfter:
-			problem := fmt.Sprintf("the previous agent, process %d, was killed but is stuck in the kernel; this agent continues, "+
-				"but devices that the process was changing may hang or change: check dmesg, and reboot the node when possible", pid)
+			problem := problem.Sprintf("the previous agent, process %d, was killed but is stuck in the kernel; this "+
+				"agent continues, but devices that the process was changing may hang or change", pid).
+				Fix("check dmesg, and reboot the node when possible")
 			j.Logger.Error("Continuing without the lock of a stuck agent", "reason", problem)
 			report(problem)
 			return false, nil

@@ -117,3 +117,16 @@ func (v *View) AddUnhealthyPools(configs []v2alpha1.CiliumNetworkDriverDevicePoo
 		}
 	}
 }
+
+// distinct returns the first of each group of problems that differ only in their message, up to the API's limit.
+func distinct(all []v2alpha1.Problem) (kept []v2alpha1.Problem) {
+	for _, p := range all {
+		if len(kept) < v2alpha1.MaxProblems && !slices.ContainsFunc(kept, func(k v2alpha1.Problem) bool {
+			return k.Reason == p.Reason && k.Impact == p.Impact && k.Field == p.Field && k.Manager == p.Manager &&
+				k.Interface == p.Interface && slices.Equal(k.Pools, p.Pools)
+		}) {
+			kept = append(kept, p)
+		}
+	}
+	return kept
+}

@@ -185,7 +185,7 @@ func (v View) Status() v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 		s.PFs = append(s.PFs, r.PFs...)
 	}
 	problems := v.problems()
-	s.Problems = problem.Distinct(problems)
+	s.Problems = distinct(problems)
 	s.Pools = v.PoolStatus()
 	var uses []string
 	for _, p := range s.Pools {

@@ -18,6 +18,7 @@ import (
 	"github.com/containerd/nri/pkg/api"
 	"github.com/containerd/nri/pkg/stub"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/backoff"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
@@ -183,8 +184,9 @@ func (p *Plugin) explain(err error) string {
 	case err == nil:
 		return "the container runtime closed the NRI connection"
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Sprintf("NRI socket %s does not exist: enable NRI in the container runtime (containerd: disable = false "+
-			"in the plugin io.containerd.nri.v1.nri; CRI-O: enable_nri = true) or set --nri-socket-path", p.socketPath)
+		return problem.Sprintf("NRI socket %s does not exist", p.socketPath).
+			Fix("enable NRI in the container runtime (containerd: disable = false in the plugin " +
+				"io.containerd.nri.v1.nri; CRI-O: enable_nri = true) or set --nri-socket-path")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("nothing listens on NRI socket %s: the container runtime is not running or has NRI disabled", p.socketPath)
 	default:

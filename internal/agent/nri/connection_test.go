@@ -138,7 +138,7 @@ func TestConnection(t *testing.T) {
 
 	plugin := startPlugin(t, f, socket)
 	status := waitStatus(t, plugin, func(s Status) bool { return s.Reason != "not connected to the container runtime yet" })
-	require.Contains(t, status.Reason, socket+" does not exist: enable NRI in the container runtime")
+	require.Contains(t, status.Reason, socket+" does not exist; to fix it: enable NRI in the container runtime")
 	short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	require.ErrorContains(t, plugin.WaitConnected(short), "does not exist")

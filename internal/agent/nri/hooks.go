@@ -21,6 +21,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/inflight"
 )
 
@@ -132,7 +133,7 @@ func (h *Hooks) RunPodSandbox(ctx context.Context, pod *api.PodSandbox) error {
 		// sandbox.
 		h.detach(ctx, s, 0)
 	}
-	return err
+	return problem.Report(err)
 }
 
 // attach waits for the attach of the pod's devices for at most the duration patience. It reports a later failure in an
@@ -150,7 +151,7 @@ func (h *Hooks) attach(ctx context.Context, s executor.Sandbox, patience time.Du
 		return h.pods.AttachFor(ctx, s, caller)
 	}, func(err error) {
 		if err != nil && caller.Exists() {
-			h.events.Warn(s, executor.ReasonFailedAttach, err.Error())
+			h.events.Warn(s, executor.ReasonFailedAttach, problem.Report(err).Error())
 		}
 	})
 }
@@ -198,7 +199,8 @@ func (h *Hooks) CreateContainer(ctx context.Context, pod *api.PodSandbox, ctr *a
 		devices, err = h.admit(pod, s, ctr)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("container %s cannot start until its pod has its devices: %w", ctr.GetName(), err)
+		err = fmt.Errorf("container %s cannot start until its pod has its devices: %w", ctr.GetName(), err)
+		return nil, nil, problem.Report(problem.ContainerRefused.Wrap(err))
 	}
 	locksMemory, variables := h.pods.LocksMemory(ctr.GetEnv()), h.resourceVariables(pod, ctr)
 	var merged map[string]string

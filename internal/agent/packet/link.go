@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
 	"github.com/cilium/networkdriver/internal/kernel/lacp"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -51,9 +52,10 @@ func HasCarrier(link netlink.Link) bool {
 
 // The reasons why an interface cannot send yet.
 var (
-	ErrNoCarrier    = errors.New("the interface has no carrier; check the cable and the switch")
-	ErrSpanningTree = errors.New("the spanning tree of the node's bridge keeps the interface's port from forwarding; " +
-		"lower the bridge's forward delay, or remove the loop")
+	ErrNoCarrier    = problem.Errorf("the interface has no carrier").Fix("check the cable and the switch")
+	ErrSpanningTree = problem.Errorf(
+		"the spanning tree of the node's bridge keeps the interface's port from forwarding").
+		Fix("lower the bridge's forward delay, or remove the loop")
 )
 
 // CheckCarrier returns [ErrNoCarrier] or [ErrSpanningTree] if the frames of a pod's interface would be dropped.

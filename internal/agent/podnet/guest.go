@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/packet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -81,7 +82,8 @@ func checkGuestLease(pod *nic.Place, index int, lease *types.Lease) (bridged boo
 	}
 	ips, err := addresses(pod, guest.Attrs().Index)
 	if err == nil && !slices.Contains(ips, lease.Address.String()) {
-		err = fmt.Errorf("the new lease is for %s, but the guest has %v; restart the virtual machine", lease.Address, ips)
+		err = problem.Errorf("the new lease is for %s, but the guest has %v", lease.Address, ips).
+			Fix("restart the virtual machine")
 	}
 	return true, err
 }

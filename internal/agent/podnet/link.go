@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/kernel/offload"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -34,8 +35,8 @@ func (m *Mover) applyLinkSettings(pod *nic.Place, link netlink.Link, s types.Lin
 		}
 	}
 	if err := setSizes(pod, attrs.Index, s.Sizes); err != nil {
-		return podConflict{fmt.Errorf("set the network's GSO and GRO sizes on interface %s: %w; "+
-			"lower them, or remove those that the NIC or the kernel does not support", attrs.Name, err)}
+		return podConflict{problem.Errorf("set the network's GSO and GRO sizes on interface %s: %w", attrs.Name, err).
+			Fix("lower them, or remove those that the NIC or the kernel does not support")}
 	}
 	if err := offload.Set(pod, attrs.Name, s.Features); err != nil {
 		return podConflict{fmt.Errorf("set the network's interface.features on interface %s: %w", attrs.Name, err)}
@@ -68,11 +69,14 @@ func blameParameters(err error, config types.DeviceConfig) error {
 	case errors.Is(err, ErrPodConflict):
 		return err
 	case config.MAC != "" && errors.Is(err, unix.EADDRINUSE):
-		return podConflict{fmt.Errorf("mac: %s is in use on the parent NIC; choose another address: %w", config.MAC, err)}
+		return podConflict{problem.Errorf("mac: %s is in use on the parent NIC: %w", config.MAC, err).
+			Fix("choose another address")}
 	case config.MAC != "" && refusesMAC(err):
-		return podConflict{fmt.Errorf("mac: the NIC's driver refuses %s; use another kind of device: %w", config.MAC, err)}
+		return podConflict{problem.Errorf("mac: the NIC's driver refuses %s: %w", config.MAC, err).
+			Fix("use another kind of device")}
 	case config.PodMTU != 0 && isAny(err, unix.EINVAL, unix.ERANGE):
-		return podConflict{fmt.Errorf("mtu: the NIC's driver refuses %d; choose another MTU: %w", config.PodMTU, err)}
+		return podConflict{problem.Errorf("mtu: the NIC's driver refuses %d: %w", config.PodMTU, err).
+			Fix("choose another MTU")}
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -35,8 +36,8 @@ func (m *Mover) joinMaster(pod *nic.Place, link, want netlink.Link, module strin
 	}
 	switch {
 	case errors.Is(err, unix.EOPNOTSUPP):
-		return nil, podConflict{fmt.Errorf("create %s %s: %w; install the kernel module %s on the node",
-			want.Type(), name, err, module)}
+		return nil, podConflict{problem.Errorf("create %s %s: %w", want.Type(), name, err).
+			Fix("install the kernel module %s on the node", module)}
 	case err != nil:
 		return nil, fmt.Errorf("create %s %s: %w", want.Type(), name, err)
 	case master == nil || master.Type() != want.Type():

@@ -13,6 +13,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
@@ -136,13 +137,14 @@ func (c routeChange) explain(err error) error {
 	case c.action == remove:
 		return fmt.Errorf("remove the route to %s: %w", r.Dst, err)
 	case errors.Is(err, unix.EEXIST) && isDefault(*r) && r.Table != preferredTable:
-		return podConflict{fmt.Errorf("route to %s: the pod has one already; "+
-			"write preferred: true to use this route instead, or metric: 2000 to add it as a fallback", r.Dst)}
+		return podConflict{problem.RouteConflict.Wrap(problem.Errorf("route to %s: the pod has one already", r.Dst).
+			Fix("write preferred: true to use this route instead, or metric: 2000 to add it as a fallback"))}
 	case errors.Is(err, unix.EEXIST):
-		return podConflict{fmt.Errorf("route to %s: the pod has one already; give this route another metric", r.Dst)}
+		return podConflict{problem.RouteConflict.Wrap(problem.Errorf("route to %s: the pod has one already", r.Dst).
+			Fix("give this route another metric"))}
 	case r.Gw != nil && isUnreachableGateway(err):
-		return podConflict{fmt.Errorf("add route to %s via %s: %w; "+
-			"choose a next hop that is a router on this link, and not on another interface of the pod", r.Dst, r.Gw, err)}
+		return podConflict{problem.RouteConflict.Wrap(problem.Errorf("add route to %s via %s: %w", r.Dst, r.Gw, err).
+			Fix("choose a next hop that is a router on this link, and not on another interface of the pod"))}
 	}
 	return fmt.Errorf("add route to %s: %w", c.route.Dst, err)
 }

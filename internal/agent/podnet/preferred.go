@@ -5,7 +5,6 @@ package podnet
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"go4.org/netipx"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -28,8 +28,9 @@ import (
 const preferredTable = firstTable
 
 // ErrNoClusterCIDRs refuses a preferred route on a node that does not know the cluster's ranges.
-var ErrNoClusterCIDRs = errors.New("a preferred route would cut the pod off from the cluster: " +
-	"ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs (--cluster-cidrs)")
+var ErrNoClusterCIDRs = problem.Errorf("a preferred route would cut the pod off from the cluster").
+	Fix("ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs " +
+		"(--cluster-cidrs)")
 
 // preferredFamilies returns the netlink address families of the device's routes in the preferred table.
 func preferredFamilies(config types.DeviceConfig) (families []int) {

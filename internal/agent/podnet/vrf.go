@@ -14,6 +14,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -41,8 +42,8 @@ func (m *Mover) joinVRF(pod *nic.Place, link netlink.Link, vrf types.VRF) error 
 		return err
 	}
 	if found, ok := master.(*netlink.Vrf); ok && int(found.Table) != table {
-		return podConflict{fmt.Errorf("VRF %s has table %d in the pod, not %d; "+
-			"set the same interface.vrf.table in the networks that share it", vrf.Name, found.Table, table)}
+		return podConflict{problem.Errorf("VRF %s has table %d in the pod, not %d", vrf.Name, found.Table, table).
+			Fix("set the same interface.vrf.table in the networks that share it")}
 	}
 	if err := pod.Change(master.Attrs().Index, rtlink.Change{Flags: unix.IFF_UP, Mask: unix.IFF_UP}); err != nil {
 		return fmt.Errorf("bring VRF %s up: %w", vrf.Name, err)

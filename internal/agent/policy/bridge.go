@@ -6,7 +6,6 @@ package policy
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -93,8 +93,8 @@ func (e *Enforcer) coverBridge(in input, table firewall.Table, last bridgeState,
 	if now.index != 0 && !errors.Is(now.cause, firewall.ErrNoBridgeFamily) && install(closed, last.table) == nil {
 		now.table = closed
 	} else if netpolicy.VMOf(in.pod) != "" {
-		return now, fmt.Errorf("%w: %w; use another node, or set the network's spec.policy.mode to %s",
-			netpolicy.ErrOpenGuest, now.cause, v2alpha1.PolicyBestEffort)
+		return now, problem.Errorf("%w: %w", netpolicy.ErrOpenGuest, now.cause).
+			Fix("use another node, or set the network's spec.policy.mode to %s", v2alpha1.PolicyBestEffort)
 	}
 	return now, nil
 }

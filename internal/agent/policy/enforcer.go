@@ -11,7 +11,6 @@ package policy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -28,6 +27,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -39,8 +39,8 @@ const (
 	linger = time.Minute
 )
 
-var errNotRead = errors.New("the agent has not read the pod, its namespace's policies and their peer sets yet; " +
-	"if this lasts, check the API server and the Helm value networkPolicy.enabled")
+var errNotRead = problem.Errorf("the agent has not read the pod, its namespace's policies and their peer sets yet").
+	Fix("if this lasts, check the API server and the Helm value networkPolicy.enabled")
 
 // Firewall changes the rules in pods. [firewall.Kernel] implements it.
 type Firewall interface {
@@ -173,7 +173,8 @@ func hasLink(row *tables.DRAAllocation) bool {
 func deviceBypass(row *tables.DRAAllocation) string {
 	switch {
 	case !hasLink(row):
-		return "a userspace driver (VFIO) does not use the kernel's network stack: use the device's kernel driver"
+		return problem.Sprintf("a userspace driver (VFIO) does not use the kernel's network stack").
+			Fix("use the device's kernel driver")
 	case row.Config.RDMA:
 		return "RDMA does not use the kernel's network stack: remove the parameter rdma"
 	}

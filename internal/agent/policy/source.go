@@ -27,6 +27,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -128,7 +129,8 @@ func parseSet(object *unstructured.Unstructured) peerSet {
 func listPolicies(ctx context.Context, api dynamic.Interface, namespace string) (*unstructured.UnstructuredList, error) {
 	list, err := api.Resource(netpolicy.Resource).Namespace(namespace).List(ctx, metav1.ListOptions{})
 	if apierrors.IsForbidden(err) || apierrors.IsNotFound(err) {
-		return nil, fmt.Errorf("set the Helm value networkPolicy.enabled, or remove the network's spec.policy: %w", err)
+		return nil, problem.Errorf("%w", err).
+			Fix("set the Helm value networkPolicy.enabled, or remove the network's spec.policy")
 	}
 	return list, client.Unanswered(err)
 }

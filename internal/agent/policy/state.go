@@ -9,6 +9,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -25,17 +26,18 @@ type findings struct {
 // state names all problems in the message, and gives the most urgent one as the reason.
 func (f findings) state() tables.PolicyState {
 	reason, facts := netpolicy.ReasonEnforced, []string{}
-	add := func(problem, fact string) {
+	add := func(next, fact string) {
 		if facts = append(facts, fact); reason == netpolicy.ReasonEnforced {
-			reason = problem
+			reason = next
 		}
 	}
 	switch word := map[bool]string{false: "open", true: "isolated"}; {
 	case f.table == nil:
 		add(netpolicy.ReasonBypassable, "nothing is filtered")
 	case f.held:
-		add(netpolicy.ReasonAddressHeld, "all traffic is blocked until no policy lists the interface's addresses for a "+
-			"former pod; if this lasts, check that the operator is running")
+		add(netpolicy.ReasonAddressHeld, problem.Sprintf(
+			"all traffic is blocked until no policy lists the interface's addresses for a former pod").
+			Fix("if this lasts, check that the operator is running"))
 	case f.refusal != nil:
 		add(netpolicy.ReasonPolicyRefused, f.refusal.Error())
 	default:
@@ -46,17 +48,17 @@ func (f findings) state() tables.PolicyState {
 		add(netpolicy.ReasonNotEnforced, f.gap.Error())
 	}
 	if cause := f.bridge.cause; cause != nil {
-		problem, effect := netpolicy.ReasonBridgeNotFiltered, "not filtered"
+		next, effect := netpolicy.ReasonBridgeNotFiltered, "not filtered"
 		if f.bridge.isClosed() {
-			problem, effect = netpolicy.ReasonBridgeBlocked, "dropped"
+			next, effect = netpolicy.ReasonBridgeBlocked, "dropped"
 		}
 		fact := fmt.Sprintf("frames that are bridged in the pod are %s: %v", effect, cause)
 		if !f.hasGuest {
-			problem = netpolicy.ReasonEnforced
+			next = netpolicy.ReasonEnforced
 		} else if f.bridge.kernelLacksFeature() {
-			fact += "; install the module, or use another node"
+			fact = problem.Sprintf("%s", fact).Fix("install the module, or use another node")
 		}
-		add(problem, fact)
+		add(next, fact)
 	} else if f.hasGuest && f.table.CheckSource && len(f.table.Addresses) == 0 {
 		add(netpolicy.ReasonEnforced, "the guest's source addresses are not checked, because the interface has no address")
 	}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -131,8 +132,8 @@ func (b Bus) Bind(addr, driver string) error {
 func (b Bus) CheckLoaded(driver string) error {
 	switch _, err := os.Stat(b.Dir(driver)); {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("the driver %s is not loaded on the node: load it (modprobe %s), "+
-			"and configure the node to load it at boot", driver, driver)
+		return problem.Errorf("the driver %s is not loaded on the node", driver).
+			Fix("load it (modprobe %s), and configure the node to load it at boot", driver)
 	case err != nil:
 		return fmt.Errorf("look for the driver %s: %w", driver, err)
 	}
@@ -166,9 +167,9 @@ func (b Bus) Rebind(addr, driver string, begun bool) (bound bool, err error) {
 		if now == "" {
 			return false, nil
 		}
-		return false, fmt.Errorf("its driver_override says %.64q, so %s could not bind to it again: "+
-			"clear it (echo > /sys/bus/%s/devices/%s/driver_override)",
-			override, driver, b.Name, addr)
+		return false, problem.Errorf("its driver_override says %.64q, so %s could not bind to it again",
+			override, driver).
+			Fix("clear it (echo > /sys/bus/%s/devices/%s/driver_override)", b.Name, addr)
 	}
 	crashpoint.Here(crashpoint.DriverCleared)
 	if err := b.Unbind(addr); err != nil {

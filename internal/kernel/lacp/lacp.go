@@ -6,9 +6,9 @@
 package lacp
 
 import (
-	"errors"
-
 	"github.com/vishvananda/netlink"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // The bits of a port's state in IEEE 802.1AX, as in linux/if_bonding.h.
@@ -21,9 +21,10 @@ const (
 
 // The results of [Check]. Each text follows the member's name, as in "bond0_1 gets no LACP messages".
 var (
-	ErrNoPartner = errors.New("gets no LACP messages: enable LACP on its switch port, or use the mode ActiveBackup")
-	ErrLeftOut   = errors.New("is not in its bond's active aggregator, or its switch port accepts no frames: " +
-		"put all of the bond's ports into one link aggregation group, with MLAG if they are on two switches")
+	ErrNoPartner = problem.Errorf("gets no LACP messages").
+			Fix("enable LACP on its switch port, or use the mode ActiveBackup")
+	ErrLeftOut = problem.Errorf("is not in its bond's active aggregator, or its switch port accepts no frames").
+			Fix("put all of the bond's ports into one link aggregation group, with MLAG if they are on two switches")
 )
 
 // Check returns an error if a member of an 802.3ad bond does not carry the bond's traffic as agreed with its partner.

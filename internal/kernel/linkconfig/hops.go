@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 )
 
@@ -134,7 +135,7 @@ func (d hopFiles) read() (all absentHops, _ error) {
 			err = errors.New("a next hop is incomplete")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read %s: %w; remove the file", file, err)
+			return nil, problem.Errorf("read %s: %w", file, err).Fix("remove the file")
 		}
 		all = append(all, sets...)
 	}

@@ -12,6 +12,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // Ethtool sends the requests of linux/ethtool.h to an interface.
@@ -75,7 +77,7 @@ func Set(e Ethtool, ifName string, features map[string]bool) error {
 			}
 		}
 		if len(bits[name]) == 0 {
-			return fmt.Errorf("the kernel has no feature %.64q; use a name that ethtool -k lists", name)
+			return problem.Errorf("the kernel has no feature %.64q", name).Fix("use a name that ethtool -k lists")
 		}
 	}
 
@@ -102,8 +104,9 @@ func Set(e Ethtool, ifName string, features map[string]bool) error {
 	for _, name := range wanted {
 		active := slices.ContainsFunc(bits[name], func(bit int) bool { return get[4+bit/32*4]&(1<<(bit%32)) != 0 })
 		if active != features[name] {
-			return fmt.Errorf("%s cannot be set to %t: it is fixed for this NIC or depends on another feature; remove it",
-				name, features[name])
+			return problem.Errorf("%s cannot be set to %t: it is fixed for this NIC or depends on another feature",
+				name, features[name]).
+				Fix("remove it")
 		}
 	}
 	return nil

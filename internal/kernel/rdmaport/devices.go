@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/osthread"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
@@ -70,8 +71,8 @@ func (d Devices) AwaitGID(ctx context.Context, p Port, ifName string, addr netip
 			return index, nil
 		}
 		if !pause.For(ctx, gidPoll) {
-			return 0, fmt.Errorf("RDMA port %s has no RoCE v2 GID for %s on %s; "+
-				"check that RoCE is enabled and that the port's GID table is not full", p, addr, ifName)
+			return 0, problem.Errorf("RDMA port %s has no RoCE v2 GID for %s on %s", p, addr, ifName).
+				Fix("check that RoCE is enabled and that the port's GID table is not full")
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 const (
@@ -67,6 +69,6 @@ func FormerNames(link string) []string {
 
 // NotBridgeable is the warning for a VM on a macvlan or ipvlan subinterface.
 func NotBridgeable(kind string) string {
-	return "KubeVirt's bridge binding cannot work on " + kind + ", which passes no frames for a guest behind it; " +
-		"use a port on a Linux bridge, or a VF"
+	return problem.Sprintf("KubeVirt's bridge binding cannot work on %s, which passes no frames for a guest behind it",
+		kind).Fix("use a port on a Linux bridge, or a VF")
 }

@@ -8,7 +8,6 @@
 package podaddress
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -17,6 +16,7 @@ import (
 	"unicode"
 
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 const (
@@ -74,13 +74,13 @@ func Parse(annotations map[string]string) (choices map[string]Choice) {
 func (c *Choice) read(name, value string) (err error) {
 	switch {
 	case len(value) > maxValue:
-		return fmt.Errorf("is longer than %d characters; write only the address", maxValue)
+		return problem.Errorf("is longer than %d characters", maxValue).Fix("write only the address")
 	case name == "address":
 		return c.readAddresses(value)
 	case name != "mac":
-		return errors.New("is unknown; end its name with /address or /mac")
+		return problem.Errorf("is unknown").Fix("end its name with /address or /mac")
 	case c.MAC != "":
-		return errors.New("is given twice; remove one")
+		return problem.Errorf("is given twice").Fix("remove one")
 	}
 	c.MAC, err = ipspec.CanonicalMAC(value)
 	return err
@@ -95,9 +95,9 @@ func (c *Choice) readAddresses(value string) error {
 		case err != nil:
 			return fmt.Errorf("%.64q %w", text, err)
 		case !addr.IsGlobalUnicast():
-			return fmt.Errorf("%s cannot be assigned; choose an address of the network's subnet", addr)
+			return problem.Errorf("%s cannot be assigned", addr).Fix("choose an address of the network's subnet")
 		case slices.ContainsFunc(c.Addresses, func(a Address) bool { return a.Addr.Is4() == addr.Is4() }):
-			return errors.New("has two addresses of one IP family; remove one")
+			return problem.Errorf("has two addresses of one IP family").Fix("remove one")
 		}
 		c.Addresses = append(c.Addresses, Address{addr, bits})
 	}

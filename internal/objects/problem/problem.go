@@ -1,52 +1,90 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-// Package problem has the reasons of a [v2alpha1.Problem] by which the operator and the kubectl plugin decide. The
-// programs can have different versions, so a reason never changes its meaning.
+// Package problem has the reasons and the fixes that the agent and the operator report, and that the kubectl plugin
+// reads. Kubelet passes on only an error's text, so they travel in a fixed form:
+//
+//	reason NoNetwork: network lan: CAUSE; to fix it: FIX (permanent: trying again does not help)
+//
+// Each part but the cause is optional. Programs decide by these parts, and never by the words of the cause.
 package problem
 
 import (
-	"slices"
-
-	"github.com/cilium/networkdriver/api/v2alpha1"
+	"errors"
+	"fmt"
 )
 
-// Reasons of an agent that is not ready.
 const (
-	ReasonStarting           = "Starting"
-	ReasonRestoring          = "Restoring"
-	ReasonDiscovering        = "Discovering"
-	ReasonWaitingForNRI      = "WaitingForNRI"
-	ReasonRegistering        = "Registering"
-	ReasonRegistrationFailed = "RegistrationFailed"
-	ReasonInvalidConfig      = "InvalidConfig"
-	ReasonPublicationFailed  = "PublicationFailed"
-	ReasonAgentStopped       = "AgentStopped"
+	beforeFix = "; to fix it: "
+	// afterPermanent ends the message about a claim that has to change.
+	afterPermanent = " (permanent: trying again does not help)"
 )
 
-// Reasons of an agent that is ready.
-const (
-	// ReasonConfigNotMet is a setting that cannot be applied. The problem has a field and a manager.
-	ReasonConfigNotMet = "ConfigNotMet"
-	// ReasonRestartRequired is a setting that the agent reads only when it starts.
-	ReasonRestartRequired = "RestartRequired"
-	// ReasonPoolConflict is a device that matches all of the problem's pools.
-	ReasonPoolConflict = "PoolConflict"
-	// ReasonInProgress is a manager that has not scanned with its present config, or a PF that is still changing.
-	ReasonInProgress = "InProgress"
-	// ReasonPoolUnhealthy is a pool in which no device is healthy.
-	ReasonPoolUnhealthy = "PoolUnhealthy"
-)
+// Error is an error that still lacks its fix.
+type Error struct{ cause error }
 
-// Distinct returns the first of each group of problems that differ only in their message, up to the API's limit.
-func Distinct(all []v2alpha1.Problem) (kept []v2alpha1.Problem) {
-	for _, p := range all {
-		if len(kept) < v2alpha1.MaxProblems && !slices.ContainsFunc(kept, func(k v2alpha1.Problem) bool {
-			return k.Reason == p.Reason && k.Impact == p.Impact && k.Field == p.Field && k.Manager == p.Manager &&
-				k.Interface == p.Interface && slices.Equal(k.Pools, p.Pools)
-		}) {
-			kept = append(kept, p)
-		}
+// Errorf describes a cause as [fmt.Errorf] does.
+func Errorf(format string, args ...any) Error { return Error{fmt.Errorf(format, args...)} }
+
+// Fix returns the cause with an instruction that removes it.
+func (e Error) Fix(format string, args ...any) error {
+	return fmt.Errorf("%w%s%s", e.cause, beforeFix, fmt.Sprintf(format, args...))
+}
+
+// Message is [Error] for the text of a condition or an event.
+type Message struct{ cause string }
+
+// Sprintf describes a cause as [fmt.Sprintf] does.
+func Sprintf(format string, args ...any) Message { return Message{fmt.Sprintf(format, args...)} }
+
+// Fix returns the cause with an instruction that removes it.
+func (m Message) Fix(format string, args ...any) string {
+	return m.cause + beforeFix + fmt.Sprintf(format, args...)
+}
+
+// InNetwork names the network that an error is about.
+func InNetwork(name string, err error) error { return fmt.Errorf("network %s: %w", name, err) }
+
+// Permanent says that trying again does not help. Unless the error has a reason, the claim is invalid.
+func Permanent(err error) error {
+	if ReasonOf(err) == Failed {
+		err = InvalidClaim.Wrap(err)
 	}
-	return kept
+	return fmt.Errorf("%w%s", err, afterPermanent)
+}
+
+// withReason is an error that knows its reason. Other packages' error types may implement it.
+type withReason interface {
+	error
+	Reason() Reason
+}
+
+type wrapped struct {
+	error
+	reason Reason
+}
+
+func (w wrapped) Unwrap() error  { return w.error }
+func (w wrapped) Reason() Reason { return w.reason }
+
+// Wrap attaches the reason to an error, whose message stays the same.
+func (r Reason) Wrap(err error) error { return wrapped{err, r} }
+
+// Mark starts a message with the reason.
+func (r Reason) Mark(message string) string { return "reason " + string(r) + ": " + message }
+
+// ReasonOf returns the outermost reason of an error.
+func ReasonOf(err error) Reason {
+	if e, ok := errors.AsType[withReason](err); ok {
+		return e.Reason()
+	}
+	return Failed
+}
+
+// Report starts an error's message with its reason. Call it where the error leaves the agent. It returns nil for nil.
+func Report(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s%w", ReasonOf(err).Mark(""), err)
 }

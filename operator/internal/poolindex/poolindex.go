@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -27,6 +26,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/objects/serving"
 	"github.com/cilium/networkdriver/operator/internal/nodeconfigs"
 )
@@ -184,8 +184,8 @@ func (x *Index) Tally(spec *networkSpec) *serving.Tally {
 	})
 	switch {
 	case len(missing) > 0:
-		tally.NoPool = fmt.Sprintf("no config has the pool %s: correct the name, or add the pool to a ClusterConfig",
-			strings.Join(missing, ", "))
+		tally.NoPool = problem.Sprintf("no config has the pool %s", strings.Join(missing, ", ")).
+			Fix("correct the name, or add the pool to a ClusterConfig")
 		tally.NeedsPool = len(missing) == len(allowed) || len(spec.Rails) > 0
 	case x.driverOf(isAllowed) == "":
 		tally.NoPool, tally.NeedsPool = "no config has a pool: add one to a ClusterConfig", true

@@ -94,7 +94,7 @@ func (c *Controller) Reconcile(ctx context.Context, request reconcile.Request) (
 		writes, report := plan(s)
 		writeErr = c.apply(ctx, writes[:min(len(writes), maxWrites)]) // each write causes another pass
 		if report.Condition.Status == metav1.ConditionTrue && (writeErr != nil || len(writes) > maxWrites) {
-			report.Condition = condition(report.Condition.Type, network.Generation, []problem{pending})
+			report.Condition = condition(report.Condition.Type, network.Generation, []fault{pending})
 		}
 		c.publish(ctx, network, report)
 		waits = waits || report.Condition.Status != metav1.ConditionTrue

@@ -23,6 +23,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/ipspec"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // Reasons of a set's condition Ready and a network's condition PrefixesAssigned.
@@ -67,10 +68,10 @@ type write struct {
 	isStatus bool
 }
 
-// problem is the reason why a node lacks a prefix.
-type problem struct{ reason, message string }
+// fault is the reason why a node lacks a prefix.
+type fault struct{ reason, message string }
 
-var pending = problem{reasonPending, "the operator is assigning prefixes"}
+var pending = fault{reasonPending, "the operator is assigning prefixes"}
 
 type planner struct {
 	state
@@ -91,10 +92,10 @@ func plan(s state) ([]write, Report) {
 	p.holders = newHolders(s, func(prefix netip.Prefix) bool { return p.subnetOf(prefix) != nil })
 	names := slices.AppendSeq(slices.Collect(maps.Keys(s.nodes)), maps.Keys(s.sets))
 	slices.Sort(names)
-	var problems []problem
+	var problems []fault
 	for _, name := range slices.Compact(names) {
 		if found := p.planNode(name); len(found) > 0 {
-			problems = append(problems, problem{found[0].reason, "node " + name + ": " + found[0].message})
+			problems = append(problems, fault{found[0].reason, "node " + name + ": " + found[0].message})
 		}
 	}
 	report := Report{Condition: condition(v2alpha1.ConditionPrefixesAssigned, s.network.Generation, problems)}
@@ -103,10 +104,10 @@ func plan(s state) ([]write, Report) {
 }
 
 // condition reports the first of the problems that does not pass by itself.
-func condition(kind string, generation int64, problems []problem) metav1.Condition {
+func condition(kind string, generation int64, problems []fault) metav1.Condition {
 	c := metav1.Condition{Type: kind, Status: metav1.ConditionTrue, Reason: reasonAssigned, ObservedGeneration: generation}
 	if len(problems) > 0 {
-		first := problems[max(0, slices.IndexFunc(problems, func(p problem) bool { return p.reason != reasonPending }))]
+		first := problems[max(0, slices.IndexFunc(problems, func(p fault) bool { return p.reason != reasonPending }))]
 		c.Status, c.Reason, c.Message = metav1.ConditionFalse, first.reason, first.message
 	}
 	if len(problems) > 1 {
@@ -124,20 +125,20 @@ func (p *planner) subnetOf(prefix netip.Prefix) *subnet {
 
 func isGenerated(set *prefixSet) bool { return set.Labels[v2alpha1.LabelGenerated] == "true" }
 
-func (p *planner) planNode(name string) []problem {
+func (p *planner) planNode(name string) []fault {
 	stored, exists := p.sets[name]
 	if !exists {
 		stored = v2alpha1.NewPrefixSet(p.network.Name, name)
 	}
 	needs := p.needsOf(p.nodes[name])
 	if len(needs) > 0 && len(stored.Name) > validation.DNS1123SubdomainMaxLength {
-		return []problem{{reasonInvalid, "the names of the network and the node are too long together; shorten one"}}
+		return []fault{{reasonInvalid, "the names of the network and the node are too long together; shorten one"}}
 	}
 	set := stored.DeepCopy()
 	lacking := p.request(set, needs)
 	assigned, refused := p.assign(stored)
 	problems := append(refused, lacking...)
-	isExhausted := slices.ContainsFunc(lacking, func(p problem) bool { return p.reason == reasonExhausted })
+	isExhausted := slices.ContainsFunc(lacking, func(p fault) bool { return p.reason == reasonExhausted })
 	switch {
 	case !slices.Equal(set.Spec.Prefixes, stored.Spec.Prefixes), !exists && isExhausted: // the agent reads the reason
 		p.writes = append(p.writes, write{set: set})
@@ -173,7 +174,7 @@ func (p *planner) needsOf(n node) (needs [][]*subnet) {
 }
 
 // request adds a carved prefix to the set's spec for each need that the spec does not meet.
-func (p *planner) request(set *prefixSet, needs [][]*subnet) (problems []problem) {
+func (p *planner) request(set *prefixSet, needs [][]*subnet) (problems []fault) {
 	spec := &set.Spec
 	var met []*subnet
 	spec.Prefixes = slices.DeleteFunc(spec.Prefixes, func(requested v2alpha1.NodePrefix) bool {
@@ -190,11 +191,12 @@ func (p *planner) request(set *prefixSet, needs [][]*subnet) (problems []problem
 		case ok:
 			spec.Prefixes = append(spec.Prefixes, v2alpha1.NodePrefix{CIDR: prefix.String()})
 		case len(carved) > 0:
-			problems = append(problems, problem{reasonExhausted, fmt.Sprintf(
+			problems = append(problems, fault{reasonExhausted, fmt.Sprintf(
 				"subnet %s has no free /%d; enlarge it or add a subnet", carved[0].cidr, carved[0].PerNode.PrefixLength)})
 		case group[0].Source() == v2alpha1.PrefixListed:
-			problems = append(problems, problem{reasonNotListed, fmt.Sprintf(
-				"no prefix of subnet %s is listed; add one to %s %s", group[0].cidr, v2alpha1.PrefixSetKind, set.Name)})
+			problems = append(problems, fault{reasonNotListed, problem.Sprintf("no prefix of subnet %s is listed",
+				group[0].cidr).
+				Fix("add one to %s %s", v2alpha1.PrefixSetKind, set.Name)})
 		}
 	}
 	return problems
@@ -223,12 +225,13 @@ func (p *planner) choose(set *prefixSet, subnets []*subnet) (netip.Prefix, bool)
 }
 
 // assign returns the requested prefixes that the node may use, and why it may not use the others.
-func (p *planner) assign(set *prefixSet) (assigned []string, problems []problem) {
+func (p *planner) assign(set *prefixSet) (assigned []string, problems []fault) {
 	before := assignedPrefixes(set)
 	for _, requested := range set.Spec.Prefixes {
 		refuse := func(reason, why string) {
-			problems = append(problems, problem{reason,
-				fmt.Sprintf("prefix %s %s; correct %s %s", requested.CIDR, why, v2alpha1.PrefixSetKind, set.Name)})
+			problems = append(problems, fault{reason,
+				problem.Sprintf("prefix %s %s", requested.CIDR, why).
+					Fix("correct %s %s", v2alpha1.PrefixSetKind, set.Name)})
 		}
 		own := holder{requested.Prefix(), set.Spec.Node, byRequest}
 		if slices.Contains(before, own.prefix) {

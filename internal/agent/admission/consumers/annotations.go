@@ -5,13 +5,13 @@ package consumers
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/objects/podaddress"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -65,8 +65,10 @@ func (a Annotations) reportEdits(pod *corev1.Pod) {
 		if isTerminating(pod) || Has(row.Config, choice) && !wasRemoved(row.Config.Annotated, choice) {
 			continue
 		}
-		message := fmt.Sprintf("the pod's annotations for network %s differ from the addresses that its device was "+
-			"prepared with; recreate the pod to apply them", row.Config.Network)
+		message := problem.Sprintf(
+			"the pod's annotations for network %s differ from the addresses that its device was prepared with",
+			row.Config.Network).
+			Fix("recreate the pod to apply them")
 		if choice.Err != nil {
 			message = "the pod keeps its addresses, but could not start again: " + choice.Err.Error()
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -122,8 +123,9 @@ func (g *Guard) check(c container, row *tables.DRAAllocation) error {
 	if c.has == netRaw {
 		name, remedy = "NET_RAW", "name it in the container's securityContext.capabilities.drop"
 	}
-	return fmt.Errorf("container %s has %s, which pods with devices of pool %s may not have (%s): %s, or set the pool's podCapabilities: %s",
-		c.name, name, row.Pool, why, remedy, c.has)
+	return problem.CapabilityRefused.Wrap(
+		problem.Errorf("container %s has %s, which pods with devices of pool %s may not have (%s)", c.name, name, row.Pool, why).
+			Fix("%s, or set the pool's podCapabilities: %s", remedy, c.has))
 }
 
 // Permit returns an error if a container of the pod has a capability that the device's pool does not allow. It asks the

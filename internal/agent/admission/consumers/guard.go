@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -94,7 +95,8 @@ func (g *Guard) Review(running []executor.Sandbox) {
 		for _, u := range pod.uses {
 			for _, row := range g.rowsOf(s, u.claim) {
 				if u.wants(row.Request) && row.PodUID != s.PodUID && row.Attachment != nil {
-					g.Events.Warn(s, executor.ReasonRunsWithoutDevice, "containers have started while the agent was down, and run without a device: "+executor.InUse(row).Error())
+					g.Events.Warn(s, executor.ReasonRunsWithoutDevice, problem.Failed.Mark(
+						"containers have started while the agent was down, and run without a device: "+executor.InUse(row).Error()))
 				}
 			}
 		}

@@ -4,13 +4,13 @@
 package consumers
 
 import (
-	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -18,11 +18,12 @@ import (
 func (c container) bypass() string {
 	switch {
 	case c.privileged:
-		return fmt.Sprintf("container %s is privileged: remove securityContext.privileged", c.name)
+		return problem.Sprintf("container %s is privileged", c.name).Fix("remove securityContext.privileged")
 	case c.has == netAdmin:
-		return fmt.Sprintf("container %s has NET_ADMIN: remove it from securityContext.capabilities.add", c.name)
+		return problem.Sprintf("container %s has NET_ADMIN", c.name).
+			Fix("remove it from securityContext.capabilities.add")
 	case c.has == netRaw:
-		return fmt.Sprintf("container %s has NET_RAW: name it in securityContext.capabilities.drop", c.name)
+		return problem.Sprintf("container %s has NET_RAW", c.name).Fix("name it in securityContext.capabilities.drop")
 	}
 	return ""
 }
@@ -62,7 +63,8 @@ func checkStrictPolicy(pod spec, name string, row *tables.DRAAllocation) error {
 	if row.Enforcement() == nil {
 		return nil
 	}
-	bypass := fmt.Sprintf("the agent has not yet read the capabilities of container %s: wait for the next attempt", name)
+	bypass := problem.Sprintf("the agent has not yet read the capabilities of container %s", name).
+		Fix("wait for the next attempt")
 	if i := slices.IndexFunc(pod.containers, func(c container) bool { return c.name == name }); i >= 0 {
 		bypass = pod.containers[i].bypass()
 	}

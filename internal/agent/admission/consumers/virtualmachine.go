@@ -5,7 +5,6 @@ package consumers
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -34,8 +34,8 @@ func launcherOf(pod *corev1.Pod) launcher {
 // annotation, and would boot the guest without the VF.
 func (l launcher) checkStatus(row *tables.DRAAllocation) error {
 	if l.awaitsStatus && row.PreparedDevice.Link().IsZero() {
-		return errors.New("the virtual machine's pod has no annotation " + multus.NetworkStatusAnnotation +
-			" yet; if this lasts, check that the operator runs")
+		return problem.Errorf("the virtual machine's pod has no annotation %s yet", multus.NetworkStatusAnnotation).
+			Fix("if this lasts, check that the operator runs")
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -40,7 +41,7 @@ type addressStepError struct{ error }
 
 func (e addressStepError) Unwrap() error { return e.error }
 
-var errOtherDeviceFailed = errors.New("another device of the pod has failed")
+var errOtherDeviceFailed = problem.OtherDeviceFailed.Wrap(errors.New("another device of the pod has failed"))
 
 // addressSteps returns the steps that apply to the row's device.
 func (e *Executor) addressSteps(row *tables.DRAAllocation) []AddressStep {

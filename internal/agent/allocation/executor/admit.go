@@ -12,6 +12,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -45,7 +46,7 @@ func CheckInterface(events Events, i podinterface.Interface, s Sandbox) error {
 		return fmt.Errorf("%s is not in the sandbox yet", describe(i.Stored()))
 	}
 	err := InUse(i.Stored())
-	events.Warn(s, ReasonClaimInUse, err.Error())
+	events.Warn(s, ReasonClaimInUse, problem.Report(err).Error())
 	return err
 }
 
@@ -64,22 +65,24 @@ func (e *Executor) LocksMemory(environment []string) bool {
 
 // InUse returns the error for a second pod of the device's claim.
 func InUse(row *tables.DRAAllocation) error {
-	return fmt.Errorf("claim %s is in use by pod %s (uid %s), which has device %s; a network device is in one pod at a time: "+
-		"give each pod its own claim with a ResourceClaimTemplate, or make the Deployment delete the old pod first (strategy Recreate)",
-		row.Claim(), row.Pod(), row.PodUID, row.DeviceName)
+	return problem.Errorf(
+		"claim %s is in use by pod %s (uid %s), which has device %s; a network device is in one pod at a time",
+		row.Claim(), row.Pod(), row.PodUID, row.DeviceName).
+		Fix("give each pod its own claim with a ResourceClaimTemplate, or make the Deployment delete the old pod " +
+			"first (strategy Recreate)")
 }
 
 // StillHeld returns the error for a claim in a namespace whose device another claim holds. That claim may have been
 // deleted long ago, so the error includes the reason why the release fails.
 func StillHeld(holder *tables.DRAAllocation, namespace string) error {
-	err := fmt.Errorf("device %s is still held by claim %s (uid %s) of pod %s (uid %s)",
-		holder.DeviceName, holder.Claim(), holder.ClaimUID, holder.Pod(), holder.PodUID)
+	err := problem.DeviceHeld.Wrap(fmt.Errorf("device %s is still held by claim %s (uid %s) of pod %s (uid %s)",
+		holder.DeviceName, holder.Claim(), holder.ClaimUID, holder.Pod(), holder.PodUID))
 	if holder.Releasing && holder.Error != "" {
 		err = fmt.Errorf("%w, and cannot be released: %s", err, holder.Error)
 	}
 	if holder.ClaimNamespace == namespace {
 		return err
 	}
-	return confidential.With(fmt.Errorf("device %s is still held by a pod in another namespace; if this persists, ask "+
-		"an administrator to check the agent's log", holder.DeviceName), err.Error())
+	return confidential.With(problem.Errorf("device %s is still held by a pod in another namespace", holder.DeviceName).
+		Fix("if this persists, ask an administrator to check the agent's log"), err.Error())
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -19,8 +20,9 @@ import (
 // after any pod.
 
 // errNotTaken refuses a sandbox that would run without its device.
-var errNotTaken = errors.New("no CNI plugin has brought the device into the pod: the pod's annotation k8s.v1.cni.cncf.io/networks has to name a " +
-	"NetworkAttachmentDefinition whose annotation k8s.v1.cni.cncf.io/resourceName is the device's pool")
+var errNotTaken = problem.NotMovedByCNI.Wrap(
+	errors.New("no CNI plugin has brought the device into the pod: the pod's annotation k8s.v1.cni.cncf.io/networks has to name a " +
+		"NetworkAttachmentDefinition whose annotation k8s.v1.cni.cncf.io/resourceName is the device's pool"))
 
 // Attach implements [Links].
 func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (*types.Attachment, error) {

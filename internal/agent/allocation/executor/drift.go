@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -90,8 +91,9 @@ func (e *Executor) expel(ctx context.Context, m *move, all []*move) {
 	e.closeGates([]*move{m}, all...)
 	if m.now.PreparedDevice.Link().IsZero() {
 		// A userspace driver in the pod has opened the device.
-		m.err = fmt.Errorf("%w; the device has no interface that could be taken out of the pod: delete the pod", m.err)
-		if m.row.Error != m.err.Error() {
+		m.err = problem.Errorf("%w; the device has no interface that could be taken out of the pod", m.err).
+			Fix("delete the pod")
+		if m.row.Error != m.message() {
 			e.deps.Events.Warn(podOf(m.row), ReasonWrongVLAN,
 				describe(m.row)+": the device is in the wrong VLAN: "+m.err.Error())
 		}

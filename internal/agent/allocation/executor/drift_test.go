@@ -255,7 +255,7 @@ func TestUnrepairableDeviceWithoutLink(t *testing.T) {
 	f.node.fail["check vfio"], f.node.fail["setup vfio"] = types.WrongVLANError{Reason: "the PF has it in VLAN 6"}, errors.New("refused")
 	for range 2 {
 		f.scanAndRepair(t.Context(), sandboxesOf(pod))
-		require.Contains(t, f.row("vfio").Error, "refused; the device has no interface that could be taken out of the pod: delete the pod")
+		require.Contains(t, f.row("vfio").Error, "refused; the device has no interface that could be taken out of the pod; to fix it: delete the pod")
 		require.NotNil(t, f.row("vfio").Attachment)
 		require.Empty(t, f.node.gates)
 	}

@@ -13,14 +13,15 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
 // errHostNetwork refuses a pod on the host network: attaching devices to such a pod would rename and move the node's
 // own interfaces.
-var errHostNetwork = errors.New("the pod runs on the host network, where a device cannot be attached; " +
-	"remove hostNetwork or the claim from the pod")
+var errHostNetwork = problem.Errorf("the pod runs on the host network, where a device cannot be attached").
+	Fix("remove hostNetwork or the claim from the pod")
 
 // RebindReason returns why the row's device needs a driver rebind after its pod, or "" if it needs none.
 type RebindReason func(context.Context, *tables.DRAAllocation) string

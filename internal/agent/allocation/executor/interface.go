@@ -6,13 +6,13 @@ package executor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -85,7 +85,8 @@ func (e *Executor) steer(i podinterface.Interface) error {
 	}
 	changed, err := e.deps.Interfaces.SteerBond(working, failed)
 	if err != nil {
-		return fmt.Errorf("move the traffic of bond %s to its working members: %w; check their links", i.Name(), err)
+		return problem.Errorf("move the traffic of bond %s to its working members: %w", i.Name(), err).
+			Fix("check their links")
 	}
 	if changed {
 		e.log.Info("Moved the traffic of a bond to its working members", "bond", i.Name(), "pod", i.Stored().Pod())

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -36,9 +37,12 @@ func begin(row *tables.DRAAllocation) *move {
 	return &move{row: row, now: row.With(func(r *tables.DRAAllocation) { r.Error = "" })}
 }
 
+// message returns the move's error as its row and the claim's status have it.
+func (m *move) message() string { return problem.Report(m.err).Error() }
+
 // level returns the level at which to log the move's error. An error that the row already has is not logged again.
 func (m *move) level(level slog.Level) slog.Level {
-	if m.row.Error == m.err.Error() {
+	if m.row.Error == m.message() {
 		return slog.LevelDebug
 	}
 	return level
@@ -91,7 +95,7 @@ func (e *Executor) commit(moves []*move) (lost []*move) {
 				lost = append(lost, m)
 				return nil
 			case m.err != nil:
-				m.now.Error = m.err.Error()
+				m.now.Error = m.message()
 				m.now.PodFault = m.now.Attachment == nil && isPodFault(m.err)
 				_, m.now.Drifted = errors.AsType[driftError](m.err)
 			case m.now.Error == "":

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -185,7 +186,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		return nil, stage.In("journal", saveErr)
 	}
 	if errors.Is(err, ipam.ErrUnavailable) {
-		e.deps.Events.Warn(podOf(row), ReasonWaitsForAddress, err.Error())
+		e.deps.Events.Warn(podOf(row), ReasonWaitsForAddress, problem.Report(err).Error())
 	}
 	err = stage.In("addresses", err)
 	var prepared types.Device

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // ReasonSandboxedRuntime is the reason of the event about a pod whose runtime could not use its devices.
@@ -48,9 +50,9 @@ func (e *Executor) checkRuntime(moves []*move, s Sandbox) error {
 	if i < 0 || !e.deps.RefusedHandlers.match(s.Handler) {
 		return nil
 	}
-	moves[i].err = fmt.Errorf("with the runtime handler %s, %w: "+
-		"remove the pod's runtimeClassName, or use an AllocateOnly pool", s.Handler, errSandboxedRuntime)
+	moves[i].err = problem.Errorf("with the runtime handler %s, %w", s.Handler, errSandboxedRuntime).
+		Fix("remove the pod's runtimeClassName, or use an AllocateOnly pool")
 	err := firstError(moves)
-	e.deps.Events.Warn(s, ReasonSandboxedRuntime, err.Error())
+	e.deps.Events.Warn(s, ReasonSandboxedRuntime, problem.Report(err).Error())
 	return err
 }

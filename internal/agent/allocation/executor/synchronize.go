@@ -14,6 +14,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -126,7 +127,7 @@ func (e *Executor) attachMissing(ctx context.Context, rows []*tables.DRAAllocati
 	if err == nil || errors.Is(err, errSandboxStopped) {
 		return nil
 	}
-	e.deps.Events.Warn(target, ReasonFailedAttach, err.Error()) // kubelet reports only the closed gate
+	e.deps.Events.Warn(target, ReasonFailedAttach, problem.Report(err).Error()) // kubelet reports only the closed gate
 	return err
 }
 

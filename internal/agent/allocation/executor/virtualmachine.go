@@ -5,10 +5,10 @@ package executor
 
 import (
 	"cmp"
-	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/podnet"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -53,24 +53,25 @@ func (e *Executor) warnIfNotInherited(row *tables.DRAAllocation) {
 	}
 	switch guest := e.vmOf(row).MACs[vm.Interface]; {
 	case !vm.Inherited && len(row.Config.Joined.Addresses) > 0:
-		e.deps.Events.Warn(podOf(row), ReasonAddressNotKept, fmt.Sprintf("network %s: virtual machine %s had no address "+
-			"to share. Unless this migration adds the interface, the guest started before the network had addressOwner, "+
-			"and its address is released with the source pod; restart the virtual machine", row.Config.Network, vm.Name))
+		e.deps.Events.Warn(podOf(row), ReasonAddressNotKept, problem.Sprintf("network %s: virtual machine %s had no "+
+			"address to share. Unless this migration adds the interface, the guest started before the network had "+
+			"addressOwner, and its address is released with the source pod", row.Config.Network, vm.Name).
+			Fix("restart the virtual machine"))
 	case row.Config.MAC != "", guest == "" && (vm.Inherited || row.Config.Driver != ""): // A VF is plugged in again.
 	case guest != configWithMAC(row).MAC:
-		e.deps.Events.Warn(podOf(row), ReasonAddressNotKept, fmt.Sprintf("network %s: the MAC address of this pod may "+
-			"differ from that of its guest (%.17s), which then gets no answer from KubeVirt's DHCP server and fails a "+
-			"spoof check; restart the virtual machine, unless this migration adds the interface",
-			row.Config.Network, cmp.Or(guest, "unknown")))
+		e.deps.Events.Warn(podOf(row), ReasonAddressNotKept, problem.Sprintf("network %s: the MAC address of this pod "+
+			"may differ from that of its guest (%.17s), which then gets no answer from KubeVirt's DHCP server and "+
+			"fails a spoof check", row.Config.Network, cmp.Or(guest, "unknown")).
+			Fix("restart the virtual machine, unless this migration adds the interface"))
 	}
 }
 
 // warnIfRouteWithheld reports the default route of policy routing that a guest with the pod network does not get.
 func (e *Executor) warnIfRouteWithheld(row *tables.DRAAllocation) {
 	if e.guestOf(row) == types.GuestWithPodNetwork && podnet.HasOnlyReplyRoute(row.Config) {
-		e.deps.Events.Warn(podOf(row), ReasonRouteNotOffered, fmt.Sprintf("network %s: the guest does not get the default "+
-			"route of policyRouting, which could compete with a pod network; make the route preferred, or add the route "+
-			"in the guest; for a Multus network, you can also remove the virtual machine's pod network, if the operator "+
-			"may get VirtualMachineInstances", row.Config.Network))
+		e.deps.Events.Warn(podOf(row), ReasonRouteNotOffered, problem.Sprintf("network %s: the guest does not get the "+
+			"default route of policyRouting, which could compete with a pod network", row.Config.Network).
+			Fix("make the route preferred, or add the route in the guest; for a Multus network, you can also remove "+
+				"the virtual machine's pod network, if the operator may get VirtualMachineInstances"))
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // nodeRoot is the node's root directory if the agent shares the node's process IDs.
@@ -27,8 +29,8 @@ func checkExecutable(hook string, info fs.FileInfo) error {
 	}
 	var mount unix.Statfs_t
 	if unix.Statfs(path, &mount) == nil && mount.Flags&unix.ST_NOEXEC != 0 {
-		return fmt.Errorf("%s is mounted noexec; "+
-			"set the Helm value agent.gateHook.hostDir to a directory that allows execution", filepath.Dir(hook))
+		return problem.Errorf("%s is mounted noexec", filepath.Dir(hook)).
+			Fix("set the Helm value agent.gateHook.hostDir to a directory that allows execution")
 	}
 	return nil
 }

@@ -20,6 +20,6 @@ func TestNoexecHook(t *testing.T) {
 	require.NoError(t, os.WriteFile(f.Hook, nil, 0o755))
 	require.NoError(t, f.OpenGate(gate))
 	state, _ := f.State()
-	require.ErrorContains(t, state.Problem, "is mounted noexec; set the Helm value agent.gateHook.hostDir")
+	require.ErrorContains(t, state.Problem, "is mounted noexec; to fix it: set the Helm value agent.gateHook.hostDir")
 	require.Empty(t, hooksOf(t, f, gate.Requests...), "the hook would fail every container")
 }

@@ -13,6 +13,7 @@ import (
 	"tags.cncf.io/container-device-interface/pkg/parser"
 
 	"github.com/cilium/networkdriver/internal/agent/containerfiles"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // State is the health of the gate.
@@ -30,9 +31,9 @@ func (f *Files) State() (State, <-chan struct{}) {
 	return State{f.resolved, errors.Join(f.unresolved, f.hookErr, f.files.Err())}, f.changed.Changed()
 }
 
-var errUnresolved = errors.New("the container runtime does not resolve CDI devices, so containers get no device " +
-	"metadata and can start without their devices while the agent is down: enable CDI in the runtime " +
-	"(containerd 1.7: enable_cdi = true, and cdi_spec_dirs)")
+var errUnresolved = problem.Errorf("the container runtime does not resolve CDI devices, so containers get no device " +
+	"metadata and can start without their devices while the agent is down").
+	Fix("enable CDI in the runtime (containerd 1.7: enable_cdi = true, and cdi_spec_dirs)")
 
 // ReadMarkers returns the markers in a container's environment, and updates [Files.State] from them. A container that
 // has one of the driver's CDI devices but no marker shows that the runtime does not resolve CDI devices. A marker that

@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/cilium/networkdriver/internal/objects/gaterefusal"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/nic/sysfs"
@@ -202,9 +203,10 @@ func (c *container) check(netns netnamespace.ID, file, sysfsRoot string) error {
 		return fmt.Errorf("the location of the claim's devices is not known: read %s: %w", file, err)
 	}
 	if p.NetNS != netns || !c.isIn(p.Sandbox) {
-		err := fmt.Errorf("claim %s is in use by pod %s, which has the devices in another sandbox: give each pod its own "+
-			"claim with a ResourceClaimTemplate, or make the Deployment delete the old pod first (strategy Recreate); if this "+
-			"pod's own sandbox was recreated, it gets the devices once the network driver's agent on the node is running", p.Claim, p.Pod)
+		err := problem.Errorf("claim %s is in use by pod %s, which has the devices in another sandbox", p.Claim, p.Pod).
+			Fix("give each pod its own claim with a ResourceClaimTemplate, or make the Deployment delete the old pod " +
+				"first (strategy Recreate); if this pod's own sandbox was recreated, it gets the devices once the " +
+				"network driver's agent on the node is running")
 		return gaterefusal.OtherSandbox.Wrap(err)
 	}
 	if c.deviceFiles != "" && c.deviceFiles != p.DeviceFiles {

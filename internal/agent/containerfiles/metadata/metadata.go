@@ -8,7 +8,6 @@
 package metadata
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -32,6 +31,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaport"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/atomicfile"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
@@ -151,7 +151,7 @@ func (f *Files) Check(claim tables.ClaimRef, ids []string) error {
 			return fmt.Errorf("write device metadata file: %w", f.failed[path])
 		}
 	}
-	return errors.New("cannot write the device metadata file; see the agent's log for the cause")
+	return problem.Errorf("cannot write the device metadata file").Fix("see the agent's log for the cause")
 }
 
 func (f *Files) dirOf(claim tables.ClaimRef) string {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -45,7 +46,8 @@ func (m *Manager) Examine(_ context.Context, devices []types.Prepared, _ bool) (
 		idle := link != nil && link.Attrs().RawFlags&unix.IFF_UP != 0
 		if m.idleTracker.linkTrained(d.Addr, idle) && link.Attrs().RawFlags&unix.IFF_LOWER_UP == 0 {
 			faults[i] = []types.Fault{{Cause: types.CauseNoCarrier, Of: types.OfPF,
-				Message: fmt.Sprintf("its interface %s has no carrier: check the cable and the switch", link.Attrs().Name)}}
+				Message: problem.Sprintf("its interface %s has no carrier", link.Attrs().Name).
+					Fix("check the cable and the switch")}}
 		}
 	}
 	return faults, errs

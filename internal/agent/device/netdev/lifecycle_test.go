@@ -256,7 +256,7 @@ func TestExamine(t *testing.T) {
 	}
 	require.Empty(t, skipReason(n.nic))
 	require.NoError(t, n.LinkSetDown(n.link(t, "leaf")))
-	fault := []types.Fault{{Cause: types.CauseNoCarrier, Of: types.OfPF, Message: "its interface rail0 has no carrier: check the cable and the switch"}}
+	fault := []types.Fault{{Cause: types.CauseNoCarrier, Of: types.OfPF, Message: "its interface rail0 has no carrier; to fix it: check the cable and the switch"}}
 	require.Equal(t, fault, skipReason(n.nic))
 
 	prepared := *n.nic

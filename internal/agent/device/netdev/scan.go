@@ -14,6 +14,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -117,8 +118,9 @@ func refuseLoss(link *netlink.LinkAttrs, view *hostnet.View) string {
 	if view.Losses[link.Index] == "" {
 		return ""
 	}
-	return fmt.Sprintf("the configuration of its interface %s could not be restored after a pod: it %s; remove that "+
-		"to use the NIC", link.Name, view.Losses[link.Index])
+	return problem.Sprintf("the configuration of its interface %s could not be restored after a pod: it %s",
+		link.Name, view.Losses[link.Index]).
+		Fix("remove that to use the NIC")
 }
 
 // refuseRDMAOnly returns why a card without an interface must not go to a pod, or "".

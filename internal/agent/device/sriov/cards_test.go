@@ -112,7 +112,7 @@ func TestSwitchdev(t *testing.T) {
 		require.Empty(t, m.faults(t, d, none))
 		m.SetRepresentorUp(1, false)
 		require.Equal(t, []types.Fault{{Cause: types.CauseNoCarrier, Of: types.OfVF,
-			Message: "its representor rep1 is down: connect it to a switch, and run ip link set rep1 up"}}, m.faults(t, d, none))
+			Message: "its representor rep1 is down; to fix it: connect it to a switch, and run ip link set rep1 up"}}, m.faults(t, d, none))
 		require.Empty(t, m.faults(t, d, types.DeviceConfig{AllocateOnly: true}), "the CNI plugin sets it up")
 		require.Empty(t, m.faults(t, free, none))
 	})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/kernel/ciliumbpf"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
@@ -21,8 +22,8 @@ func (m *Manager) checkNotCiliums(dev *netdev) error {
 	case err != nil:
 		return fmt.Errorf("list the BPF programs on its interface %s: %w", dev.name, err)
 	case program != "":
-		return fmt.Errorf("its interface %s has Cilium's program %s: "+
-			"set Cilium's Helm value devices so that it matches no VF", dev.name, program)
+		return problem.Errorf("its interface %s has Cilium's program %s", dev.name, program).
+			Fix("set Cilium's Helm value devices so that it matches no VF")
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ type ciliumKernel struct{ kernel }
 func (ciliumKernel) CiliumProgram(int) (string, error) { return "cil_from_netdev", nil }
 
 func TestVFWithCiliumsProgram(t *testing.T) {
-	const reason = "its interface ens1f0v0 has Cilium's program cil_from_netdev: set Cilium's Helm value devices"
+	const reason = "its interface ens1f0v0 has Cilium's program cil_from_netdev; to fix it: set Cilium's Helm value devices"
 	node := newNode(t)
 	m, d, _ := discovered(t, node, Params{})
 	m.kernel = ciliumKernel{m.kernel}

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rdma"
@@ -211,17 +212,18 @@ func (d *Device) hostState() nic.State {
 func (d *Device) checkConfig(cfg types.DeviceConfig) error {
 	switch {
 	case d.infiniBand && cfg.VLAN() != 0:
-		return fmt.Errorf("vlan: %s is an InfiniBand VF, which has no VLANs; "+
-			"remove the VLAN, or select devices whose linkType attribute is ethernet", d.name())
+		return problem.Errorf("vlan: %s is an InfiniBand VF, which has no VLANs", d.name()).
+			Fix("remove the VLAN, or select devices whose linkType attribute is ethernet")
 	case d.infiniBand && cfg.MAC != "":
-		return fmt.Errorf("mac: %s is an InfiniBand VF, which has no MAC address; remove the parameter", d.name())
+		return problem.Errorf("mac: %s is an InfiniBand VF, which has no MAC address", d.name()).
+			Fix("remove the parameter")
 	case d.representor != "" && cfg.Rights().LinkState != "":
-		return fmt.Errorf("network: %s sets vf.linkState, but %s", cfg.Network, switchdevAdvice)
+		return fmt.Errorf("network: %s sets vf.linkState, but %s", cfg.Network, switchdevAdvice())
 	case cfg.Driver != "":
 		return cfg.CheckUserspace()
 	case cfg.Vhost && !cfg.RDMA:
-		return fmt.Errorf("vhost: is only for userspace drivers; also set the parameter driver: %s, or rdma: true",
-			types.DriverVFIO)
+		return problem.Errorf("vhost: is only for userspace drivers").
+			Fix("also set the parameter driver: %s, or rdma: true", types.DriverVFIO)
 	case d.rdmaOnly:
 		return device.CheckRDMAOnly(d.name(), cfg)
 	case d.Original != nil && d.Original.Rebound:

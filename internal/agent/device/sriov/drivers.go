@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -72,8 +73,8 @@ func (m *Manager) checkCanBind(vf *virtFn, driver string) error {
 // driver.
 func (m *Manager) checkOverride(addr, allowed string) (override string, err error) {
 	if override, err = m.sysfs.bus().Override(addr); err == nil && override != "" && override != allowed {
-		err = fmt.Errorf("driver: driver_override of the VF is %.64q, which somebody else has set: "+
-			"clear it (echo > /sys/bus/pci/devices/%s/driver_override)", override, addr)
+		err = problem.Errorf("driver: driver_override of the VF is %.64q, which somebody else has set", override).
+			Fix("clear it (echo > /sys/bus/pci/devices/%s/driver_override)", addr)
 	}
 	return override, err
 }
@@ -147,8 +148,9 @@ func (m *Manager) bindRequestedDriver(ctx context.Context, vf *virtFn, d *Device
 	bound := vf.driver == driver
 	if !bound {
 		if !d.Original.Rebound {
-			return nil, fmt.Errorf("driver: the VF had %s bound to it and now has %s: bind %[1]s again",
-				driver, cmp.Or(vf.driver, "none"))
+			return nil, problem.Errorf("driver: the VF had %s bound to it and now has %s",
+				driver, cmp.Or(vf.driver, "none")).
+				Fix("bind %s again", driver)
 		}
 		if err := m.checkGroup(vf); err != nil {
 			return nil, err

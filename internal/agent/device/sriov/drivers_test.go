@@ -261,7 +261,7 @@ func TestDriverRefused(t *testing.T) {
 		"vfio without IOMMU": {func(node *tree) {
 			node.remove(filepath.Join(bus, pfAddr, "iommu_group"))
 		}, vfio(5), "driver: the node has no active IOMMU"},
-		"module": {func(node *tree) { node.remove("bus/pci/drivers/vfio-pci") }, vfio(5), "driver: the driver vfio-pci is not loaded on the node: load it (modprobe vfio-pci)"},
+		"module": {func(node *tree) { node.remove("bus/pci/drivers/vfio-pci") }, vfio(5), "driver: the driver vfio-pci is not loaded on the node; to fix it: load it (modprobe vfio-pci)"},
 		"PF in the group": {func(node *tree) { node.group(pfAddr, 11) }, vfio(5),
 			"driver: its IOMMU group 11 also has " + pfAddr + " (igb), which the pod would get as well"},
 		"another VF in the group": {func(node *tree) { node.group(other, 11) }, vfio(5), "also has " + other + " (igbvf)"},
@@ -428,7 +428,7 @@ func TestDriverCannotComeBack(t *testing.T) {
 	require.NoError(t, err)
 
 	node.remove("bus/pci/drivers/igbvf")
-	require.ErrorContains(t, node.release(t.Context(), dev, vfio(7)), "the driver igbvf is not loaded on the node: load it (modprobe igbvf)")
+	require.ErrorContains(t, node.release(t.Context(), dev, vfio(7)), "the driver igbvf is not loaded on the node; to fix it: load it (modprobe igbvf)")
 	node.mkdir("bus/pci/drivers/igbvf")
 
 	// A forged record is harmless, because the kernel does not bind a driver that does not match the VF.

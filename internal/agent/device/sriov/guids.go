@@ -6,7 +6,6 @@ package sriov
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -50,7 +50,8 @@ func (p *provisioner) assignGUIDs(ctx context.Context, pf *pfState, t target) er
 	case err != nil || len(vfs) == 0:
 		return err
 	case t.index == 0:
-		return errors.New("the kernel sets them through the PF's interface; load the module ib_ipoib on the node")
+		return problem.Errorf("the kernel sets them through the PF's interface").
+			Fix("load the module ib_ipoib on the node")
 	}
 	table, err := p.kernel.VFGUIDs(t.index)
 	if err != nil {
@@ -104,7 +105,7 @@ func (p *provisioner) setGUID(ctx context.Context, vf *virtFn, blocks map[int]ui
 	offset := vf.id % v2alpha1.GUIDsPerBlock
 	firstVF := vf.id - offset
 	if p.reserveGUIDs == nil {
-		return errors.New("this program cannot reserve GUIDs; remove the range")
+		return problem.Errorf("this program cannot reserve GUIDs").Fix("remove the range")
 	}
 	if blocks[firstVF] == 0 {
 		if blocks[firstVF], err = p.reserveGUIDs(ctx, *p.config.GUIDRange, vf.pf.addr, firstVF); err != nil {
@@ -127,7 +128,7 @@ func (p *provisioner) adoptGUID(ctx context.Context, vf *virtFn) error {
 	return p.drivers.changes.Do(context.WithoutCancel(ctx), vf.addr, func() error {
 		_, err := p.sysfs.bus().Rebind(vf.addr, vf.pf.driver, false)
 		if err == nil && p.sysfs.lacksNodeGUID(vf.addr) {
-			err = errors.New("its driver still shows no GUID; check the card's firmware and dmesg")
+			err = problem.Errorf("its driver still shows no GUID").Fix("check the card's firmware and dmesg")
 		}
 		return err
 	})

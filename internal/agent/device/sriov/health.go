@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -107,13 +108,14 @@ func (m *Manager) examinePort(d *Device, fresh bool) (*port, error) {
 
 // linkFault returns the health condition of the link that carries the frames of the PF's VFs, or nil.
 func (m *Manager) linkFault(pf *physFn) (*types.Fault, error) {
-	fault := func(cause types.Cause, format string, args ...any) (*types.Fault, error) {
-		return &types.Fault{Cause: cause, Of: types.OfPF, Message: fmt.Sprintf(format, args...)}, nil
+	fault := func(cause types.Cause, message string) (*types.Fault, error) {
+		return &types.Fault{Cause: cause, Of: types.OfPF, Message: message}, nil
 	}
 	if pf.infiniBand { // the VFs do not depend on the PF's IPoIB interface
 		if state := m.sysfs.rdmaAttribute(pf.addr, "ports/1/state"); state != "" && !strings.HasSuffix(state, "ACTIVE") {
 			return fault(types.CauseNoCarrier,
-				"the InfiniBand port of its physical function %s is not active: check the cable and the subnet manager", pf.addr)
+				problem.Sprintf("the InfiniBand port of its physical function %s is not active", pf.addr).
+					Fix("check the cable and the subnet manager"))
 		}
 		return nil, nil
 	}
@@ -127,7 +129,8 @@ func (m *Manager) linkFault(pf *physFn) (*types.Fault, error) {
 				return nil, err
 			}
 			return fault(types.CauseNoCarrier,
-				"the bond %s of its physical function has no carrier: check the cables and the switches", bond.name)
+				problem.Sprintf("the bond %s of its physical function has no carrier", bond.name).
+					Fix("check the cables and the switches"))
 		}
 	}
 	state, err := m.kernel.PortState(pf.ifIndex)
@@ -137,19 +140,22 @@ func (m *Manager) linkFault(pf *physFn) (*types.Fault, error) {
 	mbit := m.sysfs.speed(pf.addr, pf.ifName)
 	switch fastest := m.speeds.Observe(pf.addr, mbit); {
 	case !state.Up:
-		return fault(types.CausePFDown, "its physical function %s is down: ip link set %[1]s up", pf.ifName)
+		return fault(types.CausePFDown, problem.Sprintf("its physical function %s is down", pf.ifName).
+			Fix("on the node, run: ip link set %s up", pf.ifName))
 	case !state.Carrier:
-		return fault(types.CauseNoCarrier, "its physical function %s has no carrier: check the cable and the switch", pf.ifName)
+		return fault(types.CauseNoCarrier, problem.Sprintf("its physical function %s has no carrier", pf.ifName).
+			Fix("check the cable and the switch"))
 	case mbit > 0 && mbit < fastest:
-		return fault(types.CauseSlowLink, "the link of its physical function %s has slowed to %d Mbit/s from %d", pf.ifName, mbit, fastest)
+		return fault(types.CauseSlowLink,
+			fmt.Sprintf("the link of its physical function %s has slowed to %d Mbit/s from %d", pf.ifName, mbit, fastest))
 	}
 	return nil, nil
 }
 
 // faultsOn returns the health conditions of a VF that follow from the state of its PF.
 func (m *Manager) faultsOn(pf *port, d *Device, cfg types.DeviceConfig) (faults []types.Fault, _ error) {
-	add := func(cause types.Cause, format string, args ...any) {
-		faults = append(faults, types.Fault{Cause: cause, Of: types.OfVF, Message: fmt.Sprintf(format, args...)})
+	add := func(cause types.Cause, message string) {
+		faults = append(faults, types.Fault{Cause: cause, Of: types.OfVF, Message: message})
 	}
 	entry := pf.vfs[d.VFID]
 	// A VF whose link is forced up is meant to reach the other VFs without a cable. But a bond must still fail
@@ -161,7 +167,8 @@ func (m *Manager) faultsOn(pf *port, d *Device, cfg types.DeviceConfig) (faults 
 	switch {
 	case inReset(pf.vfs, d.VFID):
 		// This health condition counts only after half a minute and evicts no pod, so an ordinary reset has no effect.
-		add(types.CauseFailing, "its physical function %s does not report it, as during a reset: see dmesg on the node", pf.ifName)
+		add(types.CauseFailing, problem.Sprintf("its physical function %s does not report it, as during a reset",
+			pf.ifName).Fix("see dmesg on the node"))
 	case pf.switchdev():
 		// The representor controls the link, whatever the VF table shows (esw_offloads_enable). A free VF is healthy
 		// either way, because a virtual switch or a CNI plugin may set the representor up only for a pod.
@@ -171,13 +178,15 @@ func (m *Manager) faultsOn(pf *port, d *Device, cfg types.DeviceConfig) (faults 
 		if name, down, err := m.representorDown(pf.physFn, d.VFID); err != nil {
 			return nil, err
 		} else if down {
-			add(types.CauseNoCarrier, "its representor %s is down: connect it to a switch, and run ip link set %[1]s up", name)
+			add(types.CauseNoCarrier, problem.Sprintf("its representor %s is down", name).
+				Fix("connect it to a switch, and run ip link set %s up", name))
 		}
 	case entry.Rights.LinkState == v2alpha1.LinkStateDisable && cfg.Rights().LinkState != v2alpha1.LinkStateDisable:
-		add(types.CauseNoCarrier, "its physical function keeps its link down: ip link set %s vf %d state auto", pf.ifName, d.VFID)
+		add(types.CauseNoCarrier, problem.Sprintf("its physical function keeps its link down").
+			Fix("on the node, run: ip link set %s vf %d state auto", pf.ifName, d.VFID))
 	}
 	if pf.twice[entry.MAC] {
-		add(types.CauseDuplicateMAC, "another function of %s has its address %s too", pf.ifName, entry.MAC)
+		add(types.CauseDuplicateMAC, fmt.Sprintf("another function of %s has its address %s too", pf.ifName, entry.MAC))
 	}
 	return faults, nil
 }

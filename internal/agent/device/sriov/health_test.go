@@ -42,10 +42,10 @@ func TestExamine(t *testing.T) {
 
 	node.kernel.with(func() { node.kernel.ports = map[int]PortState{pf: {Up: true}} })
 	require.Equal(t, both(types.Fault{Cause: types.CauseNoCarrier, Of: types.OfPF,
-		Message: "its physical function ens1f0 has no carrier: check the cable and the switch"}), examine(false))
+		Message: "its physical function ens1f0 has no carrier; to fix it: check the cable and the switch"}), examine(false))
 	node.kernel.with(func() { node.kernel.ports[pf] = PortState{} })
 	require.Equal(t, both(types.Fault{Cause: types.CausePFDown, Of: types.OfPF,
-		Message: "its physical function ens1f0 is down: ip link set ens1f0 up"}), examine(false))
+		Message: "its physical function ens1f0 is down; to fix it: on the node, run: ip link set ens1f0 up"}), examine(false))
 	node.kernel.with(func() { node.kernel.ports = nil })
 
 	// A lower speed counts only while the speed is known. The attribute holds the highest speed, also while the link is
@@ -69,7 +69,7 @@ func TestExamine(t *testing.T) {
 	require.Equal(t, none, examine(false), "what was read last")
 	twice := types.Fault{Cause: types.CauseDuplicateMAC, Of: types.OfVF, Message: "another function of ens1f0 has its address 02:aa:00:00:00:01 too"}
 	require.Equal(t, [][]types.Fault{{{Cause: types.CauseNoCarrier, Of: types.OfVF,
-		Message: "its physical function keeps its link down: ip link set ens1f0 vf 0 state auto"}, twice}, {twice}}, examine(true))
+		Message: "its physical function keeps its link down; to fix it: on the node, run: ip link set ens1f0 vf 0 state auto"}, twice}, {twice}}, examine(true))
 	node.kernel.with(func() { node.kernel.vfs[pf] = map[int]VFSettings{0: {}, 1: {}} })
 	faults, _ := m.Examine(t.Context(), all, false)
 	require.Equal(t, none, faults, "a condition in the cached table must be checked again")

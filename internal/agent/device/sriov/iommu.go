@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 const (
@@ -96,16 +98,17 @@ func (m *Manager) checkGroup(vf *virtFn) error {
 		return err
 	}
 	if group == nil || ofPF == nil {
-		return errors.New("driver: the node has no active IOMMU, so a userspace driver could access all memory: " +
-			"turn it on in the firmware's setup (VT-d, AMD-Vi), and boot with intel_iommu=on where that is needed")
+		return problem.Errorf("driver: the node has no active IOMMU, so a userspace driver could access all memory").
+			Fix("turn it on in the firmware's setup (VT-d, AMD-Vi), and boot with intel_iommu=on where that is needed")
 	}
 	others, err := m.sysfs.groupOthers(vf.addr, *group)
 	if err != nil {
 		return err
 	}
 	if len(others) > 0 {
-		return fmt.Errorf("driver: its IOMMU group %d also has %s, which the pod would get as well: "+
-			"put the NIC into a slot whose root port has ACS, or bind the unused devices to %s", *group, strings.Join(others, ", "), stubDriver)
+		return problem.Errorf("driver: its IOMMU group %d also has %s, which the pod would get as well",
+			*group, strings.Join(others, ", ")).
+			Fix("put the NIC into a slot whose root port has ACS, or bind the unused devices to %s", stubDriver)
 	}
 	return nil
 }

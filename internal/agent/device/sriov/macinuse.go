@@ -3,7 +3,9 @@
 
 package sriov
 
-import "fmt"
+import (
+	"github.com/cilium/networkdriver/internal/objects/problem"
+)
 
 // checkMACFree refuses a requested MAC address that the PF or another of its VFs has, including VFs that the driver
 // does not manage. A VF that already has the address keeps it, so that a later duplicate cannot block its repair.
@@ -16,7 +18,7 @@ func checkMACFree(vf *virtFn, table map[int]VFSettings, mac string) error {
 		inUse = inUse || other.MAC == mac
 	}
 	if inUse {
-		return fmt.Errorf("mac: %s is in use on PF %s; choose another address", mac, vf.pf.ifName)
+		return problem.Errorf("mac: %s is in use on PF %s", mac, vf.pf.ifName).Fix("choose another address")
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func (w *PFWork) begin(t target, vfs int, apply func(*pfState) result) []finding
 		go func() { w.finish(pf, apply(pf)) }()
 	case time.Since(pf.progressAt) >= hangLimit:
 		pf.found = []finding{t.failed("vfCount", "its driver has not answered or made progress for %s and cannot be "+
-			"interrupted; check dmesg, and reboot the node if this persists; other PFs keep working", hangLimit)}
+			"interrupted, but other PFs keep working", hangLimit).withFix("check dmesg, and reboot the node if this persists")}
 		return pf.found
 	case pf.step != "":
 		pf.found = []finding{t.in(v2alpha1.PFChanging, "%s; %d exist", pf.step, vfs)}

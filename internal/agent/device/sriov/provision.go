@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -140,7 +141,7 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) (_ fi
 		return pf.raised.finding, false
 	}
 	pf.raised = attempt{present, time.Now(), t.failed("mtu",
-		"something else lowered its MTU from %d again; check the node's network configuration", t.want.mtu)}
+		"something else lowered its MTU from %d again", t.want.mtu).withFix("check the node's network configuration")}
 	p.log.Info("Raised the MTU of a PF", "pf", t.name, "mtu", t.want.mtu, "before", l.MTU)
 	return finding{}, false
 }
@@ -171,8 +172,8 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 	case have != 0 && t.want.resize:
 		return p.resize(ctx, pf, t, have)
 	case have != 0:
-		return t.failed("vfCount", "%d VFs are wanted and it has %d, which are left as they are: "+
-			"set resize: WhenFree and waitForDrain: true, or remove all of them", want, have), false
+		return t.failed("vfCount", "%d VFs are wanted and it has %d, which are left as they are", want, have).
+			withFix("set resize: WhenFree and waitForDrain: true, or remove all of them"), false
 	case pf.applied == present && !t.want.resize:
 		return t.failed("vfCount", "%d VFs are wanted and it has 0, because something else removed them: "+
 			"they are recreated when the manager's configuration changes or the agent restarts", want), false
@@ -228,10 +229,11 @@ func (p *provisioner) protect(ctx context.Context, t target, field string) findi
 	}
 	switch need := view.Need(t.index); {
 	case need != "" && t.want.bySelector:
-		return t.in(v2alpha1.PFSkipped, "it is part of the node's own network: it %s; "+
-			"to create VFs on it anyway, name it in sriov.ifaces", need)
+		return t.in(v2alpha1.PFSkipped, "it is part of the node's own network: it %s", need).
+			withFix("to create VFs on it anyway, name it in sriov.ifaces")
 	case need != "":
-		return t.failed(field, "it is part of the node's own network: it %s; make this change on the node", need)
+		return t.failed(field, "it is part of the node's own network: it %s", need).
+			withFix("make this change on the node")
 	}
 	switch owner, err := p.owners.Owner(nic.PCI(t.addr).Key()); {
 	case err != nil:
@@ -262,8 +264,8 @@ func (p *provisioner) makeVFs(pf *pfState, t target, count int) error {
 func likelyCause(err error) string {
 	switch {
 	case errors.Is(err, unix.ENOMEM), errors.Is(err, unix.ENOSPC):
-		return "; the firmware has likely reserved too little address space or too few bus numbers: " +
-			"turn SR-IOV on in the firmware's setup, or boot with pci=realloc,assign-busses"
+		return problem.Sprintf("; the firmware has likely reserved too little address space or too few bus numbers").
+			Fix("turn SR-IOV on in the firmware's setup, or boot with pci=realloc,assign-busses")
 	case errors.Is(err, unix.EBUSY):
 		return "; someone else likely changes the PF's VFs"
 	case errors.Is(err, unix.EROFS), errors.Is(err, unix.EACCES):

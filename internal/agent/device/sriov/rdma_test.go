@@ -34,7 +34,7 @@ func TestRDMA(t *testing.T) {
 	require.False(t, *d.Info().Attributes()["rdma"].BoolValue)
 	require.NotContains(t, d.Info().Attributes(), "rdmaDevice")
 	cfg := types.DeviceConfig{RDMA: true, PodIfName: "rdma0"}
-	require.ErrorContains(t, d.Info().Validate(cfg), "rdma: 0000-03-10-0 has no RDMA device; load the NIC's RDMA kernel module")
+	require.ErrorContains(t, d.Info().Validate(cfg), "rdma: 0000-03-10-0 has no RDMA device; to fix it: load the NIC's RDMA kernel module")
 
 	node.verbs(vfAddr, "mlx5_3", "7")
 	m, d, _ := rebindable(t, node)

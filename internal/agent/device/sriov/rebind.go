@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
@@ -72,7 +73,8 @@ func (m *Manager) checkCanRebind(d *Device) error {
 			return fmt.Errorf("inspect PF %s: %w", vf.pf.ifName, err)
 		}
 		if !pf.Up { // the VF's driver would get no answer from the PF, and no MAC address
-			return fmt.Errorf("its physical function %s is down: ip link set %[1]s up", vf.pf.ifName)
+			return problem.Errorf("its physical function %s is down", vf.pf.ifName).
+				Fix("on the node, run: ip link set %s up", vf.pf.ifName)
 		}
 	}
 	nodeIPs, _ := m.nodeIPs()

@@ -11,6 +11,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -157,6 +158,7 @@ func (m *Manager) releaseWithoutPF(vf *virtFn, d *Device, cfg types.DeviceConfig
 		m.log.Warn("The VF's PF no longer exists, so there is nothing to restore", "device", d.name(), "pf", d.PFName)
 		return nil
 	}
-	return fmt.Errorf("its physical function %s has no interface in the host's network namespace, so the VF's settings cannot be restored; bring %s back",
-		vf.pf.addr, d.PFName)
+	return problem.Errorf("its physical function %s has no interface in the host's network namespace, so the VF's "+
+		"settings cannot be restored", vf.pf.addr).
+		Fix("bring %s back", d.PFName)
 }

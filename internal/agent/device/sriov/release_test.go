@@ -101,7 +101,7 @@ func TestReleaseWithPFOutOfReach(t *testing.T) {
 	node.hideNetdev(pfAddr, pfName)
 	// The error must not name the VLAN, because the next claim's pod sees it and may belong to another tenant.
 	require.EqualError(t, release(t.Context(), tagged, withVLAN(5)), "free VF 0000:03:10.0: its physical function 0000:03:00.0 has no interface "+
-		"in the host's network namespace, so the VF's settings cannot be restored; bring ens1f0 back")
+		"in the host's network namespace, so the VF's settings cannot be restored; to fix it: bring ens1f0 back")
 	node.showNetdev(link)
 	require.NoError(t, release(t.Context(), tagged, withVLAN(5)))
 	require.Equal(t, VFSettings{}, node.kernel.vfs[pf][0])

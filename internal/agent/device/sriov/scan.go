@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -95,7 +96,8 @@ func (s sysfs) missingGUID(vf *virtFn) string {
 	if !vf.pf.infiniBand || !s.lacksNodeGUID(vf.addr) {
 		return ""
 	}
-	return "it has no InfiniBand GUID: set sriov.guidRange, and name its PF in sriov.ifaces or sriov.pfSelectors"
+	return problem.Sprintf("it has no InfiniBand GUID").
+		Fix("set sriov.guidRange, and name its PF in sriov.ifaces or sriov.pfSelectors")
 }
 
 // usedByNode returns why the node needs the VF's interface, or "". dev may be nil. A default route of a policy routing

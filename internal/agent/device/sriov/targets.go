@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
 
@@ -48,6 +49,12 @@ func (t target) failed(field, format string, args ...any) finding {
 	return finding{v2alpha1.PFFailed, field, t.String() + ": " + fmt.Sprintf(format, args...)}
 }
 
+// withFix adds an instruction to the finding's message.
+func (f finding) withFix(fix string) finding {
+	f.message = problem.Sprintf("%s", f.message).Fix("%s", fix)
+	return f
+}
+
 // in returns a finding that is not a failure.
 func (t target) in(state v2alpha1.PFState, format string, args ...any) finding {
 	return finding{state: state, message: t.String() + ": " + fmt.Sprintf(format, args...)}
@@ -66,7 +73,8 @@ func (p *provisioner) targets() []target {
 		case err != nil:
 			t.unusable = t.failed("ifName", "%v %s", err, device.Candidates(p.sysfs.pfNames()))
 		case entryOf[t.addr] != "":
-			t.unusable = t.failed("ifName", "%s already configures this PF (%s); remove one entry", entryOf[t.addr], t.addr)
+			t.unusable = t.failed("ifName", "%s already configures this PF (%s)", entryOf[t.addr], t.addr).
+				withFix("remove one entry")
 		default:
 			entryOf[t.addr] = t.entry
 		}
@@ -172,7 +180,7 @@ func (p *provisioner) selectedTarget(t target, addr string) target {
 // describeNoMatch lists the node's PFs with the values that a selector compares.
 func describeNoMatch(pfs []device.PCI, entryOf map[string]string) string {
 	if len(pfs) == 0 {
-		return "the node has no PF; check that SR-IOV is turned on in the firmware"
+		return problem.Sprintf("the node has no PF").Fix("check that SR-IOV is turned on in the firmware")
 	}
 	described := make([]string, len(pfs))
 	for i, pf := range pfs {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rdma"
 )
@@ -166,5 +167,6 @@ func (p *provisioner) checkUnusedByNode(vf *virtFn, view *hostnet.View) error {
 	if reason == "" {
 		return nil
 	}
-	return fmt.Errorf("the node uses VF %d: %s %s; remove that configuration first", vf.id, vf.netdev.name, reason)
+	return problem.Errorf("the node uses VF %d: %s %s", vf.id, vf.netdev.name, reason).
+		Fix("remove that configuration first")
 }

@@ -15,6 +15,7 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -98,7 +99,9 @@ func (m *Manager) checkMinor(addr string) error {
 func (m *Manager) refuseMinor(addr string, minor int) error {
 	for _, other := range m.drivers.withMinor(minor) {
 		if other != addr {
-			return fmt.Errorf("driver: containers of the lost VF %s still have the device file that this VF would get: if this persists, delete their pod", other)
+			return problem.Errorf(
+				"driver: containers of the lost VF %s still have the device file that this VF would get", other).
+				Fix("if this persists, delete their pod")
 		}
 	}
 	return nil

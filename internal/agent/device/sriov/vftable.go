@@ -11,13 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 )
 
 // errInReset is returned for a VF that is missing from its PF's VF table. The kernel omits an entry that the PF's
 // driver cannot read (rtnl_fill_vfinfo), and Intel's drivers cannot read it while the VF is in a reset.
-var errInReset = fmt.Errorf("the PF does not report the VF, which is probably in a reset; "+
-	"if this lasts, see dmesg on the node: %w", unix.EAGAIN)
+var errInReset = problem.Errorf("the PF does not report the VF, which is probably in a reset: %w", unix.EAGAIN).
+	Fix("if this lasts, see dmesg on the node")
 
 // PFLocks serializes the requests to one PF, by the PF's PCI address, because its driver answers EBUSY to a concurrent
 // caller. Different PFs do not wait for each other.
@@ -90,13 +91,15 @@ func (m *Manager) change(ctx context.Context, vf *virtFn, s pfSetting, now, want
 func (pf *physFn) whyRefused(err error) string {
 	switch {
 	case errors.Is(err, unix.EOPNOTSUPP) && pf.switchdev():
-		return "; " + switchdevAdvice
+		return "; " + switchdevAdvice()
 	case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EPROTONOSUPPORT), errors.Is(err, unix.EINVAL):
-		return fmt.Sprintf("; the card or its driver %s does not support this setting or value: "+
-			"remove it from the network, or use another card", pf.driver)
+		return problem.Sprintf("; the card or its driver %s does not support this setting or value", pf.driver).
+			Fix("remove it from the network, or use another card")
 	}
 	return ""
 }
 
-const switchdevAdvice = "the PF is in switchdev mode, in which the VF's representor controls this: " +
-	"configure the representor instead, or select devices whose eswitchMode attribute is legacy"
+func switchdevAdvice() string {
+	return problem.Sprintf("the PF is in switchdev mode, in which the VF's representor controls this").
+		Fix("configure the representor instead, or select devices whose eswitchMode attribute is legacy")
+}

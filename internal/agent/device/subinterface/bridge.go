@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -109,7 +110,7 @@ func (p port) ensureBridge(h *rtlink.Conn) (*netlink.Bridge, error) {
 	case err != nil:
 		return nil, err
 	case !isBridge:
-		return nil, fmt.Errorf("the node has no Linux bridge %s; ask an administrator to create it", name)
+		return nil, problem.Errorf("the node has no Linux bridge %s", name).Fix("ask an administrator to create it")
 	case !isOurBridge(bridge.Attrs()):
 		return bridge, nil
 	}

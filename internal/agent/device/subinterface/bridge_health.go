@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -168,8 +169,9 @@ func (o observedPort) faults() (faults []types.Fault, err error) {
 	if fault, found := bridgeFault(o.bridge.Attrs(), o.uplinks); found {
 		faults = append(faults, fault)
 	} else if state == bridgeport.Blocking { // listening and learning end by themselves
-		faults = append(faults, types.Fault{Cause: types.CauseNoCarrier, Of: types.OfVF, Message: fmt.Sprintf(
-			"the spanning tree of %s blocks its port: remove the loop", o.bridge.Name)})
+		faults = append(faults, types.Fault{Cause: types.CauseNoCarrier, Of: types.OfVF, Message: problem.Sprintf(
+			"the spanning tree of %s blocks its port", o.bridge.Name).
+			Fix("remove the loop")})
 	}
 	if fault, found := o.mtuFault(o.bridge); found {
 		faults = append(faults, fault)
@@ -184,9 +186,9 @@ func (o observedPort) faults() (faults []types.Fault, err error) {
 			return faults, err
 		}
 	}
-	return append(faults, types.Fault{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: fmt.Sprintf(
-		"no uplink of the bridge %s carries VLAN %d: bridge vlan add dev %s vid %[2]d",
-		o.bridge.Name, vlan, o.uplinks[0].Attrs().Name)}), nil
+	return append(faults, types.Fault{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: problem.Sprintf(
+		"no uplink of the bridge %s carries VLAN %d", o.bridge.Name, vlan).
+		Fix("on the node, run: bridge vlan add dev %s vid %d", o.uplinks[0].Attrs().Name, vlan)}), nil
 }
 
 // mtuFault ignores the driver's bridges, whose MTU limits no port.

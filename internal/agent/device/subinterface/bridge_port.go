@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -48,12 +49,13 @@ func (p port) vlans(bridge *netlink.Bridge) (*bridgeport.VLANs, error) {
 	untagged := cmp.Or(p.config.VLAN(), int(ptr.Deref(bridge.VlanDefaultPVID, 0)))
 	switch filters, needed := filtersVLANs(bridge), p.needsFiltering(); {
 	case !filters && needed:
-		return nil, fmt.Errorf("the bridge %s does not separate VLANs: ip link set %[1]s type bridge vlan_filtering 1",
-			bridge.Name)
+		return nil, problem.Errorf("the bridge %s does not separate VLANs", bridge.Name).
+			Fix("on the node, run: ip link set %s type bridge vlan_filtering 1", bridge.Name)
 	case !filters:
 		return nil, nil
 	case !needed && untagged == 0:
-		return nil, fmt.Errorf("the bridge %s has no default VLAN: set vlan in the claim or its network", bridge.Name)
+		return nil, problem.Errorf("the bridge %s has no default VLAN", bridge.Name).
+			Fix("set vlan in the claim or its network")
 	}
 	vlans := &bridgeport.VLANs{}
 	for _, r := range p.settings().Trunk {
@@ -112,7 +114,8 @@ func (p port) add(ctx context.Context) (index int, err error) {
 // delete the bridge meanwhile.
 func (p port) onBridge(ctx context.Context, change func(*rtlink.Conn, *netlink.Bridge, netlink.Link) error) error {
 	if p.placement == nil {
-		return errors.New("the port's bridge is no longer known: delete the pod, so that its claim is prepared again")
+		return problem.Errorf("the port's bridge is no longer known").
+			Fix("delete the pod, so that its claim is prepared again")
 	}
 	unlock, err := p.kernel.state.locks.Lock(ctx, 0)
 	if err != nil {

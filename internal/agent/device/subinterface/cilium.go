@@ -11,6 +11,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/ciliumbpf"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -73,10 +74,10 @@ func (l *link) ciliumVLANFilter(vlan int) ([]types.Fault, error) {
 	if program == "" {
 		return nil, nil
 	}
-	return []types.Fault{{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: fmt.Sprintf(
-		"Cilium's program %s on the parent %s drops the frames of VLAN %d by default: set Cilium's Helm value "+
-			"bpf.vlanBypass={0}, and then the driver's agent.ciliumVLANBypass=true",
-		program, lower.Attrs().Name, vlan)}}, nil
+	return []types.Fault{{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: problem.Sprintf(
+		"Cilium's program %s on the parent %s drops the frames of VLAN %d by default",
+		program, lower.Attrs().Name, vlan).
+		Fix("set Cilium's Helm value bpf.vlanBypass={0}, and then the driver's agent.ciliumVLANBypass=true")}}, nil
 }
 
 // vlanFilter returns the name of Cilium's program that filters the VLAN on the parent, or "".

@@ -59,5 +59,5 @@ func testCiliumVLANFilter(t *testing.T, h *host) {
 	require.Len(t, faults(8), 1)
 	<-time.After(2 * roundLength)
 	require.Len(t, faults(7), 1)
-	require.Contains(t, faults(7)[0].Message, "drops the frames of VLAN 7 by default: set Cilium's Helm value bpf.vlanBypass={0}")
+	require.Contains(t, faults(7)[0].Message, "drops the frames of VLAN 7 by default; to fix it: set Cilium's Helm value bpf.vlanBypass={0}")
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -66,8 +67,8 @@ func (k kernel) routeNIC(nics map[string]nicInfo) (name, refusal string, _ error
 		return names[0], "", nil
 	}
 	wired := slices.DeleteFunc(candidatesOf(nics), k.isWireless)
-	return "", "stands for the NIC of the default route, but " + refusal + ": name a wired NIC instead " +
-		device.Candidates(wired), nil
+	return "", problem.Sprintf("stands for the NIC of the default route, but %s", refusal).
+		Fix("name a wired NIC instead %s", device.Candidates(wired)), nil
 }
 
 func isTunnel(n nicInfo) bool {

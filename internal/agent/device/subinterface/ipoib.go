@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -61,7 +62,8 @@ func (l *link) ipoibChild(attrs netlink.LinkAttrs, lower netlink.Link, cfg types
 	const connectedFlag = 0x80 // IPOIB_FLAGS_RC
 	address := port.HardwareAddr
 	if child.Mode == netlink.IPOIB_MODE_CONNECTED && len(address) > 0 && address[0]&connectedFlag == 0 {
-		return nil, fmt.Errorf("%s does not support the mode connected; ask an administrator to use datagram", port.Name)
+		return nil, problem.Errorf("%s does not support the mode connected", port.Name).
+			Fix("ask an administrator to use datagram")
 	}
 	return child, nil
 }
@@ -74,13 +76,13 @@ func (o *observed) partitionFault() (_ types.Fault, found bool) {
 	switch {
 	case !ok || !isUp(child.Attrs()) || len(o.faults(0)) > 0:
 	case child.RawFlags&unix.IFF_LOWER_UP == 0:
-		return types.Fault{Cause: types.CauseNoCarrier, Of: types.OfPF, Message: fmt.Sprintf(
-			"it has not joined the partition %#x: in the subnet manager, add the port of %s to it and enable IPoIB",
-			child.Pkey, o.parent.Attrs().Name)}, true
+		return types.Fault{Cause: types.CauseNoCarrier, Of: types.OfPF, Message: problem.Sprintf(
+			"it has not joined the partition %#x", child.Pkey).
+			Fix("in the subnet manager, add the port of %s to it and enable IPoIB", o.parent.Attrs().Name)}, true
 	case child.MTU < o.config.MTU():
-		return types.Fault{Cause: types.CauseMTUTooSmall, Of: types.OfPF, Message: fmt.Sprintf(
-			"it has MTU %d, but the claim needs %d: in the subnet manager, raise the MTU of the partition %#x",
-			child.MTU, o.config.MTU(), child.Pkey)}, true
+		return types.Fault{Cause: types.CauseMTUTooSmall, Of: types.OfPF, Message: problem.Sprintf(
+			"it has MTU %d, but the claim needs %d", child.MTU, o.config.MTU()).
+			Fix("in the subnet manager, raise the MTU of the partition %#x", child.Pkey)}, true
 	}
 	return types.Fault{}, false
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -173,7 +174,7 @@ func (k kernel) preparePath(ctx context.Context, h *nic.Place, l *link, cfg type
 	if p.parent, err = h.ByName(l.placement.Parent); err != nil {
 		return path{}, err
 	} else if p.parent == nil {
-		return path{}, errors.New("there is no such interface on the node")
+		return path{}, problem.NoParent.Wrap(errors.New("there is no such interface on the node"))
 	}
 	if cfg.VLAN() != 0 {
 		if p.parent, err = l.trunkOf(h.Conn, p.parent); err != nil {
@@ -184,8 +185,8 @@ func (k kernel) preparePath(ctx context.Context, h *nic.Place, l *link, cfg type
 		return p, err
 	}
 	if v, ok := p.parent.(*netlink.Vlan); ok && isVLAN(v, v.ParentIndex, cfg.VLAN()) {
-		return path{}, fmt.Errorf("it is in VLAN %d already, so frames would get that tag twice; "+
-			"remove vlan from the claim or its network", v.VlanId)
+		return path{}, problem.Errorf("it is in VLAN %d already, so frames would get that tag twice", v.VlanId).
+			Fix("remove vlan from the claim or its network")
 	}
 	if p.vlan, err = k.joinVLAN(ctx, h, p.parent, cfg.VLAN(), l.name); err != nil {
 		return path{}, err
@@ -212,7 +213,8 @@ func (l *link) createOnHost(ctx context.Context, h *nic.Place, p path, cfg types
 	}
 	switch {
 	case errors.Is(err, unix.EBUSY) && lower.Attrs().MasterIndex != 0:
-		return at, fmt.Errorf("%s is a port of a bridge or bond: ip link set %[1]s nomaster: %w", lower.Attrs().Name, err)
+		return at, problem.Errorf("%s is a port of a bridge or bond: %w", lower.Attrs().Name, err).
+			Fix("on the node, run: ip link set %s nomaster", lower.Attrs().Name)
 	case errors.Is(err, unix.EBUSY), errors.Is(err, unix.EINVAL):
 		return at, cmp.Or(k.checkMode(ctx, h, lower, l.mode()), fmt.Errorf("%s refuses it: %w", lower.Attrs().Name, err))
 	case errors.Is(err, unix.EOPNOTSUPP):

@@ -208,13 +208,13 @@ func TestScan(t *testing.T) {
 		"macvlan.parents[6].ifName": "dummy0 was created by the driver, which gives it to a pod or removes it, so that it cannot have macvlan links (candidates: br0)",
 	}, problems)
 	require.Len(t, s.Skipped, 6)
-	require.Equal(t, types.Skipped{Device: "macvlan-portpeer", Reason: "its parent portpeer is down: ip link set portpeer up", Cause: types.CausePFDown, Of: types.OfPF},
+	require.Equal(t, types.Skipped{Device: "macvlan-portpeer", Reason: "its parent portpeer is down; to fix it: on the node, run: ip link set portpeer up", Cause: types.CausePFDown, Of: types.OfPF},
 		s.Skipped[4])
 
 	require.NoError(t, h.LinkSetDown(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "switch"}}))
 	s, err = m.scan()
 	require.NoError(t, err)
-	require.Equal(t, types.Skipped{Device: "macvlan-nic0", Reason: "its parent nic0 has no carrier: check the cable and the switch",
+	require.Equal(t, types.Skipped{Device: "macvlan-nic0", Reason: "its parent nic0 has no carrier; to fix it: check the cable and the switch",
 		Cause: types.CauseNoCarrier, Of: types.OfPF}, s.Skipped[0])
 }
 

@@ -5,10 +5,10 @@ package subinterface
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -92,20 +92,24 @@ func (l *link) hostState() nic.State {
 func (l *link) checkConfig(cfg types.DeviceConfig) error {
 	switch {
 	case cfg.VLAN() != 0 && l.placement != nil && l.placement.Mode == "L3":
-		return fmt.Errorf("vlan: the node routes for L3 subinterfaces of %s and is not in VLAN %d; "+
-			"ask an administrator to use mode L2 for this parent", l.placement.Parent, cfg.VLAN())
+		return problem.Errorf("vlan: the node routes for L3 subinterfaces of %s and is not in VLAN %d",
+			l.placement.Parent, cfg.VLAN()).
+			Fix("ask an administrator to use mode L2 for this parent")
 	case cfg.UsesDHCP() && l.kernel.isForIPoIB():
-		return fmt.Errorf("network: %s uses DHCP, which the driver does not support on InfiniBand; use subnets", cfg.Network)
+		return problem.Errorf("network: %s uses DHCP, which the driver does not support on InfiniBand", cfg.Network).
+			Fix("use subnets")
 	case cfg.UsesDHCP() && l.placement != nil && l.placement.Mode == "L3":
-		return fmt.Errorf("network: %s uses DHCP, but L3 subinterfaces of %s cannot broadcast; "+
-			"ask an administrator to use mode L2 for this parent", cfg.Network, l.placement.Parent)
+		return problem.Errorf("network: %s uses DHCP, but L3 subinterfaces of %s cannot broadcast",
+			cfg.Network, l.placement.Parent).
+			Fix("ask an administrator to use mode L2 for this parent")
 	case cfg.VLAN() != 0 && cfg.BridgePort != nil && cfg.BridgePort.TaggedOnly:
-		return fmt.Errorf("bridgePort: taggedOnly would drop the untagged frames of VLAN %d; remove one of them",
-			cfg.VLAN())
+		return problem.Errorf("bridgePort: taggedOnly would drop the untagged frames of VLAN %d", cfg.VLAN()).
+			Fix("remove one of them")
 	case cfg.VLAN() != 0 && l.followsDefaultRoute(): // Prepare compares the MTU with that of the trunk.
 	case l.mtu != 0 && cfg.MTU() > l.mtu && !l.kernel.isForIPoIB():
-		return fmt.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d; lower it, or ask an "+
-			"administrator to raise the parent's", cfg.MTU(), l.manager, l.parentName(), l.mtu)
+		return problem.Errorf("mtu: %d is more than the MTU of the %s parent %s, which is %d",
+			cfg.MTU(), l.manager, l.parentName(), l.mtu).
+			Fix("lower it, or ask an administrator to raise the parent's")
 	}
 	return nil
 }
@@ -137,7 +141,8 @@ func (l *link) prepare(ctx context.Context, cfg types.DeviceConfig, create creat
 		return nil, err
 	}
 	if l.placement == nil {
-		return nil, errors.New("the parent NIC of the subinterface is no longer known: delete the pod, so that its claim is prepared again")
+		return nil, problem.Errorf("the parent NIC of the subinterface is no longer known").
+			Fix("delete the pod, so that its claim is prepared again")
 	}
 	at, err := l.kernel.add(ctx, l, cfg, create)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -67,7 +68,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	configured := map[int]string{} // the first name under which the configuration lists each interface
 	for i, p := range m.parents {
 		ifName, subject, isDefault := p.IfName, p.IfName, m.followsDefaultRoute(p, nics)
-		problem := func(field, message string) {
+		unmet := func(field, message string) {
 			s.Problems = append(s.Problems, types.Problem{
 				Field: fmt.Sprintf("%s.parents[%d].%s", m.kind, i, field), Message: subject + " " + message,
 				Interface: p.IfName,
@@ -83,14 +84,14 @@ func (m *Manager) scan() (types.Snapshot, error) {
 				return s, err
 			}
 			if refusal != "" {
-				problem("ifName", refusal)
+				unmet("ifName", refusal)
 				skip(types.Fault{Message: "its parent " + p.IfName + " " + refusal})
 				continue
 			}
 			ifName = choice.inUse
 			subject += " (" + ifName + ")"
 			if wrong := m.kernel.wrongParentProblem(choice); wrong != "" {
-				problem("ifName", wrong)
+				unmet("ifName", wrong)
 			}
 		}
 		found, ok := nics[ifName]
@@ -102,13 +103,13 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			continue
 		}
 		if !ok {
-			problem("ifName", "is not an interface of the node "+device.Candidates(candidatesOf(nics)))
+			unmet("ifName", "is not an interface of the node "+device.Candidates(candidatesOf(nics)))
 			skip(types.Fault{Cause: types.CauseLinkMissing, Of: types.OfPF,
 				Message: "its parent " + subject + " is not there"})
 			continue
 		}
 		if first := configured[found.attrs.Index]; first != "" && !isDefault {
-			problem("ifName", "is the same interface as "+first+": remove one of the two entries")
+			unmet("ifName", problem.Sprintf("is the same interface as %s", first).Fix("remove one of the two entries"))
 			skip(types.Fault{Message: fmt.Sprintf("its parent %s is the same interface as %s", p.IfName, first)})
 			continue
 		}
@@ -116,13 +117,13 @@ func (m *Manager) scan() (types.Snapshot, error) {
 			configured[found.attrs.Index] = p.IfName
 		}
 		if found.unsuitable != "" {
-			problem("ifName", fmt.Sprintf("%s, so that it cannot have %s links %s", found.unsuitable, m.kind,
+			unmet("ifName", fmt.Sprintf("%s, so that it cannot have %s links %s", found.unsuitable, m.kind,
 				device.Candidates(candidatesOf(nics))))
 			skip(types.Fault{Message: fmt.Sprintf("its parent %s %s", p.IfName, found.unsuitable)})
 			continue
 		}
 		if pending := m.kernel.pendingMode(found, mode{m.kind, p.Mode}); pending != "" {
-			problem("mode", pending)
+			unmet("mode", pending)
 		}
 		if fault, faulty := m.kernel.faultOf(found); faulty {
 			skip(fault)
@@ -137,7 +138,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		}
 		p.IfName = found.attrs.Name // sysfs does not know alternative names
 		if dev.hardware = m.kernel.hardwareOf(p, found.cards); p.RDMA && dev.hardware.rdma.Name == "" {
-			problem("rdma", "has no RDMA device; load the NIC's RDMA kernel module on the node")
+			unmet("rdma", problem.Sprintf("has no RDMA device").Fix("load the NIC's RDMA kernel module on the node"))
 		}
 		s.Devices = append(s.Devices, device.Row(dev))
 	}

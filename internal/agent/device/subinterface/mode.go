@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 )
@@ -133,14 +134,15 @@ func (k kernel) pendingMode(found nicInfo, wanted mode) string {
 	}
 	for _, s := range k.sharesOf(found.attrs) {
 		if s.mode().excludes(wanted) {
-			return fmt.Sprintf("has pods in %s, so the change to %s is pending: delete those pods, or undo the change",
-				s.mode(), wanted)
+			return problem.Sprintf("has pods in %s, so the change to %s is pending", s.mode(), wanted).
+				Fix("delete those pods, or undo the change")
 		}
 	}
 	for _, upper := range found.uppers {
 		if present := modeOf(upper); present.excludes(wanted) && !isSubinterface(upper) {
-			return fmt.Sprintf("carries the interface %s in %s, which rules out %s: delete that interface, "+
-				"or use its mode", upper.Attrs().Name, present, wanted)
+			return problem.Sprintf("carries the interface %s in %s, which rules out %s",
+				upper.Attrs().Name, present, wanted).
+				Fix("delete that interface, or use its mode")
 		}
 	}
 	return ""

@@ -39,7 +39,7 @@ func TestIPvlanModeChange(t *testing.T) {
 	h.hasPods(running)
 	require.Empty(t, h.problems(Parent{IfName: "nic0", Mode: "L2"}))
 	require.Equal(t, []types.Problem{{Field: "ipvlan.parents[0].mode", Message: "nic0 has pods in ipvlan mode L2, " +
-		"so the change to ipvlan mode L3 is pending: delete those pods, or undo the change", Interface: "nic0"}},
+		"so the change to ipvlan mode L3 is pending; to fix it: delete those pods, or undo the change", Interface: "nic0"}},
 		h.problems(Parent{IfName: "nic0", Mode: "L3"}))
 	_, err := h.prepare("two", "L3", network(0, 0))
 	require.ErrorContains(t, err, "another pod uses nic0 in ipvlan mode L2, which rules out ipvlan mode L3")
@@ -63,7 +63,7 @@ func TestForeignIPvlan(t *testing.T) {
 			foreign.LinkAttrs = h.on("nic0", "secret")
 			remove := h.addForeign(&foreign)
 			require.Equal(t, []string{"WrongMode: another interface has switched nic0 from ipvlan mode L2 to " +
-				"ipvlan mode " + name + ": delete the ipvlan interfaces there that need the new mode"}, running.health())
+				"ipvlan mode " + name + "; to fix it: delete the ipvlan interfaces there that need the new mode"}, running.health())
 			require.NoError(t, running.drift())
 			_, err := h.prepare("two", "L2", network(0, 0))
 			require.ErrorContains(t, err, "uses nic0 in ipvlan mode "+name)

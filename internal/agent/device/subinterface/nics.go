@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -207,7 +208,7 @@ func (k kernel) checkNode(h *rtlink.Conn, lower netlink.Link, cfg types.DeviceCo
 		}
 	}
 	if mac, err := net.ParseMAC(cfg.MAC); err == nil && slices.Equal(mac, lower.Attrs().HardwareAddr) {
-		return fmt.Errorf("mac: %s is the address of %s itself; choose another one", mac, lower.Attrs().Name)
+		return problem.Errorf("mac: %s is the address of %s itself", mac, lower.Attrs().Name).Fix("choose another one")
 	}
 	pod := cfg.InPod()
 	if pod == nil {

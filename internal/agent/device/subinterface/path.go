@@ -5,11 +5,11 @@ package subinterface
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -72,9 +72,9 @@ func sizeFault(role string, attrs *netlink.LinkAttrs, mtu int) (_ types.Fault, f
 	if attrs.MTU >= mtu {
 		return types.Fault{}, false
 	}
-	return types.Fault{Cause: types.CauseMTUTooSmall, Of: types.OfPF, Message: fmt.Sprintf(
-		"its %s %s has MTU %d, but the claim needs %d: ip link set %[2]s mtu %[4]d",
-		role, attrs.Name, attrs.MTU, mtu)}, true
+	return types.Fault{Cause: types.CauseMTUTooSmall, Of: types.OfPF, Message: problem.Sprintf(
+		"its %s %s has MTU %d, but the claim needs %d", role, attrs.Name, attrs.MTU, mtu).
+		Fix("on the node, run: ip link set %s mtu %d", attrs.Name, mtu)}, true
 }
 
 // stateFault returns the health condition of an interface that is down or has no carrier.
@@ -82,10 +82,12 @@ func stateFault(role string, attrs *netlink.LinkAttrs) (_ types.Fault, found boo
 	switch {
 	case !isUp(attrs):
 		return types.Fault{Cause: types.CausePFDown, Of: types.OfPF,
-			Message: fmt.Sprintf("its %s %s is down: ip link set %[2]s up", role, attrs.Name)}, true
+			Message: problem.Sprintf("its %s %s is down", role, attrs.Name).
+				Fix("on the node, run: ip link set %s up", attrs.Name)}, true
 	case attrs.RawFlags&unix.IFF_LOWER_UP == 0:
 		return types.Fault{Cause: types.CauseNoCarrier, Of: types.OfPF,
-			Message: fmt.Sprintf("its %s %s has no carrier: check the cable and the switch", role, attrs.Name)}, true
+			Message: problem.Sprintf("its %s %s has no carrier", role, attrs.Name).
+				Fix("check the cable and the switch")}, true
 	}
 	return types.Fault{}, false
 }
@@ -171,7 +173,7 @@ func (o *observed) modeFault() (_ types.Fault, found bool) {
 	if o.own == nil || o.placement == nil || !modeOf(o.own).excludes(o.mode()) {
 		return types.Fault{}, false
 	}
-	return types.Fault{Cause: types.CauseWrongMode, Of: types.OfPF, Message: fmt.Sprintf(
-		"another interface has switched %s from %s to %s: delete the ipvlan interfaces there that need the new mode",
-		o.lower().Attrs().Name, o.mode(), modeOf(o.own))}, true
+	return types.Fault{Cause: types.CauseWrongMode, Of: types.OfPF, Message: problem.Sprintf(
+		"another interface has switched %s from %s to %s", o.lower().Attrs().Name, o.mode(), modeOf(o.own)).
+		Fix("delete the ipvlan interfaces there that need the new mode")}, true
 }

@@ -67,11 +67,11 @@ func TestParentHealth(t *testing.T) {
 	<-done
 
 	require.NoError(t, h.LinkSetName(h.link("nic0"), "uplink"))
-	require.Equal(t, []string{"PFDown: its parent uplink is down: ip link set uplink up"}, p.health())
+	require.Equal(t, []string{"PFDown: its parent uplink is down; to fix it: on the node, run: ip link set uplink up"}, p.health())
 	require.NoError(t, p.drift(), "the parent is not the driver's")
 	require.NoError(t, h.LinkSetDown(h.link("switch")))
 	require.NoError(t, h.LinkSetUp(h.link("uplink")))
-	require.Equal(t, []string{"NoCarrier: its parent uplink has no carrier: check the cable and the switch"}, p.health())
+	require.Equal(t, []string{"NoCarrier: its parent uplink has no carrier; to fix it: check the cable and the switch"}, p.health())
 }
 
 // The kernel lowers a pod's MTU with the parent's and does not raise it again.
@@ -83,7 +83,7 @@ func TestParentMTU(t *testing.T) {
 	require.NoError(t, err)
 
 	h.setMTU("nic0", 1500)
-	const message = "its parent nic0 has MTU 1500, but the claim needs 9000: ip link set nic0 mtu 9000"
+	const message = "its parent nic0 has MTU 1500, but the claim needs 9000; to fix it: on the node, run: ip link set nic0 mtu 9000"
 	require.Equal(t, []string{"MTUTooSmall: " + message}, p.health())
 	require.NoError(t, p.drift())
 	require.EqualError(t, waiting.drift(), message)
@@ -114,7 +114,7 @@ func TestAlternativeNames(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []types.Problem{{
 		Field:   "macvlan.parents[1].ifName",
-		Message: "nic0 is the same interface as enp1s0: remove one of the two entries", Interface: "nic0",
+		Message: "nic0 is the same interface as enp1s0; to fix it: remove one of the two entries", Interface: "nic0",
 	}}, s.Problems)
 	require.Len(t, s.Devices, 1)
 	info := device.InfoOf(s.Devices[0])

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -117,8 +118,10 @@ func createVLAN(h *rtlink.Conn, parent netlink.Link, vlan int) (netlink.Link, er
 	}
 	err := h.AddLink(&netlink.Vlan{LinkAttrs: attrs, VlanId: vlan, VlanProtocol: netlink.VLAN_PROTOCOL_8021Q})
 	if errors.Is(err, unix.EEXIST) {
-		return nil, fmt.Errorf("the interface for VLAN %d of %s is in another network namespace, and the kernel allows "+
-			"only one: delete that interface, or use another VLAN", vlan, parent.Attrs().Name)
+		return nil, problem.Errorf(
+			"the interface for VLAN %d of %s is in another network namespace, and the kernel allows only one",
+			vlan, parent.Attrs().Name).
+			Fix("delete that interface, or use another VLAN")
 	} else if err != nil {
 		return nil, fmt.Errorf("make VLAN link %s: %w", attrs.Name, err)
 	}

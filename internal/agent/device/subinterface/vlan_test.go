@@ -17,7 +17,7 @@ func TestForeignVLAN(t *testing.T) {
 	forBothKinds(t, func(t *testing.T, h *host, mode string) {
 		require.NoError(t, h.LinkAdd(&netlink.Vlan{LinkAttrs: h.on("nic0", "nic0.100"), VlanId: 100}))
 		before := h.names()
-		const down = "its VLAN interface nic0.100 is down: ip link set nic0.100 up"
+		const down = "its VLAN interface nic0.100 is down; to fix it: on the node, run: ip link set nic0.100 up"
 		_, err := h.prepare("one", mode, network(100, 0))
 		require.ErrorContains(t, err, down)
 		require.Equal(t, before, h.names())
@@ -63,7 +63,7 @@ func TestVLANIsRepaired(t *testing.T) {
 
 		h.setMTU("nic0", 1400)
 		require.Equal(t, []string{
-			"MTUTooSmall: its parent nic0 has MTU 1400, but the claim needs 1500: ip link set nic0 mtu 1500",
+			"MTUTooSmall: its parent nic0 has MTU 1400, but the claim needs 1500; to fix it: on the node, run: ip link set nic0 mtu 1500",
 		}, p.health())
 		require.NoError(t, p.drift())
 		h.setMTU("nic0", 1500)
@@ -72,7 +72,7 @@ func TestVLANIsRepaired(t *testing.T) {
 		require.Empty(t, p.health())
 
 		require.NoError(t, h.LinkSetDown(h.link("nic0")))
-		require.Equal(t, []string{"PFDown: its parent nic0 is down: ip link set nic0 up"}, p.health())
+		require.Equal(t, []string{"PFDown: its parent nic0 is down; to fix it: on the node, run: ip link set nic0 up"}, p.health())
 		require.NoError(t, p.drift())
 	})
 }

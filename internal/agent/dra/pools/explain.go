@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/objects/devicematch"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -75,8 +76,8 @@ func (n Node) whyEmpty(f *filter, assignment Assignment) string {
 	for _, other := range slices.Sorted(maps.Keys(assignment)) {
 		for _, info := range infosOf(assignment[other]) {
 			if info.Match(f) {
-				return fmt.Sprintf("all matching devices are in other pools, such as %s in %s; make the filters disjoint",
-					info.Name, other)
+				return problem.Sprintf("all matching devices are in other pools, such as %s in %s", info.Name, other).
+					Fix("make the filters disjoint")
 			}
 		}
 	}
@@ -89,7 +90,8 @@ func (n Node) whyEmpty(f *filter, assignment Assignment) string {
 		}
 	}
 	if !enabled {
-		return prefix + "no device manager of this pool is running; set enabled: true in deviceManagerConfigs"
+		return prefix + problem.Sprintf("no device manager of this pool is running").
+			Fix("set enabled: true in deviceManagerConfigs")
 	}
 	if i := slices.IndexFunc(skipped, func(s types.Skipped) bool { return mentions(f, s) }); i >= 0 {
 		return fmt.Sprintf("%sthe nearest, %s, is not published: %s", prefix, skipped[i].Device, skipped[i].Reason)
@@ -161,10 +163,10 @@ func (n Node) ineffective(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, mem
 			note("publish: PFs does not apply to %s", i.Noun)
 		}
 		if i.IgnoresPFNames && len(pool.Filter.PfNames) > 0 {
-			note("pfNames does not apply to %s; set deviceManagers to exclude such devices", i.Noun)
+			note("pfNames does not apply to %s, so set deviceManagers to exclude such devices", i.Noun)
 		}
 		if i.IgnoresParentIfNames && len(pool.Filter.ParentIfNames) > 0 {
-			note("parentIfNames does not apply to %s; use pfNames, or set deviceManagers", i.Noun)
+			note("parentIfNames does not apply to %s, so use pfNames, or set deviceManagers", i.Noun)
 		}
 		if pool.Mode == v2alpha1.ModeAllocateOnly && i.PCI.Address == "" {
 			note("mode: AllocateOnly gives a CNI plugin only devices with a PCI address, which %s lacks", i.Noun)
@@ -175,7 +177,7 @@ func (n Node) ineffective(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, mem
 		own := i.Attributes()
 		for _, name := range slices.Sorted(maps.Keys(pool.Attributes)) {
 			if _, taken := own[resourceapi.QualifiedName(name)]; taken {
-				note("attributes: the device's own %s replaces the pool's; choose another name", name)
+				note("attributes: the device's own %s replaces the pool's, so choose another name", name)
 			}
 		}
 	}

@@ -98,7 +98,7 @@ func TestExplainSettings(t *testing.T) {
 	require.Equal(t, map[string]string{
 		"a": "attributes: the device's own eswitchMode replaces the pool's; choose another name; " +
 			"mode: AllocateOnly gives a CNI plugin only devices with a PCI address, which a dummy interface lacks",
-		"b": "all matching devices are in other pools, such as 0000-03-10-0 in a; make the filters disjoint",
+		"b": "all matching devices are in other pools, such as 0000-03-10-0 in a; to fix it: make the filters disjoint",
 	}, Explain(configs, node))
 	node.Taints = false
 	require.Contains(t, Explain(configs, node)["a"], "faultEffect: NoExecute evicts no pod")

@@ -114,7 +114,7 @@ func missOf(f *filter, i device.Info) miss {
 		value := field.value(i)
 		cause := fmt.Sprintf("%s has %s and the device has %s", field.name, abbreviate(values), cmp.Or(value, "none"))
 		if pf.Match(only) {
-			cause += fmt.Sprintf(" (%s belongs to its PF; select a PF with pfNames, pfPciAddrs or pfDeviceIDs)",
+			cause += fmt.Sprintf(" (%s belongs to its PF, so select a PF with pfNames, pfPciAddrs or pfDeviceIDs)",
 				field.value(pf))
 		} else {
 			m.unrelated++

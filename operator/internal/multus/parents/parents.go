@@ -21,6 +21,7 @@ import (
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/objects/scheduling"
 )
 
@@ -132,8 +133,8 @@ func (a Allocator) search(
 	}
 	results, err := allocator.Allocate(ctx, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}, claims)
 	if err == nil && len(results) == 0 {
-		err = errors.New("the node has no matching parent that is healthy and has a free link; " +
-			"check it with kubectl ndev, look for a DeviceTaintRule, or raise links in the NodeConfig")
+		err = problem.Errorf("the node has no matching parent that is healthy and has a free link").
+			Fix("check it with kubectl ndev, look for a DeviceTaintRule, or raise links in the NodeConfig")
 	}
 	return results, err
 }

@@ -6,7 +6,6 @@ package podnetworks
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -24,6 +23,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/truncate"
 )
 
@@ -128,7 +128,7 @@ func (r *templateReconciler) create(ctx context.Context, name string, pod *corev
 	}
 	i := slices.IndexFunc(p.Claims, func(c plan.Claim) bool { return c.Template.Name == name })
 	if i < 0 {
-		return errors.New("one of the pod's networks changed after the pod was created; recreate the pod")
+		return problem.Errorf("one of the pod's networks changed after the pod was created").Fix("recreate the pod")
 	}
 	return client.IgnoreAlreadyExists(r.client.Create(ctx, p.Claims[i].Template))
 }

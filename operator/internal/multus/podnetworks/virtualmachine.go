@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // instanceTimeout leaves the webhook time to answer.
@@ -36,8 +36,8 @@ func (m mutator) describeGuest(ctx context.Context, pod *corev1.Pod, namespace s
 	}
 	guest, err := m.readGuest(ctx, namespace, vm)
 	if client.IgnoreNotFound(err) != nil && (vm.Target || !apierrors.IsForbidden(err)) {
-		return fmt.Errorf("read the interfaces of virtual machine %s: %w; check that the operator may get %s",
-			vm.Name, err, instanceResource.GroupResource())
+		return problem.Errorf("read the interfaces of virtual machine %s: %w", vm.Name, err).
+			Fix("check that the operator may get %s", instanceResource.GroupResource())
 	}
 	if !vm.Target {
 		guest.MACs = nil
