@@ -204,7 +204,7 @@ test-all: ## Test every feature once: make test, and then nodes that are namespa
 SOAK_seeds := test-race test-simulation "test-fuzz FUZZTIME=20s" test-crash test-paths test-model
 SOAK_nodes := "test-e2e AREA=soak" test-lab
 SOAK_faults := test-faults-short test-churn
-SOAK_versions := test-matrix
+SOAK_versions := test-diagnosis-released test-matrix
 PART ?= seeds nodes faults versions
 .PHONY: test-soak
 test-soak: ## Repeat tests with more seeds, rounds, load, faults and versions, for hours. PART=seeds, nodes, faults or versions runs one part.
@@ -320,6 +320,11 @@ test-diagnosis: setup build $(LAB) ## Cause each reason for which a pod can wait
 	$(LAB) build --control-plane
 	NETWORKDRIVER_REQUIRE=api,privileged NETWORKDRIVER_KUBE_BIN=$$($(LAB) bin-dir) $(GOTEST) -exec 'unshare --net' -count=1 \
 		-parallel 8 -timeout 20m ./test/diagnosis -programs $(CURDIR)/bin $(DIAGNOSIS_FLAGS)
+
+.PHONY: test-diagnosis-released
+test-diagnosis-released: last-release ## Run the catalogue of diagnoses with the agent of the last release. Needs root.
+	@$(MAKE) --no-print-directory test-diagnosis \
+		DIAGNOSIS_FLAGS="-released $(CURDIR)/$(LAST_RELEASE)/_out/images/linux-amd64 -run Catalogue $(DIAGNOSIS_FLAGS)"
 
 .PHONY: test-model
 test-model: $(LAB) ## Run the operator's model test against a real kube-apiserver: SEEDS (200) seeds, or those from SEED.

@@ -9,8 +9,12 @@
 package clusterdevices
 
 import (
+	"context"
+
 	"k8s.io/client-go/rest"
 
+	"github.com/cilium/networkdriver/internal/ndev/diagnosis"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/reader"
 )
 
@@ -27,4 +31,15 @@ func Connect(config *rest.Config, userAgent string) (*Cluster, error) {
 		return nil, err
 	}
 	return &Cluster{read}, nil
+}
+
+// Devices joins slices, claims and node configs.
+func (c *Cluster) Devices(ctx context.Context, o Options) (*DeviceList, error) {
+	return inventory.List(ctx, c.read, o)
+}
+
+// Diagnose collects the state of a pod's devices and looks for problems. Data that the caller is not permitted to read
+// is omitted and listed in the field Unread.
+func (c *Cluster) Diagnose(ctx context.Context, namespace, name, driver string) (*Diagnosis, error) {
+	return diagnosis.Diagnose(ctx, c.read, namespace, name, driver)
 }

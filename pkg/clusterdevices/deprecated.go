@@ -5,8 +5,6 @@ package clusterdevices
 
 import (
 	"context"
-	"io"
-	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
 )
@@ -52,8 +50,3 @@ func Withdrawn(k Key, use *Use) Device { return Unpublished(k, use) }
 func (c *Cluster) Story(ctx context.Context, namespace, name, driver string) (*Diagnosis, error) {
 	return c.Diagnose(ctx, namespace, name, driver)
 }
-
-// Tell is the former name of [Diagnosis.Print].
-//
-// Deprecated: Use [Diagnosis.Print].
-func (s *Diagnosis) Tell(w io.Writer, wide bool, now time.Time) error { return s.Print(w, wide, now) }

@@ -19,6 +19,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 	"github.com/cilium/networkdriver/pkg/version"
 )
@@ -110,7 +111,7 @@ func safe(err error) error {
 	if err == nil {
 		return nil
 	}
-	return errors.New(clusterdevices.Safe(err.Error()))
+	return errors.New(advice.Safe(err.Error()))
 }
 
 func podCommand(config *genericclioptions.ConfigFlags, print *printing, streams genericiooptions.IOStreams,

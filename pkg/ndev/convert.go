@@ -17,7 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus/convert"
 	"github.com/cilium/networkdriver/internal/multus/manifest"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 )
 
 // conversion holds the flags of the command convert.
@@ -94,7 +94,7 @@ func (c *conversion) read(ctx context.Context, streams genericiooptions.IOStream
 	if err == nil && len(c.files) == 0 {
 		objects, err = cluster.Objects(ctx)
 		for _, warning := range cluster.Warnings {
-			fmt.Fprintln(streams.ErrOut, clusterdevices.Safe(warning))
+			fmt.Fprintln(streams.ErrOut, advice.Safe(warning))
 		}
 	}
 	if err != nil || !c.excludeAllocated {
@@ -110,7 +110,7 @@ func (p *printing) conversion(streams genericiooptions.IOStreams, result convert
 		return err
 	}
 	for _, line := range slices.Concat(result.Report, result.Summary) {
-		fmt.Fprintln(streams.ErrOut, clusterdevices.Safe(line))
+		fmt.Fprintln(streams.ErrOut, advice.Safe(line))
 	}
 	if result.Failed > 0 {
 		return fmt.Errorf(`the output is incomplete; see the %d lines with "not converted"`, result.Failed)

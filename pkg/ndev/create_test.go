@@ -235,8 +235,19 @@ func (s *site) testTwoNetworks(t *testing.T, configs []string) {
 	require.Empty(t, s.must(t, "delete lan --ignore-not-found"))
 	s.must(t, "delete storage --dry-run=client")
 	require.NotRegexp(t, "Created|Updated", s.must(t, createStorage), "the other network has all its parts")
-	require.Contains(t, s.must(t, "delete storage"), "VFs of ens1f0 stay")
-	require.Equal(t, before, s.snapshot(t))
+	out = s.must(t, "delete storage")
+	require.Contains(t, out, "VFs of ens1f0 stay")
+	after := s.snapshot(t)
+	require.ElementsMatch(t, slices.Collect(maps.Keys(before)), slices.Collect(maps.Keys(after)))
+	for key, config := range after {
+		if !strings.Contains(before[key], "name: own") {
+			require.Equal(t, before[key], config)
+			continue
+		}
+		require.Contains(t, out, "It still has the device manager sr-iov, the entry for ens1f0, the vfCount of ens1f0,")
+		require.Contains(t, config, "name: own")
+		require.NotRegexp(t, "macvlan-eth0|sriov-ens1f0|ndev", config)
+	}
 }
 
 func (s *site) testSharedPool(t *testing.T) {
@@ -287,13 +298,13 @@ spec:
   pool: {name: node1/parents, generation: 1, resourceSliceCount: 1}
   devices: [{name: a, attributes: {pool: {string: parents}, kernelIfName: {string: eth0}, mtu: {int: 1500},
     deviceManager: {string: macvlan}}}]`)
-	before := s.snapshot(t)
 	s.refuses(t, createStorage, "in these pools: dpdk, rest; choose one with --pool")
 	s.must(t, createStorage+" --pool rest")
 	require.True(t, s.selects(t, "storage", "pool", "rest"))
 	require.False(t, s.selects(t, "storage", "pool", "dpdk"))
-	s.must(t, "delete storage")
+	require.Contains(t, s.must(t, "delete storage"), "the vfCount of ens1f0", "the user's pools have its VFs now")
 
+	before := s.snapshot(t)
 	s.must(t, createLAN+" --wait=false")
 	require.Equal(t, before["ClusterConfig/own"], s.snapshot(t)["ClusterConfig/own"])
 	require.True(t, s.selects(t, "lan", "pool", "parents", "deviceManager", "macvlan", "kernelIfName", "eth0"))
@@ -321,12 +332,12 @@ func (s *site) testUsersAdditions(t *testing.T) {
 	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "b"}}))
 
 	require.Contains(t, s.must(t, "delete lan"), "because the network own uses it")
-	s.must(t, "delete b")
+	require.Contains(t, s.must(t, "delete b"), "It still has the device manager ipvlan, the entry for eth1,")
 	left := s.snapshot(t)
 	require.Equal(t, []string{"ClusterConfig/all-nodes", "Network/own", "ResourceClaimTemplate/red/lan"},
 		slices.Sorted(maps.Keys(left)))
 	require.Contains(t, left["ClusterConfig/all-nodes"], "ifName: eth0")
-	require.NotRegexp(t, "ipvlan|ndev", left["ClusterConfig/all-nodes"])
+	require.NotRegexp(t, "ipvlan-eth1|ndev", left["ClusterConfig/all-nodes"])
 	s.refuses(t, "delete own", "has not created the network own")
 	s.refuses(t, "create own --macvlan eth0", "Network own exists, and this command has not created it")
 }
@@ -416,9 +427,12 @@ func (s *site) testWrongNIC(t *testing.T) {
 	s.refuses(t, "create lan --macvlan eth9 --pool planned", "undone")
 	s.must(t, "create old --macvlan eth8 --pool planned --wait=false")
 	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "old"}}))
-	kept, err := runNdev(t.Context(), s.kubeconfig, "create old --macvlan eth8 --pool planned")
+	config := s.snapshot(t)["ClusterConfig/all-nodes"] + s.snapshot(t)["NodeConfig/node1"]
+	_, err := runNdev(t.Context(), s.kubeconfig, "create old --macvlan eth8 --pool planned")
 	require.ErrorContains(t, err, "undone")
-	require.Contains(t, kept, "because the DeviceClass early uses it", "the pool is older than that run")
+	require.Contains(t, config, "planned")
+	require.Equal(t, config, s.snapshot(t)["ClusterConfig/all-nodes"]+s.snapshot(t)["NodeConfig/node1"],
+		"the pool is older than that run")
 
 	out := s.must(t, "create lan --macvlan eth2 --dhcp")
 	require.Contains(t, out, "ready on 1 of 2 nodes")

@@ -17,6 +17,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/client-go/dynamic"
 
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/netpolicy/reach"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
@@ -82,7 +83,7 @@ func (p *printing) policyPaths(w io.Writer, paths []reach.Path) error {
 		if s.Note != "" {
 			text += "; the agent reports: " + s.Note
 		}
-		return clusterdevices.Safe(text)
+		return advice.Safe(text)
 	}
 	end := func(address, pod string) string {
 		if pod == "" {
@@ -96,7 +97,7 @@ func (p *printing) policyPaths(w io.Writer, paths []reach.Path) error {
 			where = "from network " + cmp.Or(path.Network, "<none>") + " to network " + path.ToNetwork
 		}
 		title := end(path.From, path.FromPod) + " -> " + end(path.To, path.ToPod) + " " + where
-		if _, err := fmt.Fprintf(w, "%s: %s\n  egress   %s\n  ingress  %s\n", clusterdevices.Safe(title), path.Verdict,
+		if _, err := fmt.Fprintf(w, "%s: %s\n  egress   %s\n  ingress  %s\n", advice.Safe(title), path.Verdict,
 			describe(path.Egress), describe(path.Ingress)); err != nil {
 			return err
 		}

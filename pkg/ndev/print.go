@@ -22,6 +22,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/cli-runtime/pkg/printers"
 
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
@@ -169,7 +170,7 @@ var columns = []column{
 
 func warnUnread(w io.Writer, unread []string) {
 	for _, what := range unread {
-		fmt.Fprintf(w, "Could not read %s\n", clusterdevices.Safe(what))
+		fmt.Fprintf(w, "Could not read %s\n", advice.Safe(what))
 	}
 }
 
@@ -246,12 +247,12 @@ func (p *printing) table(w io.Writer, devices []clusterdevices.Device) error {
 
 func cell(c column, d *clusterdevices.Device) string {
 	if text := c.cell(d); text != "" {
-		return clusterdevices.Safe(text)
+		return advice.Safe(text)
 	}
 	return "-"
 }
 
-// jsonWriter escapes the characters in a JSON document that [clusterdevices.Safe] escapes in text. Each Write must
+// jsonWriter escapes the characters in a JSON document that [advice.Safe] escapes in text. Each Write must
 // contain a whole document. The meaning does not change: apart from line breaks, which are kept, such characters can
 // occur only inside strings.
 type jsonWriter struct{ io.Writer }

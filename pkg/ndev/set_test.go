@@ -106,7 +106,7 @@ func (s *site) testGroupsOfOthers(t *testing.T) {
 		require.True(c, config.Spec.DeviceManagerConfigs.Macvlan.Enabled)
 	})
 	s.must(t, "delete b")
-	require.NotContains(t, s.snapshot(t)["ClusterConfig/all-nodes"], "sriov")
+	require.NotContains(t, s.snapshot(t)["ClusterConfig/all-nodes"], "name: sriov-ens1f0")
 }
 
 func (s *site) testSelectorFirst(t *testing.T) {
@@ -208,14 +208,11 @@ func (s *site) testPoolsInGroups(t *testing.T) {
 	s.must(t, "create elsewhere --sriov ens2f0 --vfs 2 -l rack=1 --wait=false")
 	s.must(t, "delete elsewhere")
 	require.Equal(t, before, s.snapshot(t), "the user's group is for other nodes")
-	s.must(t, "create raw --nic eth1 --wait=false")
-	s.must(t, "delete raw")
-	require.Equal(t, before, s.snapshot(t), "a filter by driver does not ask for physical NICs")
 	s.must(t, createLAN+" -l rack=2 --wait=false")
-	s.must(t, "delete storage")
+	require.Contains(t, s.must(t, "delete storage"), "It still has the device manager sr-iov")
 	left := s.snapshot(t)["ClusterConfig/all-nodes"]
-	require.Contains(t, left, "sriov:")
-	require.NotContains(t, left, "ens1f0")
+	require.Contains(t, left, "vfCount: 4", "the pool by-driver can have those VFs")
+	require.NotContains(t, left, "sriov-ens1f0")
 }
 
 // testManagerOfGroup checks that delete keeps a device manager that a user's node group names.

@@ -37,6 +37,8 @@ type row struct {
 	Ways []way
 	// Patch has a JSON merge patch for some parts in testdata/base.yaml. A null omits the object.
 	Patch map[string]json.RawMessage
+	// Unreleased is true if the agent of the last release behaves differently.
+	Unreleased bool
 	// Count is the number of devices, if it is not 1.
 	Count int
 
@@ -73,6 +75,9 @@ func readRows(t *testing.T) (all []row) {
 func TestCatalogue(t *testing.T) {
 	c, cases := startCluster(t), 0
 	for _, r := range readRows(t) {
+		if r.Unreleased && *released != "" {
+			continue
+		}
 		if r.Ways == nil {
 			r.Ways = []way{byLimit, byTemplate, byAnnotation}
 		}

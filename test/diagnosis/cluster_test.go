@@ -31,6 +31,7 @@ import (
 
 var (
 	programs = flag.String("programs", "", "The directory with the agent, the operator, the gate hook and the plugin")
+	released = flag.String("released", "", "A directory with the agent and the gate hook of the last release, to use instead")
 	compare  = flag.String("compare", "", "Another kubectl-ndev, such as that of a release, to judge in a subtest of each row")
 	settling = flag.Duration("settling", time.Minute, "How long a diagnosis may be wrong after the row's reasons exist")
 )

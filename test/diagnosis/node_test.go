@@ -4,6 +4,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os/exec"
@@ -40,7 +41,7 @@ func newNode(t *testing.T, c *cluster, name string) *node {
 	}
 	testenv.IP(t, n.netns, "link add name lan0 up type veth peer name port netns "+n.lan)
 	testenv.IP(t, n.lan, "link set port up", "address add 10.9.0.1/24 dev port")
-	require.NoError(t, exec.Command("cp", filepath.Join(*programs, "networkdriver-hook"), n.dir).Run())
+	require.NoError(t, exec.Command("cp", onNode("networkdriver-hook"), n.dir).Run())
 	n.kubelet = &hostnode.Kubelet{
 		Client: c.kube, Node: name, Address: "192.0.2.1", Root: n.dir, CDIDir: n.path("cdi"), Runtime: n,
 	}
@@ -48,10 +49,13 @@ func newNode(t *testing.T, c *cluster, name string) *node {
 	return n
 }
 
+// onNode returns the path of a program that runs on nodes.
+func onNode(program string) string { return filepath.Join(cmp.Or(*released, *programs), program) }
+
 func (n *node) path(name string) string { return filepath.Join(n.dir, name) }
 
 func (n *node) startAgent() {
-	n.agentPID = hostnode.StartDaemon(n.t, hostnode.Agent(n.t, n.netns, n.dir, filepath.Join(*programs, "cilium-agent"),
+	n.agentPID = hostnode.StartDaemon(n.t, hostnode.Agent(n.t, n.netns, n.dir, onNode("cilium-agent"),
 		"--node-name="+n.name, "--k8s-kubeconfig-path="+n.kubeconfig, "--gate-hook-path="+n.path("networkdriver-hook"),
 		"--cdi-spec-dir="+n.path("cdi"), "--journal-dir="+n.path("journal")))
 }

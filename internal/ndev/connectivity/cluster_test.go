@@ -24,7 +24,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 )
 
 func decode[T any](t *testing.T, text string) *T {
@@ -48,7 +48,7 @@ func TestPortsOf(t *testing.T) {
 	network := decode[v2alpha1.CiliumNetworkDriverNetworkSpec](t, `{rails: [{pool: a}, {pool: b}], subnets: [
   {cidr: 10.0.0.0/24, pool: a}, {cidr: 10.0.1.0/24, pool: b, nodeSelector: {matchLabels: {rack: r1}}}]}`)
 	nodes := decode[[]corev1.Node](t, `[{metadata: {name: n1, labels: {rack: r1}}}, {metadata: {name: n2}}]`)
-	devices := decode[[]clusterdevices.Device](t, `
+	devices := decode[[]inventory.Device](t, `
 - {node: n1, pool: a, pf: eth0, device: used, state: Attached}
 - {node: n1, pool: a, pf: eth0, device: free, state: Free}
 - {node: n1, pool: a, pf: eth1, state: Attached}
@@ -79,7 +79,7 @@ func TestChooseClasses(t *testing.T) {
 		require.NoError(t, client.Tracker().Add(decode[resourceapi.DeviceClass](t, fmt.Sprintf(`{metadata: {name: %s}, spec: {
   selectors: [{cel: {expression: 'device.attributes["d"].pool == %q'}}], config: [{opaque: {parameters: %s}}]}}`,
 			name, pool, parameters))))
-		p := &port{candidates: []clusterdevices.Device{
+		p := &port{candidates: []inventory.Device{
 			{Driver: "d", Device: "first", Pool: "userspace"}, {Driver: "d", Device: "vf", Pool: "a"},
 		}}
 		p.Node = "n1"

@@ -20,8 +20,8 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/pkg/client"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // parallelism limits the concurrent requests to the API server.
@@ -47,9 +47,9 @@ type port struct {
 	// segment is the port's rail, or the whole network if that has no rails.
 	segment *v2alpha1.CiliumNetworkDriverNetworkSpec
 	// candidates are the port's free and healthy devices.
-	candidates []clusterdevices.Device
+	candidates []inventory.Device
 	// device is the candidate to probe, and class is a DeviceClass that selects it.
-	device clusterdevices.Device
+	device inventory.Device
 	class  *deviceClass
 	// pod is the name of both the probe pod and its claim, and podIfName is the device's name in that pod.
 	pod, podIfName string

@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/internal/ndev/connectivity/probe"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 )
 
 // diagnosis derives findings from checks. It blames as few ports as explain the failed checks.
@@ -41,7 +41,7 @@ func diagnose(network string, ports []*port, groups []*group) *Report {
 	}
 	d.explainIsolated()
 	report := &Report{
-		TypeMeta: metav1.TypeMeta{APIVersion: clusterdevices.APIVersion, Kind: "ConnectivityReport"},
+		TypeMeta: metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: "ConnectivityReport"},
 		Network:  network, Findings: []Finding{},
 	}
 	for _, p := range ports {

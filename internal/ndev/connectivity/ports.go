@@ -17,7 +17,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
+	"github.com/cilium/networkdriver/internal/ndev/reader"
 )
 
 // readNetwork returns the network's spec, or an error if no probe pod could use the network.
@@ -44,7 +46,7 @@ func checkNetwork(network *v2alpha1.CiliumNetworkDriverNetwork, namespace *corev
 	case !selector.Matches(labels.Set(namespace.Labels)):
 		return fmt.Errorf("namespace %s may not join it; pass --namespace with one that has %s", namespace.Name, selector)
 	case ready != nil && ready.Status == metav1.ConditionFalse:
-		return fmt.Errorf("it is not ready: %s", clusterdevices.Safe(ready.Message))
+		return fmt.Errorf("it is not ready: %s", advice.Safe(ready.Message))
 	case len(spec.Subnets) == 0 && spec.DHCP == nil && !keepsAddresses(spec):
 		return errors.New("it gives pods no address to probe from; test a network with a subnet in the same VLAN")
 	}
@@ -71,11 +73,11 @@ func (c *cluster) findPorts(ctx context.Context, network *v2alpha1.CiliumNetwork
 	if len(nodes.Items) == 0 {
 		return nil, fmt.Errorf("--selector: no node matches %q", c.NodeSelector)
 	}
-	inventory, err := clusterdevices.Connect(c.config, "kubectl-ndev")
+	read, err := reader.Connect(c.config, "kubectl-ndev")
 	if err != nil {
 		return nil, err
 	}
-	devices, err := inventory.Devices(ctx, clusterdevices.Options{Pool: c.Pool, Driver: c.Driver})
+	devices, err := inventory.List(ctx, read, inventory.Options{Pool: c.Pool, Driver: c.Driver})
 	if err != nil {
 		return nil, err
 	}
@@ -89,15 +91,15 @@ func allowsPool(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, pool string) b
 
 // portsOf returns at least one port for each node and segment.
 func portsOf(
-	segments []*v2alpha1.CiliumNetworkDriverNetworkSpec, nodes []corev1.Node, devices []clusterdevices.Device,
+	segments []*v2alpha1.CiliumNetworkDriverNetworkSpec, nodes []corev1.Node, devices []inventory.Device,
 ) (ports []*port) {
-	byNode := map[string][]clusterdevices.Device{}
+	byNode := map[string][]inventory.Device{}
 	for _, d := range devices {
 		byNode[d.Node] = append(byNode[d.Node], d)
 	}
 	for _, node := range nodes {
 		for _, segment := range segments {
-			byInterface := map[string][]clusterdevices.Device{}
+			byInterface := map[string][]inventory.Device{}
 			for _, d := range byNode[node.Name] {
 				if name := cmp.Or(d.PF, d.HostInterface); name != "" && canJoin(d, segment) {
 					byInterface[name] = append(byInterface[name], d)
@@ -120,30 +122,21 @@ func portsOf(
 }
 
 // canJoin excludes dummy interfaces, which have no cable, and physical NICs in a VLAN, which cannot enforce it.
-func canJoin(d clusterdevices.Device, segment *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
+func canJoin(d inventory.Device, segment *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
 	return d.Pool != "" && allowsPool(segment, d.Pool) && d.Manager != "dummy" &&
 		(d.Manager != "netdev" || segment.Vlan == 0)
 }
 
 func hasSubnetFor(segment *v2alpha1.CiliumNetworkDriverNetworkSpec, node labels.Set) bool {
-	selects := func(s v2alpha1.NetworkSubnet) bool {
-		if s.NodeSelector != nil {
-			for key, value := range s.NodeSelector.MatchLabels {
-				if !node.Has(key) || node[key] != string(value) {
-					return false
-				}
-			}
-		}
-		return true
-	}
+	selects := func(s v2alpha1.NetworkSubnet) bool { return s.Selects(node) }
 	return len(segment.Subnets) == 0 || slices.ContainsFunc(segment.Subnets, selects)
 }
 
 // findCandidates keeps the free and healthy devices, or records why there is none.
-func (p *port) findCandidates(devices []clusterdevices.Device) {
-	free := filter(devices, func(d clusterdevices.Device) bool { return d.State == clusterdevices.StateFree })
-	healthy := filter(free, func(d clusterdevices.Device) bool {
-		return !slices.ContainsFunc(d.Problems, func(p clusterdevices.Problem) bool { return p.Effect != "None" })
+func (p *port) findCandidates(devices []inventory.Device) {
+	free := filter(devices, func(d inventory.Device) bool { return d.State == inventory.StateFree })
+	healthy := filter(free, func(d inventory.Device) bool {
+		return !slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Effect != "None" })
 	})
 	switch {
 	case len(healthy) > 0:

@@ -16,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 )
 
 // Outcome is the result of a check. It is empty if the check does not apply.
@@ -121,16 +121,16 @@ func (r *Report) Print(w io.Writer) error {
 	fmt.Fprintln(table, "NODE\tPOOL\tINTERFACE\tGATEWAY\tPEERS\tFULL-MTU\tRESULT")
 	for _, p := range r.Ports {
 		for _, cell := range []string{p.Node, p.Pool, p.Interface, string(p.Gateway), string(p.Peers), string(p.FullMTU)} {
-			fmt.Fprintf(table, "%s\t", cmp.Or(clusterdevices.Safe(cell), "-"))
+			fmt.Fprintf(table, "%s\t", cmp.Or(advice.Safe(cell), "-"))
 		}
-		fmt.Fprintln(table, strings.TrimSuffix(string(p.Result)+": "+clusterdevices.Safe(p.Reason), ": "))
+		fmt.Fprintln(table, strings.TrimSuffix(string(p.Result)+": "+advice.Safe(p.Reason), ": "))
 	}
 	fmt.Fprintln(table)
 	for _, f := range r.Findings {
 		if len(f.Families) > 0 {
 			f.Message += " (" + strings.Join(f.Families, ", ") + ")"
 		}
-		fmt.Fprintln(table, clusterdevices.Safe(f.Message))
+		fmt.Fprintln(table, advice.Safe(f.Message))
 	}
 	fmt.Fprintf(table, "%d passed, %d failed, %d skipped\n", r.count(Passed), r.count(Failed), r.count(Skipped))
 	return table.Flush()

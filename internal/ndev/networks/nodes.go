@@ -17,6 +17,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/scheduling"
 	"github.com/cilium/networkdriver/internal/objects/serving"
 )
@@ -70,7 +71,7 @@ func (s *survey) readClasses(ctx context.Context) {
 	s.wasRead("the device classes", err)
 	for _, class := range s.classes {
 		if e := s.networks[supply.NetworkOfClass(class, s.drivers)]; e != nil {
-			e.selectors = append(e.selectors, supply.NewSelector(class))
+			e.selectors = append(e.selectors, supply.NewSelector(s.drivers, class))
 		}
 	}
 }
@@ -88,11 +89,12 @@ func (e *entry) addNodes(configs []*v2alpha1.CiliumNetworkDriverNodeConfig) {
 			i := slices.IndexFunc(segments, func(s *v2alpha1.CiliumNetworkDriverNetworkSpec) bool {
 				return len(s.Pools) == 0 || slices.Contains(s.Pools, pool.PoolName)
 			})
-			if i < 0 || pool.Filter == nil || !e.anyClass(func(s supply.Selector) bool { return s.MayUse(pool) }) {
+			isEmpty := serving.PoolStatus(config, pool.PoolName).Devices == 0 // Otherwise, its devices decide.
+			if i < 0 || pool.Filter == nil || isEmpty && !e.anyClass(func(s supply.Selector) bool { return s.MayUse(pool) }) {
 				continue
 			}
 			p := poolState{
-				config: pool, verdict: serving.Pool(config, pool), vlan: segments[i].Vlan, nics: serving.Interfaces(pool),
+				config: pool, verdict: serving.Pool(config, pool), vlan: segments[i].Vlan, nics: poolfilter.NICs(pool.Filter),
 			}
 			for _, selector := range e.selectors {
 				p.trouble = cmp.Or(p.trouble, selector.NamedNICTrouble(config))
@@ -189,7 +191,7 @@ func (e *entry) judgeNodes() {
 			if node.NIC = cmp.Or(node.NIC, p.workingNIC); p.workingNIC != "" {
 				full = append(full, supply.IsFull(serving.PoolStatus(n.config, p.config.PoolName)))
 			}
-			nics := serving.NICs(n.config, func(manager, nic string) bool { return serving.Draws(p.config, manager, nic) })
+			nics := serving.NICs(n.config, serving.Draws(p.config))
 			if nics.State == serving.Waiting && p.workingNIC != "" {
 				node.Pending = cmp.Or(node.Pending, nics.Detail)
 			}

@@ -13,12 +13,12 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/outdated"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // differences returns the value for [Pod.Outdated], which only a description shows.
-func (s *survey) differences(claim *resourceapi.ResourceClaim, key clusterdevices.Key, e *entry) []string {
+func (s *survey) differences(claim *resourceapi.ResourceClaim, key inventory.Key, e *entry) []string {
 	if s.only == "" || e.hidden {
 		return nil
 	}
@@ -36,7 +36,7 @@ func (s *survey) podsOfDeleted(ctx context.Context) string {
 		namespace = ""
 	}
 	_ = s.read.Claims(ctx, namespace, func(claim *resourceapi.ResourceClaim) {
-		for _, use := range clusterdevices.UsesOf(claim) {
+		for _, use := range inventory.UsesOf(claim) {
 			if use.Network == s.only && use.Pod != "" {
 				insert(&pods, use.Namespace+"/"+use.Pod)
 			}

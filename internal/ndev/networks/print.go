@@ -13,7 +13,6 @@ import (
 	"text/tabwriter"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // unknown stands for a value that the caller may not read.
@@ -33,7 +32,7 @@ func newPage(w io.Writer, wide bool) page {
 
 func (p page) row(cells ...string) {
 	for i, cell := range cells {
-		cells[i] = cmp.Or(clusterdevices.Safe(cell), "-")
+		cells[i] = cmp.Or(advice.Safe(cell), "-")
 	}
 	fmt.Fprintln(p.table, strings.Join(cells, "\t"))
 }

@@ -19,10 +19,10 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/outdated"
 	"github.com/cilium/networkdriver/internal/ndev/reader"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // Scope selects the pods.
@@ -92,7 +92,7 @@ func Describe(ctx context.Context, read *reader.Reader, name string, scope Scope
 }
 
 func typeMeta(kind string) metav1.TypeMeta {
-	return metav1.TypeMeta{APIVersion: clusterdevices.APIVersion, Kind: kind}
+	return metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: kind}
 }
 
 func (s *survey) run(ctx context.Context) error {
@@ -211,7 +211,7 @@ func (s *survey) readPods(ctx context.Context) {
 }
 
 func (s *survey) addClaim(claim *resourceapi.ResourceClaim) {
-	for key, use := range clusterdevices.UsesOf(claim) {
+	for key, use := range inventory.UsesOf(claim) {
 		name := use.Network
 		if name == "" {
 			name = s.requestedNetwork(claim, use.Request)
@@ -244,8 +244,8 @@ func (s *survey) requestedNetwork(claim *resourceapi.ResourceClaim, request stri
 }
 
 // stateOf returns what the claim alone says about a device.
-func stateOf(key clusterdevices.Key, use *clusterdevices.Use) string {
-	d := clusterdevices.Unpublished(key, use)
+func stateOf(key inventory.Key, use *inventory.Use) string {
+	d := inventory.Unpublished(key, use)
 	for _, p := range d.Problems {
 		if p.Kind == "condition" {
 			return p.Value

@@ -79,7 +79,7 @@ func (s *survey) newTemplate(e *entry) string {
 		case e.Name:
 			return fmt.Sprintf(template, e.Name, class.Name)
 		case "":
-			if selector := supply.NewSelector(class); !selector.IsForOtherDriver(s.drivers) && e.hasPoolFor(selector) {
+			if e.hasPoolFor(supply.NewSelector(s.drivers, class)) {
 				general = cmp.Or(general, class.Name)
 			}
 		}

@@ -5,14 +5,9 @@ package provision
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"maps"
-	"reflect"
 	"slices"
 	"strings"
-
-	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
@@ -38,25 +33,6 @@ type use struct {
 	Pool string `json:"pool"`
 	// Added lists the parts that go with this network, unless another network still needs them.
 	Added []part `json:"added,omitempty"`
-}
-
-// needs reports whether this network depends on a part that the other has added.
-func (u *use) needs(p part, other *use) bool {
-	switch p {
-	case partConfig, partManagers:
-		return true
-	case partManager:
-		return u.Manager == other.Manager
-	case partNIC, partVFCount, partMTU:
-		return u.port == other.port
-	case partPool:
-		return u.Pool == other.Pool
-	}
-	return false
-}
-
-func (u *use) forget(p part) {
-	u.Added = slices.DeleteFunc(u.Added, func(added part) bool { return added == p })
 }
 
 // attributeOf returns the attribute that marks the pools of a network with a node selector. A DeviceClass cannot select
@@ -94,7 +70,7 @@ func (a addition) missing(spec *configSpec) (parts []part, err error) {
 	need(partManager, manager == nil)
 	isListed := manager != nil && slices.Contains(manager.nics, a.NIC)
 	switch {
-	case a.port().isParent():
+	case a.port().IsParent():
 		need(partNIC, !isListed)
 		err = a.checkParent(spec)
 	case a.pfSelector != nil:
@@ -151,7 +127,7 @@ func (a addition) write(spec *configSpec, parts []part) {
 		case partManager:
 			blueprint.Enable(managersOf(spec), a.Manager)
 		case partNIC:
-			if a.port().isParent() {
+			if a.port().IsParent() {
 				blueprint.AddParent(managersOf(spec), a.Manager, blueprint.Parent{IfName: a.NIC})
 			} else {
 				ensurePF(spec, a.NIC)
@@ -161,16 +137,13 @@ func (a addition) write(spec *configSpec, parts []part) {
 		case partMTU:
 			ensurePF(spec, a.NIC).MTU = a.MTU
 		case partPool:
-			pool := a.port().newPool(a.pool)
-			if a.PublishPFs {
-				pool.Publish = v2alpha1.PublishPFs
+			pool, filled := ensurePool(spec, a.pool), a.port().newPool(a.pool)
+			if filled.Attributes = pool.Attributes; a.PublishPFs {
+				filled.Publish = v2alpha1.PublishPFs
 			}
-			spec.Pools = append(spec.Pools, pool)
+			*pool = filled
 		case partAttribute:
-			if findPool(spec, a.pool) == nil {
-				spec.Pools = append(spec.Pools, poolConfig{PoolName: a.pool})
-			}
-			pool := findPool(spec, a.pool)
+			pool := ensurePool(spec, a.pool)
 			if pool.Attributes == nil {
 				pool.Attributes = map[string]v2alpha1.PoolAttribute{}
 			}
@@ -247,108 +220,4 @@ func (a addition) record(l *layer, parts ...part) {
 	u := cmp.Or(l.uses[a.Name], &use{port: a.port(), Pool: a.pool})
 	u.Added = slices.Compact(slices.Sorted(slices.Values(append(u.Added, parts...))))
 	l.uses[a.Name] = u
-}
-
-// remove calls [layer.remove] for the node groups and the spec.
-func (c *config) remove(network string, keepsPool func(*use) bool) (isUnused bool, err error) {
-	c.groups = slices.DeleteFunc(slices.Clone(c.groups), func(g *group) bool {
-		if g.uses[network] == nil {
-			return false
-		}
-		isUnused := g.remove(network, keepsPool(g.uses[network]), c.usersPools(g.selector))
-		err = errors.Join(err, g.save())
-		return isUnused
-	})
-	u := c.uses[network]
-	// A user's group may rely on the spec to enable its device manager.
-	added := func(other *use) bool { return other.Manager == u.Manager && slices.Contains(other.Added, partManager) }
-	relies := func(g *group) bool {
-		return sectionOf(&g.spec, u.Manager) != nil && !slices.ContainsFunc(slices.Collect(maps.Values(g.uses)), added)
-	}
-	if slices.ContainsFunc(c.groups, relies) {
-		u.forget(partManager)
-	}
-	return c.layer.remove(network, keepsPool(u), c.usersPools(labels.Everything())) && len(c.groups) == 0, err
-}
-
-// usersPools returns the pools that the config's author has written into the node groups which can have these nodes.
-func (c *config) usersPools(nodes labels.Selector) (pools []poolConfig) {
-	for _, g := range c.groups {
-		uses := slices.Collect(maps.Values(g.uses))
-		for _, pool := range g.spec.Pools {
-			added := func(u *use) bool { return u.Pool == pool.PoolName && slices.Contains(u.Added, partPool) }
-			if !areDisjoint(g.selector, nodes) && !slices.ContainsFunc(uses, added) {
-				pools = append(pools, pool)
-			}
-		}
-	}
-	return pools
-}
-
-// remove removes the parts that a network has added. It passes a part to another network that needs it, and leaves to
-// the config's author what the author now depends on. keepPool is true if that includes the pool. usersPools are
-// the pools in the author's node groups. remove reports whether the config or the group itself is to be deleted.
-func (l *layer) remove(network string, keepPool bool, usersPools []poolConfig) (isUnused bool) {
-	u := l.uses[network]
-	delete(l.uses, network)
-	removes := map[part]bool{}
-	for _, p := range u.Added {
-		removes[p] = true
-		for _, name := range slices.Sorted(maps.Keys(l.uses)) {
-			if heir := l.uses[name]; heir.needs(p, u) {
-				heir.Added, removes[p] = append(heir.Added, p), false
-				break
-			}
-		}
-	}
-	spec := &l.spec
-	if pool := findPool(spec, u.Pool); pool != nil && removes[partAttribute] {
-		delete(pool.Attributes, attributeOf(network))
-		if len(pool.Attributes) == 0 {
-			pool.Attributes = nil
-		}
-		// The entry of a patch may have had only the attribute.
-		spec.Pools = slices.DeleteFunc(spec.Pools, func(p poolConfig) bool {
-			return reflect.DeepEqual(p, poolConfig{PoolName: u.Pool})
-		})
-	}
-	if keepPool {
-		return false
-	}
-	isOwn := func(pool poolConfig) bool { return pool.PoolName == u.Pool }
-	if removes[partPool] {
-		spec.Pools = slices.DeleteFunc(spec.Pools, isOwn)
-	}
-	u.removeManager(spec, removes, slices.DeleteFunc(slices.Concat(spec.Pools, usersPools), isOwn))
-	if m := spec.DeviceManagerConfigs; removes[partManagers] && m != nil && *m == (managerConfigs{}) {
-		spec.DeviceManagerConfigs = nil
-	}
-	return removes[partConfig] && spec.DeviceManagerConfigs == nil && len(spec.Pools) == 0
-}
-
-// removeManager removes parts of the device manager's section, except those that the other pools need.
-func (u *use) removeManager(spec *configSpec, removes map[part]bool, others []poolConfig) {
-	manager := sectionOf(spec, u.Manager)
-	if manager == nil {
-		return
-	}
-	// A pool that the author has added beside ours depends on the entry.
-	isOnPort := func(pool poolConfig) bool { return u.coverageBy(pool) >= includes }
-	if removes[partPool] && slices.ContainsFunc(others, isOnPort) {
-		return
-	}
-	if pf := findPF(spec, u.NIC); pf != nil && removes[partVFCount] {
-		pf.VfCount, pf.Resize = 0, "" // A resize is invalid without a count.
-	}
-	if pf := findPF(spec, u.NIC); pf != nil && removes[partMTU] {
-		pf.MTU = 0
-	}
-	if removes[partNIC] {
-		manager.removeNIC(u.NIC)
-	}
-	isNeeded := slices.ContainsFunc(others, u.sharesManagerWith)
-	manager = sectionOf(spec, u.Manager)
-	if removes[partManager] && len(manager.nics) == 0 && !manager.hasMore && !isNeeded {
-		manager.remove()
-	}
 }

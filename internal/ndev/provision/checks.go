@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
 // This file keeps a new or changed network from harming other networks and hosts.
@@ -51,7 +52,7 @@ func (p *plan) checkPools(s *state, t *target) error {
 			return err
 		}
 		for _, pool := range spec.Pools {
-			isUsed, hasPort := pool.PoolName == t.addition.pool, p.port().coverageBy(pool) >= includes
+			isUsed, hasPort := pool.PoolName == t.addition.pool, p.port().In(pool.Filter) >= poolfilter.Includes
 			if findPool(t.seen, pool.PoolName) == nil && isUsed != hasPort {
 				return fmt.Errorf("the pool %s in the node group %s (%s) of %s would clash with the new pool %s; "+
 					"change --pool or --selector", pool.PoolName, g.Name, g.selector, t, t.addition.pool)
@@ -66,22 +67,22 @@ func (p *plan) checkPools(s *state, t *target) error {
 func (p *plan) checkCapture(s *state, t *target, spec *configSpec) error {
 	parts, _ := t.addition.missing(spec) // The dry run reports the error.
 	addsDevices := slices.ContainsFunc(parts, func(added part) bool {
-		return added == partManager || added == partVFCount || added == partNIC && p.port().isParent()
+		return added == partManager || added == partVFCount || added == partNIC && p.port().IsParent()
 	})
 	for _, pool := range spec.Pools {
 		users := s.otherUsersOf(pool, p.Name)
-		coverage := p.port().coverageBy(pool)
-		if !addsDevices || users == "" || coverage == excludes ||
-			coverage == equals && pool.Claims == v2alpha1.ClaimsNetworkOnly {
+		coverage := p.port().In(pool.Filter)
+		if !addsDevices || users == "" || coverage <= poolfilter.NamesOthers ||
+			coverage == poolfilter.Equals && pool.Claims == v2alpha1.ClaimsNetworkOnly {
 			continue
 		}
-		if coverage == mayInclude {
+		if coverage == poolfilter.MayInclude {
 			p.warnf("If the pool %s of %s matches the hardware of %s, it offers the new devices to %s. New VFs stay "+
 				"even if the command undoes its changes.", pool.PoolName, t, p.NIC, users)
 			continue
 		}
 		risk := fmt.Sprintf("pool %s of %s offers %s to %s", pool.PoolName, t, p.port().label(), users)
-		if len(*p.port().names(pool.Filter)) == 0 && p.Pool != pool.PoolName {
+		if len(*p.port().Names(pool.Filter)) == 0 && p.Pool != pool.PoolName {
 			list := map[string]string{blueprint.SRIOV: "pfNames", blueprint.Netdev: "ifNames"}[p.Manager]
 			return fmt.Errorf("with this network, the %s; first narrow that pool's filter with deviceManagers and %s, "+
 				"or accept that with --pool %s", risk, cmp.Or(list, "parentIfNames"), pool.PoolName)

@@ -27,7 +27,7 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 )
 
 const (
@@ -68,12 +68,12 @@ func Connect(config *rest.Config, progress io.Writer) (*Cluster, error) {
 
 // report prints a line of progress, which may quote the cluster.
 func (c *Cluster) report(format string, args ...any) {
-	fmt.Fprintln(c.progress, clusterdevices.Safe(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(c.progress, advice.Safe(fmt.Sprintf(format, args...)))
 }
 
 func warn(progress io.Writer, warnings []string) {
 	for _, warning := range slices.Compact(warnings) {
-		fmt.Fprintln(progress, "Warning:", clusterdevices.Safe(warning))
+		fmt.Fprintln(progress, "Warning:", advice.Safe(warning))
 	}
 }
 

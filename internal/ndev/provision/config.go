@@ -144,6 +144,14 @@ func (c *config) specPath() []string {
 	return []string{"spec"}
 }
 
+// shortKind returns the kind as it is typed in kubectl.
+func (c *config) shortKind() string {
+	if c.isClusterConfig() {
+		return "ndcc"
+	}
+	return "ndnc"
+}
+
 func (c *config) isClusterConfig() bool { return c.object.GetKind() == v2alpha1.ClusterConfigKind }
 
 func (c *config) isNew() bool { return c.object.GetResourceVersion() == "" }

@@ -26,9 +26,6 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/podaddress"
 )
 
-// undoTimeout limits the removal of a network that does not work.
-const undoTimeout = time.Minute
-
 // Options say how far [Cluster.Create] goes.
 type Options struct {
 	// DryRun makes the API server check the changes without storing them.
@@ -148,14 +145,14 @@ func (c *Cluster) checkOwners(p *plan) error {
 		if err != nil || len(parts) == 0 || t.owner() == "" {
 			continue // The dry run reports the error.
 		}
-		change := newConfig(t.object.GetKind(), t.object.GetName(), "")
+		patch := newConfig(t.object.GetKind(), t.object.GetName(), "")
 		if g := t.addition.groupIn(t.config); g != nil {
-			change.groups = []*group{{g.NodeGroup, newLayer(nil), g.selector}}
+			patch.groups = []*group{{g.NodeGroup, newLayer(nil), g.selector}}
 		}
-		if err := t.addition.add(change, parts); err != nil {
+		if err := t.addition.add(patch, parts); err != nil {
 			return err
 		}
-		object, err := change.marshal()
+		object, err := patch.marshal()
 		if err != nil {
 			return err
 		}
@@ -189,11 +186,13 @@ func (c *Cluster) apply(ctx context.Context, p *plan, dryRun bool) (written []*u
 		written = append(written, object)
 	}
 	for _, t := range p.targets {
-		object, err := c.applyConfig(ctx, t, dryRun)
+		made, err := c.applyConfig(ctx, t, dryRun)
 		if err != nil {
 			return nil, err
 		}
-		written = append(written, object)
+		if written = append(written, made.after); !dryRun {
+			p.changes = append(p.changes, made)
+		}
 	}
 	return written, nil
 }
@@ -234,9 +233,10 @@ func (c *Cluster) applyObject(ctx context.Context, wanted *unstructured.Unstruct
 	return written, err
 }
 
-func (c *Cluster) applyConfig(ctx context.Context, t *target, dryRun bool) (written *unstructured.Unstructured, err error) {
+func (c *Cluster) applyConfig(ctx context.Context, t *target, dryRun bool) (made change, err error) {
 	var verb string
 	err = c.modify(ctx, t.object, func(current *unstructured.Unstructured) error {
+		made.before = current
 		var config *config
 		switch {
 		case current != nil:
@@ -252,53 +252,33 @@ func (c *Cluster) applyConfig(ctx context.Context, t *target, dryRun bool) (writ
 		}
 		changed, err := t.addition.applyTo(config)
 		if err != nil || !changed {
-			written, verb = current, "Kept"
+			made.after, verb = current, "Kept"
 			return err
 		}
 		object, err := config.encode()
 		if err == nil {
-			written, err = c.write(ctx, object, dryRun)
+			made.after, err = c.write(ctx, object, dryRun)
 		}
 		return err
 	})
 	if err != nil || dryRun {
-		return written, err
+		return made, err
 	}
 	c.report("%s %s, which makes %s available to pods as the device pool %s.",
 		verb, t, t.addition.port().label(), t.addition.pool)
 	if t.addition.inGroup && !t.predatesGroups() {
 		c.report("  Its nodeGroups limit that to the nodes with the labels %s.", t.addition.selector)
 	}
-	if verb == "Updated" && written.GetAnnotations()[corev1.LastAppliedConfigAnnotation] != "" {
+	if verb == "Updated" && made.after.GetAnnotations()[corev1.LastAppliedConfigAnnotation] != "" {
 		c.report("  Copy the change to its file, or the next \"kubectl apply\" removes it.")
 	}
-	return written, nil
+	return made, nil
 }
 
 func sameSelector(a, b *unstructured.Unstructured) bool {
 	first, _, _ := unstructured.NestedFieldNoCopy(a.Object, "spec", "nodeSelector")
 	second, _, _ := unstructured.NestedFieldNoCopy(b.Object, "spec", "nodeSelector")
 	return equality.Semantic.DeepEqual(first, second)
-}
-
-// undo removes a new network after a failure, even if the user has interrupted the command.
-func (c *Cluster) undo(ctx context.Context, p *plan, cause error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
-	defer cancel()
-	// A concurrent run with other settings may have taken the name first.
-	network, err := c.get(ctx, networkKind, "", p.Name)
-	if err == nil && (network == nil || network.GetAnnotations()[settingsAnnotation] != p.settings()) {
-		return cause
-	}
-	if err == nil {
-		// The pools are older than this run if a user has deleted only the network's object.
-		hadPool := func(t *target) bool { return t.uses[p.Name] != nil }
-		err = c.Delete(ctx, p.Name, DeleteOptions{poolsAreNew: !slices.ContainsFunc(p.targets, hadPool)})
-	}
-	if err != nil {
-		return fmt.Errorf("%w; undo the changes with \"kubectl ndev delete %s\", which has failed: %w", cause, p.Name, err)
-	}
-	return fmt.Errorf("%w; the changes were undone", cause)
 }
 
 // advise says what the user may not expect, and what to add to a pod.
@@ -340,5 +320,5 @@ func (c *Cluster) advise(p *plan, written []*unstructured.Unstructured) {
 func (t *target) refusesNetRaw() bool {
 	pool := findPool(t.seen, t.addition.pool)
 	return pool != nil && (pool.PodCapabilities == v2alpha1.CapabilitiesNone ||
-		pool.PodCapabilities == "" && pool.Claims != v2alpha1.ClaimsAny && t.addition.port().isParent())
+		pool.PodCapabilities == "" && pool.Claims != v2alpha1.ClaimsAny && t.addition.port().IsParent())
 }

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,8 +30,8 @@ type DeleteOptions struct {
 	// DryRun makes the API server check the changes without storing them.
 	DryRun         bool
 	IgnoreNotFound bool
-	// poolsAreNew is true if the network's pools have never worked, so that no class or other network depends on them.
-	poolsAreNew bool
+	// undo has the changes that a failed [Cluster.Create] has made to configs.
+	undo []change
 }
 
 // Delete removes what [Cluster.Create] has added for a network, even if a user has deleted some of it. It refuses while
@@ -66,15 +67,13 @@ func (c *Cluster) Delete(ctx context.Context, name string, o DeleteOptions) erro
 	if err != nil {
 		return err
 	}
-	if o.poolsAreNew {
-		clear(others.selecting)
-	}
+
 	var pf string
 	for _, config := range configs {
 		if u := config.uses[name]; u.Manager == blueprint.SRIOV {
 			pf = u.NIC
 		}
-		if err := c.removeFrom(ctx, config, name, others, o.DryRun); err != nil {
+		if err := c.removeFrom(ctx, config, name, others, o); err != nil {
 			return err
 		}
 	}
@@ -116,7 +115,8 @@ func (c *Cluster) createdFor(ctx context.Context, name string) (objects []*unstr
 }
 
 // removeFrom removes a network's parts from a config.
-func (c *Cluster) removeFrom(ctx context.Context, from *config, name string, others *poolUsers, dryRun bool) error {
+func (c *Cluster) removeFrom(ctx context.Context, from *config, name string, others *poolUsers, o DeleteOptions,
+) error {
 	return c.modify(ctx, from.object, func(current *unstructured.Unstructured) error {
 		if current == nil {
 			return nil
@@ -126,12 +126,15 @@ func (c *Cluster) removeFrom(ctx context.Context, from *config, name string, oth
 		if u == nil {
 			return nil
 		}
+		if i := slices.IndexFunc(o.undo, func(made change) bool { return made.isLatest(current) }); i >= 0 {
+			return c.restore(ctx, current, o.undo[i].before)
+		}
 		if owner := config.owner(); owner != "" {
 			c.report("Kept %s, because %s manages it now. It has the pool %s.", config, owner, u.Pool)
 			return nil
 		}
 		var user string
-		isUnused, err := config.remove(name, func(u *use) bool {
+		result, err := config.remove(name, func(u *use) bool {
 			found := others.of(u, config)
 			user = cmp.Or(user, found)
 			return found != ""
@@ -139,28 +142,36 @@ func (c *Cluster) removeFrom(ctx context.Context, from *config, name string, oth
 		if err != nil {
 			return err
 		}
-		if isUnused && config.unwritable == nil {
-			if err := c.delete(ctx, current, dryRun); err != nil || dryRun || !config.isClusterConfig() {
-				return err
-			}
-			return c.awaitNodeConfigs(ctx, current.GetName())
+		if result.isUnused && config.unwritable == nil {
+			return c.deleteConfig(ctx, current, o.DryRun)
 		}
 		object, err := config.encode()
 		if err == nil {
-			_, err = c.write(ctx, object, dryRun)
+			_, err = c.write(ctx, object, o.DryRun)
 		}
 		switch {
 		case err != nil:
 			return err
 		case user != "":
 			c.report("Kept the pool %s of %s, because %s uses it.", u.Pool, config, user)
-		case dryRun:
+		case o.DryRun:
 			c.report("Would remove the network from %s.", config)
 		default:
 			c.report("Removed the network from %s.", config)
 		}
+		if kept := u.describeParts(result.kept); len(kept) > 0 {
+			c.report("  It still has %s, which other settings may need. Remove what you do not need: kubectl edit %s %s",
+				strings.Join(kept, ", "), config.shortKind(), current.GetName())
+		}
 		return nil
 	})
+}
+
+func (c *Cluster) deleteConfig(ctx context.Context, object *unstructured.Unstructured, dryRun bool) error {
+	if err := c.delete(ctx, object, dryRun); err != nil || dryRun || object.GetKind() != v2alpha1.ClusterConfigKind {
+		return err
+	}
+	return c.awaitNodeConfigs(ctx, object.GetName())
 }
 
 // awaitNodeConfigs waits briefly until the operator has deleted the NodeConfigs of a deleted ClusterConfig. It would

@@ -5,7 +5,6 @@ package provision
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
@@ -16,51 +15,34 @@ type managerConfigs = v2alpha1.CiliumNetworkDriverDeviceManagerConfig
 // section is the configuration of one device manager, in a form that is the same for all of them.
 type section struct {
 	enabled bool
-	// nics are the parents or PFs that it lists. hasMore is true if it has any other setting.
-	nics    []string
-	hasMore bool
-	// removeNIC removes the entry of a NIC, and remove removes the section.
-	removeNIC func(nic string)
-	remove    func()
+	// nics are the parents or PFs that it lists.
+	nics []string
 }
 
 // sectionOf returns nil if the config does not have the device manager.
 func sectionOf(spec *configSpec, manager string) *section {
 	switch m := cmp.Or(spec.DeviceManagerConfigs, &managerConfigs{}); {
 	case manager == blueprint.SRIOV && m.SRIOV != nil:
-		s := newSection(&m.SRIOV, m.SRIOV.Enabled, &m.SRIOV.Ifaces,
-			func(pf v2alpha1.SRIOVDeviceConfig) string { return pf.IfName })
-		s.hasMore = len(m.SRIOV.PFSelectors) > 0 || m.SRIOV.GUIDRange != nil
-		return s
+		return newSection(m.SRIOV.Enabled, m.SRIOV.Ifaces, func(pf v2alpha1.SRIOVDeviceConfig) string { return pf.IfName })
 	case manager == blueprint.Macvlan && m.Macvlan != nil:
-		s := newSection(&m.Macvlan, m.Macvlan.Enabled, &m.Macvlan.Parents,
-			func(p v2alpha1.MacvlanParent) string { return p.IfName })
+		s := newSection(m.Macvlan.Enabled, m.Macvlan.Parents, func(p v2alpha1.MacvlanParent) string { return p.IfName })
 		for _, p := range m.Macvlan.Ifaces {
 			s.nics = append(s.nics, p.ParentIfName)
 		}
 		return s
 	case manager == blueprint.IPvlan && m.IPvlan != nil:
-		return newSection(&m.IPvlan, m.IPvlan.Enabled, &m.IPvlan.Parents,
-			func(p v2alpha1.IPvlanParent) string { return p.IfName })
+		return newSection(m.IPvlan.Enabled, m.IPvlan.Parents, func(p v2alpha1.IPvlanParent) string { return p.IfName })
 	case manager == blueprint.Bridge && m.Bridge != nil:
-		return newSection(&m.Bridge, m.Bridge.Enabled, &m.Bridge.Parents,
-			func(p v2alpha1.BridgeParent) string { return p.IfName })
+		return newSection(m.Bridge.Enabled, m.Bridge.Parents, func(p v2alpha1.BridgeParent) string { return p.IfName })
 	case manager == blueprint.Netdev && m.Netdev != nil:
-		return &section{enabled: m.Netdev.Enabled, removeNIC: func(string) {}, remove: func() { m.Netdev = nil }}
+		return &section{enabled: m.Netdev.Enabled}
 	}
 	return nil
 }
 
-func newSection[Section, Entry any](field **Section, enabled bool, entries *[]Entry, nameOf func(Entry) string,
-) *section {
-	s := &section{
-		enabled: enabled,
-		remove:  func() { *field = nil },
-		removeNIC: func(nic string) {
-			*entries = slices.DeleteFunc(*entries, func(e Entry) bool { return nameOf(e) == nic })
-		},
-	}
-	for _, e := range *entries {
+func newSection[Entry any](enabled bool, entries []Entry, nameOf func(Entry) string) *section {
+	s := &section{enabled: enabled}
+	for _, e := range entries {
 		s.nics = append(s.nics, nameOf(e))
 	}
 	return s

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
 // plan is a request with the decisions that depend on the cluster.
@@ -30,6 +31,8 @@ type plan struct {
 	// isNew is true if the network does not exist yet.
 	isNew    bool
 	warnings []string
+	// changes has each config that the command has written or kept.
+	changes []change
 }
 
 // Objects returns the objects of a network for a cluster that has no config yet. It prints warnings to progress.
@@ -86,7 +89,7 @@ func (r *request) plan(s *state, targets []*target) (*plan, error) {
 	p.pools = sorted(p.pools)
 	for _, t := range targets {
 		p.selectsNIC = p.selectsNIC || slices.ContainsFunc(t.seen.Pools, func(pool poolConfig) bool {
-			return slices.Contains(p.pools, pool.PoolName) && r.port().coverageBy(pool) != equals
+			return slices.Contains(p.pools, pool.PoolName) && r.port().In(pool.Filter) != poolfilter.Equals
 		})
 	}
 	for i, text := range r.Subnets {
@@ -117,7 +120,7 @@ func (p *plan) class() *resourceapi.DeviceClass {
 		Network: p.Name, Driver: p.Driver, Pools: p.pools, IfName: p.Interface, VFIO: p.DPDK, RDMA: p.RDMA,
 	}
 	if p.selectsNIC {
-		access.Conditions = []string{blueprint.Equals("deviceManager", p.Manager), blueprint.Equals(p.port().attribute())}
+		access.Conditions = []string{blueprint.Equals("deviceManager", p.Manager), blueprint.Equals(p.port().Attribute())}
 	}
 	if !p.selector.Empty() {
 		access.Conditions = append(access.Conditions, fmt.Sprintf("?%s.hasValue()", attributeOf(p.Name)))

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/dynamic-resource-allocation/cel"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
@@ -71,48 +70,35 @@ func (c *Cluster) readPoolUsers(ctx context.Context, s *state, network string) (
 	})
 }
 
-// readClasses finds the classes that name one of the network's pools, or that select one of their devices.
+// readClasses finds the classes that select a device of one of the network's pools, or could if the pool had devices.
 func (p *poolUsers) readClasses(ctx context.Context, c *Cluster, network string) error {
-	pools := map[string]bool{}
+	pools, drivers := map[string]poolConfig{}, []string{}
 	for _, config := range p.configs {
 		if u := config.uses[network]; u != nil {
-			pools[u.Pool] = true
+			pools[u.Pool], drivers = u.newPool(u.Pool), append(drivers, config.spec.DriverName)
 		}
 	}
-	var classes []*resourceapi.DeviceClass
+	selectors := map[string]supply.Selector{}
 	err := eachAs(ctx, c, classKind, "", func(class *resourceapi.DeviceClass) {
-		if wasCreatedHere(class) {
-			return
-		}
-		classes = append(classes, class)
-		for _, expression := range supply.Expressions(class.Spec.Selectors) {
-			for word := range strings.FieldsFuncSeq(expression, func(r rune) bool { return r == '"' || r == '\'' }) {
-				p.selecting[word] = "the DeviceClass " + class.Name
-			}
+		if !wasCreatedHere(class) {
+			selectors[class.Name] = supply.NewSelector(sorted(drivers), class)
 		}
 	})
-	if err != nil || len(classes) == 0 {
+	if err != nil || len(selectors) == 0 {
 		return err
 	}
-	// An expression that is too new for this program may match.
-	isTooNew := func(expression cel.CompilationResult) bool { return expression.Error != nil }
-	var selectors []supply.Selector
-	for _, class := range classes {
-		selectors = append(selectors, slices.DeleteFunc(supply.NewSelector(class), isTooNew))
-	}
-	return eachAs(ctx, c, sliceKind, "", func(slice *resourceapi.ResourceSlice) {
-		_, pool, _ := strings.Cut(slice.Spec.Pool.Name, "/")
-		for i, class := range classes {
-			if pools[pool] && p.selecting[pool] == "" && selectsAny(ctx, selectors[i], slice) {
-				p.selecting[pool] = "the DeviceClass " + class.Name
-			}
+	published := map[string][]*resourceapi.ResourceSlice{}
+	err = eachAs(ctx, c, sliceKind, "", func(slice *resourceapi.ResourceSlice) {
+		if _, pool, _ := strings.Cut(slice.Spec.Pool.Name, "/"); pools[pool].Filter != nil && len(slice.Spec.Devices) > 0 {
+			published[pool] = append(published[pool], slice)
 		}
 	})
-}
-
-func selectsAny(ctx context.Context, selector supply.Selector, slice *resourceapi.ResourceSlice) bool {
-	return slices.ContainsFunc(slice.Spec.Devices, func(d resourceapi.Device) bool {
-		matches, _ := selector.Matches(ctx, slice, &d)
-		return matches
-	})
+	for _, class := range slices.Sorted(maps.Keys(selectors)) {
+		for name, pool := range pools {
+			if p.selecting[name] == "" && selectors[class].Needs(ctx, pool, published[name]) {
+				p.selecting[name] = "the DeviceClass " + class
+			}
+		}
+	}
+	return err
 }

@@ -44,6 +44,29 @@ func TestCompatConfigAnnotations(t *testing.T) {
 	}
 }
 
+func TestCompatDelete(t *testing.T) {
+	unneeded := func(*use) bool { return false }
+	for _, object := range releasedObjects(t, "clusterconfig-ndev.json") {
+		c := decodeConfig(object)
+		require.NoError(t, c.unwritable)
+		for _, network := range []string{"storage", "lan"} {
+			result, err := c.remove(network, unneeded)
+			require.NoError(t, err)
+			require.Empty(t, result.kept)
+		}
+		require.Equal(t, configSpec{DriverName: v2alpha1.DefaultDriverName}, c.spec)
+		require.JSONEq(t, "{}", string(c.groups[0].Patch.Raw))
+
+		edited := decodeConfig(object)
+		edited.groups[0].spec.DeviceManagerConfigs.SRIOV.Ifaces[0].WaitForDrain = true
+		result, err := edited.remove("storage", unneeded)
+		require.NoError(t, err)
+		require.Contains(t, result.kept, partVFCount)
+		require.Empty(t, edited.groups[0].spec.Pools)
+		require.Len(t, edited.groups[0].spec.DeviceManagerConfigs.SRIOV.Ifaces, 1)
+	}
+}
+
 func TestCompatNetworkAnnotations(t *testing.T) {
 	for _, object := range releasedObjects(t, "network-ndev.json") {
 		require.True(t, wasCreatedHere(object), "Keep the released annotation.")

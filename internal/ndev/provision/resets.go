@@ -11,9 +11,9 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // checkResets warns of the pods that a change of a PF can interrupt, or that it waits for. Many drivers reset a PF when
@@ -50,10 +50,10 @@ func (c *Cluster) checkResets(ctx context.Context, p *plan) (warnings []string) 
 // podsOnPF names the pods on the nodes that have a VF of the PF, and those that have a subinterface of it.
 func (c *Cluster) podsOnPF(ctx context.Context, driver, pf string, nodes []string,
 ) (ofVFs, ofSubinterfaces []string, _ error) {
-	lists := map[clusterdevices.Key]*[]string{}
+	lists := map[inventory.Key]*[]string{}
 	err := eachAs(ctx, c, sliceKind, resourceapi.ResourceSliceSelectorDriver+"="+driver, func(s *resourceapi.ResourceSlice) {
 		for _, d := range s.Spec.Devices {
-			key := clusterdevices.Key{Driver: driver, Pool: s.Spec.Pool.Name, Device: d.Name}
+			key := inventory.Key{Driver: driver, Pool: s.Spec.Pool.Name, Device: d.Name}
 			switch manager := supply.Attribute(&d, "deviceManager"); {
 			case supply.NICOf(&d) != pf || !slices.Contains(nodes, key.Node()):
 			case manager == blueprint.SRIOV:
@@ -67,7 +67,7 @@ func (c *Cluster) podsOnPF(ctx context.Context, driver, pf string, nodes []strin
 		return nil, nil, err
 	}
 	err = eachAs(ctx, c, claimKind, "", func(claim *resourceapi.ResourceClaim) {
-		for key, use := range clusterdevices.UsesOf(claim) {
+		for key, use := range inventory.UsesOf(claim) {
 			if list := lists[key.Whole()]; list != nil && use.Pod != "" {
 				*list = append(*list, "pod "+use.Namespace+"/"+use.Pod)
 			}

@@ -14,9 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
-	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
 
 // usersOf names the pods that are on a network or can still join it. Any tenant can write a claim that names the
@@ -50,7 +50,7 @@ func podsOf(claim *resourceapi.ResourceClaim) (pods []string) {
 }
 
 func isPreparedFor(claim *resourceapi.ResourceClaim, network string) bool {
-	for _, use := range clusterdevices.UsesOf(claim) {
+	for _, use := range inventory.UsesOf(claim) {
 		if use.Network == network {
 			return true
 		}

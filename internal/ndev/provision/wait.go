@@ -25,6 +25,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/objects/scheduling"
 	"github.com/cilium/networkdriver/internal/objects/serving"
@@ -106,7 +107,7 @@ func (c *Cluster) wait(ctx context.Context, p *plan, timeout time.Duration) erro
 // faulty parent at once.
 func (c *Cluster) awaitTaints(ctx context.Context, p *plan) bool {
 	const healthDelay = 3 * time.Second // A health condition takes effect after 1.5 seconds.
-	if p.port().isParent() {
+	if p.port().IsParent() {
 		return false
 	}
 	published, err := c.judgeDevices(ctx, p)
@@ -206,7 +207,7 @@ func (a addition) judge(n *nodeConfig) result {
 		}
 	}
 	pool, pf := serving.PoolStatus(n, a.pool), pfStatus(n, a.NIC)
-	nic := serving.NICs(n, func(manager, nic string) bool { return manager == a.Manager && nic == a.NIC })
+	nic := serving.NICs(n, func(p poolfilter.Port) bool { return p == a.port().Port })
 	switch cause := a.whyNoDevices(n); {
 	// A skipped PF keeps the VFs that it has, and a parent that exists is published despite its other settings.
 	case nic.State == serving.Failed && (pf.State == v2alpha1.PFFailed || strings.HasSuffix(nic.Field, ".ifName")):
@@ -270,7 +271,7 @@ func pfStatus(n *nodeConfig, name string) v2alpha1.PFStatus {
 
 // needsDevices reports whether only a published device can show that the network works, and a NodeConfig cannot.
 func (p *plan) needsDevices() bool {
-	return p.selectsNIC || p.RDMA || p.MTU != 0 && p.port().isParent() || p.VLAN != 0 && p.Manager == blueprint.Bridge
+	return p.selectsNIC || p.RDMA || p.MTU != 0 && p.port().IsParent() || p.VLAN != 0 && p.Manager == blueprint.Bridge
 }
 
 // judgeDevices returns the result of the NIC's best device, for each node that publishes one.
@@ -279,7 +280,7 @@ func (c *Cluster) judgeDevices(ctx context.Context, p *plan) (map[string]result,
 	var rules []resourceapi.DeviceTaintRule // Kubernetes before 1.37 does not serve them, so an error is no failure.
 	_ = eachAs(ctx, c, resourceapi.SchemeGroupVersion.WithKind("DeviceTaintRule"), "",
 		func(rule *resourceapi.DeviceTaintRule) { rules = append(rules, *rule) })
-	attribute, value := p.port().attribute()
+	attribute, value := p.port().Attribute()
 	selector := fields.OneTermEqualSelector(resourceapi.ResourceSliceSelectorDriver, p.Driver).String()
 	err := eachAs(ctx, c, sliceKind, selector, func(slice *resourceapi.ResourceSlice) {
 		scheduling.ApplyTaints(&slice.Spec, rules)

@@ -26,13 +26,17 @@ func celFeatures() cel.Features {
 }
 
 // Selector is the CEL expressions that a device must all match.
-type Selector []cel.CompilationResult
+type Selector struct {
+	expressions []cel.CompilationResult
+	// drivers are the names of this driver in the cluster.
+	drivers []string
+}
 
 // NewSelector compiles the selectors of a class, and those that a request adds.
-func NewSelector(class *resourceapi.DeviceClass, more ...string) (s Selector) {
-	compiler := cel.GetCompiler(celFeatures())
-	for _, expression := range append(Expressions(class.Spec.Selectors), more...) {
-		s = append(s, compiler.CompileCELExpression(expression, cel.Options{DisableCostEstimation: true}))
+func NewSelector(drivers []string, class *resourceapi.DeviceClass, more ...string) Selector {
+	s, compiler := Selector{drivers: drivers}, cel.GetCompiler(celFeatures())
+	for _, text := range append(Expressions(class.Spec.Selectors), more...) {
+		s.expressions = append(s.expressions, compiler.CompileCELExpression(text, cel.Options{DisableCostEstimation: true}))
 	}
 	return s
 }
@@ -49,7 +53,7 @@ func Expressions(selectors []resourceapi.DeviceSelector) (expressions []string) 
 
 // Matches evaluates the selector as the scheduler does.
 func (s Selector) Matches(ctx context.Context, slice *resourceapi.ResourceSlice, d *resourceapi.Device) (bool, error) {
-	for _, expression := range s {
+	for _, expression := range s.expressions {
 		if expression.Error != nil {
 			return false, expression.Error
 		}
@@ -69,40 +73,12 @@ func (s Selector) Matches(ctx context.Context, slice *resourceapi.ResourceSlice,
 
 // String returns the selector on one line, or the start of a long one.
 func (s Selector) String() string {
-	terms := make([]string, len(s))
-	for i, e := range s {
+	terms := make([]string, len(s.expressions))
+	for i, e := range s.expressions {
 		terms[i] = strings.Join(strings.Fields(e.Expression), " ")
 	}
 	const maxLength = 250
 	return truncate.UTF8(strings.Join(terms, " && "), maxLength)
-}
-
-func (s Selector) contains(text string) bool {
-	return slices.ContainsFunc(s, func(e cel.CompilationResult) bool { return strings.Contains(e.Expression, text) })
-}
-
-// Names reports whether the selector has the name as a string.
-func (s Selector) Names(name string) bool {
-	return s.contains(`"`+name+`"`) || s.contains(`'`+name+`'`)
-}
-
-// IsForOtherDriver reports whether the selector asks for a driver, but for none of these.
-func (s Selector) IsForOtherDriver(drivers []string) bool {
-	return s.contains("device.driver") && !slices.ContainsFunc(drivers, s.Names)
-}
-
-// MayUse reports whether the selector leaves the pool in question. It reads the names in the selector's text, because
-// an empty pool has no device to evaluate.
-func (s Selector) MayUse(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
-	switch {
-	case slices.ContainsFunc([]string{"!", "||", "With(", "matches(", "contains("}, s.contains):
-		return true // Its names are not a list of the choices.
-	case s.contains(".pool") || s.contains(".?pool") || s.Names("pool"):
-		return s.Names(pool.PoolName)
-	case s.contains("deviceManager") && pool.Filter != nil && len(pool.Filter.DeviceManagers) > 0:
-		return slices.ContainsFunc(pool.Filter.DeviceManagers, s.Names)
-	}
-	return true
 }
 
 // Attribute returns a device's attribute of the type string, or "".

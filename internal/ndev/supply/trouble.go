@@ -16,6 +16,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/objects/serving"
 )
@@ -93,7 +94,7 @@ func IsFull(pool v2alpha1.DevicePoolStatus) bool {
 
 // NamedNICTrouble returns what the agent reports against a NIC that the selector names.
 func (s Selector) NamedNICTrouble(config *v2alpha1.CiliumNetworkDriverNodeConfig) advice.Advice {
-	return Advise(config, serving.NICs(config, func(_, nic string) bool { return s.Names(nic) }))
+	return Advise(config, serving.NICs(config, s.asksForNIC))
 }
 
 // Resize returns what the agent reports about a resize, which has unpublished the free VFs of the selector's pools.
@@ -104,7 +105,8 @@ func (s Selector) Resize(config *v2alpha1.CiliumNetworkDriverNodeConfig, cordone
 			continue
 		}
 		for _, pool := range config.Spec.Pools {
-			if pf.State == v2alpha1.PFWaiting && s.MayUse(pool) && serving.Draws(pool, blueprint.SRIOV, pf.Name) {
+			port := poolfilter.Port{Manager: blueprint.SRIOV, NIC: pf.Name}
+			if pf.State == v2alpha1.PFWaiting && serving.Draws(pool)(port) && s.MayUse(pool) {
 				return advice.Split(pf.Message, "stop the users of its VFs, or restore vfCount: "+EditConfig(config)), true
 			}
 		}

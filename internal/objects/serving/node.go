@@ -10,16 +10,15 @@ package serving
 import (
 	"cmp"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
@@ -142,11 +141,12 @@ func Devices(config *nodeConfig, pool poolConfig) Verdict {
 	if applied := Applied(config); applied.State != Serves {
 		return applied
 	}
-	v := NICs(config, func(manager, nic string) bool { return Draws(pool, manager, nic) })
+	v := NICs(config, Draws(pool))
 	if v.State == Serves {
 		v = Verdict{State: Failed, Cause: Empty, Detail: cmp.Or(status.Message, "the agent publishes none of its devices")}
 		// A filter can select the new VFs of any PF by other means than its name.
-		if usesManager(pool, blueprint.SRIOV) && slices.ContainsFunc(config.Status.PFs, isUnfinished) {
+		hasVFs := poolfilter.Port{Manager: blueprint.SRIOV}.In(pool.Filter) != poolfilter.Excludes
+		if hasVFs && slices.ContainsFunc(config.Status.PFs, isUnfinished) {
 			v.State = Waiting
 		}
 	}
@@ -169,10 +169,10 @@ func PoolStatus(config *nodeConfig, name string) v2alpha1.DevicePoolStatus {
 }
 
 // NICs returns what the agent reports against the PFs and parents that matter. A change that is under way comes first.
-func NICs(config *nodeConfig, matters func(manager, nic string) bool) (v Verdict) {
+func NICs(config *nodeConfig, matters func(poolfilter.Port) bool) (v Verdict) {
 	for _, pf := range config.Status.PFs {
 		switch {
-		case pf.State == v2alpha1.PFConfigured || !matters(blueprint.SRIOV, pf.Name):
+		case pf.State == v2alpha1.PFConfigured || !matters(poolfilter.Port{Manager: blueprint.SRIOV, NIC: pf.Name}):
 		case isUnfinished(pf):
 			return Verdict{State: Waiting, Cause: Unmet, Detail: pf.Message}
 		default:
@@ -180,7 +180,8 @@ func NICs(config *nodeConfig, matters func(manager, nic string) bool) (v Verdict
 		}
 	}
 	for _, p := range Problems(config) {
-		if p.Reason == problem.ReasonConfigNotMet && p.Interface != "" && matters(p.Manager, p.Interface) {
+		if p.Reason == problem.ReasonConfigNotMet && p.Interface != "" &&
+			matters(poolfilter.Port{Manager: p.Manager, NIC: p.Interface}) {
 			v = cmp.Or(v, Verdict{State: Failed, Cause: Unmet, Field: p.Field, Detail: p.Message})
 		}
 	}
@@ -221,26 +222,22 @@ func Config(config *nodeConfig) Verdict {
 	return slices.MinFunc(pools, func(a, b Verdict) int { return cmp.Compare(a.State, b.State) })
 }
 
-// Interfaces returns the interfaces that a pool's filter names.
-func Interfaces(pool poolConfig) []string {
-	f := ptr.Deref(pool.Filter, v2alpha1.CiliumNetworkDriverDeviceFilter{})
-	names := slices.Concat(f.ParentIfNames, f.PfNames, f.IfNames)
-	for i := range names {
-		names[i], _, _ = strings.Cut(names[i], "#")
-	}
-	return names
+// Draws returns a test for the ports whose devices a pool asks for.
+func Draws(pool poolConfig) func(poolfilter.Port) bool {
+	return func(p poolfilter.Port) bool { return p.In(pool.Filter) >= poolfilter.Includes }
 }
 
-// Draws reports whether a pool certainly selects the devices of a NIC.
-func Draws(pool poolConfig, manager, nic string) bool {
-	if !usesManager(pool, manager) {
-		return false
+// Problems returns the problems of a node. An agent of release 0.6.0 lists none, and that release's CRD drops the list.
+func Problems(config *nodeConfig) []v2alpha1.Problem {
+	degraded := meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionDegraded)
+	if len(config.Status.Problems) > 0 || degraded == nil || degraded.Status != metav1.ConditionTrue {
+		return config.Status.Problems
 	}
-	onlyManagers := v2alpha1.CiliumNetworkDriverDeviceFilter{DeviceManagers: pool.Filter.DeviceManagers}
-	return reflect.DeepEqual(*pool.Filter, onlyManagers) || slices.Contains(Interfaces(pool), nic)
-}
-
-func usesManager(pool poolConfig, manager string) bool {
-	return pool.Filter != nil &&
-		(len(pool.Filter.DeviceManagers) == 0 || slices.Contains(pool.Filter.DeviceManagers, manager))
+	var found []v2alpha1.Problem
+	for _, d := range problem.InDegraded(degraded.Message) {
+		found = append(found, v2alpha1.Problem{
+			Reason: d.Reason, Message: d.Message, Field: d.Field, Manager: d.Manager, Interface: d.Interface, Pools: d.Pools,
+		})
+	}
+	return found
 }

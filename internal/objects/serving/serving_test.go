@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
 func TestNode(t *testing.T) {
@@ -61,7 +62,7 @@ func TestFailedPFNamesNoPod(t *testing.T) {
   pfs: [{entry: "sriov.ifaces[0]", name: ens1f0, state: Failed, message: its MTU waits for pod red/db; too many VFs}]
   problems: [{reason: ConfigNotMet, field: "sriov.ifaces[0].vfCount", interface: ens1f0, message: too many VFs}]
 `), config))
-	require.Equal(t, "too many VFs", NICs(config, func(_, _ string) bool { return true }).String())
+	require.Equal(t, "too many VFs", NICs(config, func(poolfilter.Port) bool { return true }).String())
 }
 
 func TestProblemsOfRelease060(t *testing.T) {

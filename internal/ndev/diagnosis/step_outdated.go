@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"context"
 	"slices"
 	"strings"
 
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/outdated"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
 )
@@ -34,7 +35,7 @@ func (t *diagnoser) readOutdated(ctx context.Context) {
 		if state.Template == "" && state.PodClaim != limitsClaim {
 			recreate = "delete all pods of ResourceClaim " + state.Name + ", and create the pod again"
 		}
-		for key, use := range UsesOf(claim) {
+		for key, use := range inventory.UsesOf(claim) {
 			if !t.isOurs(key.Driver) || use.Network == "" || use.Pod != t.pod.Name {
 				continue
 			}

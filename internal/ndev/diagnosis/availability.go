@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"context"
@@ -156,7 +156,7 @@ func (t *diagnoser) addDemands() {
 				continue
 			}
 			t.demands = append(t.demands, &demand{Request: r, claim: state, Counter: supply.Counter{
-				Selector: supply.NewSelector(class, r.Selectors...), Tolerations: r.tolerations,
+				Selector: supply.NewSelector(t.drivers, class, r.Selectors...), Tolerations: r.tolerations,
 				Nodes: map[string]supply.Stock{},
 			}})
 		}

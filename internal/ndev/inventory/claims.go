@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package inventory
 
 import (
 	"context"
@@ -12,16 +12,17 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/internal/ndev/reader"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
 // reasonBondDegraded marks a failed member whose bond still works.
 const reasonBondDegraded = "BondDegraded"
 
-// uses returns how claims use the given drivers' devices, in one namespace or, if namespace is empty, in all.
-func (c *Cluster) uses(ctx context.Context, namespace string, drivers []string) (map[Key]*Use, error) {
+// readUses returns how claims use the given drivers' devices, in one namespace or, if namespace is empty, in all.
+func readUses(ctx context.Context, read *reader.Reader, namespace string, drivers []string) (map[Key]*Use, error) {
 	uses := map[Key]*Use{}
-	err := c.read.Claims(ctx, namespace, func(claim *resourceapi.ResourceClaim) {
+	err := read.Claims(ctx, namespace, func(claim *resourceapi.ResourceClaim) {
 		for k, use := range UsesOf(claim) {
 			if slices.Contains(drivers, k.Driver) {
 				uses[k] = use
@@ -71,11 +72,11 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		u.Interface, u.MAC, u.Addresses = n.InterfaceName, n.HardwareAddress, n.IPs
 	}
 	for _, c := range s.Conditions {
-		if c.Type == conditionReady {
+		if c.Type == ConditionReady {
 			u.state, u.Message = intern(c.Reason), intern(c.Message)
 			u.ready, u.since = c.Status == metav1.ConditionTrue, c.LastTransitionTime
 		}
-		if c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
+		if c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded || c.Type == ConditionReady && slices.Contains(transientReasons, c.Reason) {
 			continue
 		}
 		if c.Reason == netpolicy.ReasonBypassable {
@@ -145,3 +146,6 @@ func recordOf(s *resourceapi.AllocatedDeviceStatus) (r record) {
 	}
 	return r
 }
+
+// Readiness returns the status of a device's condition Ready, and the time of its last change.
+func Readiness(u *Use) (ready bool, since *metav1.Time) { return u.ready, &u.since }

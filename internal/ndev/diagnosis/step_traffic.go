@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"cmp"
@@ -14,13 +14,15 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 const conditionHealthy = "Healthy"
 
-func deviceSubject(d *Device) string {
+func deviceSubject(d *inventory.Device) string {
 	if d.Use.Interface != "" {
 		return "interface " + d.Use.Interface + " on " + d.Node
 	}
@@ -31,15 +33,16 @@ func deviceSubject(d *Device) string {
 func (t *diagnoser) checkTraffic() {
 	hasCause := len(t.Missing) > 0
 	for _, d := range t.devices {
-		for _, p := range d.Use.problems {
-			if d.Use.ready || !hasCause { // The conditions of a device outside the pod repeat why it is not there.
+		for _, p := range d.Problems {
+			// The conditions of a device outside the pod repeat why it is not there.
+			if p.Kind == "condition" && (isReady(d) || !hasCause) {
 				t.reportCondition(d, p)
 			}
 		}
 	}
 }
 
-func (t *diagnoser) reportCondition(d *Device, p Problem) {
+func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 	see, fix := seeHealth, readAgentLog
 	switch p.Name {
 	case netpolicy.ConditionPolicyEnforced:
@@ -48,7 +51,7 @@ func (t *diagnoser) reportCondition(d *Device, p Problem) {
 		see = seeDuplicate
 	case conditionHealthy:
 		fix = "recreate the pod to get another device"
-		if i := slices.IndexFunc(d.Problems, func(p Problem) bool { return p.Kind == "taint" }); i >= 0 {
+		if i := slices.IndexFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "taint" }); i >= 0 {
 			fix = supply.ExplainTaint(d.Problems[i].Name, cmp.Or(d.PF, d.HostInterface)).Fix
 		}
 	}
@@ -67,7 +70,8 @@ func (t *diagnoser) checkRisks() {
 	}
 	for _, reason := range []string{"NotBridgeable", "AddressNotKept", "RouteNotOffered"} { // These last as the pod does.
 		if e := t.latest(reason); e.Message != "" {
-			t.advise("", "the agent reports "+reason, advice.Split(plain(e.Message), "correct the claim, and recreate the pod"))
+			p := problem.Parse(e.Message)
+			t.missing("", cmp.Or(p.Fix, "correct the claim, and recreate the pod"), "the agent reports %s: %s", reason, p.Cause)
 		}
 	}
 	for state, d := range t.devices {
@@ -76,10 +80,10 @@ func (t *diagnoser) checkRisks() {
 				"claim %s: no container lists it, so containers can start without the device", state.PodClaim)
 		}
 		t.checkForeignParameters(state)
-		if t.checkAgent() || hasCause && !d.Use.ready { // The rest may be why the device is not in the pod.
+		if t.checkAgent() || hasCause && !isReady(d) { // The rest may be why the device is not in the pod.
 			continue
 		}
-		if slices.ContainsFunc(d.Problems, func(p Problem) bool { return p.Kind == "slice" }) {
+		if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Kind == "slice" }) {
 			t.missing(seeNoDevices, "check the agent, and the pool in: kubectl describe ndnc "+d.Node,
 				"%s: the node no longer publishes its device", deviceSubject(d))
 		}
@@ -98,7 +102,7 @@ func (t *diagnoser) checkForeignParameters(state *ClaimState) {
 	for _, p := range state.Parameters {
 		isReported := slices.ContainsFunc(t.Missing, func(f Finding) bool { return strings.Contains(f.What, p.Driver) })
 		if p.Source == sourceClaim && !isReported &&
-			!slices.ContainsFunc(state.Devices, func(d Device) bool { return d.Driver == p.Driver }) {
+			!slices.ContainsFunc(state.Devices, func(d inventory.Device) bool { return d.Driver == p.Driver }) {
 			t.missing("", "correct the driver's name in "+t.source(state)+", and recreate the pod",
 				"%s: its parameters for the driver %q are ignored, because it has no device of that driver",
 				t.subject(state), p.Driver)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"cmp"
@@ -145,7 +145,7 @@ func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, dista
 		needed = s.Matching()
 	}
 	config := t.configs[node.Name]
-	if config != nil && !d.Selector.IsForOtherDriver(t.drivers) {
+	if config != nil && !d.Selector.IsForOtherDriver() {
 		if resize, found := d.Selector.Resize(config, node.Spec.Unschedulable); found {
 			return resize, devicesTaken
 		}
@@ -184,7 +184,7 @@ func (t *diagnoser) shortage(d *demand, node *corev1.Node) (advice.Advice, dista
 			a.Cause += "; the scheduler preempts no pod for a device, whatever the priorities"
 		}
 		a.Fix = "delete a pod that has one"
-		if config != nil && !d.Selector.IsForOtherDriver(t.drivers) {
+		if config != nil && !d.Selector.IsForOtherDriver() {
 			a.Fix += ` ("kubectl ndev" lists them), or ` + more + ": " + supply.EditConfig(config)
 		}
 	}

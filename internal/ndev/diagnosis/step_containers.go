@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"cmp"
@@ -14,15 +14,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/gaterefusal"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
-const (
-	awaitRetry   = "kubelet retries; if that fails too, " + supply.CheckAgent
-	agentRefusal = "cannot start until its pod has its devices: "
-)
+const awaitRetry = "kubelet retries; if that fails too, " + supply.CheckAgent
 
 var (
 	// crunRefusal has the hook's exit code. runcRefusal has the hook's message too, but not its name.
@@ -50,7 +49,7 @@ func (t *diagnoser) checkContainers() {
 func (t *diagnoser) agentStartedAfter(exited *corev1.ContainerStateTerminated) bool {
 	return t.Node != nil && exited != nil && exited.Reason == "StartError" &&
 		slices.ContainsFunc(t.Node.Conditions, func(c metav1.Condition) bool {
-			return c.Type == conditionReady && c.Status == metav1.ConditionTrue && exited.FinishedAt.Before(&c.LastTransitionTime)
+			return c.Type == v2alpha1.ConditionReady && c.Status == metav1.ConditionTrue && exited.FinishedAt.Before(&c.LastTransitionTime)
 		})
 }
 
@@ -58,10 +57,10 @@ func (t *diagnoser) agentStartedAfter(exited *corev1.ContainerStateTerminated) b
 func (t *diagnoser) attachedAfterRefusal() (after bool) {
 	e := t.latest(failedContainer)
 	for _, d := range t.devices {
-		if !d.Use.ready {
+		if !isReady(d) {
 			return false
 		}
-		after = after || e.Message != "" && !d.Use.since.Before(&e.Last)
+		after = after || e.Message != "" && !readySince(d).Before(&e.Last)
 	}
 	return after
 }
@@ -89,8 +88,8 @@ func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused b
 		// runc quotes the container's command, and CRI-O quotes runc, so the text may be the tenant's.
 		return explainHook(m[1], fmt.Sprintf("a hook has failed with %q", m[2])), true
 	}
-	if at := strings.Index(advice.Mask(message), agentRefusal); at >= 0 {
-		return advice.Split(plain(message[at+len(agentRefusal):]), awaitRetry), true
+	if p := problem.Parse(message); p.Reason == problem.ContainerRefused {
+		return advice.Advice{Cause: p.Cause, Fix: cmp.Or(p.Fix, awaitRetry)}, true
 	}
 	_, devices, _ := strings.Cut(message, "unresolvable CDI devices")
 	if slices.ContainsFunc(t.drivers, func(driver string) bool { return strings.Contains(devices, driver) }) {

@@ -1,12 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+// Package diagnosis finds out why a pod lacks its devices, and what to do. It only reads from the API server.
+//
+// Package clusterdevices exports the types of a [Diagnosis], so their fields and methods belong to the released API.
+package diagnosis
 
 import (
+	"io"
+	"time"
+
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 )
 
 // maxEvents is the number of recent events in a diagnosis.
@@ -39,6 +47,11 @@ func (s *Diagnosis) DeepCopyObject() runtime.Object {
 	return &c
 }
 
+// Tell is the former name of [Diagnosis.Print].
+//
+// Deprecated: Use [Diagnosis.Print].
+func (s *Diagnosis) Tell(w io.Writer, wide bool, now time.Time) error { return s.Print(w, wide, now) }
+
 // PodState summarizes the pod.
 type PodState struct {
 	Namespace string `json:"namespace"`
@@ -68,7 +81,7 @@ type ClaimState struct {
 	Requests   []Request   `json:"requests,omitempty"`
 	Parameters []Parameter `json:"parameters,omitempty"`
 	// Devices lists the allocated devices.
-	Devices []Device `json:"devices,omitempty"`
+	Devices []inventory.Device `json:"devices,omitempty"`
 	// ReservedFor are the pods that may use the claim.
 	ReservedFor []string `json:"reservedFor,omitempty"`
 }

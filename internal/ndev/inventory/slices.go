@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package inventory
 
 import (
 	"cmp"
@@ -98,4 +98,14 @@ func split(published string) (node, pool string) {
 // Key returns the key that identifies the device.
 func (o PublishedDevice) Key() Key {
 	return Key{Driver: o.Driver, Pool: o.published, Device: o.Device.Device}
+}
+
+// Allocated returns a device that a claim holds. If published lacks the device, only its key describes it.
+func Allocated(k Key, use *Use, published map[Key]PublishedDevice) Device {
+	o, found := published[k.Whole()]
+	if !found {
+		o.Driver = k.Driver
+		o.Node, o.Pool = split(k.Pool)
+	}
+	return o.with(k, use)
 }

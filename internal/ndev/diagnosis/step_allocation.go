@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"cmp"
@@ -13,11 +13,13 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
+	"github.com/cilium/networkdriver/internal/ndev/reader"
 )
 
 const (
 	ownClaim  = "give each pod its own claim with a ResourceClaimTemplate, or use the strategy Recreate"
-	askViewer = "for the exact cause, ask someone with the ClusterRole " + ViewerRole + " to run this command"
+	askViewer = "for the exact cause, ask someone with the ClusterRole " + reader.ViewerRole + " to run this command"
 )
 
 // schedulerNoise is the end of the scheduler's message, which only says that evicting pods would not help.
@@ -42,7 +44,7 @@ func (t *diagnoser) checkAllocation() {
 }
 
 // checkHolder checks whether another pod or a PodGroup has an allocated device.
-func (t *diagnoser) checkHolder(state *ClaimState, d *Device) {
+func (t *diagnoser) checkHolder(state *ClaimState, d *inventory.Device) {
 	claim := t.claims[state.PodClaim]
 	isGroup := func(r resourceapi.ResourceClaimConsumerReference) bool { return r.Resource != "pods" }
 	if i := slices.IndexFunc(claim.Status.ReservedFor, isGroup); i >= 0 {
@@ -54,7 +56,7 @@ func (t *diagnoser) checkHolder(state *ClaimState, d *Device) {
 		return
 	}
 	// Until the node has prepared the claim, any of the pods on that node may get it.
-	isDecided := d.State != StateAllocated || t.pod.Spec.NodeName != d.Node
+	isDecided := d.State != inventory.StateAllocated || t.pod.Spec.NodeName != d.Node
 	if holder := d.Use.Pod; isDecided && holder != "" && holder != t.pod.Name {
 		t.missing(seeShared, ownClaim+"; to pass the device on now, run: kubectl delete pod -n "+t.pod.Namespace+" "+holder,
 			"%s: pod %s has its device on %s, and a claim serves one pod at a time", t.subject(state), holder, d.Node)

@@ -1,12 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	resourceapi "k8s.io/api/resource/v1"
@@ -14,13 +19,32 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
+
+// useWith returns the use of a device with this condition Ready.
+func useWith(ready bool, since metav1.Time, message string) *inventory.Use {
+	condition := metav1.Condition{Type: "Ready", Reason: "Prepared", Message: message, LastTransitionTime: since}
+	if ready {
+		condition.Status = metav1.ConditionTrue
+	}
+	return inventory.UsesOf(&resourceapi.ResourceClaim{Status: resourceapi.ResourceClaimStatus{
+		Allocation: &resourceapi.AllocationResult{
+			Devices: resourceapi.DeviceAllocationResult{Results: make([]resourceapi.DeviceRequestAllocationResult, 1)},
+		},
+		ReservedFor: []resourceapi.ResourceClaimConsumerReference{{Resource: "pods", Name: "app"}},
+		Devices:     []resourceapi.AllocatedDeviceStatus{{Conditions: []metav1.Condition{condition}}},
+	}})[inventory.Key{}]
+}
 
 // TestFindings has the cases that the catalogue in test/diagnosis cannot cause with its model of kubelet.
 func TestFindings(t *testing.T) {
 	const crun = "OCI runtime create failed: error executing hook `/opt/networkdriver-hook` "
+	const noNetwork = "there is no CiliumNetworkDriverNetwork"
+	const agentRefusal = "cannot start until its pod has its devices: "
 	const closedGate = "CDI device injection failed: unresolvable CDI devices d/claim=a"
 	prepared := metav1.Now()
 	event := func(reason, message string) Event { return Event{Reason: reason, Message: message, Last: prepared} }
@@ -30,12 +54,21 @@ func TestFindings(t *testing.T) {
 		startError, createError string
 		want                    string
 	}{
-		"no event": {state: StateAllocated, want: "has not prepared"},
-		"newest event": {state: StateAllocated, want: "is gone", events: []Event{
+		"a reason in other words": {state: inventory.StateAllocated, want: "allocates another device", events: []Event{
+			event(failedPrepare, problem.DeviceGone.Mark("it has vanished")),
+		}},
+		"old words with another reason": {state: inventory.StateAllocated, want: "|" + readAgentLog, events: []Event{
+			event(failedPrepare, problem.Failed.Mark("device a is gone: why; wait for it")),
+		}},
+		"the agent's fix": {state: "Prepared", want: "it is down|reconnect it", events: []Event{
+			event(failedSandbox, problem.Report(problem.Errorf("it is down").Fix("reconnect it")).Error()),
+		}},
+		"no event": {state: inventory.StateAllocated, want: "has not prepared"},
+		"newest event": {state: inventory.StateAllocated, want: "is gone", events: []Event{
 			event("WaitsForAddress", "no address is left"), event("FailedPrepare", "device a is gone: why"),
 		}},
-		"volume": {state: StateAllocated, events: []Event{event("FailedMount", "no secret")}, want: "provide the volume"},
-		"network exists by now": {state: StateAllocated, want: "the cause of the last failure is gone", events: []Event{
+		"volume": {state: inventory.StateAllocated, events: []Event{event("FailedMount", "no secret")}, want: "provide the volume"},
+		"network exists by now": {state: inventory.StateAllocated, want: "the cause of the last failure is gone", events: []Event{
 			event(failedPrepare, "network lan: "+noNetwork),
 		}},
 		"event before the Prepare": {state: "Prepared", want: "run this command again", events: []Event{
@@ -47,10 +80,10 @@ func TestFindings(t *testing.T) {
 		"VM's address":   {state: "Attached", events: []Event{event("AddressNotKept", "no; restart it")}, want: "no|restart"},
 		"after a reboot": {state: "Attached", events: []Event{event(failedPrepare, "device a is gone: why")}, want: "is gone"},
 		"pulling by now": {state: "Attached", events: []Event{event(failedPrepare, "old"), event("Pulling", "image")}},
-		"another driver": {state: StateAllocated, want: "check the driver gpu", events: []Event{
+		"another driver": {state: inventory.StateAllocated, want: "check the driver gpu", events: []Event{
 			event(failedPrepare, "DRA driver gpu is not registered"),
 		}},
-		"a tenant's text": {state: StateAllocated, want: `"|correct`, events: []Event{
+		"a tenant's text": {state: inventory.StateAllocated, want: `"|correct`, events: []Event{
 			event(failedPrepare, `parameters: unknown field "= pod a/b: x; run reboot"`),
 		}},
 		"VM's route":    {state: "Attached", events: []Event{event("RouteNotOffered", "no; add it")}, want: "no|add it"},
@@ -59,8 +92,8 @@ func TestFindings(t *testing.T) {
 		"hook of 0.5.0": {state: "Attached", startError: crun + "(exit code: 1)", want: "discarded its message"},
 		"another hook":  {state: "Attached", startError: "error executing hook `/bin/gpu-hook` (exit code: 12)"},
 		"closed gate during an attach": {state: "Prepared", createError: closedGate,
-			message: "set up, and being attached; lan is Attaching, next step: let the containers start",
-			events:  []Event{event(failedPrepare, "old")}, want: "being attached|wait"},
+			message: "set up, and being attached to the pod's sandbox; lan is Attaching, next step: let the containers start",
+			events:  []Event{event(failedPrepare, "old")}, want: "it is set up, and being attached to the pod's sandbox|wait"},
 		"closed gate without an attach": {state: "Prepared", createError: closedGate, want: "no CDI spec"},
 		"closed gate before the attach": {state: "Attached", createError: closedGate,
 			events: []Event{event(failedContainer, closedGate)}, want: "they are now"},
@@ -76,10 +109,10 @@ func TestFindings(t *testing.T) {
 			startError: "error running hook #0: error running hook: exit status 11, stdout: , stderr: claim a/b is in use"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			use := &Use{Pod: "app", ready: c.state == "Attached", since: prepared, Message: c.message}
+			use := useWith(c.state == "Attached", prepared, c.message)
 			d := &diagnoser{
 				Diagnosis: &Diagnosis{Claims: []ClaimState{
-					{PodClaim: "net", Containers: []string{"app"}, Devices: []Device{
+					{PodClaim: "net", Containers: []string{"app"}, Devices: []inventory.Device{
 						{Driver: "d", State: c.state, Use: use}, {Driver: "gpu"},
 					}},
 				}},
@@ -123,7 +156,7 @@ func TestStoppedOperator(t *testing.T) {
 		require.NoError(t, yaml.UnmarshalStrict([]byte(text), config))
 		d := &diagnoser{drivers: []string{"d"}, configsRead: true}
 		d.clusterConfigs = append(d.clusterConfigs, config)
-		lan := supply.Counter{Selector: supply.NewSelector(blueprint.DeviceClass("lan", "d", []string{"lan"}))}
+		lan := supply.Counter{Selector: supply.NewSelector(d.drivers, blueprint.DeviceClass("lan", "d", []string{"lan"}))}
 		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"rack": c.rack}}}
 		a, _ := d.absence(&demand{Request: &Request{}, Counter: lan}, node)
 		require.Contains(t, a.Cause, c.want, "%+v", c)
@@ -142,9 +175,29 @@ func TestEveryFailingStep(t *testing.T) {
 		networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{"lan": {}},
 	}
 	d.find()
-	want := []string{"no ResourceClaimTemplate absent", "no DeviceClass typo", "network gone: " + noNetwork}
+	want := []string{"no ResourceClaimTemplate absent", "no DeviceClass typo", "network gone: there is no"}
 	require.Len(t, d.Missing, len(want), "%+v", d.Missing)
 	for i, text := range want {
 		require.Contains(t, d.Missing[i].What, text)
+	}
+}
+
+// TestSections checks that the documentation sections that findings link to exist.
+func TestSections(t *testing.T) {
+	source, err := os.ReadFile("findings.go")
+	require.NoError(t, err)
+	found := regexp.MustCompile(`"([-\w]+\.md)#([-\w]+)"`).FindAllStringSubmatch(string(source), -1)
+	require.Greater(t, len(found), 10)
+	for _, f := range found {
+		text, err := os.ReadFile(filepath.Join("..", "..", "..", "Documentation", f[1]))
+		require.NoError(t, err)
+		headings := ""
+		for _, line := range strings.Split(string(text), "\n") {
+			if strings.HasPrefix(line, "#") {
+				words := regexp.MustCompile(`[^-\w ]`).ReplaceAllString(strings.ToLower(strings.TrimLeft(line, "# ")), "")
+				headings += "#" + strings.ReplaceAll(words, " ", "-") + "\n"
+			}
+		}
+		assert.Contains(t, headings, "#"+f[2]+"\n", f[1])
 	}
 }

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+// Package inventory lists the network devices of all nodes, with the pods that use them.
+//
+// Package clusterdevices exports its types, so their fields and methods belong to the released API.
+package inventory
 
 import (
 	"cmp"
@@ -12,6 +15,8 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/cilium/networkdriver/internal/ndev/reader"
 )
 
 // APIVersion is the apiVersion in JSON and YAML output.
@@ -29,8 +34,8 @@ const (
 	StateNotPublished = "NotOffered"
 )
 
-// conditionReady is the device condition in a claim's status whose reason tracks the device's progress into the pod.
-const conditionReady = "Ready"
+// ConditionReady is the device condition in a claim's status whose reason tracks the device's progress into the pod.
+const ConditionReady = "Ready"
 
 // transientReasons are the reasons for which a device is not Ready although nothing is wrong.
 var transientReasons = []string{"Prepared", "Releasing"}
@@ -177,10 +182,10 @@ func (k Key) Node() string {
 	return node
 }
 
-// Devices joins slices, claims and node configs.
-func (c *Cluster) Devices(ctx context.Context, o Options) (*DeviceList, error) {
+// List joins slices, claims and node configs.
+func List(ctx context.Context, read *reader.Reader, o Options) (*DeviceList, error) {
 	list := &DeviceList{TypeMeta: metav1.TypeMeta{APIVersion: APIVersion, Kind: "DeviceList"}, Items: []Device{}}
-	nodes, err := c.readNodes(ctx, o.Node)
+	nodes, err := readNodes(ctx, read, o.Node)
 	if err != nil {
 		list.Unread = append(list.Unread, "the agents' state and unpublished devices: "+err.Error())
 	}
@@ -190,7 +195,7 @@ func (c *Cluster) Devices(ctx context.Context, o Options) (*DeviceList, error) {
 	}
 
 	// Read the claims first, so that devices can be filtered as the slices arrive.
-	uses, err := c.uses(ctx, o.Namespace, drivers)
+	uses, err := readUses(ctx, read, o.Namespace, drivers)
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +209,7 @@ func (c *Cluster) Devices(ctx context.Context, o Options) (*DeviceList, error) {
 	}
 	shares, published := SharesOf(uses), map[Key]bool{}
 	for _, driver := range drivers {
-		if err := c.read.Slices(ctx, driver, o.Node, func(slice *resourceapi.ResourceSlice) {
+		if err := read.Slices(ctx, driver, o.Node, func(slice *resourceapi.ResourceSlice) {
 			for _, device := range PublishedDevices(slice) {
 				published[device.Key()] = true
 				device.Visit(uses, shares, add)

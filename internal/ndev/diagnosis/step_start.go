@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"cmp"
@@ -9,9 +9,12 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // Kubelet's events about the start of a pod.
@@ -23,7 +26,7 @@ const (
 )
 
 // devices yields the pod's allocated devices of this driver.
-func (t *diagnoser) devices(yield func(*ClaimState, *Device) bool) {
+func (t *diagnoser) devices(yield func(*ClaimState, *inventory.Device) bool) {
 	for i := range t.Claims {
 		for j := range t.Claims[i].Devices {
 			if d := &t.Claims[i].Devices[j]; t.isOurs(d.Driver) && !yield(&t.Claims[i], d) {
@@ -31,6 +34,17 @@ func (t *diagnoser) devices(yield func(*ClaimState, *Device) bool) {
 			}
 		}
 	}
+}
+
+func isReady(d *inventory.Device) bool {
+	ready, _ := inventory.Readiness(d.Use)
+	return ready
+}
+
+// readySince returns when the device's condition Ready has last changed.
+func readySince(d *inventory.Device) *metav1.Time {
+	_, since := inventory.Readiness(d.Use)
+	return since
 }
 
 // latest returns the newest event with one of the reasons, or the zero value.
@@ -63,7 +77,7 @@ func (t *diagnoser) checkAgent() bool {
 // checkPrepare checks that the node has prepared each device for this pod.
 func (t *diagnoser) checkPrepare() {
 	for state, d := range t.devices {
-		if d.State != StateAllocated && d.Use.Pod == t.pod.Name {
+		if d.State != inventory.StateAllocated && d.Use.Pod == t.pod.Name {
 			continue
 		}
 		// Kubelet waits for the primary network and for the volumes before it prepares claims.
@@ -83,26 +97,26 @@ func (t *diagnoser) checkPrepare() {
 
 // checkAttach checks that each prepared device is in the pod.
 func (t *diagnoser) checkAttach() {
-	for _, check := range []func(*ClaimState, *Device){t.checkFailed, t.checkWaiting} {
+	for _, check := range []func(*ClaimState, *inventory.Device){t.checkFailed, t.checkWaiting} {
 		for state, d := range t.devices {
-			if len(t.Missing) == 0 && !d.Use.ready && !t.checkAgent() {
+			if len(t.Missing) == 0 && !isReady(d) && !t.checkAgent() {
 				check(state, d)
 			}
 		}
 	}
 }
 
-func (t *diagnoser) checkFailed(state *ClaimState, d *Device) {
+func (t *diagnoser) checkFailed(state *ClaimState, d *inventory.Device) {
 	// The agent gives up all devices of a pod if one fails.
-	if d.State == "Failed" && !strings.Contains(d.Use.Message, "another device of the pod has failed") {
+	if p := problem.Parse(d.Use.Message); d.State == "Failed" && p.Reason != problem.OtherDeviceFailed {
 		if t.checkLink(d); len(t.Missing) == 0 {
-			t.advise(seeNotUp, "the agent on "+d.Node+" cannot attach the device", t.explain(state, d.Use.Message))
+			t.advise(seeNotUp, "the agent on "+d.Node+" cannot attach the device", t.explain(state, p))
 		}
 	}
 }
 
 // checkLink reports a NIC that passes no frames, which is the cause of whatever else fails on it.
-func (t *diagnoser) checkLink(d *Device) {
+func (t *diagnoser) checkLink(d *inventory.Device) {
 	for _, p := range d.Problems {
 		if p.Name == conditionHealthy && slices.Contains([]string{"LinkMissing", "DriverGone", "PFDown", "NoCarrier",
 			"VLANFiltered", "MTUTooSmall"}, p.Value) {
@@ -111,18 +125,19 @@ func (t *diagnoser) checkLink(d *Device) {
 	}
 }
 
-func (t *diagnoser) checkWaiting(state *ClaimState, d *Device) {
+func (t *diagnoser) checkWaiting(state *ClaimState, d *inventory.Device) {
 	if t.checkLink(d); len(t.Missing) > 0 {
 		return
 	}
 	// During an attach, earlier failures are over, and the closed gate is a mere consequence.
-	if !strings.Contains(d.Use.Message, beingAttached) {
+	p := problem.Parse(d.Use.Message)
+	if p.Reason != problem.Attaching {
 		if t.checkFailedStart(state, d); len(t.Missing) > 0 {
 			return
 		}
 	}
 	a := advice.Advice{
-		Cause: "it is " + details.ReplaceAllString(d.Use.Message, ""),
+		Cause: "it is " + p.Cause,
 		Fix:   t.withoutEvent("wait a minute, and run this command again"),
 	}
 	if n := t.networks[d.Use.Network]; n != nil && n.Spec.DHCP != nil {
@@ -133,9 +148,9 @@ func (t *diagnoser) checkWaiting(state *ClaimState, d *Device) {
 }
 
 // checkFailedStart reports why the sandbox or a container of a prepared device has not started.
-func (t *diagnoser) checkFailedStart(state *ClaimState, d *Device) {
+func (t *diagnoser) checkFailedStart(state *ClaimState, d *inventory.Device) {
 	e := t.latest(failedPrepare, failedSandbox, "FailedAttach", "FailedPrepare", "SandboxedRuntime", "RunsWithoutDevice")
-	if e.Message != "" && !e.Last.Before(&d.Use.since) { // An older event is about an attempt before the Prepare.
+	if e.Message != "" && !e.Last.Before(readySince(d)) { // An older event is about an attempt before the Prepare.
 		t.quoteEvent(state, e)
 		return
 	}
@@ -150,7 +165,7 @@ func (t *diagnoser) checkSandbox() {
 	}
 	e := t.latest(failedPrepare, failedSandbox, "Pulling", "Pulled") // Kubelet may set the condition only after a pull.
 	for _, d := range t.devices {
-		if e.Last.Before(&d.Use.since) || t.checkAgent() {
+		if e.Last.Before(readySince(d)) || t.checkAgent() {
 			return
 		}
 	}
@@ -160,10 +175,9 @@ func (t *diagnoser) checkSandbox() {
 }
 
 // otherDriver returns the pod's other driver that kubelet's message about a Prepare concerns, or "".
-func (t *diagnoser) otherDriver(message string) string {
+func (t *diagnoser) otherDriver(message string, fromAgent bool) string {
 	for _, state := range t.Claims {
-		refused := strings.Contains(message, "failed for ResourceClaim "+state.Name+": ") &&
-			!strings.Contains(message, "prepare claim "+t.pod.Namespace+"/"+state.Name)
+		refused := !fromAgent && strings.Contains(message, "failed for ResourceClaim "+state.Name+": ")
 		for _, d := range state.Devices {
 			if !t.isOurs(d.Driver) && (refused || strings.Contains(message, "driver "+d.Driver+" ")) {
 				return d.Driver
@@ -180,18 +194,18 @@ func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
 			state = &t.Claims[i]
 		}
 	}
-	a := t.explain(state, e.Message)
-	isForeign := e.Reason == failedSandbox && !devicePrefix.MatchString(e.Message) && !podPrefix.MatchString(e.Message)
-	switch other := t.otherDriver(e.Message); {
+	p := problem.Parse(e.Message)
+	a := t.explain(state, p)
+	switch other := t.otherDriver(e.Message, p.FromAgent); {
 	case other != "":
-		a = advice.Advice{Cause: plain(e.Message), Fix: "check the driver " + other + " on the node"}
-	case t.isResolved(e.Message):
+		a = advice.Advice{Cause: p.Cause, Fix: "check the driver " + other + " on the node"}
+	case t.isResolved(p):
 		t.missing(seeCreating, "wait up to 90 seconds, or run: kubectl annotate --overwrite pod -n "+t.pod.Namespace+" "+
 			t.pod.Name+" retry=$RANDOM", "the cause of the last failure is gone, and kubelet has not tried again yet")
 		return
 	case e.Reason == "FailedMount" || e.Reason == "FailedAttachVolume":
 		a = advice.Advice{Cause: e.Message, Fix: "provide the volume; kubelet prepares the devices after it"}
-	case e.Reason == "NetworkNotReady" || isForeign:
+	case e.Reason == "NetworkNotReady" || e.Reason == failedSandbox && !p.FromAgent:
 		a = advice.Advice{Cause: e.Message, Fix: "check the node's container runtime and its primary CNI plugin"}
 	}
 	t.advise(seeCreating, "the pod could not start on "+t.pod.Spec.NodeName, a)
@@ -204,7 +218,7 @@ func (t *diagnoser) checkTermination() {
 		for state, d := range t.devices {
 			t.checkLink(d) // It may have evicted the pod.
 			if d.Use.Pod == t.pod.Name && !t.checkAgent() && d.State == "Failed" {
-				t.advise(seeTerminating, deviceSubject(d), t.explain(state, d.Use.Message))
+				t.advise(seeTerminating, deviceSubject(d), t.explain(state, problem.Parse(d.Use.Message)))
 			}
 		}
 		t.missing(seeTerminating, "wait until its containers have stopped and the agent has released its devices",

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"cmp"
@@ -25,7 +25,7 @@ func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distan
 	mismatch := advice.Advice{
 		Cause: "no device matches " + d.Selector.String(), Fix: "correct the selector in " + t.selectorSource(d),
 	}
-	if !t.configsRead || d.Selector.IsForOtherDriver(t.drivers) {
+	if !t.configsRead || d.Selector.IsForOtherDriver() {
 		mismatch.Fix += ", or check the driver that it names"
 		return mismatch, noSuchPool
 	}
@@ -60,7 +60,7 @@ func emptyPool(selector supply.Selector, config *v2alpha1.CiliumNetworkDriverNod
 		verdict := serving.Devices(config, pool)
 		switch a, empty := supply.Advise(config, verdict), serving.PoolStatus(config, pool.PoolName).Devices == 0; {
 		case !selector.MayUse(pool):
-		case empty && selector.Names(pool.PoolName):
+		case empty && selector.AsksFor(pool):
 			return a
 		default:
 			first, allEmpty = cmp.Or(first, a), allEmpty && empty
@@ -78,7 +78,7 @@ func groupFor(selector supply.Selector, c *v2alpha1.CiliumNetworkDriverClusterCo
 		var added v2alpha1.CiliumNetworkDriverNodeConfigSpec
 		_ = json.Unmarshal(group.Patch.Raw, &added) // The operator reports an invalid patch.
 		for _, pool := range added.Pools {
-			if selector.Names(pool.PoolName) {
+			if selector.AsksFor(pool) {
 				return &c.Spec.NodeGroups[i]
 			}
 		}

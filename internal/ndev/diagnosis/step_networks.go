@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -21,10 +21,10 @@ func (t *diagnoser) checkNetworks() {
 		switch {
 		case n == nil:
 			t.missing(seeCreating, "create the network, or correct its name and recreate the pod",
-				"network %s: %s of this name", state.Name, noNetwork)
+				"network %s: there is no %s of this name", state.Name, v2alpha1.NetworkKind)
 		case t.namespace != nil && !netpolicy.Selects(n, t.namespace.Labels):
-			t.missing(seeCreating, t.admitNamespace(n.Name), "network %s: claims of namespace %s %s%s", n.Name,
-				t.pod.Namespace, mayNotJoin, t.selectorOf(n.Name))
+			t.missing(seeCreating, t.admitNamespace(n.Name), "network %s: claims of namespace %s may not join it%s",
+				n.Name, t.pod.Namespace, t.selectorOf(n.Name))
 		case meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady):
 			t.missing(seeCreating, "correct the network: kubectl edit ndnet "+n.Name, "network %s: claims cannot join it: %s",
 				n.Name, meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady).Message)

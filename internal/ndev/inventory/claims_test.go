@@ -1,17 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package inventory
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	resourceapi "k8s.io/api/resource/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -44,25 +39,5 @@ func TestRecord(t *testing.T) {
 	// Anyone who can write the status can store arbitrary data there.
 	for _, raw := range []string{"", "null", "[]", `{"config": 1}`, `{"config": {"vlan": "x"}}`} {
 		require.Zero(t, recordOf(&resourceapi.AllocatedDeviceStatus{Data: &runtime.RawExtension{Raw: []byte(raw)}}))
-	}
-}
-
-// TestSections checks that the documentation sections that findings link to exist.
-func TestSections(t *testing.T) {
-	source, err := os.ReadFile("findings.go")
-	require.NoError(t, err)
-	found := regexp.MustCompile(`"([-\w]+\.md)#([-\w]+)"`).FindAllStringSubmatch(string(source), -1)
-	require.Greater(t, len(found), 10)
-	for _, f := range found {
-		text, err := os.ReadFile(filepath.Join("..", "..", "Documentation", f[1]))
-		require.NoError(t, err)
-		headings := ""
-		for _, line := range strings.Split(string(text), "\n") {
-			if strings.HasPrefix(line, "#") {
-				words := regexp.MustCompile(`[^-\w ]`).ReplaceAllString(strings.ToLower(strings.TrimLeft(line, "# ")), "")
-				headings += "#" + strings.ReplaceAll(words, " ", "-") + "\n"
-			}
-		}
-		assert.Contains(t, headings, "#"+f[2]+"\n", f[1])
 	}
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"bytes"
@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 )
 
 // page prints a diagnosis as text. It escapes all strings that come from the cluster.
@@ -27,11 +28,11 @@ type page struct {
 	now time.Time
 }
 
-// line writes one line, and escapes the string arguments with [Safe].
+// line writes one line, and escapes the string arguments with [advice.Safe].
 func (p page) line(format string, args ...any) {
 	for i, a := range args {
 		if text, ok := a.(string); ok {
-			args[i] = Safe(text)
+			args[i] = advice.Safe(text)
 		}
 	}
 	fmt.Fprintf(p.Writer, format+"\n", args...)
@@ -172,7 +173,7 @@ func (p page) claim(c *ClaimState) {
 	}
 }
 
-func (p page) device(d *Device) {
+func (p page) device(d *inventory.Device) {
 	p.line("  allocated %s from pool %s on %s, for request %s", d.Device, cmp.Or(d.Pool, "-"), cmp.Or(d.Node, "-"),
 		d.Use.Request)
 	p.line("            driver %s, manager %s, PF %s, on the host %s", d.Driver, cmp.Or(d.Manager, "-"),

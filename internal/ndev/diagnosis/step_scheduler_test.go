@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"fmt"
@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
 	"github.com/cilium/networkdriver/internal/objects/scheduling"
@@ -91,7 +92,8 @@ func TestLimitsOfScheduler(t *testing.T) {
 			}
 			for _, pool := range []string{"rail0", "rail1"} {
 				counter := supply.Counter{
-					Selector: supply.NewSelector(blueprint.DeviceClass(pool, "d", []string{pool})), Nodes: map[string]supply.Stock{},
+					Selector: supply.NewSelector([]string{"d"}, blueprint.DeviceClass(pool, "d", []string{pool})),
+					Nodes:    map[string]supply.Stock{},
 				}
 				for _, slice := range c.slices {
 					counter.Add(t.Context(), slice, taken)
@@ -131,10 +133,11 @@ func shareOfPF(vf string) *resourceapi.ResourceClaim {
 }
 
 func TestShareOfPFIsListedAsItsVF(t *testing.T) {
-	uses := UsesOf(shareOfPF("0000-03-10-0"))
+	uses := inventory.UsesOf(shareOfPF("0000-03-10-0"))
 	var listed []string
-	PublishedDevices(railSlice("node1", "rail0", true))[0].Visit(uses, SharesOf(uses), func(d Device) {
+	pf := inventory.PublishedDevices(railSlice("node1", "rail0", true))[0]
+	pf.Visit(uses, inventory.SharesOf(uses), func(d inventory.Device) {
 		listed = append(listed, d.Device+" "+d.State)
 	})
-	require.Equal(t, []string{"0000-03-10-0 " + StateAllocated, "a " + StateFree}, listed)
+	require.Equal(t, []string{"0000-03-10-0 " + inventory.StateAllocated, "a " + inventory.StateFree}, listed)
 }

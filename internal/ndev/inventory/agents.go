@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package inventory
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/reader"
 )
 
 // Agent is the state of a node's agent, as reported in its node config.
@@ -36,9 +37,9 @@ func (a agents) drivers() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-func (c *Cluster) readNodes(ctx context.Context, node string) (agents, error) {
+func readNodes(ctx context.Context, read *reader.Reader, node string) (agents, error) {
 	nodes := agents{}
-	err := c.read.NodeConfigs(ctx, node, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
+	err := read.NodeConfigs(ctx, node, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 		nodes[config.Name] = AgentOf(config)
 	})
 	return nodes, err
@@ -46,7 +47,7 @@ func (c *Cluster) readNodes(ctx context.Context, node string) (agents, error) {
 
 // AgentOf extracts the agent's state from a node config.
 func AgentOf(config *v2alpha1.CiliumNetworkDriverNodeConfig) *Agent {
-	a := &Agent{Driver: intern(driverOf(config))}
+	a := &Agent{Driver: intern(DriverOf(config))}
 	switch ready := meta.FindStatusCondition(config.Status.Conditions, v2alpha1.ConditionReady); {
 	case ready == nil:
 		a.Problem = &Problem{Kind: "agent", Name: "agent", Effect: "Unknown", Value: "NotSeen",
@@ -66,7 +67,7 @@ func AgentOf(config *v2alpha1.CiliumNetworkDriverNodeConfig) *Agent {
 	return a
 }
 
-// driverOf returns the driver's name in use, which differs from the configured one until the agent is restarted.
-func driverOf(config *v2alpha1.CiliumNetworkDriverNodeConfig) string {
+// DriverOf returns the driver's name in use, which differs from the configured one until the agent is restarted.
+func DriverOf(config *v2alpha1.CiliumNetworkDriverNodeConfig) string {
 	return cmp.Or(config.Status.DriverName, config.Spec.DriverName, v2alpha1.DefaultDriverName)
 }

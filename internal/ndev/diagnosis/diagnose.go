@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Copyright Authors of Cilium
 
-package clusterdevices
+package diagnosis
 
 import (
 	"cmp"
@@ -17,14 +17,15 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/reader"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 )
 
 // diagnoser collects the data for a [Diagnosis].
 type diagnoser struct {
-	*Cluster
 	*Diagnosis
+	read    *reader.Reader
 	pod     *corev1.Pod
 	drivers []string
 	claims  map[string]*resourceapi.ResourceClaim // Keyed by the claim's name in the pod spec.
@@ -47,8 +48,8 @@ type diagnoser struct {
 
 // Diagnose collects the state of a pod's devices and looks for problems. Data that the caller is not permitted to read
 // is omitted and listed in [Diagnosis.Unread].
-func (c *Cluster) Diagnose(ctx context.Context, namespace, name, driver string) (*Diagnosis, error) {
-	pod, err := c.read.Kube.CoreV1().Pods(namespace).Get(ctx, name, metav1.GetOptions{})
+func Diagnose(ctx context.Context, read *reader.Reader, namespace, name, driver string) (*Diagnosis, error) {
+	pod, err := read.Kube.CoreV1().Pods(namespace).Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil, fmt.Errorf("get pod %s/%s: %w; check its name and its namespace", namespace, name, err)
 	}
@@ -56,9 +57,9 @@ func (c *Cluster) Diagnose(ctx context.Context, namespace, name, driver string) 
 		return nil, reader.Explain(fmt.Sprintf("get pod %s/%s", namespace, name), err)
 	}
 	t := &diagnoser{
-		Cluster: c, pod: pod, claims: map[string]*resourceapi.ResourceClaim{}, noTemplate: map[string]bool{},
+		read: read, pod: pod, claims: map[string]*resourceapi.ResourceClaim{}, noTemplate: map[string]bool{},
 		networks: map[string]*v2alpha1.CiliumNetworkDriverNetwork{},
-		Diagnosis: &Diagnosis{TypeMeta: metav1.TypeMeta{APIVersion: APIVersion, Kind: "Story"}, Claims: []ClaimState{},
+		Diagnosis: &Diagnosis{TypeMeta: metav1.TypeMeta{APIVersion: inventory.APIVersion, Kind: "Story"}, Claims: []ClaimState{},
 			Missing: []Finding{}},
 	}
 	t.Pod = podState(pod)
@@ -117,13 +118,13 @@ func (t *diagnoser) readConfigs(ctx context.Context, driver string) {
 	err := t.read.NodeConfigs(ctx, t.pod.Spec.NodeName, func(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 		config.ManagedFields, config.Status.SkippedDevices = nil, nil // These are most of its size.
 		t.configs[config.Name] = config
-		if name := driverOf(config); driver == "" && !t.isOurs(name) {
+		if name := inventory.DriverOf(config); driver == "" && !t.isOurs(name) {
 			t.drivers = append(t.drivers, name)
 		}
 	})
 	t.configsRead = t.wasRead("the driver on the pod's node", err)
 	if config := t.configs[t.pod.Spec.NodeName]; config != nil {
-		t.Node = &NodeState{Name: config.Name, Driver: driverOf(config), Conditions: config.Status.Conditions}
+		t.Node = &NodeState{Name: config.Name, Driver: inventory.DriverOf(config), Conditions: config.Status.Conditions}
 	}
 }
 
@@ -248,12 +249,12 @@ func newRequest(name, class string, mode resourceapi.DeviceAllocationMode, count
 
 // readDevices adds the ResourceSlice data to the allocated devices.
 func (t *diagnoser) readDevices(ctx context.Context) {
-	published := map[Key]PublishedDevice{}
+	published := map[inventory.Key]inventory.PublishedDevice{}
 	nodes := map[string]bool{}
 	for _, claim := range t.claims {
-		for k := range UsesOf(claim) {
-			if node, _ := split(k.Pool); t.isOurs(k.Driver) {
-				nodes[node] = true
+		for k := range inventory.UsesOf(claim) {
+			if t.isOurs(k.Driver) {
+				nodes[k.Node()] = true
 			}
 		}
 	}
@@ -261,7 +262,7 @@ func (t *diagnoser) readDevices(ctx context.Context) {
 	for node := range nodes {
 		for _, driver := range t.drivers {
 			err := t.read.Slices(ctx, driver, node, func(slice *resourceapi.ResourceSlice) {
-				for _, o := range PublishedDevices(slice) {
+				for _, o := range inventory.PublishedDevices(slice) {
 					published[o.Key()] = o
 				}
 			})
@@ -277,20 +278,14 @@ func (t *diagnoser) readDevices(ctx context.Context) {
 		if claim == nil {
 			continue
 		}
-		uses := UsesOf(claim)
-		for _, k := range slices.SortedFunc(maps.Keys(uses), func(a, b Key) int {
+		uses := inventory.UsesOf(claim)
+		for _, k := range slices.SortedFunc(maps.Keys(uses), func(a, b inventory.Key) int {
 			return cmp.Or(cmp.Compare(uses[a].Request, uses[b].Request), cmp.Compare(a.Device, b.Device), cmp.Compare(a.Pool, b.Pool))
 		}) {
-			o, ok := published[k.Whole()]
-			switch {
-			case ok:
-				state.Devices = append(state.Devices, o.with(k, uses[k]))
-			case slicesRead && t.isOurs(k.Driver):
-				state.Devices = append(state.Devices, Unpublished(k, uses[k]))
-			default: // The device belongs to another driver, or the slices could not be read.
-				node, pool := split(k.Pool)
-				d := Device{Node: node, Pool: pool, Driver: k.Driver}
-				state.Devices = append(state.Devices, PublishedDevice{Device: d}.with(k, uses[k]))
+			if _, found := published[k.Whole()]; !found && slicesRead && t.isOurs(k.Driver) {
+				state.Devices = append(state.Devices, inventory.Unpublished(k, uses[k]))
+			} else {
+				state.Devices = append(state.Devices, inventory.Allocated(k, uses[k], published))
 			}
 		}
 	}

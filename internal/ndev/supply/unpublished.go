@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package supply
+
+import (
+	"context"
+	"slices"
+
+	"github.com/google/cel-go/common/types"
+	"github.com/google/cel-go/common/types/ref"
+	"github.com/google/cel-go/common/types/traits"
+	resourceapi "k8s.io/api/resource/v1"
+	"k8s.io/dynamic-resource-allocation/cel"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
+)
+
+// This file evaluates selectors for devices that no node publishes, such as those of an empty pool.
+
+// sketch has the attributes of a device that follow from a config.
+type sketch map[string]string
+
+func (s sketch) on(port poolfilter.Port) sketch {
+	if s["deviceManager"] = port.Manager; port.NIC != "" {
+		name, value := port.Attribute()
+		s[name] = value
+	}
+	return s
+}
+
+func sketchOf(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) sketch {
+	s := sketch{}
+	for name, value := range pool.Attributes {
+		s[name] = string(value)
+	}
+	s["pool"] = pool.PoolName
+	return s
+}
+
+// partial is a CEL map whose other keys are unknown. Unlike an absent key, an unknown one is an error even for has()
+// and orValue().
+type partial struct{ traits.Mapper }
+
+func (p partial) Find(key ref.Val) (ref.Val, bool) {
+	if value, found := p.Mapper.Find(key); found {
+		return value, true
+	}
+	return types.NewErr("only the node knows %v", key), true
+}
+
+func (p partial) Contains(key ref.Val) ref.Val {
+	if value, _ := p.Find(key); types.IsError(value) {
+		return value
+	}
+	return types.True
+}
+
+// mayMatch reports whether the selector can match a device of this driver. An error means that it can: the result
+// depends on what the sketch lacks, or the expression is too new for this program.
+func (s Selector) mayMatch(device sketch) bool {
+	return slices.ContainsFunc(s.drivers, func(driver string) bool {
+		attributes := partial{types.NewStringStringMap(types.DefaultTypeAdapter, device)}
+		variables := map[string]any{"device": map[string]any{"driver": driver, "attributes": map[string]any{driver: attributes}}}
+		return !slices.ContainsFunc(s.expressions, func(e cel.CompilationResult) bool {
+			if e.Error != nil {
+				return false
+			}
+			result, _, _ := e.Program.Eval(variables)
+			return result == types.False
+		})
+	})
+}
+
+// IsForOtherDriver reports whether the selector can match no device of this driver.
+func (s Selector) IsForOtherDriver() bool { return !s.mayMatch(sketch{}) }
+
+// MayUse reports whether the selector can match a device of the pool.
+func (s Selector) MayUse(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+	ports := poolfilter.Ports(pool.Filter)
+	if len(ports) == 0 {
+		return s.mayMatch(sketchOf(pool))
+	}
+	return slices.ContainsFunc(ports, func(port poolfilter.Port) bool { return s.mayMatch(sketchOf(pool).on(port)) })
+}
+
+// unused is the name of no pool and no interface.
+const unused = "/"
+
+// AsksFor reports whether the selector may use the pool only because of its name.
+func (s Selector) AsksFor(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
+	renamed := pool
+	renamed.PoolName = unused
+	return s.MayUse(pool) && !s.MayUse(renamed)
+}
+
+// asksForNIC is [Selector.AsksFor] for a port.
+func (s Selector) asksForNIC(port poolfilter.Port) bool {
+	renamed := sketch{}.on(port)
+	name, _ := port.Attribute()
+	renamed[name] = unused
+	return s.mayMatch(sketch{}.on(port)) && !s.mayMatch(renamed)
+}
+
+// Needs reports whether the selector depends on a pool, which has published these slices.
+func (s Selector) Needs(ctx context.Context, pool v2alpha1.CiliumNetworkDriverDevicePoolConfig,
+	published []*resourceapi.ResourceSlice,
+) bool {
+	isTooNew := func(e cel.CompilationResult) bool { return e.Error != nil }
+	if len(published) == 0 || slices.ContainsFunc(s.expressions, isTooNew) {
+		return s.MayUse(pool)
+	}
+	return s.AsksFor(pool) || slices.ContainsFunc(published, func(slice *resourceapi.ResourceSlice) bool {
+		return slices.ContainsFunc(slice.Spec.Devices, func(d resourceapi.Device) bool {
+			matches, _ := s.Matches(ctx, slice, &d)
+			return matches
+		})
+	})
+}

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+// Package poolfilter predicts from a pool's filter alone which devices the pool has. The agent's rule is
+// device.Info.Match, and a test there compares the two.
+package poolfilter
+
+import (
+	"slices"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/devicematch"
+)
+
+type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
+
+// Port is a NIC as one device manager uses it. The annotations of "kubectl ndev create" store it.
+type Port struct {
+	Manager string `json:"manager"`
+	NIC     string `json:"nic"`
+}
+
+// IsParent reports whether pods get subinterfaces or bridge ports of the NIC.
+func (p Port) IsParent() bool {
+	return slices.Contains([]string{blueprint.Macvlan, blueprint.IPvlan, blueprint.IPoIB, blueprint.Bridge}, p.Manager)
+}
+
+// Names returns the list in which a filter names the ports of this device manager.
+func (p Port) Names(f *filter) *[]string {
+	switch {
+	case p.Manager == blueprint.SRIOV:
+		return &f.PfNames
+	case p.IsParent():
+		return &f.ParentIfNames
+	}
+	return &f.IfNames
+}
+
+// Attribute returns an attribute that only the port's devices have among those of its device manager.
+func (p Port) Attribute() (name, value string) {
+	switch {
+	case p.Manager == blueprint.SRIOV:
+		return "pfName", p.NIC
+	case p.NIC == v2alpha1.DefaultParent:
+		return "ifName", p.Manager + "-" + p.NIC
+	}
+	return "kernelIfName", p.NIC
+}
+
+// Coverage is what a filter says about a port.
+type Coverage int
+
+const (
+	// Excludes means that the pool has no device of the port's device manager.
+	Excludes Coverage = iota
+	// NamesOthers means that the pool has the port only if one of the filter's names is an alternative name of the NIC.
+	NamesOthers
+	// MayInclude means that the filter depends on hardware, which only the agents know.
+	MayInclude
+	// Includes means that the pool asks for devices of the port, and can have others.
+	Includes
+	// Equals means that the pool asks only for devices of the port.
+	Equals
+)
+
+// In predicts whether a filter selects the port's devices.
+func (p Port) In(f *filter) Coverage {
+	if f == nil || len(f.DeviceManagers) > 0 && !slices.Contains(f.DeviceManagers, p.Manager) {
+		return Excludes
+	}
+	byPF := len(f.PfPciAddrs)+len(f.PfDeviceIDs) > 0
+	byHardware := len(f.PciAddrs)+len(f.VendorIDs)+len(f.DeviceIDs)+len(f.Drivers) > 0
+	names := withoutVFs(*p.Names(f))
+	switch {
+	case p.Manager != blueprint.SRIOV && (byPF || len(f.PfNames) > 0),
+		p.Manager == blueprint.Netdev && len(f.ParentIfNames) > 0,
+		p.IsParent() && (byHardware || len(f.IfNames) > 0):
+		return Excludes
+	case len(names) == 0 && (byPF || byHardware || len(f.IfNames) > 0):
+		return MayInclude
+	case len(names) == 0:
+		return Includes
+	case !slices.Contains(names, p.NIC):
+		return NamesOthers
+	case len(slices.Compact(names)) == 1 && len(f.DeviceManagers) == 1:
+		return Equals
+	}
+	return Includes
+}
+
+// Ports returns a port for each device manager of a filter and each NIC that the filter names for it. NIC is empty if
+// the filter names none. There is no port if the filter allows all device managers.
+func Ports(f *filter) (ports []Port) {
+	if f == nil {
+		return nil
+	}
+	for _, manager := range f.DeviceManagers {
+		names := withoutVFs(*Port{Manager: manager}.Names(f))
+		if len(names) == 0 {
+			names = []string{""}
+		}
+		for _, nic := range names {
+			ports = append(ports, Port{manager, nic})
+		}
+	}
+	return ports
+}
+
+// NICs returns the interfaces that a filter names.
+func NICs(f *filter) []string {
+	return withoutVFs(slices.Concat(f.ParentIfNames, f.PfNames, f.IfNames))
+}
+
+func withoutVFs(values []string) (names []string) {
+	for _, value := range values {
+		name, _, _ := devicematch.SplitVFs(value) // Validation has refused a malformed range.
+		names = append(names, name)
+	}
+	return names
+}
