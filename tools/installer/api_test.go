@@ -61,7 +61,7 @@ func TestAPIInstall(t *testing.T) {
 		{"Upgrade", (*env).testUpgrade},
 		{"StalledRollout", (*env).testStalledRollout},
 		{"OtherRelease", (*env).testOtherRelease},
-		{"FlatNames", (*env).testFlatNames},
+
 		{"Tenant", (*env).testTenant},
 		{"Findings", (*env).testFindings},
 	} {
@@ -395,17 +395,8 @@ func (e *env) testOtherRelease() {
 	e.requireRelease("kube-system/network-driver", "debug: true, agent: {kubeletRootDir: /var/lib/k0s/kubelet}")
 }
 
-func (e *env) testFlatNames() {
-	o := e.options(e.chart("0.6.0"), "")
-	o.Repositories = map[string]string{"agent.image.repository": "flat-agent"}
-	e.install(o)
-	require.Equal(e, registry+"/flat-agent:0.6.0", e.agents(defaultNamespace).Spec.Template.Spec.Containers[0].Image)
-	p, err := e.plan(e.Context(), o.Chart, o)
-	require.NoError(e, err)
-	require.NotContains(e, strings.Join(p.notes, "\n"), "dropping", "a second run keeps the names")
-}
-
-// testTenant installs and upgrades beside a tenant's release and DaemonSet with the driver's names.
+// testTenant installs and upgrades beside a tenant's release and DaemonSet with the driver's names. Its registry allows
+// only two levels.
 func (e *env) testTenant() {
 	e.helmUninstall(defaultName, defaultNamespace)
 	e.createNamespace("blue")
@@ -414,7 +405,9 @@ func (e *env) testTenant() {
 	require.NoError(e, err)
 	require.NoError(e, config.Releases.Create(&releasev1.Release{Name: "no-chart", Version: 1, Info: &releasev1.Info{}}))
 	o := e.options(e.chart("0.6.0"), "")
+	o.Repositories = map[string]string{"agent.image.repository": "flat-agent"}
 	out := e.install(o)
+	require.Equal(e, registry+"/flat-agent:0.6.0", e.agents(defaultNamespace).Spec.Template.Spec.Containers[0].Image)
 	require.Contains(e, out, "installing network-driver in kube-system")
 	require.Regexp(e, "ignoring .*: release mine in blue", out)
 
@@ -426,6 +419,7 @@ func (e *env) testTenant() {
 	require.NoError(e, err)
 	out = e.install(o)
 	require.Contains(e, out, "upgrading network-driver in kube-system")
+	require.NotContains(e, out, "dropping", "a second run keeps the names")
 	require.Regexp(e, "ignoring .*: DaemonSet blue/a, release mine in blue", out)
 	bindings, err := e.client.RbacV1().ClusterRoleBindings().List(e.Context(), metav1.ListOptions{LabelSelector: driverSelector})
 	require.NoError(e, err)
