@@ -187,6 +187,8 @@ var causes = []cause{
 		"echo 100 > /run/speed && mount --bind /run/speed /sys/class/net/"+lab.Uplink+"/speed",
 		"umount -l /sys/class/net/"+lab.Uplink+"/speed && rm /run/speed")},
 	{"DuplicateMAC", "duplicate-mac=vf", false, func(e *T) func() {
+		// After a reset of the PF, igb refuses a VF's requests until that VF has reset itself, which it does on the way down.
+		e.onNode(e.node, fmt.Sprintf("ip link set %s up && ip link set %[1]s down", vfName(1)))
 		vfs := e.hostState(e.node).VFs
 		e.setMAC(e.node, 1, vfs[0].MAC)
 		return func() { e.setMAC(e.node, 1, vfs[1].MAC) }
