@@ -155,7 +155,7 @@ func Convert(objects []manifest.Object, options Options) (Result, error) {
 	attachments := c.completeAttachments()
 	noteSplitMasters(attachments)
 	c.provideGUIDs(attachments)
-	c.shortenSearches()
+	c.shortenSearches(attachments)
 	configs, err := c.clusterConfigs()
 	if err != nil {
 		return Result{}, err

@@ -21,10 +21,7 @@ func (c *converter) noteRestriction(objects []runtime.Object, checker PodChecker
 	}
 	c.general["Despite --restrict-claims, a pod can tag its own frames on a network without a VLAN, and on a macvlan or "+
 		"ipvlan parent unless you set that pool's podCapabilities to None."] = true
-	if checker == nil {
-		c.general["To see which definitions --restrict-claims stops, run this command on Linux."] = true
-		return
-	}
+
 	c.general["With --restrict-claims, interfaces ignore router advertisements unless their network sets "+
 		"interface.acceptRA, a pod's own address must be in its network's ranges, and a live NAD needs a network."] = true
 	for _, p := range c.pools {
@@ -35,6 +32,10 @@ func (c *converter) noteRestriction(objects []runtime.Object, checker PodChecker
 			p.source.remarkf("stops working: --restrict-claims refuses a pod that has the limit %s and no network",
 				r.extendedName)
 		}
+	}
+	if checker == nil {
+		c.general["To see which definitions --restrict-claims stops, run this command on Linux."] = true
+		return
 	}
 	for _, object := range objects {
 		template, isTemplate := object.(*resourceapi.ResourceClaimTemplate)

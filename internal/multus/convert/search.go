@@ -47,9 +47,14 @@ func (c *converter) drawsOf(w *workload) (draws []draw) {
 
 // shortenSearches makes pools publish PFs where a workload would otherwise make the scheduler try many combinations of
 // VFs. It warns where that is not possible.
-func (c *converter) shortenSearches() {
-	// One request takes a PF only once, so a limit above 1 needs the VFs themselves.
+func (c *converter) shortenSearches(attachments []*attachment) {
+	// A published PF has no attributes of single VFs, and one request takes it only once.
 	needsVFs := map[string]bool{}
+	for _, a := range attachments {
+		if host := c.hostOf(a); host != nil {
+			needsVFs[host.resourceKey] = true
+		}
+	}
 	for _, w := range c.workloads {
 		for _, d := range c.drawsOf(w) {
 			if d.count > 1 {
@@ -71,8 +76,8 @@ func (c *converter) shortenSearches() {
 			}
 		}
 		if c.combinations(draws) > maxCombinations {
-			w.doubts = append(w.doubts, "a node that lacks one of its VFs can stall the scheduler, and a limit above 1 rules "+
-				"out publish: PFs; give each VF its own request or network, and set publish: PFs in its pools")
+			w.doubts = append(w.doubts, "a node that lacks one of its VFs can stall the scheduler, and a limit above 1 or "+
+				"a VF's address rules out publish: PFs; give each VF its own request or network, and set publish: PFs in its pools")
 		}
 	}
 }

@@ -55,3 +55,17 @@ func TestLongSearches(t *testing.T) {
 		})
 	}
 }
+
+func TestNamedVFRulesOutPFs(t *testing.T) {
+	var addresses []string
+	for i := range 8 {
+		addresses = append(addresses, fmt.Sprintf(`"0000:03:10.%d"`, i))
+	}
+	input := pluginConfig(`{"resourceName": "r", "selectors": {"pciAddresses": [`+strings.Join(addresses, ", ")+`]}}`) +
+		definition("red/n", "intel.com/r", "{type: sriov}") + deployment("n,n,n,n")
+	for named, want := range map[string]bool{"": true, definition("red/one", "", `{type: sriov, deviceID: "0000:03:10.1"}`): false} {
+		result := mustConvert(t, defaults(), input+named)
+		configs := objectsOf[v2alpha1.CiliumNetworkDriverClusterConfig](t, result, v2alpha1.ClusterConfigKind)
+		require.Equal(t, want, configs[0].Spec.Spec.Pools[0].Publish == v2alpha1.PublishPFs)
+	}
+}
