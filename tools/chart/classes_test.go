@@ -75,6 +75,16 @@ func (g *gitOps) testClasses() {
 	require.NoError(t, g.ResourceV1().ResourceClaimTemplates("blue").Delete(ctx, name, metav1.DeleteOptions{}))
 	g.expectOf(v2alpha1.NetworkKind, name, healthy, healthy, "Pods can use the limit networkdriver.cilium.io/userplane")
 
+	t.Log("A user's class keeps the limit.")
+	g.write(object(t, "{apiVersion: resource.k8s.io/v1, kind: DeviceClass, metadata: {name: rival}, "+
+		"spec: {extendedResourceName: networkdriver.cilium.io/%s}}", name))
+	g.expectOf(v2alpha1.NetworkKind, name, healthy, waits, "the class rival has the limit")
+	own, err := classes.Get(ctx, class, metav1.GetOptions{})
+	require.NoError(t, err)
+	require.Nil(t, own.Spec.ExtendedResourceName)
+	require.NoError(t, classes.Delete(ctx, "rival", metav1.DeleteOptions{}))
+	g.expectOf(v2alpha1.NetworkKind, name, healthy, healthy, "Pods can use the limit networkdriver.cilium.io/userplane")
+
 	t.Log("The objects follow the namespaces and the network.")
 	namespace("later", "telco")
 	namespace("red", "web")

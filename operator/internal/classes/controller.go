@@ -125,7 +125,8 @@ func (c *Controller) Reconcile(ctx context.Context, request reconcile.Request) (
 	}
 	r := p.report()
 	c.publish(ctx, n, r)
-	if p.classError != nil && !errors.Is(p.classError, errTaken) || p.hasRefusals {
+	isWatched := errors.Is(p.classError, errTaken) || errors.Is(p.classError, errLimitTaken)
+	if p.classError != nil && !isWatched || p.hasRefusals {
 		log.FromContext(ctx).Info("Cannot write the network's class or templates, retrying", "cause", r.condition.Message)
 		return reconcile.Result{RequeueAfter: retryDelay}, nil
 	}

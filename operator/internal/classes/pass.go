@@ -45,6 +45,7 @@ const namedObstacles = 3
 
 var (
 	errTaken       = errors.New("it exists and is not this network's; delete it, and the operator creates its own")
+	errLimitTaken  = errors.New("so this network's class does not get it; remove it there")
 	errTerminating = errors.New("it is being deleted; remove its finalizers")
 )
 
@@ -143,6 +144,13 @@ func (p *pass) keepClass(ctx context.Context, access *blueprint.Access, all []re
 	}
 	wanted := access.Class()
 	limit := *wanted.Spec.ExtendedResourceName
+	var rivals []string
+	for i := range all {
+		if all[i].Name != name && ptr.Deref(all[i].Spec.ExtendedResourceName, "") == limit {
+			// The newest class gets a limit, so ours would take it from the user's.
+			rivals, wanted.Spec.ExtendedResourceName = append(rivals, all[i].Name), nil
+		}
+	}
 	var err error
 	switch {
 	case existing == nil:
@@ -155,17 +163,10 @@ func (p *pass) keepClass(ctx context.Context, access *blueprint.Access, all []re
 	if err != nil {
 		return err
 	}
-	p.lacksLimit = existing.Spec.ExtendedResourceName == nil
-	var rivals []string
-	for i := range all {
-		if all[i].Name != name && ptr.Deref(all[i].Spec.ExtendedResourceName, "") == limit {
-			rivals = append(rivals, all[i].Name)
-		}
-	}
 	if len(rivals) > 0 {
-		return fmt.Errorf("the class %s also has the limit %s, and the newer class gets it; remove it there",
-			slices.Min(rivals), limit)
+		return fmt.Errorf("the class %s has the limit %s, %w", slices.Min(rivals), limit, errLimitTaken)
 	}
+	p.lacksLimit = existing.Spec.ExtendedResourceName == nil
 	return nil
 }
 
