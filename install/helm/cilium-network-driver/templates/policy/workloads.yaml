@@ -51,7 +51,7 @@ converted class has the name of a device plugin's resource, which still serves s
 {{- $policies := list
   (dict "name" "node-name" "action" "Deny")
   (dict "name" "node-name-classes" "action" "Deny" "classes" (printf "!(%s)" $converted))
-  (dict "name" "node-name-converted" "action" (ternary "Deny" "Warn" .Values.multusAnnotations.enabled) "classes" $converted) }}
+  (dict "name" "node-name-converted" "action" (ternary "Warn" "Deny" (empty (.Values.multusAnnotations).enabled)) "classes" $converted) }}
 {{- range $policies }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
