@@ -81,9 +81,7 @@ func push(ctx context.Context, out io.Writer, dir, to string) error {
 	command := fmt.Sprintf("helm upgrade --install network-driver oci://%s --version %s -n kube-system "+
 		"--reset-then-reuse-values --set networkDriver.enabled=true --set image.registry=%s",
 		p.name(chartRepository), p.chart.Metadata.Version, p.prefix)
-	for _, name := range slices.Sorted(maps.Keys(p.helmValues())) {
-		command += " --set " + name + "=" + p.helmValues()[name]
-	}
+	command += p.helmFlags()
 	if p.plainHTTP {
 		command += " --plain-http"
 	}
@@ -113,6 +111,18 @@ func (r *registry) pushFiles(ctx context.Context, out io.Writer, f files) (*push
 func (p *pushed) printVariables(out io.Writer) {
 	fmt.Fprintf(out, "\nFor the Helm commands of the manual, set:\n\nexport CHART='%s' IMAGE_REGISTRY=%s\n",
 		strings.ReplaceAll(p.file, "'", `'\''`), p.prefix)
+	if flags := p.helmFlags(); flags != "" {
+		fmt.Fprintf(out, "\nWith this registry, add to those commands:%s\n", flags)
+	}
+}
+
+// helmFlags returns [registry.helmValues] as flags, each after a space.
+func (r *registry) helmFlags() (flags string) {
+	values := r.helmValues()
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		flags += " --set " + name + "=" + values[name]
+	}
+	return flags
 }
 
 // pushImage pushes the image of each platform, and then an index of them under the name.
