@@ -110,8 +110,8 @@ type CiliumNetworkDriverNetworkSpec struct {
 	// +optional
 	DeviceClass *NetworkDeviceClass `json:"deviceClass,omitempty"`
 
-	// vlan is the VLAN ID that the PF enforces for a VF. Devices that cannot enforce a VLAN are refused. With 0, a VF
-	// sends the pod's frames unchanged, even tagged ones.
+	// vlan is the VLAN ID that the PF, the parent or the bridge enforces. Devices that cannot enforce a VLAN are refused.
+	// With 0, a VF sends the pod's frames unchanged, even tagged ones.
 	//
 	// +optional
 	// +kubebuilder:default=0

@@ -801,8 +801,8 @@ spec:
                         claims:
                           default: Any
                           description: |-
-                            claims limits the parameters that a claim may set. Any allows all. NetworkOnly allows networks, their addresses
-                            and podIfName. None allows none. DeviceClass parameters are not limited.
+                            claims limits the parameters that a claim may set. Any allows all. NetworkOnly allows networks, their addresses,
+                            podIfName, and mac with the network's allowChosenMAC. None allows none. DeviceClass parameters are not limited.
                           enum:
                           - Any
                           - NetworkOnly
@@ -995,8 +995,8 @@ spec:
                           description: |-
                             podCapabilities limits the capabilities of pods that use the pool. NetAdmin allows NET_ADMIN and NET_RAW, NetRaw
                             allows NET_RAW (which the driver assumes unless a container drops it), and None allows neither. The default is
-                            NetAdmin, except where the driver cannot confine such a pod: NetRaw for AllocateOnly and subinterfaces, and None
-                            for subinterfaces unless claims is Any.
+                            NetAdmin, except where the driver cannot confine such a pod: NetRaw for AllocateOnly, subinterfaces and bridge
+                            ports, and None for subinterfaces and bridge ports unless claims is Any.
                           enum:
                           - None
                           - NetRaw

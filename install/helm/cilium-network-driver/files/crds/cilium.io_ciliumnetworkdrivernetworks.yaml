@@ -956,8 +956,8 @@ spec:
               vlan:
                 default: 0
                 description: |-
-                  vlan is the VLAN ID that the PF enforces for a VF. Devices that cannot enforce a VLAN are refused. With 0, a VF
-                  sends the pod's frames unchanged, even tagged ones.
+                  vlan is the VLAN ID that the PF, the parent or the bridge enforces. Devices that cannot enforce a VLAN are refused.
+                  With 0, a VF sends the pod's frames unchanged, even tagged ones.
                 format: int32
                 maximum: 4094
                 minimum: 0
