@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Copyright Authors of Cilium
 
-# Adapt: the VLAN and subnet. Raise the PF's MTU first: ip link set ens1f0 mtu 9000.
+# Adapt: the VLAN and subnet. The PF's entry in the config needs mtu: 9000.
 #
 # A storage network with jumbo frames, and a pod with two VFs in the same subnet. Each VF has its own routing table and
 # answers ARP only for its own address, so replies leave through the interface that received the request.

@@ -67,7 +67,7 @@ func (t *Tally) judge() (reason, message string) {
 	message = fmt.Sprintf("%d of %d nodes serve it", t.counts[Serves], t.Nodes())
 	if cause := cmp.Or(t.first[Failed], t.first[Waiting], t.first[Gone]); cause.node != "" {
 		if cause.State == Waiting && cause.Cause == Unmet {
-			// The agent names the pods of all tenants that a PF waits for, and tenants may be able to read networks.
+			// The agent names the pods that a PF waits for, so each pod's start would cause a write of every network.
 			cause.Detail = "a PF is changing or waits for its pods; the NodeConfig has the details"
 		}
 		message += fmt.Sprintf("; %s: %s", cause.node, cause.Verdict)
