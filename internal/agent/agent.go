@@ -273,9 +273,9 @@ func (a *Agent) run(ctx context.Context, health cell.Health) error {
 		select {
 		case a.tooOld = <-cluster:
 			events = a.configs.Events()
-			a.waiting = &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: problem.Sprintf(
-				"reading the node's CiliumNetworkDriverNodeConfig").
-				Fix("if this lasts, check that its CRD is installed")}
+			a.waiting = &nodestatus.Problem{Reason: nodestatus.ReasonStarting,
+				Message: problem.Sprintf("reading the node's CiliumNetworkDriverNodeConfig").
+					Fix("if this lasts, check that its CRD is installed")}
 			if a.tooOld != nil {
 				patience.Stop()
 			}

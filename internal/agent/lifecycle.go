@@ -86,7 +86,7 @@ func NewLifecycle(p LifecycleParams) *Lifecycle {
 	})
 	checker := admission.New(admission.Params{
 		Logger: p.Logger, DB: p.DB, Devices: p.Devices, Allocations: p.Allocations, Faults: p.Faults, Promises: promises, Node: exec,
-		DriverName: p.DriverName, NodeName: p.Config.NodeName, Sandboxes: hooks,
+		DriverName: p.DriverName, NodeName: p.Config.NodeName, BootID: p.BootID, Sandboxes: hooks,
 		Networks: p.Networks, Pools: p.Pools, Classes: p.Classes, Permit: p.Permit, Events: p.Events,
 		Unhooked: p.Config.GateHookPath == "", RDMAMode: rdma.Mode, SharedRDMA: p.Config.AllowSharedRDMA,
 		KnowsClusterCIDRs: p.Config.ClusterCIDRs != "", VirtualMachineOf: p.VirtualMachineOf, ChoicesOf: p.ChoicesOf,

@@ -131,10 +131,10 @@ func (a *Agent) view(watch *statedb.WatchSet) nodestatus.View {
 	case !restored:
 		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonRestoring, Message: cmp.Or(otherAgent, "reading the claims of the node's pods")})
 	case !discovered:
-		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonDiscovering, Message: problem.Sprintf(
-			"waiting for the first inventory of the device managers %s",
-			strings.Join(a.Devices.PendingInitializers(txn), ", ")).
-			Fix("see the agent's log for the cause")})
+		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonDiscovering,
+			Message: problem.Sprintf("waiting for the first inventory of the device managers %s",
+				strings.Join(a.Devices.PendingInitializers(txn), ", ")).
+				Fix("see the agent's log for the cause")})
 	default:
 		for _, manager := range pending {
 			v.AddPendingManager(manager)

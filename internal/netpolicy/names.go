@@ -125,9 +125,10 @@ func (a Attachments) Gap(policies []*Policy, pod Pod, d Device) error {
 			cause = problem.Sprintf("the pod joined network %s while that had no spec.policy", d.Network).
 				Fix("recreate the pod, after an administrator has set that field")
 		case hidden && !named:
-			cause = fmt.Sprintf("the name %s in it means NetworkAttachmentDefinition %s, which another network lists: "+
-				"write %[2]s if you mean that; otherwise ask an administrator to remove it from that list",
-				d.Network, p.Attachment(d.Network))
+			cause = problem.Sprintf("the name %s in it means NetworkAttachmentDefinition %s, which another network lists",
+				d.Network, p.Attachment(d.Network)).
+				Fix("write %s if you mean that; otherwise ask an administrator to remove it from that list",
+					p.Attachment(d.Network))
 		case d.Network == "":
 			cause = problem.Sprintf("NetworkAttachmentDefinition %s had no network when the pod started", d.Attachment).
 				Fix("recreate the pod, after giving the definition the annotation %s=%s",

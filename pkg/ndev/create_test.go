@@ -195,6 +195,7 @@ func TestAPICreate(t *testing.T) {
 		s.testManagerOfGroup(`{pools: [{name: own, filter: {deviceManagers: [sr-iov], pfNames: [ens2f0]}}]}`))
 	s.scenario(t, "ManagerInSectionOfGroup",
 		s.testManagerOfGroup(`{deviceManagerConfigs: {sriov: {ifaces: [{ifName: ens2f0, vfCount: 2}]}}}`))
+	s.scenario(t, "VFsOfKeptPool", s.testVFsOfKeptPool)
 	s.scenario(t, "MACWarnings", s.testMACWarnings)
 	s.scenario(t, "OpenPool", s.testOpenPool)
 	s.scenario(t, "PoolOfOthers", s.testPoolOfOthers)

@@ -227,6 +227,17 @@ func (s *site) testManagerOfGroup(patch string) func(*testing.T) {
 	}
 }
 
+// testVFsOfKeptPool deletes a network whose node group has the VFs of a pool that stays.
+func (s *site) testVFsOfKeptPool(t *testing.T) {
+	s.must(t, "create a --sriov ens1f0 --wait=false")
+	s.must(t, createStorage+" -l rack=1 --wait=false")
+	s.must(t, "delete a")
+	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: own},
+  spec: {namespaceSelector: {}, pools: [sriov-ens1f0]}}`)
+	require.Contains(t, s.must(t, "delete storage"), "Kept the pool sriov-ens1f0")
+	require.Contains(t, s.snapshot(t)["ClusterConfig/all-nodes"], "vfCount: 4")
+}
+
 func (s *site) testMACWarnings(t *testing.T) {
 	const ofNeighbor, ofOpenPool = "on both networks", "--allow-mac=false has no effect in the pool own"
 	s.apply(t, nodeConfigOf("node1", ownSpec))

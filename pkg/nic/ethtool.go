@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // The structures in this file are those of linux/ethtool.h. They consist of 32-bit numbers in native byte order, and
@@ -184,8 +186,8 @@ var flowRules = setting{
 					return errDriverManaged
 				}
 				errs = append(errs,
-					fmt.Errorf("rule %d, which the host had, is gone; add it again with ethtool --config-ntuple",
-						location))
+					problem.Errorf("rule %d, which the host had, is gone", location).
+						Fix("add it again with ethtool --config-ntuple"))
 			}
 		}
 		return errors.Join(errs...)

@@ -290,7 +290,7 @@ func TestSettingsThatCannotBeRestored(t *testing.T) {
 		},
 		"host rule was deleted": {
 			func(c *card) { delete(c.rules, 3) },
-			[]string{"flow rules: rule 3, which the host had, is gone; add it again with ethtool --config-ntuple\nit is [] instead of [3]"},
+			[]string{"flow rules: rule 3, which the host had, is gone; to fix it: add it again with ethtool --config-ntuple\nit is [] instead of [3]"},
 		},
 		"rules are no longer supported": {
 			func(c *card) { c.refuse[unix.ETHTOOL_GRXCLSRLCNT] = unix.EOPNOTSUPP },

@@ -13,6 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
@@ -50,8 +51,8 @@ func (p *Place) removeStacked(index int) error {
 func (p *Place) CheckUnshared(ctx context.Context, lower netlink.Link, namespaces netnamespace.Search) error {
 	shared, err := p.Shared(ctx, namespaces)
 	if upper, found := shared[lower.Attrs().Index]; found {
-		return fmt.Errorf("its interface %s carries %s: delete that pod, or keep the interface out of the pool",
-			lower.Attrs().Name, upper)
+		return problem.Errorf("its interface %s carries %s", lower.Attrs().Name, upper).
+			Fix("delete that pod, or keep the interface out of the pool")
 	}
 	if errors.Is(err, errUnlisted) { // a pod that constantly changes its links must not block all NICs for other pods
 		p.log.Warn("Cannot tell whether a network namespace has links on a NIC",

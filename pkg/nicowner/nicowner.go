@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/statedir"
 )
 
@@ -122,8 +123,8 @@ func (d Dir) Owner(key string) (*Owner, error) {
 		err = errors.New("the field program is missing")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the NIC's owner from %s: %w; remove the file if no pod has the NIC",
-			d.path(key), err)
+		return nil, problem.Errorf("read the NIC's owner from %s: %w", d.path(key), err).
+			Fix("remove the file if no pod has the NIC")
 	}
 	return owner, nil
 }

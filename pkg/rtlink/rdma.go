@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/osthread"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 )
@@ -94,8 +95,8 @@ func (r *RDMA) move(name, to string, request func() error) error {
 	}
 	advice := ""
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		advice = "; its kernel driver cannot change network namespaces: " +
-			"use a newer kernel, or shared RDMA mode with the agent flag --allow-shared-rdma"
+		advice = problem.Sprintf("; its kernel driver cannot change network namespaces").
+			Fix("use a newer kernel, or shared RDMA mode with the agent flag --allow-shared-rdma")
 	}
 	return fmt.Errorf("move RDMA device %s from %s to %s: %w%s", name, r.netns, to, err, advice)
 }

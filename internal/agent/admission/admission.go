@@ -47,6 +47,8 @@ type Params struct {
 	DriverName string
 	// NodeName is the prefix of the names of this node's pools.
 	NodeName string
+	// BootID is that of the running kernel.
+	BootID string
 	// Sandboxes lists the pod sandboxes on the node.
 	Sandboxes Sandboxes
 	// Networks, Pools and Classes define what claims may request.
@@ -142,7 +144,7 @@ type wanted struct {
 	share     kubetypes.UID
 	name      string // the device's name on the node; for a share of a PF, it is that of the VF once that is known
 	pfShare   bool   // published is a PF, of which the agent chooses a VF
-	recorded  string // the VF that the claim's status names for such a share
+	recorded  claiminfo.RecordedVF
 	config    types.DeviceConfig
 	asked     Asked                 // the parameters from the claim and its class; config is built from them
 	choice    podaddress.Choice     // what the pod's annotations add to them
@@ -270,7 +272,7 @@ func (c *Checker) wantedDevices(claim *resourceapi.ResourceClaim) ([]*wanted, er
 		request := resourceclaim.BaseRequestRef(result.Request)
 		devices = append(devices, &wanted{request: result.Request, ordinal: ordinals[request], pool: pool,
 			published: result.Device, share: ptr.Deref(result.ShareID, ""), name: claiminfo.DeviceName(result),
-			pfShare: pools.IsPFShare(result), recorded: claiminfo.RecordedVF(claim, result)})
+			pfShare: pools.IsPFShare(result), recorded: claiminfo.RecordedVFOf(claim, result)})
 		ordinals[request]++
 	}
 	configs, err := ResolveConfigs(claim, c.DriverName)

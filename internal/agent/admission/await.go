@@ -130,7 +130,7 @@ func (c *Checker) obstacleOfPF(claim *resourceapi.ResourceClaim, pool string,
 			shares++
 		}
 	}
-	if c.isMissing(txn, claiminfo.RecordedVF(claim, result)) ||
+	if c.awaitsVF(txn, result.Device, claiminfo.RecordedVFOf(claim, result)) ||
 		len(c.candidates(txn, claim.UID, &wanted{pool: pool, published: result.Device})) < shares {
 		return o
 	}

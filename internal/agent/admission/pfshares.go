@@ -12,6 +12,7 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	kubetypes "k8s.io/apimachinery/pkg/types"
 
+	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -54,10 +55,8 @@ func (c *Checker) chooseVF(claim tables.ClaimRef, pod resourceapi.ResourceClaimC
 	all []*wanted,
 ) (release func(), _ error) {
 	txn := c.DB.ReadTxn()
-	if c.isMissing(txn, w.recorded) {
-		// The VF is quarantined, is in the pod without a usable record, or has not been recreated since a boot. The pod
-		// must not get a second one.
-		w.name = w.recorded
+	if c.awaitsVF(txn, w.published, w.recorded) {
+		w.name = w.recorded.Name
 		return nil, c.reportGone(claim, pod, w)
 	}
 	for _, vf := range c.candidates(txn, claim.UID, w) {
@@ -85,10 +84,13 @@ func (c *Checker) chooseVF(claim tables.ClaimRef, pod resourceapi.ResourceClaimC
 		Fix("delete the pod to get another device")
 }
 
-// isMissing reports whether the inventory lacks the VF. It is false for the empty name.
-func (c *Checker) isMissing(txn statedb.ReadTxn, vf string) bool {
-	_, _, found := c.Devices.Get(txn, tables.DeviceByName(vf))
-	return vf != "" && !found
+// awaitsVF reports whether a share has to wait for its recorded VF, which the inventory lacks. A VF of this boot may be
+// quarantined in the pod, which must not get a second one. After a boot, the share waits only until its PF has VFs.
+func (c *Checker) awaitsVF(txn statedb.ReadTxn, pf string, recorded claiminfo.RecordedVF) bool {
+	if _, _, found := c.Devices.Get(txn, tables.DeviceByName(recorded.Name)); found || recorded.Name == "" {
+		return false
+	}
+	return recorded.BootID == c.BootID || len(c.vfsOf(txn, pf)) == 0
 }
 
 // candidates returns the VFs that a share of a PF can get, the best first.
@@ -100,7 +102,7 @@ func (c *Checker) candidates(txn statedb.ReadTxn, claim kubetypes.UID, w *wanted
 	// VFs from the lowest name up, so the highest is least likely to be promised to a pod from before a change of the
 	// pool.
 	rank := func(vf *tables.DRADevice) int {
-		if vf.Name == w.recorded {
+		if vf.Name == w.recorded.Name {
 			return -1
 		}
 		return c.failed.count(vf.Name)

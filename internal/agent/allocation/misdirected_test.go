@@ -22,7 +22,7 @@ func TestMisdirectedConfigs(t *testing.T) {
 		claims   = resourceapi.AllocationConfigSourceClaim
 		class    = resourceapi.AllocationConfigSourceClass
 	)
-	const hint = `; they seem to be meant for networkdriver.cilium.io, and the device would be misconfigured without them: ` +
+	const hint = `; they seem to be meant for networkdriver.cilium.io, and the device would be misconfigured without them; to fix it: ` +
 		`correct the name or, if they are for another alternative, name its subrequest in their requests field`
 	refused := func(origin, driver, more string) string {
 		return `request "net": ` + origin + ` for driver "` + driver + `", which none of the claim's devices has` + more + hint

@@ -125,7 +125,7 @@ func TestPrepareStaticIPs(t *testing.T) {
 	f := newFixture(t, "a", "b")
 	f.Networks.ByName["storage"] = &types.Network{Offer: &types.Offer{Subnets: []types.Subnet{{Prefix: subnet, Addresses: given}}}}
 	_, err = f.Prepare(t.Context(), newClaim("c", with("net", "a"), fromClaim(`{"network":"storage","addresses":["198.51.100.1"]}`)))
-	require.EqualError(t, err, `prepare claim default/c: request "net": network storage: parameters: addresses[0]: 198.51.100.1 is in none of the network's subnets for this node: `+
+	require.EqualError(t, err, `prepare claim default/c: request "net": network storage: parameters: addresses[0]: 198.51.100.1 is in none of the network's subnets for this node; to fix it: `+
 		`choose an address in 192.0.2.0/24 (permanent: trying again does not help)`)
 	require.Empty(t, f.Host.TakeCalls())
 	for _, parameters := range []string{`{"network":"storage","addresses":["192.0.2.10"]}`, `{"addresses":["192.0.2.10/24"]}`} {

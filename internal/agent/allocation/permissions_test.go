@@ -33,7 +33,7 @@ func TestMayAsk(t *testing.T) {
 		{v2alpha1.ClaimsAny, `{"vlan":5,"podIfName":"net1"}`, ""},
 		{v2alpha1.ClaimsNetworkOnly, `{"network":"storage","podIfName":"net1"}`, ""},
 		{v2alpha1.ClaimsNetworkOnly, `{"network":"storage"}`, ""},
-		{v2alpha1.ClaimsNetworkOnly, `{"vlan":0}`, `request "net": parameters: vlan: claims may not choose the VLAN of devices of pool pool (its claims field is NetworkOnly): ` +
+		{v2alpha1.ClaimsNetworkOnly, `{"vlan":0}`, `request "net": parameters: vlan: claims may not choose the VLAN of devices of pool pool (its claims field is NetworkOnly); to fix it: ` +
 			`name a network; a claim may set only network, addresses and podIfName`},
 		{v2alpha1.ClaimsNetworkOnly, `{"network":"storage","addresses":["192.0.2.10"]}`, ""},
 		{v2alpha1.ClaimsNetworkOnly, `{"addresses":["192.0.2.10/24"]}`, `request "net": parameters: addresses: claims may not choose the addresses of devices of pool pool ` +
@@ -165,7 +165,7 @@ func TestReassignChecksClaimAgain(t *testing.T) {
 	require.Equal(t, first.PodUID, h.Row("a").PodUID)
 	require.Empty(t, h.Host.TakeCalls(), "nothing is touched")
 	require.Contains(t, log.String(), "network storage: there is none")
-	require.Contains(t, h.Host.TakeEvents(), "second: FailedPrepare: prepare claim default/c: network storage: there is none")
+	require.Contains(t, h.Host.TakeEvents(), "second: FailedPrepare: reason Failed: prepare claim default/c: network storage: there is none")
 
 	h.Networks.ByName["storage"] = storage
 	h.Networks.Errors = []error{errors.New("connection refused")}

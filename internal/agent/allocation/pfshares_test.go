@@ -121,6 +121,7 @@ func TestChoiceOfVF(t *testing.T) {
 		"despite the PF's fault": {prepare: func(f *fixture) { f.setFault("c", types.OfPF) }, want: "c"},
 		"not of another pool":    {prepare: func(f *fixture) { f.Networks.Pools["c"] = "other" }, want: "b"},
 		"the same after a boot":  {options: []claimOption{recordedVF("c", "a", "eth0", rebooted)}, want: "a"},
+		"fewer VFs after a boot": {options: []claimOption{recordedVF("c", "d", "eth0", rebooted)}, want: "c"},
 		"not of another PF":      {options: []claimOption{recordedVF("c", "z", "eth0", rebooted)}, want: "c"},
 		"not one that has failed": {want: "b", prepare: func(f *fixture) {
 			f.Host.Fail["setup c"] = errors.New("broken")

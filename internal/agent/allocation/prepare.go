@@ -6,7 +6,6 @@ package allocation
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	resourceapi "k8s.io/api/resource/v1"
@@ -53,7 +52,7 @@ func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim)
 
 	held, err := m.Executor.Lock(ctx, claim.UID)
 	if err != nil {
-		return admission.Result{}, fmt.Errorf("prepare claim %s: %w", claiminfo.Ref(claim), stage.In("lock", err))
+		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), stage.In("lock", err))
 	}
 	defer held.Unlock()
 	defer crashpoint.Here(crashpoint.Prepared)
@@ -63,7 +62,7 @@ func (m *Manager) Prepare(ctx context.Context, claim *resourceapi.ResourceClaim)
 // AwaitServers waits until the DHCP servers of a prepared claim answer. Call it after [Manager.Prepare].
 func (m *Manager) AwaitServers(ctx context.Context, claim *resourceapi.ResourceClaim) error {
 	if err := executor.AwaitServers(ctx, m.Executor, claim.UID, m.SandboxesOf); err != nil {
-		return fmt.Errorf("prepare claim %s: %w", claiminfo.Ref(claim), err)
+		return problem.InClaim(claiminfo.Ref(claim).String(), err)
 	}
 	return nil
 }
@@ -88,7 +87,7 @@ func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.Resource
 		if admission.IsPermanent(err) {
 			err = problem.Permanent(err)
 		}
-		return admission.Result{}, fmt.Errorf("prepare claim %s: %w", claiminfo.Ref(claim), err)
+		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), err)
 	}
 	m.clearNeedsReprepare(claim.UID)
 	m.Admission.Promises.End(claim.UID)

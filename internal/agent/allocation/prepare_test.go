@@ -57,7 +57,7 @@ func TestPrepareWritesStatusBeforeRows(t *testing.T) {
 }
 
 func TestPrepareRefuses(t *testing.T) {
-	const ofGroup = `all of whose pods share it, and a network device can only be given to one pod: ` +
+	const ofGroup = `all of whose pods share it, and a network device can only be given to one pod; to fix it: ` +
 		`take it out of spec.resourceClaims of the PodGroup, and use a ResourceClaimTemplate in each pod instead`
 	tests := []struct {
 		name      string
@@ -310,7 +310,7 @@ func TestPrepareRollsBack(t *testing.T) {
 			for _, row := range f.Rows() {
 				kept = append(kept, row.DeviceName)
 				require.Equal(t, "Failed", row.State())
-				require.Equal(t, "roll back a failed prepare: boom", row.Error)
+				require.Equal(t, "reason Failed: roll back a failed prepare: boom", row.Error)
 				require.True(t, row.PreparedDevice.(*claimtest.Device).Found, "the row must know how to free the device")
 			}
 			require.Equal(t, tt.kept, kept)

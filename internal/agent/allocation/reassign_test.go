@@ -89,7 +89,7 @@ func TestReassign(t *testing.T) {
 	require.Less(t, reads, 10, "the claim is read less and less often")
 	events := h.Host.TakeEvents()
 	require.NotEmpty(t, events)
-	require.Contains(t, events[0], "second: ClaimInUse: claim default/c is in use by pod default/first")
+	require.Contains(t, events[0], "second: ClaimInUse: reason Failed: claim default/c is in use by pod default/first")
 
 	// The first pod does not restart, and one of the claim's devices is replaced in the allocation.
 	h.set(newClaim("c", with("net", "a"), with("more", "c"), forPod("second")))
@@ -201,7 +201,7 @@ func TestLateAttachWithoutContainer(t *testing.T) {
 	h.Host.Fail["attach a /new"] = errors.New("name net1 is taken")
 	h.wait(5)
 	require.Equal(t, "Failed", h.Row("a").State())
-	require.Contains(t, h.Host.TakeEvents()[0], "p: FailedAttach: device a (claim default/c, request net): name net1 is taken")
+	require.Contains(t, h.Host.TakeEvents()[0], "p: FailedAttach: reason Failed: device a (claim default/c, request net): name net1 is taken")
 	clear(h.Host.Fail)
 	h.wait(11)
 	require.True(t, h.Executor.InPlace(s.PodUID, "new"))

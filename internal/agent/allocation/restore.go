@@ -133,8 +133,9 @@ type podUse struct {
 // allocation on this node, its reservation, and the device. A device with an invalid record is left in its pod, with a
 // warning. A record from another boot is not restored, so Prepare sets the device up again.
 //
-// If the same device is allocated to two claims from the same pool, the older claim gets the device and a warning is
-// logged for the other claim. If the pools differ, both claims get the device, and the publisher reports the conflict.
+// If the same device is allocated to two claims from the same pool, the claim with fewer shares of PFs gets the device, or
+// else the older one, and a warning is logged for the other. If the pools differ, both claims get the device, and the
+// publisher reports the conflict.
 //
 // After [Restorer.RestoreFromJournal], Restore reaches the same result and corrects the devices that are already in the
 // table. No claim may be prepared between the two calls.
@@ -174,7 +175,7 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 		for _, row := range proved {
 			key := tables.AllocationKey(row.Pool, row.DeviceName)
 			if other := holders[key]; other != nil {
-				r.Logger.Warn("Device is recorded for two claims and restored for the older one only", "device", row.DeviceName, "pool", row.Pool,
+				r.Logger.Warn("Device is recorded for two claims and restored for only one", "device", row.DeviceName, "pool", row.Pool,
 					"claim", other.Claim(), "pod", other.Pod(), "otherClaim", row.Claim(), "otherPod", row.Pod())
 				continue
 			}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/agent/confidential"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
@@ -59,7 +60,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			continue
 		}
 		if pools.IsPFShare(result) {
-			name = cmp.Or(journaledVF(journaled, claim.UID, name), claiminfo.RecordedVF(claim, result), name)
+			name = cmp.Or(journaledVF(journaled, claim.UID, name), claiminfo.RecordedVFOf(claim, result).Name, name)
 		}
 		noted := journaled[name]
 		if noted != nil && noted.ClaimUID == claim.UID {
@@ -128,7 +129,7 @@ func (r *Restorer) rowsOf(ctx context.Context, c *podClaim, journaled map[string
 			r.Promises.Make(name, promise)
 			r.Addresses.Retain(claim.UID, name)
 			log.Warn("A device's claim status data is invalid; the device stays in its pod and may require manual cleanup",
-				"device", name, "pods", podNames(c), "error", err)
+				"device", name, "pods", podNames(c), "error", err, "detail", confidential.Detail(err))
 			continue
 		}
 		rows = append(rows, row)

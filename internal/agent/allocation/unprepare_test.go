@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/claimtest"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 )
 
@@ -64,7 +65,7 @@ func TestUnprepareFails(t *testing.T) {
 				require.Len(t, f.Rows(), 1)
 				row := f.Row("a")
 				require.Equal(t, "Failed", row.State())
-				require.Contains(t, tt.err, row.Error)
+				require.Contains(t, tt.err, problem.Unmark(row.Error))
 				require.True(t, row.Releasing)
 				require.Equal(t, tt.step == "return a", row.Attachment != nil, "the row says where the link is")
 				require.Len(t, f.Status.TakeWithdrawn(), 1)

@@ -91,7 +91,7 @@ func (n *Node) NewComponents(log *slog.Logger) (*executor.Executor, *admission.C
 	return exec, admission.New(admission.Params{
 		Logger: log, DB: n.DB, Devices: n.Devices, Allocations: n.Allocations, Faults: n.Faults, Node: exec,
 		Promises:   &pools.Promises{},
-		DriverName: Driver, NodeName: NodeName, Sandboxes: n.Host,
+		DriverName: Driver, NodeName: NodeName, BootID: BootID, Sandboxes: n.Host,
 		Networks: n.Networks, Pools: n.Networks, Classes: n.Networks, Events: n.Host,
 	})
 }

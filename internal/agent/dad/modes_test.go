@@ -154,7 +154,7 @@ func (n *node) report(ctx context.Context) (final bool) {
 
 func TestReportUntilConflictEnds(t *testing.T) {
 	n := newNode("", taken[:1])
-	conflict := "network lan: the host with MAC address " + peerMAC + " has 192.0.2.5 too; " +
+	conflict := "network lan: the host with MAC address " + peerMAC + " has 192.0.2.5 too; to fix it: " +
 		"exclude such addresses from the network, and recreate the pod"
 	for range 2 {
 		require.False(t, n.report(t.Context()))

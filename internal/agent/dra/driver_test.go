@@ -82,7 +82,7 @@ func TestRegisterAndServe(t *testing.T) {
 	assert.Equal(t, "worker-node-1/fast", device.PoolName)
 	assert.Equal(t, "dummy0", device.DeviceName)
 	assert.Equal(t, []string{f.config.DriverName + "/claim=good-uid_net"}, device.CdiDeviceIds)
-	assert.Equal(t, "request net: vlan: 5000 is not in 0..4094", prepared.Claims["bad-uid"].Error)
+	assert.Equal(t, "reason Failed: request net: vlan: 5000 is not in 0..4094", prepared.Claims["bad-uid"].Error)
 
 	unprepared, err := client.NodeUnprepareResources(ctx, &drapb.NodeUnprepareResourcesRequest{Claims: refs})
 	require.NoError(t, err)
@@ -344,9 +344,9 @@ func TestPrepareNeedsTheMetadata(t *testing.T) {
 	p.described(t.Context(), cs, answer)
 	require.Len(t, answer.Claims["good-uid"].Devices, 1)
 	require.Empty(t, answer.Claims["good-uid"].Error)
-	require.Equal(t, "prepare claim default/full: no space left on device: [id-of-full]", answer.Claims["full-uid"].Error)
+	require.Equal(t, "reason Failed: prepare claim default/full: no space left on device: [id-of-full]", answer.Claims["full-uid"].Error)
 	require.Empty(t, answer.Claims["full-uid"].Devices)
-	require.Equal(t, "prepare claim default/late: no space left on device", answer.Claims["late-uid"].Error)
+	require.Equal(t, "reason Failed: prepare claim default/late: no space left on device", answer.Claims["late-uid"].Error)
 	require.Equal(t, "vlan: 5000 is not in 0..4094", answer.Claims["bad-uid"].Error)
 	require.Equal(t, []kubetypes.UID{"good-uid", "late-uid"}, redescribed)
 }

@@ -109,7 +109,7 @@ func (p *kubeletPlugin) PrepareResourceClaims(ctx context.Context, cs []*resourc
 // prepare prepares one claim. It holds no slot while it waits, so that a waiting claim does not delay other claims.
 func (p *kubeletPlugin) prepare(ctx context.Context, claim *resourceapi.ResourceClaim) ([]kubeletplugin.Device, error) {
 	if err := p.awaitRuntime(ctx); err != nil {
-		return nil, fmt.Errorf("prepare claim %s/%s: %w", claim.Namespace, claim.Name, err)
+		return nil, problem.InClaim(claim.Namespace+"/"+claim.Name, err)
 	}
 	p.claims.AwaitDevices(ctx, claim)
 	result, err := allocation.RetryWhileNoAddress(ctx, func() (admission.Result, error) {
@@ -157,7 +157,7 @@ func (p *kubeletPlugin) described(ctx context.Context, cs []*drapb.Claim, answer
 			err = p.claims.Redescribe(ctx, claim.UID)
 		}
 		if err != nil {
-			err = problem.Report(fmt.Errorf("prepare claim %s: %w", claim, err))
+			err = problem.Report(problem.InClaim(claim.String(), err))
 			answer.Claims[c.Uid] = &drapb.NodePrepareResourceResponse{Error: err.Error()}
 		}
 	}

@@ -6,7 +6,6 @@ package health
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -43,7 +42,7 @@ func (s *observation) whyUnknown() string {
 		reasons = append(reasons, s.err.Error())
 	}
 	slices.Sort(reasons)
-	return strings.Join(slices.Compact(reasons), "; ")
+	return problem.Join(slices.Compact(reasons))
 }
 
 func (s *observation) has(device string, cause types.Cause) bool {
@@ -191,12 +190,11 @@ func (s *observation) omitInherited(prepared map[string]*tables.DRAAllocation) {
 // each attempt and is reported elsewhere.
 func failing(row *tables.DRAAllocation) types.Fault {
 	if row.Releasing {
-		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: problem.Sprintf(
-			"the device cannot be released").
-			Fix("see the NodeConfig's Degraded condition for the cause")}
+		message := problem.Sprintf("the device cannot be released").Fix("see the NodeConfig's Degraded condition for the cause")
+		return types.Fault{Cause: types.CauseFailing, Of: types.OfFree, Message: message}
 	}
-	return types.Fault{Cause: types.CauseFailing, Of: types.OfAttach, Message: problem.Sprintf("it cannot be attached").
-		Fix("see its claim's Ready condition for the cause")}
+	message := problem.Sprintf("it cannot be attached").Fix("see its claim's Ready condition for the cause")
+	return types.Fault{Cause: types.CauseFailing, Of: types.OfAttach, Message: message}
 }
 
 // examine adds the conditions that a manager reports for its devices.

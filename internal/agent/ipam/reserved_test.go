@@ -107,7 +107,7 @@ func TestReuseWaits(t *testing.T) {
 		require.ErrorIs(t, err, ErrUnavailable)
 		require.ErrorIs(t, err, errHeld)
 		require.EqualError(t, err, fmt.Sprintf("network storage: address %s is reserved for the pod and is not released yet: "+
-			"claim default/first still uses it on node node1; "+
+			"claim default/first still uses it on node node1; to fix it: "+
 			"if that node is permanently gone, delete the Node or taint it with node.kubernetes.io/out-of-service", addr))
 		require.InDelta(t, takeTimeout.Seconds(), time.Since(start).Seconds(), 5)
 		require.Equal(t, []string{"default/db-0: " + err.Error()}, two.events, "once, when it begins to wait")

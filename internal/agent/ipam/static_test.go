@@ -98,7 +98,7 @@ func TestAllocateStaticIP(t *testing.T) {
 
 		began := time.Now()
 		_, err = n.Take(t.Context(), static("second"), n.save)
-		require.EqualError(t, err, "network storage: address 192.0.2.10 is taken by pod default/pod-first (claim first) on node node2; "+
+		require.EqualError(t, err, "network storage: address 192.0.2.10 is taken by pod default/pod-first (claim first) on node node2; to fix it: "+
 			"request another address, or ask an administrator to check CiliumNetworkDriverAddress storage.192.0.2.10")
 		require.Greater(t, time.Since(began), takeTimeout-maxTakeDelay-time.Second)
 		_, err = n.Allocate(t.Context(), static("second"), n.save)

@@ -103,21 +103,21 @@ func (j *Journal) awaitLock(ctx context.Context, f *os.File, report func(string)
 		case killed.IsZero():
 			killed = time.Now()
 		case time.Since(killed) >= stuckAfter:
-			problem := problem.Sprintf("the previous agent, process %d, was killed but is stuck in the kernel; this "+
+			message := problem.Sprintf("the previous agent, process %d, was killed but is stuck in the kernel; this "+
 				"agent continues, but devices that the process was changing may hang or change", pid).
 				Fix("check dmesg, and reboot the node when possible")
-			j.Logger.Error("Continuing without the lock of a stuck agent", "reason", problem)
-			report(problem)
+			j.Logger.Error("Continuing without the lock of a stuck agent", "reason", message)
+			report(message)
 			return false, nil
 		}
-		problem := fmt.Sprintf("another agent is running on this node and must exit first (%s, held by process %d)", f.Name(), pid)
-		if problem != reported {
-			reported = problem
-			j.Logger.Warn("Waiting for another agent to exit", "reason", problem)
-			report(problem)
+		message := fmt.Sprintf("another agent is running on this node and must exit first (%s, held by process %d)", f.Name(), pid)
+		if message != reported {
+			reported = message
+			j.Logger.Warn("Waiting for another agent to exit", "reason", message)
+			report(message)
 		}
 		if !pause.For(ctx, lockInterval) {
-			return false, fmt.Errorf("%s: %w", problem, ctx.Err())
+			return false, fmt.Errorf("%s: %w", message, ctx.Err())
 		}
 	}
 }

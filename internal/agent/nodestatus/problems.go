@@ -40,7 +40,7 @@ func (v View) problems() (all []Problem) {
 	for _, a := range v.Allocations {
 		if a.Error != "" && !a.PodFault {
 			degraded = append(degraded, Problem{Reason: ReasonDeviceFailed, Pools: []string{a.Pool},
-				Message: fmt.Sprintf("device %s of claim %s: %s", a.DeviceName, a.Claim(), a.Error)})
+				Message: fmt.Sprintf("device %s of claim %s: %s", a.DeviceName, a.Claim(), problem.Unmark(a.Error))})
 		}
 	}
 	if err := v.Gate.Problem; err != nil {

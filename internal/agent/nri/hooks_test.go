@@ -45,7 +45,7 @@ func TestHooks(t *testing.T) {
 	require.Equal(t, []string{"attach s2"}, f.pods.takeCalls())
 	f.pods.failWith("attach s1", errors.New("device a: busy"))
 	_, _, err = f.hooks.CreateContainer(ctx, pod, &api.Container{Name: "app"})
-	require.EqualError(t, err, "container app cannot start until its pod has its devices: device a: busy")
+	require.EqualError(t, err, "reason ContainerRefused: container app cannot start until its pod has its devices: device a: busy")
 
 	// A container uses another pod's claim, in a pod without devices.
 	f.pods.takeCalls()
@@ -54,7 +54,7 @@ func TestHooks(t *testing.T) {
 	_, _, err = f.hooks.CreateContainer(ctx, second, &api.Container{
 		Name: "app", Env: []string{"A=b"}, CDIDevices: []*api.CDIDevice{{Name: "d/claim=x"}},
 	})
-	require.EqualError(t, err, "container app cannot start until its pod has its devices: claim is in use")
+	require.EqualError(t, err, "reason ContainerRefused: container app cannot start until its pod has its devices: claim is in use")
 	require.Equal(t, []string{"admit s3 A=b d/claim=x"}, f.pods.takeCalls())
 
 	f.pods.failWith("detach s1", errors.New("busy"))
@@ -181,7 +181,7 @@ func TestAttachFailure(t *testing.T) {
 		want          []string
 	}{
 		"in time, the sandbox is refused":    {want: []string{"attach s1", "detach s1"}},
-		"later, the pod gets an event":       {slow: true, want: []string{"attach s1", "event FailedAttach: no"}},
+		"later, the pod gets an event":       {slow: true, want: []string{"attach s1", "event FailedAttach: reason Failed: no"}},
 		"after the stop, nothing is emitted": {slow: true, stopped: true, want: []string{"attach s1", "detach s1"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -176,7 +176,7 @@ func deviceBypass(row *tables.DRAAllocation) string {
 		return problem.Sprintf("a userspace driver (VFIO) does not use the kernel's network stack").
 			Fix("use the device's kernel driver")
 	case row.Config.RDMA:
-		return "RDMA does not use the kernel's network stack: remove the parameter rdma"
+		return problem.Sprintf("RDMA does not use the kernel's network stack").Fix("remove the parameter rdma")
 	}
 	return ""
 }

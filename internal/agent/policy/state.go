@@ -5,7 +5,6 @@ package policy
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/cilium/networkdriver/internal/kernel/firewall"
 	"github.com/cilium/networkdriver/internal/netpolicy"
@@ -65,7 +64,7 @@ func (f findings) state() tables.PolicyState {
 	if f.bypass != "" {
 		add(netpolicy.ReasonBypassable, "the pod can bypass policies because "+f.bypass)
 	}
-	return tables.PolicyState{Reason: reason, Message: strings.Join(facts, "; ")}
+	return tables.PolicyState{Reason: reason, Message: problem.Join(facts)}
 }
 
 // Audit returns the state of a device whose network enforces no policy. It is zero unless a policy is meant for the

@@ -20,6 +20,7 @@ import (
 	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // page prints a diagnosis as text. It escapes all strings that come from the cluster.
@@ -179,7 +180,7 @@ func (p page) device(d *inventory.Device) {
 	p.line("            driver %s, manager %s, PF %s, on the host %s", d.Driver, cmp.Or(d.Manager, "-"),
 		cmp.Or(d.PF, "-"),
 		cmp.Or(d.HostInterface, "-"))
-	p.line("  status    %s", strings.TrimSuffix(d.State+": "+d.Use.Message, ": "))
+	p.line("  status    %s", strings.TrimSuffix(d.State+": "+problem.Unmark(d.Use.Message), ": "))
 	if u := d.Use; u.Interface != "" || u.MAC != "" {
 		p.line("            interface %s, MAC %s, addresses %s", cmp.Or(u.Interface, "-"), cmp.Or(u.MAC, "-"),
 			cmp.Or(strings.Join(u.Addresses, ", "), "-"))

@@ -175,9 +175,10 @@ func (t *diagnoser) checkSandbox() {
 }
 
 // otherDriver returns the pod's other driver that kubelet's message about a Prepare concerns, or "".
-func (t *diagnoser) otherDriver(message string, fromAgent bool) string {
+func (t *diagnoser) otherDriver(message string) string {
 	for _, state := range t.Claims {
-		refused := !fromAgent && strings.Contains(message, "failed for ResourceClaim "+state.Name+": ")
+		refused := strings.Contains(message, "failed for ResourceClaim "+state.Name+": ") &&
+			!problem.IsAboutClaim(message, t.pod.Namespace, state.Name)
 		for _, d := range state.Devices {
 			if !t.isOurs(d.Driver) && (refused || strings.Contains(message, "driver "+d.Driver+" ")) {
 				return d.Driver
@@ -196,7 +197,7 @@ func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
 	}
 	p := problem.Parse(e.Message)
 	a := t.explain(state, p)
-	switch other := t.otherDriver(e.Message, p.FromAgent); {
+	switch other := t.otherDriver(e.Message); {
 	case other != "":
 		a = advice.Advice{Cause: p.Cause, Fix: "check the driver " + other + " on the node"}
 	case t.isResolved(p):

@@ -72,11 +72,11 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		u.Interface, u.MAC, u.Addresses = n.InterfaceName, n.HardwareAddress, n.IPs
 	}
 	for _, c := range s.Conditions {
-		if c.Type == ConditionReady {
+		if c.Type == conditionReady {
 			u.state, u.Message = intern(c.Reason), intern(c.Message)
 			u.ready, u.since = c.Status == metav1.ConditionTrue, c.LastTransitionTime
 		}
-		if c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded || c.Type == ConditionReady && slices.Contains(transientReasons, c.Reason) {
+		if c.Status == metav1.ConditionTrue && c.Reason != reasonBondDegraded || c.Type == conditionReady && slices.Contains(transientReasons, c.Reason) {
 			continue
 		}
 		if c.Reason == netpolicy.ReasonBypassable {

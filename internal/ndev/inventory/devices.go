@@ -34,8 +34,8 @@ const (
 	StateNotPublished = "NotOffered"
 )
 
-// ConditionReady is the device condition in a claim's status whose reason tracks the device's progress into the pod.
-const ConditionReady = "Ready"
+// conditionReady is the device condition in a claim's status whose reason tracks the device's progress into the pod.
+const conditionReady = "Ready"
 
 // transientReasons are the reasons for which a device is not Ready although nothing is wrong.
 var transientReasons = []string{"Prepared", "Releasing"}

@@ -30,7 +30,8 @@ func TestNodeNeedsAllRails(t *testing.T) {
 	class := &resourceapi.DeviceClass{}
 	require.NoError(t, yaml.UnmarshalStrict([]byte(`
 spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.io"].deviceManager == "sr-iov"'}}]}`), class))
-	e := &entry{nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector(class)}}
+	drivers := []string{v2alpha1.DefaultDriverName}
+	e := &entry{nodes: map[string]*nodeState{}, selectors: []supply.Selector{supply.NewSelector(drivers, class)}}
 	e.spec.Rails = []v2alpha1.NetworkRail{{Pool: "r0"}, {Pool: "r1"}}
 	e.addNodes(configs)
 	for _, node := range e.nodes {

@@ -126,7 +126,8 @@ func (c *Cluster) removeFrom(ctx context.Context, from *config, name string, oth
 		if u == nil {
 			return nil
 		}
-		if i := slices.IndexFunc(o.undo, func(made change) bool { return made.isLatest(current) }); i >= 0 {
+		i := slices.IndexFunc(o.undo, func(made change) bool { return made.isLatest(current) })
+		if i >= 0 && others.claimOn(u, config) == "" {
 			return c.restore(ctx, current, o.undo[i].before)
 		}
 		if owner := config.owner(); owner != "" {

@@ -29,6 +29,11 @@ func (p *poolUsers) of(u *use, c *config) string {
 	if user := p.selecting[u.Pool]; user != "" && slices.Contains(u.Added, partPool) {
 		return user
 	}
+	return p.claimOn(u, c)
+}
+
+// claimOn is [poolUsers.of] for the claims that have a device.
+func (p *poolUsers) claimOn(u *use, c *config) string {
 	if !slices.ContainsFunc(u.Added, func(added part) bool { return added != partAttribute && added != partConfig }) {
 		return ""
 	}

@@ -30,6 +30,8 @@ type removal struct {
 func (c *config) remove(network string, keepsPool func(*use) bool) (r removal, err error) {
 	base := &group{layer: c.layer, selector: labels.Everything()}
 	edited := slices.DeleteFunc(append([]*group{base}, c.groups...), (*group).isAsCreated)
+	// A group can have the VFs of a pool that the spec has.
+	keepsCommonPool := c.uses[network] != nil && keepsPool(c.uses[network])
 	removeFrom := func(g *group) (isUnused bool) {
 		u := g.uses[network]
 		if u == nil {
@@ -41,10 +43,10 @@ func (c *config) remove(network string, keepsPool func(*use) bool) (r removal, e
 			return other == g || g == base && sectionOf(&other.spec, u.Manager) != nil ||
 				!areDisjoint(other.selector, g.selector) && slices.ContainsFunc(other.spec.Pools, hasDevices)
 		}
-		keepPool, own := keepsPool(u), g.release(network)
+		keepPool, own := keepsCommonPool || keepsPool(u), g.release(network)
 		if keepPool || slices.ContainsFunc(edited, mayNeed) {
 			g.removePool(u.Pool, network, !keepPool && slices.Contains(own, partPool))
-			r.kept = append(r.kept, own...)
+			r.kept = append(r.kept, u.present(own, &g.spec)...)
 		} else {
 			g.spec = g.render()
 		}
@@ -131,6 +133,16 @@ func (l *layer) render() configSpec {
 		a.write(&spec, slices.DeleteFunc(slices.Clone(u.Added), func(p part) bool { return p == partPool && pool.Filter == nil }))
 	}
 	return spec
+}
+
+// present returns those of a device manager's parts that a spec still has.
+func (u *use) present(parts []part, spec *configSpec) []part {
+	manager, pf := sectionOf(spec, u.Manager), cmp.Or(findPF(spec, u.NIC), &v2alpha1.SRIOVDeviceConfig{})
+	has := map[part]bool{
+		partManager: manager != nil, partNIC: manager != nil && slices.Contains(manager.nics, u.NIC),
+		partVFCount: pf.VfCount != 0, partMTU: pf.MTU != 0,
+	}
+	return slices.DeleteFunc(slices.Clone(parts), func(p part) bool { return !has[p] })
 }
 
 // describeParts names those parts of a network's device manager that are in a list.

@@ -247,16 +247,12 @@ func (a addition) whyNoDevices(n *nodeConfig) string {
 		}
 	default:
 		for _, skipped := range n.Status.SkippedDevices {
-			if skipped.Manager == a.Manager && mentions(skipped.Reason, a.NIC) {
+			if skipped.Device == a.port().ParentDevice() {
 				return skipped.Device + ": " + skipped.Reason
 			}
 		}
 	}
 	return ""
-}
-
-func mentions(message, name string) bool {
-	return slices.Contains(strings.FieldsFunc(message, func(r rune) bool { return strings.ContainsRune(" ,:;[]", r) }), name)
 }
 
 // pfStatus returns the zero value if n is nil or the agent does not report the PF.

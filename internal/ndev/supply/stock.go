@@ -22,7 +22,6 @@ import (
 )
 
 const (
-
 	// searchTimeout limits the allocator's search, which a tenant's constraints can make long.
 	searchTimeout  = 2 * time.Second
 	cachedPrograms = 16

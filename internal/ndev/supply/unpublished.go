@@ -22,14 +22,6 @@ import (
 // sketch has the attributes of a device that follow from a config.
 type sketch map[string]string
 
-func (s sketch) on(port poolfilter.Port) sketch {
-	if s["deviceManager"] = port.Manager; port.NIC != "" {
-		name, value := port.Attribute()
-		s[name] = value
-	}
-	return s
-}
-
 func sketchOf(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) sketch {
 	s := sketch{}
 	for name, value := range pool.Attributes {
@@ -62,7 +54,8 @@ func (p partial) Contains(key ref.Val) ref.Val {
 func (s Selector) mayMatch(device sketch) bool {
 	return slices.ContainsFunc(s.drivers, func(driver string) bool {
 		attributes := partial{types.NewStringStringMap(types.DefaultTypeAdapter, device)}
-		variables := map[string]any{"device": map[string]any{"driver": driver, "attributes": map[string]any{driver: attributes}}}
+		domains := partial{types.NewStringInterfaceMap(types.DefaultTypeAdapter, map[string]any{driver: attributes})}
+		variables := map[string]any{"device": map[string]any{"driver": driver, "attributes": domains}}
 		return !slices.ContainsFunc(s.expressions, func(e cel.CompilationResult) bool {
 			if e.Error != nil {
 				return false
@@ -78,11 +71,15 @@ func (s Selector) IsForOtherDriver() bool { return !s.mayMatch(sketch{}) }
 
 // MayUse reports whether the selector can match a device of the pool.
 func (s Selector) MayUse(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) bool {
-	ports := poolfilter.Ports(pool.Filter)
-	if len(ports) == 0 {
-		return s.mayMatch(sketchOf(pool))
+	device := sketchOf(pool)
+	if pool.Filter == nil || len(pool.Filter.DeviceManagers) == 0 {
+		return s.mayMatch(device)
 	}
-	return slices.ContainsFunc(ports, func(port poolfilter.Port) bool { return s.mayMatch(sketchOf(pool).on(port)) })
+	// The NIC stays unknown, because the filter can have an alternative name of it.
+	return slices.ContainsFunc(pool.Filter.DeviceManagers, func(manager string) bool {
+		device["deviceManager"] = manager
+		return s.mayMatch(device)
+	})
 }
 
 // unused is the name of no pool and no interface.
@@ -97,10 +94,9 @@ func (s Selector) AsksFor(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig) boo
 
 // asksForNIC is [Selector.AsksFor] for a port.
 func (s Selector) asksForNIC(port poolfilter.Port) bool {
-	renamed := sketch{}.on(port)
-	name, _ := port.Attribute()
-	renamed[name] = unused
-	return s.mayMatch(sketch{}.on(port)) && !s.mayMatch(renamed)
+	name, value := port.Attribute()
+	return port.NIC != "" && s.mayMatch(sketch{"deviceManager": port.Manager, name: value}) &&
+		!s.mayMatch(sketch{"deviceManager": port.Manager, name: unused})
 }
 
 // Needs reports whether the selector depends on a pool, which has published these slices.

@@ -31,7 +31,7 @@ func TestSelectorsOfAnEmptyPool(t *testing.T) {
 		`@.vendor == "0x8086" && @.pool == "a"`:    {},
 		`@.deviceManager == "macvlan"`:             {},
 		`@.?pfName.orValue("") == "eth0"`:          {mayUse: true, asksForNIC: true},
-		`@.pfName == "eth1"`:                       {},
+		`@.pfName == "eth1"`:                       {mayUse: true},
 		`@.tier == "gold"`:                         {mayUse: true},
 		`@.tier == "rail0"`:                        {},
 
@@ -41,6 +41,7 @@ func TestSelectorsOfAnEmptyPool(t *testing.T) {
 		`"rdma" in @`:            {mayUse: true},
 		`has(@.rdma)`:            {mayUse: true},
 		`device.attributes["resource.kubernetes.io"].?pcieRoot.hasValue()`: {mayUse: true},
+		`"resource.kubernetes.io" in device.attributes`:                    {mayUse: true},
 		`aFunctionOfALaterVersion()`:                                       {mayUse: true},
 	} {
 		s := NewSelector([]string{"d"}, &resourceapi.DeviceClass{},

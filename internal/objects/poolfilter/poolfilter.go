@@ -7,6 +7,7 @@ package poolfilter
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/objects/blueprint"
@@ -43,9 +44,29 @@ func (p Port) Attribute() (name, value string) {
 	case p.Manager == blueprint.SRIOV:
 		return "pfName", p.NIC
 	case p.NIC == v2alpha1.DefaultParent:
-		return "ifName", p.Manager + "-" + p.NIC
+		return "ifName", p.ParentDevice()
 	}
 	return "kernelIfName", p.NIC
+}
+
+// ParentDevice returns the device name of a parent. It replaces the characters that are valid in interface names but
+// not in device names. The result never ends in a dash and a number, as the names of shares do: bond0.7 must not look
+// like share 7 of bond0.
+func (p Port) ParentDevice() string {
+	name := p.Manager + "-" + strings.Trim(strings.Map(func(r rune) rune {
+		switch {
+		case r >= 'a' && r <= 'z' || r >= '0' && r <= '9':
+			return r
+		case r >= 'A' && r <= 'Z':
+			return r - 'A' + 'a'
+		default:
+			return '-'
+		}
+	}, p.NIC), "-")
+	if stem := strings.TrimRight(name, "0123456789"); strings.HasSuffix(stem, "-") {
+		return stem + "v" + name[len(stem):]
+	}
+	return name
 }
 
 // Coverage is what a filter says about a port.
@@ -87,24 +108,6 @@ func (p Port) In(f *filter) Coverage {
 		return Equals
 	}
 	return Includes
-}
-
-// Ports returns a port for each device manager of a filter and each NIC that the filter names for it. NIC is empty if
-// the filter names none. There is no port if the filter allows all device managers.
-func Ports(f *filter) (ports []Port) {
-	if f == nil {
-		return nil
-	}
-	for _, manager := range f.DeviceManagers {
-		names := withoutVFs(*Port{Manager: manager}.Names(f))
-		if len(names) == 0 {
-			names = []string{""}
-		}
-		for _, nic := range names {
-			ports = append(ports, Port{manager, nic})
-		}
-	}
-	return ports
 }
 
 // NICs returns the interfaces that a filter names.

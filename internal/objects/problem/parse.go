@@ -46,6 +46,11 @@ func Parse(message string) Problem {
 	return p
 }
 
+// IsAboutClaim reports whether a message is the agent's about a claim, and not that of the claim's other driver.
+func IsAboutClaim(message, namespace, name string) bool {
+	return strings.Contains(message, beforeClaim+namespace+"/"+name)
+}
+
 // Split divides the message of a condition or a status into its cause and its fix, which may be empty.
 func Split(message string) (cause, fix string) {
 	if cause, fix, found := cutFix(message); found {

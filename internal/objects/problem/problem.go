@@ -7,15 +7,21 @@
 //	reason NoNetwork: network lan: CAUSE; to fix it: FIX (permanent: trying again does not help)
 //
 // Each part but the cause is optional. Programs decide by these parts, and never by the words of the cause.
+//
+// A validation error has no fix in this form, although it may suggest a value. Its fix is to correct the object, which
+// only the plugin can name.
 package problem
 
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 )
 
 const (
-	beforeFix = "; to fix it: "
+	beforeClaim = "prepare claim "
+	beforeFix   = "; to fix it: "
 	// afterPermanent ends the message about a claim that has to change.
 	afterPermanent = " (permanent: trying again does not help)"
 )
@@ -28,7 +34,7 @@ func Errorf(format string, args ...any) Error { return Error{fmt.Errorf(format, 
 
 // Fix returns the cause with an instruction that removes it.
 func (e Error) Fix(format string, args ...any) error {
-	return fmt.Errorf("%w%s%s", e.cause, beforeFix, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w%s%s", e.cause, separatorAfter(e.cause.Error()), fmt.Sprintf(format, args...))
 }
 
 // Message is [Error] for the text of a condition or an event.
@@ -39,11 +45,37 @@ func Sprintf(format string, args ...any) Message { return Message{fmt.Sprintf(fo
 
 // Fix returns the cause with an instruction that removes it.
 func (m Message) Fix(format string, args ...any) string {
-	return m.cause + beforeFix + fmt.Sprintf(format, args...)
+	return m.cause + separatorAfter(m.cause) + fmt.Sprintf(format, args...)
+}
+
+// separatorAfter lets a fix continue one that the cause quotes.
+func separatorAfter(cause string) string {
+	if _, _, found := cutFix(cause); found {
+		return "; "
+	}
+	return beforeFix
+}
+
+// Join makes one message of several, with all causes before all fixes.
+func Join(messages []string) string {
+	var causes, fixes []string
+	for _, message := range messages {
+		cause, fix, found := cutFix(message)
+		if causes = append(causes, cause); found && !slices.Contains(fixes, fix) {
+			fixes = append(fixes, fix)
+		}
+	}
+	if len(fixes) == 0 {
+		return strings.Join(causes, "; ")
+	}
+	return strings.Join(causes, "; ") + beforeFix + strings.Join(fixes, "; ")
 }
 
 // InNetwork names the network that an error is about.
 func InNetwork(name string, err error) error { return fmt.Errorf("network %s: %w", name, err) }
+
+// InClaim names the claim that the agent has not prepared, as NAMESPACE/NAME.
+func InClaim(claim string, err error) error { return fmt.Errorf(beforeClaim+"%s: %w", claim, err) }
 
 // Permanent says that trying again does not help. Unless the error has a reason, the claim is invalid.
 func Permanent(err error) error {
@@ -72,6 +104,14 @@ func (r Reason) Wrap(err error) error { return wrapped{err, r} }
 
 // Mark starts a message with the reason.
 func (r Reason) Mark(message string) string { return "reason " + string(r) + ": " + message }
+
+// Unmark removes the reason from a message that another one is to quote.
+func Unmark(message string) string {
+	if at := reasonMark.FindStringIndex(message); at != nil && at[0] == 0 {
+		return message[at[1]:]
+	}
+	return message
+}
 
 // ReasonOf returns the outermost reason of an error.
 func ReasonOf(err error) Reason {

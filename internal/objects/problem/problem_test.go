@@ -58,6 +58,13 @@ func TestSplit(t *testing.T) {
 	}
 }
 
+func TestSeveralFixes(t *testing.T) {
+	down := Sprintf("it is down").Fix("plug it in")
+	require.Equal(t, Sprintf("it is down; it is slow; it is hot").Fix("plug it in; cool it"),
+		Join([]string{down, "it is slow", Sprintf("it is hot").Fix("cool it")}))
+	require.EqualError(t, Errorf("attach: %s", Unmark(Failed.Mark(down))).Fix("or wait"), "attach: "+down+"; or wait")
+}
+
 // A condition's message does not say which release wrote it. Its advice is independent of its words only as long as
 // the wording of release 0.6.0 finds no fix in them.
 func TestAgentMarksItsFixes(t *testing.T) {

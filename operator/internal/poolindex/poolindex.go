@@ -188,7 +188,7 @@ func (x *Index) Tally(spec *networkSpec) *serving.Tally {
 			Fix("correct the name, or add the pool to a ClusterConfig")
 		tally.NeedsPool = len(missing) == len(allowed) || len(spec.Rails) > 0
 	case x.driverOf(isAllowed) == "":
-		tally.NoPool, tally.NeedsPool = "no config has a pool: add one to a ClusterConfig", true
+		tally.NoPool, tally.NeedsPool = problem.Sprintf("no config has a pool").Fix("add one to a ClusterConfig"), true
 	}
 	return tally
 }

@@ -132,7 +132,8 @@ func (p *planner) planNode(name string) []fault {
 	}
 	needs := p.needsOf(p.nodes[name])
 	if len(needs) > 0 && len(stored.Name) > validation.DNS1123SubdomainMaxLength {
-		return []fault{{reasonInvalid, "the names of the network and the node are too long together; shorten one"}}
+		return []fault{{reasonInvalid,
+			problem.Sprintf("the names of the network and the node are too long together").Fix("shorten one")}}
 	}
 	set := stored.DeepCopy()
 	lacking := p.request(set, needs)
@@ -191,8 +192,9 @@ func (p *planner) request(set *prefixSet, needs [][]*subnet) (problems []fault) 
 		case ok:
 			spec.Prefixes = append(spec.Prefixes, v2alpha1.NodePrefix{CIDR: prefix.String()})
 		case len(carved) > 0:
-			problems = append(problems, fault{reasonExhausted, fmt.Sprintf(
-				"subnet %s has no free /%d; enlarge it or add a subnet", carved[0].cidr, carved[0].PerNode.PrefixLength)})
+			problems = append(problems, fault{reasonExhausted,
+				problem.Sprintf("subnet %s has no free /%d", carved[0].cidr, carved[0].PerNode.PrefixLength).
+					Fix("enlarge it or add a subnet")})
 		case group[0].Source() == v2alpha1.PrefixListed:
 			problems = append(problems, fault{reasonNotListed, problem.Sprintf("no prefix of subnet %s is listed",
 				group[0].cidr).

@@ -10,6 +10,7 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/cilium/statedb/index"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -51,7 +52,7 @@ func (h *DeviceHealth) Message() string {
 	if h.Redundant {
 		messages = append(messages, "its bond continues with another member")
 	}
-	return strings.Join(messages, "; ")
+	return problem.Join(messages)
 }
 
 // TableHeader implements [statedb.TableWritable].

@@ -75,7 +75,7 @@ func TestFailureLeavesNothingInThePod(t *testing.T) {
 		"device b (claim default/claim, request net): name net-b is taken in the pod")
 	f.at(a, "", "")
 	f.at(b, "", "")
-	require.Equal(t, "name net-b is taken in the pod", f.row("b").Error)
+	require.Equal(t, "reason Failed: name net-b is taken in the pod", f.row("b").Error)
 	require.Empty(t, f.row("a").Error)
 
 	clear(f.node.fail)
@@ -298,7 +298,7 @@ func TestSynchronizeRecordsWhatFails(t *testing.T) {
 	f.node.fail["detach a"] = errors.New("busy")
 	f.Synchronize(t.Context(), nil)
 	f.at(a, pod.NetNS, "s1")
-	require.Equal(t, "busy", f.row("a").Error)
+	require.Equal(t, "reason Failed: busy", f.row("a").Error)
 	clear(f.node.fail)
 	f.Synchronize(t.Context(), nil)
 	f.at(a, "", "")

@@ -81,7 +81,7 @@ func TestDriftIsRepairedBeforeAttach(t *testing.T) {
 			f.node.fail["setup vf"] = errors.New("PF is busy")
 			attach(f)
 			f.at(vf, "", "")
-			require.Equal(t, "set the device up again, since the PF has it in VLAN 6: PF is busy", f.row("vf").Error)
+			require.Equal(t, "reason Failed: set the device up again, since the PF has it in VLAN 6: PF is busy", f.row("vf").Error)
 			require.False(t, f.InPlace("pod", "s1"))
 
 			delete(f.node.fail, "setup vf")
@@ -223,7 +223,7 @@ func TestUnrepairableDeviceIsDetached(t *testing.T) {
 			f.node.takeCalls()
 			tt.ensure(f)
 			f.at(vf, "", "")
-			require.Equal(t, "set the device up again, since the PF has it in VLAN 6: refused", f.row("vf").Error)
+			require.Equal(t, "reason Failed: set the device up again, since the PF has it in VLAN 6: refused", f.row("vf").Error)
 			require.Equal(t, 1, strings.Count(strings.Join(f.node.takeCalls(), " "), "detach vf"))
 			require.Empty(t, f.node.gates)
 			require.Len(t, f.node.events, 1)
@@ -352,7 +352,7 @@ func TestRepairRetriesDetach(t *testing.T) {
 	require.Error(t, f.Detach(t.Context(), pod))
 	f.scanAndRepair(t.Context(), sandboxesOf())
 	f.at(vf, pod.NetNS, "s1")
-	require.Equal(t, "busy", f.row("vf").Error)
+	require.Equal(t, "reason Failed: busy", f.row("vf").Error)
 
 	delete(f.node.fail, "detach vf")
 	f.scanAndRepair(t.Context(), sandboxesOf())

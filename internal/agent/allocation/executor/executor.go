@@ -24,6 +24,7 @@ import (
 	kubetypes "k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -284,6 +285,9 @@ func (e *Executor) edit(row *tables.DRAAllocation, edit func(*tables.DRAAllocati
 }
 
 // setError records in the row why the last step failed.
-func setError(row *tables.DRAAllocation, message string) {
-	row.Error, row.PodFault, row.Drifted = message, false, false
+func setError(row *tables.DRAAllocation, err error) {
+	row.Error, row.PodFault, row.Drifted = "", false, false
+	if err != nil {
+		row.Error = problem.Report(err).Error()
+	}
 }

@@ -89,7 +89,7 @@ func TestLostVF(t *testing.T) {
 	require.NoError(t, f.Attach(t.Context(), pod))
 	f.node.end(vf.ID)
 	f.Synchronize(t.Context(), []Sandbox{pod})
-	require.Equal(t, "the device is lost: the device has no driver", f.row("vf").Error)
+	require.Equal(t, "reason Failed: the device is lost: the device has no driver", f.row("vf").Error)
 	require.False(t, f.InPlace("pod", "s1"))
 
 	f.node.put(vf.ID, "")

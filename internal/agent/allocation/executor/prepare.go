@@ -118,7 +118,7 @@ func (c *Claim) rollBack(ctx context.Context, claim tables.ClaimRef, done []*tab
 					present = row
 				}
 				return present.With(func(r *tables.DRAAllocation) {
-					setError(r, "roll back a failed prepare: "+err.Error())
+					setError(r, fmt.Errorf("roll back a failed prepare: %w", err))
 					r.Releasing = true
 				})
 			}})

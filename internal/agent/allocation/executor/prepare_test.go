@@ -264,7 +264,7 @@ func TestPrepareRollsBack(t *testing.T) {
 	require.Equal(t, []string{"setup a", "setup b", "apply claim", "free b", "free a"}, f.node.takeCalls())
 	require.Equal(t, []tables.ClaimRef{ref}, f.node.withdrawn)
 	require.Len(t, f.rows(), 1)
-	require.Equal(t, "roll back a failed prepare: stuck", f.row("a").Error)
+	require.Equal(t, "reason Failed: roll back a failed prepare: stuck", f.row("a").Error)
 	claim.Unlock()
 	require.ErrorContains(t, f.Attach(t.Context(), newSandbox("pod", "s1")), "being unprepared")
 

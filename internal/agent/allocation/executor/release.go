@@ -109,7 +109,7 @@ func (c *Claim) clearInterface(ctx context.Context, row *tables.DRAAllocation) e
 
 // fail records the failure in the row and returns it.
 func (c *Claim) fail(row *tables.DRAAllocation, failure error) error {
-	_, err := c.exec.edit(row, func(r *tables.DRAAllocation) { setError(r, failure.Error()) })
+	_, err := c.exec.edit(row, func(r *tables.DRAAllocation) { setError(r, failure) })
 	return errors.Join(failure, err)
 }
 
@@ -118,7 +118,7 @@ func (c *Claim) fail(row *tables.DRAAllocation, failure error) error {
 func beginRelease(row *tables.DRAAllocation) {
 	if !row.Releasing {
 		row.Releasing = true
-		setError(row, "")
+		setError(row, nil)
 	}
 }
 

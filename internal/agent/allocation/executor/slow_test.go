@@ -155,7 +155,7 @@ func TestAddressStepFails(t *testing.T) {
 		f.at(b, "", "")
 		require.Empty(t, f.node.gates)
 		require.Empty(t, f.row("a").Error)
-		require.Equal(t, errConflict.Error(), f.row("b").Error)
+		require.Equal(t, "reason Failed: "+errConflict.Error(), f.row("b").Error)
 		require.True(t, f.row("b").PodFault)
 	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/containerfiles/cdi"
 	"github.com/cilium/networkdriver/internal/agent/podinterface"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -133,7 +134,7 @@ func (e *Executor) HoldContainer(s Sandbox, environment []string) (hooks []*spec
 		case i.Admits(s.ID):
 			awaited = append(awaited, row)
 		case row.Error != "":
-			return nil, fmt.Errorf("%s: %s", describe(row), row.Error)
+			return nil, fmt.Errorf("%s: %s", describe(row), problem.Unmark(row.Error))
 		default:
 			err = ErrStillAttaching
 		}

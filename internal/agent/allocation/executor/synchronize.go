@@ -196,7 +196,7 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 // fail records in the rows why their pod's containers are blocked. The periodic drift check tries to fix the cause.
 func (e *Executor) fail(rows []*tables.DRAAllocation, failure error) {
 	for _, row := range rows {
-		if _, err := e.edit(row, func(now *tables.DRAAllocation) { setError(now, failure.Error()) }); err != nil {
+		if _, err := e.edit(row, func(now *tables.DRAAllocation) { setError(now, failure) }); err != nil {
 			e.log.Error("Cannot write a row of the allocation table", "error", err)
 		}
 	}

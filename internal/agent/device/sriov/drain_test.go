@@ -144,6 +144,19 @@ func TestResetsFollowWaitForDrain(t *testing.T) {
 	}
 }
 
+func TestImpossibleMTUAsksForNoDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node, w := newNode(t), &workloads{}
+		node.write(filepath.Join(bus, pfAddr, "sriov_numvfs"), "2")
+		r := run(t, node.manager(w.params(v2alpha1.SRIOVDeviceConfig{MTU: 9700, WaitForDrain: true})))
+		after(2 * rescan.PollInterval)
+		w.byDevice.Store("0000-03-10-0", "a/app")
+		after(3 * retryInterval)
+		require.Equal(t, v2alpha1.PFFailed, r.last().PFs[0].State, r.last().PFs[0].Message)
+		require.Len(t, r.last().Devices, 2)
+	})
+}
+
 // The parent of a DaemonSet's pod stays published, so that pod returns at once.
 func TestReplacedSubinterfaceDoesNotHoldUpAReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -235,7 +235,7 @@ func TestDriverOfItsOwn(t *testing.T) {
 	node.bind(vfAddr, "pci-stub")
 	require.ErrorContains(t, m.Check(t.Context(), []types.Prepared{{Device: device.Row(dev), Config: vfio(5)}})[0], "the driver pci-stub is bound to it instead of vfio-pci")
 	_, err = dev.Prepare(t.Context(), vfio(5))
-	require.ErrorContains(t, err, "driver: the VF had vfio-pci bound to it and now has pci-stub: bind vfio-pci again")
+	require.ErrorContains(t, err, "driver: the VF had vfio-pci bound to it and now has pci-stub; to fix it: bind vfio-pci again")
 	node.bind(vfAddr, "vfio-pci")
 
 	restored, err := dev.(*Device).restoreDriver(t.Context())

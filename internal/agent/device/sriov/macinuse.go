@@ -3,9 +3,7 @@
 
 package sriov
 
-import (
-	"github.com/cilium/networkdriver/internal/objects/problem"
-)
+import "github.com/cilium/networkdriver/internal/objects/problem"
 
 // checkMACFree refuses a requested MAC address that the PF or another of its VFs has, including VFs that the driver
 // does not manage. A VF that already has the address keeps it, so that a later duplicate cannot block its repair.

@@ -55,6 +55,8 @@ type pfState struct {
 	// created, resized and raised record the last failure to create VFs, the last failure to recreate them, and the last
 	// attempt to set the MTU.
 	created, resized, raised attempt
+	// mtuRefused is the application whose MTU is beyond the range of the PF.
+	mtuRefused application
 	// atCordon holds the users of subinterfaces when a change first found the node cordoned. It is nil until then.
 	atCordon sets.Set[string]
 	// guidFailure is the last failure to assign GUIDs. guidsComplete is true if the last attempt has succeeded.

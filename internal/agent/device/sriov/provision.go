@@ -80,7 +80,7 @@ func (p *provisioner) provision(ctx context.Context) (pfs []v2alpha1.PFStatus, p
 				problems = append(problems, types.Problem{Field: field, Message: f.message, Interface: t.name})
 			}
 		}
-		if status.Message = strings.Join(messages, "; "); found != nil {
+		if status.Message = problem.Join(messages); found != nil {
 			pfs = append(pfs, status)
 		}
 	}
@@ -115,7 +115,8 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) (_ fi
 		return t.failed("mtu", "read its interface: %v", err), false
 	case l.MTU >= t.want.mtu:
 		return finding{}, false
-	case pf.raised.isRecent(present):
+	case pf.raised.isRecent(present), t.want.waitForDrain && pf.mtuRefused == present:
+		// With waitForDrain, each retry would withdraw the free VFs or ask for a drain.
 		return pf.raised.finding, false
 	}
 	// The kernel would copy a new MTU into ipvlan subinterfaces (ipvlan_device_event).
@@ -136,6 +137,9 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) (_ fi
 		return wait, withdraw
 	}
 	if err := p.kernel.SetMTU(t.index, t.want.mtu); err != nil {
+		if errors.Is(err, unix.EINVAL) {
+			pf.mtuRefused = present
+		}
 		pf.raised = attempt{present, time.Now(), t.failed("mtu",
 			"raising its MTU from %d to %d failed: %v; ip -d link shows its maxmtu", l.MTU, t.want.mtu, err)}
 		return pf.raised.finding, false

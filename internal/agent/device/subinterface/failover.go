@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -129,8 +130,8 @@ func (k kernel) wrongParentProblem(c defaultChoice) string {
 	if more := len(pods) - maxListed; more > 0 {
 		pods = append(pods[:maxListed], fmt.Sprintf("and %d more", more))
 	}
-	return fmt.Sprintf("cannot follow the default route to %s while pods use it (%s): drain the node, or stop all of "+
-		"those pods at the same time", c.intended, strings.Join(pods, ", "))
+	return problem.Sprintf("cannot follow the default route to %s while pods use it (%s)",
+		c.intended, strings.Join(pods, ", ")).Fix("drain the node, or stop all of those pods at the same time")
 }
 
 // parentFault returns the health condition of a subinterface of the default parent that is on the wrong NIC.

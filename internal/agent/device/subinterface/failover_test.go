@@ -79,7 +79,7 @@ func TestPodOnTheWrongNIC(t *testing.T) {
 		problems := h.problems(defaultParent)
 		require.Len(t, problems, 1)
 		require.Contains(t, problems[0].Message,
-			"default (switch) cannot follow the default route to nic0 while pods use it (a/app): drain the node")
+			"default (switch) cannot follow the default route to nic0 while pods use it (a/app); to fix it: drain the node")
 		require.Len(t, p.health(), 1)
 		require.Contains(t, p.health()[0], "WrongParent: its parent is switch, but the node's default route uses nic0")
 		h.k.state.defaultNIC.Store(nil) // as after a restart

@@ -7,12 +7,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -145,24 +145,8 @@ func (m *Manager) scan() (types.Snapshot, error) {
 	return s, nil
 }
 
-// nameOf returns the device name of a parent. It replaces the characters that are valid in interface names but not in
-// device names. The result never ends in a dash and a number, as the names of shares do ([types.NumberedShareName]):
-// bond0.7 must not look like share 7 of bond0.
 func nameOf(kind types.DeviceManagerType, ifName string) string {
-	name := kind.String() + "-" + strings.Trim(strings.Map(func(r rune) rune {
-		switch {
-		case r >= 'a' && r <= 'z' || r >= '0' && r <= '9':
-			return r
-		case r >= 'A' && r <= 'Z':
-			return r - 'A' + 'a'
-		default:
-			return '-'
-		}
-	}, ifName), "-")
-	if stem := strings.TrimRight(name, "0123456789"); strings.HasSuffix(stem, "-") {
-		return stem + "v" + name[len(stem):]
-	}
-	return name
+	return poolfilter.Port{Manager: kind.String(), NIC: ifName}.ParentDevice()
 }
 
 // DevicesOn returns the device names that a NIC has as a parent of each kind.

@@ -72,17 +72,20 @@ func Holds(claim *resourceapi.ResourceClaim, d Device) bool {
 	return allocated && slices.ContainsFunc(claim.Status.ReservedFor, IsPod)
 }
 
-// RecordedVF returns the VF that the claim's status names for an allocated share of a PF, or "". Others can write the
-// status, so the caller has to check that the claim may have this VF.
-func RecordedVF(claim *resourceapi.ResourceClaim, result resourceapi.DeviceRequestAllocationResult) string {
+// RecordedVF is the VF that a claim's status names for a share of a PF, with the boot in which the share got it.
+type RecordedVF struct{ Name, BootID string }
+
+// RecordedVFOf returns the zero value if the status names no VF. Others can write the status, so the caller has to
+// check that the claim may have this VF.
+func RecordedVFOf(claim *resourceapi.ResourceClaim, result resourceapi.DeviceRequestAllocationResult) RecordedVF {
 	for _, entry := range claim.Status.Devices {
 		if entry.Driver != result.Driver || entry.Pool != result.Pool || entry.Device != result.Device ||
 			ptr.Deref(entry.ShareID, "") != string(ptr.Deref(result.ShareID, "")) || entry.Data == nil {
 			continue
 		}
 		if record, err := types.DecodeRecord(entry.Data.Raw); err == nil && record.Config.PFShare != nil {
-			return record.Config.PFShare.VF
+			return RecordedVF{record.Config.PFShare.VF, record.BootID}
 		}
 	}
-	return ""
+	return RecordedVF{}
 }

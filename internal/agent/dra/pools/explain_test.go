@@ -58,7 +58,7 @@ func TestExplainFilter(t *testing.T) {
 		{&filter{DeviceManagers: vfs, PfNames: []string{"ens1f0#0-3"}, VendorIDs: []string{"8086", "15b3"}}, ""},
 		{nil, "the pool has no filter"},
 		{&filter{PciAddrs: []string{"03:00.1"}}, "the nearest is 0000-03-10-2, but pciAddrs has 03:00.1 and the device has " +
-			"0000:03:10.2 (0000:03:00.1 belongs to its PF; select a PF with pfNames, pfPciAddrs or pfDeviceIDs)"},
+			"0000:03:10.2 (0000:03:00.1 belongs to its PF, so select a PF with pfNames, pfPciAddrs or pfDeviceIDs)"},
 		{&filter{Drivers: []string{"igb"}}, "drivers has igb and the device has igbvf (igb belongs to its PF"},
 		{&filter{DeviceIDs: []string{"10C9"}}, "0x10c9 belongs to its PF"},
 		{&filter{IfNames: []string{"ens1f1"}}, "ens1f1 belongs to its PF"},
@@ -96,7 +96,7 @@ func TestExplainSettings(t *testing.T) {
 	all.Attributes = Attributes{"eswitchMode": "x", "rack": "r1"}
 	configs, node := []v2alpha1.CiliumNetworkDriverDevicePoolConfig{all, pool("b", &filter{})}, typicalNode()
 	require.Equal(t, map[string]string{
-		"a": "attributes: the device's own eswitchMode replaces the pool's; choose another name; " +
+		"a": "attributes: the device's own eswitchMode replaces the pool's, so choose another name; " +
 			"mode: AllocateOnly gives a CNI plugin only devices with a PCI address, which a dummy interface lacks",
 		"b": "all matching devices are in other pools, such as 0000-03-10-0 in a; to fix it: make the filters disjoint",
 	}, Explain(configs, node))
