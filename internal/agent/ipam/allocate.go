@@ -196,7 +196,7 @@ func (a *allocation) allocateStatic(ctx context.Context, subnet types.Subnet, ad
 		return err
 	}
 	if present == nil {
-		return fmt.Errorf("%w: address %s was released just now; retry", errFull, addr)
+		return problem.Errorf("%w: address %s was released just now", errFull, addr).Fix("wait for the next attempt")
 	}
 	if ok, err := a.reallocate(ctx, subnet, addr, present); ok || err != nil {
 		return err

@@ -106,7 +106,7 @@ func (o *ownPrefixes) partsOf(subnet v2alpha1.NetworkSubnet, parent string) (par
 		subnet.Exclude = append(slices.Clone(subnet.Exclude), address.Addr().String())
 		wanted := v2alpha1.NodePrefix{CIDR: address.Masked().String(), Parent: parent}
 		if _, _, err := subnet.ForPrefix(wanted); err != nil {
-			return nil, fmt.Errorf("prefix %s of %s %w; %s", wanted.CIDR, parent, err, smallParentFix)
+			return nil, problem.Errorf("prefix %s of %s %w", wanted.CIDR, parent, err).Fix(smallParentFix)
 		}
 		o.request(wanted, within)
 		within = address.Masked()
@@ -123,7 +123,7 @@ func (o *ownPrefixes) partsOf(subnet v2alpha1.NetworkSubnet, parent string) (par
 		parts = append(parts, part)
 	}
 	if len(parts) == 0 {
-		return nil, fmt.Errorf("%w in %s: %s", errNoPrefix, subnet.CIDR, o.whyUnassigned(subnet.Source()))
+		return nil, o.unassignedError(subnet)
 	}
 	return parts, nil
 }
@@ -159,7 +159,7 @@ func (o *ownPrefixes) parentAddress(parent string, subnet netip.Prefix) (netip.P
 	}
 	address := addresses[i]
 	if address.Bits() >= address.Addr().BitLen()-1 { // the other address of a /31 is the router's
-		return address, fmt.Errorf("%s has %s, which leaves no address for a pod; %s", parent, address, smallParentFix)
+		return address, problem.Errorf("%s has %s, which leaves no address for a pod", parent, address).Fix(smallParentFix)
 	}
 	return address, nil
 }
@@ -176,12 +176,15 @@ func (o *ownPrefixes) request(wanted v2alpha1.NodePrefix, subnet netip.Prefix) {
 	o.changed = true
 }
 
-func (o *ownPrefixes) whyUnassigned(source v2alpha1.PrefixSource) string {
+// unassignedError says why the node has no prefix of a subnet.
+func (o *ownPrefixes) unassignedError(subnet v2alpha1.NetworkSubnet) error {
+	none := problem.Errorf("%w in %s", errNoPrefix, subnet.CIDR)
 	switch ready := meta.FindStatusCondition(o.set.Status.Conditions, v2alpha1.ConditionReady); {
 	case ready != nil && ready.Status == metav1.ConditionFalse:
-		return ready.Message
-	case source == v2alpha1.PrefixListed && len(o.set.Spec.Prefixes) == 0:
-		return fmt.Sprintf("list one in %s %s", v2alpha1.PrefixSetKind, o.set.Name)
+		return problem.Errorf("%w in %s: %s", errNoPrefix, subnet.CIDR, ready.Message).
+			Fix("see the network's condition %s", v2alpha1.ConditionPrefixesAssigned)
+	case subnet.Source() == v2alpha1.PrefixListed && len(o.set.Spec.Prefixes) == 0:
+		return none.Fix("list one in %s %s", v2alpha1.PrefixSetKind, o.set.Name)
 	}
-	return "check that the operator runs, and the network's condition " + v2alpha1.ConditionPrefixesAssigned
+	return none.Fix("check that the operator runs, and the network's condition %s", v2alpha1.ConditionPrefixesAssigned)
 }

@@ -103,7 +103,7 @@ subnets:
 - {cidr: 10.0.0.0/16, pool: a, perNode: {prefixLength: 31, gatewayOffset: 1}}
 - {cidr: "fd00::/64", pool: b, perNode: {source: Listed, gatewayOffset: 1}}`)
 	_, err := f.join(t, "b")
-	require.ErrorContains(t, err, "no prefix in fd00::/64: list one in CiliumNetworkDriverPrefixSet storage.node1")
+	require.ErrorContains(t, err, "no prefix in fd00::/64; to fix it: list one in CiliumNetworkDriverPrefixSet storage.node1")
 	f.set = v2alpha1.NewPrefixSet("storage", "node1")
 	f.set.Spec.Prefixes = []v2alpha1.NodePrefix{{CIDR: "10.0.0.0/31"}, {CIDR: "fd00::8/127", Gateway: "fd00::8"}}
 	_, err = f.join(t, "a")
