@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"sigs.k8s.io/yaml"
+
+	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // way is how a pod asks for its device.
@@ -75,8 +77,12 @@ func readRows(t *testing.T) (all []row) {
 func TestCatalogue(t *testing.T) {
 	c, cases := startCluster(t), 0
 	for _, r := range readRows(t) {
-		if r.Unreleased && *released != "" {
-			continue
+		if *released != "" {
+			if r.Unreleased {
+				continue
+			}
+			// Release 0.6.0 lists no problems in a NodeConfig.
+			r.Reasons = slices.DeleteFunc(r.Reasons, func(reason string) bool { return reason == problem.ReasonPoolUnhealthy })
 		}
 		if r.Ways == nil {
 			r.Ways = []way{byLimit, byTemplate, byAnnotation}
