@@ -138,7 +138,7 @@ func TestPrefixOfParent(t *testing.T) {
 	f := newFabric(t, `{subnets: [{cidr: 10.0.0.0/16,
   perNode: {source: Parent, gatewayOffset: 1, excludeOffsets: [{from: 6, to: 9}]}}]}`)
 	for address, problem := range map[string]string{
-		"10.0.0.1/31": "a has 10.0.0.1/31, which leaves no address for a pod; " + smallParentFix,
+		"10.0.0.1/31": "a has 10.0.0.1/31, which leaves no address for a pod; to fix it: " + smallParentFix,
 		"10.0.0.2/30": "keepAddresses",
 		"10.1.0.2/24": "a has no address with a prefix in 10.0.0.0/16",
 	} {
