@@ -92,7 +92,8 @@ func TestUpgrade(t *testing.T) {
 	e.vlanPod("pinged", second, 1001, "ip address add "+pingTarget+"/24 dev sriov0; exec sleep 1000000")
 	e.vlanPod("pinger", first, 1001, pinger)
 	e.vlanPod("old", first, 1002, "exec sleep 1000000")
-	server, err := e.StartDHCPServer(t.TempDir(), "--no-ping", "--dhcp-option=option:T1,15")
+	// An agent can be down for two minutes on a busy machine, which is the server's usual lease time.
+	server, err := e.StartDHCPServer(t.TempDir(), "--no-ping", "--dhcp-option=option:T1,15", "--dhcp-host=*:*:*:*:*:*,10m")
 	require.NoError(e, err)
 	e.stopAtEnd(server)
 	e.applyOpeningExample("bonds.md", "fixedMAC: true", "allowSamePF: true", "distinctAttribute", "matchAttribute")
