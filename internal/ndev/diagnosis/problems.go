@@ -81,7 +81,7 @@ func (t *diagnoser) withFix(state *ClaimState, p problem.Problem) advice.Advice 
 
 // admitNamespace returns the fix for a network that the pod's namespace may not join.
 func (t *diagnoser) admitNamespace(network string) string {
-	fix := "make the network's namespaceSelector select the namespace " + t.pod.Namespace
+	fix := "label the namespace, or make the network's namespaceSelector select the namespace " + t.pod.Namespace
 	if n := t.networks[network]; n != nil {
 		if owner := ownership.Of(n); owner == ownership.NAD {
 			return "use a NetworkAttachmentDefinition in the namespace " + t.pod.Namespace + ", because NADs manage this network"

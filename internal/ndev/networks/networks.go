@@ -87,7 +87,7 @@ type Node struct {
 	Trouble advice.Advice `json:"trouble,omitzero"`
 	// IsFull is true for a node without trouble that has no free device for another pod.
 	IsFull bool `json:"full,omitempty"`
-	// Pending is a change to a PF that still has working devices.
+	// Pending is a setting that waits or has failed, although the pool still has working devices.
 	Pending string `json:"pending,omitempty"`
 }
 

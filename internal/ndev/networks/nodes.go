@@ -192,7 +192,7 @@ func (e *entry) judgeNodes() {
 				full = append(full, supply.IsFull(serving.PoolStatus(n.config, p.config.PoolName)))
 			}
 			nics := serving.NICs(n.config, serving.Draws(p.config))
-			if nics.State == serving.Waiting && p.workingNIC != "" {
+			if nics.State != serving.Serves && p.workingNIC != "" {
 				node.Pending = cmp.Or(node.Pending, nics.Detail)
 			}
 			if !p.published {

@@ -19,13 +19,16 @@ func TestNodeNeedsAllRails(t *testing.T) {
 	require.NoError(t, yaml.UnmarshalStrict([]byte(`
 - metadata: {name: both}
   spec: {pools: [{name: r0, filter: {}}, {name: r1, filter: {deviceManagers: [netdev]}}]}
-  status: &ready
+  status:
     conditions: [{type: Ready, status: "True"}]
     pools: [{name: r0, devices: 1, allocated: 1}]
     pfs: [{name: eth0, state: Waiting, message: it waits for a drain}]
 - metadata: {name: one}
   spec: {pools: [{name: r0, filter: {}}]}
-  status: *ready`), &configs))
+  status:
+    conditions: [{type: Ready, status: "True"}]
+    pools: [{name: r0, devices: 1, allocated: 1}]
+    pfs: [{name: eth9, state: Failed, message: no such PF}]`), &configs))
 	// The class excludes the pool r1 of the first node, which does not make that pool a missing one.
 	class := &resourceapi.DeviceClass{}
 	require.NoError(t, yaml.UnmarshalStrict([]byte(`
@@ -44,4 +47,5 @@ spec: {selectors: [{cel: {expression: 'device.attributes["networkdriver.cilium.i
 	require.True(t, e.Nodes[0].IsFull, "a full node is ready")
 	require.Equal(t, "it waits for a drain", e.Nodes[0].Pending)
 	require.Contains(t, e.Nodes[1].Trouble.Cause, "lacks the pool r1")
+	require.Equal(t, "no such PF", e.Nodes[1].Pending)
 }

@@ -146,7 +146,7 @@ func (p page) nodes(nodes []Node) {
 		}
 		p.row("  " + members + ": " + cmp.Or(group.Trouble.Cause, state))
 		if group.Pending != "" {
-			p.row("    Pending: " + group.Pending)
+			p.row("    Not applied: " + group.Pending)
 		}
 		if group.Trouble.Fix != "" {
 			p.row("    Fix: " + group.Trouble.Fix)
