@@ -37,8 +37,9 @@ func TestDHCP(t *testing.T) {
 	leased := e.metadataAtStart("user").Requests[0].Devices[0].NetworkData.IPs[0]
 	address, _, _ := strings.Cut(leased, "/")
 	require.Contains(e, leased, "10.77.9.")
+	// The claim's status follows the pod's start.
+	e.waitForText(func() string { return e.mustShell("kubectl ndev pod " + e.ns + "/user") }, "has leased "+leased)
 	require.Contains(e, e.claimOf("user").Status.Devices[0].NetworkData.IPs, leased)
-	require.Contains(e, e.mustShell("kubectl ndev pod "+e.ns+"/user"), "has leased "+leased)
 	require.Contains(e, e.mustInPod("user", "ip route"), "default via "+lab.DHCPServerAddress+" dev net1")
 	e.waitReachable("user", lab.DHCPServerAddress)
 
