@@ -172,7 +172,7 @@ func (e *T) testUserspaceAddress() {
 	read := e.metadataAtStart("user").Requests[0].Devices[0]
 	want := &resourceapi.NetworkDeviceData{HardwareAddress: mac, IPs: []string{"10.77.7.80/24"}}
 	require.Equal(e, want, read.NetworkData)
-	require.Equal(e, want, e.claimOf("user").Status.Devices[0].NetworkData)
+	require.Equal(e, want, e.waitForNetworkData(e.claimOf("user").Name).Status.Devices[0].NetworkData)
 	attributes, err := json.Marshal(read.Attributes)
 	require.NoError(e, err)
 	require.Contains(e, string(attributes), `"podMTU":{"int":1400}`)

@@ -18,6 +18,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/packet"
 	"github.com/cilium/networkdriver/internal/kernel/nicdriver"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -131,7 +132,7 @@ func (m *Mover) attach(
 	if taken, err := pod.ByName(name); err != nil {
 		return nil, err
 	} else if taken != nil {
-		return nil, &NameTakenError{Name: name}
+		return nil, problem.InterfaceNameTaken.Wrap(&NameTakenError{Name: name})
 	}
 
 	before := m.targetFor(dev.IfName(), id, nic.Read(link))
@@ -287,7 +288,7 @@ func (m *Mover) moveIn(
 	}
 	switch {
 	case errors.Is(err, unix.EEXIST):
-		return &NameTakenError{Name: name}
+		return problem.InterfaceNameTaken.Wrap(&NameTakenError{Name: name})
 	case err != nil:
 		return fmt.Errorf("move link %q into %s as %q and bring it up: %w", attrs.Name, pod.NS.Path, name, err)
 	}
@@ -362,7 +363,7 @@ func (m *Mover) configureInPod(pod *nic.Place, dev types.Device, config types.De
 			return nil, err
 		}
 		if taken != nil && taken.Attrs().Index != attrs.Index {
-			return nil, &NameTakenError{Name: name}
+			return nil, problem.InterfaceNameTaken.Wrap(&NameTakenError{Name: name})
 		}
 		if slices.Contains(attrs.AltNames, name) {
 			if err := pod.RemoveAltName(attrs.Index, name); err != nil {

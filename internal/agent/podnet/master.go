@@ -41,7 +41,7 @@ func (m *Mover) joinMaster(pod *nic.Place, link, want netlink.Link, module strin
 	case err != nil:
 		return nil, fmt.Errorf("create %s %s: %w", want.Type(), name, err)
 	case master == nil || master.Type() != want.Type():
-		return nil, &NameTakenError{Name: name}
+		return nil, problem.InterfaceNameTaken.Wrap(&NameTakenError{Name: name})
 	case link.Attrs().MasterIndex == master.Attrs().Index:
 		return master, nil
 	}

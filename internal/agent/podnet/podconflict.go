@@ -7,8 +7,6 @@ import (
 	"errors"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
 // ErrPodConflict matches an error of [Mover.Attach], through [errors.Is], if the cause is the pod or its claim rather
@@ -23,9 +21,6 @@ func (e podConflict) Unwrap() []error { return []error{e.error, ErrPodConflict} 
 
 // Is makes a NameTakenError match [ErrPodConflict].
 func (e *NameTakenError) Is(target error) bool { return target == ErrPodConflict }
-
-// Reason lets the plugin name the object that sets the interface's name.
-func (*NameTakenError) Reason() problem.Reason { return problem.InterfaceNameTaken }
 
 // isUnreachableGateway reports whether the kernel refused a route because of its next hop. IPv4 reports ENETUNREACH and
 // IPv6 reports EHOSTUNREACH. EINVAL means that the address cannot be a next hop, such as a broadcast address.
