@@ -117,6 +117,7 @@ func (e *T) scaleOperator(replicas int) {
 	const deployment = " deployment/cilium-network-driver-operator"
 	e.mustShell(fmt.Sprint("kubectl -n kube-system scale --replicas=", replicas, deployment))
 	e.waitForOutput("echo pods=$(kubectl -n kube-system get pods -o name | grep -c operator)", fmt.Sprint("pods=", replicas))
+	e.mustShell("kubectl -n kube-system rollout status --timeout=5m" + deployment)
 }
 
 // testPolicyDisruptions runs one allowed connection and a stream of forbidden packets through all disruptions.
@@ -125,7 +126,8 @@ func (e *T) testPolicyDisruptions() {
 	e.mustInPod("db", "(sleep 900 | nc -l -p 5432 >/received"+background)
 	e.waitForOutputOf("db", "netstat -ltn", ":5432")
 	e.mustInPod("app", "(for i in $(seq 900); do echo $i; sleep 1; done | nc "+dbAddress+" 5432"+background)
-	e.mustInPod("stranger", "(ping -q -i 0.05 -w 900 "+dbAddress+background)
+	e.mustInPod("stranger", "ping -q -i 0.05 -w 900 "+dbAddress+" </dev/null >/dev/null 2>&1 & echo $! >/tmp/ping")
+	defer e.mustInPod("stranger", "kill $(cat /tmp/ping)") // The stream keeps both emulated nodes busy.
 	e.waitForOutputOf("db", "cat /received", "1")
 	allowAlso := func(port int) {
 		patch := fmt.Appendf(nil,
