@@ -27,7 +27,7 @@ const chartDir = "install/helm/cilium-network-driver"
 
 // foreignNames are the names that the pages quote from other software, such as Kubernetes, Linux, Helm and Cilium.
 var foreignNames = strings.Fields(`
-	--reuse-values --shell-sock-path NodeResourcesFit
+	--force --reuse-values --shell-sock-path NodeResourcesFit
 	DRAConsumableCapacity DRAExtendedResource ResourceHealthStatus FailedCreatePodSandBox CreateContainerError
 	addSourceHints bpf.vlanBypass cleanState cni.exclusive --keep-annotations disableWait socketLB.hostNamespaceOnly
 	bnxt_re fail_over_mac lacp_rate xmit_hash_policy plugin_request_timeout ib_umad mlx5_ib spc_t
