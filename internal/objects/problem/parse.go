@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Problem is what a message about a claim, a pod or a device says.
@@ -21,10 +22,15 @@ type Problem struct {
 	FromAgent bool
 }
 
+// pattern compiles an expression at its first use. The gate hook imports this package and runs at every container's start.
+func pattern(expression string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })
+}
+
 var (
-	reasonMark  = regexp.MustCompile(`\breason ([A-Z][A-Za-z]+): `)
-	networkMark = regexp.MustCompile(`\bnetwork ([-.a-z0-9]+):`)
-	quoted      = regexp.MustCompile(`"(?:[^"\\]|\\.)*"?`)
+	reasonMark  = pattern(`\breason ([A-Z][A-Za-z]+): `)
+	networkMark = pattern(`\bnetwork ([-.a-z0-9]+):`)
+	quoted      = pattern(`"(?:[^"\\]|\\.)*"?`)
 )
 
 // Parse reads a message, which may have passed through the runtime and kubelet.
@@ -34,10 +40,10 @@ func Parse(message string) Problem {
 	if at := strings.Index(masked, afterPermanent); at >= 0 {
 		p.Permanent, message, masked = true, message[:at], masked[:at]
 	}
-	if m := networkMark.FindStringSubmatch(masked); m != nil {
+	if m := networkMark().FindStringSubmatch(masked); m != nil {
 		p.Network = m[1]
 	}
-	at := reasonMark.FindStringSubmatchIndex(masked)
+	at := reasonMark().FindStringSubmatchIndex(masked)
 	if at == nil {
 		return p.withPreviousWording(message)
 	}
@@ -69,33 +75,33 @@ func cutFix(message string) (cause, fix string, found bool) {
 // mask blanks what a message quotes, and keeps its length. Such text can be a tenant's, and must not pass for the
 // driver's words.
 func mask(message string) string {
-	return quoted.ReplaceAllStringFunc(message, func(text string) string { return strings.Repeat("_", len(text)) })
+	return quoted().ReplaceAllStringFunc(message, func(text string) string { return strings.Repeat("_", len(text)) })
 }
 
 // Kubelet, the runtime and the agent each put their context before the cause.
 var (
-	claimContext     = regexp.MustCompile(`^.*?prepare claim \S+( \(uid \S+\))?: `)
-	kubeletContext   = regexp.MustCompile(`^.*prepare dynamic resources: `)
-	containerContext = regexp.MustCompile(`^.*?cannot start until its pod has its devices: `)
-	podContext       = regexp.MustCompile(`^(.*?[:=] )?pod \S+/\S+: `)
-	deviceContext    = regexp.MustCompile(`^.*?device \S+ \(claim \S+, request \S+\): `)
+	claimContext     = pattern(`^.*?prepare claim \S+( \(uid \S+\))?: `)
+	kubeletContext   = pattern(`^.*prepare dynamic resources: `)
+	containerContext = pattern(`^.*?cannot start until its pod has its devices: `)
+	podContext       = pattern(`^(.*?[:=] )?pod \S+/\S+: `)
+	deviceContext    = pattern(`^.*?device \S+ \(claim \S+, request \S+\): `)
 	// details are generated names, and the agent's next step.
-	details = regexp.MustCompile(`^(request _+: )?((set up |attach )?device \S+: )*| \(uid \S+\)|` +
+	details = pattern(`^(request _+: )?((set up |attach )?device \S+: )*| \(uid \S+\)|` +
 		`-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|; \S+ is \w+, next step: .*`)
-	failedStep = regexp.MustCompile(`^(add|bring|create|enforce|make|move|read|record|set) \w+[^\w,]`)
+	failedStep = pattern(`^(add|bring|create|enforce|make|move|read|record|set) \w+[^\w,]`)
 )
 
 // shorten removes what a reader of the diagnosis knows already. A context that it misses only makes the cause longer.
 func shorten(message string) string {
-	for _, context := range []*regexp.Regexp{
+	for _, context := range []func() *regexp.Regexp{
 		reasonMark, claimContext, kubeletContext, containerContext, podContext, deviceContext, details,
 	} {
-		for _, at := range slices.Backward(context.FindAllStringIndex(mask(message), -1)) {
+		for _, at := range slices.Backward(context().FindAllStringIndex(mask(message), -1)) {
 			message = message[:at[0]] + message[at[1]:]
 		}
 	}
 	// The agent names a failed step without a subject, as in "read the policies: ...".
-	if failedStep.MatchString(message) {
+	if failedStep().MatchString(message) {
 		return "cannot " + message
 	}
 	return message

@@ -4,7 +4,6 @@
 package problem
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -27,10 +26,10 @@ const (
 		`set (?:the Helm|vlan|Cilium's|keepAddresses|resize:|sriov\S+)|start the node|wait (?:until|for the next)`
 )
 
-var fixStart = regexp.MustCompile(`(?:; (?:` + steps + `)|[;:] (?:` + openers + `|` + phrases + `))(?:[ ,]|$)`)
+var fixStart = pattern(`(?:; (?:` + steps + `)|[;:] (?:` + openers + `|` + phrases + `))(?:[ ,]|$)`)
 
 func splitPreviousWording(message string) (cause, fix string) {
-	at := fixStart.FindStringIndex(mask(message))
+	at := fixStart().FindStringIndex(mask(message))
 	if at == nil {
 		return message, ""
 	}
@@ -44,12 +43,12 @@ func splitPreviousWording(message string) (cause, fix string) {
 func (p Problem) withPreviousWording(message string) Problem {
 	p.Cause, p.Fix = Split(shorten(message))
 	masked, cause := mask(message), mask(p.Cause)
-	p.FromAgent = claimContext.MatchString(masked) || podContext.MatchString(masked) || deviceContext.MatchString(masked)
+	p.FromAgent = claimContext().MatchString(masked) || podContext().MatchString(masked) || deviceContext().MatchString(masked)
 	has := func(phrases ...string) bool {
 		return slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(cause, phrase) })
 	}
 	switch {
-	case containerContext.MatchString(masked):
+	case containerContext().MatchString(masked):
 		p.Reason = ContainerRefused
 	case has("another device of the pod has failed"):
 		p.Reason = OtherDeviceFailed
@@ -94,9 +93,9 @@ func (p Problem) withPreviousWording(message string) Problem {
 }
 
 var (
-	problemStart = regexp.MustCompile(`(?:^|; )(?:(\w+\.\S+): |device \S+ (?:of|matches) )`)
-	parentField  = regexp.MustCompile(`^(\w+)\.parents\[`)
-	poolConflict = regexp.MustCompile(`device \S+ matches the pools \[([^]]*)\] and is in [^;]*`)
+	problemStart = pattern(`(?:^|; )(?:(\w+\.\S+): |device \S+ (?:of|matches) )`)
+	parentField  = pattern(`^(\w+)\.parents\[`)
+	poolConflict = pattern(`device \S+ matches the pools \[([^]]*)\] and is in [^;]*`)
 )
 
 // Degradation has those fields of a NodeConfig's problem that the message of its condition Degraded shows.
@@ -107,10 +106,10 @@ type Degradation struct {
 
 // InDegraded recovers the failed settings and the pool conflicts from the message of the condition Degraded.
 func InDegraded(message string) (found []Degradation) {
-	messages := problemStart.Split(message, -1)
-	for i, start := range problemStart.FindAllStringSubmatch(message, -1) {
+	messages := problemStart().Split(message, -1)
+	for i, start := range problemStart().FindAllStringSubmatch(message, -1) {
 		d := Degradation{Reason: ReasonConfigNotMet, Field: start[1], Message: messages[i+1]}
-		if parent := parentField.FindStringSubmatch(d.Field); parent != nil {
+		if parent := parentField().FindStringSubmatch(d.Field); parent != nil {
 			d.Manager = parent[1]
 			d.Interface, _, _ = strings.Cut(d.Message, " ")
 		}
@@ -118,7 +117,7 @@ func InDegraded(message string) (found []Degradation) {
 			found = append(found, d)
 		}
 	}
-	for _, conflict := range poolConflict.FindAllStringSubmatch(message, -1) {
+	for _, conflict := range poolConflict().FindAllStringSubmatch(message, -1) {
 		found = append(found, Degradation{Reason: ReasonPoolConflict, Message: conflict[0], Pools: strings.Fields(conflict[1])})
 	}
 	return found

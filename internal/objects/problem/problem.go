@@ -79,7 +79,7 @@ func InClaim(claim string, err error) error { return fmt.Errorf(beforeClaim+"%s:
 
 // Permanent says that trying again does not help. Unless the error has a reason, the claim is invalid.
 func Permanent(err error) error {
-	if ReasonOf(err) == Failed {
+	if reasonOf(err) == Failed {
 		err = InvalidClaim.Wrap(err)
 	}
 	return fmt.Errorf("%w%s", err, afterPermanent)
@@ -107,14 +107,14 @@ func (r Reason) Mark(message string) string { return "reason " + string(r) + ": 
 
 // Unmark removes the reason from a message that another one is to quote.
 func Unmark(message string) string {
-	if at := reasonMark.FindStringIndex(message); at != nil && at[0] == 0 {
+	if at := reasonMark().FindStringIndex(message); at != nil && at[0] == 0 {
 		return message[at[1]:]
 	}
 	return message
 }
 
-// ReasonOf returns the outermost reason of an error.
-func ReasonOf(err error) Reason {
+// reasonOf returns the outermost reason of an error.
+func reasonOf(err error) Reason {
 	if e, ok := errors.AsType[withReason](err); ok {
 		return e.Reason()
 	}
@@ -126,5 +126,5 @@ func Report(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s%w", ReasonOf(err).Mark(""), err)
+	return fmt.Errorf("%s%w", reasonOf(err).Mark(""), err)
 }

@@ -80,7 +80,7 @@ func TestAgentMarksItsFixes(t *testing.T) {
 		ast.Inspect(file, func(node ast.Node) bool {
 			if literal, ok := node.(*ast.BasicLit); ok && literal.Kind == token.STRING {
 				literals++
-				assert.False(t, fixStart.MatchString(literal.Value), "%s: pass the fix in %s to Fix", path, literal.Value)
+				assert.False(t, fixStart().MatchString(literal.Value), "%s: pass the fix in %s to Fix", path, literal.Value)
 			}
 			return !isFixOrLog(node)
 		})
