@@ -81,14 +81,19 @@ func (t *diagnoser) withFix(state *ClaimState, p problem.Problem) advice.Advice 
 
 // admitNamespace returns the fix for a network that the pod's namespace may not join.
 func (t *diagnoser) admitNamespace(network string) string {
-	fix := "label the namespace, or make the network's namespaceSelector select the namespace " + t.pod.Namespace
+	fix := "make the network's namespaceSelector select the namespace " + t.pod.Namespace
 	if n := t.networks[network]; n != nil {
-		if owner := ownership.Of(n); owner == ownership.NAD {
-			return "use a NetworkAttachmentDefinition in the namespace " + t.pod.Namespace + ", because NADs manage this network"
-		} else if owner != "" {
-			return fix + ", in the source from which " + owner + " manages it"
+		owner, names := ownership.Of(n), supply.NamedNamespaces(n.Spec.NamespaceSelector)
+		// No label helps where the selector is missing or lists names.
+		if n.Spec.NamespaceSelector != nil && names == nil {
+			fix = "label the namespace, or " + fix
 		}
-		if names := supply.NamedNamespaces(n.Spec.NamespaceSelector); names != nil {
+		switch {
+		case owner == ownership.NAD:
+			return "use a NetworkAttachmentDefinition in the namespace " + t.pod.Namespace + ", because NADs manage this network"
+		case owner != "":
+			return fix + ", in the source from which " + owner + " manages it"
+		case names != nil:
 			return "to let it join, run: kubectl ndev set " + network + " --namespaces " +
 				strings.Join(append(names, t.pod.Namespace), ",")
 		}
