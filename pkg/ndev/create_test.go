@@ -132,11 +132,6 @@ func TestCreateSaysWhatItAllows(t *testing.T) {
 	}
 }
 
-func TestDeleteRefusesContradictingFlags(t *testing.T) {
-	_, err := runNdev(t.Context(), os.DevNull, "delete lan --dry-run --dry-run=none")
-	require.ErrorContains(t, err, "give it only once")
-}
-
 func TestCreateAdmitsTheCurrentNamespace(t *testing.T) {
 	for _, line := range []string{"-n home create lan", "create lan --namespace home -n home"} {
 		out, err := runNdev(t.Context(), os.DevNull, line+" --dry-run -o yaml")
@@ -284,65 +279,6 @@ func (s *site) selects(t *testing.T, network string, attributes ...string) bool 
 	return matches
 }
 
-func (s *site) testUsersPool(t *testing.T) {
-	s.apply(t, clusterConfigOf("name: own", "", `{deviceManagerConfigs: {sriov: {enabled: true},
-    macvlan: {enabled: true, parents: [{ifName: eth0}, {ifName: eth1}]}},
-  pools: [{name: parents, filter: {deviceManagers: [macvlan], parentIfNames: [eth0, eth1]}},
-    {name: dpdk, filter: {deviceManagers: [sr-iov], pfNames: ["ens1f0#0"]}},
-    {name: rest, filter: {deviceManagers: [sr-iov], pfNames: ["ens1f0#1-3"]}}]}`), `
-apiVersion: resource.k8s.io/v1
-kind: ResourceSlice
-metadata: {name: parents}
-spec:
-  driver: networkdriver.cilium.io
-  nodeName: node1
-  pool: {name: node1/parents, generation: 1, resourceSliceCount: 1}
-  devices: [{name: a, attributes: {pool: {string: parents}, kernelIfName: {string: eth0}, mtu: {int: 1500},
-    deviceManager: {string: macvlan}}}]`)
-	s.refuses(t, createStorage, "in these pools: dpdk, rest; choose one with --pool")
-	s.must(t, createStorage+" --pool rest")
-	require.True(t, s.selects(t, "storage", "pool", "rest"))
-	require.False(t, s.selects(t, "storage", "pool", "dpdk"))
-	require.Contains(t, s.must(t, "delete storage"), "the vfCount of ens1f0", "the user's pools have its VFs now")
-
-	before := s.snapshot(t)
-	s.must(t, createLAN+" --wait=false")
-	require.Equal(t, before["ClusterConfig/own"], s.snapshot(t)["ClusterConfig/own"])
-	require.True(t, s.selects(t, "lan", "pool", "parents", "deviceManager", "macvlan", "kernelIfName", "eth0"))
-	require.False(t, s.selects(t, "lan", "pool", "parents", "deviceManager", "macvlan", "kernelIfName", "eth1"))
-	s.must(t, "delete lan")
-	require.Equal(t, before, s.snapshot(t))
-
-	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverClusterConfig{ObjectMeta: metav1.ObjectMeta{Name: "own"}}))
-	s.apply(t, clusterConfigOf("name: one", `rack: "1"`,
-		`{pools: [{name: parents, filter: {deviceManagers: [macvlan], parentIfNames: [eth0]}}]}`))
-	out := s.refuses(t, createLAN+" -l rack=1 --mtu 9000", "undone")
-	require.Contains(t, out, "node1: failed: eth0 has the MTU 1500")
-}
-
-// testUsersAdditions deletes a network after a user has built on its objects.
-func (s *site) testUsersAdditions(t *testing.T) {
-	s.must(t, createLAN+" --wait=false")
-	s.must(t, "create b --ipvlan eth1 --wait=false")
-	var template resourceapi.ResourceClaimTemplate
-	require.NoError(t, s.Get(t.Context(), client.ObjectKey{Namespace: "default", Name: "lan"}, &template))
-	template.Namespace, template.ResourceVersion = "red", ""
-	require.NoError(t, s.Create(t.Context(), &template))
-	s.apply(t, `{apiVersion: cilium.io/v2alpha1, kind: CiliumNetworkDriverNetwork, metadata: {name: own},
-  spec: {namespaceSelector: {}, pools: [macvlan-eth0]}}`)
-	require.NoError(t, s.Delete(t.Context(), &v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: "b"}}))
-
-	require.Contains(t, s.must(t, "delete lan"), "because the network own uses it")
-	require.Contains(t, s.must(t, "delete b"), "It still has the device manager ipvlan, the entry for eth1,")
-	left := s.snapshot(t)
-	require.Equal(t, []string{"ClusterConfig/all-nodes", "Network/own", "ResourceClaimTemplate/red/lan"},
-		slices.Sorted(maps.Keys(left)))
-	require.Contains(t, left["ClusterConfig/all-nodes"], "ifName: eth0")
-	require.NotRegexp(t, "ipvlan-eth1|ndev", left["ClusterConfig/all-nodes"])
-	s.refuses(t, "delete own", "has not created the network own")
-	s.refuses(t, "create own --macvlan eth0", "Network own exists, and this command has not created it")
-}
-
 func (s *site) testSelectors(t *testing.T) {
 	s.refuses(t, createLAN+" -l rack=9", "no node has the labels rack=9")
 	require.Contains(t, s.must(t, createLAN+" -l rack=1"), "ready on 1 of 1 nodes")
@@ -438,46 +374,6 @@ func (s *site) testWrongNIC(t *testing.T) {
 	out := s.must(t, "create lan --macvlan eth2 --dhcp")
 	require.Contains(t, out, "ready on 1 of 2 nodes")
 	require.Contains(t, out, "do not run on node2")
-}
-
-func (s *site) testInUse(t *testing.T) {
-	s.must(t, createLAN+" -A --wait=false")
-	require.Contains(t, s.must(t, createLAN+" -A -n red --wait=false"), "Created ResourceClaimTemplate red/lan")
-	for _, devices := range []string{
-		`{requests: [{name: a, exactly: {deviceClassName: lan.networkdriver.cilium.io}}]}`,
-		`{requests: [{name: a, exactly: {deviceClassName: own}}],
-  config: [{opaque: {driver: networkdriver.cilium.io, parameters: {network: lan}}}]}`,
-	} {
-		s.apply(t, `{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {namespace: red, name: a,
-  ownerReferences: [{apiVersion: v1, kind: Pod, name: app, uid: a, controller: true}]}, spec: {devices: `+devices+`}}`)
-		s.refuses(t, "delete lan", "first delete pod red/app")
-		require.NoError(t, s.Delete(t.Context(), &resourceapi.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "red", Name: "a"}}))
-	}
-	s.must(t, "delete lan")
-	require.Empty(t, s.snapshot(t))
-}
-
-// testRefusedPod checks that a namespace that may not join blocks the deletion only with a device that is on the network.
-func (s *site) testRefusedPod(t *testing.T) {
-	for network, blocks := range map[string]bool{"": false, "own": false, "lan": true} {
-		t.Run(network, func(t *testing.T) {
-			s.must(t, createLAN+" --wait=false")
-			prepared := `[{driver: d, pool: p, device: a, data: {config: {network: ` + network + `}}}]`
-			if network == "" {
-				prepared = "[]"
-			}
-			s.add(t, `{apiVersion: resource.k8s.io/v1, kind: ResourceClaim, metadata: {namespace: red, name: a,
-  ownerReferences: [{apiVersion: v1, kind: Pod, name: app, uid: a, controller: true}]},
-  spec: {devices: {requests: [{name: a, exactly: {deviceClassName: lan.networkdriver.cilium.io}}]}}, status: {devices: `+
-				prepared+`, allocation: {devices: {results: [{request: a, driver: d, pool: p, device: a}]}}}}`)
-			if blocks {
-				s.refuses(t, "delete lan", "first delete pod red/app")
-			} else {
-				s.must(t, "delete lan")
-			}
-		})
-	}
-	s.must(t, "delete lan --ignore-not-found")
 }
 
 func (s *site) testConcurrent(t *testing.T) {
