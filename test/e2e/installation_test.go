@@ -229,7 +229,10 @@ func (e *T) agentPods() (pods map[string]*corev1.Pod) {
 		require.NoError(e, err)
 		pods = map[string]*corev1.Pod{}
 		for _, pod := range list.Items {
-			pods[pod.Spec.NodeName] = &pod
+			// A pod that replaces a deleted one has no node until the scheduler has bound it.
+			if pod.Spec.NodeName != "" {
+				pods[pod.Spec.NodeName] = &pod
+			}
 		}
 		return problemIf(len(list.Items) != len(e.nodes) || len(pods) != len(e.nodes), fmt.Sprintf("there are %d on %d nodes", len(list.Items), len(pods)))
 	})
