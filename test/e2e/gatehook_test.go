@@ -145,7 +145,7 @@ func TestSecondPodWhileAgentIsDown(t *testing.T) {
 	e.startAgent(n)
 	e.waitForEvent("unlisted", "RunsWithoutDevice: ", "is in use by pod "+e.ns+"/one")
 	e.deletePods("unlisted")
-	e.waitForEvent("two", "ClaimInUse: claim "+e.ns+"/shared is in use by pod "+e.ns+"/one")
+	e.waitForEvent("two", "ClaimInUse: ", "claim "+e.ns+"/shared is in use by pod "+e.ns+"/one")
 	require.NotContains(e, strings.Join(e.events("two"), "\n"), "RunsWithoutDevice")
 	e.deletePods("one")
 	e.waitRunningWithInterface("two", "dum0")

@@ -149,7 +149,7 @@ func (e *T) podWithSharedClaim(name string, edits ...func(*corev1.Pod)) {
 // started.
 func (e *T) waitRefused(pod, holder string) {
 	e.Helper()
-	e.waitForEvent(pod, "ClaimInUse: claim "+e.ns+"/shared is in use by pod "+e.ns+"/"+holder, "ResourceClaimTemplate", "Recreate")
+	e.waitForEvent(pod, "ClaimInUse: ", "claim "+e.ns+"/shared is in use by pod "+e.ns+"/"+holder, "ResourceClaimTemplate", "Recreate")
 	e.requireNeverStarted(pod)
 }
 
