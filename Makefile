@@ -198,7 +198,7 @@ test: ## Run the quick checks, the tests against an API server, and the main job
 
 .PHONY: test-all
 test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, and RDMA. Needs root.
-	@test/steps.sh test test-cilium test-diagnosis "test-e2e AREA=namespaces" "test-e2e AREA=emulated" "test-e2e AREA=rdma"
+	@test/steps.sh test test-installer test-cilium test-diagnosis "test-e2e AREA=namespaces" "test-e2e AREA=emulated" "test-e2e AREA=rdma"
 
 # The nightly workflow runs each of these parts on a machine of its own.
 SOAK_seeds := test-race test-simulation "test-fuzz FUZZTIME=20s" test-crash test-paths test-model
@@ -311,7 +311,13 @@ api-main api-tools: export NETWORKDRIVER_REQUIRE = api
 api-main:
 	$(GOTEST) $(LAZY_GC) -count=1 -p 3 -run '^TestAPI' $(API)
 api-tools:
-	cd tools && $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./chart ./installer
+	cd tools && $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./chart
+
+# This test runs Helm some twenty times, which does not fit into the time of make test.
+.PHONY: test-installer
+test-installer: $(LAB) ## Test the installer of make install against a real kube-apiserver and etcd.
+	$(LAB) build --control-plane
+	cd tools && NETWORKDRIVER_REQUIRE=api NETWORKDRIVER_KUBE_BIN=$$(../$(LAB) bin-dir) $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./installer
 
 # The rows mostly wait, so eight run at a time. The new network namespace keeps the webhook's port off the machine.
 .PHONY: test-diagnosis
