@@ -313,7 +313,7 @@ api-main:
 api-tools:
 	cd tools && $(GOTEST) $(LAZY_GC) -count=1 -run '^TestAPI' ./chart
 
-# This test runs Helm some twenty times, which does not fit into the time of make test.
+# This test runs Helm many times, and would take make test over its budget.
 .PHONY: test-installer
 test-installer: $(LAB) ## Test the installer of make install against a real kube-apiserver and etcd.
 	$(LAB) build --control-plane
