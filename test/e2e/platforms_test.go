@@ -122,6 +122,8 @@ cd /run/cilium-network-driver && sha256sum *.json`)
 	e.waitRunning(name)
 	e.waitReachable(name, outsiderIP)
 	e.deletePods(name)
+	// The agent removes a device's row after its files, and the next step counts both.
+	e.waitForAllocations(e.node, len(rows))
 	e.eventually("the journal", func() string { return cmp.Diff(before, files()) })
 }
 
