@@ -66,7 +66,7 @@ type Device struct {
 	representor          string
 	// checked is set only between Snapshot and Prepare.
 	checked hostCheck
-	// facts is nil unless the VF was read from the node. Only a scan fills in the alternative names.
+	// facts is nil unless the VF was read from the node. A VF from the journal has no alternative names.
 	facts *filterFacts
 }
 

@@ -98,13 +98,14 @@ func (d *Device) withJournalData(data []byte) (device.Device, error) {
 
 // Decode implements [device.Manager].
 func (m *Manager) Decode(data []byte, from device.Store) (device.Device, error) {
-	return device.Decode(data, from, m.decodeRecord, (*Device).withJournalData)
+	decode := func(data []byte) (*Device, error) { return m.decodeRecord(data, from) }
+	return device.Decode(data, from, decode, (*Device).withJournalData)
 }
 
 // decodeRecord tolerates unknown fields, because a newer agent may have written the record. It prefers sysfs to the
 // record unless the VF is gone; a forged driver name, for example, would leave the interface in the pod. Only the
 // interface's state before Prepare is always taken from the record.
-func (m *Manager) decodeRecord(data []byte) (*Device, error) {
+func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) {
 	d := &Device{}
 	if err := json.Unmarshal(data, d); err != nil {
 		return nil, fmt.Errorf("decode VF: %w", err)
@@ -128,6 +129,9 @@ func (m *Manager) decodeRecord(data []byte) (*Device, error) {
 			d.Driver = cmp.Or(seen.Driver, d.Driver)
 		}
 		d.PFName, d.facts = cmp.Or(seen.PFName, d.PFName), &filterFacts{pf: m.sysfs.identify(vf.pf.addr)}
+		if from == device.ClaimStatus { // a journal entry is trusted, so no filter is compared with it
+			d.facts.altNames, d.facts.pfAltNames = m.recordedAltNames(vf, d.Original)
+		}
 		d.linkMoved = d.Original.Link.Name == "" && vf.linkMissing()
 	}
 	d.manager = m

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -35,6 +36,26 @@ func TestRestore(t *testing.T) {
 	node.remove("bus/pci/devices/0000:03:10.0")
 	_, err = node.manager(Params{}).Decode(data, device.ClaimStatus)
 	require.NoError(t, err)
+}
+
+// Without a journal entry, a share of a PF is restored only if its pool selects the VF that is decoded from the record.
+func TestRestoredVFHasAlternativeNames(t *testing.T) {
+	node := newNode(t)
+	m := node.manager(Params{})
+	type filter = v2alpha1.CiliumNetworkDriverDeviceFilter
+	selects := func(f filter) bool {
+		dev, err := m.Decode([]byte(goodRecord), device.ClaimStatus)
+		require.NoError(t, err)
+		return dev.Info().Match(&f)
+	}
+	require.True(t, selects(filter{PfNames: []string{"altens1f0"}}))
+	require.True(t, selects(filter{IfNames: []string{"altens1f0v0"}}))
+	require.False(t, selects(filter{IfNames: []string{"a"}}), "the kernel's names take precedence over the record's")
+
+	node.hideNetdev("0000:03:10.0", "ens1f0v0") // the interface is in a pod
+	require.True(t, selects(filter{IfNames: []string{"a"}}))
+	require.True(t, selects(filter{PfNames: []string{"altens1f0"}}))
+	require.False(t, selects(filter{PfNames: []string{"a"}}), "the record cannot name the PF")
 }
 
 // A forged record cannot make Release touch another VF, a PF, or a device that is not a VF.
