@@ -130,7 +130,7 @@ func (m *Manager) decodeRecord(data []byte, from device.Store) (*Device, error) 
 		}
 		d.PFName, d.facts = cmp.Or(seen.PFName, d.PFName), &filterFacts{pf: m.sysfs.identify(vf.pf.addr)}
 		if from == device.ClaimStatus { // a journal entry is trusted, so no filter is compared with it
-			d.facts.altNames, d.facts.pfAltNames = m.recordedAltNames(vf, d.Original)
+			d.facts.altNames, d.facts.pfAltNames = d.Original.Link.AltNames, m.altNamesOf(vf.pf)
 		}
 		d.linkMoved = d.Original.Link.Name == "" && vf.linkMissing()
 	}

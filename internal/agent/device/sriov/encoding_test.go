@@ -49,12 +49,8 @@ func TestRestoredVFHasAlternativeNames(t *testing.T) {
 		return dev.Info().Match(&f)
 	}
 	require.True(t, selects(filter{PfNames: []string{"altens1f0"}}))
-	require.True(t, selects(filter{IfNames: []string{"altens1f0v0"}}))
-	require.False(t, selects(filter{IfNames: []string{"a"}}), "the kernel's names take precedence over the record's")
-
-	node.hideNetdev("0000:03:10.0", "ens1f0v0") // the interface is in a pod
-	require.True(t, selects(filter{IfNames: []string{"a"}}))
-	require.True(t, selects(filter{PfNames: []string{"altens1f0"}}))
+	require.True(t, selects(filter{IfNames: []string{"a"}}), "the VF had this name before the agent removed it for a pod")
+	require.False(t, selects(filter{IfNames: []string{"b"}}))
 	require.False(t, selects(filter{PfNames: []string{"a"}}), "the record cannot name the PF")
 }
 

@@ -28,22 +28,11 @@ func (m *Manager) filterFactsOf(vf *virtFn, view *hostnet.View, pfs map[string]f
 	return &facts
 }
 
-// recordedAltNames returns the alternative names of a VF from a claim's status, and those of its PF. The VF's names
-// come from the record only if its interface is not on the host.
-func (m *Manager) recordedAltNames(vf *virtFn, recorded *Original) (ofVF, ofPF []string) {
-	read := func(index int) []string {
-		l, err := m.kernel.Link(index)
-		if err != nil {
-			m.log.Warn("Cannot read the alternative names of a VF or its PF; no pool selects the VF by them",
-				"device", device.PCIName(vf.addr), "ifIndex", index, "error", err)
-		}
-		return l.AltNames
+// altNamesOf returns the alternative names of a PF, or none if it has no interface on the host.
+func (m *Manager) altNamesOf(pf *physFn) []string {
+	if pf.ifIndex == 0 {
+		return nil
 	}
-	if vf.pf.ifIndex != 0 {
-		ofPF = read(vf.pf.ifIndex)
-	}
-	if vf.netdev == nil {
-		return recorded.Link.AltNames, ofPF
-	}
-	return read(vf.netdev.index), ofPF
+	l, _ := m.kernel.Link(pf.ifIndex) // the restorer warns of a VF that its pool then does not select
+	return l.AltNames
 }
