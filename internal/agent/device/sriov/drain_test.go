@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/testsupport/cardmodel"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -170,6 +171,20 @@ func TestReplacedSubinterfaceDoesNotHoldUpAReset(t *testing.T) {
 		w.byDevice.Store("macvlan-"+pfName, "a/daemon-2")
 		after(3 * rescan.PollInterval)
 		require.Equal(t, v2alpha1.PFConfigured, r.last().PFs[0].State)
+	})
+}
+
+// A drain does not end this wait, because a DaemonSet replaces its pod. The message must say what does.
+func TestMTUWaitForASubinterfaceHasAFix(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &workloads{}
+		w.cordoned.Set(true)
+		w.byDevice.Store("macvlan-"+pfName, "a/daemon-1")
+		r := run(t, newNode(t).manager(w.params(v2alpha1.SRIOVDeviceConfig{MTU: 9000, WaitForDrain: true})))
+		after(3 * rescan.PollInterval)
+		cause, fix := problem.Split(r.last().PFs[0].Message)
+		require.Contains(t, cause, "pod a/daemon-1")
+		require.Contains(t, fix, "DaemonSet")
 	})
 }
 

@@ -121,8 +121,8 @@ func (p *provisioner) applyMTU(ctx context.Context, pf *pfState, t target) (_ fi
 	}
 	// The kernel would copy a new MTU into ipvlan subinterfaces (ipvlan_device_event).
 	if users := p.subinterfaceUsers(l); len(users) > 0 {
-		return t.in(v2alpha1.PFWaiting, "raising its MTU waits until no pod has a subinterface of it (%s)",
-			listUsers(users)), false
+		return t.in(v2alpha1.PFWaiting, "raising its MTU waits until no pod has a subinterface of it (%s)", listUsers(users)).
+			withFix("stop these pods, and keep their DaemonSets off the node until the MTU is raised; or remove mtu"), false
 	}
 	if refusal := p.protect(ctx, t, "mtu"); refusal != (finding{}) {
 		return refusal, false
