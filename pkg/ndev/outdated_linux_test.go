@@ -104,6 +104,8 @@ var edits = []edit{
 	{"rails.vlan", railed, `rails: [{pool: a, vlan: 7}, {pool: b}]`, "now in VLAN 7"},
 	{"rails.vlan", railed, `rails: [{pool: a}, {pool: b, vlan: 7}]`, doesNotConcernIt},
 	{"rails.podIfName", railed, `rails: [{pool: a, podIfName: east}, {pool: b}]`, "its rails.podIfName is a"},
+	{"rails.podIfName", strings.Replace(railed, "{pool: a}", "{pool: a, podIfName: a-east}", 1),
+		`rails: [{pool: a}, {pool: b}]`, "its rails.podIfName is a-east"},
 
 	{"subnets.cidr", reused, `subnets: [{cidr: 10.0.0.0/23, gateway: 10.0.0.1}]`, "10.0.0.2/24 is in none of the subnets"},
 	{"subnets.cidr", reused, `subnets: [{` + subnet + `}, {cidr: "2001:db8::/64"}]`, "it has no IPv6 address"},
@@ -305,6 +307,23 @@ func (a *fakeAPI) ask(t *testing.T) (pod, described string) {
 	described, _, err = a.run("describe", "data", "-A")
 	require.NoError(t, err)
 	return strings.Join(strings.Fields(pod), " "), strings.Join(strings.Fields(described), " ")
+}
+
+// A static IP may be outside the ranges, but no new pod can get an excluded address.
+func TestExcludeAStaticIPUnderARunningPod(t *testing.T) {
+	network := editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
+	class, config, err := network.startPod(t)
+	require.NoError(t, err)
+	config, err = jsonpatch.MergePatch(config, []byte(`{"joined": {"outsideRanges": true}}`))
+	require.NoError(t, err)
+	api := newFakeAPI(t, os.DevNull)
+	const otherRanges = `ranges: [{from: 10.0.0.20, to: 10.0.0.29}]`
+	api.runsPod(network.with(t, nil, inSubnet(otherRanges)), class, config)
+	pod, _ := api.ask(t)
+	require.Contains(t, pod, "Nothing is missing")
+	api.runsPod(network.with(t, nil, inSubnet(otherRanges+`, exclude: [10.0.0.10]`)), class, config)
+	pod, _ = api.ask(t)
+	require.Contains(t, pod, "its address 10.0.0.10/24 is outside the network's ranges now")
 }
 
 func TestEditUnderARunningPod(t *testing.T) {

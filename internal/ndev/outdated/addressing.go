@@ -110,9 +110,11 @@ func (a addressing) subnetOf(address netip.Prefix) (_ *v2alpha1.NetworkSubnet, p
 		if subnet.Prefix() != address.Masked() {
 			continue
 		}
-		local := *a.network
-		local.Subnets = []v2alpha1.NetworkSubnet{subnet}
-		if !a.Joined.OutsideRanges && !local.ManagedAddresses().Contains(address.Addr()) {
+		local := v2alpha1.CiliumNetworkDriverNetwork{Spec: *a.network}
+		local.Spec.Subnets = []v2alpha1.NetworkSubnet{subnet}
+		// A static IP may be outside the ranges, unless it is excluded or a gateway.
+		isSpare := a.Joined.OutsideRanges && local.SpareAddresses(nil, nil).Contains(address.Addr())
+		if !isSpare && !local.Spec.ManagedAddresses().Contains(address.Addr()) {
 			problem = "is outside the network's ranges now"
 		}
 		return &subnet, problem

@@ -62,12 +62,17 @@ func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known L
 	}
 	had, now := r.settings(), settingsOf(spec)
 	d.ignoreWhatIsNotApplied(r, had, now)
-	if r.PodIfName == "" && r.Driver == "" && r.Bond == nil && !strings.HasPrefix(r.Joined.RailIfName+"-", ifName+"-") {
+	if r.PodIfName == "" && r.Driver == "" && r.Bond == nil && !isNamedAfter(r.Joined.RailIfName, ifName) {
 		had.RailIfName, now.RailIfName = r.Joined.RailIfName, ifName
 	}
 	had.DeviceClass, now.DeviceClass = d.classSettings(request, network)
 	addresses := addressing{r, &network.Spec, spec, func() labels.Set { return known.OfNode(node) }}
 	return slices.Concat(found, compare(had, now), addresses.differences())
+}
+
+// isNamedAfter reports whether an interface has the rail's name, which a claim's further devices get with a number.
+func isNamedAfter(ifName, rail string) bool {
+	return ifName == rail || strings.TrimRight(ifName, "0123456789") == rail+"-"
 }
 
 func admits(network *v2alpha1.CiliumNetworkDriverNetwork, namespace string, known Labels) bool {
