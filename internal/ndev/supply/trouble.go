@@ -107,7 +107,9 @@ func (s Selector) Resize(config *v2alpha1.CiliumNetworkDriverNodeConfig, cordone
 		for _, pool := range config.Spec.Pools {
 			port := poolfilter.Port{Manager: blueprint.SRIOV, NIC: pf.Name}
 			if pf.State == v2alpha1.PFWaiting && serving.Draws(pool)(port) && s.MayUse(pool) {
-				return advice.Split(pf.Message, "stop the users of its VFs, or restore vfCount: "+EditConfig(config)), true
+				// A fix that the message has already belongs to another wait of the PF, such as its MTU's.
+				return advice.Split(problem.Sprintf("%s", pf.Message).
+					Fix("stop the users of its VFs, or restore vfCount: %s", EditConfig(config)), ""), true
 			}
 		}
 	}
