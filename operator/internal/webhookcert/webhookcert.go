@@ -106,6 +106,8 @@ func (k *Keeper) load(secret *corev1.Secret, now time.Time) (tls.Certificate, er
 		return pair, err
 	case pair.Leaf.NotAfter.Sub(now) < renewBefore:
 		return pair, errors.New("the certificate expires soon")
+	case pair.Leaf.NotBefore.After(now):
+		return pair, errors.New("the certificate is not valid yet")
 	}
 	return pair, pair.Leaf.VerifyHostname(k.host())
 }

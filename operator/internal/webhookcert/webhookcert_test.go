@@ -66,5 +66,11 @@ func TestKeeper(t *testing.T) {
 	require.False(t, first.Equal(trusted(a)), "the certificate is renewed")
 	require.True(t, first.Equal(trusted(b)), "the other replica stays trusted until its next sync")
 	require.NoError(t, b.sync(ctx, now))
-	require.True(t, trusted(a).Equal(trusted(b)))
+	second := trusted(a)
+	require.True(t, second.Equal(trusted(b)))
+
+	require.NoError(t, a.sync(ctx, now.Add(-time.Minute)))
+	require.True(t, second.Equal(trusted(a)), "the replicas' clocks may differ a little")
+	require.NoError(t, a.sync(ctx, now.Add(-24*time.Hour)))
+	require.False(t, second.Equal(trusted(a)), "a certificate from the future is replaced")
 }
