@@ -103,4 +103,21 @@ func TestAPIConvert(t *testing.T) {
 		}
 		kubectl(strings.Join(all, "\n---\n"), "create --dry-run=server -f -")
 	}
+
+	t.Log("The report names the release that the output needs, and the flag for an older one.")
+	oldCRDs, err := filepath.Glob("../../api/released/v0.6.0/cilium.io_*.yaml")
+	require.NoError(t, err)
+	kubectl("", "delete -f ../../api/crds")
+	kubectl("", "create -f "+strings.Join(oldCRDs, ","))
+	kubectl("", "wait --for=condition=Established --timeout=1m crd --all")
+	_, report, _ := runConvert(t, "", "-f", convertSample)
+	require.Contains(t, report, "waitForDrain needs release 0.7.0 of the driver. For an older one, set --driver-version")
+	older, report, err := runConvert(t, "", "-f", convertSample, "--driver-version", "v0.6.0")
+	require.NoError(t, err)
+	require.Contains(t, report, "Without it, all nodes begin")
+	kubectl(older, "create --dry-run=server -f -")
+	for _, bad := range []string{"latest", "0.5.0"} {
+		_, _, err = runConvert(t, "", "-f", convertSample, "--driver-version", bad)
+		require.ErrorContains(t, err, "is not a release from 0.6.0 on")
+	}
 }

@@ -33,7 +33,7 @@ func (c *converter) provideGUIDs(attachments []*attachment) {
 		case p.isPolicy && (isKnown || isPossible):
 			p.guids = &v2alpha1.GUIDRange{From: firstGUID, To: lastGUID}
 			if !p.declaresPFs() {
-				p.declarePFs(0, 0) // The range applies only to PFs that the configuration names.
+				p.declarePFs(0, 0, false) // The range applies only to PFs that the configuration names.
 			}
 			p.source.advise("InfiniBand VFs without a GUID get one from sriov.guidRange. If several clusters share " +
 				"the fabric, give each its own range. If your partitions list GUIDs, add the new ones.")

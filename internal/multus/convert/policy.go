@@ -46,7 +46,8 @@ func (c *converter) readPolicy(root *fields, _ types.NamespacedName) {
 	}
 	p.class = readClass(spec, deviceType == vfioDriver)
 	if !spec.flag("externallyManaged") {
-		p.declarePFs(count, p.mtu)
+		// The SR-IOV Network Operator drains one node after the other for these changes.
+		p.declarePFs(count, p.mtu, (count > 0 || p.mtu > 0) && c.maySet(fieldWaitForDrain))
 		root.source.advise("The agent drains no node. It changes the number of VFs when no VF of the PF is in use.")
 	}
 	notePolicy(spec)
@@ -64,9 +65,8 @@ func readNodeSelector(spec *fields) map[string]string {
 
 // declarePFs makes the agent create the VFs and set the MTU, on the PFs that match all selectors. Zero leaves
 // either as it is.
-func (p *pool) declarePFs(count, mtu int32) {
-	// The SR-IOV Network Operator drains one node after the other for these changes.
-	resize, waitForDrain := "", count > 0 || mtu > 0
+func (p *pool) declarePFs(count, mtu int32, waitForDrain bool) {
+	resize := ""
 	if count > 0 {
 		resize = v2alpha1.ResizeWhenFree
 	}

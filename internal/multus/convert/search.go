@@ -64,7 +64,7 @@ func (c *converter) shortenSearches(attachments []*attachment) {
 	}
 	for _, w := range c.workloads {
 		draws := c.drawsOf(w)
-		if c.combinations(draws) <= maxCombinations {
+		if c.combinations(draws) <= maxCombinations || !c.maySet(fieldPublish) {
 			continue
 		}
 		for _, p := range c.pools {
