@@ -22,6 +22,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/relist"
 )
 
 // followBackoff is the delay between two attempts to list and watch.
@@ -36,7 +37,7 @@ type ListWatcher struct {
 // Follower watches a single named object. Its load on the API server does not grow with the number of objects.
 //
 // While the API server is unreachable or does not serve the resource, Follower reports no change, so the caller keeps
-// the last known state.
+// the last known state. After a lost connection, it reads the object again.
 type Follower[T runtime.Object] struct {
 	Logger *slog.Logger
 	// What names the object in log messages, such as "the node config".
@@ -101,11 +102,6 @@ func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 	requests := &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 			options.FieldSelector = selector
-			if options.ResourceVersion == "0" {
-				// Ask for a consistent read. It is cheap for a few objects, and an API server's cache may be older than
-				// what this program saw before it restarted.
-				options.ResourceVersion = ""
-			}
 			list, err := f.List(ctx, options)
 			if err != nil {
 				check(err)
@@ -121,7 +117,8 @@ func (f Reflector) Run(ctx context.Context, health cell.Health) error {
 	}
 	// Silence the reflector, because check already logs each error once, to the right logger.
 	silent := klog.Logger(logr.Discard())
-	cache.NewReflectorWithOptions(cache.ToListWatcherWithWatchListSemantics(requests, listFirst{}), nil, f.Store,
+	source := relist.AfterLoss(cache.ToListWatcherWithWatchListSemantics(requests, listFirst{}))
+	cache.NewReflectorWithOptions(source, nil, f.Store,
 		cache.ReflectorOptions{Name: f.What, Logger: &silent, Backoff: &backoff},
 	).RunWithContext(klog.NewContext(ctx, silent))
 	return nil

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 
 	"github.com/cilium/hive/cell"
-	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/client"
@@ -32,14 +32,19 @@ type Watcher struct {
 	events    chan Event
 
 	// The fields below belong to Run.
-	synced    bool // an event has been delivered
-	delivered identity
+	synced bool // an event has been delivered
+	last   *v2alpha1.CiliumNetworkDriverNodeConfig
 }
 
-// identity changes when the NodeConfig is recreated or its spec changes, but not when its status or labels change.
-type identity struct {
-	uid        types.UID
-	generation int64
+// isSame is false if the NodeConfig was recreated or its spec has changed. After a restore of etcd, a generation can
+// occur again with another spec.
+func isSame(a, b *v2alpha1.CiliumNetworkDriverNodeConfig) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	// Without a write, only a foreign CRD changes the spec, and the agent must not apply that.
+	return a.UID == b.UID && a.Generation == b.Generation &&
+		(a.ResourceVersion == b.ResourceVersion || equality.Semantic.DeepEqual(a.Spec, b.Spec))
 }
 
 // NewWatcher returns a watcher that does nothing until Run. The observers are called for every change of the object,
@@ -80,14 +85,10 @@ func (w *Watcher) deliver(config *v2alpha1.CiliumNetworkDriverNodeConfig) {
 	if w.Seen != nil {
 		w.Seen(config)
 	}
-	var id identity
-	if config != nil {
-		id = identity{uid: config.UID, generation: config.Generation}
-	}
-	if w.synced && id == w.delivered {
+	same := w.synced && isSame(w.last, config)
+	if w.synced, w.last = true, config; same {
 		return
 	}
-	w.synced, w.delivered = true, id
 	select {
 	case <-w.events:
 	default:

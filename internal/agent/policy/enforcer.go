@@ -137,6 +137,16 @@ func (e *Enforcer) watch(namespace string) *namespaceWatch {
 	return e.watches[namespace]
 }
 
+// policiesVersion returns the resource version of a namespace's policies, or "" if they are not watched.
+func (e *Enforcer) policiesVersion(namespace string) string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if w := e.watches[namespace]; w != nil {
+		return w.policies.currentVersion()
+	}
+	return ""
+}
+
 func await(ctx context.Context, done func() bool) error {
 	check := func(context.Context) (bool, error) { return done(), nil }
 	if wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, watchPatience, true, check) != nil {
@@ -152,12 +162,13 @@ func (e *Enforcer) Permit(ctx context.Context, row *tables.DRAAllocation) error 
 		return nil
 	}
 	var bypass string
+	before := e.policiesVersion(row.ClaimNamespace)
 	current, err := listPolicies(ctx, e.API, row.ClaimNamespace)
 	if err == nil {
 		w := e.watch(row.ClaimNamespace)
 		err = await(ctx, func() (known bool) {
 			_, bypass, known = e.Pod(row.PodUID)
-			return known && w.listed() && w.policies.reflects(current)
+			return known && w.listed() && w.policies.reflects(current, before)
 		})
 	}
 	if err != nil {

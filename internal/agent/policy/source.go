@@ -184,11 +184,19 @@ func (s *store[T]) all() (values []T) {
 	return values
 }
 
-// reflects reports whether the store has the state of the list, or a later one.
-func (s *store[T]) reflects(list *unstructured.UnstructuredList) bool {
+func (s *store[T]) currentVersion() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if order, err := resourceversion.CompareResourceVersion(s.version, list.GetResourceVersion()); err == nil && order >= 0 {
+	return s.version
+}
+
+// reflects reports whether the store has the state of the list, or a later one. before is the store's version just
+// before the list. A higher version alone proves nothing, because it may be from before a restore of etcd.
+func (s *store[T]) reflects(list *unstructured.UnstructuredList, before string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	order, err := resourceversion.CompareResourceVersion(s.version, list.GetResourceVersion())
+	if err == nil && order >= 0 && s.version != before {
 		return true
 	}
 	return len(s.items) == len(list.Items) && !slices.ContainsFunc(list.Items, func(o unstructured.Unstructured) bool {

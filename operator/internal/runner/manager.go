@@ -92,7 +92,7 @@ func (m *Manager) run(ctx context.Context, health cell.Health) error {
 	})
 }
 
-// term runs the components until the lease is lost, one of them fails, or a waiting one can join.
+// term runs the components until the lease or the connection is lost, one of them fails, or a waiting one can join.
 func (m *Manager) term(ctx context.Context, health cell.Health) error {
 	health.OK("Running")
 	group, ctx := errgroup.WithContext(ctx)
@@ -108,6 +108,7 @@ func (m *Manager) term(ctx context.Context, health cell.Health) error {
 		running = append(running, c)
 	}
 	if len(running) > 0 {
+		group.Go(func() error { return failOnReconnect(ctx, m.restConfig) })
 		group.Go(func() error { return m.start(ctx, running) })
 	}
 	err := group.Wait()

@@ -47,6 +47,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/multus"
 	"github.com/cilium/networkdriver/internal/multus/plan"
+	"github.com/cilium/networkdriver/internal/util/relist"
 	"github.com/cilium/networkdriver/operator/internal/election"
 	"github.com/cilium/networkdriver/operator/internal/fairqueue"
 	"github.com/cilium/networkdriver/operator/internal/multus/nads"
@@ -210,6 +211,7 @@ func (o *operator) runWebhook(ctx context.Context, health cell.Health) error {
 func (o *operator) newWebhookCache(ctx context.Context) (cache.Cache, error) {
 	objects, err := cache.New(o.RESTConfig, cache.Options{
 		Scheme: o.scheme, DefaultTransform: cache.TransformStripManagedFields(), ReaderFailOnMissingInformer: true,
+		NewInformer: relist.NewInformer, // This cache outlasts the terms of the controllers.
 		ByObject: map[client.Object]cache.ByObject{
 			&resourceapi.ResourceClaimTemplate{}: {Label: labels.Set{multus.AttachmentLabel: "true"}.AsSelector()},
 			&appsv1.DaemonSet{}:                  {Transform: stripDaemonSet},

@@ -22,6 +22,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/util/relist"
 	"github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/clusterdevices"
 )
@@ -107,7 +108,7 @@ func newReflector[T, V any](m *model, kind string, from cache.ListerWatcher, kee
 			m.change(func() { m.putUnread(kind, err) })
 		}
 	}
-	source := cache.ToListerWatcherWithContext(from)
+	source := cache.ToListerWatcherWithContext(relist.AfterLoss(from))
 	noted := &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 			list, err := source.ListWithContext(ctx, options)
