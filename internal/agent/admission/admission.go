@@ -23,6 +23,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
+	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/agent/dra/pools"
@@ -144,6 +145,7 @@ type wanted struct {
 	share     kubetypes.UID
 	name      string // the device's name on the node; for a share of a PF, it is that of the VF once that is known
 	pfShare   bool   // published is a PF, of which the agent chooses a VF
+	position  v2alpha1.AddressReservation
 	recorded  claiminfo.RecordedVF
 	config    types.DeviceConfig
 	asked     Asked                 // the parameters from the claim and its class; config is built from them
@@ -232,7 +234,7 @@ func (c *Checker) plan(ctx context.Context, claim *resourceapi.ResourceClaim,
 		}
 		row := newRow(ref, pod, w)
 		if w.row == nil {
-			if err := c.admitVirtualMachine(ctx, claim, pod, w, row); err != nil {
+			if err := c.admitVirtualMachine(ctx, pod, w, row); err != nil {
 				return nil, stage.In("network", fmt.Errorf("request %q: %w", w.request, err))
 			}
 		}
@@ -282,6 +284,7 @@ func (c *Checker) wantedDevices(claim *resourceapi.ResourceClaim) ([]*wanted, er
 	for i, config := range configs {
 		devices[i].config, devices[i].asked = config.DeviceConfig, config
 	}
+	setPositions(claim, results, devices)
 	return devices, numberBondMembers(devices)
 }
 
@@ -344,7 +347,7 @@ func (c *Checker) podClaimOf(ctx context.Context, claim *resourceapi.ResourceCla
 	switch {
 	case w.config.Driver == "" && !w.config.RDMA:
 		return "", nil
-	case claim.Annotations[resourceapi.ExtendedResourceClaimAnnotation] != "true":
+	case !isFromLimits(claim):
 		return claim.Annotations[resourceapi.PodResourceClaimAnnotation], nil
 	}
 	for _, request := range claim.Spec.Devices.Requests {

@@ -18,7 +18,7 @@ import (
 // cannot name its interfaces, nor change their routes. Its devices are therefore also numbered if they have no name but
 // the same routes. Whoever writes podIfName in a claim must keep the names apart. A prepared device stays as it is.
 func numberInterfaces(claim *resourceapi.ResourceClaim, devices []*wanted) {
-	fromLimits := claim.Annotations[resourceapi.ExtendedResourceClaimAnnotation] == "true"
+	fromLimits := isFromLimits(claim)
 	type sameInterface struct{ class, network, name string }
 	groups := map[sameInterface][]*wanted{}
 	var order []sameInterface

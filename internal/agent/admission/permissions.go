@@ -13,11 +13,11 @@ import (
 	resourceapi "k8s.io/api/resource/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	resourceclient "k8s.io/client-go/kubernetes/typed/resource/v1"
-	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/objects/classchange"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	apiclient "github.com/cilium/networkdriver/pkg/client"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -172,8 +172,7 @@ func newPermission(pools Pools, classes Classes, driver string) *permission {
 }
 
 // check returns an error if the pool does not allow the parameters. If the pool restricts claims, the class parameters
-// in the allocation must match the DeviceClass, because anyone who can write the claim's status can forge an
-// allocation.
+// in the allocation must match the DeviceClass, as far as package classchange requires.
 func (p *permission) check(ctx context.Context, pool string, asked Asked) error {
 	if rule, _ := p.pools.ClaimParameters(pool); rule == v2alpha1.ClaimsNetworkOnly && asked.Network != "" {
 		asked.ByClaim.MAC = "" // The network decides; see CheckChosen.
@@ -181,8 +180,9 @@ func (p *permission) check(ctx context.Context, pool string, asked Asked) error 
 	if err := mayAsk(p.pools, pool, asked.ByClaim); err != nil {
 		return problem.InvalidClaim.Wrap(fmt.Errorf("parameters: %w", err))
 	}
-	if rule, _ := p.pools.ClaimParameters(pool); rule == v2alpha1.ClaimsAny || len(asked.FromClass) == 0 {
-		return nil
+	rule, _ := p.pools.ClaimParameters(pool)
+	if classchange.Refused(rule, p.driver, asked.FromClass, nil) == nil {
+		return nil // The parameters need no class to vouch for them.
 	}
 	class := p.read[asked.Class]
 	if class == nil {
@@ -192,15 +192,11 @@ func (p *permission) check(ctx context.Context, pool string, asked Asked) error 
 		}
 		p.read[asked.Class] = class
 	}
-	for _, raw := range asked.FromClass {
-		if !slices.ContainsFunc(class.Spec.Config, func(c resourceapi.DeviceClassConfiguration) bool {
-			return c.Opaque != nil && c.Opaque.Driver == p.driver && sameJSON(c.Opaque.Parameters.Raw, raw)
-		}) {
-			return problem.Errorf("parameters from the device class: %.64q is in the claim's allocation, and device "+
-				"class %s does not have it: the class was changed since, or the scheduler did not write the "+
-				"allocation", raw, asked.Class).
-				Fix("delete the pods that use the claim, so that it is allocated again")
-		}
+	if raw := classchange.Refused(rule, p.driver, asked.FromClass, class); raw != nil {
+		return problem.Errorf("parameters from the device class: %.64q is in the claim's allocation, and device "+
+			"class %s does not have it: the class was changed since, or the scheduler did not write the "+
+			"allocation", raw, asked.Class).
+			Fix("delete the pods that use the claim, so that it is allocated again")
 	}
 	return nil
 }
@@ -258,7 +254,7 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 			continue
 		}
 		if network.Offer != nil && network.Offer.Reserve {
-			network.Reservation = &v2alpha1.AddressReservation{Claim: nameInPod(claim), Request: resourceclaim.BaseRequestRef(w.request), Ordinal: w.ordinal}
+			network.Reservation = new(w.position)
 		}
 		if rule, _ := c.Pools.ClaimParameters(w.pool); network.Offer != nil {
 			network.Offer.AllowSpare = rule == v2alpha1.ClaimsAny
@@ -288,12 +284,6 @@ func checkAllocateOnly(claim *resourceapi.ResourceClaim, config types.DeviceConf
 		return fmt.Errorf("parameters: %w", err)
 	}
 	return nil
-}
-
-// nameInPod returns a name for the claim that stays the same when its pod is recreated. A claim from a template gets a
-// new object name each time, so the name in the pod's spec is used.
-func nameInPod(claim *resourceapi.ResourceClaim) string {
-	return cmp.Or(claim.Annotations[resourceapi.PodResourceClaimAnnotation], claim.Name)
 }
 
 // CheckPermission returns an error if a claim may not ask for these parameters of a device in the pool.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 
 	resourceapi "k8s.io/api/resource/v1"
-	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
@@ -27,8 +26,8 @@ type VirtualMachineOf func(context.Context, *tables.DRAAllocation) (kubevirt.VM,
 
 // admitVirtualMachine gives a new row's addresses to its pod's virtual machine, if the network asks for that. It warns
 // of what will not work for the guest.
-func (c *Checker) admitVirtualMachine(ctx context.Context, claim *resourceapi.ResourceClaim,
-	pod resourceapi.ResourceClaimConsumerReference, w *wanted, row *tables.DRAAllocation) error {
+func (c *Checker) admitVirtualMachine(ctx context.Context, pod resourceapi.ResourceClaimConsumerReference,
+	w *wanted, row *tables.DRAAllocation) error {
 	if c.VirtualMachineOf == nil || w.config.BondMember > 0 || w.config.AllocateOnly {
 		return nil
 	}
@@ -61,7 +60,6 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, claim *resourceapi.Re
 			Fix("restart it instead, or use a network without subnets and dhcp, in which the guest runs DHCP itself")}
 	}
 	// KubeVirt names an interface after the VM's network. The position of its claim changes when another is unplugged.
-	position := kubevirt.Position(nameInPod(claim), resourceclaim.BaseRequestRef(w.request), w.ordinal)
 	name := w.config.PodIfName
 	if w.config.Numbered != nil {
 		name = w.config.LinkName()
@@ -69,7 +67,7 @@ func (c *Checker) admitVirtualMachine(ctx context.Context, claim *resourceapi.Re
 	owned := *network
 	owned.Reservation, owned.VirtualMachine = nil, &types.VirtualMachine{
 		AddressVirtualMachine: v2alpha1.AddressVirtualMachine{
-			Name: vm.Name, UID: string(vm.UID), Interface: cmp.Or(name, position),
+			Name: vm.Name, UID: string(vm.UID), Interface: cmp.Or(name, guestPosition(w.position)),
 			Reserved: network.Reservation != nil,
 		},
 		Target: vm.Target,

@@ -30,7 +30,7 @@ func TestGuestOnSubinterfaceIsWarned(t *testing.T) {
 		c := New(Params{Events: &warned, VirtualMachineOf: func(context.Context, *tables.DRAAllocation) (kubevirt.VM, error) {
 			return kubevirt.VM{Name: "db", UID: "1"}, nil
 		}})
-		require.NoError(t, c.admitVirtualMachine(t.Context(), nil, resourceapi.ResourceClaimConsumerReference{},
+		require.NoError(t, c.admitVirtualMachine(t.Context(), resourceapi.ResourceClaimConsumerReference{},
 			&wanted{manager: manager}, &tables.DRAAllocation{}))
 		require.Equal(t, want, warned, manager)
 	}

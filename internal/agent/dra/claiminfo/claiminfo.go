@@ -78,14 +78,22 @@ type RecordedVF struct{ Name, BootID string }
 // RecordedVFOf returns the zero value if the status names no VF. Others can write the status, so the caller has to
 // check that the claim may have this VF.
 func RecordedVFOf(claim *resourceapi.ResourceClaim, result resourceapi.DeviceRequestAllocationResult) RecordedVF {
+	if record := RecordOf(claim, result); record.Config.PFShare != nil {
+		return RecordedVF{record.Config.PFShare.VF, record.BootID}
+	}
+	return RecordedVF{}
+}
+
+// RecordOf returns the untrusted record of an allocated device, or the zero value if the status has no valid one.
+func RecordOf(claim *resourceapi.ResourceClaim, result resourceapi.DeviceRequestAllocationResult) types.Record {
 	for _, entry := range claim.Status.Devices {
 		if entry.Driver != result.Driver || entry.Pool != result.Pool || entry.Device != result.Device ||
 			ptr.Deref(entry.ShareID, "") != string(ptr.Deref(result.ShareID, "")) || entry.Data == nil {
 			continue
 		}
-		if record, err := types.DecodeRecord(entry.Data.Raw); err == nil && record.Config.PFShare != nil {
-			return RecordedVF{record.Config.PFShare.VF, record.BootID}
+		if record, err := types.DecodeRecord(entry.Data.Raw); err == nil {
+			return record
 		}
 	}
-	return RecordedVF{}
+	return types.Record{}
 }
