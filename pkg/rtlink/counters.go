@@ -83,6 +83,11 @@ func (c *Conn) Counters(namespaceID, index int) (netlink.Link, Counters, error) 
 	return link, Counters{s.RxBytes, s.RxPackets, s.RxDropped, s.TxBytes, s.TxPackets, s.TxDropped}, nil
 }
 
+// LinkMessage returns the raw message of a link in the namespace with the given ID, without its counters.
+func (c *Conn) LinkMessage(namespaceID, index int) ([]byte, error) {
+	return c.linkMessage(index, extSkipStats, nl.NewRtAttr(unix.IFLA_TARGET_NETNSID, nl.Uint32Attr(uint32(namespaceID))))
+}
+
 // InNamespace is [Conn.Counters] for the namespace at a path. The link is also nil if the namespace no longer exists,
 // as after its pod has terminated.
 func (c *Conn) InNamespace(path string, index int) (netlink.Link, Counters, error) {

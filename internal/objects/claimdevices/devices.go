@@ -23,6 +23,16 @@ import (
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
+// ReasonNotPrepared is the reason of the condition Ready for a device that its pod had, and that is not prepared now.
+const ReasonNotPrepared = "NotPrepared"
+
+// Reasons of the condition Healthy for what has changed inside the pod.
+const (
+	ReasonInterfaceDown = "InterfaceDown"
+	ReasonAddressLost   = "AddressLost"
+	ReasonRouteLost     = "RouteLost"
+)
+
 // Device is a prepared device.
 type Device struct {
 	// Pod is the pod that the device is prepared for.
@@ -143,5 +153,6 @@ func addresses(allocated []netip.Prefix, onInterface []string) []netip.Addr {
 
 // passesTraffic interprets the condition Healthy, whose reason is the most severe health condition.
 func passesTraffic(healthy *metav1.Condition) bool {
-	return healthy == nil || healthy.Status != metav1.ConditionFalse || healthy.Reason == "SlowLink"
+	return healthy == nil || healthy.Status != metav1.ConditionFalse || healthy.Reason == "SlowLink" ||
+		healthy.Reason == ReasonRouteLost
 }

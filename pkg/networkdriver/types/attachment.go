@@ -36,6 +36,16 @@ type Attachment struct {
 	Again bool `json:"again,omitempty"`
 	// IPs are addresses with prefix length, such as 192.0.2.4/24.
 	IPs []string `json:"ips,omitempty"`
+	// Loss is what the interface lacks of the configuration that the agent gave it.
+	Loss Loss `json:"loss,omitzero"`
+}
+
+// Loss describes a change inside a pod that stops some of its traffic. It concerns only that pod's claim, and not the
+// device. The zero value means that nothing is lost.
+type Loss struct {
+	// Reason and Message are those of the claim's condition Healthy.
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
 }
 
 // DeviceIndex returns the index of the device's own interface in the pod.

@@ -27,7 +27,7 @@ var errNotTaken = problem.NotMovedByCNI.Wrap(
 // Attach implements [Links].
 func (h *Host) Attach(ctx context.Context, netns string, dev types.Device, link int, config types.DeviceConfig) (*types.Attachment, error) {
 	if !config.AllocateOnly {
-		return h.Mover.Attach(ctx, netns, dev, link, config)
+		return h.attachAndFollow(ctx, netns, dev, link, config)
 	}
 	seen, err := h.Locate(ctx, netns, dev)
 	if err == nil && seen.Place != podnet.InPod {

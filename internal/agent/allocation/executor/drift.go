@@ -126,13 +126,14 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 		return nil
 	}
 	var suspects []*tables.DRAAllocation
-	seen := map[kubetypes.UID]bool{}
+	seen, lossChanged := map[kubetypes.UID]bool{}, e.withChangedLoss(rows)
 	for i, found := range e.examine(ctx, rows) {
 		row := rows[i]
 		if seen[row.PodUID] || e.Attaching(row.PodUID) {
 			continue
 		}
-		if found.Drift != nil || row.Error != "" || !found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row)) {
+		if found.Drift != nil || row.Error != "" || lossChanged.Has(row) ||
+			!found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row)) {
 			seen[row.PodUID] = true
 			suspects = append(suspects, row)
 		}

@@ -48,6 +48,7 @@ type HostParams struct {
 type Host struct {
 	HostParams
 	survey podnet.Survey
+	losses podnet.Losses
 }
 
 // NewHost returns a Host.
@@ -182,7 +183,7 @@ func (h *Host) Check(ctx context.Context, rows []*tables.DRAAllocation) []error 
 func (h *Host) examine(ctx context.Context, rows []*tables.DRAAllocation) []podnet.Finding {
 	devices := make([]types.Prepared, len(rows))
 	for i, row := range rows {
-		devices[i] = types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment}
+		devices[i] = preparedOf(row)
 	}
 	findings := h.survey.Examine(h.Mover, devices)
 	for i, err := range h.askManagers(ctx, rows) {
@@ -201,8 +202,7 @@ func (h *Host) askManagers(ctx context.Context, rows []*tables.DRAAllocation) []
 		var places []int
 		for i, row := range rows {
 			if row.Manager == manager && !row.Config.AllocateOnly {
-				devices = append(devices,
-					types.Prepared{Device: row.PreparedDevice, Config: row.Config, Attachment: row.Attachment})
+				devices = append(devices, preparedOf(row))
 				places = append(places, i)
 			}
 		}

@@ -142,9 +142,17 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 	e.repairDrift(ctx, moves)
 	inPlace := map[*move]bool{}
 	for _, m := range moves {
+		loss := e.restoreLoss(m.now) // This comes first, because locate reads the addresses.
 		var err error
 		if inPlace[m], err = e.locate(ctx, m, sandboxes); err != nil {
 			m.err = errors.Join(m.err, err)
+		}
+		if m.row.Attachment == nil { // The agent has restarted, and must not report a damaged interface as healthy.
+			loss = e.restoreLoss(m.now)
+		}
+		if inPlace[m] && m.now.Attachment.Loss != loss {
+			m.now.Attachment = new(*m.now.Attachment)
+			m.now.Attachment.Loss = loss
 		}
 	}
 	// A gate closes even if the device cannot be attached again.

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+type lossFixture struct {
+	*lanFixture
+	losses *Losses
+	device types.Prepared
+}
+
+func setupLosses(t *testing.T, config types.DeviceConfig) *lossFixture {
+	f := &lossFixture{lanFixture: setupLAN(t), losses: &Losses{}}
+	f.attach("macvlan", config)
+	f.device = types.Prepared{Device: f.dev, Config: config, Attachment: f.attached}
+	f.losses.Attached(f.Mover, f.attached)
+	return f
+}
+
+func routedConfig(policy bool) types.DeviceConfig {
+	return withAddresses(policy, route("198.51.100.0/24", lan4.neighbor, 0), route("0.0.0.0/0", lan4.neighbor, 2000),
+		route("2001:db8:1::/64", lan6.neighbor, 0))
+}
+
+// scan does what the executor does periodically.
+func (f *lossFixture) scan() types.Loss {
+	if f.losses.Changed(f.Mover, []types.Prepared{f.device})[0] {
+		f.attached.Loss = f.losses.Restore(f.Mover, f.device)
+	}
+	require.False(f.tb, f.losses.Changed(f.Mover, []types.Prepared{f.device})[0], "the next scan has nothing to do")
+	return f.attached.Loss
+}
+
+// bounce sets the link down and up. It repeats that until the kernel's clock, which counts in 10 ms, shows it.
+func (f *lossFixture) bounce() {
+	before := f.losses.links[linkInPod{f.attached.NetNS, f.attached.IfIndex}].state
+	f.readPods(func(readerOf func(string) (podReader, error)) {
+		pod, err := readerOf(f.pod.path)
+		require.NoError(f.tb, err)
+		require.Eventually(f.tb, func() bool {
+			f.pod.ip("link set net1 down", "link set net1 up")
+			now, err := pod.link(f.attached.IfIndex)
+			return err == nil && now.stamp != before.stamp
+		}, time.Minute, time.Millisecond)
+	})
+}
+
+func (f *lossFixture) routing() []string {
+	return slices.DeleteFunc(strings.Split(f.pod.ip("rule", "route show table all"), "\n"), func(line string) bool {
+		return strings.HasPrefix(line, "local ") // IPv6 adds these a moment later.
+	})
+}
+
+func TestLinkDownAndUpLosesNothing(t *testing.T) {
+	bySource, numbered := routedConfig(false), routedConfig(false)
+	bySource.CNI = &types.CNIConfig{Plugin: "macvlan", SourceRouting: &types.SourceRouting{}}
+	hints := bySource
+	hints.CNI = &types.CNIConfig{Plugin: "macvlan", SourceRouting: &types.SourceRouting{KeepSubnetRoutes: true}}
+	numbered.Numbered = &types.Numbered{Index: 1}
+	for name, config := range map[string]types.DeviceConfig{
+		"main table": routedConfig(false), "own table": routedConfig(true), "sbr": bySource, "sbr with hints": hints,
+		"numbered": numbered,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := setupLosses(t, config)
+			want := f.routing()
+			f.bounce()
+			require.NotContains(t, f.pod.ip("route show table all dev net1"), "198.51.100.0")
+			require.Zero(t, f.scan())
+			require.ElementsMatch(t, want, f.routing())
+
+			f.pod.ip("link set net1 down")
+			require.Equal(t, claimdevices.ReasonInterfaceDown, f.scan().Reason)
+			if f.examine().Drift != nil {
+				f.repair()
+			}
+			f.pod.ip("link set net1 up")
+			require.Zero(t, f.scan())
+			require.ElementsMatch(t, want, f.routing())
+			require.Equal(t, lan6.podLAN, connect(f.pod, lan6.podLAN, f.neighbor, lan6.neighbor))
+		})
+	}
+}
+
+func TestWhatThePodRemovesIsOnlyReported(t *testing.T) {
+	for commands, want := range map[string]string{
+		"route del 198.51.100.0/24":            "has lost its route to 198.51.100.0/24 in",
+		"address del 2001:db8::10/64 dev net1": "has lost its address 2001:db8::10/64 in",
+		"address del 192.0.2.10/24 dev net1":   "has lost its address 192.0.2.10/24",
+
+		"address del 2001:db8::10/64 dev net1; address add 2001:db8::10/64 dev eth0":   "",
+		"link add name br up type bridge; link set net1 master br; address flush net1": "",
+	} {
+		f := setupLosses(t, routedConfig(false))
+		f.pod.ip(strings.Split(commands, "; ")...)
+		addresses := func() int { return strings.Count(f.pod.ip("address show dev net1 scope global"), "inet") }
+		left := addresses()
+		for range 2 {
+			loss := f.scan()
+			require.Contains(t, loss.Message, want)
+			require.Equal(t, want == "", loss.Reason == "", "%s: %v", commands, loss)
+			require.LessOrEqual(t, addresses(), left, commands)
+			f.bounce()
+		}
+	}
+}
+
+func TestLossWhileTheAgentWasStoppedIsReported(t *testing.T) {
+	f := setupLosses(t, routedConfig(true))
+	f.bounce()
+	f.losses = &Losses{}
+	require.Equal(t, claimdevices.ReasonAddressLost, f.scan().Reason)
+}

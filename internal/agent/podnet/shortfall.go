@@ -1,0 +1,183 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
+	"github.com/cilium/networkdriver/internal/objects/problem"
+	"github.com/cilium/networkdriver/pkg/netnamespace"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
+)
+
+// shortfall is what an interface in a pod lacks of its configuration.
+type shortfall struct {
+	name string
+	down bool
+	// addresses are on none of the pod's interfaces.
+	addresses []netip.Prefix
+	// routes are the steps of the link's plan that would bring its routes back.
+	routes []routeChange
+	// keepsIPv4 is true if the link has all its IPv4 addresses. The kernel drops none, so otherwise the pod has
+	// configured the link itself.
+	keepsIPv4 bool
+}
+
+func routeName(r *netlink.Route) string { return fmt.Sprint(r.Dst, " in table ", r.Table) }
+
+// isRequired reports whether the link has certainly got the route at its attach.
+func (c routeChange) isRequired() bool { return c.action == addOrFail || c.action == prepend }
+
+func (s shortfall) names() sets.Set[string] {
+	names := sets.New[string]()
+	for _, a := range s.addresses {
+		names.Insert(a.String())
+	}
+	for _, c := range s.routes {
+		if c.isRequired() {
+			names.Insert(routeName(c.route))
+		}
+	}
+	return names
+}
+
+// loss describes the most severe part of the shortfall. An address takes its routes along.
+func (s shortfall) loss() types.Loss {
+	var addresses []string
+	for _, a := range s.addresses {
+		addresses = append(addresses, a.String())
+	}
+	routes := sets.New[string]()
+	for _, c := range s.routes {
+		if c.isRequired() {
+			routes.Insert(c.route.Dst.String())
+		}
+	}
+	lost := func(reason, what string, items []string) types.Loss {
+		return types.Loss{Reason: reason, Message: problem.Sprintf("interface %s has lost its %s %s in the pod",
+			s.name, what, strings.Join(items, ", ")).Fix("restore that in the pod, or recreate the pod")}
+	}
+	switch {
+	case s.down:
+		return types.Loss{Reason: claimdevices.ReasonInterfaceDown,
+			Message: problem.Sprintf("interface %s is down in the pod", s.name).Fix("set it up there, or recreate the pod")}
+	case len(addresses) > 0:
+		return lost(claimdevices.ReasonAddressLost, "address", addresses)
+	case len(routes) > 0:
+		return lost(claimdevices.ReasonRouteLost, "route to", sets.List(routes))
+	}
+	return types.Loss{}
+}
+
+// findShortfall compares a link with its plan.
+func (m *Mover) findShortfall(pod podReader, p types.Prepared) (s shortfall, _ error) {
+	a, config := p.Attachment, silenced(p.Config)
+	if config.InPod() == nil || config.VirtualMachine() != nil { // A guest has its own addresses and routes.
+		return s, nil
+	}
+	wanted, err := planFor(netlink.LinkAttrs{Index: a.IfIndex, Name: a.IfName}, config, primary{}, m.cfg.ClusterCIDRs)
+	if err != nil {
+		return s, err
+	}
+	links, err := pod.linksByAddress()
+	if err != nil {
+		return s, err
+	}
+	addresses, moved := slices.Clone(wanted.addresses), map[int]bool{}
+	for _, kept := range hostAddressing(p.Device, config).Addresses {
+		addresses = append(addresses, netip.PrefixFrom(kept.Local, kept.PrefixLen))
+	}
+	s.keepsIPv4 = true
+	for _, address := range addresses {
+		on := links[address.Addr()]
+		if slices.Contains(on, a.IfIndex) {
+			continue
+		}
+		if s.keepsIPv4 = s.keepsIPv4 && address.Addr().Is6(); on == nil {
+			s.addresses = append(s.addresses, address)
+		} else {
+			moved[familyOf(address.Addr())] = true
+		}
+	}
+	s.routes, err = m.withoutPresent(a, slices.DeleteFunc(wanted.routes, func(c routeChange) bool {
+		return c.route.LinkIndex != a.IfIndex || moved[c.route.Family]
+	}))
+	return s, err
+}
+
+// withoutPresent omits the routes that the link has. The pod may have given one another next hop or metric.
+func (m *Mover) withoutPresent(a *types.Attachment, planned []routeChange) (missing []routeChange, _ error) {
+	if len(planned) == 0 {
+		return nil, nil
+	}
+	ns, err := netnamespace.Open(a.NetNS)
+	if err != nil {
+		return nil, err
+	}
+	defer ns.Close()
+	lister, byFamily := m.routesOf(ns), map[int][]netlink.Route{}
+	defer lister.close()
+	for _, c := range planned {
+		present, listed := byFamily[c.route.Family]
+		if !listed {
+			if present, err = lister.list(routeFilter{family: c.route.Family, link: a.IfIndex, limit: maxListedRoutes}); err != nil {
+				return nil, err
+			}
+			byFamily[c.route.Family] = present
+		}
+		same := func(r netlink.Route) bool {
+			// The kernel's route to a subnet does not stand for one with another metric.
+			return r.Table == c.route.Table && destination(r) == destination(*c.route) &&
+				(c.action != addIfMissing || c.route.Priority == 0 || r.Priority == c.route.Priority)
+		}
+		replaces := func(r routeChange) bool { return r.action == remove && same(*r.route) }
+		switch {
+		case len(present) == maxListedRoutes: // A pod with that many routes manages them itself.
+		case c.action == remove || !slices.ContainsFunc(present, same):
+			missing = append(missing, c)
+		case slices.ContainsFunc(missing, replaces):
+			missing = append(missing, routeChange{addIfMissing, c.route})
+		}
+	}
+	return missing, nil
+}
+
+// restoreDropped adds what a link lacks after it was down, except for what the pod had removed before. The rules of a
+// link survive.
+func (m *Mover) restoreDropped(p types.Prepared, s shortfall, removed sets.Set[string]) error {
+	if !s.keepsIPv4 {
+		return nil
+	}
+	return m.changeAttached(p.Attachment, func(host, pod *nic.Place, link netlink.Link) error {
+		attrs := *link.Attrs()
+		dropped := plan{link: attrs, addresses: slices.DeleteFunc(slices.Clone(s.addresses),
+			func(a netip.Prefix) bool { return removed.Has(a.String()) })}
+		errs := []error{dropped.apply(pod, true)}
+		for _, c := range s.routes {
+			if removed.Has(routeName(c.route)) {
+				continue
+			}
+			if err := c.apply(pod); err != nil && !errors.Is(err, unix.EEXIST) {
+				errs = append(errs, c.explain(err))
+			}
+		}
+		if p.Config.Lease() != nil {
+			errs = append(errs, m.routeThroughRouter(pod, attrs, p.Config))
+		}
+		if len(removed) == 0 {
+			errs = append(errs, m.copyHostAddressing(pod, link, p.Device, p.Config))
+		}
+		return errors.Join(append(errs, m.keepPrimary(host, pod, link.Type(), attrs.Index))...)
+	})
+}
