@@ -72,6 +72,22 @@ type CiliumNetworkDriverNodeConfigStatus struct {
 	// +kubebuilder:validation:Minimum=0
 	AllocatedDevices int32 `json:"allocatedDevices"`
 
+	// addressDigest is a hash of the addresses that the node's devices have. If the Address objects differ from it, the
+	// operator asks the agent to repair them.
+	//
+	// +optional
+	// +kubebuilder:validation:MaxLength=64
+	AddressDigest string `json:"addressDigest,omitempty"`
+
+	// duplicateAddresses names the first 64 Address objects that belong to another device, although a device of this
+	// node has their address.
+	//
+	// +optional
+	// +listType=set
+	// +kubebuilder:validation:MaxItems=64
+	// +kubebuilder:validation:items:MaxLength=253
+	DuplicateAddresses []string `json:"duplicateAddresses,omitempty"`
+
 	// managers counts the devices of each enabled device manager.
 	//
 	// +optional

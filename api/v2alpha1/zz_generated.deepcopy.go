@@ -820,6 +820,11 @@ func (in *CiliumNetworkDriverNodeConfigStatus) DeepCopyInto(out *CiliumNetworkDr
 			(*in)[i].DeepCopyInto(&(*out)[i])
 		}
 	}
+	if in.DuplicateAddresses != nil {
+		in, out := &in.DuplicateAddresses, &out.DuplicateAddresses
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.Managers != nil {
 		in, out := &in.Managers, &out.Managers
 		*out = make([]DeviceManagerStatus, len(*in))

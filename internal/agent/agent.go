@@ -113,6 +113,8 @@ type Agent struct {
 	metrics    *metrics
 	// silent lists the PFs that report no counters for VFs with a userspace driver.
 	silent *watchable.Value[[]string]
+	// annotations are those of the NodeConfig.
+	annotations watchable.Value[map[string]string]
 
 	checks checkState
 
@@ -191,7 +193,6 @@ func New(p Params) (*Agent, error) {
 		bootID:     strings.TrimSpace(string(bootID)),
 		hostNetNS:  hostNetNS,
 		events:     events,
-		configs:    nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe),
 		statuses:   statuses,
 		networks:   networkClient,
 		guids:      guidBlocks,
@@ -202,6 +203,7 @@ func New(p Params) (*Agent, error) {
 		applied:    &watchable.Value[*applied]{},
 		waiting:    &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
 	}
+	a.configs = nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe, a.observeAnnotations)
 	a.notReady.Store(a.waiting)
 	return a, nil
 }

@@ -53,6 +53,7 @@ var sessionJobs = slices.Concat([]sessionJob{
 	{"give-back", (*session).enableRelease, false},
 	{"quarantine", (*session).watchQuarantine, false},
 	{"addresses", (*session).keepAddresses, true},
+	{"records", (*session).followRecords, false},
 	{"announce", func(s *session, ctx context.Context, _ cell.Health) error { return s.announcer.Run(ctx) }, false},
 	{"release-unclaimed", enableWhenConnected(allocation.StepReleaseOrphan), false},
 }, managerJobs(), []sessionJob{

@@ -18,6 +18,7 @@ import (
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"github.com/cilium/networkdriver/internal/util/logonce"
+	"github.com/cilium/networkdriver/internal/util/relist"
 	"github.com/cilium/networkdriver/internal/util/watchable"
 	"github.com/cilium/networkdriver/pkg/client"
 )
@@ -34,6 +35,8 @@ type ownNode struct {
 	// uid is empty while no Node is known. A Node that is deleted and registered again has a new one.
 	uid      watchable.Value[kubetypes.UID]
 	cordoned watchable.Value[bool]
+	// reconnected fires when a lost connection to the API server is back. etcd may have been restored in between.
+	reconnected watchable.Signal
 
 	mu      sync.Mutex // guards the fields below
 	known   bool
@@ -44,13 +47,11 @@ type ownNode struct {
 
 func newOwnNode(log *slog.Logger, nodes corev1client.NodeInterface, name string) *ownNode {
 	n := &ownNode{}
+	list := func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return nodes.List(ctx, o) }
 	n.Follower = client.Follower[*corev1.Node]{
 		Logger: log.With("node", name), What: "the Node", Resource: corev1.Resource("nodes"), Name: name,
-		ListWatcher: client.ListWatcher{
-			List:  func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return nodes.List(ctx, o) },
-			Watch: nodes.Watch,
-		},
-		Changed: n.update,
+		ListWatcher: client.ListWatcher{List: relist.Notifying(list, n.reconnected.Notify), Watch: nodes.Watch},
+		Changed:     n.update,
 	}
 	return n
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -79,6 +80,12 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	status := v.Status()
 	if a.crds.Lacks(v2alpha1.NodeConfigKind, "status.problems") {
 		status.Problems = nil // The writer would find them missing after each write.
+	}
+	if a.session != nil && !a.crds.Lacks(v2alpha1.NodeConfigKind, "status.addressDigest") {
+		duplicates, changed := ipam.DuplicatesOf(a.session.keeper.Keeper)
+		watch.Add(changed)
+		digest, unowned := duplicates.Summarize(v.Allocations)
+		status.AddressDigest, status.DuplicateAddresses = digest.String(), unowned
 	}
 	a.statuses.Update(a.config, status)
 }

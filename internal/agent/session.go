@@ -193,7 +193,8 @@ func (s *session) buildLifecycle(managers []device.Manager, addresses addressing
 			Events: a.events, Clock: executor.SystemClock{},
 		},
 		DHCP: addresses.dhcp, Networks: addresses.resolver, Addresses: s.keeper, Pools: s.pools, Managers: managers,
-		Claims: claims, Observer: s.writer, Status: s.writer, Journal: s.journal, Events: a.events,
+		Claims: claims, Observer: claimstatus.Corrector{Writer: s.writer}, Status: s.writer,
+		Journal: s.journal, Events: a.events,
 		Classes: admission.NewClasses(a.PriorityClient.ResourceV1()), Permit: a.crds.before(s.permit),
 		AdmitBySpec: s.guard.Admit, MayUse: s.guard.MayUse, VirtualMachineOf: vms.Read,
 		ChoicesOf:    consumers.WatchAnnotations(s.guard).Read,
@@ -242,6 +243,8 @@ func (s *session) connect() {
 	metadata.ServeKubeVirt(s.metadata, consumers.VMs{Guard: s.guard}.Of)
 	// The slices of a Node that is registered again get that Node as their owner.
 	dra.FollowNode(s.kubelet, s.agent.node.uid.Get)
+	// The slices are repaired after a restore of etcd.
+	dra.FollowConnection(s.kubelet, s.agent.node.reconnected.Changed)
 	// The scheduler gets no capacity for a VF that a pod had before a boot.
 	dra.KeepPromises(s.kubelet, s.Promises)
 	// The error about a taken static IP says why its holder still has it.

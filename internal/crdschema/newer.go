@@ -41,6 +41,8 @@ var newerFields = []newerField{
 	{v2alpha1.NetworkKind, "status.servingNodes", omit},
 	{v2alpha1.ClusterConfigKind, "status.servingNodes", omit},
 	{v2alpha1.NodeConfigKind, "status.problems", omit},
+	{v2alpha1.NodeConfigKind, "status.addressDigest", omit},
+	{v2alpha1.NodeConfigKind, "status.duplicateAddresses", omit},
 }
 
 // absentField is a newer field that the cluster's CRD lacks.

@@ -123,7 +123,8 @@ func (s *sim) startAgent() {
 		Config: agent.Config{NodeName: nodeName, GateHookPath: "simulated"},
 		Node:   node.dependencies(), Claims: a.client, Networks: a.resolver, Pools: node, DHCP: dhcpClient{node},
 		Managers: []agentdevice.Manager{agentdevice.FromManager(manager{s.kernel}), agentdevice.FromManager(virtualManager{})},
-		Observer: a.writer, Status: a.writer, Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
+		Observer: claimstatus.Corrector{Writer: a.writer}, Status: a.writer,
+		Journal: restoredJournal{a.journal, node}, Addresses: a.keeper,
 		MayUse: func(sb executor.Sandbox, name string) bool {
 			p := s.api.pods[sb.PodUID]
 			return p == nil || slices.ContainsFunc(p.claims, func(c *claim) bool { return c.name == name })

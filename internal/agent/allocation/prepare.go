@@ -87,6 +87,9 @@ func (m *Manager) prepareLocked(ctx context.Context, claim *resourceapi.Resource
 		if admission.IsPermanent(err) {
 			err = problem.Permanent(err)
 		}
+		if m.Restorer != nil && len(held.Rows()) == 0 {
+			m.Restorer.reportUnprepared(claim, problem.Report(err).Error())
+		}
 		return admission.Result{}, problem.InClaim(claiminfo.Ref(claim).String(), err)
 	}
 	m.clearNeedsReprepare(claim.UID)

@@ -194,6 +194,8 @@ func (r *Restorer) Restore(ctx context.Context, pods []*corev1.Pod) error {
 		}
 		if !upToDate {
 			outdated = append(outdated, claiminfo.Ref(c.object))
+		} else if len(proved) == 0 {
+			r.reportUnprepared(c.object, "")
 		}
 	}
 	for _, device := range slices.Sorted(maps.Keys(journaled)) {

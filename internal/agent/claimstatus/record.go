@@ -77,6 +77,14 @@ func healthOf(h *tables.DeviceHealth) deviceHealth {
 	return deviceHealth{metav1.ConditionFalse, h.Causes()[0], truncate.UTF8(h.Message(), maxMessageLen)}
 }
 
+// withLoss adds what the interface has lost in its pod. A condition of the device that stops all traffic comes first.
+func (h deviceHealth) withLoss(a *types.Attachment) deviceHealth {
+	if a == nil || a.Loss.Reason == "" || h.Status == metav1.ConditionFalse && h.Reason != string(types.CauseSlowLink) {
+		return h
+	}
+	return deviceHealth{metav1.ConditionFalse, a.Loss.Reason, truncate.UTF8(a.Loss.Message, maxMessageLen)}
+}
+
 func (s *deviceStatus) key() string { return s.Pool + "/" + types.ShareName(s.Device, s.Share) }
 
 // statusesOf returns the sorted status entries for the prepared devices.

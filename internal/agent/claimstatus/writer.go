@@ -6,6 +6,7 @@
 package claimstatus
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cilium/statedb"
@@ -24,6 +26,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/allocation/executor"
 	"github.com/cilium/networkdriver/internal/agent/dra/claiminfo"
 	"github.com/cilium/networkdriver/internal/util/keylock"
+	"github.com/cilium/networkdriver/internal/util/truncate"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -72,10 +75,15 @@ type WriterParams struct {
 type Writer struct {
 	WriterParams
 	claims claimLocks // serialises writes and the use of a claim's *written
+	// duplicates is nil until [Corrector.SetDuplicates] is called.
+	duplicates atomic.Pointer[func(*tables.DRAAllocation) string]
 
-	mu        sync.Mutex // guards the fields below
-	written   map[kubetypes.UID]*written
-	withdrawn map[kubetypes.UID]tables.ClaimRef
+	mu         sync.Mutex // guards the fields below
+	written    map[kubetypes.UID]*written
+	withdrawn  map[kubetypes.UID]tables.ClaimRef
+	unprepared map[kubetypes.UID]unprepared
+	// doubted is true for a claim whose status someone else may have changed.
+	doubted map[kubetypes.UID]bool
 	// ending has the claims whose status Kubernetes is about to clear by itself.
 	ending   map[kubetypes.UID]bool
 	reported map[cause]bool // causes of failures that were logged
@@ -109,6 +117,8 @@ func NewWriter(p WriterParams) *Writer {
 		WriterParams: p,
 		written:      map[kubetypes.UID]*written{},
 		withdrawn:    map[kubetypes.UID]tables.ClaimRef{},
+		unprepared:   map[kubetypes.UID]unprepared{},
+		doubted:      map[kubetypes.UID]bool{},
 		reported:     map[cause]bool{},
 	}
 }
@@ -124,6 +134,7 @@ func (w *Writer) Apply(ctx context.Context, claim tables.ClaimRef, rows []*table
 	defer unlock()
 	w.mu.Lock()
 	delete(w.withdrawn, claim.UID)
+	delete(w.unprepared, claim.UID)
 	w.mu.Unlock()
 
 	statuses, err := w.statusesOf(rows)
@@ -146,9 +157,7 @@ func (w *Writer) Withdraw(claim tables.ClaimRef) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.withdrawn[claim.UID] = claim
-	if w.queue != nil {
-		w.queue.Add(claim)
-	}
+	w.enqueue(claim)
 }
 
 // Observe records a claim's status after a restart, and the devices that were restored from it. It does not write the
@@ -239,6 +248,9 @@ func (w *Writer) startQueue() workqueue.TypedRateLimitingInterface[tables.ClaimR
 	for _, claim := range w.withdrawn {
 		w.queue.Add(claim)
 	}
+	for _, u := range w.unprepared {
+		w.queue.Add(u.claim)
+	}
 	return w.queue
 }
 
@@ -279,7 +291,7 @@ func (w *Writer) reconcile(ctx context.Context, claim tables.ClaimRef) error {
 	withdrawn := w.takeWithdrawn(claim)
 	rows := statedb.Collect(w.Allocations.List(w.DB.ReadTxn(), tables.AllocationsByClaim(claim.UID)))
 	if len(rows) == 0 && !withdrawn {
-		return nil // a Prepare may have written the status and be about to insert the rows
+		return w.writeUnprepared(ctx, claim)
 	}
 	if len(rows) == 0 && w.isEnding(claim) {
 		w.forget(claim)
@@ -307,6 +319,9 @@ func (w *Writer) update(ctx context.Context, claim tables.ClaimRef, rows []*tabl
 		return err
 	}
 	k := w.cached(claim)
+	if err := w.verify(ctx, claim, k); err != nil {
+		return err
+	}
 	if !withdrawn && equalStatuses(statuses, k.wanted) {
 		return nil
 	}
@@ -336,16 +351,22 @@ func (w *Writer) statusesOf(rows []*tables.DRAAllocation) ([]deviceStatus, error
 		journal = w.JournalID()
 	}
 	statuses, err := statusesOf(rows, w.NodeName, w.BootID, journal)
-	if err != nil || w.Faults == nil {
-		return statuses, err
+	if err != nil {
+		return nil, err
 	}
-	txn := w.DB.ReadTxn()
-	healths := map[string]*tables.DeviceHealth{}
+	byName := map[string]*tables.DRAAllocation{}
 	for _, row := range rows {
-		healths[row.Allocated()] = tables.HealthOf(txn, w.Faults, row)
+		byName[row.Allocated()] = row
 	}
 	for i := range statuses {
-		statuses[i].Health = healthOf(healths[types.ShareName(statuses[i].Device, statuses[i].Share)])
+		s := &statuses[i]
+		row := byName[types.ShareName(s.Device, s.Share)]
+		if w.Faults != nil {
+			s.Health = healthOf(tables.HealthOf(w.DB.ReadTxn(), w.Faults, row)).withLoss(row.Attachment)
+		}
+		if describe := w.duplicates.Load(); describe != nil {
+			s.Conflicts = cmp.Or(truncate.UTF8((*describe)(row), maxMessageLen), s.Conflicts)
+		}
 	}
 	return statuses, nil
 }
@@ -389,6 +410,8 @@ func (w *Writer) forget(claim tables.ClaimRef) {
 	defer w.mu.Unlock()
 	delete(w.written, claim.UID)
 	delete(w.ending, claim.UID)
+	delete(w.unprepared, claim.UID)
+	delete(w.doubted, claim.UID)
 	w.Cache.remove(claim.UID)
 }
 

@@ -97,7 +97,8 @@ func New(p Params) *Driver {
 			close(taintless)
 		}),
 		failing: map[string]error{}, dropped: map[string]error{},
-		nodeUID: func() (kubetypes.UID, <-chan struct{}) { return "", nil },
+		nodeUID:     func() (kubetypes.UID, <-chan struct{}) { return "", nil },
+		reconnected: func() <-chan struct{} { return nil },
 	}
 	return &Driver{
 		log: p.Logger, config: p.Config, priority: p.Prompt, claims: p.Claims,

@@ -18,6 +18,12 @@ import (
 // Node is known, and a channel that is closed when it changes. Call FollowNode before [Driver.Run].
 func FollowNode(d *Driver, uid func() (kubetypes.UID, <-chan struct{})) { d.writer.nodeUID = uid }
 
+// FollowConnection makes the driver list its ResourceSlices again whenever a channel from reconnected is closed. Call
+// it before [Driver.Run].
+func FollowConnection(d *Driver, reconnected func() <-chan struct{}) {
+	d.writer.reconnected = reconnected
+}
+
 // sliceController holds the DRA library's controller. That controller keeps its owner's UID for its lifetime, and the
 // garbage collector deletes each slice with a former UID. A Node that is registered again therefore needs a new one.
 type sliceController struct {
@@ -65,12 +71,14 @@ func (w *sliceWriter) write(ctx context.Context, resources *resourceslice.Driver
 	return nil
 }
 
-// followNode replaces the controller whenever the Node's UID changes, until the context ends.
+// followNode replaces the controller whenever the Node's UID changes, until the context ends. It does so after a lost
+// connection too, because the controller's caches assume that resource versions never go back.
 func (w *sliceWriter) followNode(ctx context.Context) {
+	reconnected, stale := w.reconnected(), false
 	for c := &w.controller; ; {
 		c.mu.Lock()
 		owner, changed := w.nodeUID()
-		if owner != c.owner {
+		if owner != c.owner || stale {
 			if err := w.restart(ctx, owner); err != nil && ctx.Err() == nil {
 				w.report(err)
 			}
@@ -78,6 +86,9 @@ func (w *sliceWriter) followNode(ctx context.Context) {
 		c.mu.Unlock()
 		select {
 		case <-changed:
+			stale = false
+		case <-reconnected:
+			reconnected, stale = w.reconnected(), true
 		case <-ctx.Done():
 			return
 		}

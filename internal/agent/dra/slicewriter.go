@@ -55,6 +55,8 @@ type sliceWriter struct {
 
 	// nodeUID returns the Node's UID, or "" if it is unknown, and a channel that is closed when it changes.
 	nodeUID func() (kubetypes.UID, <-chan struct{})
+	// reconnected returns a channel that is closed when a lost connection to the API server is back.
+	reconnected func() <-chan struct{}
 
 	controller sliceController
 

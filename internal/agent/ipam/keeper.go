@@ -30,6 +30,8 @@ const (
 	// the node's Address objects are listed when nothing else has triggered a list. Each list makes the API server scan
 	// all addresses.
 	reconcileInterval, listInterval = time.Hour, 24 * time.Hour
+	// followUpInterval is how often Run looks at duplicates and at the objects that it has recreated.
+	followUpInterval = 5 * time.Second
 	// maxDraws is how many random blocks of a subnet are searched before the blocks are searched in order. maxBlocks
 	// limits that second search.
 	maxDraws, maxBlocks = 16, 4096
@@ -79,6 +81,14 @@ type Keeper struct {
 	// pendingRelease lists the devices whose addresses could not be released. If the journal could not be written
 	// either, the journal may still list the address, so Run checks again until the object is gone.
 	pendingRelease map[claimDevice]bool
+	// request is the operator's last request for a check.
+	request string
+
+	// restored holds the objects that Run has recreated, by name. The release of a device may have come just before
+	// that, so Run checks again when the device no longer has the address. Only Run uses the field.
+	restored map[string]*v2alpha1.CiliumNetworkDriverAddress
+	// duplicates is written under mu.
+	duplicates watchable.Value[Duplicates]
 
 	full, crowded fullSubnets
 
@@ -115,6 +125,7 @@ func NewKeeper(p Params) *Keeper {
 	return &Keeper{
 		Metrics: p.Metrics, log: p.Logger, objects: p.Objects, node: p.Node, held: p.Held, waits: p.Waits,
 		retained: map[claimDevice]bool{}, pendingRelease: map[claimDevice]bool{}, nodeAddresses: p.NodeAddresses,
+		restored: map[string]*v2alpha1.CiliumNetworkDriverAddress{},
 	}
 }
 

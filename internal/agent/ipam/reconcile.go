@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
@@ -36,12 +37,12 @@ func (k *Keeper) prune(objects []v2alpha1.CiliumNetworkDriverAddress) {
 // reconcileSoon wakes [Keeper.Run].
 func (k *Keeper) reconcileSoon() { k.wake.Notify() }
 
-// Run releases the addresses that no device of the node has, until the context is done. These are left by a previous
-// run of the agent or by a failed [Keeper.Release]. Call Run only after the journal has been restored completely.
+// Run keeps the node's Address objects in line with its devices, until the context is done. Call Run only after the
+// journal has been restored completely.
 func (k *Keeper) Run(ctx context.Context) error {
 	retry := backoff.New(minRetry, maxRetry)
 	var nextList time.Time // zero if a list is due now
-	for {
+	for ctx.Err() == nil {
 		woken := k.wake.Changed()
 		wait := reconcileInterval
 		var err error
@@ -57,20 +58,46 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if err != nil {
 			k.log.Warn("Cannot reconcile the node's addresses with its devices, retrying", "after", wait, "error", err)
 		}
-		timer := time.NewTimer(wait)
-		select {
-		case <-timer.C:
-		case <-woken:
+		if k.awaitChange(ctx, woken, wait) {
 			nextList = time.Time{}
-			if !pause.For(ctx, minRetry) {
-				return nil
-			}
-		case <-ctx.Done():
-			timer.Stop()
-			return nil
 		}
-		timer.Stop()
 	}
+	return nil
+}
+
+// awaitChange returns true as soon as there is a reason to reconcile, and false after the limit.
+func (k *Keeper) awaitChange(ctx context.Context, woken <-chan struct{}, limit time.Duration) bool {
+	for timeout := time.After(limit); ; {
+		var followUp <-chan time.Time
+		duplicates, _ := k.duplicates.Get()
+		if len(k.restored)+len(duplicates.unowned) > 0 {
+			followUp = time.After(followUpInterval)
+		}
+		select {
+		case <-followUp:
+			if k.forgetRestored() || k.anyEnded(ctx, duplicates.unowned) {
+				return true
+			}
+		case <-woken:
+			return pause.For(ctx, minRetry)
+		case <-timeout:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// forgetRestored forgets the recreated objects that their devices no longer use, and reports whether there were any.
+func (k *Keeper) forgetRestored() bool {
+	before := len(k.restored)
+	maps.DeleteFunc(k.restored, func(_ string, o *v2alpha1.CiliumNetworkDriverAddress) bool { return !k.uses(o) })
+	return len(k.restored) < before
+}
+
+// uses reports whether the device for which [Keeper.object] built the object still has the address.
+func (k *Keeper) uses(o *v2alpha1.CiliumNetworkDriverAddress) bool {
+	return k.inUse(o.Spec.FirstUser(), o.Spec.Network, netip.MustParseAddr(o.Spec.Address))
 }
 
 // ownsAll reports whether the API server confirms each address of the node's devices.
@@ -89,71 +116,96 @@ func (k *Keeper) reconcile(ctx context.Context) error {
 	}
 	k.prune(objects)
 	var errs []error
-	names := map[string]bool{}
-	for i := range objects {
-		names[objects[i].Name] = objects[i].Spec.State != v2alpha1.AddressReleased
-	}
-	for _, row := range k.held() {
-		// A device that is being set up may not have its address yet, and one that is being released may no longer have
-		// it.
-		if row.Config.Joined == nil || row.Releasing {
-			continue
-		}
-		for _, a := range row.Config.Joined.Addresses {
-			if object := k.object(row, a.Addr()); !names[object.Name] {
-				errs = append(errs, k.restoreObject(ctx, row, object))
-			}
-		}
-	}
+	listed := map[string]*v2alpha1.CiliumNetworkDriverAddress{}
+	// The releases come first, because an object from a backup can name the former user of an address that is in use.
 	for _, object := range objects {
+		listed[object.Name] = &object
 		if err := k.releaseUnused(ctx, &object); err != nil {
 			errs = append(errs, fmt.Errorf("release address %s of network %s: %w", object.Spec.Address, object.Spec.Network, err))
 		}
 	}
+	var unowned []duplicate
+	for row, addr := range addressesOf(k.held()) {
+		want := k.object(row, addr)
+		if present := listed[want.Name]; present != nil && sameHolder(present, want) {
+			continue
+		}
+		if owner, err := k.restoreObject(ctx, want); err != nil {
+			errs = append(errs, fmt.Errorf("allocate address %s of network %s again: %w", addr, want.Spec.Network, err))
+		} else if owner != nil {
+			unowned = append(unowned, duplicate{want, owner})
+		}
+	}
+	k.setUnowned(unowned)
 	return errors.Join(errs...)
 }
 
+// addressesOf yields the addresses that must have an object. A device that is being set up may not have its address
+// yet, and one that is being released may no longer have it.
+func addressesOf(rows []*tables.DRAAllocation) iter.Seq2[*tables.DRAAllocation, netip.Addr] {
+	return func(yield func(*tables.DRAAllocation, netip.Addr) bool) {
+		for _, row := range rows {
+			if row.Config.Joined == nil || row.Releasing {
+				continue
+			}
+			for _, a := range row.Config.Joined.Addresses {
+				if !yield(row, a.Addr()) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // restoreObject recreates the object of an address that a device has. If another device got the address in the
-// meantime, both may be using it.
-//
-// The device may have been released during this call, and then the recreated object would leak. The object is therefore
-// queued as a pending release, and Run checks whether a device still has the address.
-func (k *Keeper) restoreObject(ctx context.Context, row *tables.DRAAllocation, object *v2alpha1.CiliumNetworkDriverAddress) error {
-	log := k.log.With("network", object.Spec.Network, "address", object.Spec.Address, "claim", object.Spec.Namespace+"/"+object.Spec.Claim.Name,
-		"pod", object.Spec.Namespace+"/"+object.Spec.Pod.Name)
-	err := k.objects.Create(ctx, object)
-	if !apierrors.IsAlreadyExists(err) {
-		k.setPendingRelease(row, true)
-	}
-	if err == nil {
-		log.Warn("Address was released externally while a device uses it; allocated it again")
-		return nil
-	}
-	if !apierrors.IsAlreadyExists(err) {
-		return fmt.Errorf("allocate address %s of network %s again: %w", object.Spec.Address, object.Spec.Network, err)
-	}
-	present, err := k.objects.Get(ctx, object.Name)
-	if err != nil || sameHolder(present, object) {
-		return nil
-	}
-	next := present.DeepCopy()
-	switch released := present.Spec.State == v2alpha1.AddressReleased; {
-	case released && (present.Spec.Holder() == object.Spec ||
-		object.Spec.VirtualMachine.Reserved && present.Spec.ReservedAs(&object.Spec)):
-		next.Spec = object.Spec
-	case sameInstance(present, object) && !present.Spec.IsShared():
-		next.Spec.SecondUser = object.Spec.FirstUser()
+// meantime, it returns that device's object.
+func (k *Keeper) restoreObject(ctx context.Context, want *v2alpha1.CiliumNetworkDriverAddress,
+) (owner *v2alpha1.CiliumNetworkDriverAddress, _ error) {
+	present, err := k.objects.Get(ctx, want.Name)
+	switch {
+	case apierrors.IsNotFound(err):
+		err = k.objects.Create(ctx, want)
+	case err != nil || sameHolder(present, want):
+		return nil, err
+	case present.Spec.State == v2alpha1.AddressReleased && present.Spec.ReservedAs(&want.Spec):
+		present.Spec = want.Spec
+		err = k.objects.Update(ctx, present)
+	case present.Spec.State == v2alpha1.AddressReleased:
+		err = k.replaceReservation(ctx, present, want)
+	case sameInstance(present, want) && !present.Spec.IsShared():
+		present.Spec.SecondUser = want.Spec.FirstUser()
+		err = k.objects.Update(ctx, present)
 	default:
-		log.Error("Address was released externally and now two devices use it; delete one of the pods",
-			"otherNode", present.Spec.Node, "otherPod", present.Spec.Namespace+"/"+present.Spec.Pod.Name)
-		return nil
+		return present, nil
 	}
-	k.setPendingRelease(row, true)
-	if err := k.objects.Update(ctx, next); err != nil {
-		return fmt.Errorf("allocate address %s of network %s again: %w", object.Spec.Address, object.Spec.Network, err)
+	k.restored[want.Name] = want // A write may have taken effect despite its error.
+	if err == nil {
+		k.log.Warn("Address was released externally while a device uses it; allocated it again", logFields(want)...)
 	}
-	log.Warn("Address was released externally while a device uses it; allocated it again")
-	return nil
+	return nil, err
+}
+
+// replaceReservation ends another pod's reservation of an address that a device has, because that pod would get a
+// duplicate. A reservation is immutable, and an agent may delete only its node's objects, so it takes the object first.
+func (k *Keeper) replaceReservation(ctx context.Context, released, want *v2alpha1.CiliumNetworkDriverAddress) error {
+	released.Spec = released.Spec.Holder()
+	released.Spec.Node = k.node
+	if err := k.objects.Update(ctx, released); err != nil {
+		return err
+	}
+	taken, err := k.objects.Get(ctx, want.Name)
+	if err == nil && sameHolder(taken, released) {
+		err = k.objects.Delete(ctx, taken)
+	}
+	if err != nil {
+		return err
+	}
+	return k.objects.Create(ctx, want)
+}
+
+func logFields(o *v2alpha1.CiliumNetworkDriverAddress) []any {
+	return []any{"network", o.Spec.Network, "address", o.Spec.Address,
+		"claim", o.Spec.Namespace + "/" + o.Spec.Claim.Name, "pod", o.Spec.Namespace + "/" + o.Spec.Pod.Name}
 }
 
 // ownUsers returns the users of an address that are on this node.

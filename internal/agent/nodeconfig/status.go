@@ -23,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/addresscheck"
 	"github.com/cilium/networkdriver/internal/util/logonce"
 	"github.com/cilium/networkdriver/internal/util/pause"
 	"github.com/cilium/networkdriver/internal/util/truncate"
@@ -36,7 +37,7 @@ const (
 
 	// usageDelay is how long a write is delayed if only the numbers of allocated and free devices have changed. The
 	// pods that start and stop within that time share one write.
-	usageDelay = 10 * time.Second
+	usageDelay = addresscheck.ReportDelay
 
 	// shutdownTimeout bounds how long the agent waits for the API server when it exits.
 	shutdownTimeout = 2 * time.Second
@@ -242,7 +243,7 @@ func (w *StatusWriter) pendingChanges() (changes, onlyUsage bool) {
 // withoutUsage returns a copy of the status without the fields that each pod's start and termination change.
 func withoutUsage(status *v2alpha1.CiliumNetworkDriverNodeConfigStatus) *v2alpha1.CiliumNetworkDriverNodeConfigStatus {
 	status = status.DeepCopy()
-	status.AllocatedDevices, status.PoolUse = 0, ""
+	status.AllocatedDevices, status.PoolUse, status.AddressDigest = 0, "", ""
 	for i := range status.Pools {
 		status.Pools[i].Allocated, status.Pools[i].Free = 0, 0
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/ndev/reader"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 )
 
 // reasonBondDegraded marks a failed member whose bond still works.
@@ -85,6 +86,9 @@ func (u *Use) read(s *resourceapi.AllocatedDeviceStatus) (holder string) {
 		u.problems = append(u.problems, Problem{
 			Kind: "condition", Name: c.Type, Value: c.Reason, Effect: string(c.Status), Message: c.Message, Since: c.LastTransitionTime,
 		})
+	}
+	if u.state == claimdevices.ReasonNotPrepared {
+		u.state = StateAllocated
 	}
 	r := recordOf(s)
 	u.Network, u.Settings, u.vf = intern(r.Config.Network), r.settings(), r.Config.PFShare.VF

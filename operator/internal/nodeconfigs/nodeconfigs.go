@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/addresscheck"
 	"github.com/cilium/networkdriver/internal/objects/serving"
 )
 
@@ -44,7 +45,8 @@ type List struct {
 	Items           []NodeConfig `json:"items"`
 }
 
-// Status is a node config's status. After Trim it has only the conditions, and the names and PFs of the pools.
+// Status is a node config's status. After Trim it has only the conditions, the fields about addresses, and the names
+// and PFs of the pools.
 type Status = v2alpha1.CiliumNetworkDriverNodeConfigStatus
 
 // Pool is the status of a pool.
@@ -111,7 +113,10 @@ func (n *NodeConfig) Trim() error {
 	typed := &v2alpha1.CiliumNetworkDriverNodeConfig{ObjectMeta: n.ObjectMeta, Status: n.Status}
 	_ = json.Unmarshal(n.Spec, &typed.Spec) // The CRD has checked the types, and the agent reports an invalid spec.
 	n.Verdicts, n.Spec = serving.Of(typed), nil
-	n.Status = Status{Conditions: n.Status.Conditions}
+	n.Status = Status{
+		Conditions: n.Status.Conditions, AddressDigest: n.Status.AddressDigest,
+		DuplicateAddresses: n.Status.DuplicateAddresses,
+	}
 	for _, pool := range typed.Status.Pools {
 		n.Status.Pools = append(n.Status.Pools, Pool{Name: pool.Name, PFs: pool.PFs})
 	}
@@ -119,20 +124,23 @@ func (n *NodeConfig) Trim() error {
 		Name: n.Name, UID: n.UID, ResourceVersion: n.ResourceVersion, Generation: n.Generation,
 		CreationTimestamp: n.CreationTimestamp, DeletionTimestamp: n.DeletionTimestamp,
 		Labels:      only(n.Labels, v2alpha1.LabelManagedBy),
-		Annotations: only(n.Annotations, v2alpha1.AnnotationClusterConfig),
+		Annotations: only(n.Annotations, v2alpha1.AnnotationClusterConfig, addresscheck.DuplicatesAnnotation),
 	}
 	return nil
 }
 
-// only returns a copy of m that contains at most the given key. The result is nil only if m is nil.
-func only(m map[string]string, key string) map[string]string {
+// only returns a copy of m that contains at most the given keys. The result is nil only if m is nil.
+func only(m map[string]string, keys ...string) map[string]string {
 	if m == nil {
 		return nil
 	}
-	if value, ok := m[key]; ok {
-		return map[string]string{key: value}
+	kept := map[string]string{}
+	for _, key := range keys {
+		if value, ok := m[key]; ok {
+			kept[key] = value
+		}
 	}
-	return map[string]string{}
+	return kept
 }
 
 // Generated reports whether the operator created or took over the node config.

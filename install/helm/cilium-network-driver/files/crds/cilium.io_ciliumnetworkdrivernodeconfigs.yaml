@@ -881,6 +881,12 @@ spec:
           status:
             description: status is written by the node's agent.
             properties:
+              addressDigest:
+                description: |-
+                  addressDigest is a hash of the addresses that the node's devices have. If the Address objects differ from it, the
+                  operator asks the agent to repair them.
+                maxLength: 64
+                type: string
               allocatedDevices:
                 description: allocatedDevices is the number of devices prepared for
                   a claim.
@@ -957,6 +963,16 @@ spec:
                 description: driverName is the DRA driver name in use.
                 maxLength: 63
                 type: string
+              duplicateAddresses:
+                description: |-
+                  duplicateAddresses names the first 64 Address objects that belong to another device, although a device of this
+                  node has their address.
+                items:
+                  maxLength: 253
+                  type: string
+                maxItems: 64
+                type: array
+                x-kubernetes-list-type: set
               features:
                 description: |-
                   features lists the optional features detected: the API server's ConsumableCapacity and DeviceTaints (at agent
