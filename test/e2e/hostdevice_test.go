@@ -105,7 +105,7 @@ func (e *T) checkFabricPod(n *lab.Node, link, address, rule, route, far string) 
 // table number and the route protocol, because the driver and the CNI plugin each choose their own.
 func (e *T) routesFrom(pod, name, addr string) (routes []string) {
 	e.Helper()
-	table := e.mustInPod(pod, fmt.Sprintf(`ip rule | sed -n 's/.*from %s lookup \([0-9]*\).*/\1/p'`, addr))
+	table := e.mustInPod(pod, fmt.Sprintf(`ip rule | sed -n 's/.*from %s lookup \([0-9]*\).*/\1/p' | tail -n 1`, addr))
 	require.NotEmpty(e, table, "pod %s has no rule for %s", pod, addr)
 	for line := range strings.Lines(e.mustInPod(pod, "ip route show table "+table)) {
 		words := strings.Fields(line)

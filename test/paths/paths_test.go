@@ -162,34 +162,29 @@ func TestSecondNetworkTakesNothing(t *testing.T) {
 			if baselines[key] == nil {
 				baselines[key] = s.measure(t, site)
 			}
-			requireNoDrift := s.start(t, site)
+			attached := s.start(t, site)
 			byException := map[string][]path{}
 			for p, seen := range baselines[key].seen {
 				name := s.exception(p, seen)
 				counts[name]++
 				byException[name] = append(byException[name], p)
 			}
-			requirePaths := func(paths []path) {
-				for _, p := range paths {
-					if !p.probe(site.hosts[p.from], *patience).IsValid() {
-						t.Fatalf("%+v does not work. The pod has:\n%s", p,
-							testenv.IP(t, site.hosts[podAddress], "rule", "route show table all type unicast"))
-					}
-				}
-			}
-			requirePaths(byException[""])
+			site.requirePaths(t, byException[""]...)
 			s.requireOwnRules(t, site)
 			if s.hasFullTunnel() {
 				s.addRemedy(t, site)
-				requirePaths(byException[fullTunnel])
+				site.requirePaths(t, byException[fullTunnel]...)
 			} else {
 				require.Equal(t, baselines[key].replyRoutes, s.replyRoutes(t, site), "the workload's own routing must win")
 			}
-			requirePaths(s.gainedPaths())
+			site.requirePaths(t, s.gainedPaths()...)
 			if s.multicast && s.workload != gluetun { // its tunnel takes all that is not a local subnet
 				requireDiscovery(t, site, s.lanAddress())
 			}
-			requireNoDrift()
+			if s.workload == wgQuick { // Its route for the home network is a new route of eth0, which the copies follow.
+				attached.scan(t)
+			}
+			attached.requireNoDrift(t)
 		})
 	}
 	t.Logf("Paths by exception: %v", counts)
@@ -279,5 +274,5 @@ func TestManualListsTheExceptions(t *testing.T) {
 	for row := range strings.Lines(table) {
 		listed = append(listed, strings.TrimSpace(strings.Split(row, "|")[1]))
 	}
-	require.ElementsMatch(t, slices.AppendSeq([]string{socketBalancer}, maps.Keys(exceptions)), listed)
+	require.ElementsMatch(t, slices.AppendSeq([]string{socketBalancer, acceptedRoutes}, maps.Keys(exceptions)), listed)
 }

@@ -108,6 +108,16 @@ func (p path) probe(netns string, patience time.Duration) (seen netip.Addr) {
 	return seen
 }
 
+func (s *site) requirePaths(t *testing.T, paths ...path) {
+	t.Helper()
+	for _, p := range paths {
+		if !p.probe(s.hosts[p.from], *patience).IsValid() {
+			t.Fatalf("%+v does not work. The pod has:\n%s", p,
+				testenv.IP(t, s.hosts[podAddress], "rule", "route show table all type unicast"))
+		}
+	}
+}
+
 // ordinaryPaths returns the paths to and from a pod that has only eth0.
 func ordinaryPaths(f family) (all []path) {
 	add := func(from string, bound bool, to string, ports int) {

@@ -65,6 +65,8 @@ type scenario struct {
 	routing                        routing
 	dhcp, multicast, keepsBalancer bool
 	keepsNodes                     bool
+	// edit changes the network, and may be nil.
+	edit func(*v2alpha1.CiliumNetworkDriverNetworkSpec)
 }
 
 // generate returns the scenario of a seed. With modules, it has ipvlan or a VRF, which not every kernel has.
@@ -152,6 +154,9 @@ func (s scenario) config(t *testing.T) types.DeviceConfig {
 	if s.routing == vrf {
 		spec.Interface = &v2alpha1.NetworkInterface{VRF: &v2alpha1.NetworkVRF{Name: "blue"}}
 	}
+	if s.edit != nil {
+		s.edit(spec)
+	}
 	resolver := ipam.NewResolver(dryrun.New([]runtime.Object{network}), func() labels.Set { return nil },
 		func(_, _ []string) string { return "" })
 	found, err := resolver.Resolve(t.Context(), []ipam.Query{{Network: "lan", Namespace: "default"}})
@@ -193,14 +198,41 @@ func (p prepared) Info() device.Info {
 	return device.Info{Name: "lan", KernelIfName: "lan", ReadLink: func() nic.Identity { return p.id }}
 }
 
-// attach gives the pod its second network. It returns a function that requires the periodic scan to find no drift.
-func (s scenario) attach(t *testing.T, site *site, pod string) (requireNoDrift func()) {
+// attachment is the second network of a running pod.
+type attachment struct {
+	mover *podnet.Mover
+	types.Prepared
+}
+
+func (a attachment) requireNoDrift(t *testing.T) {
+	require.NoError(t, podnet.RouteDrift(a.mover, a.Device, a.Attachment))
+}
+
+// scan does what the agent's periodic scan does.
+func (a attachment) scan(t *testing.T) {
+	if drift, found := errors.AsType[device.RepairableDrift](podnet.RouteDrift(a.mover, a.Device, a.Attachment)); found {
+		require.NoError(t, drift.Repair(t.Context()))
+	}
+	a.requireNoDrift(t)
+}
+
+// renew takes the pod through a lease in another subnet to the scenario's lease.
+func (a attachment) renew(t *testing.T, s scenario) {
+	former := s.lease("10.89.0.50", "10.89.0.1")
+	require.NoError(t, a.mover.ApplyLease(a.Attachment, a.Config.WithLease(former)))
+	require.NoError(t, a.mover.RemoveAddress(a.Attachment, former.Address))
+	require.NoError(t, a.mover.ApplyLease(a.Attachment, a.Config.WithLease(s.lease(s.lanAddress(), router))))
+}
+
+// attach gives the pod its second network.
+func (s scenario) attach(t *testing.T, site *site, pod string) attachment {
 	config, node, id := s.config(t), site.hosts[ownNode], nic.Identity{Kind: "veth", Alias: "lan"}
 	mac := fmt.Sprint(" address 02:00:00:00:04:0", slices.Index(kinds, s.kind))
 	switch s.kind {
 	case "macvlan":
 		id.Kind = s.kind
-		testenv.IP(t, node, "link add lan link nic"+mac+" type macvlan mode bridge")
+		// The tables in testdata have their numbers from this index.
+		testenv.IP(t, node, "link add lan index 90000 link nic"+mac+" type macvlan mode bridge")
 	case "ipvlan":
 		id.Kind = s.kind
 		testenv.IP(t, node, "link add lan link nic type ipvlan mode l2")
@@ -220,18 +252,9 @@ func (s scenario) attach(t *testing.T, site *site, pod string) (requireNoDrift f
 	dev := device.Row(prepared{id: id})
 	attached, err := mover.Attach(t.Context(), pod, dev, 0, config)
 	require.NoError(t, err)
+	a := attachment{mover, types.Prepared{Device: dev, Config: config, Attachment: attached}}
 	if owner = pod; s.dhcp {
-		former := s.lease("10.89.0.50", "10.89.0.1")
-		require.NoError(t, mover.ApplyLease(attached, config.WithLease(former)))
-		require.NoError(t, mover.RemoveAddress(attached, former.Address))
-		require.NoError(t, mover.ApplyLease(attached, config.WithLease(s.lease(s.lanAddress(), router))))
+		a.renew(t, s)
 	}
-	return func() {
-		// wg-quick's route for the home network is a new route of eth0, which the agent's copies follow.
-		if drift, found := errors.AsType[device.RepairableDrift](podnet.RouteDrift(mover, dev, attached)); found &&
-			s.workload == wgQuick {
-			require.NoError(t, drift.Repair(t.Context()))
-		}
-		require.NoError(t, podnet.RouteDrift(mover, dev, attached))
-	}
+	return a
 }

@@ -51,13 +51,13 @@ func forHome(format string) (script string) {
 	return script
 }
 
-// start starts the pod, with its second network. It returns a function that requires the periodic scan to find no drift.
-func (s scenario) start(t *testing.T, site *site) (requireNoDrift func()) {
-	s.plainPod.start(t, site, func(pod string) { requireNoDrift = s.attach(t, site, pod) })
+// start starts the pod, with its second network.
+func (s scenario) start(t *testing.T, site *site) (a attachment) {
+	s.plainPod.start(t, site, func(pod string) { a = s.attach(t, site, pod) })
 	if s.workload == gluetun && s.routing != sbr && s.routing != vrf { // it adds a rule for each subnet of the main table
 		ip(t, site.hosts[podAddress], s.lanFamilies, "rule add priority 98 to "+lanSubnet+" lookup main")
 	}
-	return requireNoDrift
+	return a
 }
 
 // hasFullTunnel reports whether the workload's rules decide on all packets, before any rule of the agent.

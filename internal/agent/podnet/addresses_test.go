@@ -78,7 +78,7 @@ func (ns *testNS) rules() []string {
 		rules, err := ns.RuleList(family)
 		require.NoError(ns.tb, err)
 		for _, r := range ownRules(rules) {
-			if r.stage != replyStage && r.stage != skipStage {
+			if !slices.Contains(derivedStages, r.stage) {
 				found = append(found, cmp.Or(r.OifName, r.Src.String()))
 			}
 		}

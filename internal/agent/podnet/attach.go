@@ -191,6 +191,9 @@ func (m *Mover) bringUp(
 	if err := m.applyLinkSettings(pod, link, config.LinkSettings()); err != nil {
 		return err
 	}
+	if err := joinGatewayGroup(pod, *attrs, config, resuming); err != nil {
+		return err
+	}
 	config = m.withKeptAddresses(dev, config)
 	m.copyHostSysctls(pod.NS, attrs.Name, dev, config)
 	if err := m.writeSysctls(pod.NS, attrs.Name, config); err != nil {

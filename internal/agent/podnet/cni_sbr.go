@@ -18,6 +18,10 @@ import (
 // in its family. These numbers are below those of VRFs.
 const firstSourceTable, tablesPerLink = 1 << 29, 1 << 6
 
+func sourceTable(link, position int) int {
+	return firstSourceTable + (link*tablesPerLink+position)%firstSourceTable
+}
+
 // sourceRouting returns how a link with the parameter cni routes by source address, or nil.
 func sourceRouting(config types.DeviceConfig) *types.SourceRouting {
 	if config.CNI.SourceRouting == nil && config.InPod().PolicyRouting {
@@ -31,7 +35,7 @@ func (p *plan) routeBySource(config types.DeviceConfig, routes []types.Route) {
 	sbr, positions := sourceRouting(config), map[int]int{}
 	for _, a := range p.addresses {
 		family := familyOf(a.Addr())
-		table := cmp.Or(sbr.Table, firstSourceTable+(p.link.Index*tablesPerLink+positions[family])%firstSourceTable)
+		table := cmp.Or(sbr.Table, sourceTable(p.link.Index, positions[family]))
 		positions[family]++
 		if sbr.Table == 0 {
 			p.fillSourceTable(table, a, routesOf(a, config, routes))

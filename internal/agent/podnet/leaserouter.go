@@ -4,16 +4,13 @@
 package podnet
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
-	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 // Replies from a leased address to other subnets would follow the default route out of eth0, where the pod's CNI plugin
@@ -23,11 +20,9 @@ import (
 //	32765: from 192.168.1.50 lookup main suppress_prefixlength 0
 //	32765: from 192.168.1.50 lookup main suppress_ifgroup 0
 //	32765: from 192.168.1.50 lookup firstLeaseTable+index
-const (
-	firstLeaseTable = 1 << 28
-	// leaseGroup tells the link from eth0, because a rule can test only the link group of a route's interface.
-	leaseGroup = 78
-)
+//
+// With policy routing, only the last rule is needed, because the link's own routes precede it; see gateway.go.
+const firstLeaseTable = 1 << 28
 
 // routeThroughRouter adds those rules, and follows a change of the router. A converted network gets only what the dhcp
 // plugin would give it, and a VRF has only its own table.
@@ -47,23 +42,18 @@ func (m *Mover) routeThroughRouter(pod *nic.Place, link netlink.LinkAttrs, confi
 		p.routes = changeRoutes(present, nil)
 		return p.apply(pod, false)
 	}
-	if link.Group == 0 {
-		if err := pod.Change(link.Index, rtlink.Change{Group: new(uint32(leaseGroup))}); err != nil {
-			return fmt.Errorf("set the link group of %s: %w", link.Name, err)
-		}
-	}
 	route := types.Route{To: netip.PrefixFrom(netip.IPv4Unspecified(), 0), Via: lease.Router, OnLink: true}
 	p.routes = changeRoutes(present, []netlink.Route{*p.kernelRoute(route, table)})
 	s := leaseStage // another device's preferred route must not apply
 	if slices.Contains(preferredFamilies(config), netlink.FAMILY_V4) {
 		s = lastStage
 	}
-	add := func(table int) *netlink.Rule {
-		p.rules = append(p.rules, ruleFrom(lease.Address.Addr(), s, table))
-		return p.rules[len(p.rules)-1]
+	router := ruleFrom(lease.Address.Addr(), s, table)
+	if !config.InPod().PolicyRouting || link.Group != gatewayGroup {
+		specific := specificRule(netlink.FAMILY_V4, s)
+		specific.Src = router.Src
+		p.rules = append(p.rules, specific, onLinkRule(*router, s))
 	}
-	add(unix.RT_TABLE_MAIN).SuppressPrefixlen = 0
-	add(unix.RT_TABLE_MAIN).SuppressIfgroup = 0
-	add(table)
+	p.rules = append(p.rules, router)
 	return p.apply(pod, false)
 }

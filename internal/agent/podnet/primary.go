@@ -89,22 +89,23 @@ func RouteDrift(m *Mover, dev types.Device, a *types.Attachment) error {
 	if a == nil || a.Moved || dev.Link().IsZero() {
 		return nil
 	}
-	drift, _ := m.routeDrift(dev, a)
+	_, drift, _ := m.routeDrift(dev, a)
 	return drift
 }
 
-func (m *Mover) routeDrift(dev types.Device, a *types.Attachment) (drift, err error) {
+// routeDrift also reports whether the result holds until an address changes.
+func (m *Mover) routeDrift(dev types.Device, a *types.Attachment) (lasts bool, drift, err error) {
 	var outdated bool
 	err = m.inPod(a.NetNS, func(host, pod *nic.Place) error {
 		u, err := m.planPrimary(host, pod, dev.Link().Kind, a.IfIndex)
-		outdated = len(u.routes)+len(u.stale)+len(u.missing) > 0
+		outdated, lasts = len(u.routes)+len(u.stale)+len(u.missing) > 0, !u.copiesRoutes
 		return err
 	})
 	if err != nil || !outdated {
-		return nil, err
+		return lasts, nil, err
 	}
-	return device.RepairableDrift{
-		Reason: "the pod's routes through eth0 no longer match the addresses and routes of the pod and its node",
+	return false, device.RepairableDrift{
+		Reason: "the agent's routes and rules no longer match the addresses and routes of the pod and its node",
 		Repair: func(context.Context) error {
 			return m.inPod(a.NetNS, func(host, pod *nic.Place) error {
 				return m.keepPrimary(host, pod, dev.Link().Kind, a.IfIndex)
@@ -132,6 +133,8 @@ func (m *Mover) keepPrimary(host, pod *nic.Place, kind string, index int) error 
 type update struct {
 	routes         []routeChange
 	stale, missing []*netlink.Rule
+	// copiesRoutes is true if any route that the workload adds to the link needs another update.
+	copiesRoutes bool
 }
 
 // planPrimary returns the update that the pod needs.
@@ -148,7 +151,12 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 	if err != nil {
 		return u, err
 	}
-	wanted = append(wanted, keptRules(present, replyStage, skipStage, exemptStage)...)
+	given := keptRules(present, derivedStages...)
+	ofGateways, err := u.planGateways(pod, lister, given, index)
+	if err != nil {
+		return u, err
+	}
+	wanted = slices.Concat(wanted, given, ofGateways)
 	if isSubinterface(kind) || kind == "bond" ||
 		slices.ContainsFunc(present, func(r ownRule) bool { return r.stage == exemptStage }) {
 		hidden, err := m.hiddenAddresses(host, pod)
@@ -161,6 +169,7 @@ func (m *Mover) planPrimary(host, pod *nic.Place, kind string, index int) (u upd
 		}
 		wanted = append(wanted, exempt...)
 	}
+	present, wanted = keepFormerRules(present, wanted)
 	wanted = append(wanted, eth0.skipRules(wanted)...)
 	u.changeRules(netlink.FAMILY_V4, present, wanted)
 	u.changeRules(netlink.FAMILY_V6, present, wanted)
@@ -175,7 +184,7 @@ func (m *Mover) applyUpdate(pod *nic.Place, u update) error {
 	}
 	// The routes are copies of the pod's own, and a pod that has broken those must not mark its node as Degraded.
 	if refusal != nil {
-		m.log.Warn("A pod cannot keep its traffic on eth0; check the next hops of that interface",
+		m.log.Warn("Cannot copy a route of a pod; check the next hops of its interfaces",
 			"netns", pod.NS.Path, "error", refusal)
 	}
 	for _, rule := range u.missing {
@@ -184,7 +193,7 @@ func (m *Mover) applyUpdate(pod *nic.Place, u update) error {
 		}
 	}
 	for _, rule := range u.stale {
-		if err := pod.DeleteRule(rule); err != nil {
+		if err := deleteRule(pod, rule); err != nil {
 			return fmt.Errorf("remove the outdated routing rule of priority %d: %w", rule.Priority, err)
 		}
 	}

@@ -5,6 +5,7 @@ package podnet
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -15,18 +16,6 @@ import (
 
 	"github.com/cilium/networkdriver/pkg/nic"
 )
-
-// Up to release 0.6.0, the rules had these protocols, and a priority for each stage. Running pods still have them.
-const formerProtocol, formerReplyProtocol = 78, 79
-
-// formerStages maps those priorities to stages. A rule of another priority is derived again, or no longer needed.
-var formerStages = map[int]stage{
-	1000: sourceStage, 1001: boundStage, 1050: exemptStage, 1051: exemptStage, 1060: keptStage, 1100: exceptionStage,
-	1101: preferredStage, 1200: primaryStage, 1201: primaryStage, rulePriority: lastStage,
-}
-
-// formerLeasePriority had a jump for each leased address whose rules belong to leaseStage.
-const formerLeasePriority = 1099
 
 // ownRule is a rule that this package has added to a pod. Its stage is 0 if the rule is obsolete.
 type ownRule struct {
@@ -51,7 +40,7 @@ func ownRules(all []netlink.Rule) (own []ownRule) {
 			} else if s == lastStage && jumps[from] {
 				s = leaseStage
 			}
-		case s < sourceStage || s > lastStage || r.Priority != rulePriority:
+		case s < lengthStage || s > addedLeaseStage || r.Priority != rulePriority:
 			continue
 		}
 		own = append(own, ownRule{&r, s})
@@ -72,7 +61,7 @@ func keptRules(own []ownRule, except ...stage) (kept []*netlink.Rule) {
 }
 
 func ruleKey(r *netlink.Rule) string {
-	return fmt.Sprintln(r.Priority, r.Protocol, r.Invert, r.Src, r.Dst, r.OifName, r.Table, r.Goto,
+	return fmt.Sprintln(r.Family, r.Priority, r.Protocol, r.Invert, r.Src, r.Dst, r.IifName, r.OifName, r.Table, r.Goto,
 		r.SuppressPrefixlen, r.SuppressIfgroup)
 }
 
@@ -85,10 +74,12 @@ func (u *update) changeRules(family int, present []ownRule, wanted []*netlink.Ru
 	wanted = slices.DeleteFunc(slices.Clone(wanted), func(r *netlink.Rule) bool {
 		key := ruleKey(r)
 		isUnwanted := r.Family != family || seen[key]
-		seen[key] = seen[key] || r.Family == family
+		seen[key] = true
 		return isUnwanted
 	})
-	slices.SortStableFunc(wanted, func(a, b *netlink.Rule) int { return cmp.Compare(a.Protocol, b.Protocol) })
+	slices.SortStableFunc(wanted, func(a, b *netlink.Rule) int {
+		return cmp.Or(a.Priority-b.Priority, stage(a.Protocol).position()-stage(b.Protocol).position())
+	})
 	for len(present) > 0 && len(wanted) > 0 && ruleKey(present[0].Rule) == ruleKey(wanted[0]) {
 		present, wanted = present[1:], wanted[1:]
 	}
@@ -106,6 +97,19 @@ func (u *update) changeRules(family int, present []ownRule, wanted []*netlink.Ru
 
 // appendRule adds a rule even if the pod has the same one. The netlink library cannot do that.
 func appendRule(pod *nic.Place, r *netlink.Rule) error {
+	return pod.Request(unix.RTM_NEWRULE, unix.NLM_F_CREATE, encodeRule(r)...)
+}
+
+// deleteRule deletes the first such rule, if there is one. The netlink library omits the suppressors of a rule whose
+// table is above 255, so the kernel could delete another one.
+func deleteRule(pod *nic.Place, r *netlink.Rule) error {
+	if err := pod.Request(unix.RTM_DELRULE, 0, encodeRule(r)...); !errors.Is(err, unix.ENOENT) {
+		return err
+	}
+	return nil
+}
+
+func encodeRule(r *netlink.Rule) []nl.NetlinkRequestData {
 	header := &nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(r.Family), Type: unix.FR_ACT_TO_TBL}}
 	request := []nl.NetlinkRequestData{header, nl.NewRtAttr(unix.FRA_PROTOCOL, []byte{r.Protocol})}
 	number := func(attribute, value int) {
@@ -129,6 +133,8 @@ func appendRule(pod *nic.Place, r *netlink.Rule) error {
 	header.Src_len, header.Dst_len = prefix(unix.FRA_SRC, r.Src), prefix(unix.FRA_DST, r.Dst)
 	if r.Goto >= 0 {
 		header.Type = unix.FR_ACT_GOTO
+	} else if r.Table == unix.RT_TABLE_UNSPEC {
+		header.Type = unix.FR_ACT_NOP
 	}
 	if r.Invert {
 		header.Flags = unix.FIB_RULE_INVERT
@@ -136,5 +142,8 @@ func appendRule(pod *nic.Place, r *netlink.Rule) error {
 	if r.OifName != "" {
 		request = append(request, nl.NewRtAttr(unix.FRA_OIFNAME, nl.ZeroTerminated(r.OifName)))
 	}
-	return pod.Request(unix.RTM_NEWRULE, unix.NLM_F_CREATE, request...)
+	if r.IifName != "" {
+		request = append(request, nl.NewRtAttr(unix.FRA_IIFNAME, nl.ZeroTerminated(r.IifName)))
+	}
+	return request
 }

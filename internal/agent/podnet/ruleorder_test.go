@@ -21,7 +21,7 @@ import (
 
 // A running pod has a macvlan with a preferred route and keepOnEth0, and a NIC with a lease. Each step of the change
 // from the rules of release 0.6.0 routes its packets as before.
-func TestRulesOfRelease060AreReplaced(t *testing.T) {
+func TestRulesOfRelease060KeepTheirPaths(t *testing.T) {
 	f, first := setupLAN(t), preferred(false)
 	var cluster netipx.IPSetBuilder
 	cluster.AddPrefix(netip.MustParsePrefix("10.96.0.0/12"))
@@ -31,10 +31,11 @@ func TestRulesOfRelease060AreReplaced(t *testing.T) {
 	macvlan := f.attached.IfIndex
 	second := types.DeviceConfig{PodIfName: "net2", Network: "other", Joined: &types.Network{DHCP: &v2alpha1.NetworkDHCP{}}}
 	f.attachNIC(second)
-	require.NoError(t, f.ApplyLease(f.attached, second.WithLease(&types.Lease{
+	lease := &types.Lease{
 		Address: netip.MustParsePrefix("198.51.100.50/25"), Router: netip.MustParseAddr("198.51.100.1"),
 		Expires: time.Now().Add(time.Hour),
-	})))
+	}
+	require.NoError(t, f.ApplyLease(f.attached, second.WithLease(lease)))
 	requirePaths := func() {
 		t.Helper()
 		for _, path := range [][3]string{
@@ -47,7 +48,6 @@ func TestRulesOfRelease060AreReplaced(t *testing.T) {
 		}
 	}
 	requirePaths()
-	current := f.pod.ip("rule")
 
 	rules, err := f.pod.RuleList(netlink.FAMILY_V4)
 	require.NoError(t, err)
@@ -83,12 +83,16 @@ func TestRulesOfRelease060AreReplaced(t *testing.T) {
 		require.NoError(t, f.applyUpdate(pod, update{routes: u.routes, missing: u.missing}))
 		for _, rule := range u.stale {
 			requirePaths()
-			require.NoError(t, pod.DeleteRule(rule))
+			require.NoError(t, deleteRule(pod, rule))
 		}
 		return nil
 	}))
 	requirePaths()
 	require.Equal(t, "net1", f.pod.interfaceFor(lan4.node, lan4.podLAN), "only this path is lost between the steps")
-	require.Equal(t, current, f.pod.ip("rule"))
+	require.Contains(t, f.pod.ip("rule"), fmt.Sprint("1101:\tfrom all lookup ", preferredTable))
+
+	require.NoError(t, f.RemoveAddress(f.attached, lease.Address))
+	require.NoError(t, f.ApplyLease(f.attached, second.WithLease(lease)))
+	requirePaths()
 	require.NoError(t, RouteDrift(f.Mover, f.dev, f.attached))
 }

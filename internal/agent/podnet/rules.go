@@ -30,8 +30,13 @@ const rulePriority, mainPriority = 32765, 32766
 type stage uint8
 
 const (
+	// lengthStage and onLinkStage try the workload's routes on a link before that link's own table.
+	lengthStage stage = 107 + iota
+	onLinkStage
+	// addedStage is sourceStage for the addresses that the workload adds.
+	addedStage
 	// sourceStage and boundStage select a link's own table for its addresses, and for sockets that are bound to it.
-	sourceStage stage = 110 + iota
+	sourceStage
 	boundStage
 	// replyStage routes the packets from the addresses of eth0, and skipStage keeps them from the later stages.
 	replyStage
@@ -47,7 +52,20 @@ const (
 	primaryStage
 	// lastStage has the router of a lease whose device also has a preferred route.
 	lastStage
+	// addedLeaseStage is leaseStage for the addresses that the workload adds.
+	addedLeaseStage
 )
+
+// position orders the stages. Running pods have their numbers, which leave no gap for addedLeaseStage.
+func (s stage) position() int {
+	if s == addedLeaseStage {
+		return keptStage.position() - 1
+	}
+	return 2 * int(s)
+}
+
+// derivedStages have the rules that follow from the other rules and from the pod's addresses and routes.
+var derivedStages = []stage{lengthStage, onLinkStage, addedStage, replyStage, skipStage, exemptStage, addedLeaseStage}
 
 func newRule(family int, s stage, table int) *netlink.Rule {
 	rule := netlink.NewRule()

@@ -34,7 +34,8 @@ type Finding struct {
 }
 
 // Survey examines the links in pods for the periodic scan. Entering a pod's network namespace costs several times more
-// than reading it from the host, so a survey enters only the pods whose addresses, or whose node's, have changed.
+// than reading it from the host, so a survey enters only the pods whose addresses, or whose node's, have changed,
+// and those whose routes it copies.
 type Survey struct {
 	// passed holds the addresses with which each link's routes through eth0 were right in the last round.
 	passed atomic.Pointer[map[linkInPod]addressState]
@@ -80,8 +81,9 @@ func (s *Survey) Examine(m *Mover, devices []types.Prepared) []Finding {
 		link, state := linkInPod{a.NetNS, a.DeviceIndex()}, addressState{ofHost, ofPod, period}
 		known := found && errors.Join(hostErr, podErr) == nil
 		if !known || before[link] != state {
-			findings[i].Drift, err = m.routeDrift(p.Device, a)
-			known = known && err == nil && findings[i].Drift == nil
+			var lasts bool
+			lasts, findings[i].Drift, err = m.routeDrift(p.Device, a)
+			known = known && err == nil && lasts
 		}
 		if known {
 			passed[link] = state

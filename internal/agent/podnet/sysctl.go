@@ -68,6 +68,11 @@ func (m *Mover) writeSysctls(ns *netnamespace.Namespace, name string, config typ
 	}
 	defer unlock()
 	err = inNamespace(ns, func() error {
+		if files["ipv4/conf/"+name+"/rp_filter"] == "" && expectsFeeds(config) {
+			if err := loosenFilter(filepath.Join(m.cfg.NetSysctls, "ipv4/conf"), name); err != nil {
+				return err
+			}
+		}
 		for _, file := range slices.Sorted(maps.Keys(files)) {
 			err := os.WriteFile(filepath.Join(m.cfg.NetSysctls, file), []byte(files[file]), 0)
 			if errors.Is(err, os.ErrNotExist) && strings.HasPrefix(file, "ipv6/") {

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package podnet
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+func withGateway(name, address string, routes ...types.Route) types.DeviceConfig {
+	config := withAddresses(true, append(routes, route("0.0.0.0/0", "192.0.2.1", 0))...)
+	config.PodIfName, config.Joined.Addresses = name, []netip.Prefix{netip.MustParsePrefix(address + "/24")}
+	return config
+}
+
+func (f *lanFixture) requireHops(selector string, hops map[string]string) {
+	f.tb.Helper()
+	for to, want := range hops {
+		require.Contains(f.tb, f.pod.ip("route get "+to+" "+selector), want+" ", f.pod.ip("rule", "route show table all"))
+	}
+}
+
+func TestLongestPrefixOnTheLinkWins(t *testing.T) {
+	for name, cni := range map[string]*types.CNIConfig{"claim": nil, "annotation": {}} {
+		t.Run(name, func(t *testing.T) {
+			f := setupLAN(t)
+			before := f.pod.ip("rule")
+			config := withGateway("net1", "192.0.2.10", route("198.18.0.0/16", "192.0.2.16", 0), route("198.18.1.0/28", "192.0.2.28", 0))
+			config.CNI = cni
+			f.attachNIC(config)
+			f.pod.ip("route add 198.18.0.0/15 via 192.0.2.15", "route add 198.18.1.0/24 via 192.0.2.24",
+				"link add tunnel up type bridge", "route add 203.0.113.0/24 dev tunnel", "route add 10.96.0.0/12 via 169.254.1.1",
+				"address add 192.0.2.99/32 dev net1", "address add 100.64.0.1/32 dev net1")
+			hops := map[string]string{
+				"198.19.0.1": "via 192.0.2.15", "198.18.0.1": "via 192.0.2.16", "198.18.1.99": "via 192.0.2.24",
+				"198.18.1.1": "via 192.0.2.28", "203.0.113.1": "via 192.0.2.1", "10.96.0.1": "via 192.0.2.1",
+			}
+			for _, selector := range []string{"from 192.0.2.10", "from 192.0.2.99", "oif net1"} {
+				f.requireHops(selector, hops)
+			}
+			f.repair()
+			f.requireHops("from 100.64.0.1", hops)
+			f.detach(f.dev, config)
+			f.host.requireRestored(f.dev)
+			require.Equal(t, before, f.pod.ip("rule"))
+		})
+	}
+}
+
+func TestTwoGatewayLinksFollowOnlyTheirOwnRoutes(t *testing.T) {
+	f := setupLAN(t)
+	f.attachNIC(withGateway("net1", "192.0.2.10"))
+	f.attachNIC(withGateway("net2", "192.0.2.11"))
+	require.NoError(t, f.examine().Drift)
+
+	f.pod.ip("route add 198.18.0.0/24 via 192.0.2.7 dev net2 protocol bird")
+	f.repair()
+	f.pod.ip("address add 192.0.2.99/32 dev net2")
+	f.repair()
+	f.requireHops("from 192.0.2.10", map[string]string{"198.18.0.1": "via 192.0.2.1 dev net1", "192.0.2.7": "dev net1"})
+	for _, from := range []string{"from 192.0.2.11", "from 192.0.2.99"} {
+		f.requireHops(from, map[string]string{
+			"198.18.0.1": "via 192.0.2.7 dev net2", "192.0.2.7": "dev net2", "203.0.113.1": "via 192.0.2.1 dev net2",
+		})
+	}
+	f.pod.ip("route del 198.18.0.0/24")
+	f.repair()
+	f.requireHops("from 192.0.2.11", map[string]string{"198.18.0.1": "via 192.0.2.1 dev net2"})
+}
+
+func TestEth0InTheGatewaysSubnetKeepsItsPath(t *testing.T) {
+	f := setupLAN(t)
+	f.pod.ip("address add 192.0.2.77/32 dev eth0")
+	f.attachNIC(withGateway("net1", "192.0.2.10"))
+	f.requireHops("from 192.0.2.77", map[string]string{"203.0.113.1": "dev eth0", "192.0.2.7": "dev eth0"})
+}

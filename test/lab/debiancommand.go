@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package lab
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"runtime"
+)
+
+// DebianCommand returns the command that runs a program in /usr/sbin of a Debian package on this machine.
+// It unpacks the package into the lab's cache, because an installation would start the daemon as a service.
+func DebianCommand(ctx context.Context, pkg, program string) ([]string, error) {
+	b, err := newBuilder(BuildOptions{})
+	if err != nil {
+		return nil, err
+	}
+	p, err := b.packages(runtime.GOARCH)
+	if err != nil {
+		return nil, err
+	}
+	root, err := p.tree(ctx, pkg, p.archive.Release, pkg)
+	if err != nil {
+		return nil, fmt.Errorf("fetch the package %s: %w", pkg, err)
+	}
+	loaders, _ := filepath.Glob(filepath.Join(root, "usr/lib/*-linux-gnu/ld-linux-*"))
+	if len(loaders) == 0 {
+		return nil, fmt.Errorf("%s has no dynamic loader; remove that directory", root)
+	}
+	return []string{loaders[0], "--library-path", filepath.Dir(loaders[0]), filepath.Join(root, "usr/sbin", program)}, nil
+}
