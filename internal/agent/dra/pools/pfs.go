@@ -52,16 +52,20 @@ type pf struct {
 	name string
 	// vfs are the free usable VFs and those that shares hold. Their number is the capacity.
 	vfs []types.Device
+	// held is the number of VFs at the end of vfs that prepared shares hold.
+	held int
 	// names are the names of those VFs.
 	names []string
 }
 
 // Attrs returns the attributes of the VFs, except those that identify one VF. An attribute on which the VFs differ is
-// empty, because a selector that reads a missing attribute fails.
+// empty, because a selector that reads a missing attribute fails. Held VFs count only if none is free, because a
+// new share gets none of them, and a VF with a userspace driver shows no RDMA device.
 func (p *pf) Attrs() map[resourceapi.QualifiedName]resourceapi.DeviceAttribute {
 	shared := map[resourceapi.QualifiedName]resourceapi.DeviceAttribute{}
-	all := make([]map[resourceapi.QualifiedName]resourceapi.DeviceAttribute, len(p.vfs))
-	for i, vf := range p.vfs {
+	vfs := p.vfs[:cmp.Or(len(p.vfs)-p.held, p.held)]
+	all := make([]map[resourceapi.QualifiedName]resourceapi.DeviceAttribute, len(vfs))
+	for i, vf := range vfs {
 		all[i] = vf.Attrs()
 		maps.Copy(shared, all[i])
 	}
@@ -119,7 +123,7 @@ func (u Use) GroupVFs(assignment Assignment, pools []string,
 ) (published Assignment, health func(pool, device string) *tables.DeviceHealth) {
 	published = Assignment{}
 	pfs := map[[2]string]*pf{}
-	count := func(pool, name string, vf *tables.DRADevice) {
+	count := func(pool, name string, vf *tables.DRADevice) *pf {
 		p := pfs[[2]string{pool, name}]
 		if p == nil {
 			p = &pf{Device: vf.Dev, name: name}
@@ -127,6 +131,7 @@ func (u Use) GroupVFs(assignment Assignment, pools []string,
 			published[pool] = append(published[pool], &tables.DRADevice{Name: name, Manager: vf.Manager, Dev: p})
 		}
 		p.vfs, p.names = append(p.vfs, vf.Dev), append(p.names, vf.Name)
+		return p
 	}
 	prepared, scanned := map[string]*tables.DRAAllocation{}, map[string]*tables.DRADevice{}
 	for _, row := range u.Prepared {
@@ -152,7 +157,7 @@ func (u Use) GroupVFs(assignment Assignment, pools []string,
 		// does not, because its claim may be gone.
 		if row.Config.PFShare != nil && (!row.Releasing || row.Error == "") {
 			gone := &tables.DRADevice{Name: row.DeviceName, Manager: row.Manager, Dev: row.PreparedDevice}
-			count(row.Pool, row.Published(), cmp.Or(scanned[row.DeviceName], gone))
+			count(row.Pool, row.Published(), cmp.Or(scanned[row.DeviceName], gone)).held++
 		}
 	}
 	for _, devices := range published {
