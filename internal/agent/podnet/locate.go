@@ -71,6 +71,7 @@ func (m *Mover) locate(ctx context.Context, netnsPath string, dev types.Device) 
 	}
 	elsewhere, why, err := host.Elsewhere(ctx, dev.Link())
 	if elsewhere {
+		m.createdIn.Delete(dev.Link())
 		return Location{Place: Elsewhere}, nil
 	}
 	return Location{Why: why}, err

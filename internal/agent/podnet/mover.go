@@ -81,6 +81,8 @@ type Mover struct {
 
 	// podLocks serializes the changes that affect several interfaces of a pod.
 	podLocks keylock.Locks[netnamespace.ID]
+	// createdIn maps the identity of a link that was created in its pod to the host's ID of that namespace.
+	createdIn sync.Map
 	// mu guards renames.
 	mu sync.Mutex
 	// renames tracks the links that returned to the host while other links were using their names.
