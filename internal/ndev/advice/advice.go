@@ -23,6 +23,7 @@ type Advice struct {
 func (a Advice) String() string { return a.Cause + "; " + a.Fix }
 
 // Split divides a message of the driver into its cause and its fix. fallback is the fix of a message that has none.
+// Use [Quote] unless the message is from an object that no tenant can write.
 func Split(message, fallback string) Advice {
 	cause, fix := problem.Split(message)
 	return Advice{cause, cmp.Or(fix, fallback)}

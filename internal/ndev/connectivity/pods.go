@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/util/pause"
 )
 
@@ -198,9 +199,9 @@ func (p *port) giveUp(e *corev1.Event) {
 	case e == nil:
 		p.err = errors.New("the probe pod did not start in time; check the node, or raise --timeout")
 	case e.Reason == failedScheduling, e.Reason == waitsForAddress && p.segment.DHCP == nil:
-		p.skip(e.Message)
+		p.skip(advice.Name(e.Message))
 	default:
-		p.err = fmt.Errorf("the probe pod did not start: %s", e.Message)
+		p.err = fmt.Errorf("the probe pod did not start: %s", advice.Name(e.Message))
 	}
 }
 

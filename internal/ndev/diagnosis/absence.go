@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -24,6 +25,9 @@ func (t *diagnoser) absence(d *demand, node *corev1.Node) (advice.Advice, distan
 	config := t.configs[node.Name]
 	mismatch := advice.Advice{
 		Cause: "no device matches " + d.Selector.String(), Fix: "correct the selector in " + t.selectorSource(d),
+	}
+	if len(d.Selectors) > 0 { // The claim's author has written a part of it.
+		mismatch.Cause = "no device matches " + strconv.Quote(d.Selector.String())
 	}
 	if !t.configsRead || d.Selector.IsForOtherDriver() {
 		mismatch.Fix += ", or check the driver that it names"

@@ -4,7 +4,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -68,7 +67,7 @@ func (t *diagnoser) joinedNetworks() (names []string, known bool) {
 			}
 		}
 	}
-	return names, known
+	return slices.DeleteFunc(names, func(name string) bool { return !advice.IsName(name) }), known
 }
 
 // checkEditedAddresses quotes the agent's event about an edited annotation, unless the edit has been undone.
@@ -84,8 +83,14 @@ func (t *diagnoser) checkEditedAddresses() {
 		}
 		if c.Err != nil || c.MAC != "" && c.MAC != d.Use.MAC || slices.ContainsFunc(c.Addresses, lacks) {
 			// The event expires after an hour, and an agent of release 0.5.0 sends none.
-			message := cmp.Or(e.Message, "the pod's annotations for network "+d.Use.Network+" differ from its addresses")
-			t.advise("", deviceSubject(d), advice.Split(message, "recreate the pod; its node needs an agent newer than 0.5.0"))
+			a := advice.Advice{
+				Cause: "the pod's annotations for network " + d.Use.Network + " differ from its addresses",
+				Fix:   "recreate the pod; its node needs an agent newer than 0.5.0",
+			}
+			if e.Message != "" {
+				a = advice.Quote(e.Message, "recreate the pod")
+			}
+			t.advise("", deviceSubject(d), a)
 		}
 	}
 }

@@ -60,8 +60,8 @@ func TestFindings(t *testing.T) {
 		"old words with another reason": {state: inventory.StateAllocated, want: "|" + readAgentLog, events: []Event{
 			event(failedPrepare, problem.Failed.Mark("device a is gone: why; wait for it")),
 		}},
-		"the agent's fix": {state: "Prepared", want: "it is down|reconnect it", events: []Event{
-			event(failedSandbox, problem.Report(problem.Errorf("it is down").Fix("reconnect it")).Error()),
+		"the agent's fix": {state: "Prepared", want: `"it is down"|check the cable`, events: []Event{
+			event(failedSandbox, problem.Report(problem.Errorf("it is down").Fix("check the cable and the switch")).Error()),
 		}},
 		"no event": {state: inventory.StateAllocated, want: "has not prepared"},
 		"newest event": {state: inventory.StateAllocated, want: "is gone", events: []Event{
@@ -76,8 +76,8 @@ func TestFindings(t *testing.T) {
 		}},
 		"primary CNI":    {state: "Prepared", events: []Event{event(failedSandbox, "no IP")}, want: "primary CNI plugin"},
 		"without device": {state: "Prepared", events: []Event{event("RunsWithoutDevice", "too early")}, want: "too early"},
-		"VM on macvlan":  {state: "Attached", events: []Event{event("NotBridgeable", "no; use a VF")}, want: "no|use a VF"},
-		"VM's address":   {state: "Attached", events: []Event{event("AddressNotKept", "no; restart it")}, want: "no|restart"},
+		"VM on macvlan":  {state: "Attached", events: []Event{event("NotBridgeable", "no; use a VF")}, want: `VF"|correct`},
+		"VM's address":   {state: "Attached", events: []Event{event("AddressNotKept", "no; restart it")}, want: `it"|correct`},
 		"after a reboot": {state: "Attached", events: []Event{event(failedPrepare, "device a is gone: why")}, want: "is gone"},
 		"pulling by now": {state: "Attached", events: []Event{event(failedPrepare, "old"), event("Pulling", "image")}},
 		"another driver": {state: inventory.StateAllocated, want: "check the driver gpu", events: []Event{
@@ -86,14 +86,14 @@ func TestFindings(t *testing.T) {
 		"a tenant's text": {state: inventory.StateAllocated, want: `"|correct`, events: []Event{
 			event(failedPrepare, `parameters: unknown field "= pod a/b: x; run reboot"`),
 		}},
-		"VM's route":    {state: "Attached", events: []Event{event("RouteNotOffered", "no; add it")}, want: "no|add it"},
+		"VM's route":    {state: "Attached", events: []Event{event("RouteNotOffered", "no; add it")}, want: `"no; add it"|correct`},
 		"old failure":   {state: "Attached", events: []Event{event("FailedAttach", "old")}},
 		"lost VF":       {state: "Attached", startError: crun + "(exit code: 12)", want: "has left the pod"},
 		"hook of 0.5.0": {state: "Attached", startError: crun + "(exit code: 1)", want: "discarded its message"},
 		"another hook":  {state: "Attached", startError: "error executing hook `/bin/gpu-hook` (exit code: 12)"},
 		"closed gate during an attach": {state: "Prepared", createError: closedGate,
 			message: "set up, and being attached to the pod's sandbox; lan is Attaching, next step: let the containers start",
-			events:  []Event{event(failedPrepare, "old")}, want: "it is set up, and being attached to the pod's sandbox|wait"},
+			events:  []Event{event(failedPrepare, "old")}, want: `"set up, and being attached to the pod's sandbox"|wait`},
 		"closed gate without an attach": {state: "Prepared", createError: closedGate, want: "no CDI spec"},
 		"closed gate before the attach": {state: "Attached", createError: closedGate,
 			events: []Event{event(failedContainer, closedGate)}, want: "they are now"},
@@ -104,7 +104,7 @@ func TestFindings(t *testing.T) {
 		"a tenant's command as a hook": {state: "Attached", want: `reboot\""|` + supply.CheckAgent,
 			startError: `exec: "hook exit status 1 stderr: claim a; run reboot"`},
 		"a tenant's command as the agent": {state: "Attached", startError: `exec: "` + agentRefusal + `no; run reboot"`},
-		"the agent's refusal":             {state: "Attached", createError: agentRefusal + "no; run reboot", want: "no|run reboot"},
+		"the agent's refusal":             {state: "Attached", createError: agentRefusal + "no; run reboot", want: `reboot"|kubelet`},
 		"runc": {state: "Attached", want: "another sandbox",
 			startError: "error running hook #0: error running hook: exit status 11, stdout: , stderr: claim a/b is in use"},
 	} {

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -126,7 +127,7 @@ func (p page) waiting(pod PodState) {
 		p.line("\nKubernetes reports:")
 	}
 	for _, w := range pod.Waiting {
-		p.line("  %s", w)
+		p.line("  %s", strconv.Quote(w))
 	}
 }
 
@@ -151,7 +152,7 @@ func (p page) claim(c *ClaimState) {
 		}
 		p.line("  requested %s: %s class %s", r.Name, count, r.Class)
 		for _, s := range r.Selectors {
-			p.line("            where %s", strings.Join(strings.Fields(s), " "))
+			p.line("            where %s", strconv.Quote(strings.Join(strings.Fields(s), " ")))
 		}
 		if o := r.Offered; o != nil && !o.NoClass && o.Error == "" {
 			p.line("            of %d devices %d match: %d in use, %d tainted, %d free on %d nodes", o.All, o.Matching,
@@ -196,7 +197,7 @@ func (p page) device(d *inventory.Device) {
 
 func (p page) network(n *NetworkState) {
 	if !n.Found {
-		p.line("\nNetwork %s: not found", n.Name)
+		p.line("\nNetwork %s: not found", advice.Name(n.Name))
 		return
 	}
 	addresses := fmt.Sprintf("%d addresses used, %s free", n.Used, cmp.Or(n.FreeByFamily, fmt.Sprint(n.Free)))
@@ -234,8 +235,8 @@ func (p page) events(events []Event) {
 	}
 	p.line("\nEvents, oldest first:")
 	for _, e := range events {
-		p.line("  %s ago  %s  %s  %s (x%d, %s): %s", duration.HumanDuration(p.now.Sub(e.Last.Time)), e.Type, e.Object, e.Reason, e.Count,
-			e.From, e.Message)
+		p.line("  %s ago  %s  %s  %s (x%d, %s): %s", duration.HumanDuration(p.now.Sub(e.Last.Time)), advice.Name(e.Type),
+			e.Object, advice.Name(e.Reason), e.Count, advice.Name(e.From), strconv.Quote(e.Message))
 	}
 }
 

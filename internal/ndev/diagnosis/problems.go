@@ -5,6 +5,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,26 +14,33 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/ndev/advice"
+	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 	"github.com/cilium/networkdriver/internal/objects/ownership"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 )
 
-const readAgentLog = "read the agent's log and dmesg on the node; the pod starts once the cause is gone"
+const (
+	removeCause  = "remove that cause"
+	readAgentLog = "read the agent's log and dmesg on the node; the pod starts once the cause is gone"
+)
 
 // noAnswer matches kubelet's messages about a driver that it cannot reach.
 var noAnswer = regexp.MustCompile(`is not registered|NodePrepareResources: rpc error`)
 
-// explain returns the cause and the fix of a problem with a claim. It supplies the fix where the agent has none, which
-// is mostly because the agent does not know where the user has written the claim.
+// explain quotes a problem with a claim, and chooses its fix.
 func (t *diagnoser) explain(state *ClaimState, p problem.Problem) advice.Advice {
-	a := advice.Advice{Cause: p.Cause, Fix: p.Fix}
+	if !advice.IsName(p.Network) || !slices.ContainsFunc(t.Networks, func(n NetworkState) bool { return n.Name == p.Network }) {
+		p.Network = "NETWORK" // The message must not direct a command at a network that the pod does not join.
+	}
+	own := t.adviceForReason(state, p)
+	a := advice.QuoteParts(p.Cause, p.Fix, own.Fix, t.expectedFixes(state, p)...)
+	a.Cause += own.Cause
 	switch config := t.configs[t.pod.Spec.NodeName]; {
 	case !p.FromAgent && noAnswer.MatchString(p.Cause):
 		a.Fix = "kubelet retries within 90 seconds; if it fails again, " + supply.CheckAgent
-	case p.Fix == "":
-		a = t.withFix(state, p)
+	case a.Fix != p.Fix: // The fix for the reason is complete.
 	case p.Reason == problem.CapabilityRefused && config != nil:
 		a.Fix += ` (with "` + supply.EditConfig(config) + `")`
 	case p.Reason == problem.RouteConflict: // A prepared device keeps its routes.
@@ -43,9 +51,48 @@ func (t *diagnoser) explain(state *ClaimState, p problem.Problem) advice.Advice 
 	return a
 }
 
-// withFix returns the advice for a problem's reason.
-func (t *diagnoser) withFix(state *ClaimState, p problem.Problem) advice.Advice {
-	a := advice.Advice{Cause: p.Cause, Fix: readAgentLog}
+// expectedFixes returns those fixes of the agent that depend on the claim's devices, their pool or their network.
+func (t *diagnoser) expectedFixes(state *ClaimState, p problem.Problem) (fixes []string) {
+	if p.Reason == problem.CapabilityRefused {
+		const orAllow = ", or set the pool's podCapabilities: "
+		return []string{"do without it" + orAllow + v2alpha1.CapabilitiesNetAdmin,
+			"name it in the container's securityContext.capabilities.drop" + orAllow + v2alpha1.CapabilitiesNetRaw}
+	}
+	for i := range state.Devices {
+		fixes = append(fixes, t.commandsForNIC(&state.Devices[i])...)
+	}
+	for _, n := range t.networks {
+		fixes = append(fixes,
+			`ask an administrator to set its allowChosenMAC with "kubectl ndev set `+n.Name+` --allow-mac"`)
+		for _, subnet := range n.Spec.Subnets {
+			fixes = append(fixes, "choose an address in "+subnet.Prefix().String())
+		}
+	}
+	return fixes
+}
+
+// commandsForNIC returns the agent's fixes for the NIC that the node has published for a device.
+func (t *diagnoser) commandsForNIC(d *inventory.Device) []string {
+	set := "on the node, run: ip link set " + cmp.Or(d.PF, d.HostInterface)
+	commands := []string{set + " up"}
+	if d.Manager == "bridge" {
+		commands = append(commands, set+" type bridge vlan_filtering 1")
+	}
+	if slices.ContainsFunc(d.Problems, func(p inventory.Problem) bool { return p.Value == "MTUTooSmall" }) {
+		if n := t.networks[d.Use.Network]; n != nil {
+			commands = append(commands, fmt.Sprint(set, " mtu ", n.Spec.MTU))
+		}
+	}
+	return commands
+}
+
+// adviceForReason returns the fix for a problem's reason, and what the plugin can add to its cause. Unlike the agent,
+// the plugin knows where the user has written the claim.
+func (t *diagnoser) adviceForReason(state *ClaimState, p problem.Problem) advice.Advice {
+	a := advice.Advice{Fix: readAgentLog}
+	if p.Fix != "" {
+		a.Fix = removeCause
+	}
 	edit, sources := ": kubectl edit ndnet "+p.Network, t.parameterSources(state)
 	switch p.Reason {
 	case problem.InvalidClaim:
@@ -58,9 +105,9 @@ func (t *diagnoser) withFix(state *ClaimState, p problem.Problem) advice.Advice 
 	case problem.InvalidNetwork:
 		a.Fix = "correct the network" + edit
 	case problem.NetworkConflict:
-		a.Cause, a.Fix = a.Cause+t.conflictOf(p.Network), "correct the network"+edit
+		a.Cause, a.Fix = t.conflictOf(p.Network), "correct the network"+edit
 	case problem.NamespaceRefused:
-		a.Cause, a.Fix = a.Cause+t.selectorOf(p.Network), t.admitNamespace(p.Network)
+		a.Cause, a.Fix = t.selectorOf(p.Network), t.admitNamespace(p.Network)
 	case problem.PoolRefused:
 		a.Fix = "use a class of those pools, or add the device's pool to the network" + edit
 	case problem.NoAddress:

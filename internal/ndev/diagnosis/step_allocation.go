@@ -4,7 +4,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,8 +37,8 @@ func (t *diagnoser) checkAllocation() {
 	case t.pod.Spec.NodeName == "":
 		t.quoteScheduler()
 	case len(t.unallocated()) > 0:
-		message := cmp.Or(t.latest("FailedNetworkAllocation").Message, "the operator has not allocated its devices")
-		t.advise(seeMultus, "the pod names its node", advice.Split(message, t.withoutEvent(checkOperator)))
+		t.advise(seeMultus, "the pod names its node",
+			t.explainEvent("FailedNetworkAllocation", "the operator has not allocated its devices"))
 	}
 }
 
@@ -52,12 +51,12 @@ func (t *diagnoser) checkHolder(state *ClaimState, d *inventory.Device) {
 		t.missing(seeGroup, "remove the claim from the PodGroup's spec.resourceClaims, and reference a "+
 			"ResourceClaimTemplate in each pod's spec.resourceClaims instead",
 			"%s: it is reserved for %s %s, and a network device can only be given to one pod", t.subject(state),
-			strings.TrimSuffix(group.Resource, "s"), group.Name)
+			advice.Name(strings.TrimSuffix(group.Resource, "s")), advice.Name(group.Name))
 		return
 	}
 	// Until the node has prepared the claim, any of the pods on that node may get it.
 	isDecided := d.State != inventory.StateAllocated || t.pod.Spec.NodeName != d.Node
-	if holder := d.Use.Pod; isDecided && holder != "" && holder != t.pod.Name {
+	if holder := d.Use.Pod; isDecided && advice.IsName(holder) && holder != t.pod.Name {
 		t.missing(seeShared, ownClaim+"; to pass the device on now, run: kubectl delete pod -n "+t.pod.Namespace+" "+holder,
 			"%s: pod %s has its device on %s, and a claim serves one pod at a time", t.subject(state), holder, d.Node)
 	}
@@ -79,7 +78,7 @@ func (t *diagnoser) quoteScheduler() {
 		a.Cause, a.Fix = "it has the scheduling gate "+t.pod.Spec.SchedulingGates[0].Name,
 			"wait for the controller that owns the gate, or remove it from spec.schedulingGates"
 	case message == "":
-		a.Cause, a.Fix = "the scheduler "+t.pod.Spec.SchedulerName+" has not tried it yet",
+		a.Cause, a.Fix = "the scheduler "+advice.Name(t.pod.Spec.SchedulerName)+" has not tried it yet",
 			"if this persists, check the pod's schedulerName, and that this scheduler runs"
 	case len(t.nodes) > 0 && t.nodesRead && !slices.ContainsFunc(t.nodes, t.selects):
 		a.Cause, a.Fix = "no node matches its nodeSelector or affinity", "label a node, or recreate the pod without them"

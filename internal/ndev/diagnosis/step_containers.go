@@ -89,7 +89,7 @@ func (t *diagnoser) explainContainer(message string) (_ advice.Advice, refused b
 		return explainHook(m[1], fmt.Sprintf("a hook has failed with %q", m[2])), true
 	}
 	if p := problem.Parse(message); p.Reason == problem.ContainerRefused {
-		return advice.Advice{Cause: p.Cause, Fix: cmp.Or(p.Fix, awaitRetry)}, true
+		return advice.QuoteParts(p.Cause, p.Fix, awaitRetry), true
 	}
 	_, devices, _ := strings.Cut(message, "unresolvable CDI devices")
 	if slices.ContainsFunc(t.drivers, func(driver string) bool { return strings.Contains(devices, driver) }) {

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/netpolicy"
 )
 
@@ -21,12 +22,12 @@ func (t *diagnoser) checkNetworks() {
 		switch {
 		case n == nil:
 			t.missing(seeCreating, "create the network, or correct its name and recreate the pod",
-				"network %s: there is no %s of this name", state.Name, v2alpha1.NetworkKind)
+				"network %s: there is no %s of this name", advice.Name(state.Name), v2alpha1.NetworkKind)
 		case t.namespace != nil && !netpolicy.Selects(n, t.namespace.Labels):
 			t.missing(seeCreating, t.admitNamespace(n.Name), "network %s: claims of namespace %s may not join it%s",
 				n.Name, t.pod.Namespace, t.selectorOf(n.Name))
 		case meta.IsStatusConditionFalse(n.Status.Conditions, v2alpha1.ConditionReady):
-			t.missing(seeCreating, "correct the network: kubectl edit ndnet "+n.Name, "network %s: claims cannot join it: %s",
+			t.missing(seeCreating, "correct the network: kubectl edit ndnet "+n.Name, "network %s: claims cannot join it: %q",
 				n.Name, meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionReady).Message)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cilium/networkdriver/internal/ndev/advice"
 	"github.com/cilium/networkdriver/internal/ndev/inventory"
 	"github.com/cilium/networkdriver/internal/ndev/outdated"
 	"github.com/cilium/networkdriver/internal/objects/kubevirt"
@@ -39,7 +40,7 @@ func (t *diagnoser) readOutdated(ctx context.Context) {
 			if !t.isOurs(key.Driver) || use.Network == "" || use.Pod != t.pod.Name {
 				continue
 			}
-			subject := "network " + use.Network
+			subject := "network " + advice.Name(use.Network)
 			network := t.networks[use.Network]
 			if network == nil {
 				t.outdated = append(t.outdated, Finding{See: seeChanges,

@@ -53,8 +53,8 @@ func (t *diagnoser) checkClaimExists(state *ClaimState) {
 	case state.Name != "":
 		t.missing(seePending, create, "%s: there is no ResourceClaim %s", subject, state.Name)
 	case t.noTemplate[state.PodClaim] && t.multusNetwork(state) != "":
-		message := cmp.Or(t.latest("FailedNetworkTemplate").Message, "the operator has not created the claim template")
-		t.advise(seeMultus, subject, explainRefusal(message, t.withoutEvent(checkOperator)))
+		t.advise(seeMultus, subject,
+			t.explainEvent("FailedNetworkTemplate", "the operator has not created the claim template"))
 	case t.noTemplate[state.PodClaim]:
 		t.missing(seePending, create, "%s: there is no ResourceClaimTemplate %s in namespace %s", subject,
 			state.Template, t.pod.Namespace)
@@ -74,11 +74,11 @@ func (t *diagnoser) checkClaimExists(state *ClaimState) {
 func explainRefusal(message, fallback string) advice.Advice {
 	if _, quota, found := strings.Cut(message, "exceeded quota: "); found {
 		return advice.Advice{
-			Cause: "the namespace has exceeded its quota " + quota,
+			Cause: fmt.Sprintf("the namespace has exceeded its quota %q", quota),
 			Fix:   "delete another pod that has such a device, or raise the ResourceQuota",
 		}
 	}
-	return advice.Split(message, fallback)
+	return advice.Quote(message, fallback)
 }
 
 // checkNodeName finds a pod that has a node, although the scheduler has not handled its claims.
@@ -130,7 +130,7 @@ func (t *diagnoser) checkClasses() {
 		if i := slices.IndexFunc(nodes, func(n *corev1.Node) bool { return d.Nodes[n.Name].Err != nil }); i >= 0 {
 			t.missing(seePending, "correct the selector in "+t.selectorSource(d)+`; if only some devices have an `+
 				`attribute, first test "NAME" in device.attributes["DRIVER"]`,
-				"%s: a selector fails for %v", t.demandSubject(d), d.Nodes[nodes[i].Name].Err)
+				"%s: a selector fails for %q", t.demandSubject(d), d.Nodes[nodes[i].Name].Err)
 		}
 	}
 }

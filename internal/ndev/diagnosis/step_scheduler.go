@@ -30,7 +30,7 @@ func (t *diagnoser) checkSearch() {
 	})
 	if len(nodes) == 0 {
 		t.missing(seeScheduler, "set publish: PFs in the pools of the pod's VFs; "+askViewer, subject+"%s",
-			cmp.Or(match[1], "a node"))
+			cmp.Or(advice.Name(match[1]), "a node"))
 		return
 	}
 	node := nodes[0]

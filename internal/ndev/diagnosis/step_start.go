@@ -6,6 +6,7 @@ package diagnosis
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -55,6 +56,14 @@ func (t *diagnoser) latest(reasons ...string) Event {
 		}
 	}
 	return Event{}
+}
+
+// explainEvent explains the newest event of the operator with the reason. silence is the cause if there is none.
+func (t *diagnoser) explainEvent(reason, silence string) advice.Advice {
+	if e := t.latest(reason); e.Message != "" {
+		return explainRefusal(e.Message, checkOperator)
+	}
+	return advice.Advice{Cause: silence, Fix: t.withoutEvent(checkOperator)}
 }
 
 // withoutEvent returns a fix that rests on the absence of an event, unless the caller may not read events.
@@ -137,7 +146,7 @@ func (t *diagnoser) checkWaiting(state *ClaimState, d *inventory.Device) {
 		}
 	}
 	a := advice.Advice{
-		Cause: "it is " + p.Cause,
+		Cause: "its status is " + strconv.Quote(p.Cause),
 		Fix:   t.withoutEvent("wait a minute, and run this command again"),
 	}
 	if n := t.networks[d.Use.Network]; n != nil && n.Spec.DHCP != nil {
@@ -199,15 +208,15 @@ func (t *diagnoser) quoteEvent(state *ClaimState, e Event) {
 	a := t.explain(state, p)
 	switch other := t.otherDriver(e.Message); {
 	case other != "":
-		a = advice.Advice{Cause: p.Cause, Fix: "check the driver " + other + " on the node"}
+		a = advice.Advice{Cause: strconv.Quote(p.Cause), Fix: "check the driver " + other + " on the node"}
 	case t.isResolved(p):
 		t.missing(seeCreating, "wait up to 90 seconds, or run: kubectl annotate --overwrite pod -n "+t.pod.Namespace+" "+
 			t.pod.Name+" retry=$RANDOM", "the cause of the last failure is gone, and kubelet has not tried again yet")
 		return
 	case e.Reason == "FailedMount" || e.Reason == "FailedAttachVolume":
-		a = advice.Advice{Cause: e.Message, Fix: "provide the volume; kubelet prepares the devices after it"}
+		a = advice.Advice{Cause: strconv.Quote(e.Message), Fix: "provide the volume; kubelet prepares the devices after it"}
 	case e.Reason == "NetworkNotReady" || e.Reason == failedSandbox && !p.FromAgent:
-		a = advice.Advice{Cause: e.Message, Fix: "check the node's container runtime and its primary CNI plugin"}
+		a = advice.Advice{Cause: strconv.Quote(e.Message), Fix: "check the node's container runtime and its primary CNI plugin"}
 	}
 	t.advise(seeCreating, "the pod could not start on "+t.pod.Spec.NodeName, a)
 }
@@ -230,6 +239,6 @@ func (t *diagnoser) checkTermination() {
 		}
 		t.checkContainers()
 		t.missing("", "recreate the pod to run it again", "the pod has terminated, so it has no devices: %s",
-			cmp.Or(status.Message, string(status.Phase)))
+			advice.Name(cmp.Or(status.Message, string(status.Phase))))
 	}
 }

@@ -24,7 +24,7 @@ const conditionHealthy = "Healthy"
 
 func deviceSubject(d *inventory.Device) string {
 	if d.Use.Interface != "" {
-		return "interface " + d.Use.Interface + " on " + d.Node
+		return "interface " + advice.Name(d.Use.Interface) + " on " + d.Node
 	}
 	return "the device of pool " + d.Pool + " on " + d.Node
 }
@@ -55,7 +55,7 @@ func (t *diagnoser) reportCondition(d *inventory.Device, p inventory.Problem) {
 			fix = supply.ExplainTaint(d.Problems[i].Name, cmp.Or(d.PF, d.HostInterface)).Fix
 		}
 	}
-	t.advise(see, deviceSubject(d)+" reports "+p.Value, advice.Split(p.Message, fix))
+	t.advise(see, deviceSubject(d)+" reports "+p.Value, advice.Quote(p.Message, fix, t.commandsForNIC(d)...))
 }
 
 // checkRisks reports what does not stop the pod, but is unlikely to be what its author wants.
@@ -71,7 +71,8 @@ func (t *diagnoser) checkRisks() {
 	for _, reason := range []string{"NotBridgeable", "AddressNotKept", "RouteNotOffered"} { // These last as the pod does.
 		if e := t.latest(reason); e.Message != "" {
 			p := problem.Parse(e.Message)
-			t.missing("", cmp.Or(p.Fix, "correct the claim, and recreate the pod"), "the agent reports %s: %s", reason, p.Cause)
+			t.advise("", "an event reports "+reason,
+				advice.QuoteParts(p.Cause, p.Fix, "correct the claim, and recreate the pod"))
 		}
 	}
 	for state, d := range t.devices {

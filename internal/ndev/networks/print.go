@@ -161,7 +161,9 @@ func (p page) pods(pods []Pod) {
 	for _, pod := range pods {
 		p.row("  "+pod.Namespace+"/"+pod.Name, pod.Node, pod.Interface, strings.Join(pod.Addresses, ","), pod.MAC, pod.State)
 	}
-	if i := slices.IndexFunc(pods, func(pod Pod) bool { return pod.State != "Attached" && pod.State != "Moved" }); i >= 0 {
+	if i := slices.IndexFunc(pods, func(pod Pod) bool {
+		return pod.State != "Attached" && pod.State != "Moved" && advice.IsName(pod.Name)
+	}); i >= 0 {
 		p.row(`  "kubectl ndev pod ` + pods[i].Namespace + "/" + pods[i].Name + `" explains that pod's state.`)
 	}
 }

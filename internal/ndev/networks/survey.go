@@ -23,6 +23,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/outdated"
 	"github.com/cilium/networkdriver/internal/ndev/reader"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
+	"github.com/cilium/networkdriver/internal/objects/ownership"
 )
 
 // Scope selects the pods.
@@ -165,6 +166,9 @@ func (e *entry) fill(n *v2alpha1.CiliumNetworkDriverNetwork) {
 	for _, kind := range []string{"PrefixesAssigned", v2alpha1.ConditionReady} {
 		if c := meta.FindStatusCondition(n.Status.Conditions, kind); c != nil && c.Status == metav1.ConditionFalse {
 			e.Trouble = advice.Split(c.Message, "correct the network: kubectl edit ndnet "+n.Name)
+			if ownership.Of(n) == ownership.NAD { // The message can repeat what a tenant has written.
+				e.Trouble = advice.Quote(c.Message, "correct the network's NetworkAttachmentDefinition")
+			}
 		}
 	}
 }

@@ -57,14 +57,14 @@
   before:
   - "create quota {spec: {hard: {count/resourceclaims.resource.k8s.io: 1}}}"
   - &counted kubectl wait -n $ID quota/devices --for=jsonpath={.status.used} --timeout=2m
-  cause: exceeded its quota devices
+  cause: exceeded its quota .devices
   fix: raise the ResourceQuota
   repair: ["patch quota devices {spec: {hard: {count/resourceclaims.resource.k8s.io: 5}}}"]
 - name: quota of templates
   ways: [annotation]
   before: ["create quota {spec: {hard: {count/resourceclaimtemplates.resource.k8s.io: 1}}}", *counted]
   reasons: [FailedNetworkTemplate]
-  cause: "annotated network $ID: .*exceeded its quota devices"
+  cause: "annotated network $ID: .*exceeded its quota .devices"
   fix: raise the ResourceQuota
 - name: no container lists the claim
   ways: [template]

@@ -73,8 +73,8 @@
   ways: [limit]
   patch: {subnet: {ranges: null, perNode: {source: Listed}}}
   reasons: [NotListed, FailedPrepareDynamicResources]
-  cause: this node has no prefix
-  fix: list one in
+  cause: this node has no prefix.*list one in
+  fix: verify the quoted advice
 - name: the network is full
   ways: [limit]
   patch: {subnet: {ranges: [{from: 10.9.0.10, to: 10.9.0.10}]}}

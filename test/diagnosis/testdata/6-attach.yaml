@@ -40,7 +40,7 @@
   ways: [limit]
   patch: {classParameters: {podIfName: tunl9}}
   reasons: [FailedCreatePodSandBox|FailedAttach]
-  cause: '"tunl9" is taken'
+  cause: tunl9.. is taken
   fix: another podIfName in (DeviceClass $ID)
   repair:
   - "patch $FIX {spec: {config: [{opaque: {driver: networkdriver.cilium.io, parameters: {podIfName: lan}}}]}}"

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package advice
+
+// knownFixes are the fixes of the agent and the operator that the plugin adopts from a quoted message. A tenant can
+// select any of them, so none names an object or disturbs other tenants.
+var knownFixes = []string{
+	// Pods and claims
+	"remove hostNetwork or the claim from the pod",
+	"remove the pod's runtimeClassName, or use an AllocateOnly pool",
+	"remove securityContext.privileged",
+	"remove it from securityContext.capabilities.add",
+	"name it in securityContext.capabilities.drop",
+	"give each pod its own claim with a ResourceClaimTemplate, or make the Deployment delete the old pod " +
+		"first (strategy Recreate)",
+	"delete the pod to get another device",
+	"delete the pod, so that its claim is prepared again",
+	"make the pool's filter match it again, or delete the pod to get another device",
+	"recreate the pod",
+	"delete the pods that use the claim, so that it is allocated again",
+	"recreate the pod to apply them",
+	"wait for the next attempt",
+	"wait until it has stopped",
+	// Addresses
+	"end its name with /address or /mac",
+	"choose another address",
+	"choose another address, or, if this pod replaces one of its Deployment, give the Deployment the " +
+		"strategy Recreate",
+	"request another address, or delete that pod",
+	"request another address, or ask an administrator to check the agent's log",
+	"request another one, or remove it from that host",
+	"recreate the pod with another one, or remove it from that host",
+	"run one replica, or remove the fixed address",
+	"exclude such addresses from the network, and recreate the pod",
+	"check spec.subnets[].nodeSelector",
+	"check that one serves this L2 segment and VLAN, and that it has a free address",
+	"recreate one of the two pods",
+	"check the DHCP server",
+	"check the server's log",
+	// Routes and policy
+	"write preferred: true to use this route instead, or metric: 2000 to add it as a fallback",
+	"give this route another metric",
+	"choose a next hop that is a router on this link, and not on another interface of the pod",
+	"ask an administrator to list the node, pod and Service ranges in the Helm value clusterCIDRs (--cluster-cidrs)",
+	"set the Helm value networkPolicy.enabled, or remove the network's spec.policy",
+	"restore that in the pod, or recreate the pod",
+	"set it up there, or recreate the pod",
+	// NICs
+	"check the cable and the switch",
+	"check the cable, the switch, and the kernel's log on the node",
+	"enable LACP on its switch port, or use the mode ActiveBackup",
+	"lower it, or ask an administrator to raise the parent's",
+	"see its claim's Ready condition for the cause",
+	"see the NodeConfig's Degraded condition for the cause",
+	"check it with kubectl ndev, look for a DeviceTaintRule, or raise links in the NodeConfig",
+	// Virtual machines
+	"use a port on a Linux bridge, or a VF",
+	"restart the virtual machine",
+	"restart the virtual machine, unless this migration adds the interface",
+	"make the route preferred, or add the route in the guest; for a Multus network, you can also remove " +
+		"the virtual machine's pod network, if the operator may get VirtualMachineInstances",
+}
