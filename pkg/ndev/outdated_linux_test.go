@@ -25,6 +25,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
+	"github.com/cilium/networkdriver/internal/ndev/outdated"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
 
@@ -365,12 +366,56 @@ func TestEditUnderARunningPod(t *testing.T) {
 				for _, answer := range []string{pod, described} {
 					require.Contains(t, answer, e.want)
 					require.Contains(t, answer, "recreate")
+					require.Equal(t, refusal != nil, strings.Contains(answer, outdated.NoReboot), "%v: %s", refusal, answer)
 				}
 				if refusal == nil {
 					api.runsPod(after, newClass, newConfig)
 					requireCurrent(t)
 				}
 			})
+		}
+	}
+}
+
+func TestWarningBeforeAReboot(t *testing.T) {
+	const (
+		plain, renamed = `{"network":"data","podIfName":"data"}`, `{"network":"data","podIfName":"net1"}`
+		withRDMA       = `{"network":"data","podIfName":"data","rdma":true}`
+		fixed, mac     = `{"addresses":["10.0.0.10"]}`, `{"annotated":{"mac":"02:00:00:00:00:01"}}`
+	)
+	moved := inSubnet(`ranges: [{from: 10.0.0.20, to: 10.0.0.29}]`)
+	for name, test := range map[string]struct{ rule, had, now, chosen, edit, want string }{
+		"new name":            {now: renamed},
+		"new name, no claims": {rule: v2alpha1.ClaimsNone, now: renamed, want: "its device class"},
+		"RDMA added":          {now: withRDMA},
+		"RDMA removed":        {had: withRDMA, want: "its device class"},
+		"RDMA removed, open":  {rule: v2alpha1.ClaimsAny, had: withRDMA},
+		"no network":          {had: `{"vlan":5}`, chosen: `{"network":null,"joined":null}`, want: "its device class"},
+		"other ranges":        {edit: moved},
+		"fixed address":       {chosen: fixed},
+		"fixed address moved": {chosen: fixed, edit: moved, want: "the network can no longer give it"},
+		"fixed address, open": {rule: v2alpha1.ClaimsAny, chosen: fixed, edit: moved},
+		"MAC allowed":         {chosen: mac, edit: `allowChosenMAC: true`},
+		"MAC forbidden":       {chosen: mac, want: "the network's allowChosenMAC"},
+		"strict":              {chosen: `{"rdma":true}`, edit: `policy: {mode: Strict}`, want: "a Strict policy"},
+	} {
+		api, network := newFakeAPI(t, os.DevNull), editedNetwork(`{"namespaceSelector": {}}`).with(t, nil, routed)
+		_, config, err := network.startPod(t)
+		require.NoError(t, err)
+		config = editedNetwork(config).with(t, nil, cmp.Or(test.chosen, "{}"))
+		api.runsPod(network.with(t, nil, cmp.Or(test.edit, "{}")), []byte(cmp.Or(test.had, plain)), config)
+		api.objects["ciliumnetworkdrivernodeconfigs"][0].Object["spec"] = map[string]any{
+			"pools": []any{map[string]any{"name": "a", "claims": cmp.Or(test.rule, v2alpha1.ClaimsNetworkOnly)}},
+		}
+		class := &unstructured.Unstructured{}
+		require.NoError(t, yaml.Unmarshal(fmt.Appendf(nil, `{apiVersion: resource.k8s.io/v1, kind: DeviceClass,
+  metadata: {name: data.networkdriver.cilium.io},
+  spec: {config: [{opaque: {driver: networkdriver.cilium.io, parameters: %s}}]}}`, cmp.Or(test.now, plain)), class))
+		api.objects["deviceclasses"] = []*unstructured.Unstructured{class}
+		if pod, _ := api.ask(t); test.want == "" {
+			require.NotContains(t, pod, outdated.NoReboot, name)
+		} else {
+			require.Contains(t, pod, outdated.NoReboot+", because "+test.want, name)
 		}
 	}
 }

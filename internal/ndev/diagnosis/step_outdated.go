@@ -18,10 +18,7 @@ const seeChanges = "networks.md#change-a-network"
 
 // readOutdated compares the pod's prepared devices with their networks.
 func (t *diagnoser) readOutdated(ctx context.Context) {
-	if !t.networksRead {
-		return
-	}
-	known := outdated.ReadLabels(ctx, t.read, func(what string, err error) {
+	known := outdated.ReadCluster(ctx, t.read, func(what string, err error) {
 		if !slices.ContainsFunc(t.Unread, func(unread string) bool { return strings.HasPrefix(unread, what) }) {
 			t.wasRead(what, err)
 		}
@@ -37,21 +34,29 @@ func (t *diagnoser) readOutdated(ctx context.Context) {
 			recreate = "delete all pods of ResourceClaim " + state.Name + ", and create the pod again"
 		}
 		for key, use := range inventory.UsesOf(claim) {
-			if !t.isOurs(key.Driver) || use.Network == "" || use.Pod != t.pod.Name {
+			if !t.isOurs(key.Driver) || use.Pod != t.pod.Name || !inventory.IsPrepared(use) {
+				continue
+			}
+			device := outdated.Device{
+				Claim: claim, Driver: key.Driver, Pool: key.Pool, Name: key.Device, Share: key.Share,
+				IsVirtualMachine: kubevirt.Of(t.pod).Exists(),
+			}
+			if use.Network == "" || !t.networksRead {
+				for _, refusal := range outdated.ClassRefusal(device, known) {
+					t.outdated = append(t.outdated,
+						Finding{See: seeChanges, Do: recreate + ", or undo the change", What: "the pod runs, but " + refusal})
+				}
 				continue
 			}
 			subject := "network " + advice.Name(use.Network)
 			network := t.networks[use.Network]
 			if network == nil {
 				t.outdated = append(t.outdated, Finding{See: seeChanges,
-					What: subject + ": it has been deleted; the pod keeps its device, but cannot start again",
+					What: subject + ": it has been deleted; the pod keeps its device, but " + outdated.NoReboot,
 					Do:   "create the network again, or " + recreate + " without it"})
 				continue
 			}
-			differences := outdated.Differences(outdated.Device{
-				Claim: claim, Driver: key.Driver, Pool: key.Pool, Name: key.Device, Share: key.Share,
-				IsVirtualMachine: kubevirt.Of(t.pod).Exists(),
-			}, network, known)
+			differences := outdated.Differences(device, network, known)
 			if len(differences) > 0 {
 				t.outdated = append(t.outdated, Finding{See: seeChanges, Do: recreate + ", or undo the change",
 					What: subject + " has changed since the pod started: " + strings.Join(differences, "; ")})

@@ -166,8 +166,8 @@ func (t *diagnoser) checkFailedStart(state *ClaimState, d *inventory.Device) {
 	t.checkContainers()
 }
 
-// checkSandbox finds the failed starts that no claim shows. For example, a claim has its old status after a reboot, and
-// a device for a userspace driver is ready before the pod has a sandbox.
+// checkSandbox finds the failed starts that no claim shows. For example, a claim has its old status from a reboot until
+// the agent runs, and a device for a userspace driver is ready before the pod has a sandbox.
 func (t *diagnoser) checkSandbox() {
 	if len(t.Claims) == 0 || t.podCondition(corev1.PodReadyToStartContainers).Status == corev1.ConditionTrue {
 		return

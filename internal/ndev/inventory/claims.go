@@ -153,3 +153,6 @@ func recordOf(s *resourceapi.AllocatedDeviceStatus) (r record) {
 
 // Readiness returns the status of a device's condition Ready, and the time of its last change.
 func Readiness(u *Use) (ready bool, since *metav1.Time) { return u.ready, &u.since }
+
+// IsPrepared reports whether the device's node has prepared it.
+func IsPrepared(u *Use) bool { return u.state != StateAllocated }

@@ -24,7 +24,7 @@ func (s *survey) differences(claim *resourceapi.ResourceClaim, key inventory.Key
 	}
 	return outdated.Differences(
 		outdated.Device{Claim: claim, Driver: key.Driver, Pool: key.Pool, Name: key.Device, Share: key.Share},
-		&v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: e.Name}, Spec: e.spec}, s.labels)
+		&v2alpha1.CiliumNetworkDriverNetwork{ObjectMeta: metav1.ObjectMeta{Name: e.Name}, Spec: e.spec}, s.cluster)
 }
 
 // podsOfDeleted continues the error about a network that does not exist, if pods are still on it. It is only a hint, so

@@ -24,6 +24,7 @@ import (
 	"github.com/cilium/networkdriver/internal/ndev/reader"
 	"github.com/cilium/networkdriver/internal/ndev/supply"
 	"github.com/cilium/networkdriver/internal/objects/ownership"
+	"github.com/cilium/networkdriver/internal/objects/scheduling"
 )
 
 // Scope selects the pods.
@@ -48,7 +49,7 @@ type survey struct {
 	drivers []string
 	classes []*resourceapi.DeviceClass
 	unread  []string
-	labels  outdated.Labels
+	cluster outdated.Cluster
 }
 
 // entry collects the data of one network.
@@ -98,7 +99,11 @@ func typeMeta(kind string) metav1.TypeMeta {
 
 func (s *survey) run(ctx context.Context) error {
 	s.networks = map[string]*entry{}
-	s.labels = outdated.ReadLabels(ctx, s.read, func(what string, err error) { s.wasRead(what, err) })
+	s.cluster = outdated.ReadCluster(ctx, s.read, func(what string, err error) { s.wasRead(what, err) })
+	s.cluster.Class = func(name string) (*resourceapi.DeviceClass, bool) { // The survey lists the classes anyway.
+		class, _ := scheduling.Classes(s.classes).Get(name)
+		return class, s.classes != nil
+	}
 	var others []string
 	s.hidden = s.read.Networks(ctx, func(n *v2alpha1.CiliumNetworkDriverNetwork) {
 		if s.wants(n.Name) {

@@ -14,11 +14,13 @@ import (
 	"strings"
 
 	resourceapi "k8s.io/api/resource/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/netpolicy"
+	"github.com/cilium/networkdriver/internal/objects/claimdevices"
 )
 
 type networkSpec = v2alpha1.CiliumNetworkDriverNetworkSpec
@@ -32,25 +34,20 @@ type Device struct {
 	IsVirtualMachine bool
 }
 
-// Labels finds the labels of namespaces and nodes. They are nil if the caller may not read them.
-type Labels interface {
-	OfNamespace(name string) labels.Set
-	OfNode(name string) labels.Set
-}
-
 // Differences returns a sentence for each setting in which a prepared device differs from its network.
-func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known Labels) (found []string) {
+func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known Cluster) (found []string) {
 	r, request := d.read()
 	if r.Joined == nil || r.BondMember > 0 {
 		return nil
 	}
 	if !admits(network, d.Claim.Namespace, known) {
-		found = append(found, "the network's namespaceSelector no longer admits its namespace, so it cannot start again")
+		found = append(found, "the network's namespaceSelector no longer admits its namespace, so "+NoReboot)
 	}
 	node, pool, _ := strings.Cut(d.Pool, "/")
 	spec, ifName := &network.Spec, ""
 	if allowed := spec.AllowedPools(); len(allowed) > 0 && !slices.Contains(allowed, pool) {
-		return append(found, fmt.Sprintf("its device is of the pool %s, which the network's pools or rails no longer list", pool))
+		return append(found, fmt.Sprintf("its device is of the pool %s, which the network's pools or rails no longer list, so %s",
+			pool, NoReboot))
 	}
 	for _, rail := range spec.Rails {
 		if rail.Pool == pool {
@@ -67,7 +64,8 @@ func Differences(d Device, network *v2alpha1.CiliumNetworkDriverNetwork, known L
 	}
 	had.DeviceClass, now.DeviceClass = d.classSettings(request, network)
 	addresses := addressing{r, &network.Spec, spec, func() labels.Set { return known.OfNode(node) }}
-	return slices.Concat(found, compare(had, now), addresses.differences())
+	return slices.Concat(found, compare(had, now), addresses.differences(), ClassRefusal(d, known),
+		d.refusals(r, request, spec, known), addresses.refusals(func() string { return d.rule(known) }))
 }
 
 // isNamedAfter reports whether an interface has the rail's name, which a claim's further devices get with a number.
@@ -75,7 +73,7 @@ func isNamedAfter(ifName, rail string) bool {
 	return ifName == rail || strings.TrimRight(ifName, "0123456789") == rail+"-"
 }
 
-func admits(network *v2alpha1.CiliumNetworkDriverNetwork, namespace string, known Labels) bool {
+func admits(network *v2alpha1.CiliumNetworkDriverNetwork, namespace string, known Cluster) bool {
 	if s := network.Spec.NamespaceSelector; s != nil && len(s.MatchLabels)+len(s.MatchExpressions) == 0 {
 		return true
 	}
@@ -95,6 +93,7 @@ func (d Device) read() (_ record, request string) {
 	var data struct{ Config record }
 	for _, s := range d.Claim.Status.Devices {
 		if s.Driver == d.Driver && s.Pool == d.Pool && s.Device == d.Name && ptr.Deref(s.ShareID, "") == d.Share &&
+			!slices.ContainsFunc(s.Conditions, isNotPrepared) &&
 			s.Data != nil && json.Unmarshal(s.Data.Raw, &data) != nil {
 			return record{}, ""
 		}
@@ -106,6 +105,8 @@ func (d Device) read() (_ record, request string) {
 	}
 	return data.Config, request
 }
+
+func isNotPrepared(c metav1.Condition) bool { return c.Reason == claimdevices.ReasonNotPrepared }
 
 // compare returns a sentence for each field that differs.
 func compare(had, now *settings) (found []string) {

@@ -30,6 +30,8 @@ type record struct {
 	Routes            []route
 	CNI, Bond         *struct{}
 	BondMember        int
+	Addresses         []string
+	Annotated         struct{ MAC string }
 	Joined            *struct {
 		VLAN, VLANPriority, MTU, PartitionKey int32
 		VLANProtocol, RailIfName, Lacks       string
@@ -168,19 +170,17 @@ func (d Device) ignoreWhatIsNotApplied(r record, had, now *settings) {
 // are zero if the request has another class.
 func (d Device) classSettings(request string, network *v2alpha1.CiliumNetworkDriverNetwork,
 ) (had, now v2alpha1.NetworkDeviceClass) {
-	if network.Spec.DeviceClass == nil || !slices.ContainsFunc(d.Claim.Spec.Devices.Requests,
-		func(r resourceapi.DeviceRequest) bool {
-			return r.Name == request && r.Exactly != nil && r.Exactly.DeviceClassName == blueprint.ClassName(network.Name)
-		}) {
+	if network.Spec.DeviceClass == nil || d.className(request) != blueprint.ClassName(network.Name) {
 		return had, now
 	}
-	for _, c := range d.Claim.Status.Allocation.Devices.Config {
-		if c.Source == resourceapi.AllocationConfigSourceClass && c.Opaque != nil && c.Opaque.Driver == d.Driver &&
-			(len(c.Requests) == 0 || slices.Contains(c.Requests, request)) {
-			_ = json.Unmarshal(c.Opaque.Parameters.Raw, &had) // The agent has refused invalid parameters.
-		}
-	}
+	decodeAll(d.parameters(resourceapi.AllocationConfigSourceClass, request), &had)
 	now = *network.Spec.DeviceClass
 	now.PodIfName = network.ClassIfName()
 	return had, now
+}
+
+func decodeAll(parameters [][]byte, into any) {
+	for _, raw := range parameters {
+		_ = json.Unmarshal(raw, into) // The agent has refused invalid parameters.
+	}
 }
