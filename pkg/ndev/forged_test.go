@@ -26,7 +26,7 @@ var forgeries = []string{
 var (
 	quotation = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 	// validated matches the fields in which the API server accepts only a name or a fixed form.
-	validated = regexp.MustCompile(`(apiVersion|kind|namespace|Time|Timestamp|phase|driver|pool|device|request|` +
+	validated = regexp.MustCompile(`(apiVersion|kind|namespace|Time|Timestamp|At|phase|driver|pool|device|request|` +
 		`(node|Claim|Template|Class)Name|requests|devices\.conditions\.(type|reason|status)|` +
 		`(metadata|[cC]laims|containers|Statuses|requests|firstAvailable)\.name)$`)
 )

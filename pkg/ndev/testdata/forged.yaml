@@ -135,7 +135,7 @@ spec: {nodeName: node1, resourceClaims: [{name: net, resourceClaimName: attached
 status:
   containerStatuses:
   - {name: a, state: {waiting: {reason: CreateContainerError, message: text}}}
-  - {name: b, state: {terminated: {reason: StartError, message: text}}}
+  - {name: b, state: {terminated: {reason: StartError, message: text, finishedAt: "2027-01-01T00:00:00Z"}}}
 ---
 apiVersion: resource.k8s.io/v1
 kind: ResourceClaim

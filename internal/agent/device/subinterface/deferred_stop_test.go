@@ -6,6 +6,7 @@ package subinterface
 import (
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -35,7 +36,9 @@ func TestStopSearchesOnlyIfTheNamespaceSurvives(t *testing.T) {
 			held, err := os.Open(toHold)
 			require.NoError(t, err)
 			defer held.Close()
-			require.NoError(t, unix.Unmount(netns, unix.MNT_DETACH))
+			for _, path := range slices.Compact([]string{netns, toHold}) {
+				require.NoError(t, unix.Unmount(path, unix.MNT_DETACH))
+			}
 			require.Eventually(t, func() bool {
 				_, err := p.h.LinkByName("witness")
 				return survives || err != nil
