@@ -77,10 +77,10 @@ func (u *update) planGateways(pod *nic.Place, lister *routeLister, given []*netl
 	if err := errors.Join(linksErr, err); err != nil {
 		return nil, err
 	}
-	all := podLinks{links, addrs}
+	all, given := podLinks{links, addrs}, given[:min(len(given), maxGatewayRules)]
 	for _, l := range links {
 		link := l.Attrs().Index
-		if l.Attrs().Group != gatewayGroup {
+		if l.Attrs().Group != gatewayGroup || len(rules) >= maxGatewayRules {
 			continue
 		}
 		own := slices.DeleteFunc(slices.Clone(given), func(r *netlink.Rule) bool { return !isTableOf(link, r.Table) })
@@ -92,8 +92,11 @@ func (u *update) planGateways(pod *nic.Place, lister *routeLister, given []*netl
 		rules = slices.Concat(rules, routed, added,
 			all.forAddedAddresses(link, inStages(own, leaseStage), given, addedLeaseStage))
 	}
-	return rules, nil
+	return rules[:min(len(rules), maxGatewayRules)], nil
 }
+
+// maxGatewayRules limits the work that a pod can cause, because its addresses and its prefix lengths multiply.
+const maxGatewayRules = 1024
 
 func inStages(rules []*netlink.Rule, stages ...stage) []*netlink.Rule {
 	return slices.DeleteFunc(slices.Clone(rules),

@@ -4,7 +4,9 @@
 package podnet
 
 import (
+	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -71,6 +73,20 @@ func TestTwoGatewayLinksFollowOnlyTheirOwnRoutes(t *testing.T) {
 	f.pod.ip("route del 198.18.0.0/24")
 	f.repair()
 	f.requireHops("from 192.0.2.11", map[string]string{"198.18.0.1": "via 192.0.2.1 dev net2"})
+}
+
+func TestPodCannotMultiplyItsRules(t *testing.T) {
+	f := setupLAN(t)
+	f.attachNIC(withGateway("net1", "192.0.2.10"))
+	var script []string
+	for i := range 25 {
+		script = append(script, fmt.Sprintf("address add 100.64.0.%d/32 dev net1", i),
+			fmt.Sprintf("route add 198.0.0.0/%d dev net1 table %d", 8+i, firstTable+f.attached.IfIndex))
+	}
+	f.pod.ip(script...)
+	f.repair()
+	require.Less(t, strings.Count(f.pod.ip("rule"), "\n"), maxGatewayRules+20)
+	f.requireHops("from 192.0.2.10", map[string]string{"203.0.113.1": "via 192.0.2.1"})
 }
 
 func TestEth0InTheGatewaysSubnetKeepsItsPath(t *testing.T) {

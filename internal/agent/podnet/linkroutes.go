@@ -29,7 +29,7 @@ func (u *update) planLinkRoutes(lister *routeLister, pod podLinks, link int, sel
 	if needsCopies && link != index {
 		return nil, nil
 	}
-	tables := map[routeFilter][]netlink.Route{}
+	tables, subnets := map[routeFilter][]netlink.Route{}, pod.subnets(link)
 	for _, r := range selecting {
 		f := routeFilter{family: r.Family, table: r.Table, link: link, limit: 2 * maxListedRoutes}
 		if _, known := tables[f]; !known {
@@ -38,8 +38,8 @@ func (u *update) planLinkRoutes(lister *routeLister, pod podLinks, link int, sel
 				return nil, err
 			}
 		}
-		if !needsCopies {
-			rules = append(rules, rulesBefore(*r, prefixLengths(tables[f], pod.subnets(link)))...)
+		if !needsCopies && len(rules) < maxGatewayRules {
+			rules = append(rules, rulesBefore(*r, prefixLengths(tables[f], subnets))...)
 		}
 	}
 	return rules, nil
