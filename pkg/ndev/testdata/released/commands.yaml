@@ -85,3 +85,7 @@
 - args: convert -f testdata/released/same-device.yaml -o json
 - args: convert -f testdata/released/misindented-vm.yaml -o json
   wrongResult: The status was 0, although the virtual machine was not read.
+- args: create red --macvlan eth1 --pool lan --vlan 10 --dhcp --dry-run=client -o json
+- args: create fast --sriov ens1f0 --vfs 4 --dpdk --publish-pfs --dry-run=client -o json
+- args: create roce --sriov ens1f0 --rdma --subnet 10.1.0.0/24 --dry-run=client -o json
+- args: convert -f testdata/released/multus.yaml --restrict-claims -o json
