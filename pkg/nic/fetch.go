@@ -170,8 +170,8 @@ func (p *Place) findLeft(s Search) (netlink.Link, error) {
 	return link, nil
 }
 
-// MoveToHost moves a link from another namespace to the host with one request, which also restores as much state as it
-// can. Call [Place.Restore] for the rest.
+// MoveToHost moves a link from another namespace to the host, and restores as much state as that request can. Call
+// [Place.Restore] for the rest.
 func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want State) (netlink.Link, error) {
 	attrs := link.Attrs()
 	if err := from.removeStacked(attrs.Index); err != nil {
@@ -189,16 +189,21 @@ func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want Sta
 	if err := from.removeXDP(link, want); err != nil && !errors.Is(err, unix.EBUSY) {
 		return nil, err
 	}
-	move := Difference(link, want)
-	var err error
-	if move.Name, err = p.nameAfterMove(want.Name); err != nil {
+	renamed, err := p.renameBeforeMove(from, link, want.Name)
+	if err != nil {
 		return nil, err
+	}
+	move := Difference(link, want)
+	if renamed.Attrs().Name != want.Name && ValidateName(want.Name) == nil {
+		if other, err := p.ByName(want.Name); other == nil && err == nil {
+			move.Name = want.Name // Only the pod has that name.
+		}
 	}
 	move.To = p.NS
 	move.Mask |= unix.IFF_UP // the kernel sets a link down when it moves
 	err = from.Change(attrs.Index, move)
 	if errors.Is(err, unix.EEXIST) {
-		if _, altErr := from.RemoveTakenAltNames(p, link); altErr != nil {
+		if _, altErr := from.RemoveTakenAltNames(p, renamed); altErr != nil {
 			return nil, altErr
 		}
 	}
@@ -219,19 +224,30 @@ func (p *Place) MoveToHost(from *Place, link netlink.Link, id Identity, want Sta
 	return onHost, err
 }
 
-// nameAfterMove returns the name, or the name pattern, for a link that moves into this namespace.
-func (p *Place) nameAfterMove(want string) (string, error) {
-	if ValidateName(want) != nil {
-		return TempNamePattern, nil
+// renameBeforeMove sets a link down and gives it the wanted name, or a temporary one if either namespace uses that name.
+// A request that does both moves first. udev and network managers would then see the name that the pod has chosen, and
+// rules would not find the link in sysfs.
+func (p *Place) renameBeforeMove(from *Place, link netlink.Link, name string) (netlink.Link, error) {
+	attrs := link.Attrs()
+	if err := from.ChangeInPlace(attrs.Index, rtlink.Change{Mask: unix.IFF_UP}); err != nil {
+		return nil, fmt.Errorf("set link %q down in %s: %w", attrs.Name, from.NS.Path, err)
 	}
-	other, err := p.ByName(want)
-	if err != nil {
-		return "", err
+	for i := 0; ; name, i = fmt.Sprintf(TempNamePattern, i), i+1 {
+		if ValidateName(name) != nil {
+			continue
+		}
+		other, err := p.ByName(name)
+		if other == nil && err == nil {
+			err = from.ChangeInPlace(attrs.Index, rtlink.Change{Name: name})
+		}
+		switch {
+		case other != nil, errors.Is(err, unix.EEXIST):
+		case err != nil:
+			return nil, fmt.Errorf("rename link %q in %s: %w", attrs.Name, from.NS.Path, err)
+		default:
+			return from.RequireIndex(attrs.Index)
+		}
 	}
-	if other != nil {
-		return TempNamePattern, nil
-	}
-	return want, nil
 }
 
 // RemoveTakenAltNames removes each alternative name of a link in this namespace if another link uses that name in the

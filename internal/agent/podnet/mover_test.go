@@ -21,7 +21,7 @@ import (
 
 func isUp(l netlink.Link) bool { return l.Attrs().RawFlags&unix.IFF_UP != 0 }
 
-func TestAttachAndDetachAreOneChangeEach(t *testing.T) {
+func TestChangesOfAttachAndDetach(t *testing.T) {
 	f := setup(t)
 	dev := f.host.addLink("v0")
 
@@ -37,7 +37,7 @@ func TestAttachAndDetachAreOneChangeEach(t *testing.T) {
 	}, att)
 
 	require.NoError(t, f.Detach(f.ctx, f.pod.path, dev))
-	require.Equal(t, []string{"RTM_NEWLINK"}, f.requests.changes())
+	require.Equal(t, []string{"RTM_NEWLINK", "RTM_NEWLINK", "RTM_NEWLINK"}, f.requests.changes(), "down, rename and move")
 	f.host.requireRestored(dev)
 	require.Empty(t, f.pod.names())
 }

@@ -273,7 +273,9 @@ func (e *Executor) mayBeUnconfigured(row *tables.DRAAllocation, s Sandbox, seen 
 		return true // the gate stays open while a member returns to its bond
 	}
 	workAfterMove := row.Config.InPod() != nil || row.Config.RDMA || row.Config.Bond != nil
-	return workAfterMove && !(s.Populated && e.deps.Gate.WasOpened(row.ClaimUID, s.ID))
+	// A detach renames the link before it moves it.
+	renamed := row.Config.PodIfName != "" && seen.Attachment.IfName == row.PreparedDevice.HostState().Name
+	return (workAfterMove || renamed) && !(s.Populated && e.deps.Gate.WasOpened(row.ClaimUID, s.ID))
 }
 
 // movedByPod reports whether the pod has moved a link from this sandbox into another namespace. That is the case if the
