@@ -23,6 +23,8 @@ const (
 const (
 	// OnNode marks commands that run as root on each node.
 	OnNode = "node"
+	// OnServer marks commands for a node that are no step of the page's example. Only TestServers runs them.
+	OnServer = "server"
 	// OnRepository marks commands that build or test the repository. The end-to-end tests skip them.
 	OnRepository = "repo"
 	// OwnCluster marks commands that need what the test cluster lacks, such as Cilium, a registry or hardware.
@@ -42,7 +44,7 @@ const (
 
 // marks lists the allowed marks for each allowed language.
 var marks = map[string][]string{
-	Shell:  {"", OnNode, OnRepository, OwnCluster},
+	Shell:  {"", OnNode, OnServer, OnRepository, OwnCluster},
 	YAML:   {"", Apply, Values, Part},
 	"json": {""},
 	"toml": {""},

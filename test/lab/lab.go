@@ -127,6 +127,11 @@ func Up(ctx context.Context, opts Options) (*Lab, error) {
 			return nil, err
 		}
 	}
+	if nodeOptions.Servers {
+		if arts, err = b.withServerDisk(ctx, *arts); err != nil {
+			return nil, fmt.Errorf("build the disk of a server: %w", err)
+		}
+	}
 	l := &Lab{state: state, arts: arts, nodeOptions: nodeOptions, progress: b.progress}
 	if err := l.up(ctx, opts); err != nil {
 		return nil, errors.Join(fmt.Errorf("lab up: %w; logs are in %s", err, state), l.Down())
@@ -281,9 +286,9 @@ func (l *Lab) fits(opts Options) error {
 	}
 	describe := func(kubernetes, containerd, kernel, arch string, o NodeOptions) string {
 		return fmt.Sprintf("Kubernetes %s, containerd %s, kernel %s, %s, CDI %q, PFs %d, CPUs %d, virtio %t, default NRI timeout %t, "+
-			"kube-proxy %q, overlay %t, namespaces %t",
+			"kube-proxy %q, overlay %t, namespaces %t, servers %t",
 			kubernetes, containerd, kernel, arch, o.CDI, o.PFs, o.CPUs, o.Virtio, o.DefaultNRITimeout,
-			o.KubeProxy, o.PrimaryNetwork == Overlay, o.Namespaces)
+			o.KubeProxy, o.PrimaryNetwork == Overlay, o.Namespaces, o.Servers)
 	}
 	want := describe(b.opts.Kubernetes, b.opts.Containerd, b.opts.Kernel, b.opts.Arch, nodeOptions)
 	if have := describe(l.arts.Kubernetes, l.arts.Node.Containerd, l.arts.Node.KernelChoice, l.Arch(), l.nodeOptions); have != want {

@@ -75,7 +75,7 @@ func (n *Node) startMachine(ctx context.Context) error {
 		"-name", n.Name(), "-m", fmt.Sprint(nodeMemory),
 		"-nodefaults", "-display", "none", "-serial", "file:"+n.ConsoleLog(),
 		"-kernel", arts.Kernel, "-initrd", arts.Initrd,
-		"-append", board.boot+" quiet panic=-1 net.ifnames=0 "+frugalKernel,
+		"-append", board.boot+" quiet panic=-1 "+frugalKernel,
 		"-netdev", "tap,id=mgmt,ifname="+n.managementTap()+",script=no,downscript=no",
 		"-device", "virtio-net-pci,romfile=,netdev=mgmt,mac="+n.managementMAC(),
 		"-virtfs", "local,path="+n.guestDir()+",mount_tag="+guest.ConfigTag+",security_model=none,multidevs=remap",

@@ -400,18 +400,17 @@ func (n *Node) files() (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, err := json.MarshalIndent(n.config(), "", "  ")
-	if err != nil {
-		return nil, err
-	}
-	return map[string][]byte{
-		"node.json":          config,
+	files := map[string][]byte{
 		"kubelet.yaml":       []byte(kubeletConfig),
 		"kubelet.kubeconfig": kubelet,
 		"admin.kubeconfig":   admin,
 		"containerd.toml":    []byte(containerdConfig(n.lab.arts.Node.Containerd, n.lab.nodeOptions)),
 		"pod.conflist":       []byte(n.cniConfig()),
-	}, nil
+	}
+	config := n.config()
+	n.addServerFiles(files, &config)
+	files["node.json"], err = json.MarshalIndent(config, "", "  ")
+	return files, err
 }
 
 func (n *Node) config() guest.Config {

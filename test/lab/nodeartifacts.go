@@ -376,6 +376,9 @@ func addSettings(root string) error {
 	}
 	for path, content := range files {
 		path = filepath.Join(root, path)
+		if _, err := os.Stat(path); err == nil {
+			continue // A server has the users of its daemons.
+		}
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ package lab
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -21,6 +22,7 @@ const (
 	CPUsEnv   = "NETWORKDRIVER_LAB_CPUS"
 	VirtioEnv = "NETWORKDRIVER_LAB_VIRTIO"
 
+	ServersEnv           = "NETWORKDRIVER_LAB_SERVERS"
 	KubeProxyEnv         = "NETWORKDRIVER_LAB_KUBE_PROXY"
 	PrimaryNetworkEnv    = "NETWORKDRIVER_LAB_PRIMARY_NETWORK"
 	SecondPCIeRootEnv    = "NETWORKDRIVER_LAB_SECOND_PCIE_ROOT"
@@ -39,6 +41,11 @@ type NodeOptions struct {
 	// Namespaces makes each node a set of namespaces of this machine's kernel instead of an emulated machine. Such a
 	// node runs at native speed. Its NICs are veths, and a model replaces kubelet and containerd.
 	Namespaces bool
+
+	// Servers makes each emulated node an ordinary server, with systemd, its cgroup driver and udev. Nodes with an odd
+	// number have netplan with systemd-networkd, and the others NetworkManager and firewalld. In the environment, any
+	// value means true.
+	Servers bool
 
 	// CDI is "on" or "off" to enable or disable the Container Device Interface in containerd. If it is empty,
 	// containerd's default applies: off in 1.7, and on in later versions. 2.4 cannot disable it.
@@ -77,6 +84,7 @@ func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 	o.SecondPCIeRoot = o.SecondPCIeRoot || os.Getenv(SecondPCIeRootEnv) != ""
 	o.KubeProxy = cmp.Or(o.KubeProxy, os.Getenv(KubeProxyEnv))
 	o.PrimaryNetwork = cmp.Or(o.PrimaryNetwork, os.Getenv(PrimaryNetworkEnv))
+	o.Servers = o.Servers || os.Getenv(ServersEnv) != ""
 	o.Virtio = o.Virtio || os.Getenv(VirtioEnv) != ""
 	o.DefaultNRITimeout = o.DefaultNRITimeout || os.Getenv(DefaultNRITimeoutEnv) != ""
 	var err error
@@ -87,6 +95,8 @@ func (o NodeOptions) withDefaults(containerd string) (NodeOptions, error) {
 		return o, err
 	}
 	switch {
+	case o.Servers && (o.Namespaces || strings.HasPrefix(containerd, "1.")):
+		return o, errors.New("servers need emulated nodes with containerd 2")
 	case o.CDI != "" && o.CDI != "on" && o.CDI != "off":
 		return o, fmt.Errorf("CDI %q: want on or off", o.CDI)
 	case o.CDI == "off" && !cdiHasSwitch(containerd):
@@ -145,6 +155,9 @@ func containerdConfig(version string, o NodeOptions) string {
 	common := containerdCommon
 	if !o.DefaultNRITimeout {
 		common += "  plugin_request_timeout = '8s'\n"
+	}
+	if o.Servers {
+		common += containerdSystemd
 	}
 	switch {
 	case strings.HasPrefix(version, "1."):

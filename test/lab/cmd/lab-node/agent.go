@@ -47,6 +47,8 @@ func agent() error {
 	}
 	if s.emulated {
 		go watchClock()
+	}
+	if s.emulated && !cfg.Systemd {
 		go nameNICs(cfg.Uplinks)
 	}
 	go s.boot(cfg)

@@ -27,6 +27,10 @@ func initProcess(prepare func() (*guest.Config, error)) error {
 		return err
 	}
 	fmt.Printf("lab: %s is up\n", cfg.Name)
+	if cfg.Systemd {
+		const systemd = "/lib/systemd/systemd"
+		return unix.Exec(systemd, []string{systemd, "--unit=" + guest.Unit, "--show-status=yes"}, environment)
+	}
 	for {
 		agent := exec.Command(self, "agent")
 		agent.Env = environment
@@ -109,6 +113,9 @@ func prepareNode() (*guest.Config, error) {
 	}
 	if err := os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0); err != nil {
 		return nil, err
+	}
+	if cfg.Systemd {
+		return cfg, placeFiles(cfg)
 	}
 	if err := setupNetwork(cfg); err != nil {
 		return nil, fmt.Errorf("network: %w", err)

@@ -98,6 +98,8 @@ func upCommand(opts *lab.Options) *cobra.Command {
 	flags.BoolVar(&opts.Namespaces, "namespaces", false,
 		"run the nodes in namespaces of this machine's kernel, with veths and a model of kubelet")
 	flags.IntVar(&opts.PFs, "pfs", 0, "number of SR-IOV NICs in each node, 1 or 2 (default $"+lab.PFsEnv+", or 1)")
+	flags.BoolVar(&opts.Servers, "servers", false,
+		"give the nodes systemd, udev and a network manager (also enabled if $"+lab.ServersEnv+" is set)")
 	flags.BoolVar(&opts.Virtio, "virtio", false,
 		"add a virtio NIC to each node (also enabled if $"+lab.VirtioEnv+" is set)")
 	flags.IntVar(&opts.CPUs, "cpus", 0,

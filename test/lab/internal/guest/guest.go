@@ -27,6 +27,8 @@ const (
 	ManagementNIC = "mgmt0"
 	// NamespacesArg as the first argument makes lab-node boot a namespace node.
 	NamespacesArg = "namespaces"
+	// Unit is the systemd unit that a server boots into.
+	Unit = "lab.service"
 	// Port is where the node's agent serves, on the management address.
 	Port = 7000
 	// ProbeArg on the kernel command line makes the node print ProbeAnswer on its console and power off. The lab uses
@@ -40,6 +42,8 @@ type Config struct {
 	Name string
 	// Namespaces is true for a node that shares the kernel of the lab's machine.
 	Namespaces bool
+	// Systemd is true for a server, whose process 1 is systemd. udev and a network manager set up its NICs.
+	Systemd bool
 	// The NICs are known by MAC address, since their order is not stable.
 	ManagementMAC string
 	Address       string // of the management NIC, with prefix length
