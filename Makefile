@@ -197,8 +197,9 @@ test: ## Run the quick checks, the tests against an API server, and the main job
 	@test/steps.sh setup-browser lint check-generate test-compat test-unit test-simulation-short test-integration test-main-job
 
 .PHONY: test-all
-test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, and RDMA. Needs root.
-	@test/steps.sh test test-installer test-cilium test-diagnosis "test-e2e AREA=namespaces" "test-e2e AREA=emulated" "test-e2e AREA=rdma"
+test-all: ## Test every feature once: make test, and then nodes that are namespaces, two emulated nodes, two servers, and RDMA. Needs root.
+	@test/steps.sh test test-installer test-cilium test-diagnosis "test-e2e AREA=namespaces" "test-e2e AREA=emulated" \
+		"test-e2e AREA=servers" "test-e2e AREA=rdma"
 
 # The nightly workflow runs each of these parts on a machine of its own.
 SOAK_seeds := test-race test-simulation "test-fuzz FUZZTIME=20s" test-crash test-paths test-model

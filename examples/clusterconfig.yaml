@@ -21,6 +21,7 @@ spec:
           vfCount: 4
     pools:
     - name: sriov-pool
+      unmanaged: true
       filter:
         deviceManagers: [sr-iov]
         pfNames: [ens1f0]

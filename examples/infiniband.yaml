@@ -19,6 +19,7 @@ spec:
       parents: [{ifName: ib1}]
   pools:
   - name: ib-vfs
+    unmanaged: true
     filter: {pfNames: [ib0]}
   - name: ipoib
     filter: {deviceManagers: [ipoib]}

@@ -20,6 +20,7 @@ spec:
       count: 3
   pools:
   - name: sriov-pool
+    unmanaged: true
     filter:
       deviceManagers: [sr-iov]
       pfNames: [ens1f0]

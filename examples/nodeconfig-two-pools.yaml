@@ -17,10 +17,12 @@ spec:
         vfCount: 4
   pools:
   - name: reserved
+    unmanaged: true
     filter:
       deviceManagers: [sr-iov]
       ifNames: [ens1f0v3]
   - name: sriov-pool
+    unmanaged: true
     filter:
       deviceManagers: [sr-iov]
       ifNames: [ens1f0v0, ens1f0v1, ens1f0v2]

@@ -18,8 +18,8 @@ spec:
         - {ifName: ens1f0, vfCount: 1}
         - {ifName: ens2f0, vfCount: 1}
     pools:
-    - {name: rail0, filter: {deviceManagers: [sr-iov], pfNames: [ens1f0]}}
-    - {name: rail1, filter: {deviceManagers: [sr-iov], pfNames: [ens2f0]}}
+    - {name: rail0, unmanaged: true, filter: {deviceManagers: [sr-iov], pfNames: [ens1f0]}}
+    - {name: rail1, unmanaged: true, filter: {deviceManagers: [sr-iov], pfNames: [ens2f0]}}
 ---
 apiVersion: cilium.io/v2alpha1
 kind: CiliumNetworkDriverNetwork

@@ -257,6 +257,12 @@ type CiliumNetworkDriverDevicePoolConfig struct {
 	// +kubebuilder:validation:Enum=VFs;PFs
 	Publish string `json:"publish,omitempty"`
 
+	// unmanaged keeps NetworkManager and systemd-networkd off the pool's VFs, so that the node gets no address or route
+	// from them. It does not apply to a VF of the node's own network, or in the mode AllocateOnly.
+	//
+	// +optional
+	Unmanaged bool `json:"unmanaged,omitempty"`
+
 	// claims limits the parameters that a claim may set. Any allows all. NetworkOnly allows networks, their addresses,
 	// podIfName, and mac with the network's allowChosenMAC. None allows none. DeviceClass parameters are not limited.
 	//

@@ -42,6 +42,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/guids"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/agent/journal"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/agent/nodeconfig"
 	"github.com/cilium/networkdriver/internal/agent/nodestatus"
 	"github.com/cilium/networkdriver/internal/objects/problem"
@@ -116,7 +117,8 @@ type Agent struct {
 	// annotations are those of the NodeConfig.
 	annotations watchable.Value[map[string]string]
 
-	checks checkState
+	checks      checkState
+	netManagers *netmanager.Host
 
 	// started is closed once the session exists.
 	started chan struct{}
@@ -204,6 +206,7 @@ func New(p Params) (*Agent, error) {
 		waiting:    &nodestatus.Problem{Reason: nodestatus.ReasonStarting, Message: "waiting for the Kubernetes API"},
 	}
 	a.configs = nodeconfig.NewWatcher(p.Logger, configClient, p.Config.NodeName, statuses.Observe, a.observeAnnotations)
+	a.netManagers = netmanager.New(p.Config.HostRunDir)
 	a.notReady.Store(a.waiting)
 	return a, nil
 }
@@ -251,6 +254,8 @@ func (a *Agent) startedSession() *session {
 // the API server is unreachable, the last applied config serves as the first one.
 func (a *Agent) run(ctx context.Context, health cell.Health) error {
 	a.Logger.Info("Starting the network driver", "node", a.Config.NodeName, "sysfs", a.Config.SysfsPath)
+	a.netManagers.CoverLinks()
+	a.removeStaleSocket(v2alpha1.DefaultDriverName)
 	cluster := make(chan *nodestatus.Problem, 1)
 	go func() {
 		tooOld := a.checkKubernetes(ctx)

@@ -106,6 +106,7 @@ func (a *Agent) forgetLast() {
 // startSession starts the driver under the name in spec, with the pools and device managers of config. A nil config has
 // none.
 func (a *Agent) startSession(spec, config *v2alpha1.CiliumNetworkDriverNodeConfigSpec) {
+	a.removeStaleSocket(spec.DriverName)
 	a.session = a.newSession(spec)
 	a.session.configure(config)
 	a.session.expectManagers()

@@ -25,7 +25,7 @@ import (
 // devices. They only restore prepared devices and check their drift and health.
 func (a *Agent) newManagers(log *slog.Logger, state nodeState, devices *inventory.Inventory, configs *managerConfigs,
 ) (runners []*managerRunner, managers []device.Manager) {
-	for _, kind := range kinds.All() {
+	for _, kind := range kinds.All(a.netManagers) {
 		runner := &managerRunner{
 			Kind: kind, log: log, inventory: devices, supervisor: a.supervisor, configs: configs,
 			quarantine: state.quarantine, checked: &a.checks.devices,
@@ -43,7 +43,7 @@ func (a *Agent) newManagers(log *slog.Logger, state nodeState, devices *inventor
 
 // managerJobs returns one session job for each device manager.
 func managerJobs() (jobs []sessionJob) {
-	for i, kind := range kinds.All() {
+	for i, kind := range kinds.All(nil) {
 		jobs = append(jobs, sessionJob{managerJobName(kind.Type), func(s *session, ctx context.Context, health cell.Health) error {
 			return s.manage(ctx, health, s.managers[i])
 		}, true})

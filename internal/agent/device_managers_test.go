@@ -147,7 +147,7 @@ func receive[T any](t *testing.T, from <-chan T) T {
 // Each kind of device is registered once, and its manager has a job.
 func TestEachManagerHasAJob(t *testing.T) {
 	seen := map[types.DeviceManagerType]bool{}
-	for _, kind := range kinds.All() {
+	for _, kind := range kinds.All(nil) {
 		require.False(t, seen[kind.Type], kind.Type)
 		seen[kind.Type] = true
 		require.False(t, restartHelps(managerJobName(kind.Type)), kind.Type)

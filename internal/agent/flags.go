@@ -41,6 +41,7 @@ type Config struct {
 	CiliumVLANBypass          bool
 	ClusterCIDRs              string
 	ReportUnenforcedPolicies  bool
+	HostRunDir                string
 
 	AutoCreateCiliumNodeResource bool
 }

@@ -82,6 +82,7 @@ func (a *Agent) Jobs() []job.Job {
 		a.Job("node-config-status", a.statuses.Run),
 		job.Timer("link-names", a.repairLinkNames, repairInterval),
 		job.Timer("nic-owners", a.repairOwners, repairInterval),
+		job.Timer("udev-rules", a.repairUdevRules, repairInterval),
 		a.Job("journal-repair", a.repairJournal),
 	}
 	for _, r := range sessionJobs {
@@ -205,6 +206,7 @@ func (s *session) serveKubelet(ctx context.Context, _ cell.Health) error {
 	if err := s.nri.WaitConnected(ctx); err != nil {
 		return err
 	}
+	s.agent.netManagers.AwaitLinkRules(ctx) // This happens once after a boot, so that no Prepare has to wait.
 	return s.kubelet.Run(ctx)
 }
 

@@ -78,9 +78,6 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	v.Generation = a.config.Generation
 	v.KeepPFs(a.config.Status.Pools)
 	status := v.Status()
-	if a.crds.Lacks(v2alpha1.NodeConfigKind, "status.problems") {
-		status.Problems = nil // The writer would find them missing after each write.
-	}
 	if a.session != nil && !a.crds.Lacks(v2alpha1.NodeConfigKind, "status.addressDigest") {
 		duplicates, changed := ipam.DuplicatesOf(a.session.keeper.Keeper)
 		watch.Add(changed)
@@ -151,6 +148,9 @@ func (a *Agent) view(watch *statedb.WatchSet) nodestatus.View {
 		v.NotReady = append(v.NotReady, nodestatus.Problem{Reason: nodestatus.ReasonWaitingForNRI, Message: runtime.Reason})
 	}
 	v.AddKubelet(kubelet)
+	managed, managedChanged := a.netManagers.Problems()
+	watch.Add(managedChanged)
+	v.Add(managed)
 
 	reasons := quarantined(journaled)
 	for _, device := range slices.Sorted(maps.Keys(reasons)) {

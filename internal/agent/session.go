@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/inventory"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/agent/device/sriov"
 	"github.com/cilium/networkdriver/internal/agent/dhcp"
 	"github.com/cilium/networkdriver/internal/agent/dra"
 	"github.com/cilium/networkdriver/internal/agent/health"
@@ -161,6 +162,7 @@ func (s *session) buildHost(managers []device.Manager) *executor.Host {
 	return executor.NewHost(executor.HostParams{
 		Mover: s.mover, Announcer: s.announcer, Checkers: checkers, Owners: ownership.NICs{Dir: nicowner.Default},
 		HostNetNS: a.hostNetNS, RebindReason: a.Config.rebindReason(s.guard.Administered),
+		LeaveVLAN: sriov.LeaveVLAN, MayStack: consumers.MayStack(s.guard),
 	})
 }
 

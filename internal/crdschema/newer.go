@@ -7,7 +7,7 @@ import "github.com/cilium/networkdriver/api/v2alpha1"
 
 // previousRelease is the release under whose CRDs the programs keep serving. A cluster has them during a rollback, and
 // during an upgrade in which something else applies the CRDs later.
-const previousRelease = "0.6.0"
+const previousRelease = "0.7.0"
 
 // onWrite is what happens to a request that sets a field which the cluster's CRD lacks.
 type onWrite int
@@ -31,16 +31,8 @@ type newerField struct {
 // restriction. A CRD that lacks any other field is not usable. The API server erases the stored value with the
 // object's next write, so the changelog must name the field under "Upgrading".
 var newerFields = []newerField{
-	{v2alpha1.ClusterConfigKind, "spec.spec.pools.publish", refuse},
-	{v2alpha1.NodeConfigKind, "spec.pools.publish", refuse},
-	{v2alpha1.ClusterConfigKind, "spec.spec.deviceManagerConfigs.sriov.ifaces.waitForDrain", refuse},
-	{v2alpha1.ClusterConfigKind, "spec.spec.deviceManagerConfigs.sriov.pfSelectors.waitForDrain", refuse},
-	{v2alpha1.NodeConfigKind, "spec.deviceManagerConfigs.sriov.ifaces.waitForDrain", refuse},
-	{v2alpha1.NodeConfigKind, "spec.deviceManagerConfigs.sriov.pfSelectors.waitForDrain", refuse},
-	{v2alpha1.NetworkKind, "spec.deviceClass", refuse},
-	{v2alpha1.NetworkKind, "status.servingNodes", omit},
-	{v2alpha1.ClusterConfigKind, "status.servingNodes", omit},
-	{v2alpha1.NodeConfigKind, "status.problems", omit},
+	{v2alpha1.ClusterConfigKind, "spec.spec.pools.unmanaged", refuse},
+	{v2alpha1.NodeConfigKind, "spec.pools.unmanaged", refuse},
 	{v2alpha1.NodeConfigKind, "status.addressDigest", omit},
 	{v2alpha1.NodeConfigKind, "status.duplicateAddresses", omit},
 }

@@ -30,6 +30,7 @@ type Config struct {
 	CiliumVLANBypass          bool
 	ClusterCIDRs              string
 	ReportUnenforcedPolicies  bool
+	HostRunDir                string
 
 	AutoCreateCiliumNodeResource bool
 }
@@ -41,6 +42,7 @@ func (c Config) Flags(flags *pflag.FlagSet) {
 	flags.String("node-name", c.NodeName, "Name of the Kubernetes node (default $K8S_NODE_NAME, else the host name)")
 	flags.String("sysfs-path", c.SysfsPath, "Where the host's sysfs is mounted (default /host/sys when it is there, else /sys)")
 	flags.String("net-sysctl-path", c.NetSysctlPath, "A writable mount of /proc/sys/net (default /host/proc/sys/net when it is there, else /proc/sys/net)")
+	flags.String("host-run-dir", c.HostRunDir, "Where the node's /run is mounted, for the files that keep network managers off the driver's interfaces (default none)")
 	flags.String("kubelet-root-dir", c.KubeletRootDir, "Kubelet's data directory, where plugins register")
 	flags.String("nri-socket-path", c.NRISocketPath, "The container runtime's NRI socket")
 	flags.String("nri-plugin-index", c.NRIPluginIndex, "Two-digit index that sets the driver's order among the runtime's NRI plugins")

@@ -83,9 +83,13 @@ END`), "parameters for the network driver: addresses: the request is for several
 }
 
 // publishOnBothNodes configures the first node with a NodeConfig, and the second with a ClusterConfig.
-func (e *T) publishOnBothNodes() {
+func (e *T) publishOnBothNodes() { e.publishExamplesOf(".") }
+
+// publishExamplesOf is publishOnBothNodes with the examples of a source tree.
+func (e *T) publishExamplesOf(tree string) {
 	e.Helper()
-	e.mustShell("kubectl label --overwrite node " + e.nodes[1].Name() + " node-role=sriov-worker; kubectl apply -f examples/clusterconfig.yaml -f examples/nodeconfig-both.yaml")
+	e.mustShell("kubectl label --overwrite node " + e.nodes[1].Name() + " node-role=sriov-worker; cd " + tree +
+		"; kubectl apply -f examples/clusterconfig.yaml -f examples/nodeconfig-both.yaml")
 	for _, n := range e.nodes {
 		e.waitDevices(n.Name(), "sriov-pool", vfCount)
 	}

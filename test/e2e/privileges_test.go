@@ -86,7 +86,8 @@ func TestChartPrivileges(t *testing.T) {
 	template := set.Spec.Template
 	for _, v := range template.Spec.Containers[0].VolumeMounts {
 		tried := slices.ContainsFunc(privileges, func(p privilege) bool { return p.name == v.Name })
-		require.True(e, tried, "no case covers mount %s", v.Name)
+		// TestServers shows what the mounts for network managers do. The agent works without them.
+		require.True(e, tried || strings.HasPrefix(v.MountPath, "/host/run/"), "no case covers mount %s", v.Name)
 	}
 	restoreAgents := e.removeAgents()
 	e.Run("each", func(t *testing.T) {

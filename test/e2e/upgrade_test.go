@@ -83,7 +83,7 @@ func TestUpgrade(t *testing.T) {
 	})
 	e.mustShell("helm install network-driver " + filepath.Join(lastRelease, chartDir) + commonValues +
 		" --set image.tag=released,operator.replicas=2" + rolledOut)
-	e.publishOnBothNodes()
+	e.publishExamplesOf(lastRelease)
 	e.mustShell("kubectl ndev create tagged --macvlan " + lab.Virtio + " --vlan 1003 --subnet 198.51.100.0/24 " +
 		"--selector node-role=sriov-worker")
 	e.mustShell(applyExampleClasses)
@@ -288,6 +288,8 @@ helm install network-driver "$CHART" -n kube-system --set networkDriver.enabled=
 		e.waitDevices(n.Name(), "macvlan-"+lab.Uplink, 1)
 	}
 	e.waitOutdatedCRDs(true)
+	const createVFs = "kubectl ndev create vfs --sriov ens9 --vfs 2 --dry-run=server -o json 2>&1"
+	require.Contains(e, e.mustShell(createVFs), "cannot keep network managers off")
 	ready, end := e.driverReadiness(), time.Now().Add(outdatedPeriod)
 	require.NotContains(e, ready, "False")
 	e.startAnnotatedPods("upgrade")
@@ -297,6 +299,7 @@ helm install network-driver "$CHART" -n kube-system --set networkDriver.enabled=
 	e.mustShell(`helm upgrade network-driver "$CHART" -n kube-system --reset-then-reuse-values \
   --set crds.networkDriver=true --take-ownership --server-side=true --force-conflicts`)
 	e.waitOutdatedCRDs(false)
+	require.Contains(e, e.mustShell(createVFs), `"unmanaged": true`)
 	e.mustShell(applyPrevious)
 	e.waitOutdatedCRDs(true)
 	e.startAnnotatedPods("rollback")

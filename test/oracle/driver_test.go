@@ -133,7 +133,7 @@ func discover(ctx context.Context, node v2alpha1.CiliumNetworkDriverNodeConfigSp
 ) (found device.Info, err error) {
 	ctx, stop := context.WithTimeout(ctx, 30*time.Second)
 	defer stop()
-	all := kinds.All()
+	all := kinds.All(nil)
 	kind := all[slices.IndexFunc(all, func(k device.Kind) bool { return k.Type.String() == filter.DeviceManagers[0] })]
 	create := kind.Start(types.Node{Logger: quiet, SysfsPath: "/sys", NetSysctls: "/proc/sys/net"})
 	var skipped []types.Skipped

@@ -93,6 +93,9 @@ func clusters() []cluster {
 			// The installer's first run needs a cluster without a release.
 			{name: "install", inChart: []string{"TestOwnCluster"}},
 		}},
+		{"servers", []string{lab.ServersEnv + "=1", lab.PFsEnv + "=2"}, 1, []area{
+			{name: "managers", inChart: []string{"TestServers"}},
+		}},
 		{"rdma", []string{lab.KernelEnv + "=" + lab.KernelRDMA}, 2, []area{{
 			name: "roce", tests: []string{"TestRDMATraffic", "TestRDMANamesakes", "TestRailQdiscs"}, inChart: []string{"TestRDMAInChart"},
 		}}},

@@ -19,3 +19,10 @@ type RepairableDrift struct {
 func (d RepairableDrift) Error() string { return d.Reason }
 
 func (d RepairableDrift) Unwrap() error { return d.Cause }
+
+// IdleDrift is a result of [Manager.Check] for a device that waits on the host outside its claim's VLAN. That keeps the
+// host out of the VLAN, so only an attach corrects it.
+type IdleDrift struct{ Cause error }
+
+func (d IdleDrift) Error() string { return d.Cause.Error() }
+func (d IdleDrift) Unwrap() error { return d.Cause }

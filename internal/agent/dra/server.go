@@ -8,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -51,6 +53,20 @@ func (c Config) socketPaths() (registrar, plugin string) {
 // PluginDir returns the driver's plugin directory under kubelet's root.
 func PluginDir(kubeletRootDir, driverName string) string {
 	return filepath.Join(kubeletRootDir, "plugins", driverName)
+}
+
+// RemoveStaleSocket removes a driver's registration socket if nothing listens there, as after a power failure. Kubelet
+// retries such a socket with a growing delay, which would also apply to the next one at that path.
+func RemoveStaleSocket(kubeletRootDir, driverName string) error {
+	path, _ := Config{KubeletRootDir: kubeletRootDir, DriverName: driverName}.socketPaths()
+	conn, err := net.Dial("unix", path)
+	switch {
+	case err == nil:
+		return conn.Close()
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return os.Remove(path)
+	}
+	return nil
 }
 
 func (c Config) validate() error {

@@ -41,19 +41,20 @@ type rule struct {
 }
 
 var rules = map[types.Cause]rule{
-	types.CauseQuarantined:  {"", 0, true, false},
-	types.CauseLinkMissing:  {"link-missing", debounceDelay, true, true},
-	types.CauseDriverGone:   {"driver-gone", debounceDelay, true, true},
-	types.CausePFDown:       {"pf-down", debounceDelay, false, true},
-	types.CauseNoCarrier:    {"no-carrier", debounceDelay, false, true},
-	types.CauseDuplicateMAC: {"duplicate-mac", debounceDelay, true, false},
-	types.CauseFailing:      {"failing", failingDelay, true, false},
-	types.CauseLeaseLost:    {"lease-lost", debounceDelay, false, false},
-	types.CauseVLANFiltered: {"vlan-filtered", debounceDelay, false, false},
-	types.CauseWrongMode:    {"wrong-mode", debounceDelay, false, false},
-	types.CauseWrongParent:  {"wrong-parent", debounceDelay, false, false},
-	types.CauseMTUTooSmall:  {"mtu-too-small", debounceDelay, false, false},
-	types.CauseSlowLink:     {"slow-link", debounceDelay, false, false},
+	types.CauseQuarantined:    {"", 0, true, false},
+	types.CauseLinkMissing:    {"link-missing", debounceDelay, true, true},
+	types.CauseDriverGone:     {"driver-gone", debounceDelay, true, true},
+	types.CausePFDown:         {"pf-down", debounceDelay, false, true},
+	types.CauseNoCarrier:      {"no-carrier", debounceDelay, false, true},
+	types.CauseDuplicateMAC:   {"duplicate-mac", debounceDelay, true, false},
+	types.CauseFailing:        {"failing", failingDelay, true, false},
+	types.CauseLeaseLost:      {"lease-lost", debounceDelay, false, false},
+	types.CauseVLANFiltered:   {"vlan-filtered", debounceDelay, false, false},
+	types.CauseBridgeFiltered: {"bridge-filtered", debounceDelay, false, false},
+	types.CauseWrongMode:      {"wrong-mode", debounceDelay, false, false},
+	types.CauseWrongParent:    {"wrong-parent", debounceDelay, false, false},
+	types.CauseMTUTooSmall:    {"mtu-too-small", debounceDelay, false, false},
+	types.CauseSlowLink:       {"slow-link", debounceDelay, false, false},
 }
 
 // Taints returns the taints of a device in a pool with the given faultEffect (v2alpha1.FaultEffect...). The publisher

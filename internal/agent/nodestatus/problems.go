@@ -83,6 +83,21 @@ func degradedCondition(problems []Problem) metav1.Condition {
 		"all of the configuration is applied")
 }
 
+// Add adds problems that have their impact, and do not stop the driver from serving. Of those that differ only in their
+// message, it adds the first.
+func (v *View) Add(problems []Problem) {
+	for _, p := range distinct(problems) {
+		switch p.Impact {
+		case v2alpha1.ImpactDegraded:
+			v.Degraded = append(v.Degraded, p)
+		case v2alpha1.ImpactWaiting:
+			v.Waiting = append(v.Waiting, p)
+		default:
+			v.Notices = append(v.Notices, p)
+		}
+	}
+}
+
 // AddPendingManager adds a device manager whose devices and problems are still those of an earlier configuration.
 func (v *View) AddPendingManager(manager types.DeviceManagerType) {
 	v.Waiting = append(v.Waiting, Problem{Reason: ReasonInProgress, Manager: manager.String(),

@@ -7,6 +7,8 @@
 package bridgeport
 
 import (
+	"bytes"
+
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -47,6 +49,20 @@ func (p Port) Flags() (Flags, State, error) {
 	attrs, err := p.Conn.PortAttributes(p.Index)
 	isSet := func(attr uint16) bool { return len(attrs[attr]) == 1 && attrs[attr][0] == 1 }
 	return Flags{Isolated: isSet(unix.IFLA_BRPORT_ISOLATED), Hairpin: isSet(unix.IFLA_BRPORT_MODE)}, stateOf(attrs), err
+}
+
+// Obstacle returns the option of "bridge link set" without which a port with these flags exchanges no frames with this
+// port, or "". It also returns this port's state.
+func (p Port) Obstacle(other Flags) (option string, _ State, _ error) {
+	attrs, err := p.Conn.PortAttributes(p.Index)
+	is := func(attr uint16, on bool) bool { return bytes.Equal(attrs[attr], boolAttr(on)) }
+	switch {
+	case other.Isolated && is(unix.IFLA_BRPORT_ISOLATED, true):
+		option = "isolated off"
+	case is(unix.IFLA_BRPORT_BCAST_FLOOD, false) && is(unix.IFLA_BRPORT_NEIGH_SUPPRESS, false): // ARP fails.
+		option = "bcast_flood on"
+	}
+	return option, stateOf(attrs), err
 }
 
 // StateBehind returns the state of the port that a pod's interface leads to. It returns [Forwarding] unless the

@@ -155,3 +155,17 @@ func (v *View) Configured(index int) string { return v.reasons[index] }
 func (v *View) AltNames(index int) []string {
 	return slices.Collect(strings.FieldsFuncSeq(v.altNames[index], func(r rune) bool { return r == 0 }))
 }
+
+// IsOnlyLearned reports whether nothing but a learned default route makes a link part of the node's own network.
+func IsOnlyLearned(v *View, index int) bool { return v.learned[index] && v.Configured(index) == "" }
+
+// HasDefaultWithout reports whether the node would still have a default route without those that these links have
+// only learned.
+func HasDefaultWithout(v *View, indexes ...int) bool {
+	for index := range v.altNames {
+		if v.Need(index) == carriesDefault && !(IsOnlyLearned(v, index) && slices.Contains(indexes, index)) {
+			return true
+		}
+	}
+	return false
+}

@@ -23,6 +23,7 @@ var knownFixes = []string{
 	"wait for the next attempt",
 	"wait until it has stopped",
 	// Addresses
+	"delete the pod, and create it again once the NIC has its address on the node",
 	"end its name with /address or /mac",
 	"choose another address",
 	"choose another address, or, if this pod replaces one of its Deployment, give the Deployment the " +

@@ -49,6 +49,8 @@ type addition struct {
 	inGroup bool
 	// pfSelector is the entry of pfSelectors that configures the PF, or nil. An entry in ifaces would override it.
 	pfSelector *v2alpha1.SRIOVPFSelector
+	// unmanaged is true if a new pool keeps network managers off its VFs.
+	unmanaged bool
 }
 
 // missing returns the parts that the config lacks. It returns an error if an existing setting would have to change.
@@ -141,6 +143,7 @@ func (a addition) write(spec *configSpec, parts []part) {
 			if filled.Attributes = pool.Attributes; a.PublishPFs {
 				filled.Publish = v2alpha1.PublishPFs
 			}
+			filled.Unmanaged = a.unmanaged
 			*pool = filled
 		case partAttribute:
 			pool := ensurePool(spec, a.pool)

@@ -51,6 +51,14 @@ func (c *Cluster) Create(ctx context.Context, r Request, o Options) ([]*unstruct
 		p.spec.AllowChosenMAC = false // The cluster has the CRDs of release 0.5.0.
 		objects, err = c.apply(ctx, p, true)
 	}
+	if err != nil && strings.Contains(err.Error(), "unknown field") && strings.Contains(err.Error(), `.unmanaged"`) {
+		for _, t := range p.targets {
+			t.addition.unmanaged = false
+		}
+		p.warnf("The cluster cannot keep network managers off the VFs. After an upgrade to release 0.8.0, " +
+			"set unmanaged: true in the pool.")
+		objects, err = c.apply(ctx, p, true)
+	}
 	if err == nil {
 		warn(c.progress, p.allWarnings())
 	}

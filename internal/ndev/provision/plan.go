@@ -53,6 +53,9 @@ func Objects(r Request, progress io.Writer) ([]*unstructured.Unstructured, error
 	if _, err := p.targets[0].addition.applyTo(c); err != nil {
 		return nil, err
 	}
+	if p.targets[0].addition.unmanaged {
+		p.warnf("The pool's field unmanaged needs release 0.8.0. For an older cluster, remove that line.")
+	}
 	warn(progress, p.allWarnings())
 	clear(c.uses) // The objects belong to whoever applies them.
 	object, err := c.encode()
@@ -80,6 +83,7 @@ func (r *request) plan(s *state, targets []*target) (*plan, error) {
 		}
 		if r.Manager == blueprint.SRIOV {
 			t.addition.pfSelector = t.pfSelectorOf(r.NIC)
+			t.addition.unmanaged = t.createsVFs()
 		}
 		if err := p.checkPools(s, t); err != nil {
 			return nil, err
@@ -106,6 +110,14 @@ func (r *request) plan(s *state, targets []*target) (*plan, error) {
 		return nil, fmt.Errorf("%s; choose another --subnet, --range or --vlan", conflict)
 	}
 	return p, nil
+}
+
+// createsVFs reports whether the network is the first to ask for VFs of its PF. A node may depend on its network manager
+// for VFs that exist already.
+func (t *target) createsVFs() bool {
+	parts, _ := t.addition.missing(t.seen) // The dry run reports the error.
+	return slices.Contains(parts, partVFCount) && slices.Contains(parts, partPool) &&
+		!slices.ContainsFunc(t.nodes, func(node string) bool { return pfStatus(t.reported[node], t.addition.NIC).VFs > 0 })
 }
 
 func (p *plan) network() *v2alpha1.CiliumNetworkDriverNetwork {

@@ -208,6 +208,7 @@ func (a addition) judge(n *nodeConfig) result {
 	}
 	pool, pf := serving.PoolStatus(n, a.pool), pfStatus(n, a.NIC)
 	nic := serving.NICs(n, func(p poolfilter.Port) bool { return p == a.port().Port })
+	managed := serving.Managed(n, a.pool)
 	switch cause := a.whyNoDevices(n); {
 	// A skipped PF keeps the VFs that it has, and a parent that exists is published despite its other settings.
 	case nic.State == serving.Failed && (pf.State == v2alpha1.PFFailed || strings.HasSuffix(nic.Field, ".ifName")):
@@ -216,10 +217,16 @@ func (a addition) judge(n *nodeConfig) result {
 		return result{failed, cause}
 	case nic.State == serving.Waiting:
 		return result{waiting, nic.Detail}
+	case managed.State == serving.Waiting:
+		return result{waiting, managed.Detail}
+	case managed.State == serving.Failed && pool.Devices == 0: // The network stays, so that the fix can be applied.
+		return result{unavailable, managed.Detail}
 	case pool.Devices == 0, a.VFs != 0 && pf.Name != "" && pf.VFs != a.VFs:
 		return result{waiting, "its agent has not published the devices yet"}
 	case supply.IsFull(pool):
 		return result{unavailable, "other pods have all devices of " + a.NIC + "; delete one of them, or add devices"}
+	case managed.State == serving.Failed:
+		return result{ready, fmt.Sprintf("%s is in the pool %s, but %s", a.NIC, a.pool, managed.Detail)}
 	case a.NIC == v2alpha1.DefaultParent && a.pool == a.port().poolName() && len(pool.PFs) == 1:
 		return result{ready, fmt.Sprintf("%s has the default route, and is in the pool %s", pool.PFs[0], a.pool)}
 	case a.Manager == blueprint.SRIOV && pf.VFs > 0:

@@ -28,6 +28,8 @@ const (
 	ReasonPoolConflict = "PoolConflict"
 	// ReasonInProgress is a manager that has not scanned with its present config, or a PF that is still changing.
 	ReasonInProgress = "InProgress"
+	// ReasonManagedByHost is an interface of the driver that a network manager of the node configures.
+	ReasonManagedByHost = "ManagedByHost"
 	// ReasonPoolUnhealthy is a pool in which no device is healthy.
 	ReasonPoolUnhealthy = "PoolUnhealthy"
 )

@@ -20,11 +20,11 @@ type (
 )
 
 func Macvlan() types.Kind {
-	return device.ToKind(subinterface.Macvlan())
+	return device.ToKind(subinterface.Macvlan(nil))
 }
 
 func IPvlan() types.Kind {
-	return device.ToKind(subinterface.IPvlan())
+	return device.ToKind(subinterface.IPvlan(nil))
 }
 
 func DevicesOn(ifName string) []string {

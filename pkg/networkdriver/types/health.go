@@ -30,6 +30,8 @@ const (
 	// CauseVLANFiltered means that Cilium's program on a macvlan or ipvlan parent drops the subinterface's VLAN, or
 	// that no uplink of a bridge carries the VLAN.
 	CauseVLANFiltered Cause = "VLANFiltered"
+	// CauseBridgeFiltered means that the node's firewall or a setting of the uplinks drops the frames of a bridge port.
+	CauseBridgeFiltered Cause = "BridgeFiltered"
 	// CauseWrongMode means that another interface has changed the mode that all ipvlan interfaces of a parent share.
 	CauseWrongMode Cause = "WrongMode"
 	// CauseWrongParent means that a subinterface of the parent default is not on the NIC of the node's default route.
@@ -44,8 +46,8 @@ const (
 func Causes() []Cause {
 	return []Cause{
 		CauseQuarantined, CauseLinkMissing, CauseDriverGone, CausePFDown, CauseNoCarrier, CauseDuplicateMAC,
-		CauseFailing, CauseLeaseLost, CauseVLANFiltered, CauseWrongMode, CauseWrongParent, CauseMTUTooSmall,
-		CauseSlowLink,
+		CauseFailing, CauseLeaseLost, CauseVLANFiltered, CauseBridgeFiltered, CauseWrongMode, CauseWrongParent,
+		CauseMTUTooSmall, CauseSlowLink,
 	}
 }
 

@@ -33,6 +33,10 @@
     This needs a second uplink with a default route. The diagnosis quotes the claim's condition, and
     TestPodOnTheWrongNIC causes it.
   reasons: [WrongParent]
+- because: >-
+    These need a network manager, a physical NIC or the node's firewall. TestServers causes the first two, and the
+    diagnosis quotes the event of the third.
+  reasons: [ManagedByHost, BridgeFiltered, NoHostAddress]
 - because: A lease of dnsmasq lasts at least two minutes. The diagnosis quotes the claim's condition.
   reasons: [LeaseLost]
 - because: The diagnosis quotes the condition PolicyEnforced, which the end-to-end tests of policy check.

@@ -152,6 +152,9 @@ system:serviceaccount:{{ .Release.Namespace }}:{{ .Values.agent.serviceAccount.n
   "k8s-client-qps" (include "network-driver.flag" .Values.agent.k8sClient.qps)
   "k8s-client-burst" (include "network-driver.flag" .Values.agent.k8sClient.burst)
 -}}
+{{- if (.Values.agent.networkManagers).enabled -}}
+{{- $_ := set $config "host-run-dir" "/host/run" -}}
+{{- end -}}
 {{- if kindIs "slice" .Values.agent.refusedRuntimeHandlers -}}
 {{- $_ := set $config "refused-runtime-handlers" (join "," .Values.agent.refusedRuntimeHandlers) -}}
 {{- end -}}

@@ -89,6 +89,17 @@ func (g *Guard) Administered(ctx context.Context, row *tables.DRAAllocation) str
 	return fmt.Sprintf("container %s of its pod had NET_ADMIN", container)
 }
 
+// MayStack returns a test like [Guard.Administered] that does not ask the API server. It is true for an unknown pod.
+func MayStack(g *Guard) func(*tables.DRAAllocation) bool {
+	return func(row *tables.DRAAllocation) bool {
+		if container, ended := g.pods.administratorOf(row.PodUID); ended {
+			return container != ""
+		}
+		pod, known := g.pods.of(row.PodUID)
+		return !known || slices.ContainsFunc(pod.containers, func(c container) bool { return c.has == netAdmin })
+	}
+}
+
 // ask gets the device's pod from the API server.
 func (g *Guard) ask(ctx context.Context, row *tables.DRAAllocation) (*corev1.Pod, error) {
 	named := fields.Set{"spec.nodeName": g.Node, "metadata.name": row.PodName}

@@ -95,6 +95,7 @@ func (e *Executor) outsidePod(ctx context.Context, m *move, use func()) error {
 		use()
 		ctx, cancel := e.deps.Clock.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
+		e.leaveVLAN(ctx, netns, m.now)
 		if m.err = e.moveOut(ctx, m, netns); m.err != nil {
 			m.now.Attachment, m.now.Progress = nil, tables.Progress{}
 		}

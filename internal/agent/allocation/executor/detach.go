@@ -33,6 +33,8 @@ func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
 	for _, row := range rows {
 		if e.isIn(ctx, row, s) {
 			moves = append(moves, begin(row))
+		} else if row.Returned && !row.Releasing { // A failed attach has returned it.
+			e.leaveVLAN(ctx, "", row)
 		}
 	}
 	e.closeGates(moves)
@@ -42,6 +44,7 @@ func (e *Executor) Detach(ctx context.Context, s Sandbox) error {
 		if m.row.Attachment != nil {
 			from = m.row.Attachment.NetNS
 		}
+		e.leaveVLAN(ctx, from, m.now)
 		m.err = e.moveOut(ctx, m, from)
 	})
 	concurrently(unreleased, func(i podinterface.Interface) {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"slices"
 
@@ -40,12 +41,23 @@ func (e *Executor) verifyBeforeMove(ctx context.Context, moves []*move) {
 			m.err = fmt.Errorf("look for the link on the host: %w", m.err)
 		}
 	}
-	e.repairDrift(ctx, moves)
+	for m, drift := range e.drifted(ctx, moves) {
+		e.repair(ctx, m, drift)
+	}
 }
 
 // repairDrift compares the devices with the kernel and repeats the setup of each device that differs, unless the device
-// is being released. It records a failure in the device's move.
+// is idle or being released. It records a failure in the device's move.
 func (e *Executor) repairDrift(ctx context.Context, moves []*move) {
+	for m, drift := range e.drifted(ctx, moves) {
+		if !isIdle(m.now, drift) {
+			e.repair(ctx, m, drift)
+		}
+	}
+}
+
+// drifted yields the moves whose devices differ from their rows, except those that have failed or are being released.
+func (e *Executor) drifted(ctx context.Context, moves []*move) iter.Seq2[*move, error] {
 	var rows []*tables.DRAAllocation
 	var of []*move
 	for _, m := range moves {
@@ -53,12 +65,14 @@ func (e *Executor) repairDrift(ctx context.Context, moves []*move) {
 			rows, of = append(rows, m.now), append(of, m)
 		}
 	}
-	if len(rows) == 0 {
-		return
-	}
-	for i, drift := range e.deps.Devices.Check(ctx, rows) {
-		if drift != nil {
-			e.repair(ctx, of[i], drift)
+	return func(yield func(*move, error) bool) {
+		if len(rows) == 0 {
+			return
+		}
+		for i, drift := range e.deps.Devices.Check(ctx, rows) {
+			if drift != nil && !yield(of[i], drift) {
+				return
+			}
 		}
 	}
 }
@@ -71,6 +85,9 @@ func (e *Executor) repair(ctx context.Context, m *move, drift error) {
 	if err := correct(ctx); err != nil {
 		m.err = stage.In("setup", driftError{drift, err})
 		_, m.wrongVLAN = errors.AsType[types.WrongVLANError](drift)
+		return
+	}
+	if isIdle(m.now, drift) {
 		return
 	}
 	e.log.Warn("Device had drifted from its claim's configuration and was set up again", "device", m.row.DeviceName,
@@ -132,7 +149,8 @@ func (e *Executor) ScanForDrift(ctx context.Context) []*tables.DRAAllocation {
 		if seen[row.PodUID] || e.Attaching(row.PodUID) {
 			continue
 		}
-		if found.Drift != nil || row.Error != "" || lossChanged.Has(row) ||
+		if found.Drift != nil && !isIdle(row, found.Drift) ||
+			row.Error != "" || lossChanged.Has(row) ||
 			!found.InPod && (e.linkMisplaced(ctx, row) || e.sandboxGone(ctx, row)) {
 			seen[row.PodUID] = true
 			suspects = append(suspects, row)

@@ -16,6 +16,8 @@ const (
 	ReasonWaitsForAddress = "WaitsForAddress"
 	// ReasonAddressNotKept is the reason for the target of a migration that does not get the guest's addresses.
 	ReasonAddressNotKept = "AddressNotKept"
+	// ReasonNoHostAddress is the reason for a pod with keepAddresses whose NIC had no address on the host.
+	ReasonNoHostAddress = "NoHostAddress"
 	// ReasonFailedPrepare is the reason for a pod to which a claim cannot be reassigned. When kubelet's own Prepare
 	// call fails, kubelet records the event.
 	ReasonFailedPrepare = "FailedPrepare"

@@ -38,6 +38,10 @@ type HostParams struct {
 	// Checkers are the device managers that can detect drift.
 	Checkers     map[types.DeviceManagerType]DriftChecker
 	RebindReason RebindReason
+	// LeaveVLAN restores the VLAN of a VF after silence has succeeded. MayStack reports without an API call whether the
+	// row's pod may have stacked links on its device. Both are nil, or neither.
+	LeaveVLAN func(ctx context.Context, dev types.Device, config types.DeviceConfig, silence func() error) error
+	MayStack  func(*tables.DRAAllocation) bool
 	// Owners records which program on the node owns each NIC.
 	Owners ownership.NICs
 	// HostNetNS is the result of [HostNetNS].

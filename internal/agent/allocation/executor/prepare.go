@@ -13,11 +13,13 @@ import (
 	"github.com/cilium/statedb"
 
 	"github.com/cilium/networkdriver/internal/agent/crashpoint"
+	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/ipam"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/stage"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+	"github.com/cilium/networkdriver/pkg/nic"
 )
 
 // Rows returns the claim's rows in the order of their keys.
@@ -194,6 +196,7 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		row = taken
 		e.warnIfNotInherited(row)
 		e.warnIfRouteWithheld(row)
+		e.warnIfNothingToKeep(row)
 		crashpoint.Here(crashpoint.SetupBefore)
 		prepared, err = e.deps.Devices.PrepareDevice(ctx, row.PreparedDevice, row.Config)
 		err = stage.In("setup", err)
@@ -219,6 +222,15 @@ func (e *Executor) setUp(ctx context.Context, row *tables.DRAAllocation) (*table
 		return row, stage.In("journal", err)
 	}
 	return row, nil
+}
+
+func (e *Executor) warnIfNothingToKeep(row *tables.DRAAllocation) {
+	if row.Config.KeepAddresses &&
+		!slices.ContainsFunc(device.InfoOf(row.PreparedDevice).Addressing.Addresses, nic.Address.ForPod) {
+		e.deps.Events.Warn(podOf(row), ReasonNoHostAddress, problem.Sprintf(
+			"keepAddresses: %s had no address on the node, so it has none in the pod", describe(row)).
+			Fix("delete the pod, and create it again once the NIC has its address on the node"))
+	}
 }
 
 // setUpAgain repeats the setup of a prepared device, which may create a new link. It saves the new state in the journal

@@ -14,19 +14,15 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/kernel/linkmark"
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
 const (
 	linkKind = "dummy"
 
-	// aliasPrefix starts the alias (IFLA_IFALIAS) of every interface that this package creates.
-	aliasPrefix = "networkdriver:"
-
-	// unfinishedGroup marks an interface as ours until it has its alias, which the kernel does not accept at creation
-	// (rtnl_create_link in net/core/rtnetlink.c). An agent that is killed between the two steps can still recognize the
-	// interface.
-	unfinishedGroup = 0x6e647276 // "ndrv"
+	aliasPrefix     = linkmark.AliasPrefix
+	unfinishedGroup = linkmark.UnfinishedGroup
 )
 
 func aliasOf(name string) string { return aliasPrefix + name }

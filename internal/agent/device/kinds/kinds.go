@@ -10,17 +10,19 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device/netdev"
 	"github.com/cilium/networkdriver/internal/agent/device/sriov"
 	"github.com/cilium/networkdriver/internal/agent/device/subinterface"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 )
 
-// All returns every kind of device, in the order in which the agent starts their managers.
-func All() []device.Kind {
+// All returns every kind of device, in the order in which the agent starts their managers. The parameter has the
+// node's network managers, and may be nil.
+func All(managers *netmanager.Host) []device.Kind {
 	return []device.Kind{
-		sriov.Kind(),
+		sriov.Kind(managers),
 		dummy.Kind(),
-		subinterface.Macvlan(),
-		subinterface.IPvlan(),
-		netdev.Kind(),
-		subinterface.Bridge(),
-		subinterface.IPoIB(),
+		subinterface.Macvlan(managers),
+		subinterface.IPvlan(managers),
+		netdev.Kind(managers),
+		subinterface.Bridge(managers),
+		subinterface.IPoIB(managers),
 	}
 }

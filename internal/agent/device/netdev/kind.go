@@ -7,6 +7,7 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -22,7 +23,7 @@ type config struct {
 }
 
 // Kind returns the kind for physical NICs.
-func Kind() device.Kind {
+func Kind(managers *netmanager.Host) device.Kind {
 	return device.NewKind(Type,
 		func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *config {
 			if all.Netdev == nil || !all.Netdev.Enabled {
@@ -32,7 +33,11 @@ func Kind() device.Kind {
 		},
 		func(node types.Node) func(*config) device.Manager {
 			speeds, changes, owners := &nic.Speeds{}, &driverbind.Changes{}, ownership.NICs{Dir: nicowner.Default}
-			return func(c *config) device.Manager { return newManager(node, c, speeds, changes, owners) }
+			return func(c *config) device.Manager {
+				m := newManager(node, c, speeds, changes, owners)
+				m.managers = managers
+				return m
+			}
 		})
 }
 

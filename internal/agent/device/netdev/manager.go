@@ -21,6 +21,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/kernel/driverbind"
 	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
@@ -45,6 +46,7 @@ type Manager struct {
 	speeds      *nic.Speeds
 	owners      ownership.NICs
 	idleTracker *idleTracker
+	managers    *netmanager.Host
 	bus         driverbind.Bus
 	// changes serializes driver changes for each NIC. Successive managers share it.
 	changes *driverbind.Changes

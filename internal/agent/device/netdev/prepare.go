@@ -24,6 +24,9 @@ func (d *Device) Snapshot(ctx context.Context, cfg types.DeviceConfig) (device.D
 		d = &now
 	}
 	err := d.manager.owners.CheckFree(d.ownerKey())
+	if err == nil && cfg.KeepAddresses && (d.Original == nil || d.Original.Own == nil) {
+		err = d.awaitAddress(ctx)
+	}
 	if err == nil {
 		var found *Device
 		if found, err = d.snapshot(ctx, cfg); err == nil {

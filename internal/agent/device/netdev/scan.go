@@ -63,7 +63,7 @@ func (m *Manager) skipReason(c card, dev *Device, links []netlink.Link, view *ho
 		return "its interface is not in the host's network namespace"
 	}
 	if reason := m.refuse(c, found[0].Attrs(), view.Need); reason != "" {
-		return reason
+		return reason + m.blameManager(c, found[0].Attrs(), view)
 	}
 	if prepared {
 		// A NIC that has returned from a pod lacks its routes until it is released, and the release causes no link

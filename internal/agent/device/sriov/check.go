@@ -53,6 +53,9 @@ func (m *Manager) check(d *Device, cfg types.DeviceConfig, tables map[string]*vf
 		tables[pf] = m.tableOf(pf)
 	}
 	if err := tables[pf].checkEntry(d, cfg); err != nil {
+		if _, wrongVLAN := errors.AsType[types.WrongVLANError](err); wrongVLAN && m.isIdle(d, tables[pf]) {
+			return device.IdleDrift{Cause: err}
+		}
 		return err
 	}
 	switch now, err := m.sysfs.incarnation(d.Addr); {

@@ -105,6 +105,8 @@ type Original struct {
 	// Rights holds all VF settings of a VF that a CNI plugin attaches, because the plugin may change any of them. Only
 	// the journal stores them: a forged record would otherwise grant a VF permissions permanently.
 	Rights types.VFRights `json:"-"`
+	// ignoresRouters is true if the interface had accept_ra 0, which a move resets. Only the journal stores it.
+	ignoresRouters bool
 }
 
 // unbinds reports whether the claim unbinds the VF's original driver.

@@ -37,12 +37,13 @@ var (
 
 // journalData is what the journal stores in addition to the claim status record.
 type journalData struct {
-	Settings   nic.Settings   `json:"settings,omitzero"`
-	Rights     types.VFRights `json:"rights,omitzero"`
-	Addresses  nic.Addressing `json:"addresses,omitzero"`
-	SoftRDMA   string         `json:"softRDMA,omitempty"`
-	Minors     []int          `json:"minors,omitempty"`
-	NoOverride bool           `json:"noOverride,omitempty"`
+	Settings       nic.Settings   `json:"settings,omitzero"`
+	Rights         types.VFRights `json:"rights,omitzero"`
+	Addresses      nic.Addressing `json:"addresses,omitzero"`
+	SoftRDMA       string         `json:"softRDMA,omitempty"`
+	Minors         []int          `json:"minors,omitempty"`
+	NoOverride     bool           `json:"noOverride,omitempty"`
+	IgnoresRouters bool           `json:"ignoresRouters,omitempty"`
 }
 
 // Encode implements [device.Device].
@@ -58,6 +59,7 @@ func (d *Device) Encode(to device.Store) ([]byte, error) {
 	if d.Original != nil {
 		n.Settings, n.Rights, n.Minors = d.Original.Settings, d.Original.Rights, d.Original.Minors
 		n.NoOverride, n.Addresses = d.Original.NoOverride, d.Original.Addresses
+		n.IgnoresRouters = d.Original.ignoresRouters
 		if d.rdma.Soft {
 			n.SoftRDMA = d.rdma.Name
 		}
@@ -86,6 +88,7 @@ func (d *Device) withJournalData(data []byte) (device.Device, error) {
 	complete, original := *d, *d.Original
 	original.Settings, original.Rights, original.Minors, complete.Original = n.Settings, n.Rights, n.Minors, &original
 	original.NoOverride, original.Addresses = n.NoOverride, n.Addresses
+	original.ignoresRouters = n.IgnoresRouters
 	if n.SoftRDMA != "" {
 		complete.rdma = rdma.Device{Name: n.SoftRDMA, Soft: true}
 		if err := complete.rdma.Check(); err != nil {

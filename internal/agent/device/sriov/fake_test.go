@@ -230,7 +230,9 @@ type fakeKernel struct {
 	noTable bool
 	// policyRoutes is true if the routes are in a policy routing table.
 	policyRoutes bool
-	scanErr      error
+	// learned lists the links with a learned default route.
+	learned []int
+	scanErr error
 	// addresses holds the addresses of the links.
 	addresses []hostnet.Address
 	setUpErr  error
@@ -292,6 +294,9 @@ func (k *fakeKernel) DefaultRoutes() ([]hostnet.DefaultRoute, error) {
 	var routes []hostnet.DefaultRoute
 	for _, index := range k.routes {
 		routes = append(routes, hostnet.DefaultRoute{Index: index, Policy: k.policyRoutes})
+	}
+	for _, index := range k.learned {
+		routes = append(routes, hostnet.DefaultRoute{Index: index, Learned: true})
 	}
 	return routes, nil
 }

@@ -92,6 +92,9 @@ type kernel interface {
 	// Restore gives an interface the given state, except for names that other interfaces use.
 	Restore(index int, want nic.State) error
 	SetUp(index int) error
+	// Replug takes interfaces off the host for a moment. They return down and without addresses, routes and neighbors.
+	// Network managers forget their leases, and read udev's properties again.
+	Replug(indexes ...int) error
 	SetMTU(index, mtu int) error
 	// PortState reads whether an interface is up and has a carrier.
 	PortState(index int) (PortState, error)

@@ -19,6 +19,7 @@ import (
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/agent/device/ownership"
 	"github.com/cilium/networkdriver/internal/agent/device/rescan"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/kernel/rdmaname"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/nic"
@@ -62,6 +63,11 @@ type Params struct {
 	// cordoned and pods are [types.Node.Cordoned] and [types.Node.Pods]. They may be nil.
 	cordoned func() (bool, <-chan struct{})
 	pods     func(name string) []string
+	// managers, pools and sysctls are the node's network managers, [types.Node.Pools] and [types.Node.NetSysctls]. They
+	// may be zero.
+	managers *netmanager.Host
+	pools    func() []poolConfig
+	sysctls  string
 }
 
 // Manager is the device manager of SR-IOV virtual functions.
@@ -81,6 +87,8 @@ type Manager struct {
 	speeds       *nic.Speeds
 	tables       vfTables
 	stackedLinks stackedLinks
+	hider        *hider
+	sysctls      sysctls
 }
 
 var _ device.Manager = (*Manager)(nil)
@@ -104,7 +112,9 @@ func newManager(p Params, k kernel) *Manager {
 		drivers:   p.Drivers,
 		owners:    p.Owners,
 		speeds:    p.Speeds,
+		sysctls:   sysctls(p.sysctls),
 	}
+	m.hider = &hider{Manager: m, managers: p.managers, pools: p.pools, replugged: map[string]string{}}
 	if m.nodeIPs == nil {
 		m.nodeIPs = func() ([]netip.Addr, <-chan struct{}) { return nil, nil }
 	}
@@ -139,10 +149,14 @@ func (m *Manager) Type() types.DeviceManagerType { return types.DeviceManagerTyp
 
 // Run implements [device.Manager].
 func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
+	defer m.hider.managers.Report(m.Type().String())
 	return rescan.Loop[types.Snapshot]{
 		Logger: m.log, What: "SR-IOV VFs", Watch: m.watch, RetryFirstScan: true, Changed: m.logChanges,
-		Scan:  func(last *types.Snapshot) (types.Snapshot, error) { return m.scanAndProvision(ctx, last) },
-		After: func() { m.searchStackedLinks(ctx) },
+		Scan: func(last *types.Snapshot) (types.Snapshot, error) { return m.scanAndProvision(ctx, last) },
+		After: func() {
+			m.searchStackedLinks(ctx)
+			m.hider.replugPending(ctx)
+		},
 	}.Run(ctx, publish)
 }
 

@@ -97,7 +97,7 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 	if bind {
 		want.MAC = "" // the address is set while the VF has no driver
 	}
-	err = m.whileDown(ctx, vf, prepared, !found.sameVLAN(want), func() error {
+	err = m.whileDown(ctx, vf, !found.sameVLAN(want), func() error {
 		if inTable {
 			return m.changeAll(ctx, vf, found, want)
 		}
@@ -121,8 +121,8 @@ func (m *Manager) prepare(ctx context.Context, d *Device, cfg types.DeviceConfig
 
 // whileDown runs the function change. If the VLAN is going to change, whileDown first sets the VF's interface down, so
 // that the host does not talk to the claim's VLAN. The interface stays down unless the change fails.
-func (m *Manager) whileDown(ctx context.Context, vf *virtFn, d *Device, changesVLAN bool, change func() error) error {
-	if !changesVLAN || vf.netdev == nil || !d.Original.Link.Up {
+func (m *Manager) whileDown(ctx context.Context, vf *virtFn, changesVLAN bool, change func() error) error {
+	if !changesVLAN || vf.netdev == nil {
 		return change()
 	}
 	l, err := m.hostLink(ctx, vf.addr)
@@ -195,7 +195,7 @@ func (m *Manager) findUsable(d *Device, rebound bool) (*virtFn, error) {
 		return nil, errors.New(fault.Message)
 	}
 	if vf.netdev != nil && !d.checked.covers(vf.netdev) {
-		if err := m.refuseNodeInterface(vf.netdev, d.PolicyRouted); err != nil {
+		if err := m.refuseNodeInterface(vf, d.PolicyRouted); err != nil {
 			return nil, err
 		}
 	}
@@ -243,7 +243,8 @@ func (d *Device) wasRecreated() bool {
 }
 
 // refuseNodeInterface repeats the check of the scan, because the node may have started to use the interface since then.
-func (m *Manager) refuseNodeInterface(dev *netdev, policyRouted bool) error {
+func (m *Manager) refuseNodeInterface(vf *virtFn, policyRouted bool) error {
+	dev := vf.netdev
 	nodeIPs, _ := m.nodeIPs()
 	view, err := m.kernel.HostNetwork(nodeIPs)
 	if err != nil {
@@ -253,7 +254,7 @@ func (m *Manager) refuseNodeInterface(dev *netdev, policyRouted bool) error {
 	if policyRouted {
 		reason = view.Need(dev.index)
 	}
-	if reason != "" {
+	if reason != "" && !m.isLearnedWhileHeld(vf, view) {
 		return fmt.Errorf("its interface %s is part of the node's own network: it %s", dev.name, reason)
 	}
 	return m.checkNotCiliums(dev)

@@ -203,7 +203,7 @@ func (p *provisioner) create(ctx context.Context, pf *pfState, t target, limit i
 	if refusal != (finding{}) {
 		return refusal
 	}
-	if err := p.makeVFs(pf, t, t.want.vfCount); err != nil {
+	if err := p.makeVFs(ctx, pf, t, t.want.vfCount); err != nil {
 		pf.created = attempt{present, time.Now(), t.failed("vfCount",
 			"making %d VFs (its limit is %d) failed: %v%s", t.want.vfCount, limit, err, likelyCause(err))}
 		return pf.created.finding
@@ -250,18 +250,31 @@ func (p *provisioner) protect(ctx context.Context, t target, field string) findi
 
 // makeVFs brings the PF up first and leaves it up. With some drivers, a VF that is created while its PF is down never
 // works.
-func (p *provisioner) makeVFs(pf *pfState, t target, count int) error {
+func (p *provisioner) makeVFs(ctx context.Context, pf *pfState, t target, count int) error {
 	if t.index != 0 {
-		if err := p.kernel.SetUp(t.index); err != nil {
+		if err := p.setPFUp(t); err != nil {
 			return fmt.Errorf("set it up: %w", err)
 		}
 	}
 	p.work.beginStep(pf, fmt.Sprintf("creating %d VFs", count))
+	p.hider.managers.AwaitVFRules(context.WithoutCancel(ctx)) // A resize has already removed the VFs.
 	if err := p.write(p.sysfs.path(t.addr, "sriov_numvfs"), strconv.Itoa(count)); err != nil {
 		return err
 	}
 	p.log.Info("Made SR-IOV VFs", "pf", t.name, "vfs", count)
 	return nil
+}
+
+// setPFUp keeps a PF that was down from giving the node addresses and routes through router advertisements.
+func (p *provisioner) setPFUp(t target) error {
+	port, err := p.kernel.PortState(t.index)
+	if err == nil && !port.Up {
+		err = p.sysctls.ignoreRouters(t.name)
+	}
+	if err != nil {
+		p.log.Warn("Cannot keep a PF from accepting router advertisements", "pf", t.name, "error", err)
+	}
+	return p.kernel.SetUp(t.index)
 }
 
 // likelyCause explains to the user what the errors of sriov_enable (drivers/pci/iov.c) usually mean.

@@ -38,6 +38,10 @@ func (d *Device) restoreState(ctx context.Context, cfg types.DeviceConfig) error
 	if cfg.Driver != "" && cfg.Driver == d.Driver {
 		err = d.manager.revoke(ctx, d)
 	}
+	if err == nil && d.changesVLAN(cfg) {
+		d = d.withoutLearned()
+		err = d.manager.removeHostFromVLAN(ctx, d)
+	}
 	if err == nil {
 		err = errors.Join(d.manager.restoreInterface(ctx, d), d.manager.restorePFSettings(ctx, d, cfg))
 	}
@@ -102,6 +106,9 @@ func (m *Manager) restoreInterface(ctx context.Context, d *Device) error {
 	}
 	if own := d.Original.Addresses; len(own.Addresses) > 0 {
 		err = m.kernel.RestoreAddresses(l.index, own)
+	}
+	if d.Original.ignoresRouters {
+		err = errors.Join(err, m.sysctls.ignoreRouters(l.Name))
 	}
 	return errors.Join(err, m.kernel.RestoreSettings(l.index, d.Original.Settings))
 }

@@ -22,7 +22,7 @@ func (p *provisioner) resize(ctx context.Context, pf *pfState, t target, have in
 	if wait, withdraw := p.awaitIdle(ctx, pf, t, "resize", change); wait != (finding{}) {
 		return wait, withdraw
 	}
-	if err := p.recreate(pf, t, have); err != nil {
+	if err := p.recreate(ctx, pf, t, have); err != nil {
 		pf.resized = attempt{of: present, finding: t.failed("resize", "%s failed: %v; "+
 			"the agent tries again when it restarts or the manager's configuration changes", change, err)}
 		return pf.resized.finding, false
@@ -32,15 +32,15 @@ func (p *provisioner) resize(ctx context.Context, pf *pfState, t target, have in
 }
 
 // recreate replaces the PF's VFs. If the kernel refuses the new number, it restores the previous one.
-func (p *provisioner) recreate(pf *pfState, t target, have int) error {
+func (p *provisioner) recreate(ctx context.Context, pf *pfState, t target, have int) error {
 	numVFs := p.sysfs.path(t.addr, "sriov_numvfs")
 	p.log.Info("Removing the VFs of a PF to change their number", "pf", t.name, "vfs", have, "wanted", t.want.vfCount)
 	p.work.beginStep(pf, fmt.Sprintf("removing %d VFs", have))
 	if err := p.write(numVFs, "0"); err != nil {
 		return fmt.Errorf("remove the VFs: %w%s", err, likelyCause(err))
 	}
-	if err := p.makeVFs(pf, t, t.want.vfCount); err != nil {
-		if undoErr := p.makeVFs(pf, t, have); undoErr != nil {
+	if err := p.makeVFs(ctx, pf, t, t.want.vfCount); err != nil {
+		if undoErr := p.makeVFs(ctx, pf, t, have); undoErr != nil {
 			return fmt.Errorf("%w%s; restoring %d VFs also failed: %w", err, likelyCause(err), have, undoErr)
 		}
 		return fmt.Errorf("%w%s; it has %d VFs again", err, likelyCause(err), have)

@@ -32,6 +32,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		return types.Snapshot{}, err
 	}
 	var s types.Snapshot
+	var seen []seenVF
 	pfs, pfFacts := map[string]*physFn{}, map[string]filterFacts{}
 	for _, addr := range addrs {
 		vf, err := m.sysfs.virtFn(addr, pfs)
@@ -54,6 +55,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		default:
 			d = m.device(vf)
 			d.facts = m.filterFactsOf(vf, view, pfFacts)
+			seen = append(seen, seenVF{vf, d})
 			if was := m.drivers.originalOf(addr); was != nil && vf.pf.reachable() && !was.wasRecreated() {
 				s.Devices = append(s.Devices, device.Row(d.WithPrepared(was)))
 				continue
@@ -65,7 +67,7 @@ func (m *Manager) scan() (types.Snapshot, error) {
 				reason, fault = err.Error(), types.Fault{}
 			}
 		}
-		if reason == "" {
+		if reason == "" && !m.isLearnedWhileHeld(vf, view) {
 			reason = m.usedByNode(vf.netdev, d, view)
 		}
 		if reason == "" {
@@ -86,10 +88,17 @@ func (m *Manager) scan() (types.Snapshot, error) {
 		}
 		s.Devices = append(s.Devices, device.Row(d))
 	}
+	m.hider.review(&s, seen, addrs, view)
 	return s, nil
 }
 
 func (m *Manager) isPrepared(vf *virtFn) bool { return m.prepared != nil && m.prepared(vf.name()) }
+
+// isLearnedWhileHeld reports whether a claim's VF has learned a default route while it waits on the host for its next
+// sandbox or its release. That does not make the VF the node's own.
+func (m *Manager) isLearnedWhileHeld(vf *virtFn, view *hostnet.View) bool {
+	return vf.netdev != nil && hostnet.IsOnlyLearned(view, vf.netdev.index) && m.isPrepared(vf)
+}
 
 // missingGUID returns why an InfiniBand VF cannot join its subnet, or "".
 func (s sysfs) missingGUID(vf *virtFn) string {

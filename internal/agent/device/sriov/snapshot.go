@@ -158,6 +158,7 @@ func (m *Manager) snapshotLink(ctx context.Context, vf *virtFn, scanned *Device)
 		return nil, err
 	}
 	prepared.Original.Link, prepared.Original.PermMAC, prepared.Original.Settings = l.State, l.permMAC, settings
+	prepared.Original.ignoresRouters = m.sysctls.ignoresRouters(l.Name)
 	prepared.KernelIfaceName, prepared.MTU, prepared.MAC = l.Name, l.MTU, l.MAC
 	return prepared, nil
 }

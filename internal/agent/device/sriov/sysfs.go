@@ -201,6 +201,24 @@ func (s sysfs) vfIDs(addr string) (map[string]int, error) {
 	return ids, nil
 }
 
+// vfAddresses computes the PCI addresses of a PF's first VFs, as pci_iov_virtfn_devfn does. It returns nil if they are
+// unknown, or if the PF cannot have that many.
+func (s sysfs) vfAddresses(pf string, count int) (addresses []string) {
+	var domain, bus, slot, function int
+	_, err := fmt.Sscanf(pf, "%x:%x:%x.%x", &domain, &bus, &slot, &function)
+	offset, offsetErr := readInt(s.path(pf, "sriov_offset"))
+	stride, strideErr := readInt(s.path(pf, "sriov_stride"))
+	limit, limitErr := readInt(s.path(pf, "sriov_totalvfs"))
+	if errors.Join(err, offsetErr, strideErr, limitErr) != nil || count > limit {
+		return nil
+	}
+	for id := range count {
+		route := bus<<8 + slot<<3 + function + offset + id*stride
+		addresses = append(addresses, fmt.Sprintf("%04x:%02x:%02x.%x", domain, route>>8, route>>3&31, route&7))
+	}
+	return addresses
+}
+
 // incarnation distinguishes a PCI device from a later one at the same address. It is the inode number of the device's
 // sysfs directory, which does not change with the driver or the interface's namespace.
 func (s sysfs) incarnation(addr string) (string, error) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
@@ -33,8 +34,8 @@ const (
 )
 
 // Bridge returns the kind for ports of Linux bridges.
-func Bridge() device.Kind {
-	return kind(types.DeviceManagerTypeBridge, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
+func Bridge(managers *netmanager.Host) device.Kind {
+	return kind(managers, types.DeviceManagerTypeBridge, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.Bridge == nil || !all.Bridge.Enabled {
 			return nil
 		}

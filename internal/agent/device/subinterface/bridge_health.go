@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/vishvananda/netlink"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
+	"github.com/cilium/networkdriver/internal/kernel/hostfilter"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -141,6 +143,13 @@ func (p port) repair(ctx context.Context) error {
 // Examine implements [device.Manager]. It reports what the driver cannot repair.
 func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bool) ([][]types.Fault, []error) {
 	faults, watched := make([][]types.Fault, len(devices)), map[int]bool{}
+	var firewall *hostfilter.Rules
+	if slices.ContainsFunc(devices, func(d types.Prepared) bool { return d.Attachment != nil }) {
+		// A kernel without nftables has no rules that the agent could read.
+		if firewall, _ = hostfilter.Open(m.kernel.netns, m.kernel.sysfs, m.kernel.sysctls); firewall != nil {
+			defer firewall.Close()
+		}
+	}
 	errs := m.eachPort(devices, func(i int, o observedPort) (err error) {
 		if watched[o.end.Attrs().Index] = true; o.bridge == nil {
 			return nil // Check reports this.
@@ -149,7 +158,9 @@ func (m bridgeManager) Examine(_ context.Context, devices []types.Prepared, _ bo
 		for _, uplink := range o.uplinks {
 			watched[uplink.Attrs().Index] = true
 		}
-		faults[i], err = o.faults()
+		if faults[i], err = o.faults(); firewall != nil {
+			faults[i] = append(faults[i], o.firewallFaults(firewall)...)
+		}
 		return err
 	})
 	for i, err := range errs {
@@ -176,19 +187,8 @@ func (o observedPort) faults() (faults []types.Fault, err error) {
 	if fault, found := o.mtuFault(o.bridge); found {
 		faults = append(faults, fault)
 	}
-	vlan := o.config.VLAN()
-	if vlan == 0 || len(o.uplinks) == 0 {
-		return faults, nil
-	}
-	for _, uplink := range o.uplinks {
-		vlans, err := bridgeport.Port{Conn: o.own.Conn, Index: uplink.Attrs().Index}.VLANs()
-		if err != nil || vlans[vlan] != 0 {
-			return faults, err
-		}
-	}
-	return append(faults, types.Fault{Cause: types.CauseVLANFiltered, Of: types.OfPF, Message: problem.Sprintf(
-		"no uplink of the bridge %s carries VLAN %d", o.bridge.Name, vlan).
-		Fix("on the node, run: bridge vlan add dev %s vid %d", o.uplinks[0].Attrs().Name, vlan)}), nil
+	more, err := o.uplinkFaults()
+	return append(faults, more...), err
 }
 
 // mtuFault ignores the driver's bridges, whose MTU limits no port.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cilium/networkdriver/internal/agent/device"
 	"github.com/cilium/networkdriver/internal/kernel/bridgeport"
+	"github.com/cilium/networkdriver/internal/kernel/linkmark"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -69,7 +70,7 @@ func (p port) vlans(bridge *netlink.Bridge) (*bridgeport.VLANs, error) {
 	return vlans, nil
 }
 
-func (p port) hostEndName() string { return "ndb" + hash(p.name) }
+func (p port) hostEndName() string { return linkmark.PortPrefix + hash(p.name) }
 
 // hostEnd returns the end of the pair that stays on the host, or nil.
 func (p port) hostEnd(h *rtlink.Conn) (netlink.Link, error) {

@@ -52,6 +52,15 @@ func (k kernel) routeNIC(nics map[string]nicInfo) (name, refusal string, _ error
 		}
 	}
 	slices.Sort(names)
+	if len(names) > 1 { // netplan gives the routes of all NICs with DHCP one metric.
+		own := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+			addrs, _ := h.Addrs(nics[name].attrs.Index)
+			return !slices.ContainsFunc(addrs, k.isNodeAddress)
+		})
+		if len(own) == 1 {
+			names = own
+		}
+	}
 	switch {
 	case len(names) == 0:
 		refusal = "the node has no default route"

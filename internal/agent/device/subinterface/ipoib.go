@@ -12,6 +12,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -19,8 +20,8 @@ import (
 // IPoIB returns the kind for the child interfaces of InfiniBand ports. A child has its partition key itself, so it needs
 // nothing like a VLAN interface below it. The kernel returns it to the host when its pod's namespace is destroyed
 // (netns_refund), where Release finds it by its alias.
-func IPoIB() device.Kind {
-	return kind(types.DeviceManagerTypeIPoIB, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
+func IPoIB(managers *netmanager.Host) device.Kind {
+	return kind(managers, types.DeviceManagerTypeIPoIB, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.IPoIB == nil || !all.IPoIB.Enabled {
 			return nil
 		}

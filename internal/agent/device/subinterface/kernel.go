@@ -19,6 +19,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
+	"github.com/cilium/networkdriver/internal/kernel/linkmark"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/keylock"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
@@ -28,12 +30,8 @@ import (
 )
 
 const (
-	// aliasPrefix starts the alias (IFLA_IFALIAS) of every interface that this package creates.
-	aliasPrefix = "networkdriver:"
-	// unfinishedGroup marks an interface as ours until it has its alias, which the kernel does not accept at creation
-	// (rtnl_create_link in net/core/rtnetlink.c). An agent that is killed between the two steps can still recognize the
-	// interface.
-	unfinishedGroup = 0x6e647276 // "ndrv"
+	aliasPrefix     = linkmark.AliasPrefix
+	unfinishedGroup = linkmark.UnfinishedGroup
 )
 
 func aliasOf(name string) string { return aliasPrefix + name }
@@ -65,6 +63,7 @@ type kernel struct {
 type state struct {
 	// namespaces finds the network namespaces that may have interfaces on a parent.
 	namespaces netnamespace.Search
+	managers   *netmanager.Host
 	// locks serializes the changes in each VLAN, and is keyed by VLAN ID. The ID 0 stands for the parents themselves.
 	locks keylock.Locks[int]
 	// forcedMTUs maps the name of a subinterface to its MTU. See [observed.noteForcedMTU].

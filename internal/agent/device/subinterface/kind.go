@@ -17,6 +17,7 @@ package subinterface
 import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
 	"github.com/cilium/networkdriver/pkg/netnamespace"
 	"github.com/cilium/networkdriver/pkg/networkdriver/types"
 )
@@ -34,8 +35,8 @@ type Parent struct {
 }
 
 // Macvlan returns the kind for macvlan subinterfaces.
-func Macvlan() device.Kind {
-	return kind(types.DeviceManagerTypeMacvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
+func Macvlan(managers *netmanager.Host) device.Kind {
+	return kind(managers, types.DeviceManagerTypeMacvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.Macvlan == nil || !all.Macvlan.Enabled {
 			return nil
 		}
@@ -48,8 +49,8 @@ func Macvlan() device.Kind {
 }
 
 // IPvlan returns the kind for ipvlan subinterfaces.
-func IPvlan() device.Kind {
-	return kind(types.DeviceManagerTypeIPvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
+func IPvlan(managers *netmanager.Host) device.Kind {
+	return kind(managers, types.DeviceManagerTypeIPvlan, func(all v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent {
 		if all.IPvlan == nil || !all.IPvlan.Enabled {
 			return nil
 		}
@@ -61,11 +62,13 @@ func IPvlan() device.Kind {
 	})
 }
 
-func kind(manager types.DeviceManagerType, parentsOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent) device.Kind {
+func kind(managers *netmanager.Host, manager types.DeviceManagerType,
+	parentsOf func(v2alpha1.CiliumNetworkDriverDeviceManagerConfig) *[]Parent,
+) device.Kind {
 	return device.NewKind(manager, parentsOf, func(node types.Node) func(*[]Parent) device.Manager {
 		k := kernel{
 			log: node.Logger, node: &node, kind: manager.String(), sysfs: node.SysfsPath, sysctls: node.NetSysctls,
-			state: &state{namespaces: netnamespace.Reachable},
+			state: &state{namespaces: netnamespace.Reachable, managers: managers},
 		}
 		return func(parents *[]Parent) device.Manager {
 			m := &Manager{log: node.Logger, kernel: k, kind: manager}

@@ -5,6 +5,7 @@ package subinterface
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -33,12 +34,13 @@ func (m *Manager) Type() types.DeviceManagerType { return m.kind }
 
 // Run implements [device.Manager].
 func (m *Manager) Run(ctx context.Context, publish func(types.Snapshot)) error {
+	defer m.kernel.state.managers.Report(m.kernel.kind)
 	return rescan.Loop[types.Snapshot]{
 		Logger: m.log, What: m.kind.String() + " parents", Watch: m.watch,
 		Scan: func(*types.Snapshot) (types.Snapshot, error) { return m.scan() },
 		After: func() {
-			if err := m.sweep(ctx); err != nil && ctx.Err() == nil {
-				m.log.Warn("Cannot remove unused VLAN interfaces or bridges, retrying", "error", err)
+			if err := errors.Join(m.sweep(ctx), m.kernel.checkIsolation(m.resolvedParents())); err != nil && ctx.Err() == nil {
+				m.log.Warn("Cannot check or remove the driver's VLAN interfaces or bridges, retrying", "error", err)
 			}
 		},
 	}.Run(ctx, publish)

@@ -29,7 +29,7 @@ type users struct {
 // usersOf returns the users of a host interface. It enters all network namespaces, so call it only in rare steps: a
 // repair, or the release of a VLAN's last subinterface.
 func (k kernel) usersOf(ctx context.Context, h *nic.Place, lower netlink.Link) (u users, err error) {
-	if u.foreign, err = hostUseOf(h.Conn, lower); err != nil {
+	if u.foreign, err = k.hostUseOf(h.Conn, lower); err != nil {
 		return users{}, err
 	}
 	for upper, err := range h.Uppers(ctx, lower.Attrs().Index, k.state.namespaces) {
@@ -46,14 +46,16 @@ func (k kernel) usersOf(ctx context.Context, h *nic.Place, lower netlink.Link) (
 	return u, nil
 }
 
-// hostUseOf describes how the host itself uses an interface, or returns "".
-func hostUseOf(h *rtlink.Conn, l netlink.Link) (string, error) {
+// hostUseOf describes how the host itself uses an interface, or returns "". A learned address counts only if it is the
+// Node's, because a network manager's wildcard or a tenant's router advertisement is not an administrator's wish.
+func (k kernel) hostUseOf(h *rtlink.Conn, l netlink.Link) (string, error) {
 	if l.Attrs().MasterIndex != 0 {
 		return "a bridge, bond or VRF of the host", nil
 	}
 	addrs, err := h.Addrs(l.Attrs().Index)
 	for _, a := range addrs {
-		if a.Scope != unix.RT_SCOPE_LINK { // the kernel adds a link-local address by itself
+		// The kernel adds a link-local address by itself.
+		if a.Scope != unix.RT_SCOPE_LINK && (!isLearned(a) || k.isNodeAddress(a)) {
 			return "the host's address " + a.IP.String(), nil
 		}
 	}

@@ -8,9 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -140,7 +137,7 @@ func (k kernel) configureVLAN(h *rtlink.Conn, l netlink.Link) error {
 	if attrs.Alias == "" {
 		change.Alias, change.Group = new(aliasOf("vlan-"+attrs.Name)), new(uint32(0))
 		change.Mask |= unix.IFF_UP
-	} else if use, err := hostUseOf(h, l); err != nil || use != "" {
+	} else if use, err := k.hostUseOf(h, l); err != nil || use != "" {
 		return err
 	}
 	if err := k.isolateHost(attrs.Name); err != nil {
@@ -197,20 +194,6 @@ func (k kernel) restoreMTU(upper nic.Upper) error {
 	}
 	if err != nil && !errors.Is(err, netnamespace.ErrNone) && !errors.Is(err, unix.ENODEV) {
 		return fmt.Errorf("restore the MTU of another subinterface in the VLAN: %w", err)
-	}
-	return nil
-}
-
-// isolateHost keeps the host out of the VLAN. It disables IPv6 and forwarding, and sets a strict reverse path filter,
-// which drops every IPv4 packet because no route uses the interface. The caller also disables ARP.
-func (k kernel) isolateHost(vlanLink string) error {
-	for _, s := range []struct{ family, name, value string }{
-		{"ipv6", "disable_ipv6", "1"}, {"ipv4", "rp_filter", "1"}, {"ipv4", "forwarding", "0"},
-	} {
-		path := filepath.Join(k.sysctls, s.family, "conf", vlanLink, s.name)
-		if err := os.WriteFile(path, []byte(s.value), 0); err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
-			return fmt.Errorf("isolate the host from the network of %s: %w", vlanLink, err)
-		}
 	}
 	return nil
 }
@@ -272,9 +255,7 @@ func (k kernel) sweepVLANs(ctx context.Context, parents []Parent) error {
 	links, err := h.List()
 	for _, l := range links {
 		v, ok := l.(*netlink.Vlan)
-		if ok && isIdleVLAN(v) && slices.ContainsFunc(links, func(lower netlink.Link) bool {
-			return nic.IsOn(v, lower.Attrs().Index) && isParent(lower, parents)
-		}) {
+		if ok && isIdleVLAN(v) && isOnParent(v, links, parents) {
 			err = errors.Join(err, k.sweepVLAN(ctx, h, v))
 		}
 	}

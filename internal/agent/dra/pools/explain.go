@@ -158,9 +158,15 @@ func (n Node) ineffective(pool v2alpha1.CiliumNetworkDriverDevicePoolConfig, mem
 		note("publish: PFs has no effect and the pool publishes VFs, because the cluster lacks the feature gate " +
 			"DRAConsumableCapacity")
 	}
+	if pool.Unmanaged && pool.Mode == v2alpha1.ModeAllocateOnly {
+		note("unmanaged has no effect in the mode AllocateOnly, because a CNI plugin may need the VFs' addresses")
+	}
 	for _, i := range members {
 		if pool.Publish == v2alpha1.PublishPFs && i.VF.PFName == "" {
 			note("publish: PFs does not apply to %s", i.Noun)
+		}
+		if pool.Unmanaged && i.VF.PFName == "" {
+			note("unmanaged does not apply to %s", i.Noun)
 		}
 		if i.IgnoresPFNames && len(pool.Filter.PfNames) > 0 {
 			note("pfNames does not apply to %s, so set deviceManagers to exclude such devices", i.Noun)

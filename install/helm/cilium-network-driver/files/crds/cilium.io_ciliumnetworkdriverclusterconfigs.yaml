@@ -1012,6 +1012,11 @@ spec:
                           - VFs
                           - PFs
                           type: string
+                        unmanaged:
+                          description: |-
+                            unmanaged keeps NetworkManager and systemd-networkd off the pool's VFs, so that the node gets no address or route
+                            from them. It does not apply to a VF of the node's own network, or in the mode AllocateOnly.
+                          type: boolean
                       required:
                       - name
                       type: object

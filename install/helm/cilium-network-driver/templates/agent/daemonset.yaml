@@ -201,6 +201,19 @@ spec:
         # accept_ra, which netlink cannot set.
         - name: proc-sys-net
           mountPath: /host/proc/sys/net
+        {{- if (.Values.agent.networkManagers).enabled }}
+        # The files that keep network managers off the driver's interfaces, and the managers' state of each interface.
+        - name: udev-rules
+          mountPath: /host/run/udev/rules.d
+        - name: networkd-config
+          mountPath: /host/run/systemd/network
+        - name: networkd-links
+          mountPath: /host/run/systemd/netif/links
+          readOnly: true
+        - name: networkmanager-devices
+          mountPath: /host/run/NetworkManager/devices
+          readOnly: true
+        {{- end }}
       volumes:
       - {{ include "network-driver.tokenVolume" . | nindent 8 | trim }}
       - name: config
@@ -260,6 +273,24 @@ spec:
         hostPath:
           path: /proc/sys/net
           type: Directory
+      {{- if (.Values.agent.networkManagers).enabled }}
+      - name: udev-rules
+        hostPath:
+          path: /run/udev/rules.d
+          type: DirectoryOrCreate
+      - name: networkd-config
+        hostPath:
+          path: /run/systemd/network
+          type: DirectoryOrCreate
+      - name: networkd-links
+        hostPath:
+          path: /run/systemd/netif/links
+          type: DirectoryOrCreate
+      - name: networkmanager-devices
+        hostPath:
+          path: /run/NetworkManager/devices
+          type: DirectoryOrCreate
+      {{- end }}
       {{- if .Values.amdHostDevice.enabled }}
       - name: cni-bin
         hostPath:

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package executor
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/agent/device"
+	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
+)
+
+// idleDevices makes each drift that of a VF which has left its VLAN.
+type idleDevices struct {
+	Devices
+	leave func()
+}
+
+func (d idleDevices) leaveVLAN(context.Context, string, *tables.DRAAllocation) error {
+	d.leave()
+	return nil
+}
+
+func (d idleDevices) Check(ctx context.Context, rows []*tables.DRAAllocation) []error {
+	drifts := d.Devices.Check(ctx, rows)
+	for i, drift := range drifts {
+		if drift != nil {
+			drifts[i] = device.IdleDrift{Cause: drift}
+		}
+	}
+	return drifts
+}
+
+func TestOnlyAnAttachAppliesTheVLANAgain(t *testing.T) {
+	f, pod := newFixture(t), newSandbox("pod", "s1")
+	vf := f.prepareVF("vf", "0000:03:00.1")
+	f.deps.Devices = idleDevices{f.deps.Devices, func() {
+		f.at(vf, pod.NetNS, "s1")
+		f.node.change("vf")
+	}}
+	require.NoError(t, f.Attach(t.Context(), pod))
+	require.NoError(t, f.Detach(t.Context(), pod))
+	f.node.takeCalls()
+	require.Empty(t, f.ScanForDrift(t.Context()))
+	f.Synchronize(t.Context(), nil)
+	require.Empty(t, f.node.takeCalls())
+	require.NoError(t, f.Attach(t.Context(), newSandbox("pod", "s2")))
+	require.Equal(t, []string{"setup vf", "attach vf"}, f.node.takeCalls())
+}

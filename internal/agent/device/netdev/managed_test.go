@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netdev
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cilium/networkdriver/internal/agent/netmanager"
+	"github.com/cilium/networkdriver/internal/testsupport/testenv"
+	"github.com/cilium/networkdriver/pkg/networkdriver/types"
+)
+
+func TestKeepAddressesWaitsForTheLease(t *testing.T) {
+	h, run := newRealHost(t), t.TempDir()
+	h.ip("address flush dev rail0")
+	d, dir := h.nic(), filepath.Join(run, "systemd/netif/links")
+	d.manager.managers = netmanager.New(run)
+	require.NoError(t, os.MkdirAll(dir, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(h.rail().Attrs().Index)), []byte("ADMIN_STATE=configuring"), 0o600))
+	lease := testenv.Command(t, h.path, "ip", "address", "add", "10.0.0.9/24", "dev", "rail0")
+	time.AfterFunc(2*leasePoll, func() { _ = lease.Run() })
+	found, err := d.Snapshot(t.Context(), types.DeviceConfig{KeepAddresses: true})
+	require.NoError(t, err)
+	require.Contains(t, fmt.Sprint(found.Info().Addressing), "10.0.0.9")
+}

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+// Copyright Authors of Cilium
+
+package netmanager
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRulesHoldOnlyPCIAddresses(t *testing.T) {
+	dir := t.TempDir()
+	New(dir).CoverVFs([]string{"0000:03:10.2", `x", RUN+="true`, "*", "0000:03:10.0", "0000:03:10.2"})
+	require.Equal(t, []string{"0000:03:10.0", "0000:03:10.2"}, New(dir).VFs())
+	New(dir).CoverVFs([]string{"*"})
+	require.NoFileExists(t, filepath.Join(dir, vfRules))
+}
+
+func TestFailedWriteIsAProblemUntilItSucceeds(t *testing.T) {
+	dir := t.TempDir()
+	h, obstacle := New(dir), filepath.Join(dir, "udev")
+	require.NoError(t, os.WriteFile(obstacle, nil, 0o600))
+	h.CoverLinks()
+	problems, changed := h.Problems()
+	require.Len(t, problems, 1)
+	require.Contains(t, problems[0].Message, linkRules)
+	require.NoError(t, os.Remove(obstacle))
+	h.CoverLinks()
+	<-changed
+	problems, _ = h.Problems()
+	require.Empty(t, problems)
+}
