@@ -174,6 +174,45 @@ func TestReplacedSubinterfaceDoesNotHoldUpAReset(t *testing.T) {
 	})
 }
 
+func TestLostVFsReturnWithoutADrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node, w := newNode(t), &workloads{}
+		count := filepath.Join(bus, pfAddr, "sriov_numvfs")
+		node.write(count, "0")
+		w.byDevice.Store("macvlan-"+pfName, "a/app")
+		entry := v2alpha1.SRIOVDeviceConfig{VfCount: 2, Resize: v2alpha1.ResizeWhenFree, WaitForDrain: true}
+		r := run(t, node.manager(w.params(entry)))
+		requireState := func(want v2alpha1.PFState, when string) {
+			after(3 * rescan.PollInterval)
+			require.Equal(t, want, r.last().PFs[0].State, "%s: %s", when, r.last().PFs[0].Message)
+		}
+		requireState(v2alpha1.PFWaiting, "with a new entry")
+
+		reloaded := link{index: 999, parent: pfAddr}
+		reloaded.Name = pfName
+		node.kernel.set(reloaded)
+		node.write(filepath.Join(bus, pfAddr, "net", pfName, "ifindex"), "999")
+		requireState(v2alpha1.PFConfigured, "after a reload of the driver")
+		node.write(count, "0")
+		requireState(v2alpha1.PFConfigured, "after the removal of the VFs")
+	})
+}
+
+func TestBootCreatesVFsBesideASubinterface(t *testing.T) {
+	for boot, want := range map[time.Duration]v2alpha1.PFState{time.Minute: v2alpha1.PFConfigured, time.Hour: v2alpha1.PFWaiting} {
+		synctest.Test(t, func(t *testing.T) {
+			node, w := newNode(t), &workloads{}
+			node.write(filepath.Join(bus, pfAddr, "sriov_numvfs"), "0")
+			w.byDevice.Store("macvlan-"+pfName, "a/app")
+			params := w.params(v2alpha1.SRIOVDeviceConfig{VfCount: 6, WaitForDrain: true})
+			params.Work = newPFWorkAfter(boot)
+			r := run(t, node.manager(params))
+			after(3 * rescan.PollInterval)
+			require.Equal(t, want, r.last().PFs[0].State)
+		})
+	}
+}
+
 // A drain does not end this wait, because a DaemonSet replaces its pod. The message must say what does.
 func TestMTUWaitForASubinterfaceHasAFix(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -27,7 +27,7 @@ func Kind(managers *netmanager.Host) device.Kind {
 				Logger: node.Logger, SysfsPath: node.SysfsPath, NodeIPs: node.Addresses, Prepared: node.Prepared, Selected: node.Selected,
 				Shared: node.Shared, ReserveGUIDs: node.ReserveGUIDs, cordoned: node.Cordoned, pods: node.Pods,
 				managers: managers, pools: node.Pools, sysctls: node.NetSysctls,
-				PFs: &PFLocks{}, Drivers: &Drivers{}, Speeds: &nic.Speeds{}, Work: NewPFWork(), Owners: ownership.NICs{Dir: nicowner.Default},
+				PFs: &PFLocks{}, Drivers: &Drivers{}, Speeds: &nic.Speeds{}, Work: newPFWorkAfter(uptime()), Owners: ownership.NICs{Dir: nicowner.Default},
 			}
 			return func(config *v2alpha1.SRIOVDeviceManagerConfig) device.Manager {
 				params := p

@@ -22,6 +22,8 @@ const hangLimit = time.Minute
 type PFWork struct {
 	// changed is signaled when the state of a PF has changed.
 	changed chan struct{}
+	// bootEnds is the time until which entries belong to the node's boot. It never changes.
+	bootEnds time.Time
 
 	mu  sync.Mutex          // guards pfs and, unless noted otherwise, the fields of each pfState
 	pfs map[string]*pfState // keyed by PCI address
@@ -52,6 +54,7 @@ type pfState struct {
 
 	// applied records the last successful application of vfCount.
 	applied application
+	history vfHistory
 	// created, resized and raised record the last failure to create VFs, the last failure to recreate them, and the last
 	// attempt to set the MTU.
 	created, resized, raised attempt

@@ -165,6 +165,7 @@ func (p *provisioner) applyVFCount(ctx context.Context, pf *pfState, t target) (
 	}
 	have, err := readInt(p.sysfs.path(t.addr, "sriov_numvfs"))
 	present := application{p, t.index}
+	pf.history.observe(present, have == want || time.Now().Before(p.work.bootEnds))
 	switch {
 	case err != nil:
 		return t.failed("vfCount", "read the number of VFs: %v", err), false
@@ -197,7 +198,7 @@ func (p *provisioner) create(ctx context.Context, pf *pfState, t target, limit i
 	if t.want.bySelector {
 		refusal = p.protect(ctx, t, "vfCount")
 	}
-	if refusal == (finding{}) {
+	if refusal == (finding{}) && !pf.history.isRepair {
 		refusal = p.awaitDrain(pf, t, fmt.Sprintf("creating %d VFs", t.want.vfCount), nil)
 	}
 	if refusal != (finding{}) {
