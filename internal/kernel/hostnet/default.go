@@ -13,13 +13,13 @@ import (
 	"github.com/cilium/networkdriver/pkg/rtlink"
 )
 
-// DefaultLinks returns the indexes of the interfaces that carry the default routes with the lowest metric. It ignores
+// DefaultLinks returns the lowest metric of the default routes, and the indexes of their interfaces. It ignores
 // policy tables, and considers IPv6 only on a node without an IPv4 default route.
-func DefaultLinks(conn *rtlink.Conn) (indexes []int, _ error) {
+func DefaultLinks(conn *rtlink.Conn) (indexes []int, metric uint32, _ error) {
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		hops, err := dumpRoutes(conn, family, defaultHops)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		slices.SortFunc(hops, func(a, b hop) int { return cmp.Compare(a.metric, b.metric) })
 		for _, h := range hops {
@@ -28,10 +28,10 @@ func DefaultLinks(conn *rtlink.Conn) (indexes []int, _ error) {
 			}
 		}
 		if len(indexes) > 0 {
-			break
+			return indexes, hops[0].metric, nil
 		}
 	}
-	return indexes, nil
+	return nil, 0, nil
 }
 
 // hop is an outgoing interface of a default route.

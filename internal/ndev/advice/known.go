@@ -48,6 +48,7 @@ var knownFixes = []string{
 	"restore that in the pod, or recreate the pod",
 	"set it up there, or recreate the pod",
 	// NICs
+	"remove vlan from the claim or its network",
 	"check the cable and the switch",
 	"check the cable, the switch, and the kernel's log on the node",
 	"enable LACP on its switch port, or use the mode ActiveBackup",

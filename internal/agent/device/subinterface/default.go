@@ -35,15 +35,15 @@ func (m *Manager) followsDefaultRoute(p Parent, nics map[string]nicInfo) bool {
 }
 
 // routeNIC returns the name of the NIC that has the default route now, or a refusal that follows the parent's name.
-func (k kernel) routeNIC(nics map[string]nicInfo) (name, refusal string, _ error) {
+func (k kernel) routeNIC(nics map[string]nicInfo) (name string, metric uint32, refusal string, _ error) {
 	h, err := k.open()
 	if err != nil {
-		return "", "", err
+		return "", 0, "", err
 	}
 	defer h.Close()
-	indexes, err := hostnet.DefaultLinks(h)
+	indexes, metric, err := hostnet.DefaultLinks(h)
 	if err != nil {
-		return "", "", fmt.Errorf("list the default routes: %w", err)
+		return "", 0, "", fmt.Errorf("list the default routes: %w", err)
 	}
 	var names []string
 	for name, n := range nics {
@@ -73,10 +73,10 @@ func (k kernel) routeNIC(nics map[string]nicInfo) (name, refusal string, _ error
 	case nics[names[0]].unsuitable != "":
 		refusal = names[0] + " " + nics[names[0]].unsuitable
 	default:
-		return names[0], "", nil
+		return names[0], metric, "", nil
 	}
 	wired := slices.DeleteFunc(candidatesOf(nics), k.isWireless)
-	return "", problem.Sprintf("stands for the NIC of the default route, but %s", refusal).
+	return "", 0, problem.Sprintf("stands for the NIC of the default route, but %s", refusal).
 		Fix("name a wired NIC instead %s", device.Candidates(wired)), nil
 }
 

@@ -105,11 +105,11 @@ func TestDefaultParentOnVLANInterface(t *testing.T) {
 	require.Equal(t, "nic0.30", lowerOf(tagged))
 	require.Empty(t, tagged.health())
 	require.Equal(t, []string{"nic0.100", "nic0"}, h.scanDefault().Ports, "the pinned parent stays")
-	for name, vlan := range map[string]int{"1": 0, "2": 100} {
-		p := h.runOnDefault(defaultParent, name, network(vlan, 0))
-		require.Equal(t, "nic0.100", lowerOf(p))
-		p.stop()
-	}
+	untagged := h.runOnDefault(defaultParent, "1", network(0, 0))
+	require.Equal(t, "nic0.100", lowerOf(untagged))
+	untagged.stop()
+	_, err := h.scanDefault().NewShare(DefaultDevice+"-2", "2").Prepare(t.Context(), network(100, 0))
+	require.ErrorContains(t, err, "is in VLAN 100 already", "two networks would share one L2 segment unnoticed")
 
 	// A pod of release 0.6.0 has two tags, as one that names the VLAN interface has.
 	former := h.runOnDefault(Parent{IfName: "nic0.100", Mode: "bridge", Links: 9}, "3", network(30, 0))
@@ -117,13 +117,22 @@ func TestDefaultParentOnVLANInterface(t *testing.T) {
 	device.From(former.Device).(*link).of = DefaultDevice
 	require.NoError(t, former.drift())
 	require.NoError(t, former.conn().Delete(former.link().Attrs().Index)) // as with a lost sandbox
-	_, err := device.From(former.Device).Prepare(t.Context(), former.Config)
+	_, err = device.From(former.Device).Prepare(t.Context(), former.Config)
 	require.NoError(t, err)
 	require.Equal(t, h.link("nic0.100.30").Attrs().Index, h.link(hostName(DefaultDevice+"-3")).Attrs().ParentIndex)
 
 	require.NoError(t, device.From(former.Device).Release(t.Context(), former.Config, device.ReleaseOptions{}))
 	tagged.stop()
 	require.Equal(t, []string{"nic0", "nic0.100", "switch"}, h.names())
+}
+
+func TestCheckOwnVLAN(t *testing.T) {
+	trunk := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}
+	parent := &netlink.Vlan{LinkAttrs: netlink.LinkAttrs{Index: 2, ParentIndex: 1, NetNsID: -1}, VlanId: 100}
+	require.ErrorContains(t, checkOwnVLAN(parent, trunk, 100), "the same addresses")
+	require.ErrorContains(t, checkOwnVLAN(parent, parent, 100), "that tag twice")
+	require.NoError(t, checkOwnVLAN(parent, trunk, 30))
+	require.NoError(t, checkOwnVLAN(trunk, trunk, 100))
 }
 
 func TestTrunkAmong(t *testing.T) {

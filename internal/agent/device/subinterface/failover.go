@@ -26,6 +26,10 @@ type defaultChoice struct {
 	// and former is the NIC that a failover has left, until the route returns to it.
 	intended, former string
 	routedAt         time.Time
+	// metric is that of the route at that time, and addresses are those of the Node that the NIC had. Without --node-ip,
+	// kubelet may replace them in the Node's status as soon as the route moves.
+	metric    uint32
+	addresses []netip.Addr
 	// inUse is the NIC that new pods get. It stays the same while pods use it, so that the pods of a node are never
 	// split between two L2 segments. trunk is the NIC below it if it is a VLAN interface, and else the same NIC.
 	inUse, trunk string
@@ -41,16 +45,21 @@ func (k kernel) chooseDefault(nics map[string]nicInfo) (_ defaultChoice, refusal
 	}
 	// After a restart, the pods show which NIC had the route.
 	c := *cmp.Or(k.state.defaultNIC.Load(), &defaultChoice{intended: pinned, routedAt: time.Now()})
-	routed, refusal, err := k.routeNIC(nics)
+	routed, metric, refusal, err := k.routeNIC(nics)
 	if err != nil {
 		return c, "", err
 	}
 	// A route that returns to its former NIC ends a failover, and does not begin one.
 	isFailover := routed != c.intended && (routed == "" || routed != c.former) && time.Since(c.routedAt) < failoverLimit
 	if isFailover {
-		if isFailover, err = k.hasNodeAddress(nics[c.intended]); err != nil {
+		if routed != "" && metric < c.metric { // A better route has appeared, so the NIC has not failed.
+			c.addresses = nil
+		}
+		remaining, err := k.nodeAddressesOn(nics[c.intended], c.addresses)
+		if err != nil {
 			return c, "", err
 		}
+		isFailover = len(remaining) > 0
 	}
 	if !isFailover {
 		if routed != c.intended {
@@ -58,7 +67,10 @@ func (k kernel) chooseDefault(nics map[string]nicInfo) (_ defaultChoice, refusal
 				return c, "", err
 			}
 		}
-		c.intended, c.routedAt = routed, time.Now()
+		if c.addresses, err = k.nodeAddressesOn(nics[routed], c.addresses); err != nil {
+			return c, "", err
+		}
+		c.intended, c.routedAt, c.metric = routed, time.Now(), metric
 	}
 	c.inUse, c.trunk = cmp.Or(pinned, c.intended), ""
 	if found, exists := nics[c.inUse]; exists {
@@ -95,21 +107,25 @@ func (k kernel) nextFormer(c defaultChoice, routed string, nics map[string]nicIn
 	return c.intended, err
 }
 
-// hasNodeAddress reports whether the NIC has an address of the Node's status. The NIC may be zero.
-func (k kernel) hasNodeAddress(n nicInfo) (bool, error) {
+// nodeAddressesOn returns the NIC's addresses that are in the Node's status or among the earlier ones. The NIC may be zero.
+func (k kernel) nodeAddressesOn(n nicInfo, earlier []netip.Addr) (found []netip.Addr, _ error) {
 	if n.attrs == nil || k.node == nil || k.node.Addresses == nil {
-		return false, nil
+		return nil, nil
 	}
 	h, err := k.open()
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	defer h.Close()
 	addrs, err := hostnet.Kernel{Conn: h}.Addresses()
 	nodeIPs, _ := k.node.Addresses()
-	return slices.ContainsFunc(addrs, func(a hostnet.Address) bool {
-		return a.Index == n.attrs.Index && slices.ContainsFunc(nodeIPs, func(ip netip.Addr) bool { return ip.Unmap() == a.Addr })
-	}), err
+	nodeIPs = slices.Concat(nodeIPs, earlier)
+	for _, a := range addrs {
+		if a.Index == n.attrs.Index && slices.ContainsFunc(nodeIPs, func(ip netip.Addr) bool { return ip.Unmap() == a.Addr }) {
+			found = append(found, a.Addr)
+		}
+	}
+	return found, err
 }
 
 // isWrong reports whether pods on the NIC are in another L2 segment than the default parent stands for.

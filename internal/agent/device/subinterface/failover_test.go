@@ -59,9 +59,26 @@ func TestShortFailoverMovesNoNetwork(t *testing.T) {
 	require.Equal(t, "switch", h.scanDefault().KernelIfName, "the route has moved permanently")
 }
 
+// Without --node-ip, kubelet reports the address of the default route's NIC.
+func TestNodeAddressFollowsTheFailover(t *testing.T) {
+	h := withBackup(t)
+	h.hasNodeAndPods("198.51.100.2")
+	require.Equal(t, "nic0", h.defaultAfter(loseRoute))
+	require.Equal(t, "nic0", h.defaultAfter(regainRoute))
+	require.Equal(t, "nic0", h.defaultAfter(loseRoute, "route add default dev nic0 metric 20100"), "before kubelet's update")
+	require.Equal(t, "switch", h.defaultAfter(loseRoute, loseAddress))
+
+	h.k.state.defaultNIC.Store(nil) // as after a restart
+	h.scanDefault()
+	h.hasNodeAndPods("192.0.2.2")
+	require.Equal(t, "nic0", h.defaultAfter(regainAddress, regainRoute), "a better route is no failover")
+}
+
 func TestRouteReturnsFromTheNodesNIC(t *testing.T) {
 	h := withBackup(t)
 	h.hasNodeAndPods("198.51.100.2")
+	h.k.state.defaultNIC.Store(nil) // The Node has never had the address of nic0.
+	h.scanDefault()
 	require.Equal(t, "switch", h.defaultAfter(loseRoute))
 	require.Equal(t, "nic0", h.defaultAfter(regainRoute))
 }

@@ -176,21 +176,35 @@ func (k kernel) preparePath(ctx context.Context, h *nic.Place, l *link, cfg type
 		return path{}, problem.NoParent.Wrap(errors.New("there is no such interface on the node"))
 	}
 	if cfg.VLAN() != 0 {
-		if p.parent, err = l.trunkOf(h.Conn, p.parent); err != nil {
+		untagged := p.parent
+		if p.parent, err = l.trunkOf(h.Conn, untagged); err != nil {
+			return path{}, err
+		}
+		if err := checkOwnVLAN(untagged, p.parent, cfg.VLAN()); err != nil {
 			return path{}, err
 		}
 	}
 	if err := p.check(cfg); err != nil || cfg.VLAN() == 0 {
 		return p, err
 	}
-	if v, ok := p.parent.(*netlink.Vlan); ok && isVLAN(v, v.ParentIndex, cfg.VLAN()) {
-		return path{}, problem.Errorf("it is in VLAN %d already, so frames would get that tag twice", v.VlanId).
-			Fix("remove vlan from the claim or its network")
-	}
 	if p.vlan, err = k.joinVLAN(ctx, h, p.parent, cfg.VLAN(), l.name); err != nil {
 		return path{}, err
 	}
 	return p, p.check(cfg)
+}
+
+// checkOwnVLAN refuses the VLAN that a parent is in already. trunk is the interface that would get the claim's VLAN.
+func checkOwnVLAN(parent, trunk netlink.Link, vlan int) error {
+	var result string
+	switch {
+	case isVLAN(trunk, trunk.Attrs().ParentIndex, vlan):
+		result = "frames would get that tag twice"
+	case isVLAN(parent, trunk.Attrs().Index, vlan): // The operator would take this for two L2 segments.
+		result = "a network without a VLAN could give out the same addresses there"
+	default:
+		return nil
+	}
+	return problem.Errorf("it is in VLAN %d already, so %s", vlan, result).Fix("remove vlan from the claim or its network")
 }
 
 // createOnHost is the [creator] of a subinterface that is moved into its pod later.
