@@ -54,12 +54,16 @@ version = 2
   runtime_type = "io.containerd.runc.v2"
   options.SystemdCgroup = true
 END`)
+	for _, n := range e.nodes {
+		e.gained(n) // The manual's commands add addresses.
+	}
 	e.reboot()
 	for _, n := range e.nodes {
 		e.eventually("the network of "+n.Name()+" without the hidden NIC", func() string {
 			gained, lost, err := e.own[n].Difference(e.ctx)
 			require.NoError(e, err)
 			require.Empty(e, gained)
+			require.Empty(e, e.gained(n))
 			require.Contains(e, lost, "managed ens2f0")
 			return strings.Join(slices.DeleteFunc(lost, func(s string) bool { return strings.Contains(s, "ens2f0") }), ", ")
 		})

@@ -50,6 +50,8 @@ const (
 	Unknown        Manager = "a network manager or a router advertisement"
 )
 
+const networkManagerStates = "NetworkManager/devices"
+
 // Of returns the manager whose state file says that it manages an interface, or "".
 func (h *Host) Of(index int) Manager {
 	if !h.Enabled() {
@@ -62,7 +64,7 @@ func (h *Host) Of(index int) Manager {
 	switch {
 	case has("systemd/netif/links", "ADMIN_STATE=configuring", "ADMIN_STATE=configured"):
 		return Networkd
-	case has("NetworkManager/devices", "managed=true"):
+	case has(networkManagerStates, "managed=true"):
 		return NetworkManager
 	}
 	return ""

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/kernel/linkmark"
 	"github.com/cilium/networkdriver/internal/objects/problem"
@@ -43,7 +45,16 @@ const unmanagedNetwork = "[Match]\nProperty=CILIUM_NETWORK_DRIVER=1\n[Link]\nUnm
 const udevDelay = 3200 * time.Millisecond
 
 // CoverLinks writes the files for the links that the agent creates, unless they are current.
-func (h *Host) CoverLinks() { h.ShareLinks("", nil) }
+func (h *Host) CoverLinks() {
+	h.ShareLinks("", nil)
+	// netplan apply deletes this directory when it restarts NetworkManager. Its parent has secrets, and is not mounted.
+	var dir unix.Stat_t
+	if h.Enabled() && unix.Stat(filepath.Join(h.run, networkManagerStates), &dir) == nil && dir.Nlink == 0 {
+		h.Report(networkManagerStates, v2alpha1.Problem{Impact: v2alpha1.ImpactNotice, Message: problem.Sprintf(
+			"the agent no longer sees which interfaces NetworkManager has, because /run/%s was deleted", networkManagerStates).
+			Fix("restart the agent")})
+	}
+}
 
 // ShareLinks leaves some of the agent's links to the managers, by index, because the node uses them too. It replaces the
 // source's earlier list.
@@ -131,7 +142,7 @@ func (h *Host) write(file, content string) {
 	}
 	h.report(file, v2alpha1.Problem{Impact: v2alpha1.ImpactDegraded, Message: problem.Sprintf(
 		"network managers may take the driver's interfaces, because the agent cannot write %s: %v", path, err).
-		Fix("mount that directory writable, or turn off the Helm value agent.networkManagers.enabled")})
+		Fix("restart the agent if that directory was recreated, as by netplan try; otherwise mount it writable")})
 }
 
 // AwaitLinkRules waits until udev applies the rules to a new link. It returns false if the context ends first.

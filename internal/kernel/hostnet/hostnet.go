@@ -45,6 +45,7 @@ type DefaultRoute struct {
 	// Learned is true for a route from a router advertisement or DHCP. Any host on the L2 segment can cause such a
 	// route.
 	Learned bool
+	ipv6    bool
 }
 
 // Source reads the network configuration of one namespace.
@@ -63,6 +64,8 @@ type View struct {
 	policy map[int]bool
 	// learned holds the links that carry a learned default route in the main or default table.
 	learned map[int]bool
+	// defaults are the default routes of the main and default tables.
+	defaults []DefaultRoute
 	// Losses maps an interface index to configuration that the node would lose permanently if the link left. [Scan]
 	// leaves it empty.
 	Losses map[int]string
@@ -86,6 +89,9 @@ func Scan(src Source, nodeIPs []netip.Addr) (*View, error) {
 
 	v := &View{reasons: map[int]string{}, policy: map[int]bool{}, learned: map[int]bool{}}
 	for _, r := range routes {
+		if !r.Policy {
+			v.defaults = append(v.defaults, r)
+		}
 		switch {
 		case r.Policy:
 			v.policy[r.Index] = true
@@ -160,12 +166,10 @@ func (v *View) AltNames(index int) []string {
 func IsOnlyLearned(v *View, index int) bool { return v.learned[index] && v.Configured(index) == "" }
 
 // HasDefaultWithout reports whether the node would still have a default route without those that these links have
-// only learned.
+// only learned. One for IPv6 does not replace one for IPv4.
 func HasDefaultWithout(v *View, indexes ...int) bool {
-	for index := range v.altNames {
-		if v.Need(index) == carriesDefault && !(IsOnlyLearned(v, index) && slices.Contains(indexes, index)) {
-			return true
-		}
-	}
-	return false
+	needsIPv4 := slices.ContainsFunc(v.defaults, func(r DefaultRoute) bool { return !r.ipv6 })
+	return slices.ContainsFunc(v.defaults, func(r DefaultRoute) bool {
+		return r.ipv6 != needsIPv4 && !(IsOnlyLearned(v, r.Index) && slices.Contains(indexes, r.Index))
+	})
 }

@@ -131,6 +131,7 @@ func defaultRoutes(msg []byte) ([]DefaultRoute, error) {
 		routes[i] = DefaultRoute{
 			Index: index, Policy: table != unix.RT_TABLE_MAIN && table != unix.RT_TABLE_DEFAULT,
 			Learned: route.Protocol == unix.RTPROT_RA || route.Protocol == unix.RTPROT_DHCP,
+			ipv6:    route.Family == unix.AF_INET6,
 		}
 	}
 	return routes, nil

@@ -220,6 +220,9 @@ func (e *Executor) undo(ctx context.Context, moves []*move, s Sandbox) {
 	e.closeGates(moves)
 	e.releaseLeases(ctx, moves)
 	concurrently(moves, func(m *move) {
+		if !m.row.Held { // The gate has kept the claim's containers from starting.
+			e.leaveVLAN(ctx, s.NetNS, m.now)
+		}
 		if err := e.moveOut(ctx, m, s.NetNS); err != nil {
 			m.now.Progress.Incomplete = e.configuresAfterMove(m.now)
 			m.err = errors.Join(m.err, fmt.Errorf("return the link to the host: %w", err))

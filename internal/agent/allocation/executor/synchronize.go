@@ -177,6 +177,9 @@ func (e *Executor) reconcilePod(ctx context.Context, rows []*tables.DRAAllocatio
 			}
 		default:
 			e.closeGates([]*move{m}, moves...)
+			if e.deps.Links.CheckNetNS(m.row.Attachment.NetNS) != nil {
+				e.leaveVLAN(ctx, "", m.now)
+			}
 			if m.err = e.moveOut(ctx, m, m.row.Attachment.NetNS); m.err != nil {
 				failed = errors.Join(failed, fmt.Errorf("detach %s: %w", describe(m.row), m.err))
 				break

@@ -67,7 +67,7 @@ func isConfigured(a nic.Address) bool { return !isLearned(a) && a.Scope != unix.
 // withoutLearned keeps the release from restoring what the host had learned in the claim's VLAN before a driver rebind.
 func (d *Device) withoutLearned() *Device {
 	next, original := *d, *d.Original
-	original.Addresses.Addresses = slices.DeleteFunc(slices.Clone(original.Addresses.Addresses), isLearned)
+	original.Addresses = nic.Addressing{}
 	next.Original = &original
 	return &next
 }
@@ -102,7 +102,7 @@ func (m *Manager) removeHostFromVLAN(ctx context.Context, d *Device) error {
 	if err := m.kernel.Replug(l.index); err != nil {
 		return fmt.Errorf("remove what the node has learned on %s: %w", l.Name, err)
 	}
-	if l, err = m.hostLink(ctx, d.Addr); err != nil {
+	if l, err = m.hostLink(ctx, d.Addr); err != nil || wasInVLAN { // A lease without an end looks like a static address.
 		return err
 	}
 	own.Addresses = slices.DeleteFunc(own.Addresses, func(a nic.Address) bool { return !isConfigured(a) })

@@ -81,18 +81,26 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 	h.pending = nil
 	for _, vf := range seen {
 		pool := h.poolOf(vf.device)
-		if pool.PoolName == "" || vf.netdev != nil && view.Configured(vf.netdev.index) != "" {
+		isOwn := vf.netdev != nil && view.Configured(vf.netdev.index) != ""
+		if isOwn && pool.Unmanaged {
+			problems = append(problems, v2alpha1.Problem{Impact: v2alpha1.ImpactNotice, Interface: vf.pf.ifName,
+				Message: problem.Sprintf("the node uses the VF %s, which the agent hides from network managers if it "+
+					"creates the VF again, as after a reboot", vf.netdev.name).
+					Fix("leave the VF out of the filter of the pool %s", pool.PoolName)})
+		}
+		if isOwn || pool.PoolName == "" {
 			continue
 		}
-		isCovered := pool.Unmanaged && (slices.Contains(before, vf.addr) || h.mayCover(vf, view, hasOtherRoute))
+		isSpare := func() bool { return h.isSpare(vf, view, hasOtherRoute) }
+		isCovered := pool.Unmanaged && (slices.Contains(before, vf.addr) || isSpare())
 		if isCovered {
 			covered = append(covered, vf.addr)
 		}
-		if p, found := h.examine(s, vf, view, pool, isCovered); found {
+		if p, found := h.examine(s, vf, view, pool, isCovered, isSpare); found {
 			problems = append(problems, p)
 		} else if pool.Unmanaged && !h.managers.Enabled() {
-			problems = append(problems, v2alpha1.Problem{Impact: v2alpha1.ImpactNotice, Pools: []string{pool.PoolName},
-				Message: problem.Sprintf("unmanaged has no effect, because the agent cannot write udev rules").
+			problems = append(problems, v2alpha1.Problem{Impact: v2alpha1.ImpactNotice,
+				Message: problem.Sprintf("pool %s: unmanaged has no effect, because the agent writes no udev rules", pool.PoolName).
 					Fix("%s", h.managers.Fix("", ""))})
 		}
 	}
@@ -100,8 +108,8 @@ func (h *hider) review(s *types.Snapshot, seen []seenVF, listed []string, view *
 	h.managers.Report(h.Type().String(), problems...)
 }
 
-// mayCover reports whether the node certainly does not depend on what a manager has configured on a VF.
-func (h *hider) mayCover(vf seenVF, view *hostnet.View, hasOtherRoute bool) bool {
+// isSpare reports whether the node certainly does not depend on what a manager has configured on a VF.
+func (h *hider) isSpare(vf seenVF, view *hostnet.View, hasOtherRoute bool) bool {
 	if h.isPrepared(vf.virtFn) {
 		return true
 	}
@@ -116,6 +124,7 @@ func (h *hider) mayCover(vf seenVF, view *hostnet.View, hasOtherRoute bool) bool
 
 // examine returns the problem of a free VF that a manager has, and unpublishes the VF if necessary.
 func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool poolConfig, isCovered bool,
+	isSpare func() bool,
 ) (p v2alpha1.Problem, found bool) {
 	if vf.netdev == nil || h.isPrepared(vf.virtFn) {
 		return p, false
@@ -142,7 +151,7 @@ func (h *hider) examine(s *types.Snapshot, vf seenVF, view *hostnet.View, pool p
 		p.Message = text.Fix("set unmanaged: true in the pool %s", pool.PoolName)
 	case !isCovered:
 		p.Message = text.Fix("if the node needs the VF, leave it out of the pool's filter; otherwise %s", netmanager.ManualFix)
-	case h.managers.Enabled() && h.replugged[vf.addr] != incarnation:
+	case h.managers.Enabled() && h.replugged[vf.addr] != incarnation && isSpare():
 		p.Impact, p.Message = v2alpha1.ImpactWaiting, cause+"; the agent is taking it back"
 		h.pending, h.replugged[vf.addr], isTaken = append(h.pending, vf), incarnation, true
 	default:
@@ -180,7 +189,11 @@ func (h *hider) replugPending(ctx context.Context) {
 		if owner, err := h.owners.Owner(vf.device.ownerKey()); owner != nil || err != nil {
 			continue
 		}
-		if l, err := h.hostLink(ctx, vf.addr); err == nil && h.checkUnshared(ctx, l.index) == nil {
+		if l, err := h.hostLink(ctx, vf.addr); err != nil {
+			delete(h.replugged, vf.addr) // The next scan decides again.
+		} else if err := h.checkUnshared(ctx, l.index); err != nil {
+			h.log.Warn("A VF stays with its network manager", "device", vf.name(), "reason", err)
+		} else {
 			h.log.Info("Taking a VF back from a network manager", "device", vf.name(), "interface", l.Name)
 			indexes = append(indexes, l.index)
 		}

@@ -128,7 +128,7 @@ func TestVFThatAManagerHas(t *testing.T) {
 			"leave it out of the pool"},
 		"the Node's address": {func(n *managedNode, vf int) {
 			n.kernel.addresses = []hostnet.Address{{Index: vf, Addr: netip.MustParseAddr("192.0.2.1")}}
-		}, `^\[\]$`},
+		}, "Notice the node uses the VF vf0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newManagedNode(t)

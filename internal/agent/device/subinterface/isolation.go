@@ -19,6 +19,7 @@ import (
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/internal/agent/netmanager"
+	"github.com/cilium/networkdriver/internal/kernel/hostnet"
 	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/pkg/nic"
 	"github.com/cilium/networkdriver/pkg/rtlink"
@@ -71,8 +72,11 @@ func (k kernel) checkIsolation(parents []Parent) error {
 			shared = append(shared, attrs.Index)
 			continue
 		}
-		err = errors.Join(err, k.isolateHost(attrs.Name))
-		if manager := k.managerOf(h, attrs.Index); manager != "" {
+		manager := k.managerOf(h, attrs.Index)
+		if manager == "" || manager == netmanager.Unknown { // The agent does not fight a manager.
+			err = errors.Join(err, k.isolateHost(attrs.Name))
+		}
+		if manager != "" {
 			problems = append(problems, v2alpha1.Problem{
 				Impact: v2alpha1.ImpactDegraded, Manager: k.kind, Interface: attrs.Name,
 				Message: problem.Sprintf("%s configures %s, so the node can join its pods' network", manager, attrs.Name).
@@ -104,6 +108,20 @@ func isOnParent(l netlink.Link, links []netlink.Link, parents []Parent) bool {
 
 // isLearned reports whether an address comes from DHCP or a router advertisement.
 func isLearned(a netlink.Addr) bool { return a.Flags&unix.IFA_F_PERMANENT == 0 }
+
+// mayNeedLease reports whether an interface may have the Node's address or its only default route, or whether the
+// administrator leaves all interfaces to the network managers.
+func (k kernel) mayNeedLease(h *rtlink.Conn, l netlink.Link) bool {
+	if !k.state.managers.Enabled() {
+		return true
+	}
+	nodeIPs, _ := k.node.Addresses()
+	index := l.Attrs().Index
+	view, err := hostnet.Scan(hostnet.Kernel{Conn: h}, nodeIPs)
+	addrs, _ := h.Addrs(index)
+	return len(nodeIPs) == 0 || err != nil || slices.ContainsFunc(addrs, k.isNodeAddress) ||
+		hostnet.IsOnlyLearned(view, index) && !hostnet.HasDefaultWithout(view, index)
+}
 
 func (k kernel) isNodeAddress(a netlink.Addr) bool {
 	if k.node == nil || k.node.Addresses == nil {

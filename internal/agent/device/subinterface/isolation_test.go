@@ -27,6 +27,8 @@ func (h *host) writeSysctl(name, value string) (path string) {
 
 func TestHostStaysOffTheDriversLinks(t *testing.T) {
 	h, run := newBridgeHost(t, modeCreate), t.TempDir()
+	h.hasNodeAndPods("192.0.2.1")
+	h.m.kernel = h.k
 	h.k.state.managers = netmanager.New(run)
 	p := h.start(h.claim(1, ""))
 	check := func() (problems, disableIPv6 string, exempt bool) {
@@ -41,6 +43,9 @@ func TestHostStaysOffTheDriversLinks(t *testing.T) {
 	require.Equal(t, "[] 0 true\n", fmt.Sprintln(check()), "a static address is the administrator's")
 	h.ip("address change 10.0.0.9/24 dev br0 valid_lft 600 preferred_lft 600")
 	require.Regexp(t, "configures br0.* 1 false", fmt.Sprintln(check()))
+	h.ip("route add default dev br0 proto dhcp")
+	require.Equal(t, "[] 0 true\n", fmt.Sprintln(check()), "the node has no other default route")
+	h.ip("route add default dev nic0 metric 5")
 	p.stop()
 	require.NotContains(t, h.names(), "br0", "a lease keeps no link")
 }

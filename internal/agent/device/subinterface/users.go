@@ -46,8 +46,8 @@ func (k kernel) usersOf(ctx context.Context, h *nic.Place, lower netlink.Link) (
 	return u, nil
 }
 
-// hostUseOf describes how the host itself uses an interface, or returns "". A learned address counts only if it is the
-// Node's, because a network manager's wildcard or a tenant's router advertisement is not an administrator's wish.
+// hostUseOf describes how the host itself uses an interface, or returns "". A learned address counts only if the node
+// may need it, because a network manager's wildcard or a tenant's advertisement is not an administrator's wish.
 func (k kernel) hostUseOf(h *rtlink.Conn, l netlink.Link) (string, error) {
 	if l.Attrs().MasterIndex != 0 {
 		return "a bridge, bond or VRF of the host", nil
@@ -55,7 +55,7 @@ func (k kernel) hostUseOf(h *rtlink.Conn, l netlink.Link) (string, error) {
 	addrs, err := h.Addrs(l.Attrs().Index)
 	for _, a := range addrs {
 		// The kernel adds a link-local address by itself.
-		if a.Scope != unix.RT_SCOPE_LINK && (!isLearned(a) || k.isNodeAddress(a)) {
+		if a.Scope != unix.RT_SCOPE_LINK && (!isLearned(a) || k.mayNeedLease(h, l)) {
 			return "the host's address " + a.IP.String(), nil
 		}
 	}
