@@ -73,11 +73,13 @@ func (a *Agent) report(watch *statedb.WatchSet, health cell.Health) {
 	a.checks.view.Store(new(v))
 	a.metrics.node.CountDevices(v.Allocations, v.PoolStatus())
 	if a.config == nil {
+		nodestatus.ExportState(a.metrics.node, a.session == nil && len(v.NotReady) == 0, nil)
 		return
 	}
 	v.Generation = a.config.Generation
 	v.KeepPFs(a.config.Status.Pools)
 	status := v.Status()
+	nodestatus.ExportState(a.metrics.node, false, status.Conditions)
 	if a.session != nil && !a.crds.Lacks(v2alpha1.NodeConfigKind, "status.addressDigest") {
 		duplicates, changed := ipam.DuplicatesOf(a.session.keeper.Keeper)
 		watch.Add(changed)

@@ -69,7 +69,7 @@ func (w *wanted) joinError(err error) error {
 	err = fmt.Errorf("request %q: %w", w.request, err)
 	// An address annotation can still supply a missing address, or select the subnet that a route needs.
 	if errors.Is(err, ipam.ErrOnlyStatic) || !isRefused && len(w.config.Routes) > 0 {
-		return err
+		return problem.Refusal(err)
 	}
 	return permanentError{err}
 }

@@ -105,9 +105,9 @@ func checkUntagged(pools Pools, w *wanted) error {
 			"in the mode AllocateOnly a CNI plugin chooses the VLAN", w.request, w.pool, rule).
 			Fix("change the pool's mode or its claims field")
 	case w.config.Network == "" && w.config.Vlan == nil && !w.config.KeepAddresses:
-		return problem.Errorf("request %q: parameters: network: is needed for devices of pool %s (its claims field is "+
+		return problem.Refusal(problem.Errorf("request %q: parameters: network: is needed for devices of pool %s (its claims field is "+
 			"%s), which would reach every VLAN without one", w.request, w.pool, rule).
-			Fix("name a network, or a device class that has network, vlan or keepAddresses")
+			Fix("name a network, or a device class that has network, vlan or keepAddresses"))
 	}
 	return nil
 }
@@ -225,10 +225,10 @@ func (c *Checker) resolveNetworks(ctx context.Context, claim *resourceapi.Resour
 				ipam.Query{Network: w.config.Network, Namespace: claim.Namespace, Pool: w.pool, Parent: c.parentOf(w)})
 			places = append(places, w)
 		} else if claimChoosesPlugin(c.Pools, w) {
-			return problem.Errorf(
+			return problem.Refusal(problem.Errorf(
 				"request %q: parameters: cni.plugin: needs a network in pool %s, which restricts claims",
 				w.request, w.pool).
-				Fix("name a network, or set cni in the device class")
+				Fix("name a network, or set cni in the device class"))
 		}
 	}
 	if len(queries) == 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cilium/networkdriver/internal/agent/admission"
+	"github.com/cilium/networkdriver/internal/objects/problem"
 	"github.com/cilium/networkdriver/internal/util/stage"
 )
 
@@ -23,7 +24,7 @@ func NewMetrics() *Metrics {
 	return &Metrics{
 		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "cilium", Subsystem: "networkdriver", Name: "claim_operations_total",
-			Help: "Claims prepared and unprepared, by result: success, invalid (the claim must be changed) or error.",
+			Help: "Claims prepared and unprepared, by result: success, invalid (the claim or its pod must be changed) or error.",
 		}, []string{"operation", "result"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "cilium", Subsystem: "networkdriver", Name: "claim_operation_duration_seconds",
@@ -45,7 +46,7 @@ func (m *Metrics) done(operation string, start time.Time, err error) {
 	}
 	result := "success"
 	switch {
-	case err != nil && admission.IsPermanent(err):
+	case err != nil && isRefusal(err):
 		result = "invalid"
 	case err != nil:
 		result = "error"
@@ -53,3 +54,6 @@ func (m *Metrics) done(operation string, start time.Time, err error) {
 	m.calls.WithLabelValues(operation, result).Inc()
 	m.duration.WithLabelValues(operation, stage.Of(err)).Observe(time.Since(start).Seconds())
 }
+
+// isRefusal reports whether a pod has asked for what it cannot have. That is no failure of the node.
+func isRefusal(err error) bool { return admission.IsPermanent(err) || problem.IsRefusal(err) }

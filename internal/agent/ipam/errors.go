@@ -64,7 +64,7 @@ func (k *Keeper) takenError(ctx context.Context, row *tables.DRAAllocation, hold
 	if why := k.explainHolder(ctx, row, holder); why != "" {
 		message = taken + "; " + why
 	}
-	return &holderError{message, errFull, holder}
+	return &holderError{message, problem.Refusal(errFull), holder}
 }
 
 // overlapError reports that a device in the same VLAN got the address from another network.

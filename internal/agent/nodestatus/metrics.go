@@ -5,6 +5,8 @@ package nodestatus
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
 	"github.com/cilium/networkdriver/pkg/networkdriver/tables"
@@ -12,10 +14,12 @@ import (
 
 // Metrics reports the node's device counts, and degraded states that need an administrator's attention.
 type Metrics struct {
-	LastConfig  prometheus.Gauge
-	Quarantined prometheus.Gauge
-	allocations *prometheus.GaugeVec
-	pools       *prometheus.GaugeVec
+	LastConfig     prometheus.Gauge
+	Quarantined    prometheus.Gauge
+	allocations    *prometheus.GaugeVec
+	pools          *prometheus.GaugeVec
+	awaitingConfig prometheus.Gauge
+	degraded       *prometheus.GaugeVec
 }
 
 // NewMetrics returns the metrics without registering them.
@@ -37,12 +41,29 @@ func NewMetrics() *Metrics {
 			Namespace: "cilium", Subsystem: "networkdriver", Name: "pool_devices",
 			Help: "Devices of each pool, by state: offered (published), free or allocated.",
 		}, []string{"pool", "state"}),
+		awaitingConfig: prometheus.NewGauge(prometheus.GaugeOpts{
+			Namespace: "cilium", Subsystem: "networkdriver", Name: "awaiting_config",
+			Help: "1 while the agent is ready, but has had no node config.",
+		}),
+		degraded: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Namespace: "cilium", Subsystem: "networkdriver", Name: "degraded",
+			Help: "1 while the node config has the condition Degraded, with its reason.",
+		}, []string{"reason"}),
 	}
 }
 
 // Collectors returns the collectors to register.
 func (m *Metrics) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{m.LastConfig, m.Quarantined, m.allocations, m.pools}
+	return []prometheus.Collector{m.LastConfig, m.Quarantined, m.allocations, m.pools, m.awaitingConfig, m.degraded}
+}
+
+// ExportState exports whether the node only waits for a config, and its condition Degraded.
+func ExportState(m *Metrics, awaitsConfig bool, conditions []metav1.Condition) {
+	m.awaitingConfig.Set(map[bool]float64{true: 1}[awaitsConfig])
+	m.degraded.Reset()
+	if c := meta.FindStatusCondition(conditions, v2alpha1.ConditionDegraded); c != nil && c.Status == metav1.ConditionTrue {
+		m.degraded.WithLabelValues(c.Reason).Set(1)
+	}
 }
 
 // CountDevices counts devices by their states and pools.
