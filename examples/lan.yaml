@@ -36,6 +36,7 @@ apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
   name: lan.networkdriver.cilium.io
+  labels: {networkdriver.cilium.io/skip-limit-check: "true"}
 spec:
   extendedResourceName: networkdriver.cilium.io/lan   # for a resource limit, from Kubernetes 1.36
   selectors:

@@ -57,6 +57,16 @@ func TestNetworksShowWhatTheCallerMayRead(t *testing.T) {
 	require.ErrorContains(t, err, "you need the ClusterRole")
 }
 
+func TestDescribeAdvisesNoLimitForRails(t *testing.T) {
+	api := newFakeAPI(t, "testdata/networks.yaml")
+	spec := api.objects["ciliumnetworkdrivernetworks"][0].Object["spec"].(map[string]any)
+	spec["pools"], spec["rails"] = nil, []any{map[string]any{"pool": "macvlan-default"}, map[string]any{"pool": "vfs"}}
+	out, _, err := api.run("describe", "lan")
+	require.NoError(t, err)
+	require.Contains(t, out, "resourceClaimTemplateName: lan")
+	require.NotContains(t, out, "limits")
+}
+
 func TestVersion(t *testing.T) {
 	api := newFakeAPI(t, "testdata/networks.yaml")
 	want, _, err := api.run("--version")

@@ -18,10 +18,12 @@ import (
 	"github.com/cilium/networkdriver/internal/objects/scheduling"
 )
 
-// usage returns the shortest way for a pod to join: a limit, an existing template, or a new template.
+// usage returns the shortest way for a pod to join: a limit, an existing template, or a new template. A limit could
+// take all its devices from one rail.
 func (s *survey) usage(ctx context.Context, e *entry) string {
 	for _, class := range s.classes {
-		if name := class.Spec.ExtendedResourceName; name != nil && supply.NetworkOfClass(class, s.drivers) == e.Name {
+		name := class.Spec.ExtendedResourceName
+		if name != nil && len(e.spec.Rails) <= 1 && supply.NetworkOfClass(class, s.drivers) == e.Name {
 			return "A pod joins " + advice.LimitLines(*name)
 		}
 	}

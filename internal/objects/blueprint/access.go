@@ -14,6 +14,10 @@ import (
 	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
+// SkipLimitCheckLabel keeps the chart's policies from checking every new pod against a class. One policy covers all
+// classes that have a [ClassName] and a [ResourceName].
+const SkipLimitCheckLabel = "networkdriver.cilium.io/skip-limit-check"
+
 // Access describes the class and the claim templates through which pods join a network. The chart's policy
 // cilium-network-driver-classes allows the operator only what this file produces.
 type Access struct {
@@ -67,6 +71,7 @@ func (a Access) Class() *resourceapi.DeviceClass {
 		parameters["rdma"], conditions = true, append(conditions, "?rdma.orValue(false)")
 	}
 	class := DeviceClass(ClassName(a.Network), a.Driver, a.Pools, conditions...)
+	class.Labels = map[string]string{SkipLimitCheckLabel: "true"}
 	class.Spec.ExtendedResourceName = new(ResourceName(a.Network))
 	encoded, _ := json.Marshal(parameters) // It has only strings and booleans.
 	class.Spec.Config = []resourceapi.DeviceClassConfiguration{{DeviceConfiguration: Parameters(a.Driver, encoded)}}

@@ -139,16 +139,7 @@ func OneDevice(class string) []resourceapi.DeviceRequest {
 // defaults: they are an atomic list, which Argo CD compares as a whole.
 func Manifest(object runtime.Object) (*unstructured.Unstructured, error) {
 	if template, ok := object.(*resourceapi.ResourceClaimTemplate); ok {
-		template = template.DeepCopy()
-		object = template
-		for _, request := range template.Spec.Spec.Devices.Requests {
-			if exact := request.Exactly; exact != nil {
-				setCountDefaults(&exact.AllocationMode, &exact.Count)
-			}
-			for i := range request.FirstAvailable {
-				setCountDefaults(&request.FirstAvailable[i].AllocationMode, &request.FirstAvailable[i].Count)
-			}
-		}
+		object = WithDefaults(template)
 	}
 	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
 	if err != nil {
@@ -161,6 +152,20 @@ func Manifest(object runtime.Object) (*unstructured.Unstructured, error) {
 		unstructured.RemoveNestedField(content, strings.Split(path, ".")...)
 	}
 	return &unstructured.Unstructured{Object: content}, nil
+}
+
+// WithDefaults returns a copy of a template whose requests are as the API server stores them.
+func WithDefaults(template *resourceapi.ResourceClaimTemplate) *resourceapi.ResourceClaimTemplate {
+	template = template.DeepCopy()
+	for _, request := range template.Spec.Spec.Devices.Requests {
+		if exact := request.Exactly; exact != nil {
+			setCountDefaults(&exact.AllocationMode, &exact.Count)
+		}
+		for i := range request.FirstAvailable {
+			setCountDefaults(&request.FirstAvailable[i].AllocationMode, &request.FirstAvailable[i].Count)
+		}
+	}
+	return template
 }
 
 func setCountDefaults(mode *resourceapi.DeviceAllocationMode, count *int64) {

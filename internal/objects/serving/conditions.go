@@ -91,6 +91,13 @@ func (t *Tally) judge() (reason, message string) {
 	return reasonNoNodes, "It is configured for no existing node"
 }
 
+// IsDown reports whether the conditions show an outage. A rollout, a conflict and a cluster without nodes are none.
+func IsDown(conditions []metav1.Condition) bool {
+	c := meta.FindStatusCondition(conditions, v2alpha1.ConditionServing)
+	return meta.IsStatusConditionTrue(conditions, v2alpha1.ConditionStalled) ||
+		c != nil && (c.Reason == reasonNoPool || c.Reason == reasonAgentGone)
+}
+
 // Status is the conditions of an object, with its generation and the present time.
 type Status struct {
 	Conditions *[]metav1.Condition

@@ -9,12 +9,16 @@ import (
 	"slices"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/objects/poolfilter"
 )
 
 // Node has all verdicts of a NodeConfig. It is small enough to keep for each node, and is not changed.
 type Node struct {
 	Config Verdict
 	Pools  map[string]Verdict
+	// VFPools are the pools that publish each of their VFs, but could publish PFs.
+	VFPools []string
 	// Driver is the name of the node's driver.
 	Driver string
 }
@@ -27,8 +31,21 @@ func Of(config *nodeConfig) Node {
 	}
 	for _, pool := range config.Spec.Pools {
 		n.Pools[pool.PoolName] = Pool(config, pool)
+		if publishesVFs(config, pool) {
+			n.VFPools = append(n.VFPools, pool.PoolName)
+		}
 	}
 	return n
+}
+
+func publishesVFs(config *nodeConfig, pool poolConfig) bool {
+	status, managers := PoolStatus(config, pool.PoolName), config.Spec.DeviceManagerConfigs
+	return pool.Publish != v2alpha1.PublishPFs && pool.Mode != v2alpha1.ModeAllocateOnly &&
+		managers != nil && managers.SRIOV != nil && mayHaveVFs(pool) && int(status.Devices) > max(1, len(status.PFs))
+}
+
+func mayHaveVFs(pool poolConfig) bool {
+	return poolfilter.Port{Manager: blueprint.SRIOV}.In(pool.Filter) != poolfilter.Excludes
 }
 
 // Network judges a network by the verdicts of a node's pools. One pool must serve, or with rails, all of them. It

@@ -141,12 +141,11 @@ func Devices(config *nodeConfig, pool poolConfig) Verdict {
 	if applied := Applied(config); applied.State != Serves {
 		return applied
 	}
-	v := NICs(config, Draws(pool))
+	v := cmp.Or(NICs(config, Draws(pool)), Managed(config, pool.PoolName))
 	if v.State == Serves {
 		v = Verdict{State: Failed, Cause: Empty, Detail: cmp.Or(status.Message, "the agent publishes none of its devices")}
 		// A filter can select the new VFs of any PF by other means than its name.
-		hasVFs := poolfilter.Port{Manager: blueprint.SRIOV}.In(pool.Filter) != poolfilter.Excludes
-		if hasVFs && slices.ContainsFunc(config.Status.PFs, isUnfinished) {
+		if mayHaveVFs(pool) && slices.ContainsFunc(config.Status.PFs, isUnfinished) {
 			v.State = Waiting
 		}
 	}

@@ -3,21 +3,18 @@
 
 // Package classes keeps the DeviceClass and the claim templates of each network that has the field deviceClass.
 //
-// An object is the network's if it has the network as its owner. The controller changes no other object, and reports it
-// as an obstacle instead.
+// An object is the network's if it has the network as its owner. The controller changes no other object. Such an object
+// serves while it has the content that the controller would write, as after a restore, and is an obstacle otherwise.
 package classes
 
 import (
 	"context"
-	"errors"
-	"sync"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-	resourceapi "k8s.io/api/resource/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/workqueue"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
@@ -30,12 +27,13 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/crdschema"
+	"github.com/cilium/networkdriver/internal/objects/blueprint"
+	"github.com/cilium/networkdriver/internal/util/truncate"
+	"github.com/cilium/networkdriver/operator/internal/fairqueue"
 	"github.com/cilium/networkdriver/operator/internal/poolindex"
 )
 
 const (
-	// workers keeps a network with thousands of namespaces from delaying the others.
 	workers = 4
 	// retryDelay is the interval at which refused writes are repeated. No event reports that a quota was raised.
 	retryDelay = 15 * time.Second
@@ -43,23 +41,22 @@ const (
 
 type network = v2alpha1.CiliumNetworkDriverNetwork
 
-// Controller reconciles one network at a time in each worker.
+// Controller has one queue of classes and one of templates. The latter serves networks in turn, so that a network with
+// thousands of namespaces delays no other.
 type Controller struct {
 	networks client.Reader
-	crds     *crdschema.Guard
 	pools    *poolindex.Index
 	watches  *watches
-	reported chan event.GenericEvent
-
-	mu sync.Mutex // guards reports
-	// reports has the result of each network's last complete pass.
-	reports map[string]report
+	ledger   *ledger
+	// due has the templates to reconcile, and reported has the networks whose condition has changed.
+	due, reported chan event.GenericEvent
 }
 
 // Add adds the controller to a manager.
-func Add(mgr manager.Manager, crds *crdschema.Guard) (*Controller, error) {
+func Add(mgr manager.Manager) (*Controller, error) {
 	c := &Controller{
-		networks: mgr.GetClient(), crds: crds, reported: make(chan event.GenericEvent), reports: map[string]report{},
+		networks: mgr.GetClient(), ledger: &ledger{byNetwork: map[string]*progress{}},
+		due: make(chan event.GenericEvent), reported: make(chan event.GenericEvent),
 	}
 	b := builder.ControllerManagedBy(mgr).Named("network-classes").
 		For(&network{}, builder.WithPredicates(predicate.Funcs{UpdateFunc: func(e event.UpdateEvent) bool {
@@ -71,11 +68,21 @@ func Add(mgr manager.Manager, crds *crdschema.Guard) (*Controller, error) {
 	if c.pools, err = poolindex.Watch(mgr, b); err != nil {
 		return nil, err
 	}
-	built, err := b.Build(c)
+	classes, err := b.Build(reconcile.Func(c.reconcileClass))
 	if err != nil {
 		return nil, err
 	}
-	c.watches, err = newWatches(mgr, built)
+	inTurn := func(_ string, limiter workqueue.TypedRateLimiter[reconcile.Request]) queue {
+		return fairqueue.New(limiter, func(r reconcile.Request) string { return r.Name })
+	}
+	templates, err := builder.ControllerManagedBy(mgr).Named("network-templates").
+		WatchesRawSource(source.Channel(c.due, &handler.EnqueueRequestForObject{})).
+		WithOptions(controller.Options{MaxConcurrentReconciles: workers, NewQueue: inTurn}).
+		Build(reconcile.Func(c.reconcileTemplate))
+	if err != nil {
+		return nil, err
+	}
+	c.watches, err = newWatches(mgr, c.ledger, classes, templates)
 	return c, err
 }
 
@@ -86,82 +93,73 @@ func (c *Controller) Reported() source.Source {
 
 // SetCondition sets or removes the condition ClassReady.
 func (c *Controller) SetCondition(n *network) {
-	c.mu.Lock()
-	r, found := c.reports[n.Name]
-	c.mu.Unlock()
-	isCurrent := found && r.uid == n.UID && r.condition.ObservedGeneration == n.Generation
-	stored := meta.FindStatusCondition(n.Status.Conditions, v2alpha1.ConditionNetworkClassReady)
-	switch {
-	case n.Spec.DeviceClass == nil:
-		meta.RemoveStatusCondition(&n.Status.Conditions, v2alpha1.ConditionNetworkClassReady)
-	case isCurrent:
-		meta.SetStatusCondition(&n.Status.Conditions, r.condition)
-	case stored == nil || stored.ObservedGeneration != n.Generation:
-		meta.SetStatusCondition(&n.Status.Conditions, pending(n))
+	const kind = v2alpha1.ConditionNetworkClassReady
+	if n.Spec.DeviceClass == nil {
+		meta.RemoveStatusCondition(&n.Status.Conditions, kind)
+		return
 	}
+	condition, known := c.ledger.current(n).condition()
+	if !known {
+		if old := meta.FindStatusCondition(n.Status.Conditions, kind); old != nil && old.ObservedGeneration == n.Generation {
+			return
+		}
+		condition.Status, condition.Reason = metav1.ConditionUnknown, reasonPending
+		condition.Message = "The operator is writing the class and the claim templates"
+	}
+	condition.Type, condition.ObservedGeneration = kind, n.Generation
+	condition.Message = truncate.UTF8(condition.Message, 2*v2alpha1.MaxReasonLength)
+	meta.SetStatusCondition(&n.Status.Conditions, condition)
 }
 
-// Reconcile implements [reconcile.Reconciler]. The request names a network.
-func (c *Controller) Reconcile(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
-	n := &network{ObjectMeta: metav1.ObjectMeta{Name: request.Name}}
-	if err := c.networks.Get(ctx, request.NamespacedName, n); client.IgnoreNotFound(err) != nil {
+// managed returns a network, which has only a name if it does not exist. It returns nil if its objects must stay.
+func (c *Controller) managed(ctx context.Context, name string) (*network, error) {
+	n := &network{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	if err := c.networks.Get(ctx, client.ObjectKey{Name: name}, n); client.IgnoreNotFound(err) != nil {
+		return nil, err
+	}
+	// The garbage collector deletes or orphans the objects of a terminating network.
+	if n.DeletionTimestamp != nil {
+		return nil, nil
+	}
+	return n, nil
+}
+
+// reconcileClass reconciles the class of the network that the request names.
+func (c *Controller) reconcileClass(ctx context.Context, request reconcile.Request) (reconcile.Result, error) {
+	n, err := c.managed(ctx, request.Name)
+	if n == nil {
 		return reconcile.Result{}, err
 	}
-	// The garbage collector deletes or orphans the objects of a terminating network. Under an outdated CRD, the field
-	// only seems to be unset.
-	if n.DeletionTimestamp != nil || c.crds.Lacks(v2alpha1.NetworkKind, "spec.deviceClass") {
-		return reconcile.Result{}, nil
+	var access *blueprint.Access
+	if n.Spec.DeviceClass != nil {
+		access = new(blueprint.AccessOf(n, c.pools.Driver(&n.Spec)))
 	}
-	p := &pass{client: c.watches.client, network: n, driver: c.pools.Driver(&n.Spec)}
-	if p.classError = c.watches.start(ctx); p.classError == nil {
-		if err := p.run(ctx); err != nil {
-			return reconcile.Result{}, err
+	var p *progress
+	class := classState{err: c.watches.start(ctx)}
+	if class.err != nil {
+		p = c.ledger.start(n.Name, goalOf(n, access, class))
+		if access == nil && apierrors.IsForbidden(class.err) {
+			return reconcile.Result{}, nil // RBAC rules that predate the field suffice without it.
 		}
-	} else if n.Spec.DeviceClass == nil && apierrors.IsForbidden(p.classError) {
-		return reconcile.Result{}, nil // RBAC rules that predate the field suffice without it.
+	} else if class = (owner{c.watches.client, n}).keepClass(ctx, access); isStale(class.err) {
+		return retryAfter(ctx, class.err), nil
+	} else if p, err = c.pursue(ctx, n.Name, goalOf(n, access, class)); err != nil {
+		return reconcile.Result{}, err
 	}
-	if p.isStale {
-		return reconcile.Result{RequeueAfter: batchDelay}, nil
+	if access != nil && p.setClass(class.condition(n, c.pools.VFPools(&n.Spec))) {
+		send(ctx, c.reported, request.NamespacedName)
 	}
-	r := p.report()
-	c.publish(ctx, n, r)
-	isWatched := errors.Is(p.classError, errTaken) || errors.Is(p.classError, errLimitTaken)
-	if p.classError != nil && !isWatched || p.hasRefusals {
-		log.FromContext(ctx).Info("Cannot write the network's class or templates, retrying", "cause", r.condition.Message)
-		return reconcile.Result{RequeueAfter: retryDelay}, nil
-	}
-	return reconcile.Result{}, nil
+	return retryAfter(ctx, class.err), nil
 }
 
-func (c *Controller) publish(ctx context.Context, n *network, r report) {
-	c.mu.Lock()
-	isNew := c.reports[n.Name] != r && n.Spec.DeviceClass != nil
-	if c.reports[n.Name] = r; n.Spec.DeviceClass == nil {
-		delete(c.reports, n.Name)
+// retryAfter returns when to repeat a write that has ended with err.
+func retryAfter(ctx context.Context, err error) reconcile.Result {
+	switch {
+	case isStale(err):
+		return reconcile.Result{RequeueAfter: batchDelay}
+	case isRefusal(err):
+		log.FromContext(ctx).Info("Cannot write a network's class or template, retrying", "cause", err)
+		return reconcile.Result{RequeueAfter: retryDelay}
 	}
-	c.mu.Unlock()
-	if isNew {
-		select {
-		case c.reported <- event.GenericEvent{Object: n}:
-		case <-ctx.Done():
-		}
-	}
-}
-
-func metadataOf(group, kind string) *metav1.PartialObjectMetadata {
-	return &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: group, Kind: kind}}
-}
-
-func namespaceMetadata() *metav1.PartialObjectMetadata {
-	return metadataOf(corev1.SchemeGroupVersion.String(), "Namespace")
-}
-
-func templateMetadata() *metav1.PartialObjectMetadata {
-	return metadataOf(resourceapi.SchemeGroupVersion.String(), "ResourceClaimTemplate")
-}
-
-func listOf(kind *metav1.PartialObjectMetadata) *metav1.PartialObjectMetadataList {
-	return &metav1.PartialObjectMetadataList{
-		TypeMeta: metav1.TypeMeta{APIVersion: kind.APIVersion, Kind: kind.Kind + "List"},
-	}
+	return reconcile.Result{}
 }

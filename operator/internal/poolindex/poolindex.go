@@ -85,7 +85,12 @@ func (x *Index) handler(mgr manager.Manager, set func(name string, o client.Obje
 		delay := serving.BatchDelay(len(x.nodes)) + time.Duration(len(affected))*delayPerNetwork
 		x.mu.RUnlock()
 		for i := range affected {
-			q.AddAfter(reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&affected[i])}, delay)
+			request := reconcile.Request{NamespacedName: client.ObjectKeyFromObject(&affected[i])}
+			if meta.IsStatusConditionTrue(affected[i].Status.Conditions, v2alpha1.ConditionStalled) {
+				q.Add(request) // Flux would fail the very commit that repairs the network's config.
+			} else {
+				q.AddAfter(request, delay)
+			}
 		}
 	}
 	return handler.Funcs{
@@ -116,7 +121,8 @@ func (x *Index) setNode(name string, o client.Object) (changed []string) {
 	}
 	for _, pool := range slices.AppendSeq(slices.Collect(maps.Keys(before.Pools)), maps.Keys(now.Pools)) {
 		was, had := before.Pools[pool]
-		if is, has := now.Pools[pool]; had != has || was != is || before.Driver != now.Driver {
+		if is, has := now.Pools[pool]; had != has || was != is || before.Driver != now.Driver ||
+			slices.Contains(before.VFPools, pool) != slices.Contains(now.VFPools, pool) {
 			changed = append(changed, pool)
 		}
 	}
@@ -191,6 +197,21 @@ func (x *Index) Tally(spec *networkSpec) *serving.Tally {
 		tally.NoPool, tally.NeedsPool = problem.Sprintf("no config has a pool").Fix("add one to a ClusterConfig"), true
 	}
 	return tally
+}
+
+// VFPools returns the pools of a network's rails that publish each VF on some node.
+func (x *Index) VFPools(spec *networkSpec) (pools []string) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for _, rail := range spec.Rails {
+		for _, node := range x.nodes {
+			if slices.Contains(node.VFPools, rail.Pool) {
+				pools = append(pools, rail.Pool)
+				break
+			}
+		}
+	}
+	return pools
 }
 
 // Driver returns the name of the driver that publishes a network's pools.

@@ -40,6 +40,8 @@ spec:
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
+  labels:
+    networkdriver.cilium.io/skip-limit-check: "true"
   name: lan.networkdriver.cilium.io
 spec:
   config:

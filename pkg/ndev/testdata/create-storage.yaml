@@ -60,6 +60,8 @@ spec:
 apiVersion: resource.k8s.io/v1
 kind: DeviceClass
 metadata:
+  labels:
+    networkdriver.cilium.io/skip-limit-check: "true"
   name: storage.networkdriver.cilium.io
 spec:
   config:

@@ -40,7 +40,7 @@ func (t *term) addControllers() error {
 	}
 	statuses := &statusWriter{
 		log: t.log, tracker: t.tracker, throttle: throttle, client: unlimited.Status(),
-		events: recorder, metrics: t.o.metrics, crds: &t.o.Controllers.CRDs, waitingSince: map[string]time.Time{},
+		events: recorder, metrics: t.o.metrics, waitingSince: map[string]time.Time{},
 	}
 	return errors.Join(
 		t.addController("node-configs", changedRows(tables.db, tables.nodeConfigs, pendingNode), nodes, writers),

@@ -22,7 +22,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/crdschema"
 	"github.com/cilium/networkdriver/internal/objects/serving"
 	k8sclient "github.com/cilium/networkdriver/pkg/client"
 )
@@ -38,7 +37,6 @@ type statusWriter struct {
 	client   client.SubResourceWriter
 	events   events.EventRecorder
 	metrics  *metrics
-	crds     *crdschema.Guard
 
 	mu sync.Mutex // guards waitingSince
 	// waitingSince maps a cluster config to the time since which its status write has been postponed.
@@ -91,9 +89,6 @@ func (s *statusWriter) wanted(v *summary) (v2alpha1.CiliumNetworkDriverClusterCo
 	s.tracker.judge(v)
 	status := v.status()
 	result := reconcile.Result{RequeueAfter: v.reportNodes(&status)}
-	if s.crds.Lacks(v2alpha1.ClusterConfigKind, "status.servingNodes") {
-		status.ServingNodes = nil
-	}
 	return status, result
 }
 

@@ -143,7 +143,9 @@ func TestAPINetworks(t *testing.T) {
 	require.NoError(t, c.Delete(t.Context(), &kept))
 	require.Equal(t, v2alpha1.AddressInUse, get("kept.198.51.100.1").Spec.State, "pods keep their addresses")
 	require.NoError(t, c.Update(t.Context(), reserve(get("kept.198.51.100.1"), time.Now())))
-	eventually("the released addresses of a deleted network are deleted", func() bool {
+	kept.ObjectMeta = metav1.ObjectMeta{Name: "kept"}
+	require.NoError(t, c.Create(t.Context(), &kept))
+	eventually("a network that returns without addressReuse ends its reservations", func() bool {
 		return apierrors.IsNotFound(c.Get(t.Context(), client.ObjectKey{Name: "kept.198.51.100.1"}, &v2alpha1.CiliumNetworkDriverAddress{}))
 	})
 	require.Equal(t, v2alpha1.AddressInUse, get("kept.198.51.100.3").Spec.State)

@@ -98,6 +98,9 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return fmt.Errorf("--network-driver-agent-selector: %w", err)
 	}
+	if err := mgr.Add(manager.RunnableFunc(o.metrics.resetAfterTerm)); err != nil {
+		return err
+	}
 	// Only the leader watches the addresses.
 	addresses := newAddressIndex()
 	if err := mgr.Add(manager.RunnableFunc(func(ctx context.Context) error { return addresses.run(ctx, mgr.GetLogger(), o.RESTConfig) })); err != nil {
@@ -108,14 +111,14 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 	if err != nil {
 		return err
 	}
-	ownClasses, err := classes.Add(mgr, &o.Controllers.CRDs)
+	ownClasses, err := classes.Add(mgr)
 	if err != nil {
 		return err
 	}
 	network := func(a *address) string { return a.network }
 	statuses := &statusReconciler{log: o.Logger, client: mgr.GetClient(), index: addresses,
 		segments: l2segment.NewTable(), metrics: o.metrics, prefixes: nodePrefixes,
-		classes: ownClasses, crds: &o.Controllers.CRDs, events: mgr.GetEventRecorder("cilium-operator")}
+		classes: ownClasses, events: mgr.GetEventRecorder("cilium-operator")}
 	status := builder.ControllerManagedBy(mgr).Named("network-status").
 		Watches(&v2alpha1.CiliumNetworkDriverNetwork{}, handler.EnqueueRequestsFromMapFunc(statuses.affected)).
 		Watches(&nodeconfigs.NodeConfig{}, statuses.nodeConfigs()).
@@ -136,7 +139,8 @@ func (o *operator) setup(ctx context.Context, mgr manager.Manager) error {
 			}
 			return a.network
 		})).
-		Complete(&reservationReconciler{log: o.Logger, client: mgr.GetClient(), index: addresses})
+		Complete(&reservationReconciler{log: o.Logger, client: mgr.GetClient(), index: addresses,
+			missingSince: map[string]time.Time{}})
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -134,7 +135,9 @@ func TestNodeConfigEvents(t *testing.T) {
 	scheme := runtime.NewScheme()
 	require.NoError(t, v2alpha1.AddToScheme(scheme))
 	one, two := network("one", 1, 0, nil), network("two", 1, 0, nil)
-	r := &statusReconciler{log: slog.New(slog.DiscardHandler), segments: l2segment.NewTable(),
+	m, err := newMetrics(prometheus.NewRegistry())
+	require.NoError(t, err)
+	r := &statusReconciler{metrics: m, log: slog.New(slog.DiscardHandler), segments: l2segment.NewTable(),
 		client: fake.NewClientBuilder().WithScheme(scheme).WithObjects(&one, &two).Build()}
 	q := workqueue.NewTypedRateLimitingQueue(workqueue.DefaultTypedControllerRateLimiter[reconcile.Request]())
 	defer q.ShutDown()

@@ -23,12 +23,16 @@ import (
 // maxDeletes limits the deletions per reconciliation, so that one network does not delay the others.
 const maxDeletes = 100
 
-// reservationReconciler deletes released addresses whose reservation has expired. If the network was deleted, its
-// reservations expire immediately.
+// keepWithoutNetwork is how long reservations wait for a missing network, which a restore or Git may bring back.
+const keepWithoutNetwork = 24 * time.Hour
+
+// reservationReconciler deletes released addresses whose reservation has expired. It has one worker.
 type reservationReconciler struct {
 	log    *slog.Logger
 	client client.Client
 	index  *addressIndex
+	// missingSince maps a network to the time when its reservations were first seen without it.
+	missingSince map[string]time.Time
 }
 
 // Reconcile implements [reconcile.Reconciler]. The request names a network.
@@ -37,9 +41,10 @@ func (r *reservationReconciler) Reconcile(ctx context.Context, request reconcile
 		return reconcile.Result{RequeueAfter: countDelay}, nil
 	}
 	network := &v2alpha1.CiliumNetworkDriverNetwork{}
-	keep, limit, why := time.Duration(0), 0, "the network was deleted"
+	keep, limit, why := keepWithoutNetwork, 0, "the network does not exist"
 	switch err := r.client.Get(ctx, request.NamespacedName, network); {
 	case err == nil:
+		delete(r.missingSince, request.Name)
 		keep = network.Spec.KeepFor()
 		why = fmt.Sprintf("the network reserves addresses for %s", keep)
 		if reuse := network.Spec.AddressReuse; reuse != nil && reuse.MaxPerNamespace > 0 {
@@ -48,6 +53,10 @@ func (r *reservationReconciler) Reconcile(ctx context.Context, request reconcile
 		}
 	case !apierrors.IsNotFound(err):
 		return reconcile.Result{}, err
+	default:
+		if left := r.awaitNetwork(request.Name); left > 0 {
+			return reconcile.Result{RequeueAfter: left}, nil
+		}
 	}
 	over, next := overdue(r.index.ofNetwork(request.Name), time.Now().Add(-keep), limit)
 	if len(over) > maxDeletes {
@@ -66,6 +75,19 @@ func (r *reservationReconciler) Reconcile(ctx context.Context, request reconcile
 		}
 	}
 	return reconcile.Result{RequeueAfter: next}, nil
+}
+
+// awaitNetwork returns how long all reservations of a missing network still stay. The times of their release do not
+// decide that, because the network may retain addresses for longer.
+func (r *reservationReconciler) awaitNetwork(name string) time.Duration {
+	for a := range r.index.ofNetwork(name) {
+		if !a.inUse() {
+			r.missingSince[name] = cmp.Or(r.missingSince[name], time.Now())
+			return keepWithoutNetwork - time.Since(r.missingSince[name])
+		}
+	}
+	delete(r.missingSince, name)
+	return 0
 }
 
 // overdue returns the addresses that were released at or before the time until, or that exceed their namespace's limit

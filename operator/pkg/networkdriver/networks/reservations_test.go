@@ -4,11 +4,19 @@
 package networks
 
 import (
+	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/fake"
+	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+
+	"github.com/cilium/networkdriver/api/v2alpha1"
 )
 
 // TestOverdue checks that a namespace whose pods keep changing names loses only its own reservations.
@@ -24,4 +32,39 @@ func TestOverdue(t *testing.T) {
 	over, next = overdue(slices.Values(all), until, 2)
 	require.Equal(t, []*address{all[0], all[4]}, over)
 	require.EqualValues(t, 2, next)
+}
+
+func TestReservationWaitsForItsNetwork(t *testing.T) {
+	scheme := runtime.NewScheme()
+	require.NoError(t, v2alpha1.AddToScheme(scheme))
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := fake.NewClientBuilder().WithScheme(scheme).Build(), t.Context()
+		restored := reserve(addressObject("data", "192.0.2.1", "node1", "a"), time.Now().Add(-72*time.Hour))
+		require.NoError(t, c.Create(ctx, restored))
+		r := &reservationReconciler{log: slog.New(slog.DiscardHandler), client: c, index: newAddressIndex()}
+		r.missingSince = map[string]time.Time{}
+		require.NoError(t, r.index.Replace([]any{restored}, ""))
+		// requireLeft checks for how many more hours the reservation stays.
+		requireLeft := func(hours float64) {
+			t.Helper()
+			result, err := r.Reconcile(ctx, reconcile.Request{NamespacedName: client.ObjectKey{Name: "data"}})
+			require.NoError(t, err)
+			require.Equal(t, hours > 0, c.Get(ctx, client.ObjectKeyFromObject(restored), restored) == nil)
+			require.Equal(t, hours, result.RequeueAfter.Hours())
+		}
+		requireLeft(24)
+		time.Sleep(23 * time.Hour)
+		requireLeft(1)
+		other := network("other", 0, restored.Spec.Vlan, nil, "192.0.2.0/24")
+		require.Empty(t, stillUsed(&other, r.index.ofNetwork("data"), nil), "it blocks no other network")
+
+		data := network("data", 0, 7, nil, "192.0.2.0/24")
+		data.Spec.AddressReuse = &v2alpha1.NetworkAddressReuse{Mode: v2alpha1.AddressReusePodName, Retain: "200h"}
+		require.NoError(t, c.Create(ctx, &data))
+		requireLeft(200 - 72 - 23)
+		require.NoError(t, c.Delete(ctx, &data))
+		requireLeft(24)
+		time.Sleep(24 * time.Hour)
+		requireLeft(0)
+	})
 }

@@ -26,7 +26,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/cilium/networkdriver/api/v2alpha1"
-	"github.com/cilium/networkdriver/internal/crdschema"
 	"github.com/cilium/networkdriver/internal/l2segment"
 	"github.com/cilium/networkdriver/internal/objects/serving"
 	"github.com/cilium/networkdriver/operator/internal/classes"
@@ -56,13 +55,12 @@ type statusReconciler struct {
 	prefixes *prefixes.Controller
 	classes  *classes.Controller
 	pools    *poolindex.Index
-	crds     *crdschema.Guard
 	metrics  *metrics
 	events   events.EventRecorder
 }
 
 // nodeConfigs returns a handler that tracks which pools share PFs, and enqueues all networks when that changes. It
-// ignores the many other updates to node configs.
+// also exports which nodes have no agent.
 func (r *statusReconciler) nodeConfigs() handler.EventHandler {
 	set := func(ctx context.Context, node client.Object, pools []nodeconfigs.Pool, q queue) {
 		pfs := map[string][]string{}
@@ -78,13 +76,17 @@ func (r *statusReconciler) nodeConfigs() handler.EventHandler {
 	}
 	present := func(ctx context.Context, o client.Object, q queue) {
 		if c, ok := o.(*nodeconfigs.NodeConfig); ok {
+			r.metrics.setAgentGone(c.Name, c.Verdicts.Config.State == serving.Gone)
 			set(ctx, c, c.Status.Pools, q)
 		}
 	}
 	return handler.Funcs{
 		CreateFunc: func(ctx context.Context, e event.CreateEvent, q queue) { present(ctx, e.Object, q) },
 		UpdateFunc: func(ctx context.Context, e event.UpdateEvent, q queue) { present(ctx, e.ObjectNew, q) },
-		DeleteFunc: func(ctx context.Context, e event.DeleteEvent, q queue) { set(ctx, e.Object, nil, q) },
+		DeleteFunc: func(ctx context.Context, e event.DeleteEvent, q queue) {
+			r.metrics.setAgentGone(e.Object.GetName(), false)
+			set(ctx, e.Object, nil, q)
+		},
 	}
 }
 
@@ -149,9 +151,9 @@ func (r *statusReconciler) Reconcile(ctx context.Context, request reconcile.Requ
 	count(network, r.index.ofNetwork(network.Name), r.index.claimsOf(network.Name), r.reportPrefixes(network))
 	setConditions(network, neighbors, r.index.ofNetworks(func(name string) bool { return name != network.Name }),
 		r.segments.Between)
-	r.metrics.set(network)
 	r.classes.SetCondition(network)
 	result := reconcile.Result{RequeueAfter: r.reportNodes(network)}
+	r.metrics.set(network)
 	if meta.IsStatusConditionTrue(network.Status.Conditions, v2alpha1.ConditionNetworkConflicting) {
 		result.RequeueAfter = conflictDelay // No event reports the release of another network's address.
 	}
@@ -190,9 +192,7 @@ func (r *statusReconciler) reportNodes(network *v2alpha1.CiliumNetworkDriverNetw
 	default:
 		nodes, changesIn = status.Report(r.pools.Tally(&network.Spec))
 	}
-	if !r.crds.Lacks(v2alpha1.NetworkKind, "status.servingNodes") {
-		network.Status.ServingNodes = &nodes
-	}
+	network.Status.ServingNodes = &nodes
 	return changesIn
 }
 
